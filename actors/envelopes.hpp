@@ -152,7 +152,7 @@ struct applied_up_to {
 /// Nodes that hold or held a lease, from the replicated state: what the lease table needs to know.
 struct leaseholders {
   std::vector<state::leaseholder> list;
-  consensus::electorate who_votes;
+  consensus::voter_set who_votes;
 };
 
 // ---------------------------------------------------------------- WAL
@@ -255,11 +255,11 @@ struct vm_observed {
 /// A VM's guard wants something decided about the copies of its disks.
 struct copies_wished {
   vm_id vm;
-  copies::wish wish;
+  replication::wish wish;
 };
 /// A disk that no VM has is on another node as well, or cannot be: the one here is not what it was.
 struct disk_copied {
-  disks::resting_copies::task what;
+  disks::detached_replicator::task what;
   bool unfit = false;
 };
 struct lease_granted {

@@ -23,9 +23,9 @@ namespace blixard::backups {
 class service;
 }
 namespace blixard::disks {
-class resting_copies;
+class detached_replicator;
 }
-namespace blixard::figures {
+namespace blixard::stats {
 class recorder;
 }
 namespace blixard::images {
@@ -38,7 +38,7 @@ namespace blixard::net {
 class tls_credentials;
 }
 namespace blixard::state {
-struct rights_view;
+struct permissions_view;
 struct backup_view;
 }  // namespace blixard::state
 namespace blixard::network {
@@ -92,7 +92,7 @@ enum class stop_plan : std::uint8_t { none, asked, granted, refused };
 
 /// Facts that any thread may read at any time, without a lock, also while the actor system hangs.
 /// Writers: see each.
-struct shared_facts {
+struct shared_info {
   node_id self;
   cluster_id cluster;
   std::string version;
@@ -104,9 +104,9 @@ struct shared_facts {
   std::shared_ptr<net::tls_credentials> tls;  // null: without TLS
   /// Who is known, as of the published applied index or a later one; null: nothing is applied yet.
   /// Writer: node-state, which then counts up (release).
-  replaced<state::rights_view> rights;
-  std::atomic<std::uint64_t> rights_version{0};
-  replaced<state::backup_view> backup_news;  // null: it does not lead. Writer: node-state
+  replaced<state::permissions_view> permissions;
+  std::atomic<std::uint64_t> permissions_version{0};
+  replaced<state::backup_view> backup_updates;  // null: it does not lead. Writer: node-state
   /// The highest index that a leader called committed, also while this node's log ends before it.
   std::atomic<std::uint64_t> committed_elsewhere{0};  // writer: raft
   /// The disk (pb::Node.disk) that this node's id is registered from, as of the published applied
@@ -122,7 +122,7 @@ struct shared_facts {
   std::atomic<std::int64_t> certificate_ends{0};
   std::string data_dir;
   /// Whether that takes more. Writer: vm.
-  std::atomic<storage::data_room> room{storage::data_room::enough};
+  std::atomic<storage::free_space> room{storage::free_space::enough};
   /// Ends the process with that exit code: it must not go on. Any thread.
   void (*fatal)(int code, const std::string& why) = nullptr;
   /// The state has this life of the node as one that can take VMs. Writer: node-state.
@@ -138,13 +138,13 @@ struct shared_facts {
   /// None is left that could. Writer: node-state.
   std::atomic<bool> evacuated{false};
   /// For so long a copy of a disk may be out before another node gets one, in milliseconds.
-  std::int64_t copy_patience_ms = 600'000;
+  std::int64_t copy_timeout_ms = 600'000;
   /// Of the networks of VMs on this host; null: they have none here.
   network::host_network* network = nullptr;
   /// What this host and its VMs use; null: nobody measures it.
-  const figures::recorder* recorder = nullptr;
+  const stats::recorder* recorder = nullptr;
   /// Makes copies of disks that no VM has; null: not here.
-  disks::resting_copies* resting = nullptr;
+  disks::detached_replicator* detached = nullptr;
   /// Where this node's long work is entered, so that the cluster hears of it; null: nowhere.
   images::task_board* tasks = nullptr;
   /// Takes this node's backups, and looks at their targets; null: not here.

@@ -48,7 +48,7 @@ constexpr const char* usage =
 
 int check_node(const node_config& config) {
   if (const auto checked = check_start(config); !checked)
-    return complain(checked.error().code, checked.error().message, {});
+    return report_error(checked.error().code, checked.error().message, {});
   std::printf("the settings of node %s are right\n", to_string(config.id).c_str());
   return 0;
 }
@@ -59,8 +59,8 @@ int start_node(strings args) {
   if (!parsed) {
     const int code = static_cast<int>(parsed.error().code);
     if (parsed.error().code != exit_code::usage)
-      std::printf("%s\n", repl::fatal_event(code, parsed.error().message).c_str());
-    return complain(code, parsed.error().message, parsed.error().hint);
+      std::printf("%s\n", cli::fatal_event(code, parsed.error().message).c_str());
+    return report_error(code, parsed.error().message, parsed.error().hint);
   }
   if (parsed->help) {
     std::fputs(node_usage().c_str(), stdout);
@@ -94,8 +94,8 @@ int run_wal(strings args) {
 bool is_cluster_command(const strings& args) {
   if (args.empty() || (args[0] == "node" && (args.size() == 1 || args[1].starts_with("-"))))
     return false;
-  return std::ranges::any_of(repl::command_table(), [&](const auto& c) {
-    const bool asks_a_node = c.act == repl::action::request || c.act == repl::action::watch;
+  return std::ranges::any_of(cli::command_table(), [&](const auto& c) {
+    const bool asks_a_node = c.act == cli::action::request || c.act == cli::action::watch;
     return c.group == args[0] || (c.group.empty() && c.verb == args[0] && asks_a_node);
   });
 }
@@ -134,12 +134,12 @@ int run_help(const strings& topic) {
 int unknown_program(const std::string& name) {
   auto names = programs;
   names.insert(names.end(), {"help", "--help", "--version"});
-  for (const auto& c : repl::command_table())
+  for (const auto& c : cli::command_table())
     if (!c.group.empty() || is_cluster_command({std::string{c.verb}}))
       names.emplace_back(c.group.empty() ? c.verb : c.group);
   const auto hint = did_you_mean(name, names);
-  return complain(ctl_exit::usage, "unknown command " + name,
-                  hint.empty() ? "see blixard help" : hint);
+  return report_error(ctl_exit::usage, "unknown command " + name,
+                      hint.empty() ? "see blixard help" : hint);
 }
 
 int run(const strings& args) {
@@ -187,7 +187,7 @@ void open_standard_descriptors() {
 int check_output(const strings& args, int code) {
   if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return code;
   const auto why = system_text();
-  complain(ctl_exit::failed, "standard output cannot be written: " + why);
+  report_error(ctl_exit::failed, "standard output cannot be written: " + why);
   const bool asked =
       !args.empty() && (args[0] == "ctl" || args[0] == "repl" || is_cluster_command(args));
   return code != 0 ? code : asked ? ctl_exit::unknown : ctl_exit::failed;

@@ -33,14 +33,14 @@ class buffer::freed_elsewhere final : public buffer::recycler {
  public:
   void recycle(buffer* b) noexcept override {
     try {
-      std::thread([b] { free_in_pieces(b); }).detach();
+      std::thread([b] { free_in_chunks(b); }).detach();
     } catch (const std::system_error&) {  // no thread to be had
-      free_in_pieces(b);
+      free_in_chunks(b);
     }
   }
 
  private:
-  static void free_in_pieces(buffer* b) noexcept {
+  static void free_in_chunks(buffer* b) noexcept {
     constexpr std::size_t page = 4 * limits::KiB;
     constexpr std::size_t piece = 4 * limits::MiB;
     const auto end = reinterpret_cast<std::uintptr_t>(b->data() + b->capacity()) / page * page;

@@ -11,7 +11,7 @@ inline constexpr std::size_t output_bytes = std::size_t{1024} * 1024;
 /// Of its arguments and its standard input together.
 inline constexpr std::size_t input_bytes = std::size_t{512} * 1024;
 /// Of a piece of a file.
-inline constexpr std::size_t piece_bytes = std::size_t{256} * 1024;
+inline constexpr std::size_t chunk_bytes = std::size_t{256} * 1024;
 inline constexpr std::size_t path_bytes = 4096;
 /// That a command may run.
 inline constexpr std::uint32_t command_ms = 86'400'000;

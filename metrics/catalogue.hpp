@@ -222,7 +222,7 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(vms_without_reserve, "blixard_vms_without_reserve", gauge, none, "VMs that would wait if their node failed, without those that are pinned or are to have one copy of their disk.") \
   /* --- vm: written by the vm actor, about this node's VMs */ \
   X(vm_local, "blixard_vm_local", gauge, phase, "VMs of this node by observed phase.") \
-  X(vm_unwell, "blixard_vm_local_unwell", gauge, none, "VMs of this node that have failed their health check, and have not passed it since.") \
+  X(vm_unhealthy, "blixard_vm_local_unwell", gauge, none, "VMs of this node that have failed their health check, and have not passed it since.") \
   X(vm_suspended, "blixard_vm_local_suspended", gauge, none, "VMs of this node whose memory is saved in a file. They also count as stopped.") \
   X(vm_suspended_bytes, "blixard_vm_suspended_bytes", gauge, none, "Space that the saved memory of these VMs takes.") \
   X(vm_operation_duration, "blixard_vm_operation_duration_seconds", durations, operation, "Duration of an operation on a VM of this node.") \
@@ -235,7 +235,7 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(vm_qmp_timeouts, "blixard_vm_qmp_timeouts_total", counter, none, "Commands to QEMU that were not answered in time.") \
   X(vm_moves_arrived, "blixard_vm_moves_arrived_total", counter, none, "Guests that came to this node with their memory, and went on.") \
   X(vm_moves_failed, "blixard_vm_moves_failed_total", counter, none, "Live moves that failed: the VM stayed on this node, or started anew on it.") \
-  X(vm_move_standstill, "blixard_vm_move_standstill_seconds", durations, none, "Time for which a guest stood still when it came to this node with its memory.") \
+  X(vm_migration_downtime, "blixard_vm_move_standstill_seconds", durations, none, "Time for which a guest stood still when it came to this node with its memory.") \
   X(vm_verifications, "blixard_vm_verifications_total", counter, none, "Comparisons of the copies of a VM's disks that ended on this node.") \
   X(vm_copies_differing, "blixard_vm_copies_differing", gauge, none, "VMs of this node whose last comparison found blocks that differ or cannot be read, and did not repair them.") \
   X(vm_trash, "blixard_vm_trash_bytes", gauge, none, "Space that the files of deleted VMs take on this node while they can be taken back.") \

@@ -49,8 +49,8 @@ class explainer final : public caf::event_based_actor {
     auto& shown = *request_.partial->mutable_decision();
     shown = found_->decision();
     const auto& vm = *request_.explain;
-    if (shown.node() == 0) state::fix_as_pinned(*request_.inventory, vm, state::seat_of(vm), shown);
-    words::put_words(shown, state::names_of(*request_.inventory));
+    if (shown.node() == 0) state::fix_as_pinned(*request_.inventory, vm, state::slot_of(vm), shown);
+    describe::put_words(shown, state::names_of(*request_.inventory));
     explain_as_seen(see_, *request_.inventory, vm, shown);
     // Where it is, if it is anywhere; the candidates tell where it would go now.
     if (request_.explain->node() != 0) shown.set_node(request_.explain->node());
@@ -75,16 +75,16 @@ frame_ptr command_frame(const pb::Command& c, const frame_header& header,
 
 }  // namespace
 
-cache::cache(caf::actor_config& config, host* where, const links& to, shared_facts& facts)
+cache::cache(caf::actor_config& config, host* where, const links& to, shared_info& info)
     : hosted(config, where),
       to_(to),
-      facts_(facts),
+      info_(info),
       inventory_(std::make_shared<state::inventory>()),
-      encodes_(facts.registry->counter<metric::raft_command_encodes>()) {
+      encodes_(info.registry->counter<metric::raft_command_encodes>()) {
   set_exception_handler(must_not_throw("cache"));
-  bind(*facts.registry, metrics::cache_name::summary, summaries_.stats());
-  bind(*facts.registry, metrics::cache_name::placement, placements_.stats());
-  bind(*facts.registry, metrics::cache_name::peer, peers_.stats());
+  bind(*info.registry, metrics::cache_name::summary, summaries_.stats());
+  bind(*info.registry, metrics::cache_name::placement, placements_.stats());
+  bind(*info.registry, metrics::cache_name::peer, peers_.stats());
 }
 
 void cache::bind(metrics::registry& r, metrics::cache_name name,
@@ -142,7 +142,7 @@ void cache::plan(const plan_command& command) {
     send(to_.router, answers{{{command.from, error_answer(command.from.request,
                                                           make_error(errc::invalid_argument,
                                                                      "this command has no dry run"),
-                                                          facts_.self)}}});
+                                                          info_.self)}}});
     return;
   }
   if (inventory_->level == 0 && !c->vm_create().spec().image().empty()) {
@@ -150,7 +150,7 @@ void cache::plan(const plan_command& command) {
                                 "some members run an older version, which does not support images",
                                 "update them first: see `cluster status`");
     send(to_.router,
-         answers{{{command.from, error_answer(command.from.request, why, facts_.self)}}});
+         answers{{{command.from, error_answer(command.from.request, why, info_.self)}}});
     return;
   }
   c->mutable_vm_create()->clear_decision();  // it is made here, whatever the client thinks
@@ -179,9 +179,10 @@ void cache::complete(const complete_answer& request) {
   if (request.from.is_late(net::monotonic_ns())) return;
   if (request.explain) {
     const auto& vm = *request.explain;
-    const auto homes = state::homes_of(vm, *request.inventory);
+    const auto locations = state::locations_of(vm, *request.inventory);
     decide(request.inventory, vm.spec(),
-           {.avoid = state::gave_up(vm), .homes = homes, .resident = state::seat_of(vm)}, request);
+           {.avoid = state::gave_up(vm), .locations = locations, .resident = state::slot_of(vm)},
+           request);
     return;
   }
   auto& a = *request.partial;
@@ -200,13 +201,13 @@ void cache::complete(const complete_answer& request) {
 }
 
 void cache::go_on(const complete_answer& r, const found_ptr& found) {
-  system().spawn<explainer>(to_, r, found, look_around(facts_));
+  system().spawn<explainer>(to_, r, found, look_around(info_));
 }
 
 void cache::fill_links(pb::ClusterStatus& status) {
   const auto now = net::monotonic_ns();
   // A measurement is recorded once: what the router has not renewed grows old and is forgotten.
-  if (auto view = facts_.links.load(); view && view != recorded_links_) {
+  if (auto view = info_.links.load(); view && view != recorded_links_) {
     // Of a node that is no peer any more nothing is known.
     if (recorded_links_)
       for (const auto& old : recorded_links_->links)
@@ -217,7 +218,7 @@ void cache::fill_links(pb::ClusterStatus& status) {
     recorded_links_ = std::move(view);
   }
   for (auto& m : *status.mutable_members()) {
-    if (node_id{m.id()} == facts_.self) continue;
+    if (node_id{m.id()} == info_.self) continue;
     const auto* link = peers_.get(node_id{m.id()}, now);
     m.set_quality(std::string{
         to_string(link != nullptr ? link->quality : blixard::cache::link_quality::disconnected)});
@@ -227,9 +228,9 @@ void cache::fill_links(pb::ClusterStatus& status) {
 
 void cache::stats(const local_query& q) {
   pb::Answer a;
-  a.set_node(facts_.self.value());
-  a.set_term(facts_.flags->term().value());
-  a.set_index(facts_.flags->state().applied.value());
+  a.set_node(info_.self.value());
+  a.set_term(info_.flags->term().value());
+  a.set_index(info_.flags->state().applied.value());
   auto& out = *a.mutable_caches();
   using blixard::cache::append_stats;
   append_stats("summary", summaries_.stats(), summaries_.capacity(), out);

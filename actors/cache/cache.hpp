@@ -24,7 +24,7 @@ namespace blixard::actors {
 
 class cache final : public hosted<cache_actor::base> {
  public:
-  cache(caf::actor_config& config, host* where, const links& to, shared_facts& facts);
+  cache(caf::actor_config& config, host* where, const links& to, shared_info& info);
 
   behavior_type make_behavior() override;
 
@@ -52,7 +52,7 @@ class cache final : public hosted<cache_actor::base> {
   void bind(metrics::registry& r, metrics::cache_name name, const blixard::cache::cache_stats& s);
 
   const links& to_;
-  shared_facts& facts_;
+  shared_info& info_;
   inventory_ptr inventory_;
   blixard::cache::summary_cache summaries_;
   blixard::cache::placement_cache placements_;

@@ -13,7 +13,7 @@
 namespace blixard::actors {
 namespace {
 
-constexpr std::size_t piece_max_bytes = 64 * limits::KiB;  // beside heartbeats, on one connection
+constexpr std::size_t chunk_max_bytes = 64 * limits::KiB;  // beside heartbeats, on one connection
 constexpr std::size_t readers_max = 4096;
 constexpr std::uint32_t wait_max_ms = 30'000;
 
@@ -26,22 +26,22 @@ std::string consoles::file_of(std::uint64_t vm, const char* name) const {
 void consoles::answer(const console_request& r, vm::console_bytes piece) const {
   pb::Answer a;
   a.set_index(r.index.value());
-  a.set_term(facts_.flags->term().value());
-  a.set_node(facts_.self.value());
+  a.set_term(info_.flags->term().value());
+  a.set_node(info_.self.value());
   a.mutable_console()->set_offset(piece.offset);
   a.mutable_console()->set_data(std::move(piece.data));
   caf::anon_send(to_.router, answers{{{r.from, answer_frame(r.from.request, a)}}});
 }
 
 void consoles::refuse(const console_request& r, const error& e) const {
-  caf::anon_send(to_.router, answers{{{r.from, error_answer(r.from.request, e, facts_.self)}}});
+  caf::anon_send(to_.router, answers{{{r.from, error_answer(r.from.request, e, info_.self)}}});
 }
 
 /// The supervisor answers from its own thread.
 void consoles::ask_guest(const console_request& r, pb::Query q) const {
   const auto done = [router = to_.router, from = r.from, index = r.index,
-                     in_term = facts_.flags->term(),
-                     self = facts_.self](tl::expected<pb::Answer, error> result) {
+                     in_term = info_.flags->term(),
+                     self = info_.self](tl::expected<pb::Answer, error> result) {
     pb::Answer a;
     if (result) {
       a = std::move(*result);
@@ -72,8 +72,8 @@ void consoles::take(const console_request& r) {
   const auto file = file_of(r.vm, vm::name_of::console);
   const auto seen = vm::console_mark_of(file);  // before it is read: what comes meanwhile is new
   auto piece = wanted.back() != 0 ? vm::read_last_bytes(
-                                        file, std::min<std::size_t>(wanted.back(), piece_max_bytes))
-                                  : vm::read_bytes(file, wanted.offset(), piece_max_bytes);
+                                        file, std::min<std::size_t>(wanted.back(), chunk_max_bytes))
+                                  : vm::read_bytes(file, wanted.offset(), chunk_max_bytes);
   if (!piece.data.empty() || wanted.wait_ms() == 0 || waiting_.size() >= readers_max)
     return answer(r, std::move(piece));
   const auto wait_ms = std::min(wanted.wait_ms(), wait_max_ms);
@@ -87,7 +87,7 @@ void consoles::look() {
     const auto file = file_of(w.asked.vm, vm::name_of::console);
     const auto seen = vm::console_mark_of(file);
     if (seen == w.seen && now < w.until_ns) return false;
-    auto piece = vm::read_bytes(file, w.offset, piece_max_bytes);
+    auto piece = vm::read_bytes(file, w.offset, chunk_max_bytes);
     w.seen = seen;
     if (piece.data.empty() && now < w.until_ns) return false;
     answer(w.asked, std::move(piece));

@@ -25,8 +25,8 @@ class consoles {
   /// While somebody waits for news: what a person types is seen that soon.
   static constexpr std::chrono::milliseconds look_every{10};
 
-  consoles(const links& to, const shared_facts& facts, vm::supervisor& supervisor)
-      : to_(to), facts_(facts), supervisor_(supervisor) {}
+  consoles(const links& to, const shared_info& info, vm::supervisor& supervisor)
+      : to_(to), info_(info), supervisor_(supervisor) {}
 
   void take(const console_request& r);
   /// Answers those who wait and for whom there is something new, or no more time.
@@ -46,7 +46,7 @@ class consoles {
   void refuse(const console_request& r, const error& e) const;
 
   const links& to_;
-  const shared_facts& facts_;
+  const shared_info& info_;
   vm::supervisor& supervisor_;
   std::vector<reader> waiting_;
 };

@@ -13,18 +13,18 @@
 namespace blixard::actors {
 
 /// An update with all of them comes next.
-void resting_disks::clear() {
+void detached_disks::clear() {
   here_.clear();
   is_known_ = false;
 }
 
-void resting_disks::update(const consensus::vm_update& u) {
+void detached_disks::update(const consensus::vm_update& u) {
   is_known_ = true;
   if (u.nodes) nodes_ = u.nodes;
   changed_ = changed_ || !u.disks.empty() || u.nodes;
   for (const auto& [key, disk] : u.disks) {
-    const bool is_ours = disk && is_here(*disk, facts_.self);
-    if (!is_ours || !is_good_on(disk->disk().copies(), facts_.self)) seen_.erase(key);
+    const bool is_ours = disk && is_here(*disk, info_.self);
+    if (!is_ours || !is_good_on(disk->disk().copies(), info_.self)) seen_.erase(key);
     if (is_ours)
       here_[key] = disk;
     else
@@ -32,23 +32,23 @@ void resting_disks::update(const consensus::vm_update& u) {
   }
 }
 
-std::vector<disks::resting_copies::task> resting_disks::due() const {
-  std::vector<disks::resting_copies::task> out;
+std::vector<disks::detached_replicator::task> detached_disks::due() const {
+  std::vector<disks::detached_replicator::task> out;
   if (incarnation_ == 0) return out;
   add_unseen(out);
   const auto most = out.size() + copies_max;
   for (const auto& [key, disk] : here_) {
-    if (disk->node() != facts_.self.value()) continue;
+    if (disk->node() != info_.self.value()) continue;
     const auto& copies = disk->disk().copies();
-    const auto* own = copy_on(copies, facts_.self);
+    const auto* own = copy_on(copies, info_.self);
     const auto stamp = own == nullptr ? 0 : own->stamp();
     // One that begins as an image is not empty.
     const bool fresh = stamp == 0 && disk->disk().format().empty() && disk->disk().base().empty();
     for (const auto& c : copies) {
       const auto* n = nodes_ ? nodes_->find(node_id{c.node()}) : nullptr;
-      if (is_good(c) || n == nullptr || !state::is_healthy(*n->facts)) continue;
+      if (is_good(c) || n == nullptr || !state::is_healthy(*n->info)) continue;
       out.push_back({key, uuid_text(disk->disk().id()), disk->generation(), n->id,
-                     n->facts->address(), stamp, fresh ? disk->disk().bytes() : 0});
+                     n->info->address(), stamp, fresh ? disk->disk().bytes() : 0});
       if (out.size() == most) return out;
     }
   }
@@ -56,16 +56,16 @@ std::vector<disks::resting_copies::task> resting_disks::due() const {
 }
 
 /// Somebody may have put back files while the node was away. First, since copies take long.
-void resting_disks::add_unseen(std::vector<disks::resting_copies::task>& to) const {
+void detached_disks::add_unseen(std::vector<disks::detached_replicator::task>& to) const {
   for (const auto& [key, disk] : here_) {
     if (to.size() == copies_max) return;
-    const auto* own = copy_on(disk->disk().copies(), facts_.self);
+    const auto* own = copy_on(disk->disk().copies(), info_.self);
     if (own == nullptr || !is_good(*own) || own->stamp() == 0 || seen_.contains(key)) continue;
     to.push_back({key, uuid_text(disk->disk().id()), disk->generation(), {}, {}, own->stamp(), 0});
   }
 }
 
-void resting_disks::tried(const disks::resting_copies::task& what, bool unfit) {
+void detached_disks::tried(const disks::detached_replicator::task& what, bool unfit) {
   if (!what.to) {
     seen_.insert(what.key);
     changed_ = true;  // the next ones
@@ -76,31 +76,31 @@ void resting_disks::tried(const disks::resting_copies::task& what, bool unfit) {
 }
 
 /// What was tried is still about the disk as it is.
-bool resting_disks::is_current(const disks::resting_copies::task& t) const {
+bool detached_disks::is_current(const disks::detached_replicator::task& t) const {
   const auto found = here_.find(t.key);
   return found != here_.end() && found->second->generation() == t.generation &&
          !is_good_on(found->second->disk().copies(), t.to);
 }
 
-bool resting_disks::is_elsewhere(const std::string& key) const {
+bool detached_disks::is_elsewhere(const std::string& key) const {
   const auto found = here_.find(key);
   return found != here_.end() &&
          std::ranges::any_of(found->second->disk().copies(), [this](const auto& c) {
-           return is_good(c) && c.node() != facts_.self.value();
+           return is_good(c) && c.node() != info_.self.value();
          });
 }
 
 /// Nothing is done before the cluster knows that this is another process: what the one before has
 /// said of its copies may still be on its way.
-void resting_disks::look_at_registration() {
-  const auto* own = nodes_ ? nodes_->find(facts_.self) : nullptr;
-  const bool is_known = own != nullptr && facts_.registered.load(std::memory_order_acquire);
-  const auto now = is_known ? own->facts->incarnation() : 0;
+void detached_disks::look_at_registration() {
+  const auto* own = nodes_ ? nodes_->find(info_.self) : nullptr;
+  const bool is_known = own != nullptr && info_.registered.load(std::memory_order_acquire);
+  const auto now = is_known ? own->info->incarnation() : 0;
   changed_ = changed_ || now != incarnation_;
   incarnation_ = now;
 }
 
-std::vector<pb::Command> resting_disks::tick() {
+std::vector<pb::Command> detached_disks::tick() {
   if (!is_known_) return {};
   look_at_registration();
   if (std::exchange(changed_, false)) {
@@ -109,7 +109,7 @@ std::vector<pb::Command> resting_disks::tick() {
     supervisor_.copies_are(vm_id{}, std::move(ids));
     for (auto* all : {&made_, &unfit_})
       std::erase_if(*all, [this](const auto& t) { return !is_current(t); });
-    if (facts_.resting != nullptr) facts_.resting->set(facts_.cluster, due());
+    if (info_.detached != nullptr) info_.detached->set(info_.cluster, due());
   }
   std::vector<pb::Command> out;
   const auto say = [&](const auto& t, pb::CopiesChange::What what, node_id copy) {
@@ -117,7 +117,7 @@ std::vector<pb::Command> resting_disks::tick() {
     c.set_time_ms(unix_time_ms());
     auto& change = *c.mutable_copies_change();
     change.set_disk(t.key);
-    change.set_node(facts_.self.value());
+    change.set_node(info_.self.value());
     change.set_generation(t.generation);
     change.set_incarnation(incarnation_);
     change.set_what(what);
@@ -125,7 +125,7 @@ std::vector<pb::Command> resting_disks::tick() {
   };
   for (const auto& t : made_) say(t, pb::CopiesChange::IN_SYNC, t.to);
   for (const auto& t : unfit_)  // the only one stays: there is no better one
-    if (is_elsewhere(t.key)) say(t, pb::CopiesChange::OUT, facts_.self);
+    if (is_elsewhere(t.key)) say(t, pb::CopiesChange::OUT, info_.self);
   return out;
 }
 

@@ -35,7 +35,7 @@ error error_in(const pb::Answer& a) {
   return make_error(static_cast<errc>(a.error()), a.message(), a.hint());
 }
 
-net::authority newest_of(const state::rights_view& known) {
+net::authority newest_of(const state::permissions_view& known) {
   net::authority out;
   known.authorities.for_each([&](const state::authority_table::item& i) {
     out.key = i.message->key();
@@ -44,7 +44,7 @@ net::authority newest_of(const state::rights_view& known) {
   return out;
 }
 
-pb::Command set_as_next(const state::rights_view& known, const net::authority& next) {
+pb::Command set_as_next(const state::permissions_view& known, const net::authority& next) {
   pb::Command c;
   auto& row = *c.mutable_authority_set()->mutable_authority();
   row.set_name(state::next_authority(known.authorities));
@@ -93,25 +93,25 @@ tl::expected<unique_fd, error> dial_back(const std::string& address, const pb::N
 }
 
 /// A claim of its id would cut it off at once, and the others may have no majority without it.
-bool runs_as_member(const shared_facts& facts, const state::rights_view& known, node_id id) {
+bool runs_as_member(const shared_info& info, const state::permissions_view& known, node_id id) {
   const auto* row = known.nodes->find(id);
-  const auto links = facts.links.load();
-  if (row == nullptr || row->facts->removed() || !links) return false;
-  return id == facts.self || std::ranges::any_of(links->links, [id](const auto& l) {
+  const auto links = info.links.load();
+  if (row == nullptr || row->info->removed() || !links) return false;
+  return id == info.self || std::ranges::any_of(links->links, [id](const auto& l) {
            return l.node == id && l.connected && !l.silent;
          });
 }
 
 }  // namespace
 
-host_keeper::host_keeper(caf::actor_config& config, const links& to, const shared_facts& facts)
+host_keeper::host_keeper(caf::actor_config& config, const links& to, const shared_info& info)
     : hosts_actor::base(config),
       to_(to),
-      facts_(facts),
-      is_own_(facts.tls && facts.tls->files().of_cluster),
-      folder_(facts.data_dir),
-      encodes_(facts.registry->counter<metrics::metric::raft_command_encodes>()),
-      invitation_(is_own_ ? folder_.invitation() : "") {
+      info_(info),
+      is_own_(info.tls && info.tls->files().of_cluster),
+      directory_(info.data_dir),
+      encodes_(info.registry->counter<metrics::metric::raft_command_encodes>()),
+      invitation_(is_own_ ? directory_.invitation() : "") {
   set_exception_handler(must_not_throw("hosts"));
 }
 
@@ -127,12 +127,12 @@ void host_keeper::asked(const local_query& l) {
   if (l.from.is_late(net::monotonic_ns())) return;
   pb::Query q;
   CHECK(parse(q, l.query->body()));  // it was when it came
-  const auto known = facts_.rights.load();
+  const auto known = info_.permissions.load();
   std::optional<error> why;
   if (!is_own_)
     why = make_error(errc::invalid_state, "this cluster has no authority of its own",
                      "`blixard init` makes a cluster that has one");
-  else if (!known || known->authorities.empty() || known->nodes->find(facts_.self) == nullptr)
+  else if (!known || known->authorities.empty() || known->nodes->find(info_.self) == nullptr)
     why = make_error(errc::unavailable, "this node has not caught up with the cluster",
                      "try again, or ask another node");
   else if (q.has_rekey())
@@ -151,9 +151,9 @@ void host_keeper::tick() {
   if (!is_own_) return;
   look_at_newcomers(0);
   const bool is_due = net::monotonic_ns() >= rests_until_ns_;
-  if (is_due && facts_.witness) ask_a_member();
+  if (is_due && info_.witness) ask_a_member();
   // Until this life of the node is registered, its state may be older than DIR/tls.
-  if (is_due && facts_.registered.load(std::memory_order_acquire)) follow_state();
+  if (is_due && info_.registered.load(std::memory_order_acquire)) follow_state();
   follow_certificate();
 }
 
@@ -161,8 +161,8 @@ void host_keeper::tick() {
 
 std::optional<error> host_keeper::take_newcomer(const origin& from, const pb::Query& q) {
   const auto& wanted = q.host_certificate();
-  const auto known = facts_.rights.load();
-  if (auto why = why_not_its_clock(wanted.now_ms(), facts_.self)) return why;
+  const auto known = info_.permissions.load();
+  if (auto why = why_not_its_clock(wanted.now_ms(), info_.self)) return why;
   pb::HostClaim claim;
   claim.set_token(q.who().token());
   claim.set_key(net::hash_of_key(wanted.public_key()));
@@ -171,21 +171,21 @@ std::optional<error> host_keeper::take_newcomer(const origin& from, const pb::Qu
   if (auto why = state::why_not_claimed(*known, claim, unix_time_ms())) return why;
   const auto& invitation = *known->tokens.find(std::string_view{claim.token()})->message;
   const bool is_repeated = !invitation.key().empty();
-  if (const node_id id{invitation.host()}; !is_repeated && runs_as_member(facts_, *known, id))
+  if (const node_id id{invitation.host()}; !is_repeated && runs_as_member(info_, *known, id))
     return make_error(errc::conflict, "node " + to_string(id) + " is a member and is running",
                       "stop it first, or: cluster remove " + to_string(id));
   if (is_repeated || wanted.only_checks()) {
     admit(from, node_id{is_repeated ? invitation.host() : 0}, wanted.public_key());
     return std::nullopt;
   }
-  if (const auto trial = newest_of(*known).certify(facts_.self, wanted.public_key()); !trial)
-    return trial.error();
+  if (const auto dry_run = newest_of(*known).certify(info_.self, wanted.public_key()); !dry_run)
+    return dry_run.error();
   if (newcomers_.contains(claim.token()) || newcomers_.size() >= newcomers_max) {
     auto e = make_error(errc::overloaded, "this node is letting another host in", "try again");
     e.retry_after_ms = 200;
     return e;
   }
-  auto fd = dial_back(wanted.address(), *known->nodes->find(facts_.self)->facts);
+  auto fd = dial_back(wanted.address(), *known->nodes->find(info_.self)->info);
   if (!fd) return fd.error();
   newcomers_.emplace(q.who().token(), newcomer{from, std::move(claim), wanted.public_key(),
                                                std::move(*fd), net::monotonic_ns() + dial_back_ns});
@@ -201,7 +201,7 @@ void host_keeper::look_at_newcomers(int wait_ms) {
     if (!n.dialled || (!is_decided && net::monotonic_ns() < n.until_ns)) {
       ++it;
     } else if (const int why = is_decided ? net::connect_result(watched.fd) : ETIMEDOUT; why != 0) {
-      refuse(n.from, not_reached(facts_.self, n.claim.address(), system_text(why)));
+      refuse(n.from, not_reached(info_.self, n.claim.address(), system_text(why)));
       it = newcomers_.erase(it);
     } else {
       n.dialled.reset();
@@ -227,10 +227,10 @@ void host_keeper::claim(const newcomer& n) {
 
 /// `id` 0: it only hears which cluster this is.
 void host_keeper::admit(const origin& from, node_id id, const std::string& public_key) {
-  const auto known = facts_.rights.load();
+  const auto known = info_.permissions.load();
   pb::Answer a;
   auto& admission = *a.mutable_admission();
-  admission.set_cluster_id(facts_.cluster.value());
+  admission.set_cluster_id(info_.cluster.value());
   if (!id) return answer(from, std::move(a));
   const auto by = newest_of(*known);
   const auto certificate = by.certify(id, public_key);
@@ -238,11 +238,11 @@ void host_keeper::admit(const origin& from, node_id id, const std::string& publi
   admission.set_node(id.value());
   admission.set_certificate(*certificate);
   admission.set_authorities(by.chain);
-  admission.add_members(known->nodes->find(facts_.self)->facts->address());
+  admission.add_members(known->nodes->find(info_.self)->info->address());
   known->nodes->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
     // A witness never registers, so it is not among these.
-    if (n.id != facts_.self && n.id != id && state::is_healthy(*n.facts) && !n.facts->removed())
-      admission.add_members(n.facts->address());
+    if (n.id != info_.self && n.id != id && state::is_healthy(*n.info) && !n.info->removed())
+      admission.add_members(n.info->address());
     return static_cast<std::size_t>(admission.members_size()) < net::word::addresses_max;
   });
   answer(from, std::move(a));
@@ -253,7 +253,7 @@ void host_keeper::admit(const origin& from, node_id id, const std::string& publi
 std::optional<error> host_keeper::rekey(const origin& from) {
   if (rekeying_)
     return make_error(errc::conflict, "this node is making a new authority already", "try again");
-  const auto known = facts_.rights.load();
+  const auto known = info_.permissions.load();
   const auto next = newest_of(*known).next(net::new_key());
   if (!next) return next.error();
   rekeying_ = rekeying{from, net::authorities_in(next->chain).front(), 0};
@@ -265,22 +265,21 @@ std::optional<error> host_keeper::rekey(const origin& from) {
 }
 
 void host_keeper::follow_state() {
-  const auto known = facts_.rights.load();
-  if (!known || known->nodes->level < state::rights_level || !proposed_.empty()) return;
-  const auto raft = facts_.raft.load();
-  const bool is_alone = raft && raft->conf.voters == std::vector{facts_.self} &&
+  const auto known = info_.permissions.load();
+  if (!known || known->nodes->level < state::permissions_level || !proposed_.empty()) return;
+  const auto raft = info_.raft.load();
+  const bool is_alone = raft && raft->conf.voters == std::vector{info_.self} &&
                         raft->conf.learners.empty() && !raft->conf.joint();
-  if (known->authorities.empty() ||
-      (is_alone && known->noted_key(facts_.self) != facts_.tls->key()))
+  if (known->authorities.empty() || (is_alone && known->noted_key(info_.self) != info_.tls->key()))
     return propose_own_key(*known);
   if (const auto after = state::next_authority(known->authorities); after != adopted_) {
-    if (const auto kept = folder_.adopt(newest_of(*known), facts_.self); !kept)
+    if (const auto kept = directory_.adopt(newest_of(*known), info_.self); !kept)
       return worry("the cluster's newest authority cannot be kept: " + kept.error().message);
     adopted_ = after;
   }
   if (!invitation_.empty()) return propose_invitation();
   const auto now = net::monotonic_ns();
-  if (!facts_.flags->is_leader() || now - swept_ns_ < sweep_every_ns) return;
+  if (!info_.flags->is_leader() || now - swept_ns_ < sweep_every_ns) return;
   const auto ended = state::ended_claims(*known, unix_time_ms());
   if (ended.size() < 2) swept_ns_ = now;
   if (ended.empty()) return;
@@ -291,8 +290,8 @@ void host_keeper::follow_state() {
 
 /// After `init` and `restore`. A node that is alone may also have lost its files, and has nobody to
 /// invite it: then `init` has made new ones, and the authority of the state signs that one.
-void host_keeper::propose_own_key(const state::rights_view& known) {
-  auto own = folder_.signer();
+void host_keeper::propose_own_key(const state::permissions_view& known) {
+  auto own = directory_.signer();
   if (own && !known.authorities.empty()) {
     const auto former = newest_of(known);
     const bool is_known = has_authority(former.chain, net::authorities_in(own->chain).front());
@@ -300,8 +299,8 @@ void host_keeper::propose_own_key(const state::rights_view& known) {
   }
   if (!own) return worry("this node has no authority for its cluster: " + own.error().message);
   auto c = set_as_next(known, *own);
-  c.mutable_authority_set()->set_node(facts_.self.value());
-  c.mutable_authority_set()->set_key(facts_.tls->key());
+  c.mutable_authority_set()->set_node(info_.self.value());
+  c.mutable_authority_set()->set_key(info_.tls->key());
   c.mutable_authority_set()->set_locks(known.names.empty());  // those of a backup stay as they are
   propose(std::move(c), [this](const pb::Answer& a) {
     if (a.error() != 0) return worry("the cluster has not taken its authority: " + a.message());
@@ -316,14 +315,14 @@ void host_keeper::propose_invitation() {
   propose(std::move(c), [this](const pb::Answer& a) {
     if (a.error() != 0 && static_cast<errc>(a.error()) != errc::already_exists)
       return worry("the cluster has not taken its first invitation: " + a.message());
-    folder_.drop_invitation();
+    directory_.drop_invitation();
     invitation_.clear();
   });
 }
 
 void host_keeper::ask_a_member() {
-  const auto links = facts_.links.load();
-  const auto key = folder_.public_key();
+  const auto links = info_.links.load();
+  const auto key = directory_.public_key();
   if (!links || !key) return;
   std::vector<endpoint> members;
   for (const auto& l : links->links)
@@ -332,8 +331,8 @@ void host_keeper::ask_a_member() {
   if (members.empty()) return;
   rests_until_ns_ = net::monotonic_ns() + rest_ns;
   client::client member{{.addresses = {members[members_asked_++ % members.size()]},
-                         .cluster = facts_.cluster,
-                         .tls = facts_.tls}};
+                         .cluster = info_.cluster,
+                         .tls = info_.tls}};
   pb::Query q;
   q.mutable_host_certificate()->set_public_key(*key);
   pb::Answer a;
@@ -344,18 +343,18 @@ void host_keeper::ask_a_member() {
   while (member.outstanding() > 0) member.poll(static_cast<int>(question_ms));
   // Only forwards: that member may be behind.
   const auto theirs = net::authorities_in(a.admission().authorities());
-  if (theirs.empty() || theirs.front() == facts_.tls->authority() ||
-      !has_authority(a.admission().authorities(), facts_.tls->authority()))
+  if (theirs.empty() || theirs.front() == info_.tls->authority() ||
+      !has_authority(a.admission().authorities(), info_.tls->authority()))
     return;
-  if (const auto kept = folder_.take(a.admission().certificate()); !kept)
+  if (const auto kept = directory_.take(a.admission().certificate()); !kept)
     worry("this node's new certificate cannot be kept: " + kept.error().message);
 }
 
 /// The transport reads the files anew by itself. A word that is made after `cluster rekey` has
 /// ended names the new authority.
 void host_keeper::follow_certificate() {
-  const auto in_use = facts_.tls->authority();
-  if (in_use != shown_ && folder_.trust_newest()) shown_ = in_use;
+  const auto in_use = info_.tls->authority();
+  if (in_use != shown_ && directory_.trust_newest()) shown_ = in_use;
   if (!rekeying_ || rekeying_->until_ns == 0) return;
   if (in_use != rekeying_->authority && net::monotonic_ns() < rekeying_->until_ns) return;
   pb::Answer a;
@@ -382,12 +381,12 @@ void host_keeper::heard(const local_answer& a) {
 }
 
 void host_keeper::answer(const origin& to, pb::Answer a) {
-  a.set_node(facts_.self.value());
+  a.set_node(info_.self.value());
   send(to_.router, answers{{{to, answer_frame(to.request, a)}}});
 }
 
 void host_keeper::refuse(const origin& to, const error& why) {
-  send(to_.router, answers{{{to, error_answer(to.request, why, facts_.self)}}});
+  send(to_.router, answers{{{to, error_answer(to.request, why, info_.self)}}});
 }
 
 void host_keeper::worry(const std::string& why) {

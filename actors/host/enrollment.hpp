@@ -31,7 +31,7 @@ class host_keeper final : public hosts_actor::base {
   /// A host whose clock is further from this node's is refused.
   static constexpr std::int64_t clock_off_max_ms = 10 * 60'000;
 
-  host_keeper(caf::actor_config& config, const links& to, const shared_facts& facts);
+  host_keeper(caf::actor_config& config, const links& to, const shared_info& info);
 
   behavior_type make_behavior() override;
 
@@ -61,7 +61,7 @@ class host_keeper final : public hosts_actor::base {
 
   [[nodiscard]] std::optional<error> rekey(const origin& from);
   void follow_state();
-  void propose_own_key(const state::rights_view& known);
+  void propose_own_key(const state::permissions_view& known);
   void propose_invitation();
   void ask_a_member();
   void follow_certificate();
@@ -72,9 +72,9 @@ class host_keeper final : public hosts_actor::base {
   void worry(const std::string& why);
 
   const links& to_;
-  const shared_facts& facts_;
+  const shared_info& info_;
   const bool is_own_;  // the cluster signs its nodes' certificates itself
-  const net::tls_folder folder_;
+  const net::tls_directory directory_;
   metrics::counter encodes_;
   request_id last_request_;
   std::map<request_id, heard_fn> proposed_;

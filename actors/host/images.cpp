@@ -19,10 +19,10 @@ namespace {
 constexpr std::uint64_t look_every_ns = 1'000'000'000;
 constexpr std::uint32_t deadline_ms = 5000;
 /// Of pieces of files, as nodes ask for them and as many as they have under way, and as others do.
-constexpr routing::buffer_classes piece_buffers{
+constexpr routing::buffer_classes chunk_buffers{
     {{4 * limits::KiB, 0, 4},
-     {images::piece_head_max + images::fetched_bytes, 0, images::fetched_at_once},
-     {images::piece_head_max + images::piece_bytes, 0, 2}}};
+     {images::chunk_head_max + images::fetched_bytes, 0, images::fetched_at_once},
+     {images::chunk_head_max + images::chunk_bytes, 0, 2}}};
 
 pb::Answer answer_in(const local_answer& a) {
   pb::Answer result;
@@ -43,14 +43,14 @@ void look_up(const links& to, const pb::Query& q, std::function<void(const pb::A
                                           caf::actor_cast<caf::strong_actor_ptr>(hears)});
 }
 
-image_manager::image_manager(caf::actor_config& config, const links& to, shared_facts& facts,
-                             images::stock& stock)
+image_manager::image_manager(caf::actor_config& config, const links& to, shared_info& info,
+                             images::image_store& image_store)
     : images_actor::base(config),
       to_(to),
-      facts_(facts),
-      stock_(stock),
-      pieces_(piece_buffers),
-      encodes_(facts.registry->counter<metrics::metric::raft_command_encodes>()) {
+      info_(info),
+      store_(image_store),
+      chunks_(chunk_buffers),
+      encodes_(info.registry->counter<metrics::metric::raft_command_encodes>()) {
   set_exception_handler(must_not_throw("images"));
 }
 
@@ -67,20 +67,20 @@ void image_manager::answer(const local_query& q) {
   if (q.from.is_late(net::monotonic_ns())) return;
   pb::Query query;
   CHECK(parse(query, q.query->body()));  // it was when it came
-  const auto known = facts_.rights.load();
-  const auto has = known ? known->of(query.who()) : state::rights{};
-  if (!stock_.is_open_to(query, [&](std::string_view tenant) { return has.changes(tenant); })) {
+  const auto known = info_.permissions.load();
+  const auto has = known ? known->of(query.who()) : state::permissions{};
+  if (!store_.is_open_to(query, [&](std::string_view tenant) { return has.changes(tenant); })) {
     const auto why = make_error(
         errc::permission_denied,
         state::name_of(query.who()) + " is no operator of the tenant that this work is for",
         "see `whoami`");
-    send(to_.router, answers{{{q.from, error_answer(q.from.request, why, facts_.self)}}});
+    send(to_.router, answers{{{q.from, error_answer(q.from.request, why, info_.self)}}});
     return;
   }
   if (query.has_file_read()) {
-    const auto bytes = std::min<std::size_t>(query.file_read().bytes(), images::piece_bytes);
-    auto piece = stock_.read(query.file_read(), pieces_.acquire(images::piece_head_max + bytes));
-    stock_.was_read(query.file_read());
+    const auto bytes = std::min<std::size_t>(query.file_read().bytes(), images::chunk_bytes);
+    auto piece = store_.read(query.file_read(), chunks_.acquire(images::chunk_head_max + bytes));
+    store_.was_read(query.file_read());
     send(to_.router, answers{{{q.from, frame::make({.kind = frame_kind::answer,
                                                     .cls = priority::normal,
                                                     .request = q.from.request},
@@ -88,8 +88,8 @@ void image_manager::answer(const local_query& q) {
     return;
   }
   open_tasks();
-  auto a = stock_.answer(query);
-  a.set_node(facts_.self.value());
+  auto a = store_.answer(query);
+  a.set_node(info_.self.value());
   send(to_.router, answers{{{q.from, answer_frame(q.from.request, a)}}});
   if (query.has_job_start()) tell_of_tasks();  // a short job waits for the answer
 }
@@ -105,7 +105,7 @@ request_id image_manager::ask(frame_kind kind, slice body) {
 }
 
 void image_manager::propose(const image_command& c) {
-  if (facts_.level.load(std::memory_order_relaxed) == 0) {
+  if (info_.level.load(std::memory_order_relaxed) == 0) {
     pb::Answer unknown;
     unknown.set_error(static_cast<std::uint32_t>(errc::unsupported));
     unknown.set_message("some members run an older version, which does not support images");
@@ -130,55 +130,56 @@ void image_manager::heard(const local_answer& a) {
 void image_manager::tick() {
   const auto now = net::monotonic_ns();
   const bool due = now - looked_ns_ >= look_every_ns;
-  if (!facts_.witness && !looking_ && (due || stock_.is_curious())) look();
+  if (!info_.witness && !looking_ && (due || store_.is_curious())) look();
   const bool was_answered = proposed_.empty();
   open_tasks();
   tell_of_tasks();
   look_at_tasks();
   if (!due) return;
   looked_ns_ = now;
-  stock_.tick();
-  if (!facts_.registered.load(std::memory_order_acquire) || !was_answered) return;
-  if (auto news = stock_.news(); news && pace_.admits(*news, now))
-    propose({std::make_shared<const pb::Command>(std::move(*news)), nullptr});
+  store_.tick();
+  if (!info_.registered.load(std::memory_order_acquire) || !was_answered) return;
+  if (auto updates = store_.updates(); updates && pace_.admits(*updates, now))
+    propose({std::make_shared<const pb::Command>(std::move(*updates)), nullptr});
 }
 
 void image_manager::open_tasks() {
-  if (facts_.level.load(std::memory_order_relaxed) >= state::tasks_level) stock_.tasks().open();
+  if (info_.level.load(std::memory_order_relaxed) >= state::tasks_level) store_.tasks().open();
 }
 
 void image_manager::tell_of_tasks() {
-  auto& board = stock_.tasks();
+  auto& board = store_.tasks();
   if (incarnation_ == 0) return;
-  const auto due = [this](images::own_tasks& all) {
+  const auto due = [this](images::local_tasks& all) {
     return all.due(incarnation_, net::monotonic_ns());
   };
   for (const auto& word : board.with(due))
     propose(
         {std::make_shared<const pb::Command>(word.command), [&board, word](const pb::Answer& a) {
-           board.with([&](images::own_tasks& all) { all.answered(word, a, net::monotonic_ns()); });
+           board.with(
+               [&](images::local_tasks& all) { all.answered(word, a, net::monotonic_ns()); });
          }});
 }
 
 void image_manager::look_at_tasks() {
-  const auto is_curious = [](const images::own_tasks& all) { return all.is_curious(); };
-  if (looks_at_tasks_ || !stock_.tasks().with(is_curious)) return;
+  const auto is_curious = [](const images::local_tasks& all) { return all.is_curious(); };
+  if (looks_at_tasks_ || !store_.tasks().with(is_curious)) return;
   looks_at_tasks_ = true;
   pb::Query q;
   q.set_stale(true);
-  q.mutable_task_list()->set_node(facts_.self.value());
+  q.mutable_task_list()->set_node(info_.self.value());
   q.mutable_task_list()->set_only_jobs(true);
   proposed_[ask(frame_kind::local, to_slice(q))] = [this](const pb::Answer& a) {
     looks_at_tasks_ = false;
     if (a.error() != 0) return;
-    stock_.tasks().with(
-        [&](images::own_tasks& all) { all.learn(log_index{a.index()}, a.tasks()); });
+    store_.tasks().with(
+        [&](images::local_tasks& all) { all.learn(log_index{a.index()}, a.tasks()); });
   };
 }
 
 void image_manager::look() {
-  const auto applied = facts_.flags->state().applied;
-  const bool registered = facts_.registered.load(std::memory_order_acquire);
+  const auto applied = info_.flags->state().applied;
+  const bool registered = info_.registered.load(std::memory_order_acquire);
   if (applied == seen_ && registered == was_registered_) return;
   seen_ = applied;
   was_registered_ = registered;
@@ -208,8 +209,8 @@ void image_manager::take_page(const pb::Answer& page) {
   } else {
     nodes_.insert(nodes_.end(), page.nodes().nodes().begin(), page.nodes().nodes().end());
     for (const auto& node : page.nodes().nodes())
-      if (node.id() == facts_.self.value()) incarnation_ = was_registered_ ? node.incarnation() : 0;
-    if (page.nodes().next() == 0) return stock_.learn(images_, nodes_, was_registered_);
+      if (node.id() == info_.self.value()) incarnation_ = was_registered_ ? node.incarnation() : 0;
+    if (page.nodes().next() == 0) return store_.learn(images_, nodes_, was_registered_);
     q.mutable_node_list()->set_after(page.nodes().next());
   }
   looking_ = ask(frame_kind::local, to_slice(q));

@@ -27,8 +27,8 @@ void look_up(const links& to, const pb::Query& q, std::function<void(const pb::A
 
 class image_manager final : public images_actor::base {
  public:
-  image_manager(caf::actor_config& config, const links& to, shared_facts& facts,
-                images::stock& stock);
+  image_manager(caf::actor_config& config, const links& to, shared_info& info,
+                images::image_store& image_store);
 
   behavior_type make_behavior() override;
 
@@ -45,13 +45,13 @@ class image_manager final : public images_actor::base {
   [[nodiscard]] request_id ask(frame_kind kind, slice body);
 
   const links& to_;
-  shared_facts& facts_;
-  images::stock& stock_;
-  routing::buffer_pool pieces_;
+  shared_info& info_;
+  images::image_store& store_;
+  routing::buffer_pool chunks_;
   metrics::counter encodes_;
   request_id last_request_;
   std::map<request_id, std::function<void(const pb::Answer&)>> proposed_;
-  consensus::entry_pace pace_;  // of what it says by itself
+  consensus::proposal_throttle pace_;  // of what it says by itself
 
   request_id looking_;  // the page that is asked for; 0: none
   std::uint64_t looked_ns_ = 0;

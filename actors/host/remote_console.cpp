@@ -32,7 +32,7 @@ std::vector<std::string> with_former_lines(std::vector<std::string> own,
   return own;
 }
 
-former_console::former_console(caf::actor_config& config, const links& to, node_id there,
+remote_console::remote_console(caf::actor_config& config, const links& to, node_id there,
                                pb::VmLogs wanted, hearer then)
     : caf::event_based_actor(config),
       to_(to),
@@ -42,7 +42,7 @@ former_console::former_console(caf::actor_config& config, const links& to, node_
   set_exception_handler(must_not_throw("asking for a console"));
 }
 
-caf::behavior former_console::make_behavior() {
+caf::behavior remote_console::make_behavior() {
   pb::Query q;
   *q.mutable_vm_left_logs() = wanted_;
   post(to_.router, local_request{frame::make({.kind = frame_kind::local,
@@ -59,7 +59,7 @@ caf::behavior former_console::make_behavior() {
   }};
 }
 
-std::vector<std::string> former_console::last_of(const pb::TextLines& lines) {
+std::vector<std::string> remote_console::last_of(const pb::TextLines& lines) {
   std::vector<std::string> out;
   std::size_t bytes = 0;
   for (auto line = lines.lines().rbegin(); line != lines.lines().rend(); ++line) {

@@ -22,12 +22,12 @@ inline constexpr std::uint32_t usual_log_lines = 100;
                                                          const std::vector<std::string>& former,
                                                          std::size_t wanted);
 
-class former_console final : public caf::event_based_actor {
+class remote_console final : public caf::event_based_actor {
  public:
   /// Hears the lines, the oldest first; none: that node has nothing, or does not answer.
   using hearer = std::function<void(std::vector<std::string>)>;
 
-  former_console(caf::actor_config& config, const links& to, node_id there, pb::VmLogs wanted,
+  remote_console(caf::actor_config& config, const links& to, node_id there, pb::VmLogs wanted,
                  hearer then);
 
   caf::behavior make_behavior() override;

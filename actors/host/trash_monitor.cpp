@@ -14,25 +14,25 @@
 
 namespace blixard::actors {
 
-kept_data::kept_data(const shared_facts& facts, vm::supervisor& supervisor)
-    : facts_(facts),
+trash_monitor::trash_monitor(const shared_info& info, vm::supervisor& supervisor)
+    : info_(info),
       supervisor_(supervisor),
-      verifications_(facts.registry->counter<metrics::metric::vm_verifications>()),
-      copies_differing_(facts.registry->gauge<metrics::metric::vm_copies_differing>()),
-      trash_bytes_(facts.registry->gauge<metrics::metric::vm_trash>()),
-      moves_arrived_(facts.registry->counter<metrics::metric::vm_moves_arrived>()),
-      moves_failed_(facts.registry->counter<metrics::metric::vm_moves_failed>()),
-      standstill_(facts.registry->histogram<metrics::metric::vm_move_standstill>()) {}
+      verifications_(info.registry->counter<metrics::metric::vm_verifications>()),
+      copies_differing_(info.registry->gauge<metrics::metric::vm_copies_differing>()),
+      trash_bytes_(info.registry->gauge<metrics::metric::vm_trash>()),
+      moves_arrived_(info.registry->counter<metrics::metric::vm_moves_arrived>()),
+      moves_failed_(info.registry->counter<metrics::metric::vm_moves_failed>()),
+      pause_(info.registry->histogram<metrics::metric::vm_migration_downtime>()) {}
 
-void kept_data::node_is(const pb::Node& node) {
+void trash_monitor::node_is(const pb::Node& node) {
   const auto text = [this](const std::string& id) {
-    return id.empty() ? id : uuid_text(state::id_of_removal(id, facts_.cluster));
+    return id.empty() ? id : uuid_text(state::id_of_removal(id, info_.cluster));
   };
   std::vector<vm::trashed_files> all;
   all.reserve(static_cast<std::size_t>(node.trash_size()));
   for (const auto& files : node.trash()) {
     vm::trashed_files one{
-        .key = files.key(), .vm = vm_id{files.vm()}, .folder = text(files.folder())};
+        .key = files.key(), .vm = vm_id{files.vm()}, .directory = text(files.folder())};
     for (const auto& id : files.disks()) one.disks.push_back(text(id));
     for (const auto& id : files.needed()) one.needed.push_back(text(id));
     all.push_back(std::move(one));
@@ -42,7 +42,7 @@ void kept_data::node_is(const pb::Node& node) {
 }
 
 /// By the node that has the VM when its move has ended.
-void kept_data::count_move(vm_id id, const pb::Vm* vm) {
+void trash_monitor::count_move(vm_id id, const pb::Vm* vm) {
   const auto was = moving_.extract(id);
   if (vm == nullptr) return;
   if (vm->has_arrival())
@@ -52,10 +52,10 @@ void kept_data::count_move(vm_id id, const pb::Vm* vm) {
   if (was.empty() || was.mapped() != vm->moved().index()) return;
   if (vm->moved().outcome() != pb::Moved::ARRIVED) return moves_failed_.add();
   moves_arrived_.add();
-  standstill_.observe(vm->moved().still_ms() * 1'000'000);
+  pause_.observe(vm->moved().still_ms() * 1'000'000);
 }
 
-void kept_data::vm_is(vm_id id, const pb::Vm* vm) {
+void trash_monitor::vm_is(vm_id id, const pb::Vm* vm) {
   count_move(id, vm);
   const auto was = verifying_.extract(id);
   if (vm != nullptr && !was.empty() && was.mapped() == vm->verified().id()) verifications_.add();
@@ -67,14 +67,15 @@ void kept_data::vm_is(vm_id id, const pb::Vm* vm) {
   copies_differing_.set(differing_.size());
 }
 
-void kept_data::forget_vms() {
+void trash_monitor::forget_vms() {
   verifying_.clear();
   moving_.clear();
   differing_.clear();
   copies_differing_.set(differing_.size());
 }
 
-void kept_data::add_news(const vm::kept_files& found, const pb::Node& node, pb::NodeFiles& to) {
+void trash_monitor::add_updates(const vm::kept_files& found, const pb::Node& node,
+                                pb::NodeFiles& to) {
   std::map<std::string_view, const vm::trash_seen*> by_key;
   for (const auto& one : found.trash) by_key[one.key] = &one;
   for (const auto& known : node.trash()) {
@@ -82,17 +83,17 @@ void kept_data::add_news(const vm::kept_files& found, const pb::Node& node, pb::
     if (it == by_key.end()) continue;
     const auto seen = it->second->whole ? pb::TrashedFiles::THERE : pb::TrashedFiles::MISSING;
     if (seen == known.seen() && it->second->bytes == known.bytes()) continue;
-    auto& news = *to.add_trash();
-    news.set_key(known.key());
-    news.set_seen(seen);
-    news.set_bytes(it->second->bytes);
+    auto& updates = *to.add_trash();
+    updates.set_key(known.key());
+    updates.set_seen(seen);
+    updates.set_bytes(it->second->bytes);
   }
 }
 
 /// One at a time: the next one only when the files of the last one are gone, and that was too
 /// little.
-std::optional<pb::Command> kept_data::room_wanted(const vm::kept_files& found,
-                                                  const pb::Node& node) {
+std::optional<pb::Command> trash_monitor::room_wanted(const vm::kept_files& found,
+                                                      const pb::Node& node) {
   if (!found.needs_room || !node.removals().empty()) return std::nullopt;
   const auto* oldest = first_to_go(node);
   const bool is_current = std::ranges::equal(found.trash, node.trash(), {}, &vm::trash_seen::key,

@@ -18,9 +18,9 @@
 
 namespace blixard::actors {
 
-class kept_data {
+class trash_monitor {
  public:
-  kept_data(const shared_facts& facts, vm::supervisor& supervisor);
+  trash_monitor(const shared_info& info, vm::supervisor& supervisor);
 
   /// This node, as the cluster knows it by now.
   void node_is(const pb::Node& node);
@@ -30,7 +30,7 @@ class kept_data {
   void forget_vms();
 
   /// Adds what was found of the trash, where `node` says something else.
-  static void add_news(const vm::kept_files& found, const pb::Node& node, pb::NodeFiles& to);
+  static void add_updates(const vm::kept_files& found, const pb::Node& node, pb::NodeFiles& to);
   /// What is to be proposed for room.
   [[nodiscard]] static std::optional<pb::Command> room_wanted(const vm::kept_files& found,
                                                               const pb::Node& node);
@@ -38,7 +38,7 @@ class kept_data {
  private:
   void count_move(vm_id id, const pb::Vm* vm);
 
-  const shared_facts& facts_;
+  const shared_info& info_;
   vm::supervisor& supervisor_;
   std::map<vm_id, std::uint64_t> verifying_;  // pb::Verifying.id
   std::set<vm_id> differing_;
@@ -48,7 +48,7 @@ class kept_data {
   metrics::gauge trash_bytes_;
   metrics::counter moves_arrived_;
   metrics::counter moves_failed_;
-  metrics::histogram standstill_;
+  metrics::histogram pause_;
 };
 
 }  // namespace blixard::actors

@@ -33,25 +33,25 @@ constexpr std::uint64_t host_again_ns = 2'000'000'000;
 
 }  // namespace
 
-vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_facts& facts,
+vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_info& info,
                        vm::supervisor& supervisor, vm::lease_page lease)
     : vm_actor::base(config),
       to_(to),
-      facts_(facts),
+      info_(info),
       supervisor_(supervisor),
       lease_(std::move(lease)),
       own_({.usual_ns = to_ns(limits::lease_duration),
             .renew_ns = to_ns(limits::lease_renew_every)}),
-      consoles_(to, facts, supervisor),
-      resting_(facts, supervisor),
-      kept_(facts, supervisor),
-      encodes_(facts.registry->counter<metric::raft_command_encodes>()),
-      lease_remaining_(facts.registry->gauge<metric::vm_lease_remaining>()),
-      unwell_count_(facts.registry->gauge<metric::vm_unwell>()),
-      suspended_count_(facts.registry->gauge<metric::vm_suspended>()),
-      suspended_bytes_(facts.registry->gauge<metric::vm_suspended_bytes>()) {
+      consoles_(to, info, supervisor),
+      detached_(info, supervisor),
+      kept_(info, supervisor),
+      encodes_(info.registry->counter<metric::raft_command_encodes>()),
+      lease_remaining_(info.registry->gauge<metric::vm_lease_remaining>()),
+      unhealthy_count_(info.registry->gauge<metric::vm_unhealthy>()),
+      suspended_count_(info.registry->gauge<metric::vm_suspended>()),
+      suspended_bytes_(info.registry->gauge<metric::vm_suspended_bytes>()) {
   set_exception_handler(must_not_throw("vm"));
-  auto& r = *facts.registry;
+  auto& r = *info.registry;
   for (int p = 0; p < pb::Phase_ARRAYSIZE; ++p)
     by_phase_.push_back(r.gauge<metric::vm_local>(static_cast<pb::Phase>(p)));
   for (unsigned o = 0; o <= static_cast<unsigned>(vm_operation::adopt); ++o) {
@@ -82,7 +82,7 @@ vm_manager::behavior_type vm_manager::make_behavior() {
       [this](const vm_sync& all) { sync(all); },
       [this](const vm_observed& o) { observe(o); },
       [this](const copies_wished& w) { carry(w); },
-      [this](const disk_copied& d) { resting_.tried(d.what, d.unfit); },
+      [this](const disk_copied& d) { detached_.tried(d.what, d.unfit); },
       [this](const logs_request& r) { logs(r); },
       [this](const console_request& r) {
         consoles_.take(r);
@@ -109,10 +109,10 @@ void vm_manager::want(const std::shared_ptr<const pb::Vm>& vm) {
   if (is_copied(*vm))
     for (const auto& copy : vm->disks(0).copies()) others.push_back(copy.node());
   if (vm->move_to() != 0) others.push_back(vm->move_to());
-  copies::node_addresses where;
+  replication::node_addresses where;
   for (const auto node : others)
     if (const auto* n = nodes_ ? nodes_->find(node_id{node}) : nullptr)
-      where[n->id] = n->facts->address();
+      where[n->id] = n->info->address();
   copied_.erase(id);
   if (!others.empty()) copied_[id] = vm;
   if (assigned_.contains(id))
@@ -132,7 +132,7 @@ void vm_manager::learn_addresses(std::shared_ptr<const state::inventory> nodes) 
 /// Its disks that are here though it is not.
 std::set<std::string> vm_manager::copies_of(const pb::Vm* vm) const {
   std::set<std::string> ids;
-  if (vm == nullptr || vm->node() == facts_.self.value() || copy_on(*vm, facts_.self) == nullptr)
+  if (vm == nullptr || vm->node() == info_.self.value() || copy_on(*vm, info_.self) == nullptr)
     return ids;
   for (const auto& disk : vm->disks()) ids.insert(uuid_text(disk.id()));
   return ids;
@@ -141,7 +141,7 @@ std::set<std::string> vm_manager::copies_of(const pb::Vm* vm) const {
 void vm_manager::update(const vm_update& u) {
   if (u.nodes) own_.usual_is(u.usual_lease_s * ns_per_s);
   learn_addresses(u.nodes);
-  resting_.update(u);
+  detached_.update(u);
   if (u.node) kept_.node_is(*u.node);  // first: what goes to the trash is never set aside
   for (const auto& one : u.list) {
     const vm_id id{one.id};
@@ -158,7 +158,7 @@ void vm_manager::update(const vm_update& u) {
       supervisor_.forget(id);
       unacknowledged_.erase(id);
     }
-    if (one.vm && comes_to(*one.vm, facts_.self))
+    if (one.vm && comes_to(*one.vm, info_.self))
       want(one.vm);
     else if (was_known)
       supervisor_.expect(id, nullptr);
@@ -170,7 +170,7 @@ void vm_manager::sync(const vm_sync& all) {
   assigned_.clear();
   copied_.clear();
   supervisor_.copies_are({});  // an update with them comes next
-  resting_.clear();
+  detached_.clear();
   kept_.forget_vms();
   if (all.node) kept_.node_is(*all.node);
   for (const auto& vm : all.list) kept_.vm_is(vm_id{vm->id()}, vm.get());
@@ -178,8 +178,8 @@ void vm_manager::sync(const vm_sync& all) {
   for (const auto& vm : all.list) assigned_.insert(vm_id{vm->id()});
   const auto found = supervisor_.held();
   // Nothing is taken from a life that was not declared down.
-  const bool same_life = own_.incarnation() == all.incarnation && !own_.has_strangers();
-  const bool still_runs = same_life || found.empty() || lease_.valid_at(vm::boottime_ns());
+  const bool same_incarnation = own_.incarnation() == all.incarnation && !own_.has_strangers();
+  const bool still_runs = same_incarnation || found.empty() || lease_.valid_at(vm::boottime_ns());
   vm::supervisor::placements own;
   for (const auto& vm : all.list) own[vm_id{vm->id()}] = vm->placed_index();
   supervisor_.retain(std::move(own), !still_runs);
@@ -207,7 +207,7 @@ void vm_manager::carry(const copies_wished& w) {
   if (own_.incarnation() == 0 || !assigned_.contains(w.vm)) return;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
-  *c.mutable_copies_change() = copies::change_of(w.wish, w.vm, facts_.self);
+  *c.mutable_copies_change() = replication::change_of(w.wish, w.vm, info_.self);
   say(c);
 }
 
@@ -216,7 +216,7 @@ void vm_manager::report() {
   pb::Command c;
   c.set_time_ms(unix_time_ms());
   auto& list = *c.mutable_vm_report();
-  list.set_node(facts_.self.value());
+  list.set_node(info_.self.value());
   const auto now = net::monotonic_ns();
   for (auto it = unacknowledged_.begin();
        it != unacknowledged_.end() && in_flight_.size() < reports_per_command;) {
@@ -261,7 +261,7 @@ void vm_manager::acknowledged(const local_answer& a) {
 void vm_manager::take_removals(const pb::Node& node) {
   std::map<std::string, std::string> now;
   for (const auto& removal : node.removals())
-    if (auto id = state::id_of_removal(removal, facts_.cluster); !id.empty())
+    if (auto id = state::id_of_removal(removal, info_.cluster); !id.empty())
       now.emplace(std::move(id), removal);
   if (now == removals_) return;
   removals_ = std::move(now);
@@ -275,13 +275,13 @@ void vm_manager::take_removals(const pb::Node& node) {
 void vm_manager::report_files() {
   const auto files = supervisor_.kept();
   const auto now = net::monotonic_ns();
-  if (!files || !node_ || facts_.level.load(std::memory_order_relaxed) == 0 ||
+  if (!files || !node_ || info_.level.load(std::memory_order_relaxed) == 0 ||
       (files_sent_ns_ != 0 && now - files_sent_ns_ < files_again_ns))
     return;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
   auto& told = *c.mutable_node_files();
-  told.set_node(facts_.self.value());
+  told.set_node(info_.self.value());
   told.set_incarnation(own_.incarnation());
   for (const auto& kept : files->list) *told.add_kept() = kept;
   for (const auto& id : files->removed)
@@ -289,8 +289,8 @@ void vm_manager::report_files() {
   const auto same = [](const pb::KeptFiles& a, const pb::KeptFiles& b) {
     return a.SerializeAsString() == b.SerializeAsString();
   };
-  kept_data::add_news(*files, *node_, told);
-  if (const auto room = kept_data::room_wanted(*files, *node_)) {
+  trash_monitor::add_updates(*files, *node_, told);
+  if (const auto room = trash_monitor::room_wanted(*files, *node_)) {
     files_sent_ns_ = now;
     say(*room);
   }
@@ -306,10 +306,10 @@ void vm_manager::look_at_host() {
   const auto now = net::monotonic_ns();
   if (now - host_seen_ns_ < host_again_ns) return;
   host_seen_ns_ = now;
-  facts_.has_guest.store(vm::default_guest().has_value(), std::memory_order_relaxed);
-  if (facts_.data_dir.empty()) return;
-  const auto before = facts_.room.load(std::memory_order_relaxed);
-  facts_.room.store(storage::look_at_room(facts_.data_dir, before), std::memory_order_relaxed);
+  info_.has_guest.store(vm::default_guest().has_value(), std::memory_order_relaxed);
+  if (info_.data_dir.empty()) return;
+  const auto before = info_.room.load(std::memory_order_relaxed);
+  info_.room.store(storage::look_at_room(info_.data_dir, before), std::memory_order_relaxed);
 }
 
 void vm_manager::account(const std::shared_ptr<const pb::VmReport_One>& seen) {
@@ -329,11 +329,11 @@ void vm_manager::account(const std::shared_ptr<const pb::VmReport_One>& seen) {
   for (std::size_t i = 0; i < counts.size(); ++i) by_phase_[i].set(counts[i]);
   // Also while it is restarted here.
   if (r.health() == pb::HEALTH_UNWELL)
-    unwell_.insert(id);
+    unhealthy_.insert(id);
   else if (r.gone() || r.phase() == pb::PHASE_STOPPED ||
            (r.phase() == pb::PHASE_RUNNING && r.health() != pb::HEALTH_STARTING))
-    unwell_.erase(id);
-  unwell_count_.set(unwell_.size());
+    unhealthy_.erase(id);
+  unhealthy_count_.set(unhealthy_.size());
   if (r.memory().step() == pb::MemoryReport::SAVED)
     suspended_[id] = r.memory().bytes();
   else if (suspended_.erase(id) == 0)
@@ -348,8 +348,8 @@ void vm_manager::logs(const logs_request& r) {
   if (r.from.is_late(net::monotonic_ns())) return;
   pb::Answer a;
   a.set_index(r.index.value());
-  a.set_term(facts_.flags->term().value());
-  a.set_node(facts_.self.value());
+  a.set_term(info_.flags->term().value());
+  a.set_node(info_.self.value());
   auto& lines = *a.mutable_lines();
   auto part = supervisor_.console(vm_id{r.vm}, r.lines, r.after);
   for (auto& line : with_former_lines(std::move(part.lines), r.before, r.lines))
@@ -370,13 +370,13 @@ void vm_manager::look_at_consoles() {
 
 void vm_manager::ask(node_id leader, std::uint64_t now) {
   pb::LeaseRenewal r;
-  r.set_node(facts_.self.value());
+  r.set_node(info_.self.value());
   r.set_incarnation(own_.incarnation());
   r.set_sent_ns(now);
   auto frame = frame::make({.kind = frame_kind::lease, .cls = priority::high, .target = leader},
                            to_slice(r));
-  if (leader == facts_.self)
-    send(to_.raft, lease_frame{facts_.self, std::move(frame)});
+  if (leader == info_.self)
+    send(to_.raft, lease_frame{info_.self, std::move(frame)});
   else
     send(to_.router, to_peers{{{leader, false, std::move(frame)}}});
 }
@@ -392,7 +392,7 @@ void vm_manager::granted(const lease_granted& g) {
   lease_.extend(own_.incarnation(), *until);
   show_lease();
   if (own_.holds_longer() && lease_ns > to_ns(limits::lease_duration))
-    facts_.plan.store(stop_plan::granted, std::memory_order_release);
+    info_.plan.store(stop_plan::granted, std::memory_order_release);
 }
 
 void vm_manager::hold_longer() {
@@ -402,16 +402,16 @@ void vm_manager::hold_longer() {
 
 void vm_manager::tick() {
   if (own_.has_strangers() && supervisor_.strangers_are_gone()) own_.strangers_are_gone();
-  const auto leader = facts_.flags->leader();
+  const auto leader = info_.flags->leader();
   if (const auto now = vm::boottime_ns(); own_.asks(leader, now)) ask(leader, now);
   // A higher level records more of a report, and the supervisor reports only changes.
-  const auto level = facts_.level.load(std::memory_order_relaxed);
+  const auto level = info_.level.load(std::memory_order_relaxed);
   if (std::exchange(level_, level) < level)
     for (const auto& [id, last] : last_reports_)
       if (assigned_.contains(id)) unacknowledged_.try_emplace(id, last);
   report();
   report_files();
-  for (const auto& command : resting_.tick()) say(command);
+  for (const auto& command : detached_.tick()) say(command);
   look_at_host();
   show_lease();
 }
@@ -420,7 +420,7 @@ void vm_manager::tick() {
 void vm_manager::show_lease() {
   const auto ends = lease_.current().deadline_ns;
   const auto now = vm::boottime_ns();
-  facts_.lease_ends_ns.store(ends, std::memory_order_relaxed);
+  info_.lease_ends_ns.store(ends, std::memory_order_relaxed);
   lease_remaining_.set((static_cast<double>(ends) - static_cast<double>(now)) / 1e9);
   const bool has_lease = now < ends;
   if (has_lease == std::exchange(had_lease_, has_lease)) return;

@@ -11,8 +11,8 @@
 // A report is kept until a command with it was answered `ok`; a newer one about the same VM
 // replaces it.
 //
-// Lease: consensus::own_lease says when to ask the leader and what a grant is worth; the page tells
-// the guards.
+// Lease: consensus::local_lease says when to ask the leader and what a grant is worth; the page
+// tells the guards.
 #pragma once
 
 #include <map>
@@ -36,7 +36,7 @@ namespace blixard::actors {
 class vm_manager final : public vm_actor::base {
  public:
   /// The supervisor has been started; its reports come as `vm_observed`.
-  vm_manager(caf::actor_config& config, const links& to, shared_facts& facts,
+  vm_manager(caf::actor_config& config, const links& to, shared_info& info,
              vm::supervisor& supervisor, vm::lease_page lease);
 
   behavior_type make_behavior() override;
@@ -67,18 +67,18 @@ class vm_manager final : public vm_actor::base {
   void bind(metrics::registry& r);
 
   const links& to_;
-  shared_facts& facts_;
+  shared_info& info_;
   vm::supervisor& supervisor_;
   vm::lease_page lease_;
-  consensus::own_lease own_;
+  consensus::local_lease own_;
   std::set<vm_id> assigned_;
   std::map<vm_id, std::shared_ptr<const pb::Vm>>
       copied_;  // of these and of those that come: who needs addresses
   std::shared_ptr<const state::inventory> nodes_;  // null: not heard of yet
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> unacknowledged_;
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> in_flight_;
-  consensus::entry_pace pace_;    // of what this node says of its VMs
-  request_id in_flight_request_;  // 0: none; the router answers by its deadline at the latest
+  consensus::proposal_throttle pace_;  // of what this node says of its VMs
+  request_id in_flight_request_;       // 0: none; the router answers by its deadline at the latest
   request_id last_request_;
   std::shared_ptr<const pb::Node> node_;         // this one, as the cluster knows it
   std::map<std::string, std::string> removals_;  // as the cluster names them, by id of the files
@@ -89,19 +89,19 @@ class vm_manager final : public vm_actor::base {
   consoles consoles_;
   bool looks_again_ = false;
 
-  resting_disks resting_;
-  kept_data kept_;
+  detached_disks detached_;
+  trash_monitor kept_;
   vm_operations operations_;
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> last_reports_;
   std::uint32_t level_ = 0;  // of the cluster, at the last tick
   std::vector<metrics::gauge> by_phase_;
-  std::set<vm_id> unwell_;
+  std::set<vm_id> unhealthy_;
   std::map<vm_id, std::uint64_t> suspended_;  // bytes of saved memory
   std::vector<metrics::histogram> durations_;
   std::vector<metrics::counter> failures_;
   metrics::counter encodes_;
   metrics::gauge lease_remaining_;
-  metrics::gauge unwell_count_;
+  metrics::gauge unhealthy_count_;
   metrics::gauge suspended_count_;
   metrics::gauge suspended_bytes_;
   std::vector<metrics::registry::binding> bindings_;

@@ -27,9 +27,9 @@ struct backup_source {
 
 class maker final : public caf::blocking_actor {
  public:
-  maker(caf::actor_config& config, const links& to, const shared_facts& facts, backup_source of,
+  maker(caf::actor_config& config, const links& to, const shared_info& info, backup_source of,
         const origin& first)
-      : caf::blocking_actor(config), to_(to), facts_(facts), of_(std::move(of)), asker_(first) {}
+      : caf::blocking_actor(config), to_(to), info_(info), of_(std::move(of)), caller_(first) {}
 
   void act() override {
     try {
@@ -44,17 +44,17 @@ class maker final : public caf::blocking_actor {
   void hand_out() {
     background pace;
     storage::snapshot_encoder file{1, [this](std::span<const std::byte> bytes) {
-                                     piece_.append(reinterpret_cast<const char*>(bytes.data()),
+                                     chunk_.append(reinterpret_cast<const char*>(bytes.data()),
                                                    bytes.size());
                                      return storage::result<void>{};
                                    }};
     // Who the members were means nothing to the cluster that is made of it.
     auto done = file.start({.index = of_.view.index(), .term = of_.view.term()});
-    const state::snapshot_context context{.cluster = facts_.cluster, .conf = {}, .is_backup = true};
+    const state::snapshot_context context{.cluster = info_.cluster, .conf = {}, .is_backup = true};
     const bool whole = of_.view.write(context, [&](std::span<const std::byte> bytes) {
       done = file.append(bytes);
       pace.rest_when_due();
-      return piece_.size() < backups::piece_bytes || (answer(false), goes_on());
+      return chunk_.size() < backups::chunk_bytes || (answer(false), goes_on());
     });
     if (whole) {
       done = file.finish();
@@ -64,36 +64,36 @@ class maker final : public caf::blocking_actor {
     task_.give_up();
     CHECK(done.has_value());  // it goes to memory
     of_.over->store(true, std::memory_order_release);
-    let_go_of(std::move(of_.view), pace, facts_);
+    let_go_of(std::move(of_.view), pace, info_);
   }
 
   void answer(bool last) {
     pb::Answer a;
     a.set_index(of_.view.index().value());
     a.set_term(of_.view.term().value());
-    a.set_node(facts_.self.value());
+    a.set_node(info_.self.value());
     auto& backup = *a.mutable_backup();
     backup.set_id(of_.id);
     backup.set_offset(offset_);
-    offset_ += piece_.size();
-    backup.set_data(std::exchange(piece_, {}));
+    offset_ += chunk_.size();
+    backup.set_data(std::exchange(chunk_, {}));
     backup.set_last(last);
-    post(to_.router, answers{{{asker_, answer_frame(asker_.request, a)}}});
+    post(to_.router, answers{{{caller_, answer_frame(caller_.request, a)}}});
   }
 
   /// Behind a piece that is not the last.
   bool goes_on() {
-    if (!std::exchange(has_task_, true) && facts_.tasks != nullptr) {
+    if (!std::exchange(has_task_, true) && info_.tasks != nullptr) {
       pb::Task what;
       what.set_kind(pb::Task::CLUSTER_BACKUP);
       what.mutable_progress()->set_step(pb::Task::SENDING);
-      task_ = facts_.tasks->begin(std::move(what), of_.who);
+      task_ = info_.tasks->begin(std::move(what), of_.who);
     }
     task_.progress(pb::Task::SENDING, offset_, 0);
     if (!is_asked_again()) return false;
     const auto stop = task_.standing().stop;
     if (stop)
-      post(to_.router, answers{{{asker_, error_answer(asker_.request, *stop, facts_.self)}}});
+      post(to_.router, answers{{{caller_, error_answer(caller_.request, *stop, info_.self)}}});
     return !stop;
   }
 
@@ -104,13 +104,13 @@ class maker final : public caf::blocking_actor {
     for (bool asked = false; !asked;) {
       receive(
           [&](const backup_asked& next) {
-            asker_ = next.from;
+            caller_ = next.from;
             asked = true;
           },
           caf::after(look_every) >> [] {});
       // Also while its client stands still, which is told when it comes again.
       if (const auto stop = task_.standing().stop) task_.end(*stop);
-      if (facts_.process_ends.load(std::memory_order_relaxed) ||
+      if (info_.process_ends.load(std::memory_order_relaxed) ||
           (!asked && std::chrono::steady_clock::now() > until))
         return false;
     }
@@ -118,10 +118,10 @@ class maker final : public caf::blocking_actor {
   }
 
   const links& to_;
-  const shared_facts& facts_;
+  const shared_info& info_;
   backup_source of_;
-  origin asker_;
-  std::string piece_;
+  origin caller_;
+  std::string chunk_;
   std::uint64_t offset_ = 0;
   bool has_task_ = false;
   images::running_task task_;
@@ -137,7 +137,7 @@ errc backups::begin(caf::actor_system& system, const origin& from, const pb::Who
   last_id_ = std::max(last_id_ + 1, net::monotonic_ns());
   auto over = std::make_shared<std::atomic<bool>>(false);
   auto made =
-      system.spawn<maker>(to_, facts_, backup_source{last_id_, machine.view(), over, who}, from);
+      system.spawn<maker>(to_, info_, backup_source{last_id_, machine.view(), over, who}, from);
   open_.push_back({last_id_, std::move(made), std::move(over)});
   return errc::ok;
 }

@@ -37,9 +37,9 @@ class backups {
   static constexpr std::size_t open_max = 4;
   /// One that is not asked for so long is over.
   static constexpr std::chrono::seconds idle_max{10};
-  static constexpr std::size_t piece_bytes = 1 * limits::MiB;
+  static constexpr std::size_t chunk_bytes = 1 * limits::MiB;
 
-  backups(const links& to, const shared_facts& facts) noexcept : to_(to), facts_(facts) {}
+  backups(const links& to, const shared_info& info) noexcept : to_(to), info_(info) {}
 
   /// Answers with the first piece of a new one. The error is to be told instead.
   [[nodiscard]] errc begin(caf::actor_system& system, const origin& from, const pb::Who& who,
@@ -56,7 +56,7 @@ class backups {
   void forget_ended();
 
   const links& to_;
-  const shared_facts& facts_;
+  const shared_info& info_;
   std::vector<one> open_;
   std::uint64_t last_id_ = 0;
 };

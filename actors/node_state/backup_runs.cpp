@@ -24,7 +24,7 @@ namespace blixard::actors {
 namespace {
 
 /// The bytes that `cluster backup` gets (backup.hpp).
-blixard::backups::checked save_state(state::snapshot_view view, const shared_facts& facts,
+blixard::backups::checked save_state(state::snapshot_view view, const shared_info& info,
                                      const std::string& path,
                                      const std::function<bool()>& goes_on) {
   background pace;
@@ -35,7 +35,7 @@ blixard::backups::checked save_state(state::snapshot_view view, const shared_fac
                                    return storage::result<void>{};
                                  }};
   auto done = file.start({.index = view.index(), .term = view.term()});
-  const state::snapshot_context context{.cluster = facts.cluster, .conf = {}, .is_backup = true};
+  const state::snapshot_context context{.cluster = info.cluster, .conf = {}, .is_backup = true};
   const bool whole = view.write(context, [&](std::span<const std::byte> bytes) {
     done = file.append(bytes);
     pace.rest_when_due();
@@ -45,7 +45,7 @@ blixard::backups::checked save_state(state::snapshot_view view, const shared_fac
   CHECK(done.has_value());  // the stream keeps what goes wrong
   out.close();
   const int code = errno;
-  let_go_of(std::move(view), pace, facts);
+  let_go_of(std::move(view), pace, info);
   if (!whole || !out) return tl::unexpected(system_error("cannot write " + path, code));
   return {};
 }
@@ -59,7 +59,7 @@ pb::Event note_of_deleted(const std::vector<pb::StoredBackup>& gone, const pb::W
   note.set_tenant(newest.store().tenant());
   note.set_name(newest.store().vm());
   note.set_node(self.value());
-  *note.mutable_why() = words::make_reason(
+  *note.mutable_why() = describe::make_reason(
       pb::Why::BACKUP_WAS_DELETED, {static_cast<std::uint64_t>(newest.taken_ms()), gone.size()},
       {newest.store().url()});
   return note;
@@ -67,21 +67,21 @@ pb::Event note_of_deleted(const std::vector<pb::StoredBackup>& gone, const pb::W
 
 }  // namespace
 
-void tell_targets(const state::machine& machine, const shared_facts& facts) {
-  if (facts.backup_service != nullptr)
-    facts.backup_service->set_targets(machine.policies().targets());
+void tell_targets(const state::machine& machine, const shared_info& info) {
+  if (info.backup_service != nullptr)
+    info.backup_service->set_targets(machine.policies().targets());
 }
 
-void follow_runs(const state::machine& machine, const shared_facts& facts, state::hash128& told) {
-  auto* service = facts.backup_service;
-  if (service == nullptr || facts.witness) return;
+void follow_runs(const state::machine& machine, const shared_info& info, state::hash128& told) {
+  auto* service = info.backup_service;
+  if (service == nullptr || info.witness) return;
   const auto policies = machine.policies();
   if (std::exchange(told, policies.targets_stamp()) != told)
     service->set_targets(policies.targets());
   // Before this process has registered, the state may have the run of an earlier one.
-  const auto self = machine.node(facts.self);
-  const auto* run = policies.run_on(facts.self);
-  if (run != nullptr && !(facts.registered.load(std::memory_order_relaxed) && self &&
+  const auto self = machine.node(info.self);
+  const auto* run = policies.run_on(info.self);
+  if (run != nullptr && !(info.registered.load(std::memory_order_relaxed) && self &&
                           self->incarnation() == run->incarnation()))
     run = nullptr;
   if (run == nullptr) return (void)service->hear(0, false);
@@ -91,31 +91,31 @@ void follow_runs(const state::machine& machine, const shared_facts& facts, state
   if (const auto* target = policies.target(run->url())) work.target = *target;
   if (const auto vm = machine.vm(vm_id{run->vm_id()})) work.vm = *vm;
   if (run->vm_id() == 0)
-    work.save_state = [view = std::make_shared<state::snapshot_view>(machine.view()), &facts](
+    work.save_state = [view = std::make_shared<state::snapshot_view>(machine.view()), &info](
                           const std::string& path, const std::function<bool()>& goes_on) {
-      return save_state(std::move(*view), facts, path, goes_on);
+      return save_state(std::move(*view), info, path, goes_on);
     };
   service->begin(std::move(work));
 }
 
-pb::Answer answer_errand(const state::machine& machine, const shared_facts& facts, const links& to,
+pb::Answer answer_errand(const state::machine& machine, const shared_info& info, const links& to,
                          const pb::Query& q) {
   const auto& errand = q.store_errand();
-  if (!errand.again()) tell_targets(machine, facts);
-  blixard::backups::errand_facts known;
-  known.sees = [asker = machine.rights_of(q.who())](std::string_view tenant) {
-    return asker.sees(tenant.empty() ? state::everywhere : tenant);
+  if (!errand.again()) tell_targets(machine, info);
+  blixard::backups::errand_info known;
+  known.sees = [caller = machine.permissions_of(q.who())](std::string_view tenant) {
+    return caller.sees(tenant.empty() ? state::everywhere : tenant);
   };
-  known.on_deleted = [&to, who = q.who(), self = facts.self](const auto& gone) {
+  known.on_deleted = [&to, who = q.who(), self = info.self](const auto& gone) {
     const frame_header header{.kind = frame_kind::local, .request = note_offered};
     post(to.router,
          local_request{frame::make(header, to_slice(note_of_deleted(gone, who, self))), nullptr});
   };
   if (const auto vm = machine.vm(tenant_or_default(errand.remove().tenant()), errand.remove().vm()))
     known.vm_id = vm->id();
-  auto report = facts.backup_service == nullptr
+  auto report = info.backup_service == nullptr
                     ? tl::unexpected(make_error(errc::unsupported, "this node takes no backups"))
-                    : facts.backup_service->ask(errand, state::name_of(q.who()), std::move(known));
+                    : info.backup_service->ask(errand, state::name_of(q.who()), std::move(known));
   pb::Answer a;
   if (report) {
     *a.mutable_store_report() = std::move(*report);

@@ -10,14 +10,14 @@
 namespace blixard::actors {
 
 /// Tells the service of this node's run, and of the targets if `told` is not their stamp.
-void follow_runs(const state::machine& machine, const shared_facts& facts, state::hash128& told);
+void follow_runs(const state::machine& machine, const shared_info& info, state::hash128& told);
 
 /// The answer to a StoreErrand, without its header. It waits for nothing. What the errand deletes
 /// becomes a note for the audit, also if its client has gone by then.
-[[nodiscard]] pb::Answer answer_errand(const state::machine& machine, const shared_facts& facts,
+[[nodiscard]] pb::Answer answer_errand(const state::machine& machine, const shared_info& info,
                                        const links& to, const pb::Query& q);
 
 /// Before work for a client, who may have given a target its secrets since the last tick.
-void tell_targets(const state::machine& machine, const shared_facts& facts);
+void tell_targets(const state::machine& machine, const shared_info& info);
 
 }  // namespace blixard::actors

@@ -23,7 +23,8 @@ tl::expected<pb::Command, error> command_in(const pb::Query& q, std::uint32_t le
   if (verdict == errc::unsupported)
     return tl::unexpected(make_error(
         verdict, "some members run an older version, which does not support this command"));
-  if (verdict != errc::ok || (about != state::subject::other && about != state::subject::rights))
+  if (verdict != errc::ok ||
+      (about != state::subject::other && about != state::subject::permissions))
     return tl::unexpected(make_error(errc::invalid_argument, "this command has no dry run"));
   out.clear_client();
   out.set_time_ms(unix_time_ms());
@@ -38,7 +39,7 @@ tl::expected<pb::Command, error> command_in(const pb::Query& q, std::uint32_t le
 
 }  // namespace
 
-trials::~trials() {
+dry_runs::~dry_runs() {
   {
     const std::lock_guard guard(lock_);
     ends_ = true;
@@ -47,8 +48,8 @@ trials::~trials() {
   if (thread_.joinable()) thread_.join();
 }
 
-std::optional<error> trials::begin(const origin& from, const pb::Query& q,
-                                   const state::machine& machine) {
+std::optional<error> dry_runs::begin(const origin& from, const pb::Query& q,
+                                     const state::machine& machine) {
   auto command = command_in(q, machine.inventory()->level);
   if (!command) return std::move(command.error());
   const std::lock_guard guard(lock_);
@@ -60,18 +61,18 @@ std::optional<error> trials::begin(const origin& from, const pb::Query& q,
   return std::nullopt;
 }
 
-std::optional<trials::one> trials::next() {
+std::optional<dry_runs::one> dry_runs::next() {
   std::unique_lock guard(lock_);
   changed_.wait(guard, [this] { return ends_ || !waiting_.empty(); });
   if (ends_) return std::nullopt;
   return waiting_.pop();
 }
 
-void trials::work(const router_actor& router) {
+void dry_runs::work(const router_actor& router) {
   while (const auto wanted = next()) {
     if (wanted->from.is_late(net::monotonic_ns())) continue;
-    auto answer = wanted->view.trial(wanted->command);
-    answer.set_node(facts_.self.value());
+    auto answer = wanted->view.dry_run(wanted->command);
+    answer.set_node(info_.self.value());
     post(router, answers{{{wanted->from, answer_frame(wanted->from.request, answer)}}});
   }
 }

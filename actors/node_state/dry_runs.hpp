@@ -17,16 +17,16 @@
 
 namespace blixard::actors {
 
-class trials {
+class dry_runs {
  public:
   static constexpr std::size_t of_one_name_max = 64;  // two commands for several VMs
   static constexpr std::size_t waiting_max = 4 * of_one_name_max;
 
-  trials(const links& to, const shared_facts& facts) : to_(to), facts_(facts) {}
+  dry_runs(const links& to, const shared_info& info) : to_(to), info_(info) {}
   /// Those that wait get no answer.
-  ~trials();
-  trials(const trials&) = delete;
-  trials& operator=(const trials&) = delete;
+  ~dry_runs();
+  dry_runs(const dry_runs&) = delete;
+  dry_runs& operator=(const dry_runs&) = delete;
 
   /// Why `q`, a pb::Query.trial, is refused at once; nothing: its answer will go to the router.
   [[nodiscard]] std::optional<error> begin(const origin& from, const pb::Query& q,
@@ -42,7 +42,7 @@ class trials {
   void work(const router_actor& router);
 
   const links& to_;
-  const shared_facts& facts_;
+  const shared_info& info_;
   std::mutex lock_;
   std::condition_variable changed_;
   fair_queue<one> waiting_{of_one_name_max, waiting_max};  // under lock_

@@ -18,7 +18,7 @@ void reject_unreachable(const state::eyes& see, const state::inventory& nodes, p
   bool has_lost_its_choice = false;
   for (auto at = candidates.begin(); at != candidates.end();) {
     const auto* node = nodes.find(node_id{at->node()});
-    if (node == nullptr || state::does_answer(*node->facts, see(node->id))) {
+    if (node == nullptr || state::does_answer(*node->info, see(node->id))) {
       ++at;
       continue;
     }
@@ -35,10 +35,10 @@ void reject_unreachable(const state::eyes& see, const state::inventory& nodes, p
 /// The cheapest of the nodes that can run VMs.
 state::reasons fixes_without_witnesses(const state::eyes& see, const state::inventory& nodes,
                                        const pb::Vm& vm) {
-  const auto homes = state::homes_of(vm, nodes);
+  const auto locations = state::locations_of(vm, nodes);
   state::plan_options options;
-  options.homes = homes;
-  options.resident = state::seat_of(vm);
+  options.locations = locations;
+  options.resident = state::slot_of(vm);
   const auto wanted = state::make_request(nodes, vm.spec(), options);
   state::cheapest_fix fix;
   nodes.nodes.for_each([&](const state::node_usage& n) {
@@ -60,7 +60,7 @@ void explain_as_seen(const state::eyes& see, const state::inventory& nodes, cons
   };
   if (std::ranges::any_of(decision.fixes(), is_for_a_witness)) {
     *decision.mutable_fixes() = fixes_without_witnesses(see, nodes, vm);
-    words::put_words(decision, state::names_of(nodes));
+    describe::put_words(decision, state::names_of(nodes));
   }
   for (auto& rejected : *decision.mutable_rejected()) {
     if (!see(node_id{rejected.node()}).witness) continue;

@@ -33,17 +33,17 @@ std::shared_ptr<const state::survey> survey_for_status(const reserve_question& q
   return made;
 }
 
-reserve_watch::reserve_watch(metrics::registry& registry)
+failover_reserve::failover_reserve(metrics::registry& registry)
     : without_reserve_(registry.gauge<metrics::metric::vms_without_reserve>()) {}
 
-void reserve_watch::ask(const reserve_question& q) {
+void failover_reserve::ask(const reserve_question& q) {
   if (is_surveying() || net::monotonic_ns() < due_ns_) return;
   next_ = std::make_shared<state::survey>(q.of, q.index);
   into_ = q.into;
   spent_ns_ = 0;
 }
 
-void reserve_watch::go_on() {
+void failover_reserve::go_on() {
   if (!is_surveying()) return;
   const auto used_ns = processor_ns();
   const auto until_ns = net::monotonic_ns() + survey_slice_ns;

@@ -35,9 +35,9 @@ struct reserve_question {
 [[nodiscard]] std::shared_ptr<const state::survey> survey_for_status(const reserve_question& q);
 
 /// The planner's part.
-class reserve_watch {
+class failover_reserve {
  public:
-  explicit reserve_watch(metrics::registry& registry);
+  explicit failover_reserve(metrics::registry& registry);
 
   /// Begins a survey, unless one is under way or it is too early.
   void ask(const reserve_question& q);

@@ -11,7 +11,7 @@
 namespace blixard::actors {
 namespace {
 
-frame_ptr in_one_piece(const frame_header& header, const std::vector<slice>& pieces,
+frame_ptr in_one_chunk(const frame_header& header, const std::vector<slice>& pieces,
                        std::size_t size) {
   auto whole = buffer::make(size);
   auto* to = whole->data();
@@ -44,21 +44,21 @@ frame_ptr go_on(list_read& r, std::size_t pieces) {
   for (const slice& p : all) size += p.size();
   // An actor of this node reads it where it is, and what is short is not worth gathering.
   const bool gathered = r.asked.from.where != origin::kind::local && size > sent_to_peers_max_bytes;
-  return gathered ? frame::make(header, std::move(all)) : in_one_piece(header, all, size);
+  return gathered ? frame::make(header, std::move(all)) : in_one_chunk(header, all, size);
 }
 
-list_maker::list_maker(caf::actor_config& config, const links& to,
-                       std::shared_ptr<list_turns> turns, std::shared_ptr<list_read> read)
+list_worker::list_worker(caf::actor_config& config, const links& to,
+                         std::shared_ptr<list_turns> turns, std::shared_ptr<list_read> read)
     : caf::event_based_actor(config), to_(to), turns_(std::move(turns)), read_(std::move(read)) {
   set_exception_handler(must_not_throw("making a list"));
 }
 
-caf::behavior list_maker::make_behavior() {
+caf::behavior list_worker::make_behavior() {
   send(this, flush_atom::value);
   return {[this](flush_atom) { make(); }};
 }
 
-void list_maker::make() {
+void list_worker::make() {
   const auto from = read_->asked.from;
   if (turns_->over.load(std::memory_order_relaxed)) {
     reroute again{from, read_->asked.query, node_id{}};
@@ -73,7 +73,7 @@ void list_maker::make() {
   post(to_.router, answers{{{from, std::move(answer)}}});
 }
 
-void list_maker::end() {
+void list_worker::end() {
   read_.reset();
   turns_->being_made.fetch_sub(1, std::memory_order_relaxed);
   quit();

@@ -41,10 +41,10 @@ struct list_turns {
   std::atomic<bool> over{false};
 };
 
-class list_maker final : public caf::event_based_actor {
+class list_worker final : public caf::event_based_actor {
  public:
-  list_maker(caf::actor_config& config, const links& to, std::shared_ptr<list_turns> turns,
-             std::shared_ptr<list_read> read);
+  list_worker(caf::actor_config& config, const links& to, std::shared_ptr<list_turns> turns,
+              std::shared_ptr<list_read> read);
 
   caf::behavior make_behavior() override;
 

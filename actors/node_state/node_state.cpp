@@ -35,29 +35,29 @@ constexpr std::uint64_t usual_lease_ns = std::chrono::nanoseconds(limits::lease_
 
 }  // namespace
 
-node_state::node_state(caf::actor_config& config, host* where, const links& to, shared_facts& facts,
+node_state::node_state(caf::actor_config& config, host* where, const links& to, shared_info& info,
                        state::machine machine, std::shared_ptr<const pb::Node> self,
-                       net::loop* loop, std::function<bool(const asker&)> takes_answers,
+                       net::loop* loop, std::function<bool(const caller&)> takes_answers,
                        std::function<void(const state::inventory&)> on_nodes)
     : hosted(config, where),
       to_(to),
-      facts_(facts),
-      metrics_(*facts.registry),
+      info_(info),
+      metrics_(*info.registry),
       self_(self),
       replica_(*this, std::move(machine), std::move(self), {.usual_lease_ns = usual_lease_ns}),
       machine_(replica_.state()),
-      reader_(system(), to, facts, metrics_, machine_, std::move(takes_answers)),
-      duties_(*this, replica_, facts.copy_patience_ms),
+      reader_(system(), to, info, metrics_, machine_, std::move(takes_answers)),
+      controllers_(*this, replica_, info.copy_timeout_ms),
       loop_(loop),
       on_nodes_(std::move(on_nodes)) {
   set_exception_handler(must_not_throw("node-state"));
-  publish_rights();
+  publish_permissions();
   if (loop_ != nullptr) loop_->add_hook(*this);
 }
 
 node_state::~node_state() {
   if (loop_ != nullptr) loop_->remove_hook(*this);
-  if (facts_.process_ends.load(std::memory_order_relaxed))
+  if (info_.process_ends.load(std::memory_order_relaxed))
     leave_to_the_kernel(replica_.take_state());
 }
 
@@ -70,8 +70,7 @@ node_state::behavior_type node_state::make_behavior() {
       [this](machine_loaded& m) { use(m); },
       [this](const take_snapshot& t) {
         // The view is taken here in O(1); encoding it runs elsewhere and ends in the WAL.
-        spawn_snapshot_encoder(system(), facts_, to_.wal, machine_.view(),
-                               {facts_.cluster, t.conf});
+        spawn_snapshot_encoder(system(), info_, to_.wal, machine_.view(), {info_.cluster, t.conf});
       },
       [this](tick_atom) { tick(); },
       [this](const status_query& q) { reader_.cluster_status(q); },
@@ -92,13 +91,13 @@ void node_state::apply(committed& batch) {
 
 void node_state::use(machine_loaded& m) {
   reader_.drop_lists();
-  duties_.state_replaced();
+  controllers_.state_replaced();
   replica_.loaded(*m.machine);
   const auto loader = m.loader;
   caf::anon_send(loader, std::move(m));  // the old one is let go there
 }
 
-void node_state::load(const snapshot& s) { spawn_snapshot_loader(system(), facts_, this, s.data); }
+void node_state::load(const snapshot& s) { spawn_snapshot_loader(system(), info_, this, s.data); }
 
 void node_state::entry_applied(const entry&) {
   ++applied_;
@@ -106,38 +105,38 @@ void node_state::entry_applied(const entry&) {
 }
 
 void node_state::answer(const origin& to, const entry& e, pb::Answer& result) {
-  result.set_node(facts_.self.value());
+  result.set_node(info_.self.value());
   if (e.kind == entry_kind::conf) add_members(result);
-  if (result.has_nodes()) state::show_conditions(look_around(facts_), result);
+  if (result.has_nodes()) state::show_conditions(look_around(info_), result);
   answers_.list.push_back({to, answer_frame(to.request, result)});
 }
 
 void node_state::refuse(const origin& to, const error& why) {
-  answers_.list.push_back({to, error_answer(to.request, why, facts_.self)});
+  answers_.list.push_back({to, error_answer(to.request, why, info_.self)});
 }
 
 void node_state::new_state() {
-  if (machine_.rights_stamp() != rights_stamp_) publish_rights();
+  if (machine_.permissions_stamp() != permissions_stamp_) publish_permissions();
   publish();
   if (!answers_.list.empty()) send(to_.router, std::exchange(answers_, {}));
 }
 
 void node_state::add_members(pb::Answer& answer) const {
   auto& joined = *answer.mutable_joined();
-  joined.set_cluster_id(facts_.cluster.value());
+  joined.set_cluster_id(info_.cluster.value());
   // The leader may not have registered itself yet: whoever joins must find it all the same.
-  if (machine_.node(facts_.self) == nullptr) {
+  if (machine_.node(info_.self) == nullptr) {
     auto& m = *joined.add_members();
-    m.set_node(facts_.self.value());
+    m.set_node(info_.self.value());
     m.set_address(self_->address());
   }
   const auto known = machine_.for_doors();
   machine_.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    if (n.facts->state() == pb::NODE_LEFT) return;
+    if (n.info->state() == pb::NODE_LEFT) return;
     auto& m = *joined.add_members();
     m.set_node(n.id.value());
-    m.set_address(n.facts->address());
-    if (!n.facts->removed()) m.set_key(known.noted_key(n.id));
+    m.set_address(n.info->address());
+    if (!n.info->removed()) m.set_key(known.noted_key(n.id));
   });
 }
 
@@ -150,14 +149,14 @@ void node_state::new_inventory() {
 }
 
 void node_state::new_nodes(std::vector<state::leaseholder>&& holders,
-                           consensus::electorate&& voters) {
+                           consensus::voter_set&& voters) {
   follow_level();
-  publish_rights();
+  publish_permissions();
   if (on_nodes_) on_nodes_(*machine_.inventory());
-  members_changed members{.all = !facts_.witness, .level = machine_.inventory()->level};
+  members_changed members{.all = !info_.witness, .level = machine_.inventory()->level};
   machine_.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    if (n.facts->state() != pb::NODE_LEFT)
-      members.members.push_back({n.id, n.facts->address(), n.facts->removed()});
+    if (n.info->state() != pb::NODE_LEFT)
+      members.members.push_back({n.id, n.info->address(), n.info->removed()});
   });
   send(to_.router, std::move(members));
   send(to_.raft, leaseholders{std::move(holders), std::move(voters)});
@@ -165,47 +164,47 @@ void node_state::new_nodes(std::vector<state::leaseholder>&& holders,
 
 void node_state::all_vms(vm_sync&& all) {
   send(to_.vm, std::move(all));
-  send(to_.vm, copies_here(machine_, facts_.self));
+  send(to_.vm, copies_here(machine_, info_.self));
 }
 
 void node_state::some_vms(vm_update&& changed) {
-  duties_.changed(changed);
+  controllers_.changed(changed);
   if (replica_.registration().registered()) send(to_.vm, std::move(changed));
 }
 
 void node_state::state_applied(log_index index) {
   const bool registered = replica_.registration().registered();
-  facts_.registered.store(registered, std::memory_order_release);
-  if (facts_.network != nullptr) facts_.network->hear(machine_.for_hosts(), registered);
+  info_.registered.store(registered, std::memory_order_release);
+  if (info_.network != nullptr) info_.network->hear(machine_.for_hosts(), registered);
   send(to_.raft, applied_up_to{index});
 }
 
 void node_state::ask_elsewhere(read_request& r) {
   if (r.from.is_late(net::monotonic_ns())) return;
-  const auto leader = facts_.flags->leader();
-  send(to_.router, reroute{r.from, std::move(r.query), leader == facts_.self ? node_id{} : leader});
+  const auto leader = info_.flags->leader();
+  send(to_.router, reroute{r.from, std::move(r.query), leader == info_.self ? node_id{} : leader});
 }
 
 void node_state::show_own_disk() {
-  const auto self = machine_.node(facts_.self);
+  const auto self = machine_.node(info_.self);
   const bool there = self && self->state() != pb::NODE_LEFT;
-  facts_.registered_disk.store(there ? self->disk() : 0, std::memory_order_release);
+  info_.registered_disk.store(there ? self->disk() : 0, std::memory_order_release);
 }
 
 void node_state::publish_backups() {
   metrics_.set(state::count_backups(machine_.policies().tables()));
-  const auto known = facts_.backup_news.load();
-  if (!facts_.flags->is_leader()) {
-    if (known) facts_.backup_news.store(nullptr);
+  const auto known = info_.backup_updates.load();
+  if (!info_.flags->is_leader()) {
+    if (known) info_.backup_updates.store(nullptr);
   } else if (auto now = state::backup_view::of(machine_.policies()); !known || *known != now) {
-    facts_.backup_news.store(std::make_shared<const state::backup_view>(std::move(now)));
+    info_.backup_updates.store(std::make_shared<const state::backup_view>(std::move(now)));
   }
 }
 
-void node_state::publish_rights() {
-  rights_stamp_ = machine_.rights_stamp();
-  facts_.rights.store(std::make_shared<const state::rights_view>(machine_.for_doors()));
-  facts_.rights_version.fetch_add(1, std::memory_order_release);
+void node_state::publish_permissions() {
+  permissions_stamp_ = machine_.permissions_stamp();
+  info_.permissions.store(std::make_shared<const state::permissions_view>(machine_.for_doors()));
+  info_.permissions_version.fetch_add(1, std::memory_order_release);
 }
 
 void node_state::publish() {
@@ -217,13 +216,13 @@ void node_state::publish() {
     now_true.vms[i] = static_cast<std::uint32_t>(inventory->sums.vms[i]);
   // Caught up once: this process has applied what its leader had committed when it was first heard.
   if (published_.initialized == 0) {
-    const auto raft = facts_.flags->raft();
+    const auto raft = info_.flags->raft();
     now_true.initialized = raft.leader && now_true.applied >= raft.commit ? 1 : 0;
   } else {
     now_true.initialized = 1;
   }
   published_ = now_true;
-  facts_.flags->set_state(now_true);
+  info_.flags->set_state(now_true);
   metrics_.keys.set(now_true.keys);
   const auto size = machine_.size();
   metrics_.bytes.set(size.bytes);
@@ -236,22 +235,22 @@ void node_state::publish() {
 void node_state::tick() {
   publish();
   show_own_disk();
-  follow_runs(machine_, facts_, targets_stamp_);
+  follow_runs(machine_, info_, targets_stamp_);
   // Who does not answer any more is in no entry of the log; among thousands that takes a while.
   if (ticks_++ % ticks_per_census == 0) {
-    metrics_.set(state::count_nodes(*machine_.inventory(), look_around(facts_)));
+    metrics_.set(state::count_nodes(*machine_.inventory(), look_around(info_)));
     publish_backups();
   }
   const auto now = moment();
   reader_.expire(now.now_ns);
   reader_.look_at_reserve();
-  if (facts_.evacuates.load(std::memory_order_acquire))
-    facts_.evacuated.store(!state::can_evacuate(machine_, facts_.self), std::memory_order_release);
+  if (info_.evacuates.load(std::memory_order_acquire))
+    info_.evacuated.store(!state::can_evacuate(machine_, info_.self), std::memory_order_release);
   replica_.tick();
   if (loop_ == nullptr) end_of_turn();
-  const bool leads = facts_.flags->is_leader();
-  const auto vouched = leads ? vouched_witnesses(facts_) : std::vector<std::uint64_t>{};
-  duties_.tick({facts_.flags->leader(), leads, facts_.witness, vouched}, now);
+  const bool leads = info_.flags->is_leader();
+  const auto vouched = leads ? vouched_witnesses(info_) : std::vector<std::uint64_t>{};
+  controllers_.tick({info_.flags->leader(), leads, info_.witness, vouched}, now);
 }
 
 void node_state::propose(consensus::duty why, slice command) {
@@ -259,49 +258,49 @@ void node_state::propose(consensus::duty why, slice command) {
 }
 
 consensus::registration::moment node_state::moment() const {
-  const auto raft = facts_.raft.load();
-  const auto room = facts_.room.load(std::memory_order_relaxed);
+  const auto raft = info_.raft.load();
+  const auto room = info_.room.load(std::memory_order_relaxed);
   // Names of programs and devices are in it, which need not be UTF-8.
-  std::vector<std::string> troubles;
-  if (facts_.network != nullptr)
-    for (const auto& one : facts_.network->troubles()) troubles.push_back(vm::clean_line(one));
+  std::vector<std::string> problems;
+  if (info_.network != nullptr)
+    for (const auto& one : info_.network->problems()) problems.push_back(vm::clean_line(one));
   return {.now_ns = net::monotonic_ns(),
           .boottime_ns = net::boottime_ns(),
           .unix_ms = unix_time_ms(),
-          .cluster = facts_.cluster,
-          .lease_ends_ns = facts_.lease_ends_ns.load(std::memory_order_relaxed),
-          .disk_full = (raft && raft->disk_full) || room != storage::data_room::enough,
-          .read_only = room == storage::data_room::read_only,
-          .certificate_ends = facts_.certificate_ends.load(std::memory_order_relaxed),
-          .guest_missing = facts_.has_guest.load(std::memory_order_relaxed)
+          .cluster = info_.cluster,
+          .lease_ends_ns = info_.lease_ends_ns.load(std::memory_order_relaxed),
+          .disk_full = (raft && raft->disk_full) || room != storage::free_space::enough,
+          .read_only = room == storage::free_space::read_only,
+          .certificate_ends = info_.certificate_ends.load(std::memory_order_relaxed),
+          .guest_missing = info_.has_guest.load(std::memory_order_relaxed)
                                ? std::string{}
                                : vm::clean_line(self_->guest_missing()),
           .network_reason = vm::clean_line(self_->network_reason()),
-          .network_troubles = std::move(troubles)};
+          .network_problems = std::move(problems)};
 }
 
 void node_state::follow_level() {
   const auto level = machine_.inventory()->level;
-  facts_.level.store(level, std::memory_order_relaxed);
+  info_.level.store(level, std::memory_order_relaxed);
   // It was started with an older program after the others had gone on.
-  if (level > limits::level && facts_.fatal != nullptr)
-    facts_.fatal(static_cast<int>(exit_code::format_too_new), state::too_new(level));
+  if (level > limits::level && info_.fatal != nullptr)
+    info_.fatal(static_cast<int>(exit_code::format_too_new), state::too_new(level));
 }
 
 void node_state::ask_for_longer_lease() {
-  const auto vms = machine_.vms_on(facts_.self);
+  const auto vms = machine_.vms_on(info_.self);
   const bool runs_any = std::ranges::any_of(vms, [](const auto& vm) {
     return vm->desired() == pb::DESIRED_RUNNING || vm->desired() == pb::DESIRED_PAUSED;
   });
   auto& registration = replica_.registration();
-  const bool evacuates = facts_.evacuates.load(std::memory_order_acquire);
+  const bool evacuates = info_.evacuates.load(std::memory_order_acquire);
   const std::chrono::seconds time{state::shutdown_drain_seconds(machine_.settings())};
   const bool is_needed =
-      evacuates ? time.count() != 0 && state::can_evacuate(machine_, facts_.self) : runs_any;
-  if (!registration.registered() || !is_needed || !facts_.flags->leader())
-    return facts_.plan.store(stop_plan::refused, std::memory_order_release);
-  const auto seconds = facts_.planned_lease.load(std::memory_order_acquire).count();
-  facts_.evacuation_time.store(time, std::memory_order_release);
+      evacuates ? time.count() != 0 && state::can_evacuate(machine_, info_.self) : runs_any;
+  if (!registration.registered() || !is_needed || !info_.flags->leader())
+    return info_.plan.store(stop_plan::refused, std::memory_order_release);
+  const auto seconds = info_.planned_lease.load(std::memory_order_acquire).count();
+  info_.evacuation_time.store(time, std::memory_order_release);
   ask(registration.longer_lease(static_cast<std::uint32_t>(seconds), moment(), evacuates),
       lease_request);
 }
@@ -323,7 +322,7 @@ void node_state::heard(const local_answer& a) {
     if (result.error() == 0)
       send(to_.vm, pause_atom::value);
     else
-      facts_.plan.store(stop_plan::refused, std::memory_order_release);
+      info_.plan.store(stop_plan::refused, std::memory_order_release);
   }
   if (a.request != register_request) return;
   if (result.error() != 0 && result.message() != refusal_)

@@ -26,16 +26,16 @@ namespace blixard::actors {
 
 class node_state final : public hosted<state_actor::base>,
                          private consensus::replica::listener,
-                         private consensus::duties::listener,
+                         private consensus::controllers::listener,
                          private net::turn_hook {
  public:
   /// `self` is what this node registers as: id, name, address, capacity, backends, labels, version.
   /// `takes_answers`: whether more should be made for a connection or peer; it is asked again at
   /// the end of each turn of `loop`. Without these (in tests) everybody always does, and turns end
   /// with ticks. `on_nodes`: the nodes in the state have changed.
-  node_state(caf::actor_config& config, host* where, const links& to, shared_facts& facts,
+  node_state(caf::actor_config& config, host* where, const links& to, shared_info& info,
              state::machine machine, std::shared_ptr<const pb::Node> self,
-             net::loop* loop = nullptr, std::function<bool(const asker&)> takes_answers = {},
+             net::loop* loop = nullptr, std::function<bool(const caller&)> takes_answers = {},
              std::function<void(const state::inventory&)> on_nodes = {});
 
   ~node_state() override;
@@ -49,8 +49,7 @@ class node_state final : public hosted<state_actor::base>,
   void refuse(const origin& to, const error& why) override;
   void new_state() override;
   void new_inventory() override;
-  void new_nodes(std::vector<state::leaseholder>&& holders,
-                 consensus::electorate&& voters) override;
+  void new_nodes(std::vector<state::leaseholder>&& holders, consensus::voter_set&& voters) override;
   void all_vms(vm_sync&& all) override;
   void some_vms(vm_update&& changed) override;
   void state_applied(log_index index) override;
@@ -69,7 +68,7 @@ class node_state final : public hosted<state_actor::base>,
   void add_members(pb::Answer& answer) const;
   void follow_level();
   void publish();
-  void publish_rights();
+  void publish_permissions();
   void publish_backups();
   void end_of_turn() noexcept override { reader_.end_turn(); }
 
@@ -82,7 +81,7 @@ class node_state final : public hosted<state_actor::base>,
   void heard(const local_answer& a);
 
   const links& to_;
-  shared_facts& facts_;
+  shared_info& info_;
   state_metrics metrics_;
   std::shared_ptr<const pb::Node> self_;
   consensus::replica replica_;
@@ -91,11 +90,11 @@ class node_state final : public hosted<state_actor::base>,
   answers answers_;            // to those who wait for what is being applied
   std::uint64_t applied_ = 0;  // entries since the metric was told
   std::uint64_t ticks_ = 0;
-  state::hash128 rights_stamp_;   // of what doors were told
-  state::hash128 targets_stamp_;  // of what backups were told
+  state::hash128 permissions_stamp_;  // of what doors were told
+  state::hash128 targets_stamp_;      // of what backups were told
   published_state published_;
   std::string refusal_;  // of the last registration; empty: none
-  consensus::duties duties_;
+  consensus::controllers controllers_;
   net::loop* loop_;
   const std::function<void(const state::inventory&)> on_nodes_;
 };

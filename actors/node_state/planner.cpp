@@ -11,11 +11,11 @@
 
 namespace blixard::actors {
 
-planner::planner(caf::actor_config& config, const links& to, const shared_facts& facts)
+planner::planner(caf::actor_config& config, const links& to, const shared_info& info)
     : planner_actor::base(config),
       to_(to),
-      encodes_(facts.registry->counter<metrics::metric::raft_command_encodes>()),
-      reserve_(*facts.registry) {
+      encodes_(info.registry->counter<metrics::metric::raft_command_encodes>()),
+      reserve_(*info.registry) {
   set_exception_handler(must_not_throw("planner"));
 }
 

@@ -12,7 +12,7 @@ namespace blixard::actors {
 
 class planner final : public planner_actor::base {
  public:
-  planner(caf::actor_config& config, const links& to, const shared_facts& facts);
+  planner(caf::actor_config& config, const links& to, const shared_info& info);
 
   behavior_type make_behavior() override;
 
@@ -21,9 +21,9 @@ class planner final : public planner_actor::base {
   void survey_soon();
 
   const links& to_;
-  consensus::entry_pace pace_;  // of places
+  consensus::proposal_throttle pace_;  // of places
   metrics::counter encodes_;
-  reserve_watch reserve_;
+  failover_reserve reserve_;
   bool surveys_soon_ = false;  // a look_atom is on its way
 };
 

@@ -5,38 +5,38 @@
 namespace blixard::actors {
 namespace {
 
-asker asker_of(const origin& from) noexcept {
+caller caller_of(const origin& from) noexcept {
   return {from.where == origin::kind::peer ? from.peer : node_id{},
           from.where == origin::kind::connection ? from.connection : connection_id{}};
 }
 
 }  // namespace
 
-bool read_turns::has_room(const asker& who) const {
+bool read_scheduler::has_room(const caller& who) const {
   const bool is_elsewhere = who.peer || who.connection;
   return !is_elsewhere || !takes_answers_ || takes_answers_(who);
 }
 
-bool read_turns::is_due(const origin& from) const {
-  const auto who = asker_of(from);
+bool read_scheduler::is_due(const origin& from) const {
+  const auto who = caller_of(from);
   const bool is_next = reads_.empty() || !reads_.has(who);
   return is_next && !is_over() && has_room(who);
 }
 
 // A read that waits sees a later state than it has to.
-bool read_turns::wait(const origin& from, const frame_ptr& query, bool for_a_list) {
+bool read_scheduler::wait(const origin& from, const frame_ptr& query, bool for_a_list) {
   if (reads_.size() + lists_waiting_.size() >= limits::reads_max) return false;
-  (for_a_list ? lists_waiting_ : reads_).add(asker_of(from), {from, with_own_memory(query)});
+  (for_a_list ? lists_waiting_ : reads_).add(caller_of(from), {from, with_own_memory(query)});
   return true;
 }
 
-void read_turns::expire(std::uint64_t now_ns) {
+void read_scheduler::expire(std::uint64_t now_ns) {
   for (auto* waiting : {&reads_, &lists_waiting_})
     if (!waiting->empty())
       waiting->drop_if([now_ns](const read_request& r) { return r.from.is_late(now_ns); });
 }
 
-void read_turns::drop_lists() {
+void read_scheduler::drop_lists() {
   lists_->over.store(true, std::memory_order_relaxed);
   lists_ = std::make_shared<list_turns>();
 }

@@ -19,13 +19,13 @@ namespace blixard::actors {
 
 /// Where an answer goes: to a connection of this node, to the peer that passed the question on, or,
 /// with neither, to an actor of this node.
-struct asker {
+struct caller {
   node_id peer;
   connection_id connection;
-  friend auto operator<=>(const asker&, const asker&) = default;
+  friend auto operator<=>(const caller&, const caller&) = default;
 };
 
-class read_turns {
+class read_scheduler {
  public:
   /// What reads may take of one turn: bytes of answers, or time. The one that goes beyond is the
   /// last.
@@ -36,7 +36,7 @@ class read_turns {
   static constexpr std::size_t lists_max = 4;
 
   /// `takes_answers`: whether more should be made for a connection or peer; null: always.
-  explicit read_turns(std::function<bool(const asker&)> takes_answers)
+  explicit read_scheduler(std::function<bool(const caller&)> takes_answers)
       : takes_answers_(std::move(takes_answers)) {}
 
   /// Nothing stands before one of `from`, and there is room and time for it.
@@ -64,7 +64,7 @@ class read_turns {
   void end_turn(std::uint64_t now_ns, const Evaluate& evaluate) {
     bytes_ = ns_ = 0;
     if (reads_.empty() && lists_waiting_.empty()) return;
-    const auto room = [this](const asker& who) { return has_room(who); };
+    const auto room = [this](const caller& who) { return has_room(who); };
     const auto serve = [&](auto& waiting, const auto& more) {
       if (more())
         waiting.serve(room, [&](const read_request& r) {
@@ -81,13 +81,13 @@ class read_turns {
   [[nodiscard]] bool is_over() const noexcept {
     return bytes_ >= turn_max_bytes || ns_ >= turn_max_ns;
   }
-  [[nodiscard]] bool has_room(const asker& who) const;
+  [[nodiscard]] bool has_room(const caller& who) const;
 
-  std::function<bool(const asker&)> takes_answers_;
+  std::function<bool(const caller&)> takes_answers_;
   std::size_t bytes_ = 0;  // this turn's
   std::uint64_t ns_ = 0;
-  routing::asker_turns<asker, read_request> reads_;  // with the next: limits::reads_max
-  routing::asker_turns<asker, read_request> lists_waiting_;
+  routing::caller_queue<caller, read_request> reads_;  // with the next: limits::reads_max
+  routing::caller_queue<caller, read_request> lists_waiting_;
   std::shared_ptr<list_turns> lists_ = std::make_shared<list_turns>();
 };
 

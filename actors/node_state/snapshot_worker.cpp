@@ -17,16 +17,16 @@
 namespace blixard::actors {
 namespace {
 
-bool process_ends(const shared_facts& facts) {
-  return facts.process_ends.load(std::memory_order_relaxed);
+bool process_ends(const shared_info& info) {
+  return info.process_ends.load(std::memory_order_relaxed);
 }
 
 class encoder final : public caf::event_based_actor {
  public:
-  encoder(caf::actor_config& config, const shared_facts& facts, wal_actor to,
+  encoder(caf::actor_config& config, const shared_info& info, wal_actor to,
           state::snapshot_view view, state::snapshot_context context)
       : caf::event_based_actor(config),
-        facts_(facts),
+        info_(info),
         to_(std::move(to)),
         view_(std::move(view)),
         context_(std::move(context)) {
@@ -48,10 +48,10 @@ class encoder final : public caf::event_based_actor {
     view_->write(context_, [&](std::span<const std::byte> piece) {
       packed.add(piece);
       pace_->rest_when_due();
-      return !process_ends(facts_);
+      return !process_ends(info_);
     });
-    if (process_ends(facts_)) {
-      let_go_of(*std::exchange(view_, std::nullopt), *pace_, facts_);
+    if (process_ends(info_)) {
+      let_go_of(*std::exchange(view_, std::nullopt), *pace_, info_);
       quit();
       return;
     }
@@ -60,7 +60,7 @@ class encoder final : public caf::event_based_actor {
                   .conf = context_.conf,
                   .data = packed.finish()};
     // Nothing of the old state is held while the disk is written.
-    let_go_of(*std::exchange(view_, std::nullopt), *pace_, facts_);
+    let_go_of(*std::exchange(view_, std::nullopt), *pace_, info_);
     send(to_, store_snapshot{std::move(snap), caf::actor_cast<caf::actor>(this)});
   }
   void file(const std::shared_ptr<snapshot_filing>& filing) {
@@ -69,7 +69,7 @@ class encoder final : public caf::event_based_actor {
     quit();
   }
 
-  const shared_facts& facts_;
+  const shared_info& info_;
   wal_actor to_;
   std::optional<state::snapshot_view> view_;
   state::snapshot_context context_;
@@ -78,11 +78,8 @@ class encoder final : public caf::event_based_actor {
 
 class loader final : public caf::event_based_actor {
  public:
-  loader(caf::actor_config& config, const shared_facts& facts, state_actor to, slice bytes)
-      : caf::event_based_actor(config),
-        facts_(facts),
-        to_(std::move(to)),
-        bytes_(std::move(bytes)) {
+  loader(caf::actor_config& config, const shared_info& info, state_actor to, slice bytes)
+      : caf::event_based_actor(config), info_(info), to_(std::move(to)), bytes_(std::move(bytes)) {
     set_exception_handler(must_not_throw("snapshot"));
   }
 
@@ -107,11 +104,11 @@ class loader final : public caf::event_based_actor {
   void drop(state::machine& old) {
     auto all = old.view();
     old = state::machine{};
-    let_go_of(std::move(all), *pace_, facts_);
+    let_go_of(std::move(all), *pace_, info_);
     quit();
   }
 
-  const shared_facts& facts_;
+  const shared_info& info_;
   state_actor to_;
   slice bytes_;
   std::optional<background> pace_;  // made in the thread that works
@@ -121,22 +118,21 @@ class loader final : public caf::event_based_actor {
 
 // The rests that spare the others would hold up the end of the process: millions of objects take
 // seconds with them.
-void let_go_of(state::snapshot_view view, background& pace, const shared_facts& facts) {
-  if (process_ends(facts)) return leave_to_the_kernel(std::move(view));
+void let_go_of(state::snapshot_view view, background& pace, const shared_info& info) {
+  if (process_ends(info)) return leave_to_the_kernel(std::move(view));
   view.let_go([&] {
-    if (!process_ends(facts)) pace.rest_from_freeing();
+    if (!process_ends(info)) pace.rest_from_freeing();
   });
 }
 
-void spawn_snapshot_loader(caf::actor_system& system, const shared_facts& facts,
+void spawn_snapshot_loader(caf::actor_system& system, const shared_info& info,
                            const state_actor& to, slice bytes) {
-  system.spawn<loader, caf::detached>(facts, to, std::move(bytes));
+  system.spawn<loader, caf::detached>(info, to, std::move(bytes));
 }
 
-void spawn_snapshot_encoder(caf::actor_system& system, const shared_facts& facts,
-                            const wal_actor& to, state::snapshot_view view,
-                            state::snapshot_context context) {
-  system.spawn<encoder, caf::detached>(facts, to, std::move(view), std::move(context));
+void spawn_snapshot_encoder(caf::actor_system& system, const shared_info& info, const wal_actor& to,
+                            state::snapshot_view view, state::snapshot_context context) {
+  system.spawn<encoder, caf::detached>(info, to, std::move(view), std::move(context));
 }
 
 }  // namespace blixard::actors

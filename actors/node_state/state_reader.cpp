@@ -40,7 +40,7 @@ constexpr std::size_t per_read_bytes = 256;
 // What it costs where another actor makes the answer.
 constexpr std::size_t passed_on_bytes = 16 * limits::KiB;
 // Of a list, on the loop: some 50 us.
-constexpr std::size_t pieces_at_once = 4;
+constexpr std::size_t chunks_at_once = 4;
 
 std::uint32_t lines_of(const pb::VmLogs& wanted) {
   return wanted.lines() == 0 ? usual_log_lines : wanted.lines();
@@ -73,16 +73,16 @@ void leave_out_deleted_files(const state::inventory& nodes, pb::Vm& vm) {
   if (nodes.level == 0) return;  // nodes do not say
   const auto has_none = [&](std::uint64_t id) {
     const auto* node = nodes.find(node_id{id});
-    return node != nullptr && !may_keep_files(*node->facts, vm.spec());
+    return node != nullptr && !may_keep_files(*node->info, vm.spec());
   };
   auto& traces = *vm.mutable_traces();
   traces.erase(std::remove_if(traces.begin(), traces.end(), has_none), traces.end());
 }
 
 /// Whether that other node answers, and can copy the disks of a VM that it does not have.
-bool copies_without_vm(const shared_facts& facts, node_id node) {
+bool copies_without_vm(const shared_info& info, node_id node) {
   constexpr std::uint32_t since_level = 2;
-  const auto view = facts.links.load();
+  const auto view = info.links.load();
   return view && std::ranges::any_of(view->links, [&](const link_view::one& l) {
            return l.node == node && l.connected && !l.silent && l.level >= since_level;
          });
@@ -97,7 +97,7 @@ void state_reader::answer(const origin& to, const pb::Answer& a) {
 
 void state_reader::refuse(const origin& to, const error& e) {
   if (to.where == origin::kind::nobody) return;
-  post(to_.router, answers{{{to, error_answer(to.request, e, facts_.self)}}});
+  post(to_.router, answers{{{to, error_answer(to.request, e, info_.self)}}});
 }
 
 void state_reader::read(const ready_reads& r) {
@@ -155,14 +155,14 @@ void state_reader::end_turn() {
 
 /// What is short is answered at once, also where others have asked for much.
 void state_reader::begin_list(list_read r, answers& out) {
-  if (auto answer = go_on(r, pieces_at_once)) {
+  if (auto answer = go_on(r, chunks_at_once)) {
     out.list.push_back({r.asked.from, std::move(answer)});
     return;
   }
   if (reads_.lists_are_full()) return wait(r.asked.from, r.asked.query, true);
   r.asked.query = with_own_memory(r.asked.query);
   reads_.lists()->being_made.fetch_add(1, std::memory_order_relaxed);
-  system_.spawn<list_maker>(to_, reads_.lists(), std::make_shared<list_read>(std::move(r)));
+  system_.spawn<list_worker>(to_, reads_.lists(), std::make_shared<list_read>(std::move(r)));
 }
 
 const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
@@ -181,14 +181,14 @@ const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
       rule{q::kScreen, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kCacheStats, uses::nothing, needs::any_role, &state_reader::ask_cache},
       rule{q::kMetrics, uses::nothing, needs::any_role, &state_reader::metrics_text},
-      rule{q::kTop, uses::data, needs::any_role, &state_reader::about_figures},
-      rule{q::kVmFigures, uses::data, needs::sees_vm, &state_reader::about_figures},
+      rule{q::kTop, uses::data, needs::any_role, &state_reader::about_stats},
+      rule{q::kVmFigures, uses::data, needs::sees_vm, &state_reader::about_stats},
       rule{q::kWhoami, uses::data, needs::nothing, &state_reader::whoami},
       rule{q::kHostCertificate, uses::data, needs::host_certificate, &state_reader::ask_hosts},
       rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_hosts},
-      rule{q::kTrial, uses::data, needs::any_operator, &state_reader::trial},
+      rule{q::kTrial, uses::data, needs::any_operator, &state_reader::dry_run},
       rule{q::kDigest, uses::data, needs::any_role, &state_reader::digest},
-      rule{q::kStoreErrand, uses::data, needs::store_errand, &state_reader::about_stores},
+      rule{q::kStoreErrand, uses::data, needs::target_request, &state_reader::about_stores},
       rule{q::kFileRead, uses::data, needs::file_read, &state_reader::about_images},
       rule{q::kUpload, uses::data, needs::any_operator, &state_reader::about_images},
       rule{q::kJobStart, uses::data, needs::job_start, &state_reader::about_images},
@@ -207,7 +207,7 @@ std::optional<error> state_reader::refusal_of(const pb::Query& q, const rule* sp
 void state_reader::answer_query(const origin& from, const pb::Query& q, const frame_ptr& frame,
                                 answers& out) {
   const auto* special = rule_of(q.q_case());
-  if (facts_.witness && (special == nullptr || special->it_uses == uses::data))
+  if (info_.witness && (special == nullptr || special->it_uses == uses::data))
     return refuse(from, no_data());
   const auto why = refusal_of(q, special);
   if (!q.has_kv_get()) note_read(from, q, frame, why ? why->code : errc::ok);
@@ -239,21 +239,20 @@ void state_reader::whoami(const origin& from, const pb::Query& q, const frame_pt
   machine_.answer(q, a);
   complete_header(a);
   auto& caller = *a.mutable_caller();
-  if (!facts_.tls || caller.grants().empty()) return answer(from, a);
-  caller.set_authority(facts_.tls->authority());
-  const auto raft = facts_.raft.load();
-  if (const auto self = machine_.node(facts_.self)) caller.add_addresses(self->address());
+  if (!info_.tls || caller.grants().empty()) return answer(from, a);
+  caller.set_authority(info_.tls->authority());
+  const auto raft = info_.raft.load();
+  if (const auto self = machine_.node(info_.self)) caller.add_addresses(self->address());
   machine_.inventory()->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
-    if (n.id != facts_.self && state::is_healthy(*n.facts) &&
-        !(raft && raft->conf.is_witness(n.id)))
-      caller.add_addresses(n.facts->address());
+    if (n.id != info_.self && state::is_healthy(*n.info) && !(raft && raft->conf.is_witness(n.id)))
+      caller.add_addresses(n.info->address());
     return static_cast<std::size_t>(caller.addresses_size()) < net::word::addresses_max;
   });
   answer(from, a);
 }
 
-void state_reader::trial(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
-  if (const auto why = trials_.begin(from, q, machine_)) refuse(from, *why);
+void state_reader::dry_run(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
+  if (const auto why = dry_runs_.begin(from, q, machine_)) refuse(from, *why);
 }
 
 void state_reader::ask_cache(const origin& from, const pb::Query& /*q*/, const frame_ptr& frame) {
@@ -269,8 +268,8 @@ void state_reader::ask_state(const origin& from, const pb::Query& q, const frame
     begin_list({.asked = {from, frame},
                 .has_state = has_state,
                 .index = machine_.applied_index(),
-                .term = facts_.flags->term(),
-                .self = facts_.self,
+                .term = info_.flags->term(),
+                .self = info_.self,
                 .list = std::move(list)},
                out);
     return;
@@ -279,7 +278,7 @@ void state_reader::ask_state(const origin& from, const pb::Query& q, const frame
   machine_.answer(q, a);
   correct_vm(a, q.stale());
   if (a.has_vm()) leave_out_deleted_files(*machine_.inventory(), *a.mutable_vm());
-  if (a.has_nodes()) state::show_conditions(look_around(facts_), a);
+  if (a.has_nodes()) state::show_conditions(look_around(info_), a);
   complete_header(a);
   const auto size = has_state ? a.ByteSizeLong() : 0;
   if (size <= sent_to_peers_max_bytes) {
@@ -323,16 +322,16 @@ state::list_options state_reader::options_for(const pb::Query& q) const {
   const auto ended = q.stale() ? lease_ended_ms() : std::nullopt;
   const bool names_nodes = q.has_node_list() || q.has_vm_list() || q.has_task_list() ||
                            q.has_task_show() || q.has_cluster_plan();
-  return {.without_lease = ended ? facts_.self : node_id{},
+  return {.without_lease = ended ? info_.self : node_id{},
           .since_ms = ended.value_or(0),
-          .see = names_nodes ? look_around(facts_) : state::eyes{},
+          .see = names_nodes ? look_around(info_) : state::eyes{},
           .now_ms = unix_time_ms()};
 }
 
 /// By the wall clock; 0: it has had none since the host was started. Nothing: it has one.
 std::optional<std::int64_t> state_reader::lease_ended_ms() const {
   const auto now = net::boottime_ns();
-  const auto ends = facts_.lease_ends_ns.load(std::memory_order_relaxed);
+  const auto ends = info_.lease_ends_ns.load(std::memory_order_relaxed);
   if (now < ends) return std::nullopt;
   return ends == 0 ? 0 : unix_time_ms() - static_cast<std::int64_t>((now - ends) / 1'000'000);
 }
@@ -341,9 +340,9 @@ void state_reader::correct_vm(pb::Answer& a, bool stale) const {
   if (!a.has_vm() || a.vm().node() == 0) return;
   const node_id where{a.vm().node()};
   const auto ended = lease_ended_ms();
-  if (stale && where == facts_.self && ended)
+  if (stale && where == info_.self && ended)
     return state::show_without_lease(*a.mutable_vm(), *ended);
-  const auto see = look_around(facts_);
+  const auto see = look_around(info_);
   const auto node = machine_.node(where);
   if (see && node && !does_answer(*node, see(where)))
     state::show_silent(*a.mutable_vm(), state::names_of(*machine_.inventory()));
@@ -351,13 +350,13 @@ void state_reader::correct_vm(pb::Answer& a, bool stale) const {
 
 error state_reader::no_data() const {
   return make_error(errc::invalid_state,
-                    "node " + to_string(facts_.self) + " is a witness: it has no data",
+                    "node " + to_string(info_.self) + " is a witness: it has no data",
                     "leave --stale out, or ask another node");
 }
 
 void state_reader::complete_header(pb::Answer& a) const {
-  a.set_node(facts_.self.value());
-  a.set_term(facts_.flags->term().value());
+  a.set_node(info_.self.value());
+  a.set_term(info_.flags->term().value());
 }
 
 // Raft has published its view for this question: what the members have and what is committed are of
@@ -369,21 +368,21 @@ void state_reader::cluster_status(const status_query& question) {
   machine_.answer(q, *a);
   complete_header(*a);
   auto& status = *a->mutable_status();
-  const auto view = facts_.raft.load();
-  status.set_cluster_id(facts_.cluster.value());
-  if (view) complete_status(*view, facts_, *machine_.inventory(), status);
+  const auto view = info_.raft.load();
+  status.set_cluster_id(info_.cluster.value());
+  if (view) complete_status(*view, info_, *machine_.inventory(), status);
   if (q.who().outside()) return answer(question.from, as_seen_from_outside(*a, q.who().node()));
   status.set_applied_index(machine_.applied_index().value());
   status.set_voters(machine_.voters_wanted());
   status.set_failover_after_seconds(machine_.failover_after_seconds());
-  const auto vouched = vouched_witnesses(facts_);
+  const auto vouched = vouched_witnesses(info_);
   auto& behind = *status.mutable_behind();
   for (const auto id : vouched)
     behind.erase(std::remove(behind.begin(), behind.end(), id), behind.end());
   const reserve_question now{machine_.for_hosts(), machine_.applied_index(), survey_};
-  if (const auto survey = facts_.witness ? nullptr : survey_for_status(now))
+  if (const auto survey = info_.witness ? nullptr : survey_for_status(now))
     *status.mutable_reserve() =
-        survey->shown(now.of, look_around(facts_), machine_.rights_of(q.who()));
+        survey->shown(now.of, look_around(info_), machine_.permissions_of(q.who()));
   post(to_.cache, complete_answer{question.from, std::move(a), machine_.inventory(), nullptr});
 }
 
@@ -415,7 +414,7 @@ void state_reader::explain(const origin& from, const pb::Query& q, const frame_p
     pb::Answer a;  // asked now and then: nobody keeps it
     machine_.answer(q, a);
     if (a.has_decision())
-      explain_as_seen(look_around(facts_), *machine_.inventory(), *vm, *a.mutable_decision());
+      explain_as_seen(look_around(info_), *machine_.inventory(), *vm, *a.mutable_decision());
     complete_header(a);
     answer(from, a);
     return;
@@ -436,7 +435,7 @@ vm_ptr state_reader::vm_here(const origin& from, const pb::VmRef& wanted, const 
     return nullptr;
   }
   const node_id where{vm->node()};
-  if (where == facts_.self) return vm;
+  if (where == info_.self) return vm;
   if (!where) {
     pb::Answer a;
     complete_header(a);
@@ -444,7 +443,7 @@ vm_ptr state_reader::vm_here(const origin& from, const pb::VmRef& wanted, const 
     a.set_error(static_cast<std::uint32_t>(errc::invalid_state));
     a.set_message("VM '" + wanted.name() + "' is on no node, so " + what_follows);
     a.set_hint(
-        words::say(state::why_of(*vm), limits::level, state::names_of(*machine_.inventory())));
+        describe::say(state::why_of(*vm), limits::level, state::names_of(*machine_.inventory())));
     if (vm->desired() == pb::DESIRED_STOPPED)
       a.set_hint("`vm start " + wanted.name() + "` gives it a node");
     answer(from, a);
@@ -466,8 +465,8 @@ void state_reader::pass_on(const origin& from, const pb::Vm& vm, const frame_ptr
 }
 
 bool state_reader::answers_us(node_id node) const {
-  if (node == facts_.self) return true;
-  const auto view = facts_.links.load();
+  if (node == info_.self) return true;
+  const auto view = info_.links.load();
   if (!view) return false;
   const auto link = std::ranges::find(view->links, node, &link_view::one::node);
   return link != view->links.end() && link->connected && !link->silent;
@@ -494,12 +493,12 @@ void state_reader::reach(const origin& from, const pb::Query& q, const frame_ptr
   if (there && there->node() != 0 && !answers_us(node_id{there->node()}))
     return untried("node " + std::to_string(there->node()) + ", where the VM is, does not answer");
   if (!vm_here(from, vm, "nobody listens", frame)) return;
-  if (facts_.network == nullptr) return answer(from, a);
+  if (info_.network == nullptr) return answer(from, a);
   if (port_probes_->load() >= port_probe::most)
     return untried("this node is already testing as many ports as it can; try again");
   port_probes_->fetch_add(1);
   system_.spawn<port_probe, caf::detached>(
-      to_, *facts_.network, from, std::move(a),
+      to_, *info_.network, from, std::move(a),
       port_probe::target{*address, static_cast<std::uint16_t>(wanted.port())}, port_probes_);
 }
 
@@ -537,7 +536,7 @@ void state_reader::logs_of_none(const origin& from, const pb::Query& asked, cons
   pb::Query q;
   if (asked.has_who()) *q.mutable_who() = asked.who();
   *q.mutable_vm_left_logs() = wanted;
-  if (last == facts_.self) return left_logs(from, q, frame);
+  if (last == info_.self) return left_logs(from, q, frame);
   if (!answers_us(last))
     return refuse(from, make_error(errc::unavailable,
                                    "VM '" + wanted.name() + "' is on no node, and node " +
@@ -552,8 +551,8 @@ void state_reader::logs_of_none(const origin& from, const pb::Query& asked, cons
 void state_reader::logs_with_former(logs_request here, const pb::VmLogs& wanted, node_id former) {
   const auto names = state::names_of(*machine_.inventory());
   const auto border = "---- until here on node " + names(former.value()) + ", from here on node " +
-                      names(facts_.self.value()) + " ----";
-  system_.spawn<former_console>(
+                      names(info_.self.value()) + " ----";
+  system_.spawn<remote_console>(
       to_, former, wanted,
       [&to = to_, here = std::move(here), border](std::vector<std::string> left) mutable {
         if (!left.empty()) left.push_back(border);
@@ -594,38 +593,39 @@ void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
   const auto vm = machine_.vm(wanted.tenant(), wanted.vm());
   if (!vm) return answer(from, no_vm(wanted.tenant(), wanted.vm()));
   const auto take_on = [&](node_id node) {
-    if (node != facts_.self) return pass_on(from, *vm, frame, node);
+    if (node != info_.self) return pass_on(from, *vm, frame, node);
     post(to_.images, local_query{from, with_own_memory(frame)});
   };
   const node_id own{vm->node()};
   if (own && (answers_us(own) || !blixard::vm::is_at_rest(*vm))) return take_on(own);
-  const auto homes = state::homes_of(*vm, machine_.inventory()->level);
-  if (homes.empty()) return take_on(own ? own : facts_.self);
-  if (std::ranges::find(homes, facts_.self.value()) != homes.end()) return take_on(facts_.self);
+  const auto locations = state::locations_of(*vm, machine_.inventory()->level);
+  if (locations.empty()) return take_on(own ? own : info_.self);
+  if (std::ranges::find(locations, info_.self.value()) != locations.end())
+    return take_on(info_.self);
   const auto no = [&](std::uint64_t node, const char* why, const char* hint) {
     refuse(from, make_error(errc::unavailable,
                             "the disks of VM '" + wanted.vm() + "' are on node " +
                                 state::names_of(*machine_.inventory())(node) + ", which " + why,
                             hint));
   };
-  for (const auto home : homes)
-    if (copies_without_vm(facts_, node_id{home})) return take_on(node_id{home});
-  const auto older =
-      std::ranges::find_if(homes, [&](std::uint64_t home) { return answers_us(node_id{home}); });
-  if (older == homes.end()) return no(homes.front(), "does not answer", "see `node list`");
+  for (const auto home : locations)
+    if (copies_without_vm(info_, node_id{home})) return take_on(node_id{home});
+  const auto older = std::ranges::find_if(
+      locations, [&](std::uint64_t home) { return answers_us(node_id{home}); });
+  if (older == locations.end()) return no(locations.front(), "does not answer", "see `node list`");
   no(*older, "runs an older version", "upgrade that node, or start the VM first");
 }
 
 /// What is about files of images.
 void state_reader::about_images(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   if (q.job_start().has_snapshot()) return snapshot(from, q.job_start().snapshot(), frame);
-  if (q.job_start().has_restore()) tell_targets(machine_, facts_);
+  if (q.job_start().has_restore()) tell_targets(machine_, info_);
   post(to_.images, local_query{from, with_own_memory(frame)});
 }
 
 void state_reader::about_stores(const origin& from, const pb::Query& q,
                                 const frame_ptr& /*frame*/) {
-  auto a = answer_errand(machine_, facts_, to_, q);
+  auto a = answer_errand(machine_, info_, to_, q);
   complete_header(a);
   answer(from, a);
 }
@@ -635,7 +635,7 @@ void state_reader::metrics_text(const origin& from, const pb::Query& q,
   pb::Answer head;
   complete_header(head);
   head.set_index(machine_.applied_index().value());
-  system_.spawn<series_reader>(to_, *facts_.registry, from, std::move(head), q.metrics().filter());
+  system_.spawn<series_reader>(to_, *info_.registry, from, std::move(head), q.metrics().filter());
 }
 
 void state_reader::digest(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {

@@ -29,12 +29,12 @@ namespace blixard::actors {
 class state_reader {
  public:
   /// `takes_answers`: whether more should be made for a connection or peer; null: always.
-  state_reader(caf::actor_system& system, const links& to, const shared_facts& facts,
+  state_reader(caf::actor_system& system, const links& to, const shared_info& info,
                const state_metrics& metrics, const state::machine& machine,
-               std::function<bool(const asker&)> takes_answers)
+               std::function<bool(const caller&)> takes_answers)
       : system_(system),
         to_(to),
-        facts_(facts),
+        info_(info),
         metrics_(metrics),
         machine_(machine),
         reads_(std::move(takes_answers)) {}
@@ -95,7 +95,7 @@ class state_reader {
   void ask_raft(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void ask_hosts(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void whoami(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  void trial(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void dry_run(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void ask_cache(const origin& from, const pb::Query& q, const frame_ptr& frame);
   [[nodiscard]] static frame_ptr left_to_peer(const origin& from, const pb::Answer& head);
   void backup(const origin& from, const pb::Query& q, node_id has_state, answers& out);
@@ -123,22 +123,22 @@ class state_reader {
   void about_images(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void about_stores(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void metrics_text(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  void about_figures(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void about_stats(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer(const origin& to, const pb::Answer& a);
   void refuse(const origin& to, const error& e);
   [[nodiscard]] pb::Answer no_vm(const std::string& tenant, const std::string& name) const;
 
   caf::actor_system& system_;
   const links& to_;
-  const shared_facts& facts_;
+  const shared_info& info_;
   const state_metrics& metrics_;
   const state::machine& machine_;
-  read_turns reads_;
+  read_scheduler reads_;
   std::vector<waiting_digest> digests_;  // for an index that is not applied yet; bounded
   std::vector<follower> followers_;
   log_index followed_to_;  // the last event when they were looked at
-  backups backups_{to_, facts_};
-  trials trials_{to_, facts_};
+  backups backups_{to_, info_};
+  dry_runs dry_runs_{to_, info_};
   const std::shared_ptr<latest_survey> survey_ = std::make_shared<latest_survey>();
   const std::shared_ptr<std::atomic<int>> port_probes_ = std::make_shared<std::atomic<int>>(0);
 };

@@ -55,13 +55,14 @@ void state_reader::serve_followers(std::uint64_t now_ns) {
 void state_reader::note_read(const origin& from, const pb::Query& q, const frame_ptr& frame,
                              errc refusal) {
   pb::Event note;
-  if (!describe(q, facts_.self, note)) return;
+  if (!describe(q, info_.self, note)) return;
   if (refusal == errc::ok) {
     if (note.why().code() == pb::Why::COMMAND) return;  // a job, whose task has its events
-    const auto vm = note.noun() == words::a_vm ? machine_.vm(note.tenant(), note.name()) : nullptr;
+    const auto vm =
+        note.noun() == describe::a_vm ? machine_.vm(note.tenant(), note.name()) : nullptr;
     const bool is_left_to_peer = q.has_backup() && from.peer && frame->header().target == from.peer;
     if (is_left_to_peer ||
-        (note.noun() == words::a_vm && (!vm || node_id{vm->node()} != facts_.self)))
+        (note.noun() == describe::a_vm && (!vm || node_id{vm->node()} != info_.self)))
       return;
   } else if (refusal != errc::permission_denied) {
     return;

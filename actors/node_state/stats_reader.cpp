@@ -11,37 +11,36 @@
 
 namespace blixard::actors {
 
-figures_reader::figures_reader(caf::actor_config& config, const links& to, origin from,
-                               maker answer)
+stats_reader::stats_reader(caf::actor_config& config, const links& to, origin from, maker answer)
     : caf::event_based_actor(config), to_(to), from_(from), answer_(std::move(answer)) {
   set_exception_handler(must_not_throw("reading figures"));
 }
 
-caf::behavior figures_reader::make_behavior() {
+caf::behavior stats_reader::make_behavior() {
   post(to_.router, answers{{{from_, answer_frame(from_.request, answer_())}}});
   return {};
 }
 
 /// Of this node and what runs on it; of one VM, by the node that has it.
-void state_reader::about_figures(const origin& from, const pb::Query& q, const frame_ptr& frame) {
+void state_reader::about_stats(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   const auto vm = q.has_top() ? nullptr : vm_here(from, q.vm_figures(), "it has no figures", frame);
   if (!q.has_top() && !vm) return;
-  const auto* recorder = facts_.recorder;
+  const auto* recorder = info_.recorder;
   if (recorder == nullptr)
     return refuse(from, make_error(errc::unsupported, "this node measures nothing"));
   pb::Answer head;
   complete_header(head);
   head.set_index(machine_.applied_index().value());
-  auto make = [recorder, head, vm, wanted = q.top(), asker = machine_.rights_of(q.who())] {
-    const auto sees = [&asker](std::string_view tenant) { return asker.sees(tenant); };
+  auto make = [recorder, head, vm, wanted = q.top(), caller = machine_.permissions_of(q.who())] {
+    const auto sees = [&caller](std::string_view tenant) { return caller.sees(tenant); };
     auto a = head;
     if (vm)
-      *a.mutable_figures() = recorder->of(*vm, figures::this_moment());
+      *a.mutable_figures() = recorder->of(*vm, stats::this_moment());
     else
-      *a.mutable_top() = recorder->top(wanted, sees, figures::this_moment());
+      *a.mutable_top() = recorder->top(wanted, sees, stats::this_moment());
     return a;
   };
-  system_.spawn<figures_reader>(to_, from, figures_reader::maker{std::move(make)});
+  system_.spawn<stats_reader>(to_, from, stats_reader::maker{std::move(make)});
 }
 
 }  // namespace blixard::actors

@@ -10,11 +10,11 @@
 
 namespace blixard::actors {
 
-class figures_reader final : public caf::event_based_actor {
+class stats_reader final : public caf::event_based_actor {
  public:
   using maker = std::function<pb::Answer()>;
 
-  figures_reader(caf::actor_config& config, const links& to, origin from, maker answer);
+  stats_reader(caf::actor_config& config, const links& to, origin from, maker answer);
 
   caf::behavior make_behavior() override;
 

@@ -60,9 +60,9 @@ state::node_sight sight_of(const raft_view& view, const link_view* links, node_i
 
 /// When the certificate ends that a node has shown this one; 0: not known. A witness does not
 /// register its own.
-std::int64_t certificate_shown(const shared_facts& facts, node_id id) {
-  if (id == facts.self) return facts.certificate_ends.load(std::memory_order_relaxed);
-  const auto view = facts.links.load();
+std::int64_t certificate_shown(const shared_info& info, node_id id) {
+  if (id == info.self) return info.certificate_ends.load(std::memory_order_relaxed);
+  const auto view = info.links.load();
   const auto* link = view ? find_in(view->links, id, &link_view::one::node) : nullptr;
   return link != nullptr ? link->certificate_ends : 0;
 }
@@ -82,21 +82,21 @@ void count_as_seen(const state::census& seen, pb::Summary& summary) {
 
 }  // namespace
 
-state::eyes look_around(const shared_facts& facts) {
-  const auto view = facts.raft.load();
+state::eyes look_around(const shared_info& info) {
+  const auto view = info.raft.load();
   if (!view) return {};
   const bool has_lease =
-      facts.witness || net::boottime_ns() < facts.lease_ends_ns.load(std::memory_order_relaxed);
-  return [view, links = facts.links.load(), self = facts.self, has_lease](node_id id) {
+      info.witness || net::boottime_ns() < info.lease_ends_ns.load(std::memory_order_relaxed);
+  return [view, links = info.links.load(), self = info.self, has_lease](node_id id) {
     auto out = sight_of(*view, links.get(), id, id == self);
     out.cut_off = id == self && !has_lease;
     return out;
   };
 }
 
-void complete_status(const raft_view& view, const shared_facts& facts,
-                     const state::inventory& nodes, pb::ClusterStatus& status) {
-  const auto see = look_around(facts);
+void complete_status(const raft_view& view, const shared_info& info, const state::inventory& nodes,
+                     pb::ClusterStatus& status) {
+  const auto see = look_around(info);
   status.set_leader(view.leader.value());
   status.set_term(view.term.value());
   status.set_commit_index(view.commit.value());
@@ -106,18 +106,18 @@ void complete_status(const raft_view& view, const shared_facts& facts,
     const auto* peer = find_in(view.peers, id, &raft::peer_status::id);
     m.set_role(std::string{role_in(view, id, peer)});
     if (peer != nullptr) show_progress(*peer, m);
-    if (view.conf.is_witness(id)) m.set_certificate_ends(certificate_shown(facts, id));
+    if (view.conf.is_witness(id)) m.set_certificate_ends(certificate_shown(info, id));
     keep_if_it_ends_soon(m);
     if (const auto* node = nodes.find(id))
-      m.set_state(std::string{to_string(condition_of(*node->facts, see(id)))});
+      m.set_state(std::string{to_string(condition_of(*node->info, see(id)))});
   }
   count_as_seen(count_nodes(nodes, see), *status.mutable_summary());
 }
 
-std::vector<std::uint64_t> vouched_witnesses(const shared_facts& facts) {
+std::vector<std::uint64_t> vouched_witnesses(const shared_info& info) {
   std::vector<std::uint64_t> out;
-  const auto raft = facts.raft.load();
-  const auto view = facts.links.load();
+  const auto raft = info.raft.load();
+  const auto view = info.links.load();
   if (!raft || !view) return out;
   for (const auto& l : view->links)
     if (l.connected && l.level >= limits::level && raft->conf.is_witness(l.node))

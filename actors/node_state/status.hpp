@@ -14,14 +14,14 @@ class ClusterStatus;
 namespace blixard::actors {
 
 /// What this node sees of the members, as of now. Any thread may ask.
-[[nodiscard]] state::eyes look_around(const shared_facts& facts);
+[[nodiscard]] state::eyes look_around(const shared_info& info);
 
 /// `status` has the members as the state knows them; `nodes` is that state's.
-void complete_status(const raft_view& view, const shared_facts& facts,
-                     const state::inventory& nodes, pb::ClusterStatus& status);
+void complete_status(const raft_view& view, const shared_info& info, const state::inventory& nodes,
+                     pb::ClusterStatus& status);
 
 /// Those whose program knows the newest rules. They do not register: what their hello said is as
 /// good.
-[[nodiscard]] std::vector<std::uint64_t> vouched_witnesses(const shared_facts& facts);
+[[nodiscard]] std::vector<std::uint64_t> vouched_witnesses(const shared_info& info);
 
 }  // namespace blixard::actors

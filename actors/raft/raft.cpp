@@ -35,13 +35,13 @@ published_role role_of(raft::role r, bool voter) noexcept {
   return published_role::follower;
 }
 
-consensus::options consensus_options(raft_options& o, const shared_facts& facts,
+consensus::options consensus_options(raft_options& o, const shared_info& info,
                                      const raft::config& core, bool has_loop) {
   if (const auto& in = o.incoming)
     spdlog::info("already received {} of {} bytes of the snapshot at index {}", in->received,
                  in->name.total, in->name.index.value());
-  return {.cluster = facts.cluster,
-          .witness = facts.witness,
+  return {.cluster = info.cluster,
+          .witness = info.witness,
           .tick_ns = o.tick_ns,
           .election_ticks = core.election_max_ticks,
           .adaptive_window = o.adaptive_window && has_loop,
@@ -58,19 +58,18 @@ consensus::options consensus_options(raft_options& o, const shared_facts& facts,
 
 }  // namespace
 
-raft_driver::raft_driver(caf::actor_config& config, host* where, const links& to,
-                         shared_facts& facts, net::loop* loop, raft_options options,
-                         const raft::config& core_config, const raft::disk_state& disk,
-                         log_index applied)
+raft_driver::raft_driver(caf::actor_config& config, host* where, const links& to, shared_info& info,
+                         net::loop* loop, raft_options options, const raft::config& core_config,
+                         const raft::disk_state& disk, log_index applied)
     : hosted(config, where),
       to_(to),
-      facts_(facts),
+      info_(info),
       loop_(loop),
       options_(std::move(options)),
       lease_reads_(core_config.reads == raft::read_mode::lease),
-      metrics_(*facts.registry),
-      peers_(*facts.registry),
-      member_(*this, consensus_options(options_, facts, core_config, loop != nullptr), core_config,
+      metrics_(*info.registry),
+      peers_(*info.registry),
+      member_(*this, consensus_options(options_, info, core_config, loop != nullptr), core_config,
               disk, applied) {
   set_exception_handler(must_not_throw("raft"));
   metrics_.recovering.set(member_.core().recovering());
@@ -102,7 +101,7 @@ raft_driver::behavior_type raft_driver::make_behavior() {
       [this](const removed_notice& n) { member_.told_removed(n.from); },
       [this](leaseholders& l) {
         member_.leaseholders(l.list);
-        member_.electorate_is(std::move(l.who_votes));
+        member_.voter_set_is(std::move(l.who_votes));
       },
       [this](snapshot_stored& s) { member_.snapshot_stored(std::move(s.snap)); },
       [this](status_query& q) {
@@ -141,7 +140,7 @@ void raft_driver::take_snapshot(const conf_state& conf) {
 std::string raft_driver::describe(const snapshot& s) const {
   return "snapshot of the state at index " + to_string(s.index) + ": " +
          std::to_string(s.data.size()) + " bytes in " + options_.snapshot_dir + "/" +
-         storage::snapshot_name(s.index, s.term) + " on node " + to_string(facts_.self);
+         storage::snapshot_name(s.index, s.term) + " on node " + to_string(info_.self);
 }
 
 // Nobody keeps another node's lease alive, nor says since when it counts.
@@ -160,14 +159,14 @@ void raft_driver::grant(const consensus::lease_request& asked, std::uint64_t lea
   g.set_duration_ms(lease_ns / 1'000'000);
   auto frame = frame::make(
       {.kind = frame_kind::lease_grant, .cls = priority::high, .target = asked.node}, to_slice(g));
-  if (asked.node == facts_.self)
-    send(to_.vm, lease_granted{facts_.self, std::move(frame)});
+  if (asked.node == info_.self)
+    send(to_.vm, lease_granted{info_.self, std::move(frame)});
   else
     send(to_.router, to_peers{{{asked.node, false, std::move(frame)}}});
 }
 
 bool raft_driver::is_there(node_id id) const {
-  const auto view = facts_.links.load();
+  const auto view = info_.links.load();
   return !view || std::ranges::any_of(view->links,
                                       [id](const auto& l) { return l.node == id && l.connected; });
 }
@@ -179,18 +178,18 @@ tl::expected<node_id, error> raft_driver::who_is_at(const std::string& address) 
         make_error(errc::invalid_argument,
                    "\"" + address + "\" is not an address that other nodes can connect to",
                    "an IP address and a port, such as 127.0.0.1:7002"));
-  if (where->to_string() == options_.advertise) return facts_.self;
-  if (const auto view = facts_.links.load())
+  if (where->to_string() == options_.advertise) return info_.self;
+  if (const auto view = info_.links.load())
     for (const auto& l : view->links)
       if (l.connected && l.where == *where) return l.node;
   return node_id{};
 }
 
-std::uint32_t raft_driver::level() const { return facts_.level.load(std::memory_order_relaxed); }
+std::uint32_t raft_driver::level() const { return info_.level.load(std::memory_order_relaxed); }
 
 void raft_driver::refuse(const origin& to, const error& why) {
   if (to.where == origin::kind::nobody) return;
-  send(to_.router, answers{{{to, error_answer(to.request, why, facts_.self)}}});
+  send(to_.router, answers{{{to, error_answer(to.request, why, info_.self)}}});
 }
 
 void raft_driver::done(const origin& to, const std::string& message) {
@@ -198,7 +197,7 @@ void raft_driver::done(const origin& to, const std::string& message) {
   pb::Answer a;
   a.set_index(member_.core().commit().value());
   a.set_term(member_.core().current_term().value());
-  a.set_node(facts_.self.value());
+  a.set_node(info_.self.value());
   a.set_message(message);
   a.mutable_done();
   send(to_.router, answers{{{to, answer_frame(to.request, a)}}});
@@ -315,10 +314,10 @@ void raft_driver::publish() {
                                 .role = role_of(core.role(), conf.is_voter(core.id())),
                                 .cluster_size = conf.voters.size(),
                                 .leader_contact_ns = member_.leader_contact_ns()};
-  facts_.committed_elsewhere.store(member_.heard_committed().value(), std::memory_order_relaxed);
+  info_.committed_elsewhere.store(member_.heard_committed().value(), std::memory_order_relaxed);
   if (now_true == published_) return;
   published_ = now_true;
-  facts_.flags->set_raft(now_true);
+  info_.flags->set_raft(now_true);
   metrics_.set(now_true, member_.commands_waiting());
 }
 
@@ -368,7 +367,7 @@ void raft_driver::view_changed() {
     peers_.end_round();  // the series of a member that was removed end
   }
   show_spare(*view);
-  facts_.raft.store(std::move(view));
+  info_.raft.store(std::move(view));
 }
 
 }  // namespace blixard::actors

@@ -36,9 +36,9 @@ struct raft_options {
   routing::buffer_pool* pool = nullptr;  // of the loop; null: the heap
 };
 
-class raft_driver final : public hosted<raft_actor::base>, private consensus::surroundings {
+class raft_driver final : public hosted<raft_actor::base>, private consensus::member_environment {
  public:
-  raft_driver(caf::actor_config& config, host* where, const links& to, shared_facts& facts,
+  raft_driver(caf::actor_config& config, host* where, const links& to, shared_info& info,
               net::loop* loop, raft_options options, const raft::config& core_config,
               const raft::disk_state& disk, log_index applied);
 
@@ -83,7 +83,7 @@ class raft_driver final : public hosted<raft_actor::base>, private consensus::su
   void show_peer(const raft::peer_status& p);
 
   const links& to_;
-  shared_facts& facts_;
+  shared_info& info_;
   net::loop* loop_;
   raft_options options_;
   bool lease_reads_;

@@ -13,19 +13,19 @@ namespace blixard::actors {
 
 using metrics::metric;
 
-wal::wal(caf::actor_config& config, host* where, const links& to, shared_facts& facts,
+wal::wal(caf::actor_config& config, host* where, const links& to, shared_info& info,
          std::unique_ptr<storage::store> disk, fatal_fn fatal)
     : hosted(config, where),
       to_(to),
       disk_(*this, std::move(disk), {}),
       fatal_(std::move(fatal)),
-      sync_duration_(facts.registry->histogram<metric::wal_fsync_duration>()),
-      sync_entries_(facts.registry->histogram<metric::wal_sync_entries>()),
-      syncs_(facts.registry->counter<metric::wal_syncs>()),
-      records_(facts.registry->counter<metric::wal_records>()),
-      bytes_(facts.registry->counter<metric::wal_bytes>()),
-      segments_(facts.registry->gauge<metric::wal_segments>()),
-      waited_binding_(facts.registry->bind<metric::wal_sync_waits>([this] {
+      sync_duration_(info.registry->histogram<metric::wal_fsync_duration>()),
+      sync_entries_(info.registry->histogram<metric::wal_sync_entries>()),
+      syncs_(info.registry->counter<metric::wal_syncs>()),
+      records_(info.registry->counter<metric::wal_records>()),
+      bytes_(info.registry->counter<metric::wal_bytes>()),
+      segments_(info.registry->gauge<metric::wal_segments>()),
+      waited_binding_(info.registry->bind<metric::wal_sync_waits>([this] {
         return static_cast<double>(waited_.load(std::memory_order_relaxed)) /
                static_cast<double>(storage::sync_waits::one);
       })) {
@@ -86,8 +86,8 @@ void wal::written(const std::vector<persist_request>& what, persist_seq last, bo
   account(took, entries);
 }
 
-void wal::space_is(const disk_space& now, const std::string& news) {
-  if (!news.empty()) spdlog::log(now.full ? spdlog::level::err : spdlog::level::info, news);
+void wal::space_is(const disk_space& now, const std::string& updates) {
+  if (!updates.empty()) spdlog::log(now.full ? spdlog::level::err : spdlog::level::info, updates);
   send<caf::message_priority::high>(to_.raft, disk_space{now});
 }
 

@@ -23,7 +23,7 @@ using fatal_fn = std::function<void(int code, const std::string& why)>;
 
 class wal final : public hosted<wal_actor::base>, private consensus::disk_writer::listener {
  public:
-  wal(caf::actor_config& config, host* where, const links& to, shared_facts& facts,
+  wal(caf::actor_config& config, host* where, const links& to, shared_info& info,
       std::unique_ptr<storage::store> disk, fatal_fn fatal);
 
   behavior_type make_behavior() override;
@@ -38,7 +38,7 @@ class wal final : public hosted<wal_actor::base>, private consensus::disk_writer
 
   // consensus::disk_writer::listener
   void written(const std::vector<persist_request>& what, persist_seq last, bool synced) override;
-  void space_is(const disk_space& now, const std::string& news) override;
+  void space_is(const disk_space& now, const std::string& updates) override;
   void file(snapshot_filing&& filing) override;
   void stored(snapshot&& s) override;
   void not_stored(log_index index, const storage::storage_error& why) override;

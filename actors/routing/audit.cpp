@@ -20,10 +20,11 @@ constexpr std::size_t noted_hash_bytes = 6;
 template <class Part>
 bool about_vm(const Part& part, pb::Why::Code what, std::string_view detail, pb::Event& note) {
   note.set_noun("vm");
-  note.set_tenant(words::bounded(tenant_or_default(part.tenant()), noted_name_max_bytes));
-  note.set_name(words::bounded(part.name(), noted_name_max_bytes));
+  note.set_tenant(describe::bounded(tenant_or_default(part.tenant()), noted_name_max_bytes));
+  note.set_name(describe::bounded(part.name(), noted_name_max_bytes));
   note.mutable_why()->set_code(what);
-  if (!detail.empty()) note.mutable_why()->add_names(words::bounded(detail, noted_name_max_bytes));
+  if (!detail.empty())
+    note.mutable_why()->add_names(describe::bounded(detail, noted_name_max_bytes));
   return true;
 }
 
@@ -60,18 +61,18 @@ bool describe_read(const pb::Query& q, pb::Event& note) {
 
 /// As the command that would have ended the job.
 bool describe_job(const pb::Query& q, pb::Event& note) {
-  const auto about = [&](const char* noun, std::string_view tenant, std::string_view name) {
-    note.set_noun(noun);
-    if (tenant != "*") note.set_tenant(words::bounded(tenant, noted_name_max_bytes));
-    note.set_name(words::bounded(name, noted_name_max_bytes));
-    *note.mutable_why() = words::make_reason(pb::Why::COMMAND, {pb::Command::kImageAdd});
+  const auto about = [&](const char* rule_set, std::string_view tenant, std::string_view name) {
+    note.set_noun(rule_set);
+    if (tenant != "*") note.set_tenant(describe::bounded(tenant, noted_name_max_bytes));
+    note.set_name(describe::bounded(name, noted_name_max_bytes));
+    *note.mutable_why() = describe::make_reason(pb::Why::COMMAND, {pb::Command::kImageAdd});
     return true;
   };
   const auto& job = q.job_start();
   if (job.has_snapshot()) {
     about("snapshot", tenant_or_default(job.snapshot().tenant()), job.snapshot().name());
     note.mutable_why()->add_n(1);
-    note.mutable_why()->add_names(words::bounded(job.snapshot().vm(), noted_name_max_bytes));
+    note.mutable_why()->add_names(describe::bounded(job.snapshot().vm(), noted_name_max_bytes));
     return true;
   }
   if (job.has_restore()) {

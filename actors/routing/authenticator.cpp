@@ -16,26 +16,26 @@ namespace {
 
 using state::subject;
 
-const pb::Node* row_of(const door_facts& facts, node_id id) {
-  const auto* found = facts.known ? facts.known->nodes->find(id) : nullptr;
-  return found == nullptr ? nullptr : found->facts.get();
+const pb::Node* row_of(const door_info& info, node_id id) {
+  const auto* found = info.known ? info.known->nodes->find(id) : nullptr;
+  return found == nullptr ? nullptr : found->info.get();
 }
 
 /// Whoever had the cluster's own authority can sign itself any id: then the key says who it is.
-bool has_noted_key(const door_facts& facts, node_id id, const std::string& key) {
-  if (id == facts.self && key == facts.own_key) return true;
-  if (!facts.known) return true;
-  const auto noted = facts.known->noted_key(id);
-  return noted.empty() ? facts.known->authorities.empty() : noted == key;
+bool has_noted_key(const door_info& info, node_id id, const std::string& key) {
+  if (id == info.self && key == info.own_key) return true;
+  if (!info.known) return true;
+  const auto noted = info.known->noted_key(id);
+  return noted.empty() ? info.known->authorities.empty() : noted == key;
 }
 
-bool is_member(const door_facts& facts, node_id id) {
-  const auto* row = row_of(facts, id);
-  return row != nullptr ? state::is_member(*row) : id == facts.self || facts.conf.contains(id);
+bool is_member(const door_info& info, node_id id) {
+  const auto* row = row_of(info, id);
+  return row != nullptr ? state::is_member(*row) : id == info.self || info.conf.contains(id);
 }
 
-visitor::kind by_token(const door_facts& facts, std::int64_t now_ms, visitor& v) {
-  const auto* token = facts.known ? facts.known->token(v.shown->token) : nullptr;
+visitor::kind by_token(const door_info& info, std::int64_t now_ms, visitor& v) {
+  const auto* token = info.known ? info.known->token(v.shown->token) : nullptr;
   if (token == nullptr) return visitor::kind::unknown;
   v.who.set_token(token->id());
   v.who.set_name(token->name());
@@ -44,38 +44,38 @@ visitor::kind by_token(const door_facts& facts, std::int64_t now_ms, visitor& v)
   return now_ms < v.ends_ms ? visitor::kind::named : visitor::kind::ended;
 }
 
-visitor::kind by_certificate(const door_facts& facts, visitor& v) {
+visitor::kind by_certificate(const door_info& info, visitor& v) {
   if (!v.shown->holder) return visitor::kind::unknown;
   const auto& holder = *v.shown->holder;
   if (holder.as == net::certified::role::client) {
     v.who.set_name(holder.name);
     // The first authority comes with the row that leaves strangers nothing.
-    if (facts.signs_itself && !facts.witness && !facts.are_rights_in_force())
+    if (info.signs_itself && !info.witness && !info.are_permissions_in_force())
       return visitor::kind::unknown;
     return visitor::kind::named;
   }
   // Until somebody says who may do what, only the certificates of removed nodes count for nothing.
-  const bool was_none = row_of(facts, holder.node) == nullptr && !is_member(facts, holder.node);
-  if (was_none && !facts.are_rights_in_force()) return visitor::kind::named;
+  const bool was_none = row_of(info, holder.node) == nullptr && !is_member(info, holder.node);
+  if (was_none && !info.are_permissions_in_force()) return visitor::kind::named;
   v.who.set_node(holder.node.value());
-  v.who.set_outside(!is_member(facts, holder.node) ||
-                    !has_noted_key(facts, holder.node, v.shown->key));
+  v.who.set_outside(!is_member(info, holder.node) ||
+                    !has_noted_key(info, holder.node, v.shown->key));
   return v.who.outside() ? visitor::kind::outside : visitor::kind::named;
 }
 
 /// Where nobody has said who may do what, a node with the users' own certificate comes back as it
 /// came first.
-std::optional<error> why_not_join(const door_facts& facts, const visitor& v) {
+std::optional<error> why_not_join(const door_info& info, const visitor& v) {
   const node_id id{v.who.node()};
   const auto hint = "an admin of '*' can: node invite --id " + to_string(id);
-  if (!has_noted_key(facts, id, v.shown->key))
+  if (!has_noted_key(info, id, v.shown->key))
     return make_error(errc::unauthenticated,
                       "the cluster has not invited node " + to_string(id) + " with this key", hint);
-  if (!facts.are_rights_in_force() || !facts.known->authorities.empty() ||
-      row_of(facts, id) == nullptr)
+  if (!info.are_permissions_in_force() || !info.known->authorities.empty() ||
+      row_of(info, id) == nullptr)
     return std::nullopt;
   bool is_invited = false;
-  facts.known->tokens.for_each([&](const state::token_table::item& i) {
+  info.known->tokens.for_each([&](const state::token_table::item& i) {
     is_invited =
         is_invited || (i.message->host() == id.value() && i.message->ends_ms() > v.since_ms);
   });
@@ -85,75 +85,75 @@ std::optional<error> why_not_join(const door_facts& facts, const visitor& v) {
 }
 
 /// It may ask to join, and what that takes: whether it is known.
-std::optional<error> why_not_from_outside(const door_facts& facts, const visitor& v,
+std::optional<error> why_not_from_outside(const door_info& info, const visitor& v,
                                           const frame& request) {
   const auto kind = request.header().kind;
   const auto id = v.who.node();
   pb::AdminRequest admin;
   if (kind == frame_kind::admin && parse(admin, request.body()) && admin.join().node() == id &&
       admin.join().itself())
-    return why_not_join(facts, v);
+    return why_not_join(info, v);
   pb::Query q;
   const bool reads = kind == frame_kind::query || kind == frame_kind::local;
   if (reads && parse(q, request.body()) && q.node_show().id() == id) return std::nullopt;
   // How a node begins to join. The answer names no other member.
-  if (reads && q.has_cluster_status()) return why_not_join(facts, v);
+  if (reads && q.has_cluster_status()) return why_not_join(info, v);
   return make_error(
       errc::permission_denied,
-      is_member(facts, node_id{id})
+      is_member(info, node_id{id})
           ? "this certificate says node " + std::to_string(id) + ", but that member has another key"
           : "this is the certificate of node " + std::to_string(id) +
                 ", which is not a member of the cluster",
       "use the certificate of a member, a client's, or a token");
 }
 
-std::optional<error> takes(const door_facts& facts, const visitor& v, pb::Role role,
+std::optional<error> takes(const door_info& info, const visitor& v, pb::Role role,
                            std::string_view what) {
-  state::judge j{v.who, facts.known ? facts.known->of(v.who) : state::rights{}};
+  state::judge j{v.who, info.known ? info.known->of(v.who) : state::permissions{}};
   j.takes(role, state::everywhere, what);
   return j.refusal();
 }
 
-std::optional<error> why_not_by_name(const door_facts& facts, const visitor& v, frame_kind kind,
+std::optional<error> why_not_by_name(const door_info& info, const visitor& v, frame_kind kind,
                                      subject about) {
-  if (kind == frame_kind::admin) return takes(facts, v, pb::ROLE_ADMIN, "changing the cluster");
-  if (about == subject::key_read) return takes(facts, v, pb::ROLE_VIEWER, "reading keys");
-  if (about == subject::key_write) return takes(facts, v, pb::ROLE_OPERATOR, "writing keys");
+  if (kind == frame_kind::admin) return takes(info, v, pb::ROLE_ADMIN, "changing the cluster");
+  if (about == subject::key_read) return takes(info, v, pb::ROLE_VIEWER, "reading keys");
+  if (about == subject::key_write) return takes(info, v, pb::ROLE_OPERATOR, "writing keys");
   return std::nullopt;
 }
 
 }  // namespace
 
-bool door_facts::are_rights_in_force() const noexcept { return known && known->is_in_force(); }
+bool door_info::are_permissions_in_force() const noexcept { return known && known->is_in_force(); }
 
-void identify(const door_facts& facts, std::int64_t now_ms, visitor& v) {
+void identify(const door_info& info, std::int64_t now_ms, visitor& v) {
   const auto from = v.who.from();
   v.who.Clear();
   v.who.set_from(from);
-  v.who.set_via(facts.self.value());
+  v.who.set_via(info.self.value());
   v.since_ms = now_ms;
   v.ends_ms = 0;
-  const bool knows_names = facts.known && facts.known->nodes->level >= state::rights_level;
+  const bool knows_names = info.known && info.known->nodes->level >= state::permissions_level;
   if (!v.shown) {
     v.is = visitor::kind::named;
     v.in_all = pb::ROLE_ADMIN;
-    v.who.set_node(facts.self.value());
-    v.is_told = knows_names && facts.are_rights_in_force();
+    v.who.set_node(info.self.value());
+    v.is_told = knows_names && info.are_permissions_in_force();
     v.signature = v.who.SerializeAsString();
     return;
   }
-  v.is = v.shown->token.empty() ? by_certificate(facts, v) : by_token(facts, now_ms, v);
-  const auto has = facts.known ? facts.known->of(v.who) : state::rights{};
+  v.is = v.shown->token.empty() ? by_certificate(info, v) : by_token(info, now_ms, v);
+  const auto has = info.known ? info.known->of(v.who) : state::permissions{};
   v.in_all = v.is == visitor::kind::named ? has.in(state::everywhere) : pb::ROLE_NONE;
-  v.is_told = knows_names && !facts.witness;
+  v.is_told = knows_names && !info.witness;
   v.signature = v.who.SerializeAsString();
 }
 
-std::optional<error> why_not(const door_facts& facts, const visitor& v, const frame& request,
+std::optional<error> why_not(const door_info& info, const visitor& v, const frame& request,
                              subject about) {
   if (about == subject::forged)
     return make_error(errc::permission_denied, "only a node may say who asks");
-  if (!v.shown && about == subject::rights)
+  if (!v.shown && about == subject::permissions)
     return make_error(errc::invalid_state,
                       "this cluster does not use TLS, so it cannot know who asks",
                       "`blixard init` sets up a cluster with TLS");
@@ -161,9 +161,9 @@ std::optional<error> why_not(const door_facts& facts, const visitor& v, const fr
     return make_error(errc::invalid_argument, "not a command or a query");
   switch (v.is) {
     case visitor::kind::named:
-      return why_not_by_name(facts, v, request.header().kind, about);
+      return why_not_by_name(info, v, request.header().kind, about);
     case visitor::kind::outside:
-      return why_not_from_outside(facts, v, request);
+      return why_not_from_outside(info, v, request);
     case visitor::kind::invited:
       if (about == subject::invitation) return std::nullopt;
       return make_error(
@@ -179,9 +179,9 @@ std::optional<error> why_not(const door_facts& facts, const visitor& v, const fr
   if (v.shown && v.shown->token.empty() && v.shown->holder)
     return make_error(errc::unavailable, "this node does not know yet who may do what",
                       "try again");
-  if (facts.witness)
+  if (info.witness)
     return make_error(errc::unavailable,
-                      "node " + to_string(facts.self) + " is a witness, which knows no words",
+                      "node " + to_string(info.self) + " is a witness, which knows no words",
                       "ask another node");
   return make_error(errc::unauthenticated,
                     "the cluster does not know this word: it was revoked, has ended long ago, or "

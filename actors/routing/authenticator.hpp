@@ -23,22 +23,22 @@
 #include "runtime/state/tables/command_view.hpp"
 
 namespace blixard::state {
-struct rights_view;
+struct permissions_view;
 }
 
 namespace blixard::actors {
 
 /// What the door judges by.
-struct door_facts {
+struct door_info {
   node_id self;
   bool witness = false;  // it knows no rights, and members serve its clients only where none hold
   bool has_tls = false;
   bool signs_itself = false;  // the cluster has an authority of its own, or is about to
   std::string own_key;        // as net::proof's
-  std::shared_ptr<const state::rights_view> known;  // null: nothing yet
+  std::shared_ptr<const state::permissions_view> known;  // null: nothing yet
   conf_state conf;
 
-  [[nodiscard]] bool are_rights_in_force() const noexcept;
+  [[nodiscard]] bool are_permissions_in_force() const noexcept;
 };
 
 struct visitor {
@@ -65,10 +65,10 @@ struct visitor {
 };
 
 /// Fills in all but `shown` and the address in `who`.
-void identify(const door_facts& facts, std::int64_t now_ms, visitor& v);
+void identify(const door_info& info, std::int64_t now_ms, visitor& v);
 
 /// Why its request goes no further; nothing: it does.
-[[nodiscard]] std::optional<error> why_not(const door_facts& facts, const visitor& v,
+[[nodiscard]] std::optional<error> why_not(const door_info& info, const visitor& v,
                                            const frame& request, state::subject about);
 
 /// The command or query with that pb::Who behind it, if there is one. A command also gets this

@@ -37,32 +37,32 @@ bool says(errc code, const frame& answer) noexcept {
 
 }  // namespace
 
-router::router(caf::actor_config& config, host* where, const links& to, shared_facts& facts,
+router::router(caf::actor_config& config, host* where, const links& to, shared_info& info,
                net::loop* loop, net::transport* io,
                std::function<void(const std::vector<member_address>&)> remember,
                routing::inbound_budget* budget)
     : hosted(config, where),
       to_(to),
-      facts_(facts),
+      info_(info),
       loop_(loop),
       io_(io),
       remember_(std::move(remember)),
       lanes_(lane_bounds()),
       budget_(budget),
-      forwarded_count_(facts.registry->counter<metric::router_forwarded>()),
-      overloaded_count_(facts.registry->counter<metric::router_overloaded>()),
-      invalid_count_(facts.registry->counter<metric::router_invalid>()),
-      denied_count_(facts.registry->counter<metric::router_denied>()) {
-  door_.self = facts.self;
-  door_.witness = facts.witness;
-  door_.has_tls = facts.tls != nullptr;
-  if (facts.tls) door_.own_key = facts.tls->key();
-  door_.signs_itself = facts.tls && facts.tls->files().of_cluster;
+      forwarded_count_(info.registry->counter<metric::router_forwarded>()),
+      overloaded_count_(info.registry->counter<metric::router_overloaded>()),
+      invalid_count_(info.registry->counter<metric::router_invalid>()),
+      denied_count_(info.registry->counter<metric::router_denied>()) {
+  door_.self = info.self;
+  door_.witness = info.witness;
+  door_.has_tls = info.tls != nullptr;
+  if (info.tls) door_.own_key = info.tls->key();
+  door_.signs_itself = info.tls && info.tls->files().of_cluster;
   set_exception_handler(must_not_throw("router"));
   std::random_device dice;
   key_question_ = last_forward_ = request_id{std::uint64_t{dice()} << 32 | dice()};
   begin_with_keys();
-  auto& r = *facts.registry;
+  auto& r = *info.registry;
   for (unsigned c = 0; c < priority_count; ++c) {
     const auto& lane = lanes_.counters(static_cast<priority>(c));
     bindings_.push_back(r.bind<metric::router_queued>(
@@ -108,13 +108,13 @@ std::uint64_t router::now() const noexcept {
 }
 
 std::uint64_t router::deadline_of(const frame_header& h) const noexcept {
-  return now() + (h.deadline_ms == 0 ? patience_ns : h.deadline_ms * std::uint64_t{1'000'000});
+  return now() + (h.deadline_ms == 0 ? timeout_ns : h.deadline_ms * std::uint64_t{1'000'000});
 }
 
 // ---------------------------------------------------------------- in
 
 void router::receive(inbound& in) {
-  follow_rights();
+  follow_permissions();
   if (in.peer && in.shown && !sift(in)) return;
   if (in.peer) heard_on_[in.peer] = in.connection;
   auto* const client = in.peer ? nullptr : &guest_of(in);
@@ -135,7 +135,7 @@ void router::enter(arrival a, guest* client) {
   if ((h.flags & net::frame_shed) != 0) {
     overloaded_count_.add();
     if (io_ != nullptr)
-      (void)io_->send(a.connection, error_answer(h.request, make_overloaded(100), facts_.self));
+      (void)io_->send(a.connection, error_answer(h.request, make_overloaded(100), info_.self));
     return;
   }
   if (client != nullptr) return enter_from_client(*client, std::move(a));
@@ -175,7 +175,7 @@ bool router::admit(arrival& a, priority cls) {
   overloaded_count_.add();
   if (io_ != nullptr)
     (void)io_->send(a.connection,
-                    error_answer(h.request, make_overloaded(credit.retry_after_ms), facts_.self));
+                    error_answer(h.request, make_overloaded(credit.retry_after_ms), info_.self));
   return false;
 }
 
@@ -275,7 +275,7 @@ void router::dispatch_request(const origin& from, frame_ptr frame, collected& ou
     to_leader(from, std::move(frame), out);
     return;
   }
-  if (h.target && h.target != facts_.self)
+  if (h.target && h.target != info_.self)
     forward(from, frame, h.target);
   else
     send(to_.state, local_query{from, std::move(frame)});
@@ -287,7 +287,7 @@ void router::to_leader(const origin& from, frame_ptr frame, collected& out) {
     return;
   }
   release_held();  // what has waited goes first
-  if (leader_ != facts_.self) {
+  if (leader_ != info_.self) {
     // A peer sent it because it took us for the leader: passing it on could go in circles.
     if (from.where == origin::kind::peer)
       refuse(from, make_error(errc::not_leader, "node " + to_string(leader_) + " leads", ""));
@@ -320,7 +320,7 @@ void router::to_leader(const origin& from, frame_ptr frame, collected& out) {
 }
 
 bool router::leader_is_reachable() const {
-  return leader_ && (leader_ == facts_.self || (io_ != nullptr && io_->connected(leader_)));
+  return leader_ && (leader_ == info_.self || (io_ != nullptr && io_->connected(leader_)));
 }
 
 /// Whether the request has to wait for an earlier command of its connection (doubt_commands).
@@ -382,8 +382,8 @@ void router::forward(const origin& from, const frame_ptr& frame, node_id to) {
   header.request = id;
   header.cls = priority::normal;
   // This node has the state, too: the leader may leave a long answer to it.
-  if (header.kind == frame_kind::query && !header.target && !facts_.witness)
-    header.target = facts_.self;
+  if (header.kind == frame_kind::query && !header.target && !info_.witness)
+    header.target = info_.self;
   if (io_ == nullptr || !io_->send_to(to, net::channel::main, frame->with_header(header))) {
     refuse(from,
            make_error(errc::unavailable, "node " + to_string(to) + " is not connected to this node",
@@ -412,7 +412,7 @@ void router::start_local(local_request& request) {
   if (local_.size() >= local_max) {
     overloaded_count_.add();
     tell({std::move(request.reply_to), h.request},
-         error_answer(h.request, make_overloaded(100), facts_.self));
+         error_answer(h.request, make_overloaded(100), info_.self));
     return;
   }
   const auto deadline = deadline_of(h);
@@ -453,7 +453,7 @@ void router::deliver_answer(node_id from, const frame_ptr& frame) {
     return;
   }
   settle(f);
-  if (f.frame->header().kind == frame_kind::query && frame->header().target == facts_.self) {
+  if (f.frame->header().kind == frame_kind::query && frame->header().target == info_.self) {
     send(to_.state, ready_reads{index_of(*frame), {{f.from, std::move(f.frame)}}});
     return;
   }
@@ -464,7 +464,7 @@ void router::deliver_answer(node_id from, const frame_ptr& frame) {
 void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
   if (to.where == origin::kind::nobody) return;
   if (to.where == origin::kind::local) {
-    if (const auto asker = local_.close(to.ticket)) tell(*asker, answer);
+    if (const auto caller = local_.close(to.ticket)) tell(*caller, answer);
     return;
   }
   // Whose deadline passed has been told so, and has its credit back.
@@ -490,15 +490,15 @@ void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
     send_to_peer(to.peer, net::channel::main, frame, 0);
 }
 
-void router::tell(const local_asker& asker, const frame_ptr& answer) {
-  if (!asker.who && asker.request == note_proposed) return note_answered(*answer);
-  if (!asker.who) return looked_ahead(*answer);
-  caf::anon_send(caf::actor_cast<caf::actor>(asker.who), local_answer{asker.request, answer});
+void router::tell(const local_caller& caller, const frame_ptr& answer) {
+  if (!caller.who && caller.request == note_proposed) return note_answered(*answer);
+  if (!caller.who) return looked_ahead(*answer);
+  caf::anon_send(caf::actor_cast<caf::actor>(caller.who), local_answer{caller.request, answer});
 }
 
 void router::refuse(const origin& to, const error& why) {
   if (to.where == origin::kind::nobody) return;
-  reply(to, error_answer(to.request, why, facts_.self));
+  reply(to, error_answer(to.request, why, info_.self));
 }
 
 // ---------------------------------------------------------------- the leader
@@ -611,10 +611,10 @@ void router::expire() {
   clients_.expire(t, [&](const client_request& r) {
     give_back(routing::inbound_use::requests, r.bytes);
     admission_.release(r.connection, priority::normal, t);
-    if (io_ != nullptr) (void)io_->send(r.connection, error_answer(r.request, late, facts_.self));
+    if (io_ != nullptr) (void)io_->send(r.connection, error_answer(r.request, late, info_.self));
   });
-  local_.expire(t, [&](const local_asker& asker) {
-    tell(asker, error_answer(asker.request, late, facts_.self));
+  local_.expire(t, [&](const local_caller& caller) {
+    tell(caller, error_answer(caller.request, late, info_.self));
   });
   (void)take_forwarded([t](const forwarded& f) { return f.from.deadline_ns <= t; });
   give_up_former_leader();
@@ -630,7 +630,7 @@ void router::tick() {
     return true;
   });
   // An answer that came late may have said that a node does not lead which leads again by now.
-  if (!leader_) leader_ = facts_.flags->leader();
+  if (!leader_) leader_ = info_.flags->leader();
   expire();
   release_held();  // a leader that was known but not connected may be by now
   watch_door();

@@ -51,7 +51,7 @@ class router final : public hosted<router_actor::base> {
   /// `io` and `loop` may be null in tests: then nothing is sent and time goes by ticks. `remember`
   /// keeps the members' addresses for the next start of the process. `budget`: of what clients'
   /// requests may hold, the transport's too; null: no bound.
-  router(caf::actor_config& config, host* where, const links& to, shared_facts& facts,
+  router(caf::actor_config& config, host* where, const links& to, shared_info& info,
          net::loop* loop, net::transport* io,
          std::function<void(const std::vector<member_address>&)> remember,
          routing::inbound_budget* budget = nullptr);
@@ -73,7 +73,7 @@ class router final : public hosted<router_actor::base> {
   static constexpr std::uint64_t lag_max_ns = 5'000'000'000;
   static constexpr std::uint64_t tick_ns = 100'000'000;
   /// How long a request without a deadline is waited for.
-  static constexpr std::uint64_t patience_ns = 60'000'000'000;
+  static constexpr std::uint64_t timeout_ns = 60'000'000'000;
 
  private:
   struct arrival {
@@ -104,7 +104,7 @@ class router final : public hosted<router_actor::base> {
     std::size_t bytes = 0;
     bool is_command = false;
   };
-  struct local_asker {
+  struct local_caller {
     caf::strong_actor_ptr who;  // null: the door, or a note
     request_id request;
   };
@@ -152,7 +152,7 @@ class router final : public hosted<router_actor::base> {
   /// `leader`: who answered in our place, for a client that can reach it itself.
   void reply(const origin& to, const frame_ptr& answer, node_id leader = {});
   void refuse(const origin& to, const error& why);
-  void tell(const local_asker& asker, const frame_ptr& answer);
+  void tell(const local_caller& caller, const frame_ptr& answer);
   void send_to_peers(const to_peers& out);
   void send_to_peer(node_id to, net::channel c, const frame_ptr& f, std::uint64_t key);
   void start_local(local_request& request);
@@ -182,7 +182,7 @@ class router final : public hosted<router_actor::base> {
   // --- router_keys.cpp
   void begin_with_keys();
   void note_keys_of_state();
-  void follow_keys(const routing::peer_keys::news& changed);
+  void follow_keys(const routing::peer_keys::updates& changed);
   /// Takes out what does not count, of a peer with a certificate. False: its connection does not.
   [[nodiscard]] bool sift(inbound& in);
   [[nodiscard]] bool is_about_a_key(const inbound& in, const frame& f);
@@ -199,7 +199,7 @@ class router final : public hosted<router_actor::base> {
 
   // --- router_auth.cpp
   [[nodiscard]] bool is_from_member(const arrival& a);
-  void follow_rights();
+  void follow_permissions();
   [[nodiscard]] guest& guest_of(const inbound& in);
   guest& up_to_date(guest& g);
   void enter_from_client(guest& g, arrival a);
@@ -216,7 +216,7 @@ class router final : public hosted<router_actor::base> {
   void watch_door();
 
   const links& to_;
-  shared_facts& facts_;
+  shared_info& info_;
   net::loop* loop_;
   net::transport* io_;
   std::function<void(const std::vector<member_address>&)> remember_;
@@ -224,7 +224,7 @@ class router final : public hosted<router_actor::base> {
   routing::admission admission_;
   routing::inbound_budget* budget_;
   routing::open_requests<client_request> clients_;  // one credit each
-  routing::open_requests<local_asker> local_;
+  routing::open_requests<local_caller> local_;
   std::uint64_t ticks_ = 0;
   bool drain_scheduled_ = false;
   bool stopping_ = false;
@@ -242,9 +242,9 @@ class router final : public hosted<router_actor::base> {
   std::unordered_map<node_id, connection_id> heard_on_;  // where a peer's frames came in last
   routing::peer_keys keys_;
   request_id key_question_;  // of all questions about nodes; no forwarded request has it
-  door_facts door_;
-  std::uint64_t rights_version_ = 0;  // shared_facts', that door_ has
-  std::uint64_t door_version_ = 1;    // counts up with each change of door_
+  door_info door_;
+  std::uint64_t permissions_version_ = 0;  // shared_info', that door_ has
+  std::uint64_t door_version_ = 1;         // counts up with each change of door_
   std::unordered_map<connection_id, guest> guests_;
   std::deque<waiting_at_door> at_door_;  // at most held_max, in the order in which they came
   std::uint64_t looks_begun_ = 0;        // one more than looks_done_ while one is under way

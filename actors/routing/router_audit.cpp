@@ -32,7 +32,7 @@ void router::note_denial(const visitor& v, const frame& f, state::subject about)
 }
 
 void router::leave_note(const pb::Event& note) {
-  if (facts_.witness || facts_.level.load(std::memory_order_relaxed) < state::events_level) return;
+  if (info_.witness || info_.level.load(std::memory_order_relaxed) < state::events_level) return;
   const bool had_room = std::exchange(notes_have_room_, notes_.offer(note, now(), unix_time_ms()));
   if (had_room && !notes_have_room_)
     spdlog::warn("{} notes for the audit wait for the cluster: further ones are lost",

@@ -49,7 +49,7 @@ bool router::is_from_member(const arrival& a) {
                                     "if it has just joined, try again"));
     return false;
   }
-  if (!door_.conf.is_witness(a.peer) || !door_.are_rights_in_force()) return true;
+  if (!door_.conf.is_witness(a.peer) || !door_.are_permissions_in_force()) return true;
   refuse(origin_of(a), make_error(errc::unavailable,
                                   "node " + to_string(a.peer) +
                                       " is a witness, which does not know who may do what",
@@ -59,12 +59,12 @@ bool router::is_from_member(const arrival& a) {
 
 // ---------------------------------------------------------------- who is known
 
-void router::follow_rights() {
-  const auto version = facts_.rights_version.load(std::memory_order_acquire);
-  if (version == rights_version_) return;
-  rights_version_ = version;
-  door_.known = facts_.rights.load();
-  if (const auto raft = facts_.raft.load()) door_.conf = raft->conf;
+void router::follow_permissions() {
+  const auto version = info_.permissions_version.load(std::memory_order_acquire);
+  if (version == permissions_version_) return;
+  permissions_version_ = version;
+  door_.known = info_.permissions.load();
+  if (const auto raft = info_.raft.load()) door_.conf = raft->conf;
   ++door_version_;
   note_keys_of_state();
 }
@@ -102,7 +102,7 @@ std::optional<error> router::why_not_proposed(const frame& f, subject about) con
                                            " can be replicated");
   if (about == subject::key_write && kind == frame_kind::command) return std::nullopt;
   const auto verdict =
-      state::judge_client_command(kind, f.body(), facts_.level.load(std::memory_order_relaxed));
+      state::judge_client_command(kind, f.body(), info_.level.load(std::memory_order_relaxed));
   if (verdict == errc::ok) return std::nullopt;
   if (verdict == errc::permission_denied)
     return make_error(verdict, "only a node of the cluster may propose this command");
@@ -136,13 +136,13 @@ void router::enter_from_client(guest& g, arrival a) {
 }
 
 bool router::has_to_wait(guest& g, frame_kind kind) {
-  if (!g.shown || facts_.witness) return false;
-  has_caught_up_ = has_caught_up_ || facts_.flags->state().initialized != 0;
+  if (!g.shown || info_.witness) return false;
+  has_caught_up_ = has_caught_up_ || info_.flags->state().initialized != 0;
   if (!has_caught_up_) {
     // Without a majority it never will: then it shows what it has by the rights that it knows.
     const bool may_catch_up = leader_ || ticks_ * tick_ns < hold_ns / 2;
-    const bool has_rights_to_lose = g.who.node() == 0 && door_.are_rights_in_force();
-    if (kind != frame_kind::local || (may_catch_up && has_rights_to_lose)) return true;
+    const bool has_permissions_to_lose = g.who.node() == 0 && door_.are_permissions_in_force();
+    if (kind != frame_kind::local || (may_catch_up && has_permissions_to_lose)) return true;
   }
   if (!g.is_in_doubt() || (!leader_ && kind == frame_kind::local)) return false;
   if (g.look == 0) g.look = looks_begun_ + 1;
@@ -161,7 +161,7 @@ void router::let_in(guest& g, arrival a, subject about) {
     else if (g.is_told && !is_about_keys(about))
       a.frame = signed_by(g.signature, unix_time_ms(), *a.frame);
     else if (!g.shown && is_command(kind) && about == subject::other &&
-             facts_.level >= state::rights_level)
+             info_.level >= state::permissions_level)
       a.frame = signed_by({}, unix_time_ms(), *a.frame);
     if (io_ != nullptr && a.frame->body().size() > io_->frame_max_bytes())
       return turn_away(a, make_error(errc::too_large, "the request is too long to be passed on"));
@@ -172,13 +172,13 @@ void router::let_in(guest& g, arrival a, subject about) {
 std::optional<error> router::why_not_now(guest& g, const frame& f, subject about) {
   const auto kind = f.header().kind;
   const bool is_unsure = g.is == visitor::kind::unknown && (g.look == 0 || g.look > looks_done_);
-  if (is_unsure && !facts_.witness)
+  if (is_unsure && !info_.witness)
     return make_error(errc::unavailable,
                       "this node does not know this word, and has no leader to ask",
                       "ask another node");
   // What it has itself a node shows to root, and to anybody where it knows of no rights.
   const bool may_look =
-      kind == frame_kind::local && (g.who.node() != 0 || !door_.are_rights_in_force());
+      kind == frame_kind::local && (g.who.node() != 0 || !door_.are_permissions_in_force());
   if (lags_ && g.shown && !may_look)
     return make_error(errc::unavailable,
                       "this node is behind the cluster, and cannot tell who may do what",
@@ -204,7 +204,7 @@ std::optional<error> router::why_not_now(guest& g, const frame& f, subject about
 void router::turn_away(const arrival& a, const error& why) {
   if (a.is_admitted) return refuse(origin_of(a), why);
   if (io_ != nullptr)
-    (void)io_->send(a.connection, error_answer(a.frame->header().request, why, facts_.self));
+    (void)io_->send(a.connection, error_answer(a.frame->header().request, why, info_.self));
 }
 
 void router::note_refusal(connection_id of) {
@@ -215,18 +215,18 @@ void router::note_refusal(connection_id of) {
 
 /// What nodes do themselves they may, whatever others may. Of their own commands nobody asks that.
 frame_ptr router::signed_by_this_node(frame_ptr f) {
-  follow_rights();
+  follow_permissions();
   const auto kind = f->header().kind;
-  const auto level = facts_.level.load(std::memory_order_relaxed);
+  const auto level = info_.level.load(std::memory_order_relaxed);
   const bool is_told =
-      level >= state::rights_level && (door_.has_tls || door_.are_rights_in_force());
+      level >= state::permissions_level && (door_.has_tls || door_.are_permissions_in_force());
   pb::Who itself;
-  itself.set_node(facts_.self.value());
-  itself.set_via(facts_.self.value());
+  itself.set_node(info_.self.value());
+  itself.set_via(info_.self.value());
   if (kind == frame_kind::admin) return signed_admin(is_told ? &itself : nullptr, std::move(f));
   if (!is_told) return f;
   const auto about = state::subject_of(kind, f->body());
-  if ((about != subject::other && about != subject::rights) ||
+  if ((about != subject::other && about != subject::permissions) ||
       (is_command(kind) && state::judge_client_command(kind, f->body(), level) != errc::ok))
     return f;
   return signed_by(itself.SerializeAsString(), unix_time_ms(), *f);
@@ -255,11 +255,11 @@ void router::looked_ahead(const frame& answer) {
 }
 
 void router::open_door() {
-  if (look_index_ && facts_.flags->state().applied >= *look_index_) {
+  if (look_index_ && info_.flags->state().applied >= *look_index_) {
     look_index_.reset();
     looks_done_ = looks_begun_;
   }
-  follow_rights();
+  follow_permissions();
   const auto t = now();
   std::unordered_set<connection_id> stay;  // behind an earlier one
   for (auto all = std::exchange(at_door_, {}); auto& w : all) {
@@ -287,14 +287,14 @@ void router::open_door() {
 
 void router::watch_door() {
   const auto t = now();
-  if (const auto raft = facts_.raft.load(); raft && raft->conf != door_.conf) {
+  if (const auto raft = info_.raft.load(); raft && raft->conf != door_.conf) {
     door_.conf = raft->conf;
     ++door_version_;
   }
-  if (!facts_.witness) {
-    const auto applied = facts_.flags->state().applied;
+  if (!info_.witness) {
+    const auto applied = info_.flags->state().applied;
     if (applied >= owed_ || !leader_) {
-      owed_ = log_index{facts_.committed_elsewhere.load(std::memory_order_relaxed)};
+      owed_ = log_index{info_.committed_elsewhere.load(std::memory_order_relaxed)};
       owed_ns_ = t;
     }
     lags_ = t - owed_ns_ > lag_max_ns;

@@ -36,10 +36,10 @@ bool takes_a_member(const frame_ptr& f) {
 
 void router::begin_with_keys() {
   if (!door_.has_tls || io_ == nullptr) return;
-  if (const auto text = read_file(facts_.data_dir + routing::peer_keys_file))
-    keys_ = peer_keys::decode(*text, facts_.cluster).value_or(peer_keys{});
+  if (const auto text = read_file(info_.data_dir + routing::peer_keys_file))
+    keys_ = peer_keys::decode(*text, info_.cluster).value_or(peer_keys{});
   io_->judge_peers_by([this](node_id id, const std::string& key) {
-    follow_rights();
+    follow_permissions();
     const auto standing = keys_.standing_of(id, key);
     if (standing != peer_standing::member || keys_.find(id) == nullptr) keys_.doubt(id);
     return standing;
@@ -47,20 +47,20 @@ void router::begin_with_keys() {
 }
 
 void router::note_keys_of_state() {
-  if (!door_.has_tls || facts_.witness || !door_.known) return;
+  if (!door_.has_tls || info_.witness || !door_.known) return;
   peer_keys::notes all;
   door_.known->nodes->nodes.for_each([&](const state::node_usage& n) {
-    const bool removed = !state::is_member(*n.facts);
-    all[n.id] = {removed ? n.facts->key() : door_.known->noted_key(n.id), removed};
+    const bool removed = !state::is_member(*n.info);
+    all[n.id] = {removed ? n.info->key() : door_.known->noted_key(n.id), removed};
   });
   follow_keys(keys_.hear_all(door_.known->index, std::move(all)));
 }
 
-void router::follow_keys(const peer_keys::news& changed) {
+void router::follow_keys(const peer_keys::updates& changed) {
   if (!changed.any || io_ == nullptr) return;
   for (const auto id : changed.replaced) io_->key_replaced(id);
   // Where it fails, the next change tries again; the state has it all, too.
-  (void)write_file(facts_.data_dir + routing::peer_keys_file, keys_.encode(facts_.cluster), false);
+  (void)write_file(info_.data_dir + routing::peer_keys_file, keys_.encode(info_.cluster), false);
 }
 
 // ---------------------------------------------------------------- frames
@@ -76,7 +76,7 @@ bool router::sift(inbound& in) {
     if (io_ != nullptr) io_->close(in.connection);
     return false;
   }
-  if (keys_.follows(in.peer, facts_.flags->leader())) return true;
+  if (keys_.follows(in.peer, info_.flags->leader())) return true;
   const auto dropped = std::erase_if(in.frames, takes_a_member);
   if (dropped == 0) return true;
   invalid_count_.add(dropped);
@@ -129,8 +129,8 @@ void router::doubt_by_configuration() {
 
 void router::watch_keys() {
   if (!door_.has_tls || io_ == nullptr) return;
-  keys_.leader_is(facts_.flags->leader(), now());
-  if (facts_.witness) doubt_by_configuration();
+  keys_.leader_is(info_.flags->leader(), now());
+  if (info_.witness) doubt_by_configuration();
   if (!keys_.is_time_to_ask(now())) return;
   // Who is connected has a key that counts. One that has moved is heard, and cannot be dialled.
   std::vector<node_id> connected;

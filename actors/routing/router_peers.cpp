@@ -33,7 +33,7 @@ void router::set_members(const members_changed& change) {
   std::unordered_map<node_id, std::string> next;
   if (change.all) removed_.clear();
   for (const auto& m : change.members) {
-    if (m.id == facts_.self) continue;
+    if (m.id == info_.self) continue;
     if (m.removed)
       removed_.insert(m.id);
     else
@@ -57,7 +57,7 @@ void router::publish_links() {
     view->links.push_back(
         {p.node, p.connected, p.silent, p.rtt_us, p.where, p.level, p.certificate_ends});
   view->missed_by = io_->missed_by();
-  facts_.links.store(std::move(view));
+  info_.links.store(std::move(view));
 }
 
 }  // namespace blixard::actors

@@ -32,7 +32,7 @@ class first_host {
  public:
   first_host(host_setup host, std::optional<storage::identity> data)
       : host_(std::move(host)),
-        folder_(host_.data_dir),
+        directory_(host_.data_dir),
         data_(data),
         has_cluster_(data && data->cluster) {}
 
@@ -46,7 +46,7 @@ class first_host {
   [[nodiscard]] or_error<void> start(bool has_changed);
 
   host_setup host_;
-  const net::tls_folder folder_;
+  const net::tls_directory directory_;
   const std::optional<storage::identity> data_;
   const bool has_cluster_;
   node_config config_;
@@ -78,13 +78,13 @@ or_error<void> first_host::why_not() const {
     return no(host_.data_dir + " holds the data of node " + to_string(data_->node) +
                   ", not of node " + id,
               "run it with --id " + to_string(data_->node));
-  if (!is_alone() && (!host_.has_tls() || !folder_.public_key()))
+  if (!is_alone() && (!host_.has_tls() || !directory_.public_key()))
     return no("this host is node " + id + " of a cluster with other members, and has no key of it",
               "if it has lost its key, run `blixard node invite --id " + id +
                   "` on a member and `blixard join WORD` here. Else remove the others first");
-  if (!has_cluster_ && host_.has_tls() && !folder_.signer())
+  if (!has_cluster_ && host_.has_tls() && !directory_.signer())
     return no("this host has joined a cluster, and its node has not run yet",
-              "start the node; or delete " + folder_.path() + " to make a new cluster here");
+              "start the node; or delete " + directory_.path() + " to make a new cluster here");
   const auto bind = net::address::parse(to_string(config_.bind));
   if (!bind) return tl::unexpected(bind.error());
   if (host_.running() != 0) return {};
@@ -96,16 +96,16 @@ or_error<void> first_host::why_not() const {
 or_error<void> first_host::make_files() {
   if (!is_alone()) return {};
   // Once the cluster has its authority and the first word, `node invite` makes words.
-  const bool is_new = !has_cluster_ || !folder_.signer();
-  auto secret = folder_.invitation();
+  const bool is_new = !has_cluster_ || !directory_.signer();
+  auto secret = directory_.invitation();
   if (secret.empty() && is_new) secret = net::draw_secret();
-  if (auto made = folder_.found(config_.id); !made || secret.empty()) return made;
+  if (auto made = directory_.found(config_.id); !made || secret.empty()) return made;
   word_ = net::word{.is = net::word::kind::invitation,
-                    .authority = net::authorities_in(folder_.trusted()).front(),
+                    .authority = net::authorities_in(directory_.trusted()).front(),
                     .secret = secret,
                     .addresses = {address_of(config_)}}
               .text();
-  return folder_.keep_invitation(secret);
+  return directory_.keep_invitation(secret);
 }
 
 or_error<void> first_host::start(bool has_changed) {
@@ -132,7 +132,7 @@ or_error<void> first_host::run() {
   auto done =
       settle().and_then([&] { return why_not(); }).and_then([&] { return host_.prepare(); });
   if (!done) return done;
-  const bool had_key = folder_.public_key().has_value();
+  const bool had_key = directory_.public_key().has_value();
   done = host_.as_owner([&] { return make_files(); })
              .and_then([&] { return host_.save(); })
              .and_then([&] { return start(!word_.empty() || !had_key || !host_.was_saved()); });
@@ -152,14 +152,14 @@ or_error<void> first_host::run() {
 int run_init(const strings& args) {
   if (shows_help(args, init_usage)) return 0;
   auto host = host_setup::of("init", args, {"bind", "bootstrap", "join", "witness", "repl"});
-  if (!host) return complain(host.error());
+  if (!host) return report_error(host.error());
   if (!host->words.empty())
-    return complain(ctl_exit::usage, "blixard init takes only flags",
-                    "`blixard join WORD` uses an invitation; see blixard init --help");
+    return report_error(ctl_exit::usage, "blixard init takes only flags",
+                        "`blixard join WORD` uses an invitation; see blixard init --help");
   const auto done = host->data_owner().and_then([&](const auto& data) {
     return first_host{std::move(*host), data}.run();
   });
-  return done ? 0 : complain(done.error());
+  return done ? 0 : report_error(done.error());
 }
 
 }  // namespace blixard::apps

@@ -112,7 +112,7 @@ bool is_empty_cluster(const std::string& dir, node_id self) {
 /// Where this has died half way, former.tmp says so.
 or_error<void> set_log_aside(const std::string& dir) {
   const auto half = dir + "/former.tmp";
-  if (auto made = make_folder(half); !made) return made;
+  if (auto made = make_directory(half); !made) return made;
   for (const std::string name :
        {"node.json", "meta", "wal", "snap", "peers.json", "peer-keys", "lease", "status", "tls"})
     if (::rename((dir + "/" + name).c_str(), (half + "/" + name).c_str()) != 0 && errno != ENOENT)
@@ -130,7 +130,7 @@ or_error<void> set_log_aside(const std::string& dir) {
 class new_host {
  public:
   new_host(host_setup host, net::word word, std::optional<storage::identity> data)
-      : host_(std::move(host)), word_(std::move(word)), folder_(host_.data_dir), data_(data) {}
+      : host_(std::move(host)), word_(std::move(word)), directory_(host_.data_dir), data_(data) {}
 
   or_error<void> run();
 
@@ -148,7 +148,7 @@ class new_host {
 
   host_setup host_;
   const net::word word_;
-  const net::tls_folder folder_;
+  const net::tls_directory directory_;
   const std::optional<storage::identity> data_;
   const std::string key_path_ = host_.data_dir + "/join.key";
   node_config config_;
@@ -181,16 +181,16 @@ or_error<void> new_host::settle() {
 }
 
 bool new_host::has_joined() const {
-  const auto trusted = net::authorities_in(folder_.trusted());
+  const auto trusted = net::authorities_in(directory_.trusted());
   return std::ranges::find(trusted, word_.authority) != trusted.end() && host_.running() != 0 &&
          ::access(key_path_.c_str(), F_OK) != 0 &&
-         net::tls_credentials::load(folder_.files(), config_.id);
+         net::tls_credentials::load(directory_.files(), config_.id);
 }
 
 /// Finds the key, too: that of an earlier run with this word, else a new one.
 or_error<void> new_host::check_word() {
   or_error<pb::HostAdmission> got;
-  for (const auto& path : {key_path_, folder_.files().key}) {
+  for (const auto& path : {key_path_, directory_.files().key}) {
     key_ = read_file(path).value_or("");
     if (!net::public_half(key_)) continue;
     got = ask(true);
@@ -236,9 +236,9 @@ or_error<void> new_host::claim() {
 /// With its log, a node that was removed would only hear that again.
 or_error<void> new_host::check_is_member() {
   if (!keeps_log_) return {};
-  auto done = host_.as_owner([&] { return folder_.enter(key_, admission_.certificate()); });
+  auto done = host_.as_owner([&] { return directory_.enter(key_, admission_.certificate()); });
   if (!done) return done;
-  const auto tls = net::tls_credentials::load(folder_.files(), std::nullopt);
+  const auto tls = net::tls_credentials::load(directory_.files(), std::nullopt);
   if (!tls) return tl::unexpected(tls.error());
   pb::Query q;
   q.mutable_node_show()->set_id(admission_.node());
@@ -260,7 +260,7 @@ or_error<void> new_host::install() {
   return host_
       .as_owner([&] {
         return (is_in_the_way ? set_log_aside(host_.data_dir) : or_error<void>{}).and_then([&] {
-          return folder_.enter(key_, admission_.certificate());
+          return directory_.enter(key_, admission_.certificate());
         });
       })
       .and_then([&] { return host_.save(); })
@@ -277,7 +277,7 @@ or_error<void> new_host::start() {
 }
 
 or_error<void> new_host::tell_when_ready() const {
-  const auto tls = net::tls_credentials::load(folder_.files(), std::nullopt);
+  const auto tls = net::tls_credentials::load(directory_.files(), std::nullopt);
   if (!tls) return tl::unexpected(tls.error());
   pb::Query q;
   q.mutable_cluster_status();
@@ -326,13 +326,13 @@ or_error<void> new_host::run() {
 int run_join(const strings& args) {
   if (shows_help(args, join_usage)) return 0;
   auto host = host_setup::of("join", args, {"id", "bind", "bootstrap", "join", "repl"});
-  if (!host) return complain(host.error());
+  if (!host) return report_error(host.error());
   auto word = invitation_in(host->words);
-  if (!word) return complain(word.error());
+  if (!word) return report_error(word.error());
   const auto done = host->data_owner().and_then([&](const auto& data) {
     return new_host{std::move(*host), std::move(*word), data}.run();
   });
-  return done ? 0 : complain(done.error());
+  return done ? 0 : report_error(done.error());
 }
 
 }  // namespace blixard::apps

@@ -66,10 +66,10 @@ int parse_recover_flags(const strings& args, recover_flags& flags) {
   parser.toggle("--others-are-off", flags.others_are_off);
   parser.toggle("--help,-h", flags.help);
   const auto rest = parser.parse(args);
-  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard recover --help");
+  if (!rest) return report_error(ctl_exit::usage, rest.error(), "see blixard recover --help");
   if (!rest->empty()) return unknown_flag(rest->front(), parser.names(), "blixard recover --help");
   if (!flags.help && flags.data_dir.empty())
-    return complain(ctl_exit::usage, "--data-dir is missing", "see blixard recover --help");
+    return report_error(ctl_exit::usage, "--data-dir is missing", "see blixard recover --help");
   flags.data_dir = expand_home(flags.data_dir, home_directory());
   return 0;
 }
@@ -176,7 +176,7 @@ void tell(const remains& r, const std::vector<member_word>& others) {
   if (!table.empty()) std::printf("\n%s", table.str().c_str());
 }
 
-void tell(const std::vector<consensus::vm_fate>& vms) {
+void tell(const std::vector<consensus::vm_outcome>& vms) {
   const auto runs = std::ranges::count_if(vms, [](const auto& v) { return v.why_not.empty(); });
   const auto waits = static_cast<std::size_t>(vms.size()) - static_cast<std::size_t>(runs);
   std::printf("\nOf %zu VMs that should run %zu would run here, %zu would wait.\n", vms.size(),
@@ -210,17 +210,17 @@ int confirm_recovery(const recover_flags& flags, cluster_id lost) {
     for (int c = std::getchar(); c != EOF && c != '\n'; c = std::getchar())
       typed += static_cast<char>(c);
   } else if (typed.empty()) {
-    return complain(ctl_exit::usage, "--cluster-id is missing: nothing was changed",
-                    "it confirms which cluster you mean; see blixard recover --help");
+    return report_error(ctl_exit::usage, "--cluster-id is missing: nothing was changed",
+                        "it confirms which cluster you mean; see blixard recover --help");
   }
   if (typed == hex_digits(lost.value())) return 0;
-  return complain(ctl_exit::failed, "that is not the cluster's id: nothing was changed");
+  return report_error(ctl_exit::failed, "that is not the cluster's id: nothing was changed");
 }
 
 int refuse_while(const std::vector<member_word>& others) {
   const auto one = std::ranges::find(others, true, &member_word::answers);
   if (one == others.end()) return 0;
-  return complain(
+  return report_error(
       ctl_exit::failed,
       "node " + std::to_string(one->node.id()) + " at " + one->node.address() +
           " is not lost: it answers",
@@ -232,8 +232,8 @@ int refuse_while(const std::vector<member_word>& others) {
 
 int failed(const std::string& dir, const storage::storage_error& e) {
   const bool full = e.code == storage::storage_errc::no_space;
-  return complain(ctl_exit::failed, e.message,
-                  full ? "make room: " + dir + "/reserve may be deleted, too" : "");
+  return report_error(ctl_exit::failed, e.message,
+                      full ? "make room: " + dir + "/reserve may be deleted, too" : "");
 }
 
 /// Of an examination that changes nothing, and of a node that is stopped.
@@ -285,35 +285,35 @@ std::string objection(const remains& r) {
 
 int recover_cluster(const recover_flags& flags) {
   auto tls = client_tls(flags.tls);
-  if (!tls) return complain(ctl_exit::usage, tls.error().message, tls.error().hint);
+  if (!tls) return report_error(ctl_exit::usage, tls.error().message, tls.error().hint);
   if (!*tls)  // the others are asked as its node would ask them
-    tls = net::tls_credentials::load(net::tls_folder{flags.data_dir}.files(), std::nullopt)
+    tls = net::tls_credentials::load(net::tls_directory{flags.data_dir}.files(), std::nullopt)
               .value_or(nullptr);
   storage::posix_file_system fs;
   const auto& dir = flags.data_dir;
   auto found = look(fs, dir);
   if (!found) return failed(dir, found.error());
   if (found->corrupt && !found->corrupt->repairable)
-    return complain(ctl_exit::failed,
-                    dir + "/" + found->corrupt->file + ": " + found->corrupt->what,
-                    "the log cannot be read without it. `blixard restore` takes a backup, or the "
-                    "newest file in " +
-                        dir + "/snap");
+    return report_error(
+        ctl_exit::failed, dir + "/" + found->corrupt->file + ": " + found->corrupt->what,
+        "the log cannot be read without it. `blixard restore` takes a backup, or the "
+        "newest file in " +
+            dir + "/snap");
   auto left = consensus::replay(std::move(*found));
-  if (!left) return complain(ctl_exit::failed, dir + ": " + left.error());
+  if (!left) return report_error(ctl_exit::failed, dir + ": " + left.error());
   const auto owner = left->owner;
   if (consensus::is_half_recovered(*left)) {
     if (flags.dry_run)
-      return complain(ctl_exit::failed, "a recovery of " + dir + " was interrupted",
-                      "run it without --dry-run");
+      return report_error(ctl_exit::failed, "a recovery of " + dir + " was interrupted",
+                          "run it without --dry-run");
     const auto now = consensus::finish_recovery(fs, dir, *left);
     return now ? say_done(dir, *now, start_of_vms(false)) : failed(dir, now.error());
   }
   if (const auto why = objection(*left); !why.empty())
-    return complain(ctl_exit::failed, dir + ": " + why);
+    return report_error(ctl_exit::failed, dir + ": " + why);
   const auto others = ask_others(*left, *tls);
   tell(*left, others);
-  tell(consensus::fates_of_vms(std::move(*left)));
+  tell(consensus::outcomes_of_vms(std::move(*left)));
   if (const int no = refuse_while(others); no != 0) return no;
   if (flags.dry_run) return 0;
   std::fflush(stdout);

@@ -71,20 +71,20 @@ int parse_restore_flags(const strings& args, restore_flags& flags) {
   parser.toggle("--others-are-off", flags.others_are_off);
   parser.toggle("--help,-h", flags.help);
   const auto rest = parser.parse(args);
-  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard restore --help");
+  if (!rest) return report_error(ctl_exit::usage, rest.error(), "see blixard restore --help");
   if (flags.help) return 0;
   const auto& words = *rest;
   for (const auto& word : words)
     if (word.starts_with("-")) return unknown_flag(word, parser.names(), "blixard restore --help");
   const auto number = parse_unsigned(id, UINT64_MAX);
   if (!number)
-    return complain(ctl_exit::usage, "--id: " + number.error().message,
-                    "see blixard restore --help");
+    return report_error(ctl_exit::usage, "--id: " + number.error().message,
+                        "see blixard restore --help");
   flags.id = *number;
   auto problem = problem_with_source(words, flags.source);
   if (problem.empty() && flags.data_dir.empty()) problem = "--data-dir is missing";
   if (problem.empty() && flags.id == 0) problem = "--id: a node's id cannot be 0";
-  if (!problem.empty()) return complain(ctl_exit::usage, problem, "see blixard restore --help");
+  if (!problem.empty()) return report_error(ctl_exit::usage, problem, "see blixard restore --help");
   if (!words.empty()) flags.file = expand_home(words[0], home_directory());
   flags.data_dir = expand_home(flags.data_dir, home_directory());
   return 0;
@@ -124,7 +124,7 @@ storage::result<cluster_id> restore(storage::file_system& fs, const restore_flag
 bool had_own_authority(const state::machine& machine) {
   bool had = false;
   machine.inventory()->nodes.for_each(
-      [&](const state::node_usage& n) { had = had || !n.facts->key().empty(); });
+      [&](const state::node_usage& n) { had = had || !n.info->key().empty(); });
   return had;
 }
 
@@ -134,11 +134,11 @@ int found_cluster(const restore_flags& flags, storage::file_system& fs, consensu
   const auto size = from.machine.size();
   const bool signs = had_own_authority(from.machine);
   const auto id = restore(fs, flags, std::move(from));
-  if (!id) return complain(ctl_exit::failed, id.error().message);
+  if (!id) return report_error(ctl_exit::failed, id.error().message);
   if (signs)
-    if (const auto made = net::tls_folder{dir}.found(node_id{flags.id}); !made) {
+    if (const auto made = net::tls_directory{dir}.found(node_id{flags.id}); !made) {
       clear(dir);
-      return complain(ctl_exit::failed, made.error().message);
+      return report_error(ctl_exit::failed, made.error().message);
     }
   std::printf(
       "%zu keys and %zu VMs of cluster %s are in %s, as cluster %s. Start it:\n"
@@ -158,9 +158,10 @@ int found_cluster(const restore_flags& flags, storage::file_system& fs, consensu
 
 int run_from_target(const restore_flags& flags, storage::file_system& fs) {
   const auto target = target_of(flags.source);
-  if (!target) return complain(ctl_exit::usage, target.error().message, target.error().hint);
+  if (!target) return report_error(ctl_exit::usage, target.error().message, target.error().hint);
   auto fetched = fetch_state(*target, flags.source);
-  if (!fetched) return complain(ctl_exit::failed, fetched.error().message, fetched.error().hint);
+  if (!fetched)
+    return report_error(ctl_exit::failed, fetched.error().message, fetched.error().hint);
   if (const int code = found_cluster(flags, fs, std::move(fetched->state)); code != 0) return code;
   std::printf(
       "This is the state of %s. Its policies wait for their secrets: see `policy list`.\n"
@@ -174,12 +175,12 @@ int run_from_target(const restore_flags& flags, storage::file_system& fs) {
 
 int restore_cluster(const restore_flags& flags) {
   if (const auto there = found_in(flags.data_dir); !there.empty())
-    return complain(ctl_exit::failed, flags.data_dir + " is not empty: it has " + there,
-                    "a backup is restored into an empty directory");
+    return report_error(ctl_exit::failed, flags.data_dir + " is not empty: it has " + there,
+                        "a backup is restored into an empty directory");
   storage::posix_file_system fs;
   if (!flags.source.url.empty()) return run_from_target(flags, fs);
   auto from = consensus::read_backup(fs, flags.file);
-  if (!from) return complain(ctl_exit::failed, from.error().message);
+  if (!from) return report_error(ctl_exit::failed, from.error().message);
   return found_cluster(flags, fs, std::move(*from));
 }
 

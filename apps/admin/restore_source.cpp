@@ -54,9 +54,9 @@ tl::expected<pb::StoredBackup, error> state_to_take(std::vector<pb::StoredBackup
 }  // namespace
 
 tl::expected<backup_target, error> target_of(const restore_source& from) {
-  repl::invocation typed;
+  cli::invocation typed;
   typed.flags = {{"--from", {from.url}}, {"--secrets", {from.secrets}}};
-  return repl::target_of(typed, "--from").and_then([](const pb::BackupTarget& named) {
+  return cli::target_of(typed, "--from").and_then([](const pb::BackupTarget& named) {
     return parse_target(named.url(), named.secrets());
   });
 }
@@ -69,10 +69,10 @@ tl::expected<fetched_state, error> fetch_state(const backup_target& target,
   if (!one) return tl::unexpected(one.error());
 
   std::error_code ignored;
-  std::string folder = std::filesystem::temp_directory_path(ignored) / "blixard-restore.XXXXXX";
-  if (::mkdtemp(folder.data()) == nullptr)
-    return tl::unexpected(system_error("cannot create " + folder));
-  const auto file = folder + "/" + backups::state_file;
+  std::string directory = std::filesystem::temp_directory_path(ignored) / "blixard-restore.XXXXXX";
+  if (::mkdtemp(directory.data()) == nullptr)
+    return tl::unexpected(system_error("cannot create " + directory));
+  const auto file = directory + "/" + backups::state_file;
   const auto read = [&]() -> tl::expected<fetched_state, error> {
     const auto dumped = backups::store{target, one->store().path()}.dump(
         one->id(), backups::state_file, file, state_file_max_bytes);
@@ -83,7 +83,7 @@ tl::expected<fetched_state, error> fetch_state(const backup_target& target,
     return fetched_state{std::move(*state), one->taken_ms()};
   };
   auto out = read();
-  std::filesystem::remove_all(folder, ignored);
+  std::filesystem::remove_all(directory, ignored);
   return out;
 }
 

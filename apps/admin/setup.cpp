@@ -85,8 +85,8 @@ or_error<typed_flags> split_flags(const std::string& command, const strings& arg
     if (value.empty() || !is_utf8(value)) return wrong(flag + " needs a value", help);
     if (flag == "--config" || (s != nullptr && (s->value == "DIR" || s->value == "FILE")))
       value = whole_path(value);
-    node_config trial;
-    if (const auto fits = s == nullptr ? or_error<void>{} : s->apply(trial, value); !fits)
+    node_config dry_run;
+    if (const auto fits = s == nullptr ? or_error<void>{} : s->apply(dry_run, value); !fits)
       return wrong(flag + ": " + fits.error().message, fits.error().hint);
     out.values[flag.substr(2)].push_back(std::move(value));
   }
@@ -177,11 +177,11 @@ std::string for_a_shell(const std::string& word) {
   return out + "'";
 }
 
-or_error<void> make_writable(const std::string& folder, const char* flag) {
+or_error<void> make_writable(const std::string& directory, const char* flag) {
   std::error_code failed;
-  std::filesystem::create_directories(folder, failed);
-  if (!failed && ::access(folder.c_str(), W_OK) == 0) return {};
-  auto why = system_error("cannot write in " + folder, failed ? failed.value() : errno);
+  std::filesystem::create_directories(directory, failed);
+  if (!failed && ::access(directory.c_str(), W_OK) == 0) return {};
+  auto why = system_error("cannot write in " + directory, failed ? failed.value() : errno);
   why.hint = std::string{"run this command with sudo, or name another place with "} + flag;
   return tl::unexpected(std::move(why));
 }
@@ -278,8 +278,8 @@ or_error<node_config> host_setup::config() const {
 }
 
 or_error<void> host_setup::prepare() const {
-  const auto folder = std::filesystem::path(config_path_).parent_path().string();
-  if (auto ok = make_writable(folder, "--config"); !ok) return ok;
+  const auto directory = std::filesystem::path(config_path_).parent_path().string();
+  if (auto ok = make_writable(directory, "--config"); !ok) return ok;
   const bool is_new = ::access(data_dir.c_str(), F_OK) != 0;
   if (auto ok = make_writable(data_dir, "--data-dir"); !ok) return ok;
   if (is_new) ::chmod(data_dir.c_str(), 0750);
@@ -293,10 +293,10 @@ or_error<void> host_setup::prepare() const {
 }
 
 or_error<void> host_setup::as_owner(const std::function<or_error<void>()>& work) const {
-  struct stat folder {};
-  if (::geteuid() != 0 || ::stat(data_dir.c_str(), &folder) != 0) return work();
+  struct stat directory {};
+  if (::geteuid() != 0 || ::stat(data_dir.c_str(), &directory) != 0) return work();
   const auto group = ::getegid();
-  auto done = ::setegid(folder.st_gid) == 0 && ::seteuid(folder.st_uid) == 0
+  auto done = ::setegid(directory.st_gid) == 0 && ::seteuid(directory.st_uid) == 0
                   ? work()
                   : tl::unexpected(system_error("cannot act as the owner of " + data_dir));
   CHECK(::seteuid(0) == 0 && ::setegid(group) == 0);
@@ -344,8 +344,8 @@ or_error<pb::Answer> ask_once(client::options whom, frame_kind kind, const pb::Q
   return tl::unexpected(make_error(static_cast<errc>(out->error()), out->message(), out->hint()));
 }
 
-int complain(const error& why) {
-  return complain(repl::ctl_exit_code(why.code), why.message, why.hint);
+int report_error(const error& why) {
+  return report_error(cli::ctl_exit_code(why.code), why.message, why.hint);
 }
 
 bool shows_help(const strings& args, const char* usage) {

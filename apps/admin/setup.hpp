@@ -89,7 +89,7 @@ class host_setup {
 [[nodiscard]] or_error<pb::Answer> ask_once(client::options whom, frame_kind kind,
                                             const pb::Query& q);
 /// Prints it. @returns the exit code that a command of ctl would have.
-int complain(const error& why);
+int report_error(const error& why);
 /// Prints the usage where the arguments ask for it.
 [[nodiscard]] bool shows_help(const strings& args, const char* usage);
 

@@ -47,7 +47,7 @@ tl::expected<std::shared_ptr<net::tls_credentials>, error> client_tls(const tls_
   return net::tls_credentials::load(std::move(files), std::nullopt);
 }
 
-int complain(int code, const std::string& message, const std::string& hint) {
+int report_error(int code, const std::string& message, const std::string& hint) {
   std::fprintf(stderr, "error: %s\n", message.c_str());
   if (!hint.empty()) std::fprintf(stderr, "hint: %s\n", hint.c_str());
   return code;
@@ -64,10 +64,10 @@ std::string start_of_vms(bool others_are_off) {
 
 int unknown_flag(const std::string& flag, const strings& known, const std::string& help) {
   if (!flag.starts_with("-"))
-    return complain(ctl_exit::usage, "unexpected word \"" + flag + "\"", "see " + help);
+    return report_error(ctl_exit::usage, "unexpected word \"" + flag + "\"", "see " + help);
   const auto name = flag.substr(0, flag.find('='));
   const auto hint = did_you_mean(name, known);
-  return complain(ctl_exit::usage, "unknown flag " + name, hint.empty() ? "see " + help : hint);
+  return report_error(ctl_exit::usage, "unknown flag " + name, hint.empty() ? "see " + help : hint);
 }
 
 }  // namespace blixard::apps

@@ -16,7 +16,7 @@
 
 namespace blixard::apps {
 
-namespace ctl_exit = repl::ctl_exit;
+namespace ctl_exit = cli::ctl_exit;
 
 using strings = std::vector<std::string>;
 
@@ -50,7 +50,7 @@ void add_tls_flags(flag_parser& parser, tls_flags& to);
     const tls_flags& flags);
 
 /// Prints an error and its hint to stderr. @returns `code`.
-int complain(int code, const std::string& message, const std::string& hint = {});
+int report_error(int code, const std::string& message, const std::string& hint = {});
 
 /// Of a cluster that was made of another one, for a person: when its VMs start.
 [[nodiscard]] std::string start_of_vms(bool others_are_off);

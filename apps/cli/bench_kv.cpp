@@ -208,11 +208,11 @@ int parse_bench_flags(const strings& args, bench_flags& f) {
   parser.toggle("--stale", f.stale);
   parser.toggle("--help,-h", f.help);
   const auto rest = parser.parse(args);
-  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard bench kv --help");
+  if (!rest) return report_error(ctl_exit::usage, rest.error(), "see blixard bench kv --help");
   if (!f.help && !rest->empty())
     return unknown_flag(rest->front(), parser.names(), "blixard bench kv --help");
   if (f.output != "table" && f.output != "json")
-    return complain(ctl_exit::usage, "-o: \"" + f.output + "\" is neither table nor json");
+    return report_error(ctl_exit::usage, "-o: \"" + f.output + "\" is neither table nor json");
   return 0;
 }
 
@@ -220,8 +220,9 @@ int parse_bench_flags(const strings& args, bench_flags& f) {
 
 int run_bench(const strings& args) {
   if (args.empty() || (args[0] != "kv" && args[0] != "--help" && args[0] != "-h"))
-    return complain(ctl_exit::usage, args.empty() ? "bench what?" : "unknown benchmark " + args[0],
-                    "blixard bench kv");
+    return report_error(ctl_exit::usage,
+                        args.empty() ? "bench what?" : "unknown benchmark " + args[0],
+                        "blixard bench kv");
   bench_flags flags;
   const strings rest(args.begin() + (args[0] == "kv" ? 1 : 0), args.end());
   if (const int code = parse_bench_flags(rest, flags); code != 0) return code;
@@ -232,9 +233,11 @@ int run_bench(const strings& args) {
   }
   const auto way = way_in(flags.connect, flags.tls);
   if (!way)
-    return complain(repl::ctl_exit_code(way.error().code), way.error().message, way.error().hint);
+    return report_error(cli::ctl_exit_code(way.error().code), way.error().message,
+                        way.error().hint);
   const auto options = options_of(flags, *way);
-  if (!options) return complain(ctl_exit::usage, options.error(), "see blixard bench kv --help");
+  if (!options)
+    return report_error(ctl_exit::usage, options.error(), "see blixard bench kv --help");
   const auto progress = progress_bar(options->duration_ms);
   const auto result = run_load(*options, progress);
   if (progress) std::fputs("\r\x1b[K", stderr);
@@ -245,7 +248,7 @@ int run_bench(const strings& args) {
   if (result.operations() > 0) return 0;
   const auto code =
       result.errors_by_code.empty() ? errc::timeout : result.errors_by_code.begin()->first;
-  return complain(repl::ctl_exit_code(code), "no operation succeeded");
+  return report_error(cli::ctl_exit_code(code), "no operation succeeded");
 }
 
 }  // namespace blixard::apps

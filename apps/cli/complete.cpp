@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::uint32_t completion_timeout_ms = 500;
 
-strings ask_for_names(const repl::completion& wanted) {
+strings ask_for_names(const cli::completion& wanted) {
   auto way = way_in(std::nullopt, {});
   if (!way) return {};
   client::client client(std::move(*way));
@@ -40,14 +40,14 @@ std::string_view without_ctl(std::string_view line) {
 int run_complete(const strings& args) {
   const std::string line = args.empty() ? "" : args[0];
   const auto word = line.substr(line.find_last_of(' ') + 1);
-  auto found = repl::complete_line(without_ctl(line));
+  auto found = cli::complete_line(without_ctl(line));
   if (line.find(' ') == std::string::npos)
     for (const char* program : {"init", "join", "node", "repl", "ctl", "bench", "wal", "recover",
                                 "restore", "guest", "certs", "version", "help", "login", "logout"})
       found.candidates.emplace_back(program);
   else if (line.starts_with("node ") && word.starts_with("-"))
-    found = {word, flags_of_node(), repl::completes::nothing};
-  if (found.live != repl::completes::nothing && found.live != repl::completes::file)
+    found = {word, flags_of_node(), cli::completes::nothing};
+  if (found.live != cli::completes::nothing && found.live != cli::completes::file)
     std::ranges::move(ask_for_names(found), std::back_inserter(found.candidates));
   std::ranges::sort(found.candidates);
   auto& all = found.candidates;

@@ -149,8 +149,9 @@ tl::expected<net::word, error> word_of_a_person(std::string_view text) {
 }
 
 std::string login::path() {
-  const auto folder = path_variable("XDG_CONFIG_HOME");
-  return (folder.empty() ? expand_home("~/.config", home_directory()) : folder) + "/blixard/login";
+  const auto directory = path_variable("XDG_CONFIG_HOME");
+  return (directory.empty() ? expand_home("~/.config", home_directory()) : directory) +
+         "/blixard/login";
 }
 
 tl::expected<login, error> login::read() {
@@ -178,7 +179,7 @@ tl::expected<void, error> login::keep(const login* instead_of) const {
   std::error_code told_below;
   std::filesystem::create_directories(file.parent_path().parent_path(), told_below);
   ::mkdir(file.parent_path().c_str(), 0700);
-  archive::new_file next{file.string(), 0600};
+  archive::atomic_file next{file.string(), 0600};
   if (auto begun = next.begin(); !begun) {
     if (begun.error().code != errc::conflict) return begun;
     return tl::unexpected(

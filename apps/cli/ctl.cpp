@@ -80,16 +80,16 @@ bool write_out(std::string_view text) {
 }
 
 /// The text of a result: as it is for a pipe, harmless for a terminal.
-std::string result_text(const repl::command_result& r, const repl::invocation& inv) {
+std::string result_text(const cli::command_result& r, const cli::invocation& inv) {
   winsize screen{};
   if (::isatty(STDOUT_FILENO) != 1 || ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &screen) != 0)
-    return repl::render_text(r, inv, repl::any_width);
-  return for_terminal(repl::render_text(r, inv, std::max<std::size_t>(80, screen.ws_col)));
+    return cli::render_text(r, inv, cli::any_width);
+  return for_terminal(cli::render_text(r, inv, std::max<std::size_t>(80, screen.ws_col)));
 }
 
 /// In the place of what the terminal shows, and no more than it has room for.
-void fill_screen(const repl::command_result& r, const repl::invocation& inv) {
-  auto text = r.ok() ? result_text(r, inv) : repl::render_failure(r, &inv);
+void fill_screen(const cli::command_result& r, const cli::invocation& inv) {
+  auto text = r.ok() ? result_text(r, inv) : cli::render_failure(r, &inv);
   if (winsize screen{};
       ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &screen) == 0 && screen.ws_row > 2 && screen.ws_col > 0)
     text = first_rows(text, screen.ws_row, screen.ws_col);
@@ -97,18 +97,18 @@ void fill_screen(const repl::command_result& r, const repl::invocation& inv) {
 }
 
 /// Shows a result and turns it into the exit code.
-int show(const repl::command_result& r, const repl::invocation* inv, bool json) {
+int show(const cli::command_result& r, const cli::invocation* inv, bool json) {
   // Output that cannot be written is noticed at the end of the program.
   if (json)
-    (void)write_out(repl::render_json(r, inv) + "\n");
+    (void)write_out(cli::render_json(r, inv) + "\n");
   else if (inv != nullptr)
     (void)write_out(result_text(r, *inv));
-  if (!json && !r.ok()) std::fputs(repl::render_failure(r, inv).c_str(), stderr);
-  if (auto errors = json ? std::string{} : repl::errors_of_guest(r); !errors.empty()) {
+  if (!json && !r.ok()) std::fputs(cli::render_failure(r, inv).c_str(), stderr);
+  if (auto errors = json ? std::string{} : cli::errors_of_guest(r); !errors.empty()) {
     if (::isatty(STDERR_FILENO) == 1) errors = for_terminal(errors);
     std::fwrite(errors.data(), 1, errors.size(), stderr);
   }
-  return repl::exit_code_of(r);
+  return cli::exit_code_of(r);
 }
 
 /// Asks on the terminal; what is not answered is no.
@@ -121,14 +121,14 @@ bool confirm(const std::string& question) {
 }
 
 /// `output`: the form of the answer where the command does not say it.
-int run_one(client::client& client, repl::invocation inv, const std::string& output) {
-  using repl::action;
+int run_one(client::client& client, cli::invocation inv, const std::string& output) {
+  using cli::action;
   const auto act = inv.spec->act;
   if (act == action::timing || act == action::source || act == action::quit)
-    return show(repl::result_of(make_error(errc::invalid_argument,
-                                           inv.spec->name() + " has no meaning here",
-                                           "this command is for the shell")),
-                &inv, inv.value("-o").value_or(output) == "json");
+    return show(
+        cli::result_of(make_error(errc::invalid_argument, inv.spec->name() + " has no meaning here",
+                                  "this command is for the shell")),
+        &inv, inv.value("-o").value_or(output) == "json");
   if (act == action::console) {
     const auto end = shell::run_console(client, inv, {});
     return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
@@ -138,18 +138,18 @@ int run_one(client::client& client, repl::invocation inv, const std::string& out
     const auto end = shell::run_viewer(client, inv, left.fd(), stderr);
     return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
   }
-  inv = repl::as_run_for({.json = output == "json", .terminal = ::isatty(STDOUT_FILENO) == 1},
-                         std::move(inv));
+  inv = cli::as_run_for({.json = output == "json", .terminal = ::isatty(STDOUT_FILENO) == 1},
+                        std::move(inv));
   const bool refreshes = inv.spec->act != act;
   const shell::interruption interrupted;
   if (const auto ok = shell::number_nodes(client, inv); !ok)
-    return show(repl::result_of(ok.error()), &inv, inv.value("-o").value_or(output) == "json");
-  repl::task task(inv, {}, 10'000);
+    return show(cli::result_of(ok.error()), &inv, inv.value("-o").value_or(output) == "json");
+  cli::task task(inv, {}, 10'000);
   auto shown = task.shown();  // the task moves into the driver
   const bool json = shown.value("-o").value_or(output) == "json";
   shell::driver_hooks hooks;
   hooks.stop_fd = interrupted.fd();
-  hooks.partial = [&](const repl::command_result& r) {
+  hooks.partial = [&](const cli::command_result& r) {
     refreshes ? fill_screen(r, shown) : (void)show(r, &shown, json);
   };
   hooks.note = [&](const std::string& text) {
@@ -209,7 +209,7 @@ int parse_ctl_flags(const strings& args, ctl_flags& flags, strings& words) {
   parser.toggle("--strict", flags.strict);
   parser.toggle("--help,-h", flags.help);
   const auto rest = parser.parse(args);
-  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard ctl --help");
+  if (!rest) return report_error(ctl_exit::usage, rest.error(), "see blixard ctl --help");
   words = *rest;
   if (!words.empty() && words[0].starts_with("-") && words[0] != "--")
     return unknown_flag(words[0], parser.names(), "blixard ctl --help");
@@ -219,13 +219,13 @@ int parse_ctl_flags(const strings& args, ctl_flags& flags, strings& words) {
   hoist("--tls-cert", words, flags.tls.cert);
   hoist("--tls-key", words, flags.tls.key);
   if (flags.output != "table" && flags.output != "json")
-    return complain(ctl_exit::usage, "-o: \"" + flags.output + "\" is neither table nor json");
+    return report_error(ctl_exit::usage, "-o: \"" + flags.output + "\" is neither table nor json");
   return 0;
 }
 
 /// Parses the command's words and hands ctl's own flags on to it.
-tl::expected<repl::invocation, error> parse_words(const strings& words, const ctl_flags& flags) {
-  auto inv = repl::parse_command(words);
+tl::expected<cli::invocation, error> parse_words(const strings& words, const ctl_flags& flags) {
+  auto inv = cli::parse_command(words);
   if (inv && !flags.timeout.empty() && !inv->has("--timeout"))
     inv->flags["--timeout"] = {flags.timeout};
   return inv;
@@ -247,19 +247,19 @@ int run_ctl(const strings& args) {
     std::fputs(ctl_usage, stdout);
     std::fputs(tls_usage, stdout);
     std::fputs(exit_codes, stdout);
-    std::fputs(repl::help_text({})->c_str(), stdout);
+    std::fputs(cli::help_text({})->c_str(), stdout);
     return 0;
   }
   const auto addresses = connect_addresses(flags.connect);
   if (!addresses)
-    return complain(ctl_exit::usage, "--connect: " + addresses.error().message,
-                    addresses.error().hint);
+    return report_error(ctl_exit::usage, "--connect: " + addresses.error().message,
+                        addresses.error().hint);
   std::uint64_t timeout_ms = 10'000;
   if (!flags.timeout.empty()) {
     const auto ms = parse_duration_ms(flags.timeout);
     if (!ms || *ms == 0)
-      return complain(ctl_exit::usage, "--timeout: \"" + flags.timeout + "\" is not a duration",
-                      "such as 2 or 0.5");
+      return report_error(ctl_exit::usage, "--timeout: \"" + flags.timeout + "\" is not a duration",
+                          "such as 2 or 0.5");
     timeout_ms = *ms;
   }
   const auto way = way_in(flags.connect, flags.tls);
@@ -268,8 +268,8 @@ int run_ctl(const strings& args) {
   if (way) options = *way;
   if (flags.jsonl) {
     if (!words.empty())
-      return complain(ctl_exit::usage, "--jsonl takes its commands from standard input");
-    if (!way) return show(repl::result_of(way.error()), nullptr, false);
+      return report_error(ctl_exit::usage, "--jsonl takes its commands from standard input");
+    if (!way) return show(cli::result_of(way.error()), nullptr, false);
     // Many commands are worth a connection to whoever leads.
     options.lanes = std::min(options.addresses.size(), lines_connections_max);
     client::client client(std::move(options));
@@ -277,15 +277,15 @@ int run_ctl(const strings& args) {
                      static_cast<std::uint32_t>(std::min<std::uint64_t>(timeout_ms, UINT32_MAX)),
                      flags.strict);
   }
-  if (flags.strict) return complain(ctl_exit::usage, "--strict needs --jsonl");
+  if (flags.strict) return report_error(ctl_exit::usage, "--strict needs --jsonl");
   if (words.empty())
-    return complain(ctl_exit::usage, "there is no command", "see blixard ctl --help");
+    return report_error(ctl_exit::usage, "there is no command", "see blixard ctl --help");
   auto inv = parse_words(words, flags);
   const bool json =
       (inv ? inv->value("-o").value_or(flags.output) : output_of(words, flags)) == "json";
-  if (!inv) return show(repl::result_of(inv.error()), nullptr, json);
-  if (!way && inv->spec->act != repl::action::help)
-    return show(repl::result_of(way.error()), nullptr, json);
+  if (!inv) return show(cli::result_of(inv.error()), nullptr, json);
+  if (!way && inv->spec->act != cli::action::help)
+    return show(cli::result_of(way.error()), nullptr, json);
   client::client client(std::move(options));
   return run_one(client, std::move(*inv), flags.output);
 }

@@ -61,19 +61,19 @@ std::optional<std::string> word_given(const strings& words) {
 }
 
 int not_logged_in(const error& why) {
-  std::fputs(repl::render_failure(repl::result_of(why), nullptr).c_str(), stderr);
-  return repl::ctl_exit_code(why.code);
+  std::fputs(cli::render_failure(cli::result_of(why), nullptr).c_str(), stderr);
+  return cli::ctl_exit_code(why.code);
 }
 
 int log_in(login wanted) {
   client::client nodes(wanted.options());
-  const auto whoami = *repl::parse_command(strings{"whoami"});
-  const auto who = shell::run_task(nodes, repl::task(whoami, {}, 10'000), {});
+  const auto whoami = *cli::parse_command(strings{"whoami"});
+  const auto who = shell::run_task(nodes, cli::task(whoami, {}, 10'000), {});
   if (!who.ok()) return not_logged_in(who.failure);
   if (auto newest = nodes.last_greeting().authority; !newest.empty())
     wanted.word.authority = std::move(newest);
   if (const auto kept = wanted.keep(); !kept) return not_logged_in(kept.error());
-  std::printf("logged in as %s", repl::render_text(who, whoami).c_str());
+  std::printf("logged in as %s", cli::render_text(who, whoami).c_str());
   for (const char* variable : {"BLIXARD_TLS_CERT", "BLIXARD_TOKEN"})
     if (!path_variable(variable).empty())
       std::fprintf(stderr, "note: %s is set, and counts instead of the login\n", variable);
@@ -89,7 +89,7 @@ int run_login(const strings& args) {
   parser.option("--connect", connect);
   parser.toggle("--help,-h", help);
   const auto rest = parser.parse(args);
-  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard login --help");
+  if (!rest) return report_error(ctl_exit::usage, rest.error(), "see blixard login --help");
   if (help) {
     std::fputs(login_usage, stdout);
     return 0;
@@ -115,7 +115,7 @@ int run_logout(const strings& args) {
   else if (errno == ENOENT)
     std::puts("you were not logged in");
   else
-    return complain(ctl_exit::failed, "cannot remove " + file + ": " + system_text());
+    return report_error(ctl_exit::failed, "cannot remove " + file + ": " + system_text());
   return 0;
 }
 

@@ -45,7 +45,7 @@ int run_repl(const strings& args) {
   add_tls_flags(parser, tls_given);
   parser.toggle("--help,-h", help);
   const auto rest = parser.parse(args);
-  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard repl --help");
+  if (!rest) return report_error(ctl_exit::usage, rest.error(), "see blixard repl --help");
   if (help) {
     std::fputs(repl_usage, stdout);
     std::fputs("\n", stdout);
@@ -55,13 +55,14 @@ int run_repl(const strings& args) {
   if (!rest->empty()) return unknown_flag(rest->front(), parser.names(), "blixard repl --help");
   auto way = way_in(connect, tls_given);
   if (!way)
-    return complain(repl::ctl_exit_code(way.error().code), way.error().message, way.error().hint);
+    return report_error(cli::ctl_exit_code(way.error().code), way.error().message,
+                        way.error().hint);
   client::client client(std::move(*way));
   if (::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) return run_piped_lines(client);
-  const auto status = shell::ask_once(client, repl::build::local_status(3000));
+  const auto status = shell::ask_once(client, cli::build::local_status(3000));
   if (!status.ok()) {
-    std::fputs(repl::render_failure(status, nullptr).c_str(), stderr);
-    return repl::ctl_exit_code(status.failure.code);
+    std::fputs(cli::render_failure(status, nullptr).c_str(), stderr);
+    return cli::ctl_exit_code(status.failure.code);
   }
   std::printf("blixard %s, connected to node %s. help lists the commands, Ctrl-D leaves.\n",
               version, to_string(client.connected_node()).c_str());

@@ -23,7 +23,7 @@ int run_script(const std::string& name, const strings& args) {
   strings words{script};
   words.insert(words.end(), args.begin(), args.end());
   ::execv(script.c_str(), pointers_to(words).data());
-  return complain(ctl_exit::failed, system_error(script).message);
+  return report_error(ctl_exit::failed, system_error(script).message);
 }
 
 }  // namespace blixard::apps

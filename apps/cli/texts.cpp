@@ -39,8 +39,8 @@ std::string item(std::string_view term, std::string_view text) {
   return ".TP\n.B " + plain(term) + "\n" + plain(text) + "\n";
 }
 
-std::string command_entry(const repl::command_spec& c) {
-  std::string out = ".SS " + plain(c.name()) + "\n" + plain(repl::usage_of(c)) + "\n.PP\n" +
+std::string command_entry(const cli::command_spec& c) {
+  std::string out = ".SS " + plain(c.name()) + "\n" + plain(cli::usage_of(c)) + "\n.PP\n" +
                     plain(c.summary) + ".\n";
   for (const auto& f : c.flags)
     out += item(std::string(f.name) + (f.value.empty() ? "" : " ") + std::string(f.value), f.help);
@@ -58,7 +58,7 @@ std::string commands_page() {
       "this host (127.0.0.1:7001, or BLIXARD_CONNECT).\n.B blixard repl\nopens a "
       "shell for the same commands.\n.B blixard COMMAND \\-\\-help\nexplains "
       "one.\n.SH COMMANDS\n";
-  for (const auto& c : repl::command_table()) out += command_entry(c);
+  for (const auto& c : cli::command_table()) out += command_entry(c);
   return out + ".SH WHO YOU ARE\nThe first of these that is there counts.\n" +
          item("--tls-ca, --tls-cert, --tls-key", "a certificate of your own authority") +
          item("BLIXARD_TOKEN", "a word that token create has printed") +
@@ -131,8 +131,8 @@ int run_texts(const strings& args) {
   if (name == "settings") text = settings_page();
   if (name == "openapi") text = api::openapi_text(version) + "\n";
   if (text.empty())
-    return complain(ctl_exit::usage,
-                    "usage: blixard texts blixard.1|blixard-node.8|node.toml|settings|openapi");
+    return report_error(ctl_exit::usage,
+                        "usage: blixard texts blixard.1|blixard-node.8|node.toml|settings|openapi");
   std::fputs(text.c_str(), stdout);
   return 0;
 }

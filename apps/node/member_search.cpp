@@ -20,9 +20,9 @@ constexpr std::uint64_t advise_every_ns = 60'000'000'000;
 
 }  // namespace
 
-member_search::member_search(const actors::shared_facts& facts, std::vector<endpoint> places,
+member_search::member_search(const actors::shared_info& info, std::vector<endpoint> places,
                              asks_as as, found_fn found)
-    : facts_(facts),
+    : info_(info),
       places_(std::move(places)),
       as_(std::move(as)),
       found_(std::move(found)),
@@ -40,7 +40,7 @@ member_search::~member_search() {
 void member_search::run() {
   prctl(PR_SET_NAME, "blixard-search");
   do {
-    const auto links = facts_.links.load();
+    const auto links = info_.links.load();
     if (!links) continue;
     look(*links);
     advise(*links);
@@ -75,7 +75,7 @@ void member_search::look(const actors::link_view& links) {
 
 void member_search::advise(const actors::link_view& links) {
   const auto now = net::monotonic_ns();
-  if (facts_.flags->leader()) {
+  if (info_.flags->leader()) {
     leaderless_since_ns_ = 0;
     return;
   }

@@ -22,8 +22,8 @@ namespace blixard::apps {
 class member_search {
  public:
   using found_fn = std::function<void(node_id, const net::address&)>;
-  /// `facts` outlives this object. `places`: where members may be. `found` is called in the thread.
-  member_search(const actors::shared_facts& facts, std::vector<endpoint> places, asks_as as,
+  /// `info` outlives this object. `places`: where members may be. `found` is called in the thread.
+  member_search(const actors::shared_info& info, std::vector<endpoint> places, asks_as as,
                 found_fn found);
   /// Returns within a second, mostly at once.
   ~member_search();
@@ -37,7 +37,7 @@ class member_search {
   void look(const actors::link_view& links);
   void advise(const actors::link_view& links);
 
-  const actors::shared_facts& facts_;
+  const actors::shared_info& info_;
   const std::vector<endpoint> places_;
   const asks_as as_;
   const found_fn found_;

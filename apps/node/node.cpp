@@ -155,7 +155,7 @@ class node {
   // Construction order is destruction order reversed: what actors refer to goes last.
   metrics::registry registry_{version};
   std::unique_ptr<published> flags_;
-  actors::shared_facts facts_;
+  actors::shared_info info_;
   actors::links links_;
   routing::buffer_pool pool_;
   std::unique_ptr<routing::inbound_budget> inbound_;
@@ -193,13 +193,13 @@ class node {
                          }};
   std::unique_ptr<net::transport> io_;
   std::vector<metrics::registry::binding> bindings_;
-  figures::recorder recorder_{config_.data_dir};
+  stats::recorder recorder_{config_.data_dir};
   std::unique_ptr<metrics::exposer> exposer_;
   node_network network_;
-  std::unique_ptr<disks::resting_copies> resting_;
+  std::unique_ptr<disks::detached_replicator> detached_;
   std::unique_ptr<vm::memory_channel> memory_;
   std::unique_ptr<vm::supervisor> supervisor_;
-  std::unique_ptr<images::stock> images_;  // makes disks for the supervisor
+  std::unique_ptr<images::image_store> images_;  // makes disks for the supervisor
   std::unique_ptr<backups::service> backups_;
   const std::string lease_path_ = config_.data_dir + "/lease";
   std::optional<vm::lease_page> lease_;
@@ -222,8 +222,8 @@ start_result<void> node::load_certificates() {
   if (!loaded) return tl::unexpected(loaded.error());
   tls_ = std::move(*loaded);
   if (!tls_) return {};
-  facts_.certificate_ends = tls_->not_after();
-  facts_.tls = tls_;
+  info_.certificate_ends = tls_->not_after();
+  info_.tls = tls_;
   return {};
 }
 
@@ -319,14 +319,14 @@ start_result<void> node::start_vms() {
   const auto http_port = http_ ? http_->address().port() : std::uint16_t{0};
   network_ =
       open_network(config_, advertise_, {bound_.port(), config_.metrics.port, http_port}, space_);
-  facts_.recorder = options.recorder = &recorder_;
+  info_.recorder = options.recorder = &recorder_;
   recorder_.start();
   options.link_mtu = network_.link_mtu;
   options.has_ipv6 = network_.has_ipv6;
   options.has_nat = network_.has_nat;
   options.devices = config_.devices;
   options.network_space = network_.space;
-  resting_ = std::make_unique<disks::resting_copies>(disks::resting_copies::settings{
+  detached_ = std::make_unique<disks::detached_replicator>(disks::detached_replicator::settings{
       .data_dir = config_.data_dir,
       .self = config_.id,
       .tls = tls_,
@@ -336,12 +336,12 @@ start_result<void> node::start_vms() {
             caf::anon_send(links_.vm, actors::disk_copied{what, true});
           },
       .note = [](const std::string& line) { spdlog::info("{}", line); }});
-  facts_.resting = resting_.get();
+  info_.detached = detached_.get();
   memory_ = std::make_unique<vm::memory_channel>(vm::memory_channel::settings{
       config_.id, tls_, [this](auto asked) { supervisor_->take_question(std::move(asked)); }});
   options.memory = memory_.get();
   options.claim_disk = [this](const std::string& disk) {
-    resting_->release(disk);
+    detached_->release(disk);
     return receiver_.release(disk);
   };
   options.make_disks = [this](auto disks, auto tell) {
@@ -349,10 +349,10 @@ start_result<void> node::start_vms() {
   };
   const auto snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); };
   const auto targets = [this] { return backups_->targets(); };
-  images_ = make_stock(config_, tls_, links_, snapshot, targets, options.on_log);
-  facts_.tasks = &images_->tasks();
-  backups_ = make_backup_service(config_, links_, facts_, *images_, options.on_log);
-  facts_.backup_service = backups_.get();
+  images_ = make_image_store(config_, tls_, links_, snapshot, targets, options.on_log);
+  info_.tasks = &images_->tasks();
+  backups_ = make_backup_service(config_, links_, info_, *images_, options.on_log);
+  info_.backup_service = backups_.get();
   supervisor_ = std::make_unique<vm::supervisor>(std::move(options));
   return {};
 }
@@ -376,12 +376,12 @@ start_result<void> node::start_metrics() {
   if (!page)
     return tl::unexpected(start_error{static_cast<int>(exit_code::no_space), page.error().message});
   flags_ = std::move(*page);
-  facts_.self = config_.id;
-  facts_.witness = disk_.witness;
-  facts_.data_dir = config_.data_dir;
-  facts_.copy_patience_ms = static_cast<std::int64_t>(config_.copies_after_ms);
-  facts_.flags = flags_.get();
-  facts_.registry = &registry_;
+  info_.self = config_.id;
+  info_.witness = disk_.witness;
+  info_.data_dir = config_.data_dir;
+  info_.copy_timeout_ms = static_cast<std::int64_t>(config_.copies_after_ms);
+  info_.flags = flags_.get();
+  info_.registry = &registry_;
   bindings_.push_back(registry_.bind<metrics::metric::net_tls_expires>(
       [this] { return tls_ ? static_cast<double>(tls_->not_after()) : 0.0; }));
   for (auto& b : bind_disk(registry_, config_.data_dir)) bindings_.push_back(std::move(b));
@@ -395,8 +395,8 @@ start_result<void> node::start_metrics() {
       to_string(config_.metrics),
       {.live = [this] { return liveness(); },
        .metrics = [this] { return registry_.text(); },
-       .ready = [this] { return readiness_of(facts_, config_); },
-       .vms = [this] { return vm_page(config_, recorder_, facts_.backup_news.load().get()); }});
+       .ready = [this] { return readiness_of(info_, config_); },
+       .vms = [this] { return vm_page(config_, recorder_, info_.backup_updates.load().get()); }});
   if (!started)
     return tl::unexpected(start_error{static_cast<int>(exit_code::bind), started.error().message});
   exposer_ = std::move(*started);
@@ -413,11 +413,11 @@ start_result<void> node::listen_for_http() {
 }
 
 void node::spawn() {
-  facts_.cluster = disk_.cluster;
-  facts_.version = version;
-  facts_.level = disk_.machine.inventory()->level;
-  facts_.fatal = fatal;
-  facts_.network = network_.host.get();
+  info_.cluster = disk_.cluster;
+  info_.version = version;
+  info_.level = disk_.machine.inventory()->level;
+  info_.fatal = fatal;
+  info_.network = network_.host.get();
   system_ = std::make_unique<caf::actor_system>(caf_config_);
   auto& sys = *system_;
   router_host_ = std::make_unique<actors::host>(sys, *loop_);
@@ -427,11 +427,11 @@ void node::spawn() {
   wal_host_ = std::make_unique<actors::host>(sys, *wal_loop_);
   const auto applied = disk_.machine.applied_index();
   links_.router = actors::spawn_hosted<actors::router>(
-      sys, *router_host_, links_, facts_, loop_.get(), io_.get(),
+      sys, *router_host_, links_, info_, loop_.get(), io_.get(),
       [this](const auto& members) { save_peers(config_.data_dir, members, disk_.witness); },
       inbound_.get());
   links_.raft = actors::spawn_hosted<actors::raft_driver>(
-      sys, *raft_host_, links_, facts_, loop_.get(),
+      sys, *raft_host_, links_, info_, loop_.get(),
       actors::raft_options{.tick_ns = config_.tick_ms * ms_ns,
                            .snapshot_entries = config_.snapshot_entries,
                            .snapshot_rate = config_.snapshot_rate,
@@ -442,22 +442,22 @@ void node::spawn() {
                            .fatal = fatal,
                            .pool = &pool_},
       core_config(config_, disk_), disk_.raft, applied);
-  links_.wal = actors::spawn_hosted<actors::wal>(sys, *wal_host_, links_, facts_,
+  links_.wal = actors::spawn_hosted<actors::wal>(sys, *wal_host_, links_, info_,
                                                  std::move(disk_.store), fatal);
-  links_.cache = actors::spawn_hosted<actors::cache>(sys, *cache_host_, links_, facts_);
-  links_.planner = sys.spawn<actors::planner>(links_, facts_);
+  links_.cache = actors::spawn_hosted<actors::cache>(sys, *cache_host_, links_, info_);
+  links_.planner = sys.spawn<actors::planner>(links_, info_);
   auto self = describe_node(config_, advertise_, lease_->disk(), network_);
   succession_ = std::make_unique<succession_watch>(
-      facts_, self->disk(), advertise_, config_.name, tls_,
+      info_, self->disk(), advertise_, config_.name, tls_,
       [](const auto& why) { fatal(static_cast<int>(exit_code::removed), why); });
-  links_.vm = sys.spawn<actors::vm_manager>(links_, facts_, *supervisor_, std::move(*lease_));
-  links_.images = sys.spawn<actors::image_manager, caf::detached>(links_, facts_, *images_);
+  links_.vm = sys.spawn<actors::vm_manager>(links_, info_, *supervisor_, std::move(*lease_));
+  links_.images = sys.spawn<actors::image_manager, caf::detached>(links_, info_, *images_);
   links_.hosts = config_.tls.of_cluster
-                     ? sys.spawn<actors::host_keeper, caf::detached>(links_, facts_)
-                     : sys.spawn<actors::host_keeper>(links_, facts_);
+                     ? sys.spawn<actors::host_keeper, caf::detached>(links_, info_)
+                     : sys.spawn<actors::host_keeper>(links_, info_);
   links_.state = actors::spawn_hosted<actors::node_state>(
-      sys, *state_host_, links_, facts_, std::move(disk_.machine), std::move(self), loop_.get(),
-      [io = io_.get()](const actors::asker& who) {
+      sys, *state_host_, links_, info_, std::move(disk_.machine), std::move(self), loop_.get(),
+      [io = io_.get()](const actors::caller& who) {
         if (who.peer) return io->takes_answers(who.peer);
         // For who is gone nothing waits: the router drops the answer.
         return io->takes_answers(who.connection) || !io->info(who.connection);
@@ -499,7 +499,7 @@ void node::start_pulses() {
   };
   loop_->every(s_ns, [this, ask] {
     actors::beat({&main_pulse_.last_ns});
-    if (tls_) facts_.certificate_ends = tls_->not_after();  // a new one may have taken its place
+    if (tls_) info_.certificate_ends = tls_->not_after();  // a new one may have taken its place
     ask(links_.planner, planner_pulse_);
     ask(links_.vm, vm_pulse_);
   });
@@ -551,7 +551,7 @@ std::thread run_loop(net::loop& loop, const char* name) {
 }
 
 void node::stop() {
-  leave_vms({facts_, links_, *supervisor_, signals_, config_.data_dir});
+  leave_vms({info_, links_, *supervisor_, signals_, config_.data_dir});
   caf::anon_send(links_.router, actors::stop_atom::value);
   caf::anon_send(links_.raft, actors::stop_atom::value);
   succession_.reset();
@@ -565,11 +565,11 @@ void node::stop() {
   backups_->stop();
   supervisor_->stop();
   memory_->stop();
-  resting_->stop();
+  detached_->stop();
   images_->stop();
   loop_->post([this] { io_->shutdown(500, [this] { loop_->stop(); }); });
   loop_thread_.join();
-  facts_.process_ends.store(true, std::memory_order_relaxed);
+  info_.process_ends.store(true, std::memory_order_relaxed);
   // Hosted actors end on the loop: it runs until their last message was handled.
   const auto end = [](const auto& actor) {
     if (actor)
@@ -639,16 +639,16 @@ int node::run() {
   wal_thread_ = run_loop(*wal_loop_, "blixard-wal");
   if (http_) http_->start();
   search_ =
-      std::make_unique<member_search>(facts_, config_.join, asks_as{disk_.cluster, tls_},
+      std::make_unique<member_search>(info_, config_.join, asks_as{disk_.cluster, tls_},
                                       [this](node_id id, const net::address& where) {
                                         loop_->post([this, id, where] { io_->hear_of(id, where); });
                                       });
   signals_.serving();
-  wait_until_ready(facts_, signals_, [this] {
+  wait_until_ready(info_, signals_, [this] {
     caf::anon_send(links_.state, actors::tick_atom::value);
     caf::anon_send(links_.vm, actors::tick_atom::value);
   });
-  wait_for_authority(facts_, signals_,
+  wait_for_authority(info_, signals_,
                      [this] { caf::anon_send(links_.hosts, actors::tick_atom::value); });
   announce();
   const auto code = wait_for_stop();

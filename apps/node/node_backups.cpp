@@ -13,15 +13,16 @@
 namespace blixard::apps {
 
 std::unique_ptr<backups::service> make_backup_service(
-    const node_config& config, const actors::links& to, const actors::shared_facts& facts,
-    images::stock& stock, std::function<void(const char* level, const std::string& line)> log) {
+    const node_config& config, const actors::links& to, const actors::shared_info& info,
+    images::image_store& image_store,
+    std::function<void(const char* level, const std::string& line)> log) {
   const auto data_dir = std::filesystem::absolute(config.data_dir).lexically_normal().string();
   const images::store files{data_dir};
   backups::service::settings s;
-  s.here.folder = data_dir + "/backup";
-  s.here.do_job = [&stock](const pb::JobStart& job, const backups::watcher& watch,
-                           const std::function<bool()>& goes_on) {
-    return stock.do_job(job, {watch, goes_on});
+  s.here.directory = data_dir + "/backup";
+  s.here.do_job = [&image_store](const pb::JobStart& job, const backups::watcher& watch,
+                                 const std::function<bool()>& goes_on) {
+    return image_store.do_job(job, {watch, goes_on});
   };
   s.here.path_of = [files](const pb::ImageFile& file) { return files.path_of(file.hash()); };
   s.here.has_room_for = [files](const std::string& path) {
@@ -31,8 +32,8 @@ std::unique_ptr<backups::service> make_backup_service(
     caf::anon_send(to.images, actors::image_command{
                                   std::make_shared<const pb::Command>(std::move(c)), nullptr});
   };
-  s.here.lease_left = [&facts] {
-    const auto ends_ns = facts.lease_ends_ns.load(std::memory_order_relaxed);
+  s.here.lease_left = [&info] {
+    const auto ends_ns = info.lease_ends_ns.load(std::memory_order_relaxed);
     return std::chrono::milliseconds{(ends_ns - std::min(ends_ns, net::boottime_ns())) / 1'000'000};
   };
   s.log = std::move(log);

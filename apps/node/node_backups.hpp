@@ -12,9 +12,10 @@
 
 namespace blixard::apps {
 
-/// `to`, `facts` and `stock` outlive its threads.
+/// `to`, `info` and `image_store` outlive its threads.
 [[nodiscard]] std::unique_ptr<backups::service> make_backup_service(
-    const node_config& config, const actors::links& to, const actors::shared_facts& facts,
-    images::stock& stock, std::function<void(const char* level, const std::string& line)> log);
+    const node_config& config, const actors::links& to, const actors::shared_info& info,
+    images::image_store& image_store,
+    std::function<void(const char* level, const std::string& line)> log);
 
 }  // namespace blixard::apps

@@ -172,10 +172,10 @@ start_result<cluster_id> check_data(const node_config& config) {
     return refused(exit_code::configuration, no_cluster_yet(config));
   if (has_cluster)
     if (auto ok = check_witness(config); !ok) return tl::unexpected(ok.error());
-  const auto trial = existing_part(config.data_dir) + "/.blixard-check";
-  const auto written = write_file(trial, std::string(written_bytes, '\n'), true);
-  ::unlink((trial + ".tmp").c_str());
-  ::unlink(trial.c_str());
+  const auto dry_run = existing_part(config.data_dir) + "/.blixard-check";
+  const auto written = write_file(dry_run, std::string(written_bytes, '\n'), true);
+  ::unlink((dry_run + ".tmp").c_str());
+  ::unlink(dry_run.c_str());
   if (written) return has_cluster ? (*owner)->cluster : cluster_id{};
   const bool is_full = written.error().code == errc::disk_full;
   return refused(is_full ? exit_code::no_space : exit_code::write_failed, written.error().message);

@@ -54,7 +54,7 @@ tl::expected<api::certificate_texts, error> read_web_certificate(const node_conf
     out.chain = std::move(*chain);
     out.key = std::move(*key);
   } else if (tls.of_cluster) {
-    auto chain = net::tls_folder{config.data_dir}.host_certificate(names_of_host(config));
+    auto chain = net::tls_directory{config.data_dir}.host_certificate(names_of_host(config));
     auto key = read_named_file(tls.key);
     if (!chain || !key) return out;
     out.chain = std::move(*chain);

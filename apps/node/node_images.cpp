@@ -9,7 +9,7 @@
 
 namespace blixard::apps {
 
-std::unique_ptr<images::stock> make_stock(
+std::unique_ptr<images::image_store> make_image_store(
     const node_config& config, const tls_ptr& tls, const actors::links& to,
     images::snapshot_fn snapshot, images::targets_fn targets,
     std::function<void(const char* level, const std::string& line)> log) {
@@ -18,7 +18,7 @@ std::unique_ptr<images::stock> make_stock(
         to.images,
         actors::image_command{std::make_shared<const pb::Command>(std::move(c)), std::move(done)});
   };
-  return std::make_unique<images::stock>(images::stock::settings{
+  return std::make_unique<images::image_store>(images::image_store::settings{
       .data_dir = std::filesystem::absolute(config.data_dir).lexically_normal().string(),
       .self = config.id,
       .tls = tls,

@@ -13,7 +13,7 @@
 namespace blixard::apps {
 
 /// `to` outlives it.
-[[nodiscard]] std::unique_ptr<images::stock> make_stock(
+[[nodiscard]] std::unique_ptr<images::image_store> make_image_store(
     const node_config& config, const tls_ptr& tls, const actors::links& to,
     images::snapshot_fn snapshot, images::targets_fn targets,
     std::function<void(const char* level, const std::string& line)> log);

@@ -88,11 +88,11 @@ std::vector<metrics::registry::binding> bind_disk(metrics::registry& r,
 }
 
 tl::expected<std::string, std::string> vm_page(const node_config& config,
-                                               const figures::recorder& recorder,
+                                               const stats::recorder& recorder,
                                                const state::backup_view* of_backups) {
   const bool is_no_secret = !config.tls.configured() && is_loopback(config.metrics);
   if (config.vm_metrics == "on" || (config.vm_metrics == "auto" && is_no_secret))
-    return figures::exposition_of(recorder.all(figures::this_moment())) +
+    return stats::exposition_of(recorder.all(stats::this_moment())) +
            (of_backups != nullptr ? of_backups->exposition() : "");
   return tl::unexpected<std::string>(
       "this page would name the VMs of all tenants to everybody who reaches this address; "

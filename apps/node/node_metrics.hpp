@@ -30,7 +30,7 @@ namespace blixard::apps {
 /// the node was told to, it shows VMs only to those who could have `vm list` without one.
 /// `of_backups` may be null.
 [[nodiscard]] tl::expected<std::string, std::string> vm_page(const node_config& config,
-                                                             const figures::recorder& recorder,
+                                                             const stats::recorder& recorder,
                                                              const state::backup_view* of_backups);
 
 }  // namespace blixard::apps

@@ -98,7 +98,7 @@ node_network none(std::string reason) {
 
 /// As `none`, for a node that may have had one before.
 node_network none_any_more(node_id self, std::string reason) {
-  if (network::carrier::clear_away(self))
+  if (network::reconciler::clear_away(self))
     spdlog::info("this node has removed its VM network from the host: {}", reason);
   return none(std::move(reason));
 }
@@ -113,11 +113,11 @@ std::string own_address(const std::string& advertised, bool has_it, const std::s
 
 /// By WireGuard where nodes prove who they are: the key of a node is as good as what vouches for
 /// it.
-void connect_hosts(const node_config& config, network::carrier& carrier, network::host& here,
+void connect_hosts(const node_config& config, network::reconciler& reconciler, network::host& here,
                    node_network& out) {
   std::string why = "the cluster has no TLS";
   if (config.tls.configured()) {
-    if (auto key = carrier.encrypt()) {
+    if (auto key = reconciler.encrypt()) {
       here.has_tunnel = true;
       out.tunnel_key = std::move(*key);
       out.reason = "between hosts by WireGuard, encrypted";
@@ -148,7 +148,7 @@ void lead_in(const network::uplink& by, network::host& here, node_network& out) 
 
 /// Runs it where the VMs' network is.
 template <class What>
-void go_and(const std::shared_ptr<network::own_space>& space, What what) {
+void go_and(const std::shared_ptr<network::private_namespace>& space, What what) {
   if (!space) return what();
   std::thread{[&] {
     space->go_there();
@@ -169,17 +169,17 @@ bool has_no_space(const node_config& config) {
 }
 
 /// Takes the network, and finds out what can be had there.
-tl::expected<network::carrier, error> prepare(const node_config& config, bool alone,
-                                              const std::string& advertise, network::host& here,
-                                              node_network& out) {
-  auto carrier = network::carrier::take();
-  if (!carrier) return carrier;
+tl::expected<network::reconciler, error> prepare(const node_config& config, bool alone,
+                                                 const std::string& advertise, network::host& here,
+                                                 node_network& out) {
+  auto reconciler = network::reconciler::take();
+  if (!reconciler) return reconciler;
   if (alone)
     out.reason = "limited to this host: no other host can reach " + advertise;
   else
-    connect_hosts(config, *carrier, here, out);
+    connect_hosts(config, *reconciler, here, out);
   out.has_ipv6 = here.has_ipv6 = has_ipv6();
-  return carrier;
+  return reconciler;
 }
 
 }  // namespace
@@ -194,15 +194,16 @@ network_space enter_network_space(const node_config& config) {
         make_error(errc::unsupported,
                    "its process workloads would lose sudo and groups in a user namespace; use "
                    "--backend qemu or --network routed to give VMs a network anyway"));
-  auto space = network::own_space::enter(config.data_dir);
+  auto space = network::private_namespace::enter(config.data_dir);
   if (!space) return tl::unexpected(space.error());
-  return std::make_shared<network::own_space>(std::move(*space));
+  return std::make_shared<network::private_namespace>(std::move(*space));
 }
 
 node_network open_network(const node_config& config, const std::string& advertise,
                           const std::vector<std::uint16_t>& ports, const network_space& space) {
   // Its slirp4netns would keep ports of the host, that of the network between the hosts as well.
-  if (space && !*space && has_no_space(config)) network::own_space::clear_away(config.data_dir);
+  if (space && !*space && has_no_space(config))
+    network::private_namespace::clear_away(config.data_dir);
   if (config.witness) return none_any_more(config.id, "a witness runs no VMs");
   if (config.network == "off") return none_any_more(config.id, "--network off");
   if (config.network == "nat") {
@@ -224,13 +225,13 @@ node_network open_network(const node_config& config, const std::string& advertis
   if (!alone) here.address = own_address(where->host, mtu != 0, config.bind.host);
   node_network out;
   out.is_alone = alone;
-  std::optional<tl::expected<network::carrier, error>> made;
+  std::optional<tl::expected<network::reconciler, error>> made;
   go_and(*space, [&] { made.emplace(prepare(config, alone, advertise, here, out)); });
-  auto& carrier = *made;
-  if (!carrier) {
+  auto& reconciler = *made;
+  if (!reconciler) {
     spdlog::log(config.network == "routed" ? spdlog::level::warn : spdlog::level::info,
-                "VMs have no addresses of their own here: {}", carrier.error().message);
-    return none(carrier.error().message);
+                "VMs have no addresses of their own here: {}", reconciler.error().message);
+    return none(reconciler.error().message);
   }
   here.mtu = std::max((mtu == 0 ? ethernet_mtu : std::min(mtu, ethernet_mtu)) - head_bytes(here),
                       least_mtu);
@@ -243,7 +244,7 @@ node_network open_network(const node_config& config, const std::string& advertis
     here.cloud_router = network::cloud_router(network::routes_of_host());
   }
   out.host = std::make_unique<network::host_network>(
-      std::move(*carrier), std::move(here),
+      std::move(*reconciler), std::move(here),
       [](const char* level, const std::string& line) {
         spdlog::log(spdlog::level::from_str(level), "{}", line);
       },

@@ -30,7 +30,7 @@ struct node_network {
 };
 
 /// What a node without root's rights has instead of the host's network, if it is to have one.
-using network_space = tl::expected<std::shared_ptr<network::own_space>, error>;
+using network_space = tl::expected<std::shared_ptr<network::private_namespace>, error>;
 
 /// Null: it needs none. Before there are threads.
 [[nodiscard]] network_space enter_network_space(const node_config& config);

@@ -19,60 +19,59 @@ constexpr auto leaderless_max = 2s;     // with one: it may take some elections
 constexpr auto unregistered_max = 10s;  // a former life's lease may have to end first
 constexpr std::uint64_t lag_max = 1000;
 
-bool has_lease(const actors::shared_facts& facts) {
-  return net::boottime_ns() < facts.lease_ends_ns.load(std::memory_order_relaxed);
+bool has_lease(const actors::shared_info& info) {
+  return net::boottime_ns() < info.lease_ends_ns.load(std::memory_order_relaxed);
 }
 
 /// The only member of a new cluster brings it to its own level at once; a VM that is created before
 /// that has no address.
-bool has_its_rules(const actors::shared_facts& facts) {
-  const auto raft = facts.raft.load();
+bool has_its_rules(const actors::shared_info& info) {
+  const auto raft = info.raft.load();
   return !raft || raft->conf.voters.size() != 1 ||
-         facts.level.load(std::memory_order_relaxed) >= limits::level;
+         info.level.load(std::memory_order_relaxed) >= limits::level;
 }
 
-bool can_take_vms(const actors::shared_facts& facts) {
-  return facts.registered.load(std::memory_order_acquire) && has_lease(facts) &&
-         has_its_rules(facts);
+bool can_take_vms(const actors::shared_info& info) {
+  return info.registered.load(std::memory_order_acquire) && has_lease(info) && has_its_rules(info);
 }
 
 /// Whether enough voters are connected to elect somebody; of who knows no members yet: anybody.
-bool sees_a_majority(const actors::shared_facts& facts) {
-  const auto raft = facts.raft.load();
-  const auto view = facts.links.load();
+bool sees_a_majority(const actors::shared_info& info) {
+  const auto raft = info.raft.load();
+  const auto view = info.links.load();
   if (!raft || !view) return false;
   const auto& voters = raft->conf.voters;
   const auto seen = std::ranges::count_if(view->links, [&](const auto& l) {
     return l.connected && (voters.empty() || std::ranges::find(voters, l.node) != voters.end());
   });
-  const auto own = std::ranges::find(voters, facts.self) != voters.end() ? 1 : 0;
+  const auto own = std::ranges::find(voters, info.self) != voters.end() ? 1 : 0;
   return static_cast<std::size_t>(seen + own) > voters.size() / 2;
 }
 
 /// How many committed entries are not applied yet.
-std::uint64_t lag_of(const actors::shared_facts& facts) {
-  const auto s = facts.flags->read();
+std::uint64_t lag_of(const actors::shared_info& info) {
+  const auto s = info.flags->read();
   const auto committed =
-      std::max(s.raft.commit.value(), facts.committed_elsewhere.load(std::memory_order_relaxed));
+      std::max(s.raft.commit.value(), info.committed_elsewhere.load(std::memory_order_relaxed));
   return committed - std::min(committed, s.state.applied.value());
 }
 
-bool is_worth_waiting(const actors::shared_facts& facts, clock::duration waited) {
-  if (const auto raft = facts.raft.load(); raft && raft->recovering) return false;
-  if (lag_of(facts) > lag_max) return false;
-  if (facts.flags->leader()) return waited < unregistered_max;
-  return waited < (sees_a_majority(facts) ? leaderless_max : alone_max);
+bool is_worth_waiting(const actors::shared_info& info, clock::duration waited) {
+  if (const auto raft = info.raft.load(); raft && raft->recovering) return false;
+  if (lag_of(info) > lag_max) return false;
+  if (info.flags->leader()) return waited < unregistered_max;
+  return waited < (sees_a_majority(info) ? leaderless_max : alone_max);
 }
 
 }  // namespace
 
-metrics::readiness readiness_of(const actors::shared_facts& facts, const node_config& config) {
+metrics::readiness readiness_of(const actors::shared_info& info, const node_config& config) {
   metrics::readiness r;
   const auto now_ns = net::monotonic_ns();
-  const auto s = facts.flags->read();
-  const auto view = facts.raft.load();
+  const auto s = info.flags->read();
+  const auto view = info.raft.load();
   const auto silent_ns = now_ns - std::min(now_ns, s.raft.leader_contact_ns);
-  if (const auto links = facts.links.load(); links && links->missed_by)
+  if (const auto links = info.links.load(); links && links->missed_by)
     r.reasons.emplace_back(
         "members of another cluster are trying to reach this node, which is the only member of its "
         "own cluster");
@@ -83,25 +82,25 @@ metrics::readiness readiness_of(const actors::shared_facts& facts, const node_co
     r.reasons.emplace_back("no leader is known");
   else if (silent_ns > config.election_max_ms * std::uint64_t{1'000'000})
     r.reasons.emplace_back("the leader was not heard within an election timeout");
-  else if (!facts.witness && !facts.registered.load(std::memory_order_acquire))
+  else if (!info.witness && !info.registered.load(std::memory_order_acquire))
     r.reasons.emplace_back("not registered with the cluster yet: it is given no VMs");
-  else if (!facts.witness && !has_lease(facts))
+  else if (!info.witness && !has_lease(info))
     r.reasons.emplace_back("without a lease: this node may not run VMs");
-  if (lag_of(facts) > lag_max)
+  if (lag_of(info) > lag_max)
     r.reasons.emplace_back("more than 1000 committed entries are not applied yet");
-  const auto room = storage::look_at_room(config.data_dir, facts.room.load());
-  if (room != storage::data_room::enough || (view && view->disk_full))
+  const auto room = storage::look_at_room(config.data_dir, info.room.load());
+  if (room != storage::free_space::enough || (view && view->disk_full))
     r.reasons.emplace_back("the data directory cannot be written");
   return r;
 }
 
-void wait_until_ready(const actors::shared_facts& facts, const stop_signals& signals,
+void wait_until_ready(const actors::shared_info& info, const stop_signals& signals,
                       const std::function<void()>& hurry) {
   const auto began = clock::now();
   const auto is_done = [&] {
-    return facts.witness ? static_cast<bool>(facts.flags->leader()) : can_take_vms(facts);
+    return info.witness ? static_cast<bool>(info.flags->leader()) : can_take_vms(info);
   };
-  while (!signals.told() && !is_done() && is_worth_waiting(facts, clock::now() - began)) {
+  while (!signals.told() && !is_done() && is_worth_waiting(info, clock::now() - began)) {
     hurry();
     std::this_thread::sleep_for(ready_poll_interval);
   }

@@ -16,12 +16,12 @@
 namespace blixard::apps {
 
 /// What /readyz says. Any thread.
-[[nodiscard]] metrics::readiness readiness_of(const actors::shared_facts& facts,
+[[nodiscard]] metrics::readiness readiness_of(const actors::shared_info& info,
                                               const node_config& config);
 
 /// Returns when the node can take VMs, when it is no use to wait for that, or when it is told to
 /// stop. `hurry` is called now and then: what would be done with the next tick may be done at once.
-void wait_until_ready(const actors::shared_facts& facts, const stop_signals& signals,
+void wait_until_ready(const actors::shared_info& info, const stop_signals& signals,
                       const std::function<void()>& hurry);
 
 }  // namespace blixard::apps

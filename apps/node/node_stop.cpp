@@ -26,11 +26,9 @@ std::atomic<const std::string*> lease_path{nullptr};
 /// as ever.
 bool hold_lease(const stopping_node& node, std::chrono::seconds duration) {
   using actors::stop_plan;
-  const auto has = [&](stop_plan p) {
-    return node.facts.plan.load(std::memory_order_acquire) == p;
-  };
-  node.facts.planned_lease.store(duration, std::memory_order_release);
-  node.facts.plan.store(stop_plan::asked, std::memory_order_release);
+  const auto has = [&](stop_plan p) { return node.info.plan.load(std::memory_order_acquire) == p; };
+  node.info.planned_lease.store(duration, std::memory_order_release);
+  node.info.plan.store(stop_plan::asked, std::memory_order_release);
   caf::anon_send(node.links.state, actors::pause_atom::value);
   const auto until = clock::now() + plan_max;
   while (has(stop_plan::asked) && clock::now() < until) std::this_thread::sleep_for(5ms);
@@ -41,24 +39,24 @@ bool hold_lease(const stopping_node& node, std::chrono::seconds duration) {
 /// first, and is long enough for those that stay: the other hosts may be shutting down, too.
 void let_vms_leave(const stopping_node& node) {
   constexpr auto leaderless_max = 5s;
-  auto& facts = node.facts;
+  auto& info = node.info;
   const auto stop = std::chrono::ceil<std::chrono::seconds>(vm::longest_stop(node.data_dir));
-  facts.evacuates.store(true, std::memory_order_release);
+  info.evacuates.store(true, std::memory_order_release);
   if (hold_lease(node, std::clamp<std::chrono::seconds>(stop + stop_max + leaderless_max,
                                                         limits::planned_lease,
                                                         limits::planned_lease_max))) {
-    const auto time = facts.evacuation_time.load(std::memory_order_acquire);
+    const auto time = info.evacuation_time.load(std::memory_order_acquire);
     node.signals.allow(time + 2 * stop_max);
     ask_for_time(time + 3 * stop_max);
     spdlog::info("the host shuts down: its VMs have up to {} s to move to other nodes",
                  time.count());
     const auto until = clock::now() + time;
-    for (auto led = clock::now(); !facts.evacuated.load(std::memory_order_acquire) &&
+    for (auto led = clock::now(); !info.evacuated.load(std::memory_order_acquire) &&
                                   clock::now() < std::min(until, led + leaderless_max);
          std::this_thread::sleep_for(20ms))
-      if (facts.flags->leader()) led = clock::now();
+      if (info.flags->leader()) led = clock::now();
   }
-  facts.evacuates.store(false, std::memory_order_release);
+  info.evacuates.store(false, std::memory_order_release);
 }
 
 /// Nobody else needs to wait for the end of the lease once all have ended.
@@ -79,7 +77,7 @@ void let_vms_finish(const stopping_node& node) {
   if (!vms.wait()) return;
   caf::anon_send(node.links.state, actors::leave_atom::value);
   const auto until = clock::now() + plan_max;
-  while (node.facts.registered.load(std::memory_order_acquire) && node.facts.flags->leader() &&
+  while (node.info.registered.load(std::memory_order_acquire) && node.info.flags->leader() &&
          clock::now() < until)
     std::this_thread::sleep_for(5ms);
 }

@@ -19,7 +19,7 @@ namespace blixard::apps {
 inline constexpr std::chrono::seconds stop_max{9};
 
 struct stopping_node {
-  actors::shared_facts& facts;
+  actors::shared_info& info;
   const actors::links& links;
   vm::supervisor& supervisor;
   stop_signals& signals;

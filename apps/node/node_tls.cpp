@@ -32,7 +32,7 @@ start_result<tls_ptr> read_certificate(const node_config& config,
   if (const auto owner = storage::owner_for(files, config.data_dir, config.id); !owner)
     return tl::unexpected(
         start_error{storage::exit_code(owner.error().code), owner.error().message});
-  if (!net::tls_credentials::load(net::tls_folder{config.data_dir}.files(), std::nullopt))
+  if (!net::tls_credentials::load(net::tls_directory{config.data_dir}.files(), std::nullopt))
     why.hint = "if the files are lost, run `blixard node invite --id " + to_string(config.id) +
                "` on a member and `blixard join WORD` here; on a cluster's only node, `blixard "
                "init`. The data stays";
@@ -43,12 +43,12 @@ start_result<tls_ptr> read_certificate(const node_config& config,
 bool signs_certificate(const node_config& config) {
   storage::posix_file_system files;
   return config.tls.of_cluster && storage::owner_for(files, config.data_dir, config.id) &&
-         net::tls_folder{config.data_dir}.is_due(config.id);
+         net::tls_directory{config.data_dir}.is_due(config.id);
 }
 
 start_result<tls_ptr> load_certificate(const node_config& config) {
   if (signs_certificate(config)) {
-    if (const auto done = net::tls_folder{config.data_dir}.renew(config.id); !done)
+    if (const auto done = net::tls_directory{config.data_dir}.renew(config.id); !done)
       return without_certificate(done.error());
     spdlog::info("signed a new certificate for this node: {}", config.tls.cert);
   }
@@ -59,18 +59,18 @@ start_result<tls_ptr> load_certificate(const node_config& config) {
   return tls;
 }
 
-void wait_for_authority(const actors::shared_facts& facts, const stop_signals& signals,
+void wait_for_authority(const actors::shared_info& info, const stop_signals& signals,
                         const std::function<void()>& hurry) {
-  if (!facts.tls || !facts.tls->files().of_cluster) return;
-  const net::tls_folder folder{facts.data_dir};
+  if (!info.tls || !info.tls->files().of_cluster) return;
+  const net::tls_directory directory{info.data_dir};
   const auto is_done = [&] {
-    const auto known = facts.rights.load();
-    return known && !known->authorities.empty() && folder.invitation().empty() &&
-           known->noted_key(facts.self) == facts.tls->key() && folder.signer() &&
-           !folder.is_due(facts.self);
+    const auto known = info.permissions.load();
+    return known && !known->authorities.empty() && directory.invitation().empty() &&
+           known->noted_key(info.self) == info.tls->key() && directory.signer() &&
+           !directory.is_due(info.self);
   };
   const auto until = std::chrono::steady_clock::now() + std::chrono::seconds{10};
-  while (facts.registered.load(std::memory_order_acquire) && !signals.told() && !is_done() &&
+  while (info.registered.load(std::memory_order_acquire) && !signals.told() && !is_done() &&
          std::chrono::steady_clock::now() < until) {
     hurry();
     std::this_thread::sleep_for(std::chrono::milliseconds{10});

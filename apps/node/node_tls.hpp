@@ -19,7 +19,7 @@ namespace blixard::apps {
 
 /// The first node is ready when the word that `init` has printed works. Waits 10 s at most, and
 /// calls `hurry` meanwhile.
-void wait_for_authority(const actors::shared_facts& facts, const stop_signals& signals,
+void wait_for_authority(const actors::shared_info& info, const stop_signals& signals,
                         const std::function<void()>& hurry);
 
 }  // namespace blixard::apps

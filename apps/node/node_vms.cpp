@@ -27,7 +27,7 @@ vm::supervisor_options vm_options(const node_config& config, const actors::links
   options.copied.node = config.id.value();
   options.copied.tls = {absolute(config.tls.ca), absolute(config.tls.cert),
                         absolute(config.tls.key)};
-  options.on_wish = [&links](vm_id vm, const copies::wish& w) {
+  options.on_wish = [&links](vm_id vm, const replication::wish& w) {
     caf::anon_send(links.vm, actors::copies_wished{vm, w});
   };
   options.on_log = [](const char* level, const std::string& line) {

@@ -22,12 +22,12 @@ constexpr std::uint32_t member_timeout_ms = 400;  // per member
 constexpr std::uint64_t name_every_looks = 32;    // more often at first
 constexpr std::uint32_t names_level = 2;  // from there on members keep the name of a witness
 
-struct asker {
+struct caller {
   cluster_id cluster;
   const std::shared_ptr<net::tls_credentials>& tls;
 };
 
-std::optional<pb::Answer> query_member(const endpoint& where, const asker& as,
+std::optional<pb::Answer> query_member(const endpoint& where, const caller& as,
                                        const slice& question, frame_kind kind = frame_kind::local) {
   client::client client{{.addresses = {where},
                          .connect_timeout_ms = member_timeout_ms,
@@ -76,11 +76,11 @@ bool names_elsewhere(const pb::Answer& answer, node_id self, std::uint64_t disk,
          node.state() != pb::NODE_LEFT && node.address() != address;
 }
 
-succession_watch::succession_watch(const actors::shared_facts& facts, std::uint64_t disk,
+succession_watch::succession_watch(const actors::shared_info& info, std::uint64_t disk,
                                    std::string address, std::string name,
                                    std::shared_ptr<net::tls_credentials> tls,
                                    std::function<void(const std::string&)> found)
-    : facts_(facts),
+    : info_(info),
       disk_(disk),
       address_(std::move(address)),
       name_(std::move(name)),
@@ -100,7 +100,7 @@ succession_watch::~succession_watch() {
 void succession_watch::run() {
   prctl(PR_SET_NAME, "blixard-succ");
   bool was_lonely = false;
-  bool is_named = !facts_.witness;
+  bool is_named = !info_.witness;
   for (std::uint64_t look = 1; wait(); ++look) {
     const bool lonely = is_lonely();
     const bool is_due = std::has_single_bit(look) || look % name_every_looks == 0;
@@ -117,24 +117,24 @@ bool succession_watch::wait() {
 }
 
 bool succession_watch::is_lonely() const {
-  if (facts_.witness) {
+  if (info_.witness) {
     // It never campaigns, so it goes on to believe in a leader of which it hears nothing.
-    const auto heard = facts_.flags->read().raft.leader_contact_ns;
+    const auto heard = info_.flags->read().raft.leader_contact_ns;
     const auto now = net::monotonic_ns();
     return std::chrono::nanoseconds(now - std::min(now, heard)) > succession_poll_interval;
   }
-  const bool belongs = facts_.flags->leader() && facts_.registered.load(std::memory_order_acquire);
-  return !belongs && facts_.registered_disk.load(std::memory_order_acquire) == disk_;
+  const bool belongs = info_.flags->leader() && info_.registered.load(std::memory_order_acquire);
+  return !belongs && info_.registered_disk.load(std::memory_order_acquire) == disk_;
 }
 
 std::string succession_watch::ask_members() {
   // Before anybody is asked: what this node applied up to here had this disk in it.
-  const auto applied = facts_.flags->state().applied;
-  const auto links = facts_.links.load();
+  const auto applied = info_.flags->state().applied;
+  const auto links = info_.links.load();
   if (!links) return {};
   pb::Query who;
   who.set_stale(true);
-  who.mutable_node_show()->set_id(facts_.self.value());
+  who.mutable_node_show()->set_id(info_.self.value());
   const auto question = to_slice(who);
   for (const auto& l : links->links) {
     {
@@ -143,21 +143,21 @@ std::string succession_watch::ask_members() {
     }
     const auto where = parse_endpoint(l.where.to_string());
     if (!where) continue;
-    const auto answer = query_member(*where, {facts_.cluster, tls_}, question);
+    const auto answer = query_member(*where, {info_.cluster, tls_}, question);
     if (!answer) continue;
-    if (names_as_left(*answer, facts_.self, applied))
+    if (names_as_left(*answer, info_.self, applied))
       return "this node was removed from the cluster while it was away";
-    if (facts_.witness ? names_as_former(*answer, facts_.self, disk_)
-                       : names_successor(*answer, facts_.self, disk_, applied))
-      return "node " + to_string(facts_.self) +
+    if (info_.witness ? names_as_former(*answer, info_.self, disk_)
+                      : names_successor(*answer, info_.self, disk_, applied))
+      return "node " + to_string(info_.self) +
              " has started with another data directory while this process was away: this process "
              "is no longer a member. " +
-             (facts_.witness
+             (info_.witness
                   ? "Remove its data directory"
                   : "The disks of its VMs are still in the folders disks and vms of its data "
                     "directory. To keep using them, stop the other process, delete everything "
                     "except these two folders, and start this node with --join");
-    if (names_elsewhere(*answer, facts_.self, disk_, address_)) tell_address(*where, question);
+    if (names_elsewhere(*answer, info_.self, disk_, address_)) tell_address(*where, question);
   }
   return {};
 }
@@ -165,11 +165,11 @@ std::string succession_watch::ask_members() {
 /// As `cluster join` does. What a member has not applied yet is no reason to: whoever was removed
 /// would be added again.
 void succession_watch::tell_address(const endpoint& member, const slice& question) const {
-  const asker as{facts_.cluster, tls_};
+  const caller as{info_.cluster, tls_};
   const auto sure = query_member(member, as, question, frame_kind::query);
-  if (!sure || !names_elsewhere(*sure, facts_.self, disk_, address_)) return;
+  if (!sure || !names_elsewhere(*sure, info_.self, disk_, address_)) return;
   pb::AdminRequest request;
-  request.mutable_join()->set_node(facts_.self.value());
+  request.mutable_join()->set_node(info_.self.value());
   request.mutable_join()->set_address(address_);
   const auto told = query_member(member, as, to_slice(request), frame_kind::admin);
   if (told && told->error() == 0)
@@ -178,24 +178,24 @@ void succession_watch::tell_address(const endpoint& member, const slice& questio
 
 /// By a join, too. That adds no witness again that was removed.
 bool succession_watch::tell_name() const {
-  const auto links = facts_.links.load();
+  const auto links = info_.links.load();
   if (!links) return false;
   const auto leader =
-      std::ranges::find(links->links, facts_.flags->leader(), &actors::link_view::one::node);
+      std::ranges::find(links->links, info_.flags->leader(), &actors::link_view::one::node);
   if (leader == links->links.end()) return false;
   const auto where = parse_endpoint(leader->where.to_string());
   if (!where) return false;
-  const asker as{facts_.cluster, tls_};
+  const caller as{info_.cluster, tls_};
   pb::Query q;
   q.mutable_cluster_status();
   const auto seen = query_member(*where, as, to_slice(q));
   if (!seen || seen->status().level() < names_level) return false;
   const auto& members = seen->status().members();
-  const auto self = std::ranges::find(members, facts_.self.value(), &pb::MemberStatus::id);
+  const auto self = std::ranges::find(members, info_.self.value(), &pb::MemberStatus::id);
   if (self == members.end()) return false;
   if (self->name() == name_) return true;
   pb::AdminRequest request;
-  request.mutable_join()->set_node(facts_.self.value());
+  request.mutable_join()->set_node(info_.self.value());
   request.mutable_join()->set_address(self->address());
   request.mutable_join()->set_name(name_);
   const auto told = query_member(*where, as, to_slice(request), frame_kind::admin);

@@ -68,10 +68,10 @@ namespace blixard::apps {
 /// a registration.
 class succession_watch {
  public:
-  /// `facts` outlives this object; `disk` is that of this node's lease page, `address` and `name`
+  /// `info` outlives this object; `disk` is that of this node's lease page, `address` and `name`
   /// what others are told. `found` is called in the thread, once, with the reason for a person.
   /// `tls`: as whom to ask; null: without TLS.
-  succession_watch(const actors::shared_facts& facts, std::uint64_t disk, std::string address,
+  succession_watch(const actors::shared_info& info, std::uint64_t disk, std::string address,
                    std::string name, std::shared_ptr<net::tls_credentials> tls,
                    std::function<void(const std::string&)> found);
   /// Returns within three seconds, mostly at once.
@@ -89,7 +89,7 @@ class succession_watch {
   /// False: that is still to be done.
   [[nodiscard]] bool tell_name() const;
 
-  const actors::shared_facts& facts_;
+  const actors::shared_info& info_;
   const std::uint64_t disk_;
   const std::string address_;
   const std::string name_;

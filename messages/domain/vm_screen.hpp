@@ -13,7 +13,7 @@ namespace blixard {
 
 /// Of a picture or of VNC, in one request or answer. Each viewer has one under way in each
 /// direction, beside heartbeats on one connection.
-inline constexpr std::size_t screen_piece_bytes = 64 * limits::KiB;
+inline constexpr std::size_t screen_chunk_bytes = 64 * limits::KiB;
 
 /// Of a VM of the first releases only its image says that it may boot from its disk.
 [[nodiscard]] inline bool may_have_screen(const pb::VmSpec& spec) {

@@ -16,9 +16,9 @@
 namespace blixard::api {
 namespace {
 
-using repl::command_result;
-using repl::result_of;
-using repl::task;
+using cli::command_result;
+using cli::result_of;
+using cli::task;
 
 constexpr std::uint32_t usual_timeout_ms = 10'000;
 constexpr std::uint64_t usual_wait_ms = 60'000;
@@ -27,17 +27,17 @@ bool is_for_the_log(const client::request& r) {
   return r.kind == frame_kind::command || r.kind == frame_kind::planned;
 }
 
-client::request trial_of(const client::request& command) {
+client::request dry_run_of(const client::request& command) {
   pb::Query q;
   q.set_trial(std::string(command.body.text()));
-  return repl::build::make_request(frame_kind::query, q, {.timeout_ms = command.timeout_ms});
+  return cli::build::make_request(frame_kind::query, q, {.timeout_ms = command.timeout_ms});
 }
 
 class call final : public exchange {
  public:
   call(call_plan plan, client::port& node, client_end& client)
       : plan_(std::move(plan)), node_(node), client_(client) {
-    const char* type = repl::is_vm_screen(*plan_.by->spec) ? "image/png" : http_file::any_type;
+    const char* type = cli::is_vm_screen(*plan_.by->spec) ? "image/png" : http_file::any_type;
     if (plan_.by->has_file()) command().stream = &file_.emplace(client, plan_.body, type);
   }
 
@@ -65,16 +65,16 @@ class call final : public exchange {
   }
 
  private:
-  [[nodiscard]] repl::invocation& command() { return plan_.wanted.command; }
+  [[nodiscard]] cli::invocation& command() { return plan_.wanted.command; }
 
   void ask_door() {
     if (!plan_.has_shown_something) return claim();
     pb::Query q;
     q.mutable_whoami();
     q.set_stale(true);
-    ask(repl::build::make_request(frame_kind::local, q, {}), [this](const client::reply& answer) {
+    ask(cli::build::make_request(frame_kind::local, q, {}), [this](const client::reply& answer) {
       const auto who = result_of(answer);
-      who.ok() || repl::is_from_a_witness(who) ? claim() : end(who);
+      who.ok() || cli::is_from_a_witness(who) ? claim() : end(who);
     });
   }
 
@@ -100,7 +100,7 @@ class call final : public exchange {
           // until they are.
           const bool stays = command().spec->group != "vm" && waits();
           run(task(command(), plan_.op, usual_timeout_ms,
-                   stays ? repl::asker::person : repl::asker::program));
+                   stays ? cli::caller::person : cli::caller::program));
         });
   }
 
@@ -126,14 +126,15 @@ class call final : public exchange {
   }
 
   void send(const client::request& r) {
-    const bool is_trial = plan_.wanted.dry_run && is_for_the_log(r);
-    ask(is_trial ? trial_of(r) : r, [this, is_trial, which = sent_++](const client::reply& answer) {
-      // What a command does after its entry would look at a state in which nothing has changed.
-      if (is_trial && command().spec->act != repl::action::several &&
-          !repl::creates_several(command()))
-        if (auto tried = result_of(answer); tried.ok()) return end(tried);
-      take(work_->on_reply(answer, client_.now(), which));
-    });
+    const bool is_dry_run = plan_.wanted.dry_run && is_for_the_log(r);
+    ask(is_dry_run ? dry_run_of(r) : r,
+        [this, is_dry_run, which = sent_++](const client::reply& answer) {
+          // What a command does after its entry would look at a state in which nothing has changed.
+          if (is_dry_run && command().spec->act != cli::action::several &&
+              !cli::creates_several(command()))
+            if (auto tried = result_of(answer); tried.ok()) return end(tried);
+          take(work_->on_reply(answer, client_.now(), which));
+        });
   }
 
   void ask(const client::request& r, client::reply_fn done) {
@@ -176,11 +177,11 @@ class call final : public exchange {
     const auto now_ms = client_.now().mono_ms;
     constexpr std::uint64_t one_look_ms = 100;
     const auto left_ms = std::max(wait_until_ms_, now_ms + one_look_ms) - now_ms;
-    const auto wait = repl::parse_command(std::vector<std::string>{
-        "wait", "vm", "--for", plan_.wanted.wait, "--tenant", repl::build::tenant_of(command()),
+    const auto wait = cli::parse_command(std::vector<std::string>{
+        "wait", "vm", "--for", plan_.wanted.wait, "--tenant", cli::build::tenant_of(command()),
         "--timeout", std::to_string(left_ms) + "ms", "--", vm});
     if (!wait) return end(result_of(wait.error()));
-    run(task(*wait, {}, usual_timeout_ms, repl::asker::program));
+    run(task(*wait, {}, usual_timeout_ms, cli::caller::program));
   }
 
   void take_phase(command_result r) {
@@ -235,17 +236,17 @@ std::unique_ptr<exchange> make_call(call_plan plan, client::port& node, client_e
   return std::make_unique<call>(std::move(plan), node, client);
 }
 
-void number_nodes(repl::invocation& command, const ask_fn& ask,
+void number_nodes(cli::invocation& command, const ask_fn& ask,
                   const std::function<void(tl::expected<void, error>)>& done,
-                  repl::names_from whom) {
-  if (!repl::names_a_node(command)) return done({});
-  ask(repl::ask_for_names(usual_timeout_ms, whom),
+                  cli::names_from whom) {
+  if (!cli::names_a_node(command)) return done({});
+  ask(cli::ask_for_names(usual_timeout_ms, whom),
       [&command, ask, done, whom](const client::reply& r) {
         const auto known = result_of(r);
-        if (whom == repl::names_from::this_node && repl::is_from_a_witness(known))
-          return number_nodes(command, ask, done, repl::names_from::leader);
+        if (whom == cli::names_from::this_node && cli::is_from_a_witness(known))
+          return number_nodes(command, ask, done, cli::names_from::leader);
         if (!known.ok()) return done(tl::unexpected(known.failure));
-        done(repl::put_numbers(repl::node_names(known), command));
+        done(cli::put_numbers(cli::node_names(known), command));
       });
 }
 

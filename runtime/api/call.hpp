@@ -1,4 +1,4 @@
-// One command for one request: the same repl::task that `ctl` runs, with what the API adds to it.
+// One command for one request: the same cli::task that `ctl` runs, with what the API adds to it.
 //
 //   names of nodes ─► the command ─► `wait vm` for each VM ─► the answer
 //                          └─ dry_run: what would go into the log goes to the leader as a question
@@ -20,12 +20,12 @@
 namespace blixard::api {
 
 struct call_plan {
-  using end_fn = std::function<void(const repl::command_result&, http_answer&)>;
+  using end_fn = std::function<void(const cli::command_result&, http_answer&)>;
   using claimed = tl::expected<end_fn, http_answer>;
 
   const route* by = nullptr;
   order wanted;
-  repl::operation_id op;  // made of an idempotency key
+  cli::operation_id op;  // made of an idempotency key
   /// Sees the answer first, and may change it; may be empty. Called exactly once: also if the
   /// client goes away, with an answer that says that the outcome is unknown.
   end_fn on_end;
@@ -44,8 +44,8 @@ struct call_plan {
 /// Puts numbers in the place of the names of nodes in `command`, and then calls `done`: at once
 /// where it has none. `ask` sends a request.
 using ask_fn = std::function<void(const client::request&, client::reply_fn)>;
-void number_nodes(repl::invocation& command, const ask_fn& ask,
+void number_nodes(cli::invocation& command, const ask_fn& ask,
                   const std::function<void(tl::expected<void, error>)>& done,
-                  repl::names_from whom = repl::names_from::this_node);
+                  cli::names_from whom = cli::names_from::this_node);
 
 }  // namespace blixard::api

@@ -56,7 +56,7 @@ connection::~connection() {
   with_.door.waiting_bytes -= out_.size();
 }
 
-repl::task_clock connection::now() const { return {loop_.now_ns() / ns_per_ms, unix_time_ms()}; }
+cli::task_clock connection::now() const { return {loop_.now_ns() / ns_per_ms, unix_time_ms()}; }
 
 bool connection::is_exchanging() const noexcept {
   return phase_ == phase::exchange || phase_ == phase::stream;

@@ -78,7 +78,7 @@ class connection final : net::io_handler, client_end {
   void end_stream() override { enter(phase::closing); }
   [[nodiscard]] std::string& received() override { return in_; }
   void wake_at(std::uint64_t mono_ms) override;
-  [[nodiscard]] repl::task_clock now() const override;
+  [[nodiscard]] cli::task_clock now() const override;
 
   void enter(phase next);
   void wake();

@@ -22,7 +22,7 @@ constexpr std::uint64_t ping_every_ms = 20'000;  // proxies close what is silent
 
 class console_socket final : public exchange, shell::console_link::listener {
  public:
-  console_socket(repl::invocation console, http_answer accepted, client::port& node,
+  console_socket(cli::invocation console, http_answer accepted, client::port& node,
                  client_end& client)
       : console_(std::move(console)),
         accepted_(std::move(accepted)),
@@ -49,10 +49,10 @@ class console_socket final : public exchange, shell::console_link::listener {
  private:
   void look_at_vm() {
     if (looking_) return;
-    const auto question = repl::build::vm_show(console_, {});
+    const auto question = cli::build::vm_show(console_, {});
     if (!question) return client_.answer(failure(question.error()));
     looking_ = node_.submit(*question, [this](const client::reply& r) {
-      const auto vm = repl::result_of(r);
+      const auto vm = cli::result_of(r);
       if (!vm.ok()) return client_.answer(failure(vm.failure));
       client_.open_stream(accepted_);
       tell({{"terminal", vm.answer->vm().backend() != pb::BACKEND_PROCESS}});
@@ -90,13 +90,13 @@ class console_socket final : public exchange, shell::console_link::listener {
     if (skipped_bytes != 0) note["skipped"] = skipped_bytes;
     tell(note);
   }
-  void on_keys_lost(const repl::command_result& why) override {
+  void on_keys_lost(const cli::command_result& why) override {
     const bool is_sure = outcome_of(why.failure.code) == outcome::fail;
     on_note((is_sure ? "nothing was typed: " : "what was typed last may be lost: ") +
                 why.failure.message,
             0);
   }
-  void on_end(const repl::command_result& why) override {
+  void on_end(const cli::command_result& why) override {
     send(opcode::text, failure_json(why.failure));
     close(close_code::normal);
   }
@@ -113,7 +113,7 @@ class console_socket final : public exchange, shell::console_link::listener {
     client_.end_stream();
   }
 
-  const repl::invocation console_;
+  const cli::invocation console_;
   const http_answer accepted_;
   client::port& node_;
   client_end& client_;
@@ -125,7 +125,7 @@ class console_socket final : public exchange, shell::console_link::listener {
 
 }  // namespace
 
-std::unique_ptr<exchange> make_console_socket(repl::invocation console, http_answer accepted,
+std::unique_ptr<exchange> make_console_socket(cli::invocation console, http_answer accepted,
                                               client::port& node, client_end& client) {
   return std::make_unique<console_socket>(std::move(console), std::move(accepted), node, client);
 }

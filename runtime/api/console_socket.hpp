@@ -13,7 +13,7 @@ namespace blixard::api {
 
 /// `accepted`: the answer to the handshake, which is sent once the VM is known to be there.
 /// `node` and `client` outlive it.
-[[nodiscard]] std::unique_ptr<exchange> make_console_socket(repl::invocation console,
+[[nodiscard]] std::unique_ptr<exchange> make_console_socket(cli::invocation console,
                                                             http_answer accepted,
                                                             client::port& node, client_end& client);
 

@@ -53,12 +53,12 @@ class event_stream final : public exchange {
   }
 
   void ask_for_events() {
-    ask(repl::build::make_request(question_.stale() ? frame_kind::local : frame_kind::query,
-                                  question_, {}),
-        [this](const client::reply& r) { take(repl::result_of(r)); });
+    ask(cli::build::make_request(question_.stale() ? frame_kind::local : frame_kind::query,
+                                 question_, {}),
+        [this](const client::reply& r) { take(cli::result_of(r)); });
   }
 
-  void take(const repl::command_result& r) {
+  void take(const cli::command_result& r) {
     if (question_.stale()) self_ = r.node;  // else the leader has answered
     if (r.failure.code == errc::overloaded && is_open_)
       return pause(std::max(gathers_ms, r.failure.retry_after_ms));
@@ -89,8 +89,8 @@ class event_stream final : public exchange {
   }
 
   /// A client that goes on behind an id has all of that entry.
-  void write_events(const repl::command_result& r) {
-    const auto whole = nlohmann::ordered_json::parse(repl::render_json(r, &plan_.list));
+  void write_events(const cli::command_result& r) {
+    const auto whole = nlohmann::ordered_json::parse(cli::render_json(r, &plan_.list));
     const auto& all = whole.at("result").at("events");
     for (std::size_t i = 0; i < all.size(); ++i) {
       const auto& index = all[i].at("index");

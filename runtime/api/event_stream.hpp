@@ -17,7 +17,7 @@
 namespace blixard::api {
 
 struct event_plan {
-  repl::invocation list;                // `event list`, with the filters
+  cli::invocation list;                 // `event list`, with the filters
   std::optional<std::uint64_t> resume;  // Last-Event-ID
   std::function<node_id()> leader;      // as this node knows it; 0: none
 };

@@ -30,7 +30,7 @@ class client_end {
   [[nodiscard]] virtual std::string& received() = 0;
   /// A turn at that time (task_clock::mono_ms), in the place of the one asked for before.
   virtual void wake_at(std::uint64_t mono_ms) = 0;
-  [[nodiscard]] virtual repl::task_clock now() const = 0;
+  [[nodiscard]] virtual cli::task_clock now() const = 0;
 
  protected:
   ~client_end() = default;

@@ -18,7 +18,7 @@ struct announced_body {
   bool waits_to_continue = false;  // `Expect: 100-continue`
 };
 
-class http_file final : public repl::file_stream {
+class http_file final : public cli::file_stream {
  public:
   static constexpr std::uint64_t silence_max_ms = 20'000;  // of who uploads
   static constexpr const char* any_type = "application/octet-stream";

@@ -12,7 +12,8 @@ http_answer key_of_another_request() {
                  422);
 }
 
-std::optional<http_answer> kept_answers::begin(const std::string& key, const std::string& request) {
+std::optional<http_answer> idempotency_cache::begin(const std::string& key,
+                                                    const std::string& request) {
   const auto [at, is_new] = by_key_.try_emplace(key, entry{request, std::nullopt});
   if (is_new) return std::nullopt;
   if (at->second.request != request) return key_of_another_request();
@@ -21,7 +22,7 @@ std::optional<http_answer> kept_answers::begin(const std::string& key, const std
                             "repeat it later, for its answer"));
 }
 
-void kept_answers::end(const std::string& key, std::optional<http_answer> answer) {
+void idempotency_cache::end(const std::string& key, std::optional<http_answer> answer) {
   if (!answer) {
     by_key_.erase(key);
     return;

@@ -16,7 +16,7 @@ namespace blixard::api {
 /// 422.
 [[nodiscard]] http_answer key_of_another_request();
 
-class kept_answers {
+class idempotency_cache {
  public:
   static constexpr std::size_t answers_max = 1024;
   static constexpr std::size_t bytes_max = std::size_t{16} << 20U;  // the newest always stays

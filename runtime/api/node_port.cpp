@@ -47,8 +47,8 @@ struct node_port::calls {
 class node_port::link final : public net::inner_client, public std::enable_shared_from_this<link> {
  public:
   link(node_door& door, const net::address& remote, std::shared_ptr<const net::proof> shown,
-       std::weak_ptr<calls> asker)
-      : door_(door), remote_(remote), shown_(std::move(shown)), asker_(std::move(asker)) {}
+       std::weak_ptr<calls> caller)
+      : door_(door), remote_(remote), shown_(std::move(shown)), caller_(std::move(caller)) {}
 
   void send(const frame_ptr& request) {
     if (!id_) id_ = door_.io.open_inner(remote_, shown_, shared_from_this());
@@ -63,8 +63,8 @@ class node_port::link final : public net::inner_client, public std::enable_share
 
   void take(frame_ptr answer) override {
     door_.waiting_bytes += answer->wire_size();
-    door_.own.post([&door = door_, asker = asker_, f = std::move(answer)] {
-      if (const auto to = asker.lock()) to->take(*f);
+    door_.own.post([&door = door_, caller = caller_, f = std::move(answer)] {
+      if (const auto to = caller.lock()) to->take(*f);
       door.waiting_bytes -= f->wire_size();
     });
   }
@@ -81,16 +81,16 @@ class node_port::link final : public net::inner_client, public std::enable_share
 
  private:
   void tell(std::function<void(calls&)> what) {
-    if (asker_.expired()) return;
-    door_.own.post([asker = asker_, news = std::move(what)] {
-      if (const auto to = asker.lock()) news(*to);
+    if (caller_.expired()) return;
+    door_.own.post([caller = caller_, updates = std::move(what)] {
+      if (const auto to = caller.lock()) updates(*to);
     });
   }
 
   node_door& door_;
   const net::address remote_;
   const std::shared_ptr<const net::proof> shown_;
-  const std::weak_ptr<calls> asker_;
+  const std::weak_ptr<calls> caller_;
   connection_id id_;
 };
 

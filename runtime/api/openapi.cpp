@@ -49,7 +49,7 @@ json schema_of(const member& m) {
                     : m.is == member::value::number ? "integer"
                                                     : "string"}};
   if (m.is == member::value::number) one["format"] = "int64";
-  if (!m.choices.empty()) one["enum"] = repl::split_choices(m.choices);
+  if (!m.choices.empty()) one["enum"] = cli::split_choices(m.choices);
   return m.repeated ? json{{"type", "array"}, {"items", std::move(one)}} : one;
 }
 
@@ -79,7 +79,7 @@ json body_of(const std::vector<member>& members) {
 json envelope_of(const json& result) {
   const json number{{"type", "integer"}, {"format", "int64"}};
   const bool failed = result.is_null();
-  json all{{"op", {{"type", "string"}, {"enum", repl::split_choices(failed ? "fail|info" : "ok")}}},
+  json all{{"op", {{"type", "string"}, {"enum", cli::split_choices(failed ? "fail|info" : "ok")}}},
            {"index", number},
            {"term", number},
            {"node", number},
@@ -115,7 +115,7 @@ json operation_of(const route& r, const result_schemas& results) {
   json out{{"operationId", uploads ? id + "_upload" : id},
            {"tags", json::array({r.spec->group.empty() ? "tools" : r.spec->group})},
            {"summary", follows ? "follow the events as they come" : r.spec->summary}};
-  if (!follows) out["x-usage"] = repl::usage_of(*r.spec);
+  if (!follows) out["x-usage"] = cli::usage_of(*r.spec);
   if (r.has_file()) out["x-file-argument"] = r.file_at;
   out["parameters"] = r.reads || uploads ? parameters_of(r)
                                          : json::array({reference_to("parameters/IdempotencyKey")});
@@ -123,7 +123,7 @@ json operation_of(const route& r, const result_schemas& results) {
     out["requestBody"] =
         uploads ? json{{"required", true}, {"content", file_content()}} : body_of(r.members);
   out["responses"] = responses_of(r.is, results.of(*r.spec));
-  if (repl::is_vm_screen(*r.spec)) {
+  if (cli::is_vm_screen(*r.spec)) {
     auto& content = out["responses"]["200"]["content"];
     content = json{{"image/png", content.front()}};
     out["responses"]["101"] = {{"description", "asked as a WebSocket: the live screen, in VNC"}};

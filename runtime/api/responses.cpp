@@ -42,7 +42,7 @@ class selection {
     std::string known;
     for (const auto& key : seen_) known += (known.empty() ? "it has " : ", ") + key;
     return make_error(errc::invalid_argument,
-                      "fields: the result has no " + repl::build::quoted(*unknown), known);
+                      "fields: the result has no " + cli::build::quoted(*unknown), known);
   }
 
  private:
@@ -112,7 +112,7 @@ http_answer json_answer(int status, std::string body) {
           .body = std::move(body)};
 }
 
-std::string failure_json(const error& e) { return repl::render_json(repl::result_of(e), nullptr); }
+std::string failure_json(const error& e) { return cli::render_json(cli::result_of(e), nullptr); }
 
 http_answer failure(const error& e, int status) {
   auto out = json_answer(status != 0 ? status : status_of(e.code), failure_json(e));
@@ -120,8 +120,8 @@ http_answer failure(const error& e, int status) {
   return out;
 }
 
-http_answer answer_to(const route& r, const order& o, const repl::command_result& end) {
-  auto text = repl::render_json(end, &o.command);
+http_answer answer_to(const route& r, const order& o, const cli::command_result& end) {
+  auto text = cli::render_json(end, &o.command);
   if (!o.fields.empty() && (end.ok() || end.each)) {
     auto whole = json::parse(text);
     selection chosen(o.fields);

@@ -18,8 +18,7 @@ namespace blixard::api {
 /// `status`: 0 for that of the code.
 [[nodiscard]] http_answer failure(const error& e, int status = 0);
 /// A field that no item of the result has is refused, unless the command has changed something.
-[[nodiscard]] http_answer answer_to(const route& r, const order& o,
-                                    const repl::command_result& end);
+[[nodiscard]] http_answer answer_to(const route& r, const order& o, const cli::command_result& end);
 
 /// One line of JSON, for streams.
 [[nodiscard]] std::string failure_json(const error& e);

@@ -118,13 +118,13 @@ void add_empty_items(Message& m, int depth) {
       add_empty_items(*m.GetReflection()->AddMessage(&m, f), depth + 1);
 }
 
-json sample_of(const kind_of_result& kind, const repl::invocation& shown_by, bool is_full) {
+json sample_of(const kind_of_result& kind, const cli::invocation& shown_by, bool is_full) {
   auto answer = std::make_shared<pb::Answer>();
   const auto* field = pb::Answer::descriptor()->FindFieldByName(std::string(kind.field));
   CHECK(field != nullptr);
   auto& result = *pb::Answer::GetReflection()->MutableMessage(answer.get(), field);
   is_full ? fill(result, 0) : add_empty_items(result, 0);
-  return json::parse(repl::render_json({.answer = answer}, &shown_by)).at("result");
+  return json::parse(cli::render_json({.answer = answer}, &shown_by)).at("result");
 }
 
 /// Of a value as it is with all set, and with nothing; null: the other sample has no such value.
@@ -169,11 +169,11 @@ void open_up(json& schema) {
     }
 }
 
-repl::invocation example_of(std::string_view command) {
-  const auto table = repl::command_table();
-  const auto row = std::ranges::find(table, command, &repl::command_spec::name);
+cli::invocation example_of(std::string_view command) {
+  const auto table = cli::command_table();
+  const auto row = std::ranges::find(table, command, &cli::command_spec::name);
   CHECK(row != table.end());
-  return repl::parse_command(repl::split_words(row->example).value()).value();
+  return cli::parse_command(cli::split_words(row->example).value()).value();
 }
 
 json object_with(json properties) {
@@ -190,7 +190,7 @@ json any_object() { return {{"type", "object"}, {"additionalProperties", true}};
 
 result_schemas::result_schemas() {
   for (const auto& kind : kinds_of_results) {
-    const auto commands = repl::split_choices(kind.commands);
+    const auto commands = cli::split_choices(kind.commands);
     const auto shown_by = example_of(commands.front());
     const auto full = sample_of(kind, shown_by, true);
     const auto empty = sample_of(kind, shown_by, false);
@@ -242,7 +242,7 @@ void result_schemas::refer_to_named(json& schema) const {
     if (schema["items"] == known.value()) schema["items"] = reference_to("schemas/" + known.key());
 }
 
-json result_schemas::of(const repl::command_spec& command) const {
+json result_schemas::of(const cli::command_spec& command) const {
   if (!command.args.empty() && command.args.back().several)
     return {{"anyOf", json::array({reference_to("schemas/Vm"), reference_to("schemas/EachVm")})}};
   const auto found = name_by_command_.find(command.name());

@@ -1,7 +1,7 @@
 // The schemas of results, read off the code that writes them.
 //
-//   a pb::Answer with every field set ─► repl::render_json ─► keys and types
-//   the same with none set            ─► repl::render_json ─► which of them may be null
+//   a pb::Answer with every field set ─► cli::render_json ─► keys and types
+//   the same with none set            ─► cli::render_json ─► which of them may be null
 //
 // So a new key of an answer is in the description without a word about it here. No key is
 // `required`: `fields` leaves out any. Pure. (INTERNAL to the description.)
@@ -25,7 +25,7 @@ class result_schemas {
   result_schemas();
 
   /// Any object, for a command of which nothing is known.
-  [[nodiscard]] nlohmann::ordered_json of(const repl::command_spec& command) const;
+  [[nodiscard]] nlohmann::ordered_json of(const cli::command_spec& command) const;
   /// What these refer to, by name.
   [[nodiscard]] const nlohmann::ordered_json& named() const noexcept { return named_; }
 

@@ -16,10 +16,10 @@
 namespace blixard::api {
 namespace {
 
-using repl::action;
-using repl::command_spec;
-using repl::completes;
-using repl::build::refuse;
+using cli::action;
+using cli::command_spec;
+using cli::completes;
+using cli::build::refuse;
 
 // ---------------------------------------------------------------- from the rows
 
@@ -65,9 +65,9 @@ std::string member_name(std::string_view word) {
   return out;
 }
 
-bool takes_url(const repl::arg_spec& a) { return a.name.ends_with("|URL"); }
+bool takes_url(const cli::arg_spec& a) { return a.name.ends_with("|URL"); }
 
-member member_of(const repl::arg_spec& a) {
+member member_of(const cli::arg_spec& a) {
   const bool is_list = a.several && a.kind != completes::name;  // new names: one text, with braces
   return {.name = takes_url(a) ? "url" : member_name(a.name),
           .to = member::goes::argument,
@@ -77,7 +77,7 @@ member member_of(const repl::arg_spec& a) {
           .repeated = is_list || a.rest};
 }
 
-member member_of(const repl::flag_spec& f) {
+member member_of(const cli::flag_spec& f) {
   member out{.name = member_name(f.name),
              .flag = f.name,
              .help = std::string(f.help),
@@ -93,7 +93,7 @@ member member_of(const repl::flag_spec& f) {
 }
 
 const command_spec& row_of(std::string_view name) {
-  const auto table = repl::command_table();
+  const auto table = cli::command_table();
   const auto found = std::ranges::find(table, name, &command_spec::name);
   CHECK(found != table.end());
   return *found;
@@ -101,14 +101,14 @@ const command_spec& row_of(std::string_view name) {
 
 /// The row's example says so: it makes a command for the log, and takes an operation id.
 bool is_one_entry(const command_spec& c) {
-  auto example = repl::split_words(c.example).and_then(
-      [](const auto& words) { return repl::parse_command(words); });
+  auto example = cli::split_words(c.example).and_then(
+      [](const auto& words) { return cli::parse_command(words); });
   if (!example || c.build == nullptr) return false;
   if (c.act == action::several) example->args.resize(1);
   const auto made = c.build(*example, {});
   if (!made || (made->kind != frame_kind::command && made->kind != frame_kind::planned))
     return false;
-  return !repl::task(*example, {"example", 1}, 1000, repl::asker::program).start({}).result;
+  return !cli::task(*example, {"example", 1}, 1000, cli::caller::program).start({}).result;
 }
 
 void add(route& r, member m) {
@@ -127,7 +127,7 @@ void add_members_of_the_api(route& r) {
   if (!r.is_one_entry) return;
   if (c.group == "vm")
     wait("answer when the VM is in this phase",
-         std::ranges::find(row_of("wait vm").flags, "--for", &repl::flag_spec::name)->choices);
+         std::ranges::find(row_of("wait vm").flags, "--for", &cli::flag_spec::name)->choices);
   if (c.name() == "disk verify") wait("answer when the copies have been compared", "compared");
   if (c.name() == "node drain") wait("answer when the node is empty", "empty");
   if (c.name() == "node undrain") wait("with back: answer when its VMs are back", "back");
@@ -138,7 +138,7 @@ void add_members_of_the_api(route& r) {
             .help = "answer as the command would be answered now, and change nothing"});
 }
 
-bool is_local_file(const repl::arg_spec& a) { return a.kind == completes::file && !takes_url(a); }
+bool is_local_file(const cli::arg_spec& a) { return a.kind == completes::file && !takes_url(a); }
 
 route bare_route(const command_spec& c, route::kind is) {
   route r{.spec = &c, .path = "/v1/" + c.name(), .is = is};
@@ -159,7 +159,7 @@ route route_of(const command_spec& c) {
     if (is_local_file(a)) break;
     add(r, member_of(a));
   }
-  for (const auto flags : {r.spec->flags, repl::common_flags()})
+  for (const auto flags : {r.spec->flags, cli::common_flags()})
     for (const auto& f : flags)
       if (!is_among(flags_of_terminals, f.name) && !(streams && is_among(flags_of_pages, f.name)))
         add(r, member_of(f));
@@ -183,9 +183,9 @@ route route_of(const with_file& how) {
 }
 
 bool has_route_without_file(const command_spec& c) {
-  const auto needs_file = [](const repl::arg_spec& a) { return is_local_file(a) && !a.optional; };
+  const auto needs_file = [](const cli::arg_spec& a) { return is_local_file(a) && !a.optional; };
   return c.act != action::help && c.act != action::watch && c.act != action::timing &&
-         c.act != action::source && c.act != action::quit && !repl::is_vm_screen(c) &&
+         c.act != action::source && c.act != action::quit && !cli::is_vm_screen(c) &&
          std::ranges::none_of(c.args, needs_file);
 }
 
@@ -203,7 +203,7 @@ tl::expected<std::size_t, error> place_of(const route& r, const std::string& nam
   std::string hint = name.size() < 64 ? did_you_mean(name, known) : "";
   hint += hint.empty() ? "it takes " : " It takes ";
   for (const auto& one : known) hint += one + (&one == &known.back() ? "" : ", ");
-  return refuse(r.path + " has no member " + repl::build::quoted(name), hint);
+  return refuse(r.path + " has no member " + cli::build::quoted(name), hint);
 }
 
 tl::expected<void, error> take_text(const member& m, std::string text,
@@ -259,7 +259,7 @@ class order_maker {
       args_.emplace(args_.begin() + static_cast<std::ptrdiff_t>(by_.file_at), the_body);
     words_.emplace_back("--");
     words_.insert(words_.end(), std::move_iterator(args_.begin()), std::move_iterator(args_.end()));
-    auto command = repl::parse_command(words_);
+    auto command = cli::parse_command(words_);
     if (!command) return tl::unexpected(std::move(command.error()));
     command->texts = std::move(out_.command.texts);
     out_.command = std::move(*command);
@@ -285,8 +285,8 @@ class order_maker {
         for (const auto field : http_list(value, ',')) out_.fields.emplace_back(field);
         break;
       case member::goes::wait:
-        if (const auto all = repl::split_choices(m.choices); std::ranges::count(all, value) == 0)
-          return refuse("wait: " + repl::build::quoted(value) + " is not known",
+        if (const auto all = cli::split_choices(m.choices); std::ranges::count(all, value) == 0)
+          return refuse("wait: " + cli::build::quoted(value) + " is not known",
                         "one of " + std::string(m.choices));
         out_.wait = std::move(value);
         break;
@@ -336,7 +336,7 @@ tl::expected<nlohmann::json, error> object_in(std::string_view body) {
 std::span<const route> routes() {
   static const auto all = [] {
     std::vector<route> out;
-    for (const auto& c : repl::command_table())
+    for (const auto& c : cli::command_table())
       if (has_route_without_file(c)) out.push_back(route_of(c));
     for (const auto& one : commands_with_files) out.push_back(route_of(one));
     return out;

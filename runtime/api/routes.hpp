@@ -1,6 +1,6 @@
 // The command table as the API has it: a path for each row, a member for each argument and flag.
 //
-//   POST /v1/vm/stop {"name":["a","b"],"force":true} ─► vm stop --force -- a b ─► repl::invocation
+//   POST /v1/vm/stop {"name":["a","b"],"force":true} ─► vm stop --force -- a b ─► cli::invocation
 //
 // All of it follows from the rows, and what a row does not say is taken the safe way: a verb that
 // is not known to read needs POST, and an argument that is a file is the body of the request or of
@@ -40,7 +40,7 @@ struct member {
 struct route {
   enum class kind : std::uint8_t { call, events, console, upload, download };
 
-  const repl::command_spec* spec = nullptr;
+  const cli::command_spec* spec = nullptr;
   std::string path;  // "/v1/vm/stop"
   kind is = kind::call;
   bool reads = false;         // GET; else POST, or PUT for an upload
@@ -64,7 +64,7 @@ struct route {
 
 /// What a request asks for.
 struct order {
-  repl::invocation command;
+  cli::invocation command;
   std::vector<std::string> fields;  // empty: all
   std::string wait;                 // empty: for nothing
   bool dry_run = false;

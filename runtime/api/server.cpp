@@ -113,7 +113,7 @@ class server::listener final : net::io_handler {
     renew_at_ns_ = loop_.now_ns() + renew_every_ms * ms_ns;
     const auto ok = certificate_.renew();
     const auto why = ok ? std::string{} : ok.error().message;
-    if (std::exchange(certificate_trouble_, why) != why && !ok)
+    if (std::exchange(certificate_problem_, why) != why && !ok)
       options_.warn("the API keeps its previous certificate: " + why);
   }
 
@@ -175,7 +175,7 @@ class server::listener final : net::io_handler {
   std::uint64_t last_id_ = 0;
   net::timer_id ticks_;
   std::uint64_t renew_at_ns_ = 0;
-  std::string certificate_trouble_;  // that was told last
+  std::string certificate_problem_;  // that was told last
   std::thread thread_;
 };
 

@@ -66,7 +66,7 @@ std::string hash_of_parts(std::initializer_list<std::string_view> parts) {
 }
 
 /// The same for all ways to write one command.
-std::string hash_of_command(const repl::invocation& command) {
+std::string hash_of_command(const cli::invocation& command) {
   auto out = hash_of_parts({command.spec->name()});
   for (const auto& arg : command.args) out = hash_of_parts({out, arg});
   for (const auto& [flag, values] : command.flags)
@@ -84,7 +84,7 @@ std::string session_of(const std::optional<net::proof>& shown, std::string_view 
 }
 
 /// It was refused before anything could happen, for a reason that may pass.
-bool is_worth_repeating(const repl::command_result& r) {
+bool is_worth_repeating(const cli::command_result& r) {
   const int status = status_of(r.failure.code);
   return !r.each && (status == 401 || status == 429 || status == 503);
 }
@@ -136,7 +136,7 @@ service::begun service::begin(const http_request& request, admitted a, std::stri
   if (a.is == admitted::kind::command)
     return begin_command(request, a, body, node(a.shown), client);
   if (a.is == admitted::kind::logout) {
-    auto out = json_answer(200, repl::render_json({}, nullptr));
+    auto out = json_answer(200, cli::render_json({}, nullptr));
     out.headers += end_of_cookie();
     return tl::unexpected(std::move(out));
   }
@@ -144,14 +144,14 @@ service::begun service::begin(const http_request& request, admitted a, std::stri
   call_plan plan{.by = a.by, .wanted = order_in_query(*a.by, "stale").value()};
   if (a.is == admitted::kind::description) {
     if (!a.shown) return tl::unexpected(json_answer(200, description()));
-    plan.on_end = [this](const repl::command_result& who, http_answer& answer) {
+    plan.on_end = [this](const cli::command_result& who, http_answer& answer) {
       if (who.ok()) answer = json_answer(200, description());
     };
   } else if (a.shown) {
     const auto token = token_in_body(body).and_then(word_in);
     if (!token) return refused(token.error());
     a.shown->token = net::hash_of_secret(token->secret);
-    plan.on_end = [cookie = cookie_for(*token)](const repl::command_result& who,
+    plan.on_end = [cookie = cookie_for(*token)](const cli::command_result& who,
                                                 http_answer& answer) {
       if (who.ok()) answer.headers += cookie;
     };
@@ -166,8 +166,8 @@ service::begun service::begin_command(const http_request& request, const admitte
   auto wanted =
       by.reads || a.uploads() ? order_in_query(by, request.query) : order_in_body(by, body);
   if (!wanted) return refused(wanted.error());
-  if (auto accepted = repl::is_vm_screen(*by.spec) ? websocket::accept(request) : std::nullopt) {
-    auto vm = repl::screen_call_of(wanted->command);
+  if (auto accepted = cli::is_vm_screen(*by.spec) ? websocket::accept(request) : std::nullopt) {
+    auto vm = cli::screen_call_of(wanted->command);
     if (!vm) return refused(vm.error());
     return make_screen_socket(std::move(*vm), std::move(*accepted), node, client);
   }
@@ -187,15 +187,15 @@ service::begun service::begin_command(const http_request& request, const admitte
   const auto session = session_of(a.shown, *key);
   const auto& command = plan.wanted.command;
   const bool is_several =
-      repl::creates_several(command) ||
-      (by.spec->act == repl::action::several && repl::names_several(command).value_or(false));
+      cli::creates_several(command) ||
+      (by.spec->act == cli::action::several && cli::names_several(command).value_or(false));
   if (by.is_one_entry && !is_several) {
     plan.op = {session, 1};
     return make_call(std::move(plan), node, client);
   }
   plan.claim = [this, session, hash = hash_of_command(command)]() -> call_plan::claimed {
     if (auto before = kept_.begin(session, hash)) return tl::unexpected(std::move(*before));
-    return [this, session](const repl::command_result& r, const http_answer& answer) {
+    return [this, session](const cli::command_result& r, const http_answer& answer) {
       kept_.end(session, is_worth_repeating(r) ? std::nullopt : std::optional{answer});
     };
   };

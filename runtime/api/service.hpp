@@ -62,7 +62,7 @@ class service {
   const page_files files_;
   const std::string version_;
   const std::function<node_id()> leader_;
-  kept_answers kept_;
+  idempotency_cache kept_;
   std::string description_;  // made when it is first asked for
 };
 

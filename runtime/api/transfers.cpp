@@ -18,9 +18,9 @@
 namespace blixard::api {
 namespace {
 
-constexpr std::uint32_t piece_timeout_ms = 10'000;
-constexpr std::uint64_t piece_again_ms = 1'000;
-constexpr int piece_tries_max = 30;
+constexpr std::uint32_t chunk_timeout_ms = 10'000;
+constexpr std::uint64_t chunk_again_ms = 1'000;
+constexpr int chunk_tries_max = 30;
 
 /// An exchange that has one request to the node under way at most.
 class transfer : public exchange {
@@ -39,7 +39,7 @@ class transfer : public exchange {
       take(answer);
     });
   }
-  void ask_cluster(const pb::Query& q) { ask(repl::build::make_request(frame_kind::query, q, {})); }
+  void ask_cluster(const pb::Query& q) { ask(cli::build::make_request(frame_kind::query, q, {})); }
   /// Nobody waits for the answer.
   void tell(const client::request& r) { node_.cancel(node_.submit(r, {})); }
 
@@ -56,12 +56,12 @@ class image_upload final : public transfer {
   image_upload(upload_plan plan, client::port& node, client_end& client)
       : transfer(node, client),
         plan_(std::move(plan)),
-        job_("image " + plan_.wanted.command.args[0], piece_timeout_ms) {}
+        job_("image " + plan_.wanted.command.args[0], chunk_timeout_ms) {}
 
   /// Nothing stays of half a file. An import that has become a task goes on.
   ~image_upload() override {
     if (doing_ == work::upload) {
-      tell(repl::end_on_node(image_.upload(), {}));
+      tell(cli::end_on_node(image_.upload(), {}));
       tell(job_.end_before_start({}));
     }
     if (doing_ == work::job && job_.what_goes_on().empty())
@@ -72,20 +72,20 @@ class image_upload final : public transfer {
     if (doing_ == work::nothing) return begin();
     if (is_asking() || other_end().now().mono_ms < ask_at_ms_) return;
     if (doing_ == work::job) return go_on(job_.on_timer());
-    if (doing_ == work::upload) send_piece();
+    if (doing_ == work::upload) send_chunk();
   }
 
  private:
   enum class work : std::uint8_t { nothing, level, name, upload, job, ended };
 
   void begin() {
-    auto image = repl::image_to_add(plan_.wanted.command);
-    if (!image) return end(repl::result_of(image.error()));
+    auto image = cli::image_to_add(plan_.wanted.command);
+    if (!image) return end(cli::result_of(image.error()));
     image_ = std::move(*image);
     image_.set_upload(random_bits());
     if (image_.tenant().empty()) return ask_name();
     doing_ = work::level;  // an older member would make it everybody's
-    ask(repl::build::local_status(piece_timeout_ms));
+    ask(cli::build::local_status(chunk_timeout_ms));
   }
 
   void ask_name() {
@@ -101,43 +101,43 @@ class image_upload final : public transfer {
       if (next) return go_on(*next);
       doing_ = work::ended;
       auto made = job_.end();  // the commands in its hint go on saying FILE
-      made.failure.message = repl::in_words_of(made, std::string{the_body}).failure.message;
+      made.failure.message = cli::in_words_of(made, std::string{the_body}).failure.message;
       return end(made);
     }
-    const auto got = repl::result_of(answer);
-    if (doing_ == work::upload) return take_piece(got);
+    const auto got = cli::result_of(answer);
+    if (doing_ == work::upload) return take_chunk(got);
     if (doing_ == work::name) return take_name(got);
     if (!got.ok()) return end(got);
-    if (got.answer->status().level() < repl::rights_level)
-      return end(repl::result_of(repl::members_are_older()));
+    if (got.answer->status().level() < cli::permissions_level)
+      return end(cli::result_of(cli::members_are_older()));
     ask_name();
   }
 
   /// The first piece has no data: what the node would refuse is not sent at all.
-  void take_name(const repl::command_result& got) {
+  void take_name(const cli::command_result& got) {
     if (got.ok())
-      return end(repl::result_of(
+      return end(cli::result_of(
           make_error(errc::already_exists, "image '" + image_.name() + "' already exists",
                      "choose another name, or `image delete " + image_.name() + "` first")));
     if (got.failure.code != errc::not_found) return end(got);
     doing_ = work::upload;
-    piece_.set_id(image_.upload());
-    piece_.set_total(plan_.bytes);
-    piece_.set_takes(plan_.bytes);
-    *piece_.mutable_purpose() = job_.purpose_of(image_);
-    send_piece();
+    chunk_.set_id(image_.upload());
+    chunk_.set_total(plan_.bytes);
+    chunk_.set_takes(plan_.bytes);
+    *chunk_.mutable_purpose() = job_.purpose_of(image_);
+    send_chunk();
   }
 
-  void send_piece() {
-    if (piece_.total() == 0 && piece_.data().empty()) {
+  void send_chunk() {
+    if (chunk_.total() == 0 && chunk_.data().empty()) {
       auto& bytes = other_end().received();
       if (bytes.empty()) return wait_for_bytes();
-      piece_.set_data(bytes.substr(0, plan_.bytes - piece_.offset()));
-      bytes.erase(0, piece_.data().size());
+      chunk_.set_data(bytes.substr(0, plan_.bytes - chunk_.offset()));
+      bytes.erase(0, chunk_.data().size());
     }
     pb::Query q;
-    *q.mutable_upload() = piece_;
-    ask(repl::ask_node(q, {}, piece_timeout_ms));
+    *q.mutable_upload() = chunk_;
+    ask(cli::ask_node(q, {}, chunk_timeout_ms));
   }
 
   void wait_for_bytes() {
@@ -145,21 +145,21 @@ class image_upload final : public transfer {
     other_end().answer(body_is_late("no image was added"));
   }
 
-  void take_piece(const repl::command_result& got) {
-    if (repl::is_passing(got) && ++tries_ <= piece_tries_max) return pause(piece_again_ms);
+  void take_chunk(const cli::command_result& got) {
+    if (cli::is_passing(got) && ++tries_ <= chunk_tries_max) return pause(chunk_again_ms);
     if (!got.ok()) return end(got);
-    const auto done = piece_.offset() + piece_.data().size();
+    const auto done = chunk_.offset() + chunk_.data().size();
     if (got.answer->job().done_bytes() != done)
-      return end(repl::result_of(
+      return end(cli::result_of(
           make_error(errc::unavailable, "the node has lost a part of the upload", "try again")));
     if (std::exchange(plan_.waits_to_continue, false))
       other_end().write("HTTP/1.1 100 Continue\r\n\r\n");
     tries_ = 0;
     gives_up_ms_ = other_end().now().mono_ms + http_file::silence_max_ms;
-    piece_.clear_total();
-    piece_.clear_takes();
-    piece_.clear_data();
-    piece_.set_offset(done);
+    chunk_.clear_total();
+    chunk_.clear_takes();
+    chunk_.clear_data();
+    chunk_.set_offset(done);
     if (done < plan_.bytes) return;
     doing_ = work::job;
     pb::JobStart what;
@@ -168,21 +168,21 @@ class image_upload final : public transfer {
     go_on(job_.start(std::move(what), got.node));
   }
 
-  void go_on(const repl::task::step& s) { s.send.empty() ? pause(s.wait_ms) : ask(s.send.front()); }
+  void go_on(const cli::task::step& s) { s.send.empty() ? pause(s.wait_ms) : ask(s.send.front()); }
 
   void pause(std::uint64_t ms) {
     ask_at_ms_ = other_end().now().mono_ms + ms;
     other_end().wake_at(ask_at_ms_);
   }
 
-  void end(const repl::command_result& r) {
+  void end(const cli::command_result& r) {
     other_end().answer(answer_to(*plan_.by, plan_.wanted, r));
   }
 
   upload_plan plan_;
-  repl::node_job job_;
+  cli::node_job job_;
   pb::ImageImport image_;
-  pb::Upload piece_;  // that is under way, or the next one without its data
+  pb::Upload chunk_;  // that is under way, or the next one without its data
   work doing_ = work::nothing;
   int tries_ = 0;
   std::uint64_t ask_at_ms_ = 0;
@@ -197,12 +197,12 @@ class backup_download final : public transfer {
     if (is_asking() || !file_.has_room()) return;
     pb::Query q;
     q.mutable_backup()->set_id(id_);
-    bytes_ == 0 ? ask_cluster(q) : ask(repl::ask_node(q, from_, piece_timeout_ms));
+    bytes_ == 0 ? ask_cluster(q) : ask(cli::ask_node(q, from_, chunk_timeout_ms));
   }
 
  private:
   void take(const client::reply& answer) override {
-    auto got = repl::result_of(answer);
+    auto got = cli::result_of(answer);
     if (got.ok() &&
         (got.answer->backup().offset() != bytes_ || got.answer->backup().data().empty()))
       got.failure = make_error(errc::unsupported, "a piece of the backup is missing");

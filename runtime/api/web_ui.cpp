@@ -33,8 +33,8 @@ bool is_plain_path(std::string_view path) {
 
 }  // namespace
 
-page_files::page_files(std::span<const page_file> files, std::string folder)
-    : folder_(std::move(folder)) {
+page_files::page_files(std::span<const page_file> files, std::string directory)
+    : directory_(std::move(directory)) {
   for (const auto& f : files) {
     sha256 hash;
     hash.add(f.bytes);
@@ -43,13 +43,14 @@ page_files::page_files(std::span<const page_file> files, std::string folder)
 }
 
 /// Only kinds of files that the page has.
-std::optional<http_answer> page_files::from_folder(std::string_view path) const {
+std::optional<http_answer> page_files::from_directory(std::string_view path) const {
   const auto dot = path.rfind('.');
-  if (folder_.empty() || dot == std::string_view::npos || !is_plain_path(path)) return std::nullopt;
+  if (directory_.empty() || dot == std::string_view::npos || !is_plain_path(path))
+    return std::nullopt;
   const auto alike = std::ranges::find_if(
       files_, [&](const auto& one) { return one.first.ends_with(path.substr(dot)); });
   if (alike == files_.end()) return std::nullopt;
-  auto bytes = read_named_file(folder_ + std::string(path));
+  auto bytes = read_named_file(directory_ + std::string(path));
   if (!bytes) return std::nullopt;
   return http_answer{.content_type = alike->second.file.content_type,
                      .headers = std::string(page_headers),
@@ -58,7 +59,7 @@ std::optional<http_answer> page_files::from_folder(std::string_view path) const 
 
 http_answer page_files::answer(const http_request& request) const {
   const std::string_view path = request.path == "/" ? "/index.html" : request.path;
-  if (auto changed = from_folder(path)) return std::move(*changed);
+  if (auto changed = from_directory(path)) return std::move(*changed);
   const auto found = files_.find(path);
   if (found == files_.end())
     return failure(make_error(errc::not_found, "the page has no such file",

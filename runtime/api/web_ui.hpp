@@ -21,7 +21,7 @@ class page_files {
  public:
   /// The files' bytes outlive this. `folder`: has files that take their places, and is read for
   /// each request; empty: there is none.
-  page_files(std::span<const page_file> files, std::string folder);
+  page_files(std::span<const page_file> files, std::string directory);
 
   [[nodiscard]] http_answer answer(const http_request& request) const;
 
@@ -30,10 +30,10 @@ class page_files {
     page_file file;
     std::string tag;  // ETag
   };
-  [[nodiscard]] std::optional<http_answer> from_folder(std::string_view path) const;
+  [[nodiscard]] std::optional<http_answer> from_directory(std::string_view path) const;
 
   std::map<std::string_view, known> files_;
-  const std::string folder_;
+  const std::string directory_;
 };
 
 }  // namespace blixard::api

@@ -5,7 +5,7 @@
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 std::string_view op_name(errc code) {
@@ -87,4 +87,4 @@ std::string fatal_event(int exit_code, std::string_view message) {
   return out.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -6,7 +6,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 /// What became of each of several VMs, as far as it went well.
@@ -63,4 +63,4 @@ std::string render_text(const command_result& r, const invocation& inv, std::siz
   return shown == nullptr ? done_text(r) : shown->text(r, inv, columns);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

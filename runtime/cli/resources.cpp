@@ -3,44 +3,45 @@
 
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
-const noun& vm_noun();
-const noun& guest_noun();
-const noun& screen_noun();
-const noun& disk_noun();
-const noun& trash_noun();
-const noun& network_noun();
-const noun& rule_noun();
-const noun& node_noun();
-const noun& cluster_noun();
-const noun& event_noun();
-const noun& kv_noun();
-const noun& quota_noun();
-const noun& access_noun();
-const noun& token_noun();
-const noun& image_noun();
-const noun& snapshot_noun();
-const noun& backup_noun();
-const noun& backup_store_noun();
-const noun& task_noun();
-const noun& policy_noun();
-const noun& tool_noun();
+const resource& vm_resource();
+const resource& guest_resource();
+const resource& screen_resource();
+const resource& disk_resource();
+const resource& trash_resource();
+const resource& network_resource();
+const resource& rule_resource();
+const resource& node_resource();
+const resource& cluster_resource();
+const resource& event_resource();
+const resource& kv_resource();
+const resource& quota_resource();
+const resource& access_resource();
+const resource& token_resource();
+const resource& image_resource();
+const resource& snapshot_resource();
+const resource& backup_resource();
+const resource& backup_store_resource();
+const resource& task_resource();
+const resource& policy_resource();
+const resource& tool_resource();
 
-const std::vector<const noun*>& nouns() {
-  static const std::vector<const noun*> all{
-      &vm_noun(),       &screen_noun(), &guest_noun(),        &disk_noun(),    &image_noun(),
-      &snapshot_noun(), &backup_noun(), &backup_store_noun(), &policy_noun(),  &trash_noun(),
-      &network_noun(),  &rule_noun(),   &node_noun(),         &cluster_noun(), &event_noun(),
-      &task_noun(),     &kv_noun(),     &quota_noun(),        &access_noun(),  &token_noun(),
-      &tool_noun()};
+const std::vector<const resource*>& resources() {
+  static const std::vector<const resource*> all{
+      &vm_resource(),     &screen_resource(),   &guest_resource(),   &disk_resource(),
+      &image_resource(),  &snapshot_resource(), &backup_resource(),  &backup_store_resource(),
+      &policy_resource(), &trash_resource(),    &network_resource(), &rule_resource(),
+      &node_resource(),   &cluster_resource(),  &event_resource(),   &task_resource(),
+      &kv_resource(),     &quota_resource(),    &access_resource(),  &token_resource(),
+      &tool_resource()};
   return all;
 }
 
 std::span<const command_spec> command_table() {
   static const std::vector<command_spec> table = [] {
     std::vector<command_spec> out;
-    for (const auto* n : nouns()) out.insert(out.end(), n->commands.begin(), n->commands.end());
+    for (const auto* n : resources()) out.insert(out.end(), n->commands.begin(), n->commands.end());
     return out;
   }();
   return table;
@@ -48,7 +49,7 @@ std::span<const command_spec> command_table() {
 
 const view* view_of(int result, const invocation* inv) {
   const view* found = nullptr;
-  for (const auto* n : nouns()) {
+  for (const auto* n : resources()) {
     const auto is_own = [&](const command_spec& c) {
       return inv != nullptr && c.group == inv->spec->group && c.verb == inv->spec->verb;
     };
@@ -60,4 +61,4 @@ const view* view_of(int result, const invocation* inv) {
   return found;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -437,7 +437,7 @@ class client::impl {
     auto& k = links_[r.link];
     while (k.io.state() == lane_state::idle && r.tries_left > 0) {
       --r.tries_left;
-      r.deadline_ns = monotonic_ns() + patience_ns(r);
+      r.deadline_ns = monotonic_ns() + timeout_ns(r);
       next_deadline_ns_ = std::min(next_deadline_ns_, r.deadline_ns);
       k.address = r.address;
       if (auto ok = k.io.start(options_.addresses[r.address]); !ok) lose(r.link, ok.error());
@@ -543,7 +543,7 @@ class client::impl {
 
   /// How long one address may take: never so long that a waiting request misses the other ones, and
   /// longer in each round, for nodes that are slow. The only one has all the time there is.
-  [[nodiscard]] std::uint64_t patience_ns(const route& r) {
+  [[nodiscard]] std::uint64_t timeout_ns(const route& r) {
     const auto now = monotonic_ns();
     const bool only = options_.addresses.size() == 1 && !r.waiting.empty();
     std::uint64_t out = (options_.connect_timeout_ms * ns_per_ms)

@@ -3,7 +3,7 @@
 #include "runtime/describe/events.hpp"
 #include "runtime/describe/reasons.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 // Texts without codes are of levels 0 and 1, and stay.
@@ -53,4 +53,4 @@ bool has_reasons(const pb::Vm& vm) noexcept {
          vm.moving().has_why() || vm.moved().has_why() || vm.warm().has_why();
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -5,7 +5,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/describe/reasons.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 void put_words(pb::Vm& vm, const namer& names = {});
 void put_words(pb::Decision& decision, const namer& names = {});
@@ -15,4 +15,4 @@ void put_words(pb::Answer& answer, const namer& names = {});
 /// Whether put_words would add anything but to its events.
 [[nodiscard]] bool has_reasons(const pb::Vm& vm) noexcept;
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -4,7 +4,7 @@
 
 #include "runtime/describe/text.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 std::string blocks_text(std::uint64_t n) {
@@ -66,4 +66,4 @@ std::string of_keeping(const voice& v, const reason& why) {
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

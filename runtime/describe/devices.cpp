@@ -3,7 +3,7 @@
 #include "runtime/describe/fixes.hpp"
 #include "runtime/describe/text.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 std::string disk_limits_text(const reason& why) {
@@ -35,4 +35,4 @@ std::string of_devices(const reason& why) {
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

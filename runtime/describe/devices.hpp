@@ -5,9 +5,9 @@
 
 #include "runtime/describe/reasons.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// For say(). Empty: the code is about something else.
 [[nodiscard]] std::string of_devices(const reason& why);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -11,7 +11,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/describe/text.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 /// In `done` and `asked` the following stand for what the reason has:
@@ -382,12 +382,13 @@ std::string not_done_text(const pb::Event& event, const namer& names) {
 
 /// "web", "disk shop/data", "node 2"
 std::string subject_text(const pb::Event& event, const voice& v) {
-  const auto& noun = event.noun();
-  if (noun == "node") return v.node(event.node());
-  if (event.name().empty()) return noun;
-  const bool is_of_tenant = (noun == "vm" || noun == "disk") && !event.tenant().empty() &&
+  const auto& resource = event.noun();
+  if (resource == "node") return v.node(event.node());
+  if (event.name().empty()) return resource;
+  const bool is_of_tenant = (resource == "vm" || resource == "disk") && !event.tenant().empty() &&
                             event.tenant() != default_tenant;
-  return (noun == "vm" ? "" : noun + " ") + (is_of_tenant ? name_text(event.tenant()) + "/" : "") +
+  return (resource == "vm" ? "" : resource + " ") +
+         (is_of_tenant ? name_text(event.tenant()) + "/" : "") +
          (std::ranges::all_of(event.name(), [](char c) { return c > ' ' && c < 0x7f; })
               ? event.name()
               : quote(event.name()));
@@ -472,4 +473,4 @@ void put_words(pb::Event& event, const namer& names) {
   event.set_text(subject.empty() ? what : subject + ": " + what);
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

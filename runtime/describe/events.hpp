@@ -17,7 +17,7 @@
 #include "runtime/describe/fixes.hpp"
 #include "runtime/describe/reasons.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// Of pb::Event.noun, those that code tells apart.
 inline constexpr std::string_view a_vm = "vm";
@@ -40,4 +40,4 @@ void put_words(pb::Event& event, const namer& names = {});
 /// For say(). Empty: the code is none of those of events.
 [[nodiscard]] std::string of_event(const voice& v, const reason& why);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -2,7 +2,7 @@
 
 #include "runtime/describe/fixes.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 std::string of_firmware(const reason& why) {
   switch (why.code()) {
@@ -23,4 +23,4 @@ std::string of_firmware(const reason& why) {
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -3,7 +3,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/describe/text.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 /// What a fix is about: its node, and what stands against that one.
@@ -183,4 +183,4 @@ std::string say_fixes(const reasons& fixes, std::uint32_t level, const namer& na
   return out;
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -3,7 +3,7 @@
 
 #include "runtime/describe/reasons.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// Who speaks: by the rules of that level, with these names of nodes.
 struct voice {
@@ -14,7 +14,9 @@ struct voice {
     return names ? names(node) : std::to_string(node);
   }
   [[nodiscard]] std::string node(std::uint64_t id) const { return "node " + called(id); }
-  [[nodiscard]] std::string say(const reason& why) const { return words::say(why, level, names); }
+  [[nodiscard]] std::string say(const reason& why) const {
+    return describe::say(why, level, names);
+  }
 };
 
 // An entry may hold any message: what it lacks is 0, or empty.
@@ -28,4 +30,4 @@ struct voice {
 /// Without what it is of: "2 vcpus", "512 MiB".
 [[nodiscard]] std::string plain_amount(const reason& why, std::uint64_t n);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

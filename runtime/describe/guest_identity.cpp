@@ -1,6 +1,6 @@
 #include "runtime/describe/guest_identity.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 std::string of_guest_identity(const pb::Why& why) {
   const auto with = [&](const std::string& what) {
@@ -25,4 +25,4 @@ std::string of_guest_identity(const pb::Why& why) {
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

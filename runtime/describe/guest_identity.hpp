@@ -5,9 +5,9 @@
 
 #include "messages/schema/reasons.pb.h"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// Empty: that reason is about something else.
 [[nodiscard]] std::string of_guest_identity(const pb::Why& why);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

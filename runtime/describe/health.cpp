@@ -2,7 +2,7 @@
 
 #include <cstdint>
 
-namespace blixard::words {
+namespace blixard::describe {
 
 std::string of_health(const pb::Why& why, const std::string& cause) {
   const auto n = [&](int i) -> std::uint64_t { return i < why.n_size() ? why.n(i) : 0; };
@@ -46,4 +46,4 @@ std::string of_health(const pb::Why& why, const std::string& cause) {
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

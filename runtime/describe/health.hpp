@@ -6,7 +6,7 @@
 
 #include "messages/schema/reasons.pb.h"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// What to type in a guest that has no agent.
 inline constexpr std::string_view installs_agent =
@@ -15,4 +15,4 @@ inline constexpr std::string_view installs_agent =
 /// Empty: that reason is about something else. `cause`: its `because`, as a sentence.
 [[nodiscard]] std::string of_health(const pb::Why& why, const std::string& cause);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -2,7 +2,7 @@
 
 #include "messages/domain/vm_job.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 std::string job_end_text(const pb::Why& why, const std::string& cause) {
@@ -38,4 +38,4 @@ std::string of_jobs(const pb::Why& why, const std::string& cause) {
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

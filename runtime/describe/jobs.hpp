@@ -5,9 +5,9 @@
 
 #include "messages/schema/reasons.pb.h"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// Empty: that reason is about something else. `cause`: its `because`, as a sentence.
 [[nodiscard]] std::string of_jobs(const pb::Why& why, const std::string& cause);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -1,6 +1,6 @@
 #include "runtime/describe/memory.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 std::string of_memory(const voice& v, const reason& why) {
   switch (why.code()) {
@@ -21,4 +21,4 @@ std::string of_memory(const voice& v, const reason& why) {
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

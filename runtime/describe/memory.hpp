@@ -5,9 +5,9 @@
 
 #include "runtime/describe/fixes.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// Empty: that reason is about something else.
 [[nodiscard]] std::string of_memory(const voice& v, const reason& why);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string>
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 std::string tries_text(std::uint64_t n) { return std::to_string(n) + (n == 1 ? " try" : " tries"); }
@@ -51,4 +51,4 @@ std::string of_move(const voice& v, const reason& why, const std::string& cause)
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

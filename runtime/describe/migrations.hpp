@@ -5,9 +5,9 @@
 
 #include "runtime/describe/fixes.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// For say(). Empty: it is about something else.
 [[nodiscard]] std::string of_move(const voice& v, const reason& why, const std::string& cause);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

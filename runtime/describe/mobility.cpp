@@ -1,6 +1,6 @@
 #include "runtime/describe/mobility.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 /// Each can follow "it moves cold: ".
@@ -85,4 +85,4 @@ std::string of_mobility(const voice& v, const reason& why) {
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

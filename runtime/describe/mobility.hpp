@@ -6,9 +6,9 @@
 #include "runtime/describe/fixes.hpp"
 #include "runtime/describe/reasons.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// For say(). Empty: the code is about something else.
 [[nodiscard]] std::string of_mobility(const voice& v, const reason& why);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -8,7 +8,7 @@
 #include "runtime/describe/fixes.hpp"
 #include "runtime/describe/text.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 std::string count_text(std::uint64_t n, const std::string& what) {
@@ -116,4 +116,4 @@ std::string of_policy(const reason& why, const std::string& cause) {
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

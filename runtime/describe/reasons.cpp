@@ -22,7 +22,7 @@
 #include "runtime/describe/tpm.hpp"
 #include "runtime/describe/warm.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 /// The nodes from the `first` number on, as "2, 3".
@@ -493,4 +493,4 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   return out;
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

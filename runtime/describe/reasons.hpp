@@ -19,7 +19,7 @@
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 using reason = pb::Why;
 using reasons = google::protobuf::RepeatedPtrField<pb::Why>;
@@ -52,4 +52,4 @@ using namer = std::function<std::string(std::uint64_t node)>;
 [[nodiscard]] std::string node_names(const google::protobuf::RepeatedField<std::uint64_t>& nodes,
                                      const namer& names = {});
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

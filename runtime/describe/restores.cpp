@@ -6,7 +6,7 @@
 #include "runtime/describe/fixes.hpp"
 #include "runtime/describe/text.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 std::string of_restores(const reason& why, const std::string& cause) {
   const auto first = number_of(why, 0);
@@ -45,4 +45,4 @@ reason reason_of(const pb::BackupTest& test) {
   return because(make_reason(code, {static_cast<std::uint64_t>(test.taken_ms())}), test.why());
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -2,7 +2,7 @@
 
 #include "runtime/describe/text.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 std::string of_suspension(const voice& v, const reason& why, const std::string& cause) {
   const auto first = number_of(why, 0);
@@ -38,4 +38,4 @@ std::string of_suspension(const voice& v, const reason& why, const std::string& 
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

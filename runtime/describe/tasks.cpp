@@ -4,7 +4,7 @@
 
 #include "runtime/base/text/names.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 /// "web", "shop/web".
@@ -135,4 +135,4 @@ std::string of_task(const voice& v, const reason& why, const std::string& cause)
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -7,7 +7,7 @@
 #include "runtime/describe/fixes.hpp"
 #include "runtime/describe/reasons.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// One of the codes of what becomes of a task, with all that its sentence takes.
 [[nodiscard]] reason about(const pb::Task& task, reason::Code what);
@@ -18,4 +18,4 @@ void put_words(pb::Task& task, const namer& names);
 /// For say(). Empty: the code is about no task.
 [[nodiscard]] std::string of_task(const voice& v, const reason& why, const std::string& cause);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -3,7 +3,7 @@
 
 #include <array>
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 template <std::size_t N>
@@ -83,4 +83,4 @@ std::string_view node_state_name(pb::NodeState s) noexcept {
   return name_in(names, s);
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

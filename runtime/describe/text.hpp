@@ -8,7 +8,7 @@
 
 #include "messages/schema/cluster.pb.h"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// "512 MiB", "1.5 GiB", "0 B": one decimal where the amount is not whole, rounded down.
 [[nodiscard]] std::string size_text(std::uint64_t bytes);
@@ -27,4 +27,4 @@ namespace blixard::words {
 /// joining | ready | ...
 [[nodiscard]] std::string_view node_state_name(pb::NodeState s) noexcept;
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

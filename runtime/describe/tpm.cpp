@@ -1,6 +1,6 @@
 #include "runtime/describe/tpm.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 std::string of_tpm_and_windows(const reason& why) {
   switch (why.code()) {
@@ -15,4 +15,4 @@ std::string of_tpm_and_windows(const reason& why) {
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

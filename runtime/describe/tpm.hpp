@@ -5,9 +5,9 @@
 
 #include "runtime/describe/fixes.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// Empty: it is about something else.
 [[nodiscard]] std::string of_tpm_and_windows(const reason& why);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

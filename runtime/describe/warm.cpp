@@ -1,6 +1,6 @@
 #include "runtime/describe/warm.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 std::string of_warm_start(const voice& v, const reason& why, const std::string& cause) {
   const auto name = [&](int place) { return name_of(why, place); };
@@ -47,4 +47,4 @@ std::string of_warm_start(const voice& v, const reason& why, const std::string& 
   }
 }
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

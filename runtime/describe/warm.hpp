@@ -5,10 +5,10 @@
 
 #include "runtime/describe/fixes.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 
 /// Empty: it is about something else. `cause`: the sentence of pb::Why.because.
 [[nodiscard]] std::string of_warm_start(const voice& v, const reason& why,
                                         const std::string& cause);
 
-}  // namespace blixard::words
+}  // namespace blixard::describe

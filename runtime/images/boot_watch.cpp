@@ -24,8 +24,8 @@ void boot_watch::hear(std::string_view printed) {
 
 std::optional<pb::BackupTest> boot_watch::verdict(const pb::Vm& vm, std::uint64_t now_ms) {
   using test = pb::BackupTest;
-  using words::make_reason;
-  using words::reason;
+  using describe::make_reason;
+  using describe::reason;
   if (!runs_since_ms_ && vm.pid() != 0) runs_since_ms_ = now_ms;
   const auto ran_ms = now_ms - runs_since_ms_.value_or(now_ms);
   const auto it_is = [ran_ms](test::Verdict what, reason why) {
@@ -46,10 +46,10 @@ std::optional<pb::BackupTest> boot_watch::verdict(const pb::Vm& vm, std::uint64_
   if (why.code() == reason::FINISHED || vm.phase() == pb::PHASE_FAILED) {
     const bool has_run = runs_since_ms_ || vm.booted() || why.code() == reason::FINISHED;
     return it_is(has_run && !is_of_host ? test::FAILED : test::NOT_TRIED,
-                 words::because(make_reason(reason::ENDED_IN_TEST), why));
+                 describe::because(make_reason(reason::ENDED_IN_TEST), why));
   }
   if (vm.desired() != pb::DESIRED_RUNNING)
-    return it_is(test::NOT_TRIED, words::said("somebody has stopped the VM of the test"));
+    return it_is(test::NOT_TRIED, describe::said("somebody has stopped the VM of the test"));
   const bool is_late =
       runs_since_ms_ ? ran_ms >= seconds_ * std::uint64_t{1000} : now_ms >= starts_within_ms;
   const bool has_had_its_time =
@@ -57,7 +57,7 @@ std::optional<pb::BackupTest> boot_watch::verdict(const pb::Vm& vm, std::uint64_
   if (is_late && has_had_its_time)
     return it_is(test::FAILED, make_reason(reason::NO_SIGN_OF_LIFE, {seconds_}, {expected_[0]}));
   if (is_late || vm.phase() == pb::PHASE_PENDING)
-    return it_is(test::NOT_TRIED, words::because(make_reason(reason::ENDED_IN_TEST), why));
+    return it_is(test::NOT_TRIED, describe::because(make_reason(reason::ENDED_IN_TEST), why));
   return std::nullopt;
 }
 

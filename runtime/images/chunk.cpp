@@ -28,7 +28,7 @@ void add_length(std::string& out, int field, std::size_t bytes) {
 }
 
 /// The fields of the message up to `end`; those of a piece go into `out`.
-bool read_piece(CodedInputStream& in, piece_view& out) {
+bool read_chunk(CodedInputStream& in, chunk_view& out) {
   while (const auto tag = in.ReadTag()) {
     switch (WireFormatLite::GetTagFieldNumber(tag)) {
       case pb::FilePiece::kOffsetFieldNumber:
@@ -58,7 +58,7 @@ bool read_piece(CodedInputStream& in, piece_view& out) {
 
 }  // namespace
 
-slice answer_with(const piece_view& piece, node_id from, ref<buffer> memory) {
+slice answer_with(const chunk_view& piece, node_id from, ref<buffer> memory) {
   // The same field twice is one message with the fields of both.
   pb::Answer about;
   about.set_node(from.value());
@@ -69,17 +69,17 @@ slice answer_with(const piece_view& piece, node_id from, ref<buffer> memory) {
   add_length(inner, pb::FilePiece::kDataFieldNumber, piece.data.size());
   add_length(head, pb::Answer::kPieceFieldNumber, inner.size() + piece.data.size());
   head += inner;
-  CHECK_LE(head.size(), piece_head_max);
-  CHECK_LE(piece_head_max + piece.data.size(), memory->capacity());
-  auto* begin = memory->data() + piece_head_max - head.size();
+  CHECK_LE(head.size(), chunk_head_max);
+  CHECK_LE(chunk_head_max + piece.data.size(), memory->capacity());
+  auto* begin = memory->data() + chunk_head_max - head.size();
   std::memcpy(begin, head.data(), head.size());
   return {std::move(memory), begin, head.size() + piece.data.size()};
 }
 
-std::optional<piece_view> piece_in(std::span<const std::byte> answer) {
+std::optional<chunk_view> chunk_in(std::span<const std::byte> answer) {
   CodedInputStream in(reinterpret_cast<const std::uint8_t*>(answer.data()),
                       static_cast<int>(answer.size()));
-  piece_view out;
+  chunk_view out;
   bool found = false;
   while (const auto tag = in.ReadTag()) {
     if (WireFormatLite::GetTagFieldNumber(tag) == pb::Answer::kErrorFieldNumber) return {};
@@ -90,7 +90,7 @@ std::optional<piece_view> piece_in(std::span<const std::byte> answer) {
     std::uint32_t length = 0;
     if (!in.ReadVarint32(&length)) return {};
     const auto limit = in.PushLimit(static_cast<int>(length));
-    if (!read_piece(in, out) || in.BytesUntilLimit() != 0) return {};
+    if (!read_chunk(in, out) || in.BytesUntilLimit() != 0) return {};
     in.PopLimit(limit);
     found = true;
   }

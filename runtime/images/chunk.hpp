@@ -15,19 +15,19 @@
 namespace blixard::images {
 
 /// As pb::FilePiece.
-struct piece_view {
+struct chunk_view {
   std::uint64_t offset = 0;
   std::uint64_t total = 0;
   std::string_view data;
 };
 
 /// What an answer needs beside the data, which begin there in its memory.
-inline constexpr std::size_t piece_head_max = 128;
+inline constexpr std::size_t chunk_head_max = 128;
 
-/// `data` of the piece stand in `memory` from piece_head_max on.
-[[nodiscard]] slice answer_with(const piece_view& piece, node_id from, ref<buffer> memory);
+/// `data` of the piece stand in `memory` from chunk_head_max on.
+[[nodiscard]] slice answer_with(const chunk_view& piece, node_id from, ref<buffer> memory);
 
 /// Of an answer that has one; refers to it. Nothing: it says something else.
-[[nodiscard]] std::optional<piece_view> piece_in(std::span<const std::byte> answer);
+[[nodiscard]] std::optional<chunk_view> chunk_in(std::span<const std::byte> answer);
 
 }  // namespace blixard::images

@@ -37,7 +37,7 @@ void rename_in(std::string& text, const std::string& path, const std::string& sh
     text.replace(at, path.size(), shown);
 }
 
-tl::expected<image_facts, error> look(const std::string& path) {
+tl::expected<image_info, error> look(const std::string& path) {
   struct stat info {};
   if (::stat(path.c_str(), &info) != 0) return tl::unexpected(system_error(path));
   if (!S_ISREG(info.st_mode))
@@ -52,19 +52,19 @@ tl::expected<image_facts, error> look(const std::string& path) {
                                        path + " is a text file, not a disk image",
                                        "give a qcow2 or raw image of a disk"));
     const auto size = static_cast<std::uint64_t>(info.st_size);
-    return image_facts{"raw", (size + sector_bytes - 1) / sector_bytes * sector_bytes};
+    return image_info{"raw", (size + sector_bytes - 1) / sector_bytes * sector_bytes};
   }
   if (auto alone = vm::check_named_files(path, {}); !alone) return tl::unexpected(alone.error());
   constexpr std::size_t size_at = 24;
   const auto size = big_endian(*head, size_at);
   if (size == 0)
     return tl::unexpected(make_error(errc::unsupported, path + " is an image of an empty disk"));
-  return image_facts{"qcow2", size};
+  return image_info{"qcow2", size};
 }
 
 }  // namespace
 
-tl::expected<image_facts, error> examine(const std::string& path, const std::string& shown) {
+tl::expected<image_info, error> examine(const std::string& path, const std::string& shown) {
   auto found = look(path);
   if (!found) {
     rename_in(found.error().message, path, shown);
@@ -73,10 +73,10 @@ tl::expected<image_facts, error> examine(const std::string& path, const std::str
   return found;
 }
 
-tl::expected<void, error> check_whole(const std::string& path, const image_facts& facts,
+tl::expected<void, error> check_whole(const std::string& path, const image_info& info,
                                       const std::string& shown,
                                       const std::function<bool()>& go_on) {
-  if (facts.format != "qcow2") return check_whole_cd(path, shown);
+  if (info.format != "qcow2") return check_whole_cd(path, shown);
   const auto damaged = [&] {
     return tl::unexpected(make_error(errc::invalid_argument, shown + " is incomplete or damaged",
                                      "copy or download it again, and compare its sha256"));

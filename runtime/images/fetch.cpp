@@ -16,7 +16,7 @@
 namespace blixard::images {
 namespace {
 
-constexpr std::uint32_t piece_timeout_ms = 20'000;
+constexpr std::uint32_t chunk_timeout_ms = 20'000;
 constexpr int turn_ms = 200;
 
 /// Asks for several pieces at a time, and writes them in their order: the file is right up to its
@@ -63,14 +63,14 @@ class transfer {
     client_.submit({.kind = frame_kind::local,
                     .body = to_slice(q),
                     .target = {},
-                    .timeout_ms = piece_timeout_ms},
+                    .timeout_ms = chunk_timeout_ms},
                    [this, at = next_, length](const client::reply& r) { take(r, at, length); });
     next_ += length;
   }
 
   void take(const client::reply& r, std::uint64_t at, std::uint64_t length) {
     if (!r) return fail(r.error());
-    const auto piece = piece_in(*r);
+    const auto piece = chunk_in(*r);
     if (!piece) return fail(error_in(*r));
     const auto end = at + length;
     const bool is_hole = piece->data.empty() && piece->offset >= end;

@@ -51,11 +51,11 @@ extent next_data(int fd, std::uint64_t offset, std::uint64_t size) {
 
 /// Calls `f(extent)` for pieces of the file's data, in order.
 template <class F>
-checked for_each_piece(int fd, std::uint64_t size, F&& f) {
+checked for_each_chunk(int fd, std::uint64_t size, F&& f) {
   for (std::uint64_t at = 0; at < size;) {
     const auto data = next_data(fd, at, size);
-    for (auto begin = data.begin; begin < data.end; begin += piece_bytes)
-      if (auto ok = f(extent{begin, std::min(begin + piece_bytes, data.end)}); !ok) return ok;
+    for (auto begin = data.begin; begin < data.end; begin += chunk_bytes)
+      if (auto ok = f(extent{begin, std::min(begin + chunk_bytes, data.end)}); !ok) return ok;
     at = std::max(data.end, at + 1);
   }
   return {};
@@ -63,9 +63,9 @@ checked for_each_piece(int fd, std::uint64_t size, F&& f) {
 
 /// Between two file systems, and where the kernel cannot.
 checked carry_range(int from, int to, extent what, const std::string& name) {
-  std::string buffer(piece_bytes, '\0');
+  std::string buffer(chunk_bytes, '\0');
   for (auto at = what.begin; at < what.end;) {
-    const auto length = std::min(piece_bytes, what.end - at);
+    const auto length = std::min(chunk_bytes, what.end - at);
     const auto n = ::pread(from, buffer.data(), length, static_cast<off_t>(at));
     if (n < 0 && errno == EINTR) continue;
     if (n <= 0)
@@ -102,8 +102,8 @@ std::string hash_of_hex(std::string_view hex) {
 
 checked add_file(sha2& hash, int fd, std::uint64_t size, const progress_fn& progress) {
   std::uint64_t at = 0;
-  std::string buffer(piece_bytes, '\0');
-  auto done = for_each_piece(fd, size, [&](extent e) -> checked {
+  std::string buffer(chunk_bytes, '\0');
+  auto done = for_each_chunk(fd, size, [&](extent e) -> checked {
     hash.add_zeroes(e.begin - at);
     for (at = e.begin; at < e.end;) {
       const auto n = ::pread(fd, buffer.data(), e.end - at, static_cast<off_t>(at));
@@ -134,7 +134,7 @@ void write_back::written(std::uint64_t end) {
   done_ = end;
 }
 
-checked copy_file(const std::string& from, const std::string& to, const progress_fn& progress) {
+checked replica_file(const std::string& from, const std::string& to, const progress_fn& progress) {
   const auto in = open_to_read(from);
   if (!in) return tl::unexpected(system_error("cannot read " + from));
   const unique_fd out{::open(to.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
@@ -144,7 +144,7 @@ checked copy_file(const std::string& from, const std::string& to, const progress
   if (::fstat(in.get(), &info) != 0 || ::ftruncate(out.get(), info.st_size) != 0)
     return tl::unexpected(system_error("cannot set the size of " + to));
   write_back early{out.get()};
-  return for_each_piece(in.get(), static_cast<std::uint64_t>(info.st_size), [&](extent e) {
+  return for_each_chunk(in.get(), static_cast<std::uint64_t>(info.st_size), [&](extent e) {
     return copy_range(in.get(), out.get(), e, to).and_then([&]() -> checked {
       early.written(e.end);
       return progress(e.end) ? checked{} : tl::unexpected(cancelled());
@@ -239,7 +239,7 @@ checked has_room(const std::string& directory, std::uint64_t bytes) {
 
 // ------------------------------------------------------------------ the store
 
-checked store::start() const { return make_folder(directory_); }
+checked store::start() const { return make_directory(directory_); }
 
 bool store::is_of_backup(std::string_view hash) noexcept { return hash.size() != hash_bytes; }
 

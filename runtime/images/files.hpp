@@ -34,7 +34,7 @@
 namespace blixard::images {
 
 /// What is read or sent at a time.
-inline constexpr std::uint64_t piece_bytes = 1 * limits::MiB;
+inline constexpr std::uint64_t chunk_bytes = 1 * limits::MiB;
 /// What nodes ask each other for, and how much of that at a time.
 inline constexpr std::uint64_t fetched_bytes = 256 * limits::KiB;
 inline constexpr std::size_t fetched_at_once = 32;
@@ -68,8 +68,8 @@ class write_back {
                                                          sha2&& hash = sha256{});
 /// A new file with the same content and the same holes, not synced. Where the file system can, both
 /// share their blocks. Errors: as hash_file.
-[[nodiscard]] checked copy_file(const std::string& from, const std::string& to,
-                                const progress_fn& progress);
+[[nodiscard]] checked replica_file(const std::string& from, const std::string& to,
+                                   const progress_fn& progress);
 /// A new file of one hole, not synced. Errors: as system_error.
 [[nodiscard]] checked make_empty(const std::string& path, std::uint64_t size);
 /// Writes at `offset`, but for blocks of zeroes in what the file does not have yet. The file ends

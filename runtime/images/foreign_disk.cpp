@@ -144,8 +144,9 @@ checked make_raw(const pb::ForeignDisk& disk, const std::vector<foreign_upload>&
       return makes_no_disk("a part has no usable size, or too many layers");
     all += extent.bytes();
   }
-  const auto folder = target.substr(0, target.rfind('/'));
-  auto done = can_take(folder, "a disk", all, 0).and_then([&] { return make_empty(target, all); });
+  const auto directory = target.substr(0, target.rfind('/'));
+  auto done =
+      can_take(directory, "a disk", all, 0).and_then([&] { return make_empty(target, all); });
   raw_maker maker{uploads, target, goes_on};
   std::uint64_t at = 0;
   for (const auto& extent : disk.extents()) {

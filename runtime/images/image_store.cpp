@@ -87,22 +87,22 @@ pb::Answer map_of(int fd, std::uint64_t from, std::uint64_t total, node_id self)
 
 }  // namespace
 
-stock::stock(settings s)
+image_store::image_store(settings s)
     : settings_(std::move(s)),
       store_(settings_.data_dir),
       jobs_(store_, settings_.self.value(),
             {.propose = settings_.propose,
              .look_up = settings_.look_up,
              .snapshot = settings_.snapshot,
-             .copy_unplaced = std::bind_front(&stock::copy_unplaced, this),
+             .copy_unplaced = std::bind_front(&image_store::copy_unplaced, this),
              .targets = settings_.targets,
              .cluster = [this] { return cluster_.value(); },
-             .vouch = std::bind_front(&sound_files::vouch, &sound_)},
-            settings_.patience) {}
+             .vouch = std::bind_front(&verified_files::vouch, &sound_)},
+            settings_.timeout) {}
 
-stock::~stock() { stop(); }
+image_store::~image_store() { stop(); }
 
-checked stock::start(cluster_id cluster) {
+checked image_store::start(cluster_id cluster) {
   cluster_ = cluster;
   if (auto started = store_.start(); !started) return started;
   store_.clear_unfinished([uploads = jobs::begin_of_uploads()](std::string_view name) {
@@ -111,18 +111,18 @@ checked stock::start(cluster_id cluster) {
   owned_ = store_.owned_by(cluster.value());
   for (auto& hash : store_.hashes())
     if (!owned_.contains(hash)) found_.insert(std::move(hash));
-  const auto run = [this](const char* name, void (stock::*work)()) {
+  const auto run = [this](const char* name, void (image_store::*work)()) {
     threads_.emplace_back([this, name, work] {
       ::prctl(PR_SET_NAME, name);
       (this->*work)();
     });
   };
-  for (int i = 0; i < fetchers; ++i) run("blixard-fetch", &stock::fetch_some);
-  for (int i = 0; i < makers; ++i) run("blixard-disks", &stock::make_some);
+  for (int i = 0; i < fetchers; ++i) run("blixard-fetch", &image_store::fetch_some);
+  for (int i = 0; i < makers; ++i) run("blixard-disks", &image_store::make_some);
   return {};
 }
 
-void stock::stop() {
+void image_store::stop() {
   {
     const std::scoped_lock lock{mutex_};
     stopping_ = true;
@@ -135,7 +135,7 @@ void stock::stop() {
 
 // ------------------------------------------------------------------ questions
 
-pb::Answer stock::answer(const pb::Query& q) {
+pb::Answer image_store::answer(const pb::Query& q) {
   switch (q.q_case()) {
     case pb::Query::kUpload:
       return jobs_.upload(q.upload(), q.who());
@@ -152,7 +152,7 @@ pb::Answer stock::answer(const pb::Query& q) {
 
 /// Data from `offset` on; what lies before its first byte is a hole, however far that goes. Who
 /// asks for what lies behind the end of a backup has read it.
-slice stock::read(const pb::FileRead& wanted, ref<buffer> memory) const {
+slice image_store::read(const pb::FileRead& wanted, ref<buffer> memory) const {
   const auto path = store_.path_of(wanted.hash());
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   if (const auto why = fd ? std::nullopt : jobs_.why_gone(wanted))
@@ -160,14 +160,14 @@ slice stock::read(const pb::FileRead& wanted, ref<buffer> memory) const {
   if (!fd)
     return to_slice(refusal(errc::not_found, "node " + to_string(settings_.self) + " has no file " +
                                                  hex_of(wanted.hash()).substr(0, 12)));
-  piece_view piece{.total = size_of(path)};
+  chunk_view piece{.total = size_of(path)};
   if (wanted.map()) return to_slice(map_of(fd.get(), wanted.offset(), piece.total, settings_.self));
-  const std::uint64_t room = memory->capacity() - piece_head_max;
+  const std::uint64_t room = memory->capacity() - chunk_head_max;
   const auto end = wanted.offset() + std::min<std::uint64_t>(wanted.bytes(), room);
   const auto data = ::lseek(fd.get(), static_cast<off_t>(wanted.offset()), SEEK_DATA);
   piece.offset = data < 0 ? std::max(end, piece.total) : static_cast<std::uint64_t>(data);
   if (piece.offset < end) {
-    auto* const to = reinterpret_cast<char*>(memory->data() + piece_head_max);
+    auto* const to = reinterpret_cast<char*>(memory->data() + chunk_head_max);
     const auto n = ::pread(fd.get(), to, end - piece.offset, static_cast<off_t>(piece.offset));
     if (n < 0)
       return to_slice(refusal(errc::internal, system_error("cannot read " + path).message));
@@ -176,7 +176,7 @@ slice stock::read(const pb::FileRead& wanted, ref<buffer> memory) const {
   return answer_with(piece, settings_.self, std::move(memory));
 }
 
-void stock::was_read(const pb::FileRead& wanted) {
+void image_store::was_read(const pb::FileRead& wanted) {
   if (!store::is_of_backup(wanted.hash())) return;
   if (!wanted.map()) jobs_.was_read(wanted);
   constexpr std::int64_t again_s = 60;
@@ -191,8 +191,8 @@ void stock::was_read(const pb::FileRead& wanted) {
 
 // ------------------------------------------------------------------ what the cluster knows
 
-void stock::learn(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
-                  bool is_current) {
+void image_store::learn(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
+                        bool is_current) {
   nodes_there there;
   for (const auto& n : nodes)
     if (is_there(n)) there.emplace(n.id(), &n);
@@ -247,7 +247,7 @@ void stock::learn(const std::vector<pb::Image>& images, const std::vector<pb::No
   changed_.notify_all();
 }
 
-bool stock::is_curious() const {
+bool image_store::is_curious() const {
   const std::scoped_lock lock{mutex_};
   return std::ranges::any_of(orders_, [this](const auto& o) {
     return std::ranges::any_of(o->disks, [&](const auto& d) {
@@ -257,7 +257,7 @@ bool stock::is_curious() const {
   });
 }
 
-std::optional<pb::Command> stock::news() {
+std::optional<pb::Command> image_store::updates() {
   const std::scoped_lock lock{mutex_};
   pb::Command c;
   auto& told = *c.mutable_image_files();
@@ -282,14 +282,14 @@ std::optional<pb::Command> stock::news() {
 // ------------------------------------------------------------------ files from other nodes
 
 /// With the mutex held.
-void stock::want(const std::string& hash, bool urgent) {
+void image_store::want(const std::string& hash, bool urgent) {
   if (store_.has(hash)) return;
   auto& f = wanted_[hash];
   if (urgent && !f.urgent) f.not_before = {};
   f.urgent = f.urgent || urgent;
 }
 
-std::optional<std::string> stock::next_to_fetch() {
+std::optional<std::string> image_store::next_to_fetch() {
   const std::string* best = nullptr;
   const auto now = clock::now();
   for (const auto& [hash, f] : wanted_) {
@@ -301,7 +301,7 @@ std::optional<std::string> stock::next_to_fetch() {
   return best == nullptr ? std::nullopt : std::optional{*best};
 }
 
-void stock::fetch_some() {
+void image_store::fetch_some() {
   std::unique_lock lock{mutex_};
   while (!stopping_) {
     const auto hash = next_to_fetch();
@@ -323,7 +323,7 @@ void stock::fetch_some() {
   }
 }
 
-void stock::fetch_one(const std::string& hash) {
+void image_store::fetch_one(const std::string& hash) {
   fetch_source from{.hash = hash, .cluster = cluster_, .tls = settings_.tls};
   std::string name;
   bool is_memory = false;
@@ -378,7 +378,8 @@ void stock::fetch_one(const std::string& hash) {
 
 // ------------------------------------------------------------------ disks
 
-void stock::make_disks(std::vector<vm::disk_base> disks, std::function<void(vm::disks_made)> tell) {
+void image_store::make_disks(std::vector<vm::disk_base> disks,
+                             std::function<void(vm::disks_made)> tell) {
   {
     const std::scoped_lock lock{mutex_};
     for (const auto& o : orders_)
@@ -404,7 +405,7 @@ void stock::make_disks(std::vector<vm::disk_base> disks, std::function<void(vm::
   changed_.notify_all();
 }
 
-std::shared_ptr<stock::order> stock::next_order() {
+std::shared_ptr<image_store::order> image_store::next_order() {
   for (const auto& o : orders_) {
     if (o->running) continue;
     give_up_memory(*o);
@@ -415,7 +416,7 @@ std::shared_ptr<stock::order> stock::next_order() {
   return nullptr;
 }
 
-void stock::make_some() {
+void image_store::make_some() {
   std::unique_lock lock{mutex_};
   while (!stopping_) {
     const auto o = next_order();
@@ -446,7 +447,7 @@ void stock::make_some() {
   }
 }
 
-checked stock::make(const vm::disk_base& disk) const {
+checked image_store::make(const vm::disk_base& disk) const {
   if (disk.format == vm::medium_format || disk.format == vm::memory_format) return {};
   const auto path = store_.temporary("making", disk.disk);
   const auto go_on = [this](std::uint64_t) {
@@ -467,11 +468,11 @@ checked stock::make(const vm::disk_base& disk) const {
 
 /// A qcow2 image is unpacked once for all disks that are made of it, as long as they come within
 /// the hour that such a file stays; or each time, where there is little space.
-checked stock::fill(const vm::disk_base& disk, const std::string& path,
-                    const progress_fn& progress) const {
+checked image_store::fill(const vm::disk_base& disk, const std::string& path,
+                          const progress_fn& progress) const {
   const auto image = store_.path_of(disk.hash);
   const auto go_on = [&] { return progress(0); };
-  const auto copy = [&](const std::string& from) { return copy_file(from, path, progress); };
+  const auto copy = [&](const std::string& from) { return replica_file(from, path, progress); };
   const auto unpack = [&](const std::string& to) {
     return run_program({"qemu-img", "convert", "-f", "qcow2", "-O", "raw", "-W", image, to}, go_on);
   };
@@ -493,7 +494,7 @@ checked stock::fill(const vm::disk_base& disk, const std::string& path,
   return copy_raw();
 }
 
-std::string stock::how_far(const order& o) const {
+std::string image_store::how_far(const order& o) const {
   for (const auto& d : o.disks) {
     if (!o.needs(d) || store_.has(d.hash)) continue;
     const auto known = known_.find(d.hash);
@@ -511,7 +512,7 @@ std::string stock::how_far(const order& o) const {
   return o.disks.front().format == vm::medium_format ? "" : "its disk is being made from its image";
 }
 
-bool stock::is_hopeless(const order& o) const {
+bool image_store::is_hopeless(const order& o) const {
   const auto now = clock::now();
   return !o.running && now - o.since > gone_after && learned_ > o.since + gone_after / 2 &&
          std::ranges::any_of(o.disks, [this](const auto& d) {
@@ -519,33 +520,33 @@ bool stock::is_hopeless(const order& o) const {
          });
 }
 
-void stock::tick() {
+void image_store::tick() {
   jobs_.tidy();
-  std::vector<std::pair<std::function<void(vm::disks_made)>, vm::disks_made>> news;
+  std::vector<std::pair<std::function<void(vm::disks_made)>, vm::disks_made>> updates;
   std::vector<std::string> useless;
   {
     const std::scoped_lock lock{mutex_};
     std::erase_if(orders_, [&](const auto& o) {
       if (!is_hopeless(*o)) {
         for (const auto& d : o->disks) want(d.hash, true);
-        news.emplace_back(o->tell, vm::disks_made{.how_far = how_far(*o)});
+        updates.emplace_back(o->tell, vm::disks_made{.how_far = how_far(*o)});
         return false;
       }
-      news.emplace_back(
+      updates.emplace_back(
           o->tell, vm::disks_made{.ended = true,
                                   .failure = make_error(errc::not_found, "its image is gone")});
       return true;
     });
     useless = forget_unnamed();
   }
-  for (const auto& [tell, what] : news) tell(what);
+  for (const auto& [tell, what] : updates) tell(what);
   for (const auto& path : useless) ::unlink(path.c_str());  // may take a while
   store_.tidy(temporary_s);
   note_owned();
 }
 
 /// For the next process, which may find that their images have been deleted meanwhile.
-void stock::note_owned() {
+void image_store::note_owned() {
   std::set<std::string> owned;
   for (auto& hash : store_.hashes()) owned.insert(std::move(hash));
   {
@@ -557,7 +558,7 @@ void stock::note_owned() {
 
 /// Files that no image has named for a while: a job may be about to name one. What is not known to
 /// be this cluster's stays: the cluster may have been made anew of a state that does not know it.
-std::vector<std::string> stock::forget_unnamed() {
+std::vector<std::string> image_store::forget_unnamed() {
   std::vector<std::string> out;
   const auto now = clock::now();
   if (!is_current_) return out;

@@ -35,7 +35,7 @@
 
 namespace blixard::images {
 
-class stock {
+class image_store {
  public:
   using clock = std::chrono::steady_clock;
   struct settings {
@@ -47,14 +47,14 @@ class stock {
     snapshot_fn snapshot;
     std::function<void(const char* level, const std::string&)> log;
     targets_fn targets = {};
-    std::chrono::seconds forget_after{600};  // what no image names
-    std::chrono::seconds passing_for{60};    // then the cluster is asked about pb::Image.passing
-    std::chrono::milliseconds patience{20'000};  // with clients: see jobs
+    std::chrono::seconds forget_after{600};     // what no image names
+    std::chrono::seconds passing_for{60};       // then the cluster is asked about pb::Image.passing
+    std::chrono::milliseconds timeout{20'000};  // with clients: see jobs
   };
-  explicit stock(settings s);
-  ~stock();
-  stock(const stock&) = delete;
-  stock& operator=(const stock&) = delete;
+  explicit image_store(settings s);
+  ~image_store();
+  image_store(const image_store&) = delete;
+  image_store& operator=(const image_store&) = delete;
 
   /// Errors: as system_error.
   [[nodiscard]] checked start(cluster_id cluster);
@@ -87,7 +87,7 @@ class stock {
   [[nodiscard]] bool is_curious() const;
   /// What the cluster does not know of the files here, and images of which it is to see whether
   /// they have done their part; nothing: it knows everything.
-  [[nodiscard]] std::optional<pb::Command> news();
+  [[nodiscard]] std::optional<pb::Command> updates();
   /// Every second or so: progress, and what has become of use to nobody.
   void tick();
 
@@ -132,7 +132,7 @@ class stock {
   [[nodiscard]] checked fill(const vm::disk_base& disk, const std::string& path,
                              const progress_fn& progress) const;
   /// A copy_fn, in the thread of its job (offline_disks.cpp).
-  [[nodiscard]] tl::expected<vm::snapshot_facts, error> copy_unplaced(
+  [[nodiscard]] tl::expected<vm::snapshot_info, error> copy_unplaced(
       const pb::Vm& vm, const std::string& target, const progress_of_disk& progress);
   [[nodiscard]] checked copy_base(const pb::Vm& vm, const vm::disk_base& disk,
                                   const std::string& path, const progress_fn& progress);
@@ -145,11 +145,11 @@ class stock {
   void give_up_memory(order& o) const;
   [[nodiscard]] bool has_sound_memory(order& o);
   [[nodiscard]] std::optional<std::string> next_to_check();
-  sound_files::verdict check_memory(const std::string& hash);
+  verified_files::verdict check_memory(const std::string& hash);
 
   const settings settings_;
   const store store_;
-  sound_files sound_{store_};
+  verified_files sound_{store_};
   jobs jobs_;
   cluster_id cluster_;
   std::atomic<bool> stopping_{false};

@@ -9,7 +9,7 @@
 namespace blixard::images {
 
 /// With the mutex held. Nothing: the file is here, or may still come.
-std::optional<pb::Why> stock::why_no_memory(const order& o, const std::string& hash) const {
+std::optional<pb::Why> image_store::why_no_memory(const order& o, const std::string& hash) const {
   // Who has it now, the cluster has to say first.
   if (store_.has(hash) || learned_ <= o.since) return std::nullopt;
   const auto known = known_.find(hash);
@@ -17,7 +17,7 @@ std::optional<pb::Why> stock::why_no_memory(const order& o, const std::string& h
     // This node hears of VMs and of images by two ways.
     constexpr std::chrono::seconds in_step_after{2};
     if (learned_ - o.since < in_step_after) return std::nullopt;
-    return words::make_reason(pb::Why::WARM_IS_GONE);
+    return describe::make_reason(pb::Why::WARM_IS_GONE);
   }
   const auto& places = known->second.places;
   const auto f = wanted_.find(hash);
@@ -26,14 +26,14 @@ std::optional<pb::Why> stock::why_no_memory(const order& o, const std::string& h
       f != wanted_.end() && f->second.failures >= std::min(places.size(), tries_max);
   if (!places.empty() && !has_failed) return std::nullopt;
   if (damaged_.contains(hash))
-    return words::make_reason(pb::Why::WARM_FILE_DAMAGED, {settings_.self.value()});
-  auto away = words::make_reason(pb::Why::WARM_FILE_AWAY);
+    return describe::make_reason(pb::Why::WARM_FILE_DAMAGED, {settings_.self.value()});
+  auto away = describe::make_reason(pb::Why::WARM_FILE_AWAY);
   away.set_said(places.empty() ? "no node that has it is up" : f->second.why);
   return away;
 }
 
 /// With the mutex held. The order goes on without its memory where that cannot be had.
-void stock::give_up_memory(order& o) const {
+void image_store::give_up_memory(order& o) const {
   for (const auto& d : o.disks) {
     auto why = d.format == vm::memory_format ? why_no_memory(o, d.hash) : std::nullopt;
     if (!why) continue;
@@ -43,15 +43,15 @@ void stock::give_up_memory(order& o) const {
 }
 
 /// With the mutex held.
-std::optional<std::string> stock::next_to_check() {
+std::optional<std::string> image_store::next_to_check() {
   for (const auto& [hash, file] : known_)
     if (file.is_memory && file.listed && sound_.take_turn(hash)) return hash;
   return std::nullopt;
 }
 
-sound_files::verdict stock::check_memory(const std::string& hash) {
+verified_files::verdict image_store::check_memory(const std::string& hash) {
   const auto found = sound_.check(hash, [this](std::uint64_t) { return !stopping_.load(); });
-  if (found != sound_files::verdict::damaged) return found;
+  if (found != verified_files::verdict::damaged) return found;
   if (settings_.log)
     settings_.log("warn", "the memory file " + store_.path_of(hash) +
                               " has the wrong sha256, and is deleted");
@@ -61,15 +61,15 @@ sound_files::verdict stock::check_memory(const std::string& hash) {
 }
 
 /// False: one of the files is not here any more, and the order waits again.
-bool stock::has_sound_memory(order& o) {
+bool image_store::has_sound_memory(order& o) {
   if (o.memory_failure.code() != pb::Why::NOTHING) return true;
   for (const auto& d : o.disks) {
     if (d.format != vm::memory_format) continue;
     const auto found = check_memory(d.hash);
-    if (found == sound_files::verdict::sound) continue;
+    if (found == verified_files::verdict::sound) continue;
     const std::scoped_lock lock{mutex_};
-    if (found == sound_files::verdict::missing && store_.has(d.hash)) {
-      o.memory_failure = words::make_reason(pb::Why::WARM_SAID);
+    if (found == verified_files::verdict::missing && store_.has(d.hash)) {
+      o.memory_failure = describe::make_reason(pb::Why::WARM_SAID);
       o.memory_failure.set_said("the memory file " + store_.path_of(d.hash) + " could not be read");
       return true;
     }

@@ -178,17 +178,17 @@ checked jobs::fetching::find() {
     return tl::unexpected(make_error(errc::overloaded, "the cluster cannot begin another task now",
                                      "see `task list`, and run the command again"));
   std::vector<pb::StoredBackup> all;
-  std::optional<backups::failure> trouble;
+  std::optional<backups::failure> problem;
   for (const auto& place : *places) {
     const auto there = backups::backups_of(place, tenant_, wanted_.vm(),
                                            {.goes_on = [this] { return goes_on(); }});
     if (there)
       all.insert(all.end(), there->begin(), there->end());
     else
-      trouble = there.error();
+      problem = there.error();
   }
-  if (trouble && all.empty()) return failed(*trouble);
-  if (trouble) add_note("there may be a newer backup: " + trouble->message);
+  if (problem && all.empty()) return failed(*problem);
+  if (problem) add_note("there may be a newer backup: " + problem->message);
   return choose(std::move(all)).map([&] {
     target_ = *std::ranges::find(*places, backup_.store().url(), &backup_target::url);
   });
@@ -380,7 +380,8 @@ checked jobs::fetching::judge(const tl::expected<pb::BackupTest, error>& seen) {
     test = *seen;
   } else {
     test.set_verdict(is_bad_ ? pb::BackupTest::FAILED : pb::BackupTest::NOT_TRIED);
-    *test.mutable_why() = words::said(words::bounded(seen.error().message, verdict_max_bytes));
+    *test.mutable_why() =
+        describe::said(describe::bounded(seen.error().message, verdict_max_bytes));
   }
   test.set_taken_ms(backup_.taken_ms());
   if (keeps_verdict()) {
@@ -393,13 +394,13 @@ checked jobs::fetching::judge(const tl::expected<pb::BackupTest, error>& seen) {
       return tl::unexpected(told.error());
     }
   }
-  test.set_reason(words::say(test.why()));
+  test.set_reason(describe::say(test.why()));
   if (test.verdict() == pb::BackupTest::PASSED || is_regular()) return {};
   const auto unseen =
       test.verdict() == pb::BackupTest::FAILED ? errc::invalid_state : errc::unavailable;
   return tl::unexpected(
       make_error(seen ? unseen : seen.error().code,
-                 "VM '" + wanted_.vm() + "': " + words::say(words::reason_of(test)),
+                 "VM '" + wanted_.vm() + "': " + describe::say(describe::reason_of(test)),
                  seen ? std::string{} : seen.error().hint));
 }
 

@@ -80,7 +80,7 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& piece
   auto known = uploads_.find(purpose.job());
   if (known == uploads_.end()) {
     if (purpose.job() == 0 || piece.total() == 0 || uploads_.size() >= uploads_known_max)
-      return write_piece(piece);
+      return write_chunk(piece);
     auto what = image_task(purpose.name(), purpose.tenant(), purpose.vm());
     if (purpose.foreign()) what.set_kind(pb::Task::IMPORT);
     what.mutable_progress()->set_step(pb::Task::UPLOADING);
@@ -97,7 +97,7 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& piece
   // Those that are whole wait for the last, maybe for longer than files are kept untouched.
   if (piece.offset() % touch_every_bytes < piece.data().size())
     for (const auto id : u.files) ::utimensat(AT_FDCWD, path_of_upload(id).c_str(), nullptr, 0);
-  auto there = write_piece(piece);
+  auto there = write_chunk(piece);
   if (there)
     u.task.progress(pb::Task::UPLOADING, *there, u.total);
   else
@@ -192,7 +192,7 @@ void jobs::end_stopped_tasks() {
     }
   std::erase_if(uploads_, [this](const auto& each) {
     const upload_task& u = each.second;
-    return clock::now() - u.asked >= (u.task.standing().stop ? stop_is_kept : patience_);
+    return clock::now() - u.asked >= (u.task.standing().stop ? stop_is_kept : timeout_);
   });
 }
 

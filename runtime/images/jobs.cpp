@@ -82,13 +82,13 @@ checked has_memory_to_save(const pb::Vm& vm, const pb::SnapshotTake& what) {
   const auto& spec = vm.spec();
   const auto whose = spec.tenant() == tenant_or_default({}) ? "" : " --tenant " + spec.tenant();
   const bool is_wanted = vm.desired() == pb::DESIRED_RUNNING;
-  return tl::unexpected(
-      make_error(errc::invalid_state,
-                 "VM '" + spec.name() + "' is " +
-                     std::string{is_suspended(vm) ? "suspended" : words::phase_name(vm.phase())} +
-                     ": only the memory of a running guest can be saved",
-                 "`" + std::string{is_wanted ? "wait vm " : "vm start "} + spec.name() + whose +
-                     "` first, or leave out --memory"));
+  return tl::unexpected(make_error(
+      errc::invalid_state,
+      "VM '" + spec.name() + "' is " +
+          std::string{is_suspended(vm) ? "suspended" : describe::phase_name(vm.phase())} +
+          ": only the memory of a running guest can be saved",
+      "`" + std::string{is_wanted ? "wait vm " : "vm start "} + spec.name() + whose +
+          "` first, or leave out --memory"));
 }
 
 }  // namespace
@@ -104,7 +104,7 @@ void jobs::stop() {
 
 bool jobs::goes_on(const job& j) const {
   if (j.watcher.goes_on ? !j.watcher.goes_on()
-                        : clock::now() - j.asked.load() >= patience_ && !lasts(j))
+                        : clock::now() - j.asked.load() >= timeout_ && !lasts(j))
     j.given_up = true;
   if (!j.is_proposed && j.task.standing().stop) j.given_up = true;
   return !stopping_ && !j.given_up;
@@ -123,7 +123,7 @@ std::string jobs::path_of_upload(std::uint64_t id) const {
 
 std::string jobs::begin_of_uploads() { return "upload-" + id_text(vm::boot_id_hash()) + "-"; }
 
-tl::expected<std::uint64_t, error> jobs::write_piece(const pb::Upload& piece) const {
+tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& piece) const {
   const auto path = path_of_upload(piece.id());
   // Pieces behind one that was refused may still come: they are no beginning.
   const bool begins = piece.offset() == 0 && !piece.data().empty();
@@ -349,9 +349,9 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
 }
 
 /// Waits for the VM's supervisor, which may be asked again in a moment.
-tl::expected<vm::snapshot_facts, error> jobs::order_snapshot(job& j,
-                                                             const std::string& target) const {
-  using result = tl::expected<vm::snapshot_facts, error>;
+tl::expected<vm::snapshot_info, error> jobs::order_snapshot(job& j,
+                                                            const std::string& target) const {
+  using result = tl::expected<vm::snapshot_info, error>;
   const auto& what = j.wanted.snapshot();
   // Told from another thread, also when nobody waits any more.
   struct line {
@@ -383,10 +383,10 @@ tl::expected<vm::snapshot_facts, error> jobs::order_snapshot(job& j,
       to->progress = nullptr;
       return tl::unexpected(why_not(j));
     }
-    auto facts = taken.get();
-    const bool again = !facts && may_work_later(facts.error().code) &&
-                       facts.error().code != errc::unsupported && i < tries && goes_on(j);
-    if (!again) return facts;
+    auto info = taken.get();
+    const bool again = !info && may_work_later(info.error().code) &&
+                       info.error().code != errc::unsupported && i < tries && goes_on(j);
+    if (!again) return info;
     std::this_thread::sleep_for(try_again);
   }
 }
@@ -401,7 +401,7 @@ tl::expected<pb::Vm, error> jobs::find_vm(const job& j) const {
 
 /// By the supervisor that has the VM. Nothing keeps a VM that is on no node, or is stopped on
 /// another one, from starting meanwhile: its copies count only if it has not.
-tl::expected<vm::snapshot_facts, error> jobs::copy_disks(job& j, const std::string& target) const {
+tl::expected<vm::snapshot_info, error> jobs::copy_disks(job& j, const std::string& target) const {
   const auto before = find_vm(j);
   if (!before) return tl::unexpected(before.error());
   if (j.wanted.snapshot().memory())
@@ -409,15 +409,15 @@ tl::expected<vm::snapshot_facts, error> jobs::copy_disks(job& j, const std::stri
       return tl::unexpected(can.error());
   if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before)))
     return order_snapshot(j, target);
-  auto facts = others_.copy_unplaced(*before, target, [&](std::uint64_t bytes) {
+  auto info = others_.copy_unplaced(*before, target, [&](std::uint64_t bytes) {
     return progress_of(j, pb::Task::COPYING, bytes);
   });
-  if (!facts) return facts;
+  if (!info) return info;
   const auto after = find_vm(j);
   if (after && after->id() == before->id() && after->generation() == before->generation() &&
       after->copies_generation() == before->copies_generation())
-    return facts;
-  for (const auto& disk : facts->disks) ::unlink(disk.file.c_str());
+    return info;
+  for (const auto& disk : info->disks) ::unlink(disk.file.c_str());
   if (!after) return tl::unexpected(after.error());
   return tl::unexpected(make_error(
       errc::conflict,
@@ -430,39 +430,39 @@ tl::expected<vm::snapshot_facts, error> jobs::copy_disks(job& j, const std::stri
 tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
   const auto& what = j.wanted.snapshot();
   const auto path = files_.temporary("job", id_text(j.wanted.id()));
-  auto facts = copy_disks(j, path);
-  if (!facts) return tl::unexpected(facts.error());
+  auto info = copy_disks(j, path);
+  if (!info) return tl::unexpected(info.error());
   checked done;
-  for (std::size_t i = 0; i < facts->disks.size() && facts->still; ++i) {
-    auto& disk = facts->disks[i];
+  for (std::size_t i = 0; i < info->disks.size() && info->still; ++i) {
+    auto& disk = info->disks[i];
     const auto from = std::exchange(disk.file, path + "-" + std::to_string(i));
     if (done && from.empty()) done = make_empty(disk.file, disk.bytes);
     if (done && !from.empty())
-      done = copy_file(from, disk.file, progress_of(j, pb::Task::COPYING, disk.bytes));
+      done = replica_file(from, disk.file, progress_of(j, pb::Task::COPYING, disk.bytes));
     if (done && size_of(disk.file) < disk.bytes &&
         ::truncate(disk.file.c_str(), static_cast<off_t>(disk.bytes)) != 0)
       done = tl::unexpected(system_error("cannot set the size of " + disk.file));
   }
-  facts->still.reset();
+  info->still.reset();
   pb::Image image;
   image.set_name(what.name());
   auto& source = *image.mutable_source();
   source.set_tenant(std::string{tenant_or_default(what.tenant())});
   source.set_vm(what.vm());
-  source.set_vm_id(facts->vm);
-  source.set_frozen(facts->frozen);
-  for (const auto& disk : facts->disks)
+  source.set_vm_id(info->vm);
+  source.set_frozen(info->frozen);
+  for (const auto& disk : info->disks)
     if (done) done = keep(j, disk, image);
-  if (done && facts->memory) done = keep_memory(j, *facts->memory, image);
+  if (done && info->memory) done = keep_memory(j, *info->memory, image);
   if (done) {
     if (what.name().empty()) return image;
     const auto own = files_.path_of(image.files(0).hash());
     image.set_firmware(vm::firmware_of(vm::head_of_disk(own, "raw")));
     return add(j, image);
   }
-  for (const auto& disk : facts->disks) ::unlink(disk.file.c_str());
-  if (facts->memory)
-    for (const auto* file : {&facts->memory->ram, &facts->memory->state}) ::unlink(file->c_str());
+  for (const auto& disk : info->disks) ::unlink(disk.file.c_str());
+  if (info->memory)
+    for (const auto* file : {&info->memory->ram, &info->memory->state}) ::unlink(file->c_str());
   for (const auto& file : image.files())
     if (store::is_of_backup(file.hash())) ::unlink(files_.path_of(file.hash()).c_str());
   return tl::unexpected(done.error());
@@ -514,7 +514,7 @@ checked jobs::keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) cons
 
 /// In the order of pb::Image.memory_files.
 checked jobs::keep_memory(job& j, const vm::saved_memory& memory, pb::Image& image) const {
-  *image.mutable_memory() = memory.facts;
+  *image.mutable_memory() = memory.info;
   for (const auto* path : {&memory.ram, &memory.state}) {
     const auto bytes = size_of(*path);
     const auto hash = hash_file(*path, progress_of(j, pb::Task::CHECKING, bytes));
@@ -537,11 +537,12 @@ checked jobs::bring(job& j, const std::string& path) const {
           make_error(errc::invalid_argument, what.path() + " is not an absolute path"));
     const auto size = size_of(what.path());
     return examine(what.path(), what.path())
-        .and_then([&](const image_facts&) {
+        .and_then([&](const image_info&) {
           return can_take(files_.directory(), what.path(), size, space_of(what.path()));
         })
-        .and_then(
-            [&] { return copy_file(what.path(), path, progress_of(j, pb::Task::COPYING, size)); });
+        .and_then([&] {
+          return replica_file(what.path(), path, progress_of(j, pb::Task::COPYING, size));
+        });
   }
   if (!is_url(what.url()) || what.hash().empty())
     return tl::unexpected(make_error(errc::invalid_argument,
@@ -588,10 +589,10 @@ checked jobs::take_in(job& j, const coming_file& from, pb::ImageFile& as) const 
   const auto size = size_of(from.path);
   if (size == 0)
     return tl::unexpected(make_error(errc::not_found, "no data was received from " + from.shown));
-  const auto facts = examine(from.path, from.shown);
-  if (!facts) return tl::unexpected(facts.error());
+  const auto info = examine(from.path, from.shown);
+  if (!info) return tl::unexpected(info.error());
   const auto progress = progress_of(j, pb::Task::CHECKING, size);
-  if (auto whole = check_whole(from.path, *facts, from.shown, [&] { return progress(0); }); !whole)
+  if (auto whole = check_whole(from.path, *info, from.shown, [&] { return progress(0); }); !whole)
     return whole;
   const auto hash = hash_file(from.path, progress);
   if (!hash) return tl::unexpected(hash.error());
@@ -606,8 +607,8 @@ checked jobs::take_in(job& j, const coming_file& from, pb::ImageFile& as) const 
                                      "the file is damaged, or is not the version that you expect"));
   as.set_hash(*hash);
   as.set_bytes(size);
-  as.set_disk_bytes(facts->disk_bytes);
-  as.set_format(facts->format);
+  as.set_disk_bytes(info->disk_bytes);
+  as.set_format(info->format);
   as.set_disk(from.disk);
   return {};
 }

@@ -37,7 +37,7 @@ using look_up_fn = std::function<void(const pb::Query&, std::function<void(const
 /// Who hears how far the copy of a disk of that size is.
 using progress_of_disk = std::function<progress_fn(std::uint64_t bytes)>;
 /// Copies the disks of a VM that is on no node into new files, named as snapshot_order::target.
-using copy_fn = std::function<tl::expected<vm::snapshot_facts, error>(
+using copy_fn = std::function<tl::expected<vm::snapshot_info, error>(
     const pb::Vm&, const std::string& target, const progress_of_disk&)>;
 
 /// Who has a job done and waits for it, in the place of a client.
@@ -61,12 +61,12 @@ class jobs {
     std::function<std::uint64_t()> cluster = {};              // its id
     std::function<void(const std::string& hash)> vouch = {};  // as sound_files::vouch
   };
-  /// `patience`: a client that has not asked for so long is gone.
-  jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds patience)
+  /// `timeout`: a client that has not asked for so long is gone.
+  jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds timeout)
       : files_(files),
         self_(self),
         others_(std::move(others)),
-        patience_(patience),
+        timeout_(timeout),
         board_(node_id{self}) {}
   ~jobs() { stop(); }
   jobs(const jobs&) = delete;
@@ -153,17 +153,17 @@ class jobs {
   [[nodiscard]] tl::expected<pb::Image, error> fetch_backup(job& j) const;
 
   /// Returns how much of the file is there.
-  [[nodiscard]] tl::expected<std::uint64_t, error> write_piece(const pb::Upload& piece) const;
+  [[nodiscard]] tl::expected<std::uint64_t, error> write_chunk(const pb::Upload& piece) const;
   [[nodiscard]] bool goes_on(const job& j) const;
   [[nodiscard]] error why_not(const job& j) const;
   [[nodiscard]] std::vector<coming_file> sources_of(const job& j) const;
   void run(job& j) const;
   [[nodiscard]] tl::expected<pb::Image, error> import(job& j) const;
-  [[nodiscard]] tl::expected<vm::snapshot_facts, error> order_snapshot(
+  [[nodiscard]] tl::expected<vm::snapshot_info, error> order_snapshot(
       job& j, const std::string& target) const;
   [[nodiscard]] tl::expected<pb::Vm, error> find_vm(const job& j) const;
-  [[nodiscard]] tl::expected<vm::snapshot_facts, error> copy_disks(job& j,
-                                                                   const std::string& target) const;
+  [[nodiscard]] tl::expected<vm::snapshot_info, error> copy_disks(job& j,
+                                                                  const std::string& target) const;
   [[nodiscard]] tl::expected<pb::Image, error> take_snapshot(job& j) const;
   [[nodiscard]] checked keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) const;
   [[nodiscard]] checked keep_memory(job& j, const vm::saved_memory& memory, pb::Image& image) const;
@@ -183,7 +183,7 @@ class jobs {
   const store& files_;
   const std::uint64_t self_;
   const helpers others_;
-  const std::chrono::milliseconds patience_;
+  const std::chrono::milliseconds timeout_;
   task_board board_;
   std::atomic<bool> stopping_{false};
   std::map<std::uint64_t, upload_task> uploads_;       // by the id of their job; as `all_`

@@ -18,12 +18,12 @@ bool may_work_later(errc code) noexcept {
          code == errc::connection_lost || code == errc::leadership_lost;
 }
 
-own_tasks::own_tasks(node_id self, std::uint64_t drawn, timing times)
+local_tasks::local_tasks(node_id self, std::uint64_t drawn, timing times)
     : self_(self), client_("tasks-" + std::to_string(drawn)), times_(times) {}
 
 // ---------------------------------------------------------------- who works
 
-std::uint64_t own_tasks::begin(pb::Task what, const pb::Who& who) {
+std::uint64_t local_tasks::begin(pb::Task what, const pb::Who& who) {
   const auto open = std::ranges::count_if(all_, [](const auto& w) { return !w.second.is_over; });
   if (static_cast<std::size_t>(open) >= open_max) return 0;
   auto& w = all_[++last_number_];
@@ -32,35 +32,35 @@ std::uint64_t own_tasks::begin(pb::Task what, const pb::Who& who) {
   return last_number_;
 }
 
-void own_tasks::progress(std::uint64_t number, const pb::Task::Progress& now) {
+void local_tasks::progress(std::uint64_t number, const pb::Task::Progress& now) {
   if (const auto it = all_.find(number); it != all_.end())
     *it->second.what.mutable_progress() = now;
 }
 
-void own_tasks::end(std::uint64_t number, const error& how) {
+void local_tasks::end(std::uint64_t number, const error& how) {
   if (const auto it = all_.find(number); it != all_.end() && !it->second.end) it->second.end = how;
 }
 
-void own_tasks::forget(std::uint64_t number) {
+void local_tasks::forget(std::uint64_t number) {
   if (const auto it = all_.find(number); it != all_.end()) it->second.is_forgotten = true;
 }
 
-own_tasks::standing own_tasks::standing_of(std::uint64_t number) const {
+local_tasks::standing local_tasks::standing_of(std::uint64_t number) const {
   const auto it = all_.find(number);
   return it == all_.end() ? standing{} : it->second.stands;
 }
 
 // ---------------------------------------------------------------- the cluster
 
-bool own_tasks::has_news(const work& w, std::uint64_t now_ns) const {
+bool local_tasks::has_updates(const work& w, std::uint64_t now_ns) const {
   const auto& now = w.what.progress();
   if (now_ns - w.said_ns < times_.pause_ns) return false;
   return now.step() != w.said.step() || tenths_of(now) != tenths_of(w.said) ||
          (now.done() != w.said.done() && now_ns - w.said_ns >= times_.slow_ns);
 }
 
-std::optional<pb::Command> own_tasks::next_word(work& w, std::uint64_t incarnation,
-                                                std::uint64_t now_ns) {
+std::optional<pb::Command> local_tasks::next_word(work& w, std::uint64_t incarnation,
+                                                  std::uint64_t now_ns) {
   if (!w.stands.is_known && !w.beginning) {
     auto& c = w.beginning.emplace();
     c.set_client(client_);
@@ -72,7 +72,7 @@ std::optional<pb::Command> own_tasks::next_word(work& w, std::uint64_t incarnati
     if (w.who.via() != 0) *c.mutable_who() = w.who;
   }
   if (!w.stands.is_known) return w.beginning;
-  if (!w.end && !has_news(w, now_ns)) return std::nullopt;
+  if (!w.end && !has_updates(w, now_ns)) return std::nullopt;
   pb::Command c;
   auto& say = *c.mutable_task_say();
   say.set_id(w.stands.id);
@@ -85,7 +85,7 @@ std::optional<pb::Command> own_tasks::next_word(work& w, std::uint64_t incarnati
   return c;
 }
 
-std::vector<own_tasks::word> own_tasks::due(std::uint64_t incarnation, std::uint64_t now_ns) {
+std::vector<local_tasks::word> local_tasks::due(std::uint64_t incarnation, std::uint64_t now_ns) {
   std::erase_if(all_, [](const auto& w) { return w.second.is_over && w.second.is_forgotten; });
   std::vector<word> out;
   for (auto& [number, w] : all_) {
@@ -99,7 +99,7 @@ std::vector<own_tasks::word> own_tasks::due(std::uint64_t incarnation, std::uint
 }
 
 /// Of an answer that stays the same however often it is asked for.
-void own_tasks::take_beginning(work& w, const pb::Answer& answer) {
+void local_tasks::take_beginning(work& w, const pb::Answer& answer) {
   const auto code = static_cast<errc>(answer.error());
   w.said = w.beginning->task_begin().task().progress();
   w.beginning.reset();
@@ -111,7 +111,7 @@ void own_tasks::take_beginning(work& w, const pb::Answer& answer) {
   w.is_over = w.stands.id == 0;
 }
 
-void own_tasks::answered(const word& said, const pb::Answer& answer, std::uint64_t now_ns) {
+void local_tasks::answered(const word& said, const pb::Answer& answer, std::uint64_t now_ns) {
   const auto it = all_.find(said.number);
   if (it == all_.end()) return;
   auto& w = it->second;
@@ -127,14 +127,14 @@ void own_tasks::answered(const word& said, const pb::Answer& answer, std::uint64
   }
 }
 
-bool own_tasks::is_curious() const {
+bool local_tasks::is_curious() const {
   return std::ranges::any_of(all_, [](const auto& each) {
     const work& w = each.second;
     return w.stands.id != 0 && !w.end && !w.is_over;
   });
 }
 
-void own_tasks::learn(log_index at, const pb::TaskItems& rows) {
+void local_tasks::learn(log_index at, const pb::TaskItems& rows) {
   for (auto& each : all_) {
     work& w = each.second;
     const auto id = w.stands.id;

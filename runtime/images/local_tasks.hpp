@@ -25,7 +25,7 @@ namespace blixard::images {
 /// that all its members know the request.
 [[nodiscard]] bool may_work_later(errc code) noexcept;
 
-class own_tasks {
+class local_tasks {
  public:
   /// Of which the cluster has not heard the end yet. More work is no task.
   static constexpr std::size_t open_max = 64;
@@ -47,7 +47,7 @@ class own_tasks {
   };
 
   /// `drawn`: no other process has that number.
-  own_tasks(node_id self, std::uint64_t drawn, timing times);
+  local_tasks(node_id self, std::uint64_t drawn, timing times);
 
   /// Returns its number here; 0: there are too many. `what`: as pb::TaskBegin has it.
   [[nodiscard]] std::uint64_t begin(pb::Task what, const pb::Who& who);
@@ -82,7 +82,7 @@ class own_tasks {
 
   [[nodiscard]] std::optional<pb::Command> next_word(work& w, std::uint64_t incarnation,
                                                      std::uint64_t now_ns);
-  [[nodiscard]] bool has_news(const work& w, std::uint64_t now_ns) const;
+  [[nodiscard]] bool has_updates(const work& w, std::uint64_t now_ns) const;
   static void take_beginning(work& w, const pb::Answer& answer);
 
   const node_id self_;

@@ -22,7 +22,7 @@
 namespace blixard::images {
 namespace {
 
-constexpr std::chrono::seconds base_patience{10};  // with an image that cannot be had
+constexpr std::chrono::seconds base_timeout{10};  // with an image that cannot be had
 constexpr std::chrono::milliseconds base_look_again{50};
 
 tl::unexpected<error> vm_error(errc code, const pb::Vm& vm, const std::string& what,
@@ -54,9 +54,8 @@ checked can_be_copied(const pb::Vm& vm, node_id here) {
 
 }  // namespace
 
-tl::expected<vm::snapshot_facts, error> stock::copy_unplaced(const pb::Vm& vm,
-                                                             const std::string& target,
-                                                             const progress_of_disk& progress) {
+tl::expected<vm::snapshot_info, error> image_store::copy_unplaced(
+    const pb::Vm& vm, const std::string& target, const progress_of_disk& progress) {
   if (auto can = can_be_copied(vm, settings_.self); !can) return tl::unexpected(can.error());
   const auto files = vm::files_of(vm, cluster_);
   if (const auto stamps = vm::check_stamps(vm, files, settings_.data_dir, settings_.self); !stamps)
@@ -65,15 +64,15 @@ tl::expected<vm::snapshot_facts, error> stock::copy_unplaced(const pb::Vm& vm,
   disks.insert(disks.begin(), {.id = files.own_disk,
                                .bytes = vm.spec().disk_bytes(),
                                .written = files.written != vm::vm_files::place::none});
-  vm::snapshot_facts facts{.vm = vm.id()};
+  vm::snapshot_info info{.vm = vm.id()};
   checked done;
   for (const auto& disk : disks) {
-    const auto copy = target + "-" + std::to_string(facts.disks.size());
+    const auto copy = target + "-" + std::to_string(info.disks.size());
     const auto file = settings_.data_dir + "/disks/" + disk.id + "/data";
     const auto base = std::ranges::find(files.bases, disk.id, &vm::disk_base::disk);
     std::error_code unknown;
     if (std::filesystem::exists(file, unknown))
-      done = copy_file(file, copy, progress(disk.bytes));
+      done = replica_file(file, copy, progress(disk.bytes));
     else if (disk.written)
       done = vm_error(errc::invalid_state, vm,
                       "has a disk whose file is missing on this node: " + file);
@@ -84,16 +83,16 @@ tl::expected<vm::snapshot_facts, error> stock::copy_unplaced(const pb::Vm& vm,
     const auto bytes = std::max(size_of(copy), disk.bytes);
     if (done && ::truncate(copy.c_str(), static_cast<off_t>(bytes)) != 0)
       done = tl::unexpected(system_error("cannot set the size of " + copy));
-    facts.disks.push_back({disk.name, bytes, copy});
+    info.disks.push_back({disk.name, bytes, copy});
     if (!done) break;
   }
-  if (done) return facts;
-  for (const auto& disk : facts.disks) ::unlink(disk.file.c_str());
+  if (done) return info;
+  for (const auto& disk : info.disks) ::unlink(disk.file.c_str());
   return tl::unexpected(done.error());
 }
 
-checked stock::copy_base(const pb::Vm& vm, const vm::disk_base& disk, const std::string& path,
-                         const progress_fn& progress) {
+checked image_store::copy_base(const pb::Vm& vm, const vm::disk_base& disk, const std::string& path,
+                               const progress_fn& progress) {
   const order wanted{{disk}, nullptr, clock::now()};
   for (; !store_.has(disk.hash); std::this_thread::sleep_for(base_look_again)) {
     const bool goes_on = progress(0);
@@ -105,7 +104,7 @@ checked stock::copy_base(const pb::Vm& vm, const vm::disk_base& disk, const std:
     const bool is_stuck = known == known_.end() || known->second.places.empty() ||
                           (fetch != wanted_.end() && !fetch->second.why.empty());
     const bool comes = fetch == wanted_.end() || fetch->second.running;
-    const bool gives_up = is_stuck && !comes && clock::now() - wanted.since > base_patience;
+    const bool gives_up = is_stuck && !comes && clock::now() - wanted.since > base_timeout;
     if (goes_on && !gives_up) continue;
     if (fetch != wanted_.end()) fetch->second.urgent = false;  // who else waits says so again
     if (gives_up) return vm_error(errc::unavailable, vm, how_far(wanted), "see `image list`");

@@ -37,18 +37,18 @@ void running_task::end(const error& how) const {
   board_->all.end(number_, how);
 }
 
-own_tasks::standing running_task::standing() const {
+local_tasks::standing running_task::standing() const {
   if (!board_) return {};
   const std::scoped_lock lock{board_->mutex};
   return board_->all.standing_of(number_);
 }
 
 task_board::task_board(node_id self)
-    : tasks_(std::make_shared<locked_tasks>(own_tasks{self, random_bits(), {}})) {}
+    : tasks_(std::make_shared<locked_tasks>(local_tasks{self, random_bits(), {}})) {}
 
 running_task task_board::begin(pb::Task what, const pb::Who& who) {
   if (!is_open_) return {};
-  const auto number = with([&](own_tasks& all) { return all.begin(std::move(what), who); });
+  const auto number = with([&](local_tasks& all) { return all.begin(std::move(what), who); });
   return number == 0 ? running_task{} : running_task{tasks_, number};
 }
 

@@ -1,5 +1,5 @@
 // Where the threads of a node enter their long work, so that the cluster shows it as tasks and can
-// cancel it: own_tasks behind a lock. The images actor carries the words both ways.
+// cancel it: local_tasks behind a lock. The images actor carries the words both ways.
 #pragma once
 
 #include <atomic>
@@ -13,10 +13,10 @@
 namespace blixard::images {
 
 struct locked_tasks {
-  explicit locked_tasks(own_tasks first) : all(std::move(first)) {}
+  explicit locked_tasks(local_tasks first) : all(std::move(first)) {}
 
   std::mutex mutex;  // protects `all`; held for a moment
-  own_tasks all;
+  local_tasks all;
 };
 
 /// One piece of work; any thread. If it is dropped before its end, it was given up.
@@ -35,7 +35,7 @@ class running_task {
   void give_up() const;
   /// The first end counts.
   void end(const error& how) const;
-  [[nodiscard]] own_tasks::standing standing() const;
+  [[nodiscard]] local_tasks::standing standing() const;
 
  private:
   std::shared_ptr<locked_tasks> board_;
@@ -48,10 +48,10 @@ class task_board {
 
   /// From now on the cluster knows tasks. Work that began before is none.
   void open() noexcept { is_open_ = true; }
-  /// As own_tasks::begin. Any thread.
+  /// As local_tasks::begin. Any thread.
   [[nodiscard]] running_task begin(pb::Task what, const pb::Who& who);
 
-  /// Calls `f(own_tasks&)` under the lock.
+  /// Calls `f(local_tasks&)` under the lock.
   template <class F>
   auto with(F&& f) {
     const std::scoped_lock lock{tasks_->mutex};

@@ -10,7 +10,7 @@ constexpr std::chrono::hours trusted_for{1};
 
 }  // namespace
 
-std::optional<sound_files::stamp> sound_files::stamp_of(const std::string& hash) const {
+std::optional<verified_files::stamp> verified_files::stamp_of(const std::string& hash) const {
   struct stat info {};
   if (::stat(files_.path_of(hash).c_str(), &info) != 0) return std::nullopt;
   return stamp{.inode = info.st_ino,
@@ -18,7 +18,7 @@ std::optional<sound_files::stamp> sound_files::stamp_of(const std::string& hash)
                .changed_ns = info.st_ctim.tv_sec * 1'000'000'000 + info.st_ctim.tv_nsec};
 }
 
-bool sound_files::is_known(const std::string& hash, const stamp& as) {
+bool verified_files::is_known(const std::string& hash, const stamp& as) {
   const std::scoped_lock lock{mutex_};
   const auto now = clock::now();
   std::erase_if(known_, [&](const auto& one) { return now - one.second.when > trusted_for; });
@@ -26,16 +26,16 @@ bool sound_files::is_known(const std::string& hash, const stamp& as) {
   return it != known_.end() && it->second.as == as;
 }
 
-void sound_files::remember(const std::string& hash, const stamp& as) {
+void verified_files::remember(const std::string& hash, const stamp& as) {
   const std::scoped_lock lock{mutex_};
   known_[hash] = {as, clock::now()};
 }
 
-void sound_files::vouch(const std::string& hash) {
+void verified_files::vouch(const std::string& hash) {
   if (const auto as = stamp_of(hash)) remember(hash, *as);
 }
 
-bool sound_files::take_turn(const std::string& hash) {
+bool verified_files::take_turn(const std::string& hash) {
   const std::scoped_lock lock{mutex_};
   const auto now = clock::now();
   const auto it = known_.find(hash);
@@ -44,7 +44,8 @@ bool sound_files::take_turn(const std::string& hash) {
   return true;
 }
 
-sound_files::verdict sound_files::check(const std::string& hash, const progress_fn& progress) {
+verified_files::verdict verified_files::check(const std::string& hash,
+                                              const progress_fn& progress) {
   if (const auto as = stamp_of(hash); as && is_known(hash, *as)) return verdict::sound;
   const std::scoped_lock lock{reading_};
   const auto as = stamp_of(hash);

@@ -16,11 +16,11 @@
 namespace blixard::images {
 
 /// Any thread.
-class sound_files {
+class verified_files {
  public:
   enum class verdict : std::uint8_t { sound, damaged, missing };
 
-  explicit sound_files(const store& files) : files_(files) {}
+  explicit verified_files(const store& files) : files_(files) {}
 
   /// It was hashed just now, on its way to its place.
   void vouch(const std::string& hash);

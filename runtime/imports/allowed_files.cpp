@@ -78,8 +78,9 @@ std::string shelf::path_of(std::string name) const {
        part != parts.rend() && !part->starts_with('.') && ends.size() < parts_max; ++part)
     ends.insert(ends.begin(), "/" + std::string{*part} + (ends.empty() ? "" : ends.front()));
   for (const auto& end : ends)
-    for (const auto& folder : named_)
-      if (auto path = folder + end; ::stat(path.c_str(), &info) == 0 && has_data(info)) return path;
+    for (const auto& directory : named_)
+      if (auto path = directory + end; ::stat(path.c_str(), &info) == 0 && has_data(info))
+        return path;
   const auto path = beside_ + last;
   return ::lstat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode) ? path : std::string{};
 }

@@ -13,7 +13,7 @@ namespace {
 
 using namespace std::string_view_literals;
 
-constexpr std::size_t folder_max_bytes = 256 * 1024;
+constexpr std::size_t directory_max_bytes = 256 * 1024;
 constexpr std::size_t systems_max = 32;
 constexpr std::size_t efi_partitions_max = 4;
 constexpr std::uint64_t fat_entry_bytes = 32;
@@ -48,15 +48,15 @@ std::vector<efi_loader> efi_partitions(const readable& disk) {
 
 struct fat_entry {
   std::string name;
-  bool is_folder = false;
+  bool is_directory = false;
   std::uint64_t cluster = 0;
 };
-using fat_folder = std::vector<fat_entry>;
+using fat_directory = std::vector<fat_entry>;
 
-const fat_entry* named_in(const fat_folder& folder, std::string_view name) {
+const fat_entry* named_in(const fat_directory& directory, std::string_view name) {
   const auto it =
-      std::ranges::find_if(folder, [&](const auto& e) { return lower(e.name) == name; });
-  return it == folder.end() ? nullptr : &*it;
+      std::ranges::find_if(directory, [&](const auto& e) { return lower(e.name) == name; });
+  return it == directory.end() ? nullptr : &*it;
 }
 
 /// FAT12, FAT16 or FAT32. One that is none has no files.
@@ -78,20 +78,22 @@ class fat {
     root_cluster_ = little(boot, 44, 4);
   }
 
-  [[nodiscard]] fat_folder root() const {
+  [[nodiscard]] fat_directory root() const {
     if (bits_ == 32) return from_cluster(root_cluster_);
-    return entries_in(disk_.read(root_, std::min<std::uint64_t>(data_ - root_, folder_max_bytes)));
+    return entries_in(
+        disk_.read(root_, std::min<std::uint64_t>(data_ - root_, directory_max_bytes)));
   }
   /// Of what is no folder: nothing.
-  [[nodiscard]] fat_folder open(const fat_entry* entry) const {
-    return entry != nullptr && entry->is_folder ? from_cluster(entry->cluster) : fat_folder{};
+  [[nodiscard]] fat_directory open(const fat_entry* entry) const {
+    return entry != nullptr && entry->is_directory ? from_cluster(entry->cluster) : fat_directory{};
   }
 
  private:
   /// A chain that goes round in a circle ends at the limit.
-  [[nodiscard]] fat_folder from_cluster(std::uint64_t cluster) const {
+  [[nodiscard]] fat_directory from_cluster(std::uint64_t cluster) const {
     std::string bytes;
-    for (std::uint64_t read = 0; read < folder_max_bytes && cluster >= 2 && cluster - 2 < clusters_;
+    for (std::uint64_t read = 0;
+         read < directory_max_bytes && cluster >= 2 && cluster - 2 < clusters_;
          read += cluster_bytes_) {
       bytes += disk_.read(data_ + (cluster - 2) * cluster_bytes_, cluster_bytes_);
       const auto next = little(disk_.read(table_ + cluster * bits_ / 8, 4), 0, 4);
@@ -102,11 +104,11 @@ class fat {
     return entries_in(bytes);
   }
 
-  [[nodiscard]] fat_folder entries_in(std::string_view bytes) const {
+  [[nodiscard]] fat_directory entries_in(std::string_view bytes) const {
     constexpr std::uint64_t part_of_name = 0x0F;
     constexpr std::uint64_t label = 0x08;
-    constexpr std::uint64_t folder = 0x10;
-    fat_folder out;
+    constexpr std::uint64_t directory = 0x10;
+    fat_directory out;
     std::string long_name;  // its parts stand before the entry, the last one first
     for (; bytes.size() >= fat_entry_bytes && bytes[0] != '\0';
          bytes.remove_prefix(fat_entry_bytes)) {
@@ -125,7 +127,7 @@ class fat {
       if (const auto suffix = trimmed(bytes.substr(8, 3)); name.empty())
         name = as_utf8(trimmed(bytes.substr(0, 8))) + (suffix.empty() ? "" : "." + as_utf8(suffix));
       const auto high = bits_ == 32 ? little(bytes, 20, 2) : 0;
-      out.push_back({std::move(name), (kind & folder) != 0, high << 16U | little(bytes, 26, 2)});
+      out.push_back({std::move(name), (kind & directory) != 0, high << 16U | little(bytes, 26, 2)});
     }
     return out;
   }
@@ -146,9 +148,9 @@ bool find_on(const fat& volume, efi_loader& out) {
   const auto root = volume.root();
   auto systems = volume.open(named_in(root, "efi"));
   systems.resize(std::min(systems.size(), systems_max));
-  const auto take = [&](const std::string& folder, const fat_entry* file, std::string title) {
-    if (file == nullptr || file->is_folder) return false;
-    out.path = "\\EFI\\" + folder + "\\" + file->name;
+  const auto take = [&](const std::string& directory, const fat_entry* file, std::string title) {
+    if (file == nullptr || file->is_directory) return false;
+    out.path = "\\EFI\\" + directory + "\\" + file->name;
     out.title = std::move(title);
     return true;
   };

@@ -21,7 +21,7 @@ namespace fs = std::filesystem;
 
 constexpr std::uint64_t variables_bytes = 540'672;  // of the OVMF that has 4 MiB
 constexpr std::uint64_t small_disk_max_bytes = 64 << 20U;
-constexpr std::size_t folder_entries_max = 10'000;
+constexpr std::size_t directory_entries_max = 10'000;
 
 error about(const stretch& file, error e) {
   e.message = file.name + " " + e.message;
@@ -36,7 +36,7 @@ std::string suffix_of(std::string_view name) {
   return lower(fs::path{base_name(name)}.extension().string());
 }
 std::string stem_of(std::string_view name) { return fs::path{base_name(name)}.stem().string(); }
-std::string folder_of(std::string_view path) {
+std::string directory_of(std::string_view path) {
   return std::string{path.substr(0, path.size() - fs::path{path}.filename().string().size())};
 }
 
@@ -140,7 +140,7 @@ class gatherer {
   /// A relative name counts from where that file was found.
   [[nodiscard]] tl::expected<stretch, error> named_by(const stretch& file,
                                                       const std::string& name) const {
-    auto near = files_.find({name.starts_with('/') ? name : folder_of(file.path) + name});
+    auto near = files_.find({name.starts_with('/') ? name : directory_of(file.path) + name});
     return near ? near : files_.find({name});
   }
 
@@ -275,23 +275,23 @@ tl::expected<source, error> in_ova(const stretch& archive) {
 }
 
 source of_disks(const std::vector<stretch>& files, const std::string& name,
-                const std::vector<std::string>& folders) {
+                const std::vector<std::string>& directories) {
   description vm{.kind = "disk", .name = as_utf8(name)};
   for (const auto& file : files) {
     const auto last = lower(file.path);
     const bool is_raw = last.ends_with(".raw") || last.ends_with("-flat.vmdk");
     vm.disks.push_back({.file = {.format = is_raw ? "raw" : last.ends_with(".vhd") ? "vhd" : ""}});
   }
-  const auto beside = folder_of(files.front().path);
-  return gatherer{std::move(vm), shelf{beside, folders}}.gather(files);
+  const auto beside = directory_of(files.front().path);
+  return gatherer{std::move(vm), shelf{beside, directories}}.gather(files);
 }
 
 /// Regular files, in the order of their names.
-std::vector<std::string> files_in(const fs::path& folder) {
+std::vector<std::string> files_in(const fs::path& directory) {
   std::vector<std::string> out;
   std::error_code failed;
-  for (fs::directory_iterator at{folder, failed}, end;
-       !failed && at != end && out.size() < folder_entries_max; at.increment(failed)) {
+  for (fs::directory_iterator at{directory, failed}, end;
+       !failed && at != end && out.size() < directory_entries_max; at.increment(failed)) {
     std::error_code ignored;
     if (fs::is_regular_file(at->symlink_status(ignored)) &&
         !at->path().filename().string().starts_with('.'))
@@ -327,7 +327,7 @@ void mind_snapshots(source& found, const std::string& disk) {
   const auto whole = part.empty() ? stem : stem.substr(0, stem.size() - part.size() - 1);
   if (part.size() == 4 && part != "flat")
     found.vm.stop(disk + " is only a part of a disk", "import " + whole + ".vmdk");
-  for (const auto& other : files_in(folder_of(disk).empty() ? "." : folder_of(disk))) {
+  for (const auto& other : files_in(directory_of(disk).empty() ? "." : directory_of(disk))) {
     const bool of_hyper_v =
         is_one_of(suffix_of(other), ".avhdx .avhd") && stem_of(other).starts_with(stem + "_");
     const auto number = suffix_of(disk) == ".vmdk" ? vmdk_part_of(other) : "";
@@ -338,12 +338,12 @@ void mind_snapshots(source& found, const std::string& disk) {
 }
 
 /// Hyper-V's descriptor is binary: of its export only the disks are read.
-tl::expected<source, error> in_folder(const std::string& folder,
-                                      const std::vector<std::string>& folders) {
-  const auto exported = fs::path{folder} / "Virtual Hard Disks";
+tl::expected<source, error> in_directory(const std::string& directory,
+                                         const std::vector<std::string>& directories) {
+  const auto exported = fs::path{directory} / "Virtual Hard Disks";
   std::vector<std::string> descriptors;
   std::vector<stretch> disks;
-  for (const auto& path : files_in(is_there(exported.string()) ? exported : fs::path{folder})) {
+  for (const auto& path : files_in(is_there(exported.string()) ? exported : fs::path{directory})) {
     const auto suffix = suffix_of(path);
     const bool describes = is_one_of(suffix, ".ovf .vmx .conf .xml");
     if (!describes && !is_one_of(suffix, ".ova .vhdx .vhd .vdi .qcow2 .vmdk .raw .img")) continue;
@@ -355,17 +355,17 @@ tl::expected<source, error> in_folder(const std::string& folder,
     else if (!describes)
       disks.push_back(*file);
   }
-  if (descriptors.size() == 1) return open_source(descriptors.front(), folders);
+  if (descriptors.size() == 1) return open_source(descriptors.front(), directories);
   if (!descriptors.empty())
-    return wrong(as_utf8(folder) + " has several VMs: " + as_utf8(base_name(descriptors[0])) +
+    return wrong(as_utf8(directory) + " has several VMs: " + as_utf8(base_name(descriptors[0])) +
                      ", " + as_utf8(base_name(descriptors[1])),
                  "name the file of one");
   if (disks.empty() || disks.size() > disks_max)
-    return wrong(as_utf8(folder) + " has no descriptor of a VM, and " +
+    return wrong(as_utf8(directory) + " has no descriptor of a VM, and " +
                      (disks.empty() ? "no disk" : "too many disks for one"),
                  "name the file to import");
   std::error_code ignored;
-  auto out = of_disks(disks, fs::canonical(folder, ignored).filename().string(), folders);
+  auto out = of_disks(disks, fs::canonical(directory, ignored).filename().string(), directories);
   for (const auto& disk : disks) mind_snapshots(out, disk.path);
   return out;
 }
@@ -379,25 +379,25 @@ std::uint64_t source_disk::bytes() const noexcept {
 }
 
 tl::expected<source, error> open_source(const std::string& path,
-                                        const std::vector<std::string>& folders) {
+                                        const std::vector<std::string>& directories) {
   std::error_code ignored;
-  for (const auto& folder : folders) {
-    if (!fs::is_directory(folder, ignored))
-      return wrong("--files: " + as_utf8(folder) + " is not a folder");
-    if (fs::equivalent(folder, "/", ignored))
+  for (const auto& directory : directories) {
+    if (!fs::is_directory(directory, ignored))
+      return wrong("--files: " + as_utf8(directory) + " is not a folder");
+    if (fs::equivalent(directory, "/", ignored))
       return wrong("--files: with / a descriptor could name any file of this machine",
                    "name the folders of its disks");
   }
-  if (fs::is_directory(path, ignored)) return in_folder(path, folders);
+  if (fs::is_directory(path, ignored)) return in_directory(path, directories);
   const auto file = whole_file(path);
   if (!file) return tl::unexpected(file.error());
   // A guest may have written anything into a disk.
   if (!is_one_of(suffix_of(path), ".raw .img .vmdk .qcow2 .vhd .vhdx .vdi")) {
     if (is_tar(open_stretch(*file))) return in_ova(*file);
     if (is_one_of(suffix_of(path), ".ovf .vmx .conf .xml") || starts_as_descriptor(*file))
-      return described_by(*file, shelf{folder_of(path), folders});
+      return described_by(*file, shelf{directory_of(path), directories});
   }
-  auto out = of_disks({*file}, stem_of(path), folders);
+  auto out = of_disks({*file}, stem_of(path), directories);
   mind_snapshots(out, path);
   return out;
 }

@@ -41,8 +41,9 @@ struct source {
   std::optional<source_disk> tpm;
 };
 
-/// `folders`: where else files may be (allowed_files.hpp). Errors: there is not even a description.
+/// `directories`: where else files may be (allowed_files.hpp). Errors: there is not even a
+/// description.
 [[nodiscard]] tl::expected<source, error> open_source(const std::string& path,
-                                                      const std::vector<std::string>& folders);
+                                                      const std::vector<std::string>& directories);
 
 }  // namespace blixard::imports

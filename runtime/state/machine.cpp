@@ -62,11 +62,11 @@ std::string answer_text(const pb::Answer& answer) {
 
 /// What is no part of the state, and of no answer that is remembered.
 void complete(const inventory& in, pb::Answer& answer) {
-  if (answer.has_vm() || answer.has_decision()) words::put_words(answer, names_of(in));
+  if (answer.has_vm() || answer.has_decision()) describe::put_words(answer, names_of(in));
   if (answer.error() != 0 && !answer.decision().fix().empty())
     answer.set_hint(answer.decision().fix());
   if (answer.has_nodes())
-    for (auto& node : *answer.mutable_nodes()->mutable_nodes()) name_troubles(node);
+    for (auto& node : *answer.mutable_nodes()->mutable_nodes()) name_problems(node);
   show_conditions({}, answer);
 }
 
@@ -125,7 +125,7 @@ void machine::tables::apply(const entry& e, applied_result& out) {
 }
 
 template <class Run>
-void machine::tables::execute_once(std::string_view client, std::uint64_t seq, std::uint64_t asker,
+void machine::tables::execute_once(std::string_view client, std::uint64_t seq, std::uint64_t caller,
                                    const entry& e, applied_result& out, Run&& run) {
   pb::Answer& answer = *out.answer;
   if (client.empty()) return run(answer);
@@ -133,22 +133,22 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
     return refuse(answer, errc::invalid_argument, "the client's name is longer than 255 bytes");
   if (seq == 0) return refuse(answer, errc::invalid_argument, "a client's sequence starts at 1");
   const auto command = level() == 0 ? 0 : fingerprint(e.data.text());
-  const auto known = sessions.look_up(client, seq, command, asker);
+  const auto known = sessions.look_up(client, seq, command, caller);
   switch (known.what) {
     case session_table::verdict::fresh:
       run(answer);
       if (level() < codes_level || answer.error() == 0)
         sessions.remember(client, seq, applied.value(), answer.SerializeAsString(), command, {},
-                          asker);
+                          caller);
       else
         sessions.remember(client, seq, applied.value(), without_words(answer), command,
-                          answer_text(answer), asker);
+                          answer_text(answer), caller);
       return;
     case session_table::verdict::repeated:
       CHECK(answer.ParseFromString(*known.answer));
       if (known.words) CHECK(answer.MergeFromString(*known.words));
       out.duplicate = true;
-      if (planted(rights_bug::event_for_repeat)) is_judged = !view_kv_put(e.data);
+      if (injected(access_bug::event_for_repeat)) is_judged = !view_kv_put(e.data);
       break;
     case session_table::verdict::another:
       refuse(answer, errc::conflict,
@@ -178,9 +178,9 @@ void machine::tables::execute(const entry& e, applied_result& out) {
     refuse(*out.answer, errc::internal, "the entry is not a command");
     return;
   }
-  if (level() < rights_level) scratch.clear_who();
-  if (planted(rights_bug::judged_before_repeat) && !scratch.who().name().empty() &&
-      rights_of(scratch.who()).somewhere() == pb::ROLE_NONE &&
+  if (level() < permissions_level) scratch.clear_who();
+  if (injected(access_bug::judged_before_repeat) && !scratch.who().name().empty() &&
+      permissions_of(scratch.who()).somewhere() == pb::ROLE_NONE &&
       sessions.look_up(scratch.client(), scratch.seq(), 0, 0).what != session_table::verdict::fresh)
     return dispatch(scratch, out);
   execute_once(scratch.client(), scratch.seq(), hash_of_name(scratch.who()), e, out,
@@ -192,11 +192,11 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
   const auto* rule = rule_of_command(static_cast<std::uint32_t>(c.op_case()));
   if (rule == nullptr || rule->level > level())
     return refuse(*out.answer, errc::internal, "the entry's command is not known to this version");
-  if (!planted(rights_bug::rights_of_last_asker) || who.name().empty() ||
+  if (!injected(access_bug::permissions_of_last_caller) || who.name().empty() ||
       who.name() != c.who().name())
-    of_asker = rights_of(c.who());
+    of_caller = permissions_of(c.who());
   who = c.who();
-  judge j{who, of_asker};
+  judge j{who, of_caller};
   rule->needs(*this, c, j);
   is_judged = true;
   lacked = j.lacks();
@@ -256,7 +256,7 @@ struct rule_book {
   std::array<const command_rule*, numbers> commands{};
   std::array<const query_rule*, numbers> queries{};
   std::array<const names_rule*, numbers> names{};
-  std::vector<decltype(noun::admits)> admits;
+  std::vector<decltype(rule_set::admits)> admits;
 
   rule_book() {
     const auto enter = [](auto& into, std::size_t number, const auto& rule) {
@@ -264,8 +264,8 @@ struct rule_book {
       CHECK(into[number] == nullptr);
       into[number] = &rule;
     };
-    const auto add = [&](const std::vector<const noun*>& nouns) {
-      for (const auto* n : nouns) {
+    const auto add = [&](const std::vector<const rule_set*>& rule_sets) {
+      for (const auto* n : rule_sets) {
         for (const auto& r : n->commands) enter(commands, static_cast<std::size_t>(r.field), r);
         if (n->admits != nullptr) admits.push_back(n->admits);
         for (const auto& r : n->queries) enter(queries, static_cast<std::size_t>(r.field), r);
@@ -273,7 +273,7 @@ struct rule_book {
       }
     };
     [&]<replicated_table... Tables>(std::type_identity<std::tuple<Tables...>>) {
-      (add(Tables::nouns()), ...);
+      (add(Tables::rule_sets()), ...);
     }
     (std::type_identity<all_tables>{});
   }
@@ -328,7 +328,7 @@ void machine::tables::whole_list(const pb::Query& query, pb::Answer& out) const 
 std::unique_ptr<listing> machine::tables::list(const pb::Query& query,
                                                const list_options& asked) const {
   auto options = asked;
-  options.of_asker = rights_of(query.who());
+  options.of_caller = permissions_of(query.who());
   if (!query.has_complete()) {
     const auto* rule = rule_of_query(static_cast<std::uint32_t>(query.q_case()));
     return rule == nullptr || rule->list == nullptr ? nullptr : rule->list(*this, query, options);
@@ -336,7 +336,7 @@ std::unique_ptr<listing> machine::tables::list(const pb::Query& query,
   const auto* rule = rule_of_names(static_cast<std::uint32_t>(query.complete().what()));
   // Of what a newer version knows there is nothing here.
   return rule == nullptr ? std::make_unique<name_listing>(std::string{})
-                         : rule->list(*this, query.complete().prefix(), options.of_asker);
+                         : rule->list(*this, query.complete().prefix(), options.of_caller);
 }
 
 // ---------------------------------------------------------------- machine
@@ -403,7 +403,7 @@ std::vector<std::shared_ptr<const pb::Vm>> machine::vms_after(vm_id after, std::
 }
 
 std::shared_ptr<const pb::NamedDisk> machine::disk(const std::string& key) const {
-  const auto* item = t_->vms_and_nodes.loose_disks().items().find(std::string_view{key});
+  const auto* item = t_->vms_and_nodes.detached_disks().items().find(std::string_view{key});
   return item == nullptr ? nullptr : item->message;
 }
 
@@ -411,7 +411,7 @@ std::vector<std::shared_ptr<const pb::NamedDisk>> machine::disks_after(const std
                                                                        std::size_t max) const {
   std::vector<std::shared_ptr<const pb::NamedDisk>> out;
   const std::string_view key{after};
-  t_->vms_and_nodes.loose_disks().items().for_each_from(key, [&](const disk_table::item& i) {
+  t_->vms_and_nodes.detached_disks().items().for_each_from(key, [&](const disk_table::item& i) {
     if (i.message->key() != key) out.push_back(i.message);
     return out.size() < max;
   });
@@ -420,7 +420,7 @@ std::vector<std::shared_ptr<const pb::NamedDisk>> machine::disks_after(const std
 
 std::vector<std::shared_ptr<const pb::Vm>> machine::pending_vms(const pb::Vm* after,
                                                                 std::size_t max) const {
-  const auto& pending = t_->vms_and_nodes.by<seat_index>().pending();
+  const auto& pending = t_->vms_and_nodes.by<slot_index>().pending();
   std::vector<vm_ptr> out;
   auto it = after == nullptr ? pending.begin() : pending.upper_bound(place_in_line::of(*after));
   for (; it != pending.end() && out.size() < max; ++it) out.push_back(t_->vms_and_nodes.vm(it->id));

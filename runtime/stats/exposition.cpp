@@ -8,23 +8,23 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 
-namespace blixard::figures {
+namespace blixard::stats {
 namespace {
 
 template <kind Kind>
 double measured(const measured_vm& m) {
-  if (!is_rate(Kind)) return now_of(m.figures, Kind);
-  for (const auto& one : m.figures.figures())
+  if (!is_rate(Kind)) return now_of(m.stats, Kind);
+  for (const auto& one : m.stats.figures())
     if (one.kind() == Kind && one.has_total()) return one.total();
   return unknown;
 }
 
 double is_running(const measured_vm& m) { return m.vm->phase() == pb::PHASE_RUNNING ? 1 : 0; }
-double vcpus_given(const measured_vm& m) { return m.figures.vcpus(); }
-double memory_given(const measured_vm& m) { return static_cast<double>(m.figures.memory_bytes()); }
+double vcpus_given(const measured_vm& m) { return m.stats.vcpus(); }
+double memory_given(const measured_vm& m) { return static_cast<double>(m.stats.memory_bytes()); }
 
 double disk_given(const measured_vm& m) {
-  return m.figures.disk_bytes() == 0 ? unknown : static_cast<double>(m.figures.disk_bytes());
+  return m.stats.disk_bytes() == 0 ? unknown : static_cast<double>(m.stats.disk_bytes());
 }
 
 double is_well(const measured_vm& m) {
@@ -122,16 +122,16 @@ std::string exposition_of(const std::vector<measured_vm>& vms) {
     add_head(out, family.name, family.help);
     for (const auto& m : vms)
       if (const auto value = family.value(m); is_known(value))
-        add_sample(out, family.name, m.figures, {}, value);
+        add_sample(out, family.name, m.stats, {}, value);
   }
   for (const auto& family : file_system_families) {
     add_head(out, family.name, family.help);
     for (const auto& m : vms)
-      for (const auto& one : m.figures.file_systems())
-        add_sample(out, family.name, m.figures, one.mount(),
+      for (const auto& one : m.stats.file_systems())
+        add_sample(out, family.name, m.stats, one.mount(),
                    static_cast<double>((one.*family.value)()));
   }
   return out;
 }
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

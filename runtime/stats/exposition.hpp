@@ -9,8 +9,8 @@
 
 #include "runtime/stats/recorder.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 
 [[nodiscard]] std::string exposition_of(const std::vector<measured_vm>& vms);
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace blixard::figures {
+namespace blixard::stats {
 namespace {
 
 constexpr float gap = std::numeric_limits<float>::quiet_NaN();
@@ -42,4 +42,4 @@ std::optional<pb::Figure::Series> history::series(kind k, moment now) const {
   return out;
 }
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

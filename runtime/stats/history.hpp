@@ -10,7 +10,7 @@
 
 #include "runtime/stats/values.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 
 struct moment {
   std::uint64_t steady_ms = 0;  // never goes back: steps are counted by it
@@ -45,4 +45,4 @@ class history {
   values counts_{};
 };
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

@@ -13,12 +13,12 @@
 
 #include "messages/unique_fd.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 namespace {
 
-using figure = pb::Figure;
+using statistic = pb::Figure;
 
-constexpr std::size_t piece_bytes = 4096;
+constexpr std::size_t chunk_bytes = 4096;
 constexpr std::size_t text_max_bytes = std::size_t{4} << 20U;  // some 30,000 links
 constexpr double stat_block_bytes = 512;
 
@@ -83,7 +83,7 @@ double stored_bytes(const std::vector<std::string>& files) {
 std::string_view kernel::text_of(const std::string& name) {
   const unique_fd file{::open((proc_ + "/" + name).c_str(), O_RDONLY | O_CLOEXEC)};
   for (std::size_t size = 0; file && size <= text_max_bytes;) {
-    if (buffer_.size() < size + piece_bytes) buffer_.resize(2 * (size + piece_bytes));
+    if (buffer_.size() < size + chunk_bytes) buffer_.resize(2 * (size + chunk_bytes));
     const auto got = ::read(file.get(), buffer_.data() + size, buffer_.size() - size);
     if (got < 0) break;
     if (got == 0) return {buffer_.data(), size};
@@ -96,7 +96,7 @@ values kernel::read(const source& vm) {
   values out = nothing_known;
   read_processes(vm, out);
   read_links(vm, out);
-  out[figure::DISK_STORED] = stored_bytes(vm.disks);
+  out[statistic::DISK_STORED] = stored_bytes(vm.disks);
   return out;
 }
 
@@ -111,23 +111,23 @@ void kernel::read_processes(const source& vm, values& out) {
   double read_bytes = 0;
   double written_bytes = 0;
   for (std::size_t i = 0; i < pids.size(); ++i) {
-    const auto folder = std::to_string(pids[i]);
-    const auto one = process_in(text_of(folder + "/stat"));
+    const auto directory = std::to_string(pids[i]);
+    const auto one = process_in(text_of(directory + "/stat"));
     if (i == 0 && (!one || one->start != static_cast<double>(vm.pid_start))) return;
     if (!one) continue;
     sum.ticks += one->ticks;
     sum.pages += one->pages;
     sum.threads += one->threads;
     if (sum.threads > threads_max) return;
-    const auto io = text_of(folder + "/io");
+    const auto io = text_of(directory + "/io");
     read_bytes += number_behind(io, "\nread_bytes:");
     written_bytes += number_behind(io, "\nwrite_bytes:");
     if (vm.ancestor != 0) add_children(pids[i], one->threads > 1, pids);
   }
-  out[figure::CPU] = seconds_of(sum.ticks);
-  out[figure::HOST_MEMORY] = sum.pages * static_cast<double>(::sysconf(_SC_PAGESIZE));
-  out[figure::DISK_READ] = read_bytes;
-  out[figure::DISK_WRITE] = written_bytes;
+  out[statistic::CPU] = seconds_of(sum.ticks);
+  out[statistic::HOST_MEMORY] = sum.pages * static_cast<double>(::sysconf(_SC_PAGESIZE));
+  out[statistic::DISK_READ] = read_bytes;
+  out[statistic::DISK_WRITE] = written_bytes;
 }
 
 /// A child is listed under the thread that has started it.
@@ -159,8 +159,8 @@ void kernel::read_links(const source& vm, values& out) {
     sum.received += found->second.received;
     sum.sent += found->second.sent;
   }
-  out[figure::NETWORK_IN] = sum.sent;
-  out[figure::NETWORK_OUT] = sum.received;
+  out[statistic::NETWORK_IN] = sum.sent;
+  out[statistic::NETWORK_OUT] = sum.received;
 }
 
 const kernel::links& kernel::links_in(const std::string& space) {
@@ -184,21 +184,21 @@ host_reading kernel::read_host(const std::string& data_dir) {
   out.cpus = static_cast<std::uint32_t>(std::max(0L, ::sysconf(_SC_NPROCESSORS_ONLN)));
   // "cpu", user, nice, system, idle, iowait, irq, softirq
   const auto ticks = first_numbers<8>(text_of("stat"));
-  out.used[figure::CPU] = seconds_of(ticks[1] + ticks[2] + ticks[3] + ticks[6] + ticks[7]);
+  out.used[statistic::CPU] = seconds_of(ticks[1] + ticks[2] + ticks[3] + ticks[6] + ticks[7]);
 
   const auto memory = text_of("meminfo");
   const auto total = 1024 * number_behind(memory, "MemTotal:");
-  out.used[figure::HOST_MEMORY] = total - 1024 * number_behind(memory, "MemAvailable:");
+  out.used[statistic::HOST_MEMORY] = total - 1024 * number_behind(memory, "MemAvailable:");
   if (is_known(total)) out.memory_bytes = static_cast<std::uint64_t>(total);
 
   struct statvfs disk {};
   if (::statvfs(data_dir.c_str(), &disk) != 0 || disk.f_blocks == 0) return out;
   const auto used = (disk.f_blocks - disk.f_bfree) * disk.f_frsize;
   out.disk_bytes = used + disk.f_bavail * disk.f_frsize;  // as df(1) counts
-  out.used[figure::DISK_STORED] = static_cast<double>(used);
-  out.used[figure::DISK_FULL] =
+  out.used[statistic::DISK_STORED] = static_cast<double>(used);
+  out.used[statistic::DISK_FULL] =
       100 * static_cast<double>(used) / static_cast<double>(out.disk_bytes);
   return out;
 }
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

@@ -12,7 +12,7 @@
 
 #include "runtime/stats/values.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 
 /// Where the counters of one run of a VM are.
 struct source {
@@ -67,4 +67,4 @@ class kernel {
   std::map<std::string, links> spaces_;
 };
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

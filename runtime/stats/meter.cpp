@@ -1,6 +1,6 @@
 #include "runtime/stats/meter.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 
 void meter::take(const values& reading, std::uint64_t now_ms) noexcept {
   const double seconds = static_cast<double>(now_ms - last_ms_) / 1000;
@@ -17,4 +17,4 @@ void meter::take(const values& reading, std::uint64_t now_ms) noexcept {
   last_ms_ = now_ms;
 }
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

@@ -8,7 +8,7 @@
 
 #include "runtime/stats/values.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 
 class meter {
  public:
@@ -29,4 +29,4 @@ class meter {
   std::uint64_t last_ms_ = 0;
 };
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

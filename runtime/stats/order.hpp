@@ -8,7 +8,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/stats/values.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 
 /// The heavier one comes first; what is not known weighs less than nothing.
 template <class Subject>
@@ -40,4 +40,4 @@ inline void keep_top(pb::TopItems& items, pb::Top::Order order, std::size_t limi
   items.set_truncated(true);
 }
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

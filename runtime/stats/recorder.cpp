@@ -13,10 +13,10 @@
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/stats/order.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 namespace {
 
-using figure_list = google::protobuf::RepeatedPtrField<pb::Figure>;
+using stat_list = google::protobuf::RepeatedPtrField<pb::Figure>;
 
 pb::VmFigures head_of(const pb::Vm& vm) {
   const auto& has = vm.has_runs_as() ? vm.runs_as() : vm.spec();
@@ -30,7 +30,7 @@ pb::VmFigures head_of(const pb::Vm& vm) {
   return out;
 }
 
-void add_figures(const values& now, const values& totals, figure_list& to) {
+void add_figures(const values& now, const values& totals, stat_list& to) {
   for (std::size_t k = 0; k < kind_count; ++k) {
     if (!is_known(now[k]) && !is_known(totals[k])) continue;
     auto& one = *to.Add();
@@ -158,7 +158,7 @@ bool recorder::is_fresh(moment now) const noexcept {
   return now.steady_ms < measured_ms_ + fresh_for_turns * measure_every_ms;
 }
 
-pb::VmFigures recorder::figures_of(const record& r, moment now) const {
+pb::VmFigures recorder::stats_of(const record& r, moment now) const {
   auto out = head_of(*r.vm);
   if (!r.where || !is_fresh(now)) return out;
   add_figures(r.used.now(), r.used.totals(), *out.mutable_figures());
@@ -166,7 +166,7 @@ pb::VmFigures recorder::figures_of(const record& r, moment now) const {
   return out;
 }
 
-pb::NodeFigures recorder::figures_of_host(moment now) const {
+pb::NodeFigures recorder::host_stats(moment now) const {
   pb::NodeFigures out;
   out.set_cpus(host_.cpus);
   out.set_memory_bytes(host_.memory_bytes);
@@ -188,12 +188,12 @@ pb::TopItems recorder::top(const pb::Top& wanted, const std::function<bool(std::
   pb::TopItems out;
   {
     const std::scoped_lock hold{mutex_};
-    *out.add_nodes() = figures_of_host(now);
+    *out.add_nodes() = host_stats(now);
     if (wanted.limit() == 0) return out;
     for (const auto& [id, r] : vms_) {
       const auto& tenant = r.vm->spec().tenant();
       if (r.where && (wanted.tenant().empty() || wanted.tenant() == tenant) && sees(tenant))
-        *out.add_vms() = figures_of(r, now);
+        *out.add_vms() = stats_of(r, now);
     }
   }
   keep_top(out, wanted.order(), std::min<std::size_t>(wanted.limit(), limits::list_max_items));
@@ -205,8 +205,8 @@ pb::VmFigures recorder::of(const pb::Vm& vm, moment now) const {
   const std::scoped_lock hold{mutex_};
   const auto it = vms_.find(vm_id{vm.id()});
   if (it == vms_.end()) return head_of(vm);
-  auto out = figures_of(it->second, now);
-  figure_list with_past;
+  auto out = stats_of(it->second, now);
+  stat_list with_past;
   for (std::size_t k = 0; k < kind_count; ++k) {
     pb::Figure one;
     one.set_kind(static_cast<kind>(k));
@@ -223,8 +223,8 @@ std::vector<measured_vm> recorder::all(moment now) const {
   const std::scoped_lock hold{mutex_};
   std::vector<measured_vm> out;
   out.reserve(vms_.size());
-  for (const auto& [id, r] : vms_) out.push_back({r.vm, figures_of(r, now)});
+  for (const auto& [id, r] : vms_) out.push_back({r.vm, stats_of(r, now)});
   return out;
 }
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

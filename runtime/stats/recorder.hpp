@@ -29,7 +29,7 @@ namespace blixard::pb {
 class Vm;
 }
 
-namespace blixard::figures {
+namespace blixard::stats {
 
 inline constexpr std::uint64_t measure_every_ms = 5'000;
 /// Guests are asked less often: each question wakes QEMU and the guest, for half a millisecond.
@@ -44,7 +44,7 @@ inline constexpr std::uint64_t fresh_for_turns = 3;
 /// A VM of this node as the cluster knows it, and what it uses now.
 struct measured_vm {
   std::shared_ptr<const pb::Vm> vm;
-  pb::VmFigures figures;
+  pb::VmFigures stats;
 };
 
 class recorder {
@@ -90,8 +90,8 @@ class recorder {
   void run();
   static void take(record& r, values reading, std::uint64_t now_ms);
   [[nodiscard]] bool is_fresh(moment now) const noexcept;
-  [[nodiscard]] pb::VmFigures figures_of(const record& r, moment now) const;
-  [[nodiscard]] pb::NodeFigures figures_of_host(moment now) const;
+  [[nodiscard]] pb::VmFigures stats_of(const record& r, moment now) const;
+  [[nodiscard]] pb::NodeFigures host_stats(moment now) const;
 
   const std::string data_dir_;
   const std::string proc_;
@@ -106,4 +106,4 @@ class recorder {
   std::thread thread_;
 };
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

@@ -11,7 +11,7 @@
 
 #include "messages/schema/stats.pb.h"
 
-namespace blixard::figures {
+namespace blixard::stats {
 
 using kind = pb::Figure::Kind;
 inline constexpr std::size_t kind_count = pb::Figure::Kind_ARRAYSIZE;
@@ -40,8 +40,8 @@ inline constexpr values nothing_known = [] {
 /// What an answer says of now. `Subject`: pb::VmFigures or pb::NodeFigures.
 template <class Subject>
 [[nodiscard]] double now_of(const Subject& subject, kind k) noexcept {
-  for (const auto& figure : subject.figures())
-    if (figure.kind() == k && figure.has_now()) return figure.now();
+  for (const auto& statistic : subject.figures())
+    if (statistic.kind() == k && statistic.has_now()) return statistic.now();
   return unknown;
 }
 
@@ -52,4 +52,4 @@ template <class Subject>
   return is_known(inside) ? inside : now_of(subject, pb::Figure::HOST_MEMORY);
 }
 
-}  // namespace blixard::figures
+}  // namespace blixard::stats

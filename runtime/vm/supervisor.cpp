@@ -55,10 +55,10 @@ class supervisor::impl final : public vm_environment {
   void stop();
   /// Runs `work` on the loop's thread.
   void post(std::function<void(impl&, std::uint64_t now_ms)> work);
-  void set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where,
+  void set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
                    std::uint64_t now_ms);
   void forget(std::uint64_t id, std::uint64_t now_ms);
-  void expect(std::uint64_t id, std::shared_ptr<const pb::Vm> vm, copies::node_addresses where,
+  void expect(std::uint64_t id, std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
               std::uint64_t now_ms);
   void take_question(const memory_question& asked, std::uint64_t now_ms);
   void retain(const placements& own, bool may_be_elsewhere, std::uint64_t now_ms);
@@ -75,7 +75,7 @@ class supervisor::impl final : public vm_environment {
   // vm_environment
   void watch(std::uint64_t vm, fd_role role, int fd) override;
   void report(const pb::VmReport_One& report) override;
-  void wish(std::uint64_t vm, const copies::wish& w) override {
+  void wish(std::uint64_t vm, const replication::wish& w) override {
     if (options_.on_wish) options_.on_wish(vm_id{vm}, w);
   }
   void claim_disks(std::uint64_t vm, std::vector<std::string> disks) override;
@@ -118,7 +118,7 @@ class supervisor::impl final : public vm_environment {
   std::map<std::uint64_t, std::uint32_t> priorities_;  // of those, as far as the cluster has said
   struct coming_vm {
     std::shared_ptr<const pb::Vm> vm;
-    copies::node_addresses where;
+    replication::node_addresses where;
   };
   std::map<std::uint64_t, coming_vm> coming_;  // other nodes' VMs; an entry is made with the offer
 
@@ -262,8 +262,8 @@ void supervisor::impl::look_for_strangers() {
     cleared_.store(retained_, std::memory_order_release);
 }
 
-void supervisor::impl::set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where,
-                                   std::uint64_t now_ms) {
+void supervisor::impl::set_desired(std::shared_ptr<const pb::Vm> vm,
+                                   replication::node_addresses where, std::uint64_t now_ms) {
   const std::uint64_t id = vm->id();
   priorities_[id] = vm->spec().priority();
   coming_.erase(id);
@@ -279,7 +279,7 @@ void supervisor::impl::forget(std::uint64_t id, std::uint64_t now_ms) {
 }
 
 void supervisor::impl::expect(std::uint64_t id, std::shared_ptr<const pb::Vm> vm,
-                              copies::node_addresses where, std::uint64_t now_ms) {
+                              replication::node_addresses where, std::uint64_t now_ms) {
   const auto found = entries_.find(id);
   if (found != entries_.end() && found->second->is_only_expected())
     vm ? found->second->expect(vm, where, now_ms) : found->second->forget(now_ms);
@@ -299,7 +299,7 @@ void supervisor::impl::take_question(const memory_question& asked, std::uint64_t
       may_ask(asked.from, *question, coming == coming_.end() ? nullptr : coming->second.vm.get());
   if (!allowed) return no(allowed.error());
   sweep();
-  if (!entries_.contains(id) && question->what == move_question::kind::offer)
+  if (!entries_.contains(id) && question->what == migration_request::kind::offer)
     entries_[id] = std::make_unique<vm_entry>(*this, screens_, id, store_.directory_of(vm_id{id}));
   const auto entry = entries_.find(id);
   if (entry == entries_.end()) return no(make_error(errc::not_found, "it has no such memory"));
@@ -392,11 +392,12 @@ void supervisor::impl::claim_disks(std::uint64_t vm, std::vector<std::string> di
 }
 
 void supervisor::impl::make_disks(std::uint64_t vm, std::vector<disk_base> disks) {
-  const auto tell = [this, vm, of_media = disks.front().format == medium_format](disks_made news) {
-    news.of_media = of_media;
-    post([vm, news = std::move(news)](impl& self, std::uint64_t now_ms) {
+  const auto tell = [this, vm,
+                     of_media = disks.front().format == medium_format](disks_made updates) {
+    updates.of_media = of_media;
+    post([vm, updates = std::move(updates)](impl& self, std::uint64_t now_ms) {
       if (const auto it = self.entries_.find(vm); it != self.entries_.end())
-        it->second->disks_are(news, now_ms);
+        it->second->disks_are(updates, now_ms);
     });
   };
   if (options_.make_disks) return options_.make_disks(std::move(disks), tell);
@@ -444,7 +445,7 @@ void supervisor::report_host_stop() {
   impl_->post([](impl& self, std::uint64_t now_ms) { self.report_host_stop(now_ms); });
 }
 
-void supervisor::set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where) {
+void supervisor::set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where) {
   CHECK(vm != nullptr);
   CHECK_NE(vm->id(), 0U);
   impl_->post(
@@ -457,7 +458,8 @@ void supervisor::forget(vm_id id) {
   impl_->post([id](impl& self, std::uint64_t now_ms) { self.forget(id.value(), now_ms); });
 }
 
-void supervisor::expect(vm_id id, std::shared_ptr<const pb::Vm> vm, copies::node_addresses where) {
+void supervisor::expect(vm_id id, std::shared_ptr<const pb::Vm> vm,
+                        replication::node_addresses where) {
   impl_->post(
       [id, coming = std::move(vm), nodes = std::move(where)](impl& self, std::uint64_t now_ms) {
         self.expect(id.value(), coming, nodes, now_ms);

@@ -54,13 +54,13 @@ class supervisor {
   /// What the cluster wants of a VM that is assigned to this node. An older generation than the
   /// last is ignored. Returns at once; what follows comes as reports. Any thread.
   /// `where`: addresses of the nodes that have copies of its disks.
-  void set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where = {});
+  void set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where = {});
   /// The VM is not this node's any more: it is killed and `gone` reported; its files stay. Any
   /// thread.
   void forget(vm_id id);
   /// The VM is another node's, and is to come here with its memory; null: no more, and what has
   /// come of it ends. Any thread.
-  void expect(vm_id id, std::shared_ptr<const pb::Vm> vm, copies::node_addresses where = {});
+  void expect(vm_id id, std::shared_ptr<const pb::Vm> vm, replication::node_addresses where = {});
   /// What the node of such a VM asks. Returns at once. Any thread.
   void take_question(memory_question question);
   /// The VMs that this node has, each with its pb::Vm.placed_index.

@@ -49,12 +49,12 @@ void vm_entry::adopt(std::uint64_t now_ms) {
   vm_.adopting = true;
   vm_.environment.count(vm_environment::happening::adopted);
   // Not taken for running before its guard (and QEMU) have said so themselves.
-  vm_.life.adopt({condition::starting, vm_.plan.restarts, vm_.plan.failures}, vm_.now_ms);
+  vm_.incarnation.adopt({condition::starting, vm_.plan.restarts, vm_.plan.failures}, vm_.now_ms);
   guard_.adopt();
   clock_.run(!vm_.state.frozen, real_ms_);
 }
 
-void vm_entry::set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where,
+void vm_entry::set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
                            std::uint64_t now_ms) {
   begin(now_ms);
   if (vm_.wanted && vm->generation() < vm_.wanted->generation()) return;
@@ -67,29 +67,30 @@ void vm_entry::set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addres
   const auto end = is_new ? meet(*vm_.wanted) : std::nullopt;
   // It has been handed over, and is back.
   if (vm_.state.is_leaving && vm_.plan.placed != vm_.wanted->placed_index())
-    vm_.life.replace(vm_.now_ms);
+    vm_.incarnation.replace(vm_.now_ms);
   learn_place();
   guard_.tell_decision();
   ask_for_lease();
   // What follows from an end that nobody saw is what would have followed then.
-  if (end) vm_.life.adopt({condition::running, vm_.plan.restarts, vm_.plan.failures}, vm_.now_ms);
-  vm_.life.desire(desired_of(*vm_.wanted), vm_.now_ms);
+  if (end)
+    vm_.incarnation.adopt({condition::running, vm_.plan.restarts, vm_.plan.failures}, vm_.now_ms);
+  vm_.incarnation.desire(desired_of(*vm_.wanted), vm_.now_ms);
   if (end) {
-    (void)vm_.life.take_actions();
-    vm_.life.exited(*end, vm_.now_ms);
+    (void)vm_.incarnation.take_actions();
+    vm_.incarnation.exited(*end, vm_.now_ms);
   }
   pump();
 }
 
-void vm_entry::learn(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where) {
+void vm_entry::learn(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where) {
   vm_.where = std::move(where);
   vm_.files = files_of(*vm, vm_.environment.cluster());
   vm_.environment.store().hold(vm_id{vm_.id}, &vm_.files);
-  if (vm_.is_arriving) vm_.facts = vm_.environment.store().facts_of(vm_.files);
+  if (vm_.is_arriving) vm_.info = vm_.environment.store().info_of(vm_.files);
   vm_.wanted = std::move(vm);
 }
 
-void vm_entry::expect(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where,
+void vm_entry::expect(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
                       std::uint64_t now_ms) {
   begin(now_ms);
   learn(std::move(vm), std::move(where));
@@ -97,8 +98,8 @@ void vm_entry::expect(std::shared_ptr<const pb::Vm> vm, copies::node_addresses w
   pump();
 }
 
-void vm_entry::take_question(const move_question& question, vm_arrival::answerer answer,
-                             std::uint64_t now_ms) {
+void vm_entry::take_question(const migration_request& question,
+                             migration_target_hook::responder answer, std::uint64_t now_ms) {
   begin(now_ms);
   arrival_.take(question, std::move(answer));
   pump();
@@ -136,8 +137,8 @@ void vm_entry::judge(std::uint64_t placed, std::uint64_t now_ms) {
   vm_.log(
       "warn",
       "it was assigned to another node in the meantime: stopping what remains of it on this node");
-  if (vm_.life.now() == condition::stopping) guard_.kill();
-  vm_.life.replace(vm_.now_ms);
+  if (vm_.incarnation.now() == condition::stopping) guard_.kill();
+  vm_.incarnation.replace(vm_.now_ms);
   pump();
 }
 
@@ -147,18 +148,18 @@ std::optional<exit_info> vm_entry::meet(const pb::Vm& vm) {
   auto& store = vm_.environment.store();
   if (store.is_taken(vm_.files)) {
     // A restored cluster counts again: this number was another VM's.
-    vm_.life.replace(vm_.now_ms);
+    vm_.incarnation.replace(vm_.now_ms);
     return std::nullopt;
   }
   if (auto adopted = store.adopt(vm_.files); !adopted) vm_.log("warn", adopted.error().message);
-  vm_.facts = store.facts_of(vm_.files);
-  const bool lives = vm_.life.now() != condition::absent;  // then its plan is known
+  vm_.info = store.info_of(vm_.files);
+  const bool lives = vm_.incarnation.now() != condition::absent;  // then its plan is known
   if (!lives) {
     auto plan = read_plan(vm_.directory);
     if (!plan) return std::nullopt;
     vm_.plan = std::move(*plan);
   }
-  if (!vm_.facts.opened) recall_disks(vm_.facts, vm_.plan, vm);
+  if (!vm_.info.opened) recall_disks(vm_.info, vm_.plan, vm);
   if (lives) return std::nullopt;
   const auto state = read_state(vm_.directory);
   if (!end_counts(vm_.plan, state ? &*state : nullptr, vm)) return std::nullopt;
@@ -177,9 +178,9 @@ void vm_entry::claimed(const std::vector<std::string>& disks, claimed_disks lock
   pump();
 }
 
-void vm_entry::disks_are(const disks_made& news, std::uint64_t now_ms) {
+void vm_entry::disks_are(const disks_made& updates, std::uint64_t now_ms) {
   begin(now_ms);
-  news.of_media ? devices_.media_are(news) : start_.disks_are(news);
+  updates.of_media ? devices_.media_are(updates) : start_.disks_are(updates);
   pump();
 }
 
@@ -210,11 +211,11 @@ void vm_entry::forget(std::uint64_t now_ms) {
     return arrival_.give_up("it is not to come here any more");
   }
   desired_state d;
-  if (vm_.life.has_desire()) d = vm_.life.wish();
+  if (vm_.incarnation.has_desire()) d = vm_.incarnation.wish();
   d.state = want::elsewhere;
   d.force = true;
   stranger_ = true;
-  vm_.life.desire(d, vm_.now_ms);
+  vm_.incarnation.desire(d, vm_.now_ms);
   pump();
 }
 
@@ -236,12 +237,12 @@ void vm_entry::on_event(fd_role role, std::uint64_t now_ms) {
 void vm_entry::on_time(std::uint64_t now_ms) {
   begin(now_ms);
   for (auto* part : vm_.parts) part->on_time();
-  vm_.life.tick(vm_.now_ms);
+  vm_.incarnation.tick(vm_.now_ms);
   pump();
 }
 
 std::optional<std::uint64_t> vm_entry::deadline() const {
-  auto result = vm_.life.has_desire() ? vm_.life.deadline() : std::nullopt;
+  auto result = vm_.incarnation.has_desire() ? vm_.incarnation.deadline() : std::nullopt;
   for (const auto* part : vm_.parts) result = soonest({result, part->deadline()});
   return clock_.when(result);
 }
@@ -250,16 +251,17 @@ std::optional<std::uint64_t> vm_entry::deadline() const {
 
 void vm_entry::ask_for_lease() {
   if (vm_.environment.options().use_lease)
-    vm_.life.lease(vm_.environment.lease_is_valid(), vm_.now_ms);
+    vm_.incarnation.lease(vm_.environment.lease_is_valid(), vm_.now_ms);
 }
 
 void vm_entry::pump() {
   ask_for_lease();
-  for (auto actions = vm_.life.take_actions(); !actions.empty(); actions = vm_.life.take_actions())
+  for (auto actions = vm_.incarnation.take_actions(); !actions.empty();
+       actions = vm_.incarnation.take_actions())
     for (const action a : actions) carry_out(a);
-  for (; crashes_seen_ < vm_.life.crashes(); ++crashes_seen_) {
+  for (; crashes_seen_ < vm_.incarnation.crashes(); ++crashes_seen_) {
     vm_.environment.count(vm_environment::happening::crash);
-    vm_.log("warn", vm_.life.reason());
+    vm_.log("warn", vm_.incarnation.reason());
   }
   for (auto* part : vm_.parts) part->settle();
   stranger_ = stranger_ && (vm_.lives() || vm_.is_arriving);
@@ -312,7 +314,7 @@ void vm_entry::pause_or_resume(bool pause) {
 
 void vm_entry::kill() {
   if (!start_.cancel()) return guard_.kill();
-  vm_.life.exited({ended_by::command, {}, {}, false}, vm_.now_ms);
+  vm_.incarnation.exited({ended_by::command, {}, {}, false}, vm_.now_ms);
 }
 
 void vm_entry::remove() {

@@ -46,17 +46,20 @@ class vm_entry {
 
   /// Takes over what an earlier supervisor has left running.
   void adopt(std::uint64_t now_ms);
-  void set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where,
+  void set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
                    std::uint64_t now_ms);
   /// The VM is another node's, and is to come with its memory. Precondition: is_only_expected().
-  void expect(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where, std::uint64_t now_ms);
+  void expect(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
+              std::uint64_t now_ms);
   /// What its node asks, after expect(). Ends in `answer`.
-  void take_question(const move_question& question, vm_arrival::answerer answer,
+  void take_question(const migration_request& question, migration_target_hook::responder answer,
                      std::uint64_t now_ms);
   /// The cluster's state is another one, and may not expect it.
   void doubt(std::uint64_t now_ms);
   /// Nothing of it has run here: the entry is new, or its guest is on its way.
-  [[nodiscard]] bool is_only_expected() const { return !vm_.life.has_desire() && !vm_.lives(); }
+  [[nodiscard]] bool is_only_expected() const {
+    return !vm_.incarnation.has_desire() && !vm_.lives();
+  }
   /// Its guest cannot run before the cluster gives the VM to this node.
   [[nodiscard]] bool is_on_its_way() const {
     return vm_.is_arriving && vm_.plan.generation == vm_.plan.arrives_as;
@@ -74,7 +77,7 @@ class vm_entry {
            vm_.files.name == name;
   }
   /// News of the disks that are made of images for this VM.
-  void disks_are(const disks_made& news, std::uint64_t now_ms);
+  void disks_are(const disks_made& updates, std::uint64_t now_ms);
   void forget(std::uint64_t now_ms);
   /// The node's lease had ended, and it has the VM by the entry `placed`: what lives of it from
   /// another stay ends, since the VM may have run elsewhere since.
@@ -88,17 +91,17 @@ class vm_entry {
 
   /// When on_time() is needed at the latest.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
-  [[nodiscard]] bool waits_for_lease() const { return vm_.life.waits_for_lease(); }
+  [[nodiscard]] bool waits_for_lease() const { return vm_.incarnation.waits_for_lease(); }
   /// Nothing is left of it, and that is reported.
   [[nodiscard]] bool is_gone() const {
-    return vm_.life.now() == condition::gone ||
+    return vm_.incarnation.now() == condition::gone ||
            (is_only_expected() && arrival_.has_come_to_nothing());
   }
 
  private:
   void begin(std::uint64_t now_ms);
   [[nodiscard]] std::optional<exit_info> meet(const pb::Vm& vm);
-  void learn(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where);
+  void learn(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where);
   void learn_place();
   void ask_for_lease();
   void pump();
@@ -115,30 +118,31 @@ class vm_entry {
   std::uint64_t real_ms_ = 0;
   bool stranger_ = false;
   // In this order they hear of each moment; a part may use those above it.
-  guard_line guard_{vm_};
-  qemu_line qemu_{vm_, guard_};
-  agent_line agent_{vm_, qemu_};
-  vm_arrival arrival_{vm_, guard_, qemu_};
-  move_aftermath aftermath_{vm_, guard_, qemu_, agent_};
-  vm_warm warm_{vm_, guard_, qemu_, agent_};
-  memory_snapshot memory_{vm_, guard_, qemu_, agent_};
-  vm_snapshots snapshots_{vm_, qemu_, agent_, memory_};
-  vm_figures figures_{vm_, qemu_, agent_};
-  vm_suspension suspension_{vm_, guard_, [this] { return is_being_changed(); }};
-  live_devices devices_{vm_, qemu_};
+  guard_hook guard_{vm_};
+  qemu_hook qemu_{vm_, guard_};
+  agent_hook agent_{vm_, qemu_};
+  migration_target_hook arrival_{vm_, guard_, qemu_};
+  post_migration_hook aftermath_{vm_, guard_, qemu_, agent_};
+  warm_hook warm_{vm_, guard_, qemu_, agent_};
+  memory_snapshot_hook memory_{vm_, guard_, qemu_, agent_};
+  snapshots_hook snapshots_{vm_, qemu_, agent_, memory_};
+  stats_hook stats_{vm_, qemu_, agent_};
+  suspension_hook suspension_{vm_, guard_, [this] { return is_being_changed(); }};
+  devices_hook devices_{vm_, qemu_};
   vm_start start_{vm_, guard_, snapshots_, suspension_, devices_, warm_};
-  disk_changes disks_{vm_, guard_, qemu_, snapshots_};
-  live_size size_{vm_, qemu_, agent_};
-  nat_ports nat_ports_{vm_, qemu_};
-  vm_departure departure_{vm_, guard_, qemu_, [this] {
-                            return snapshots_.is_under_way() || agent_.channel().holds_guest() ||
-                                   disks_.is_under_way() || size_.is_under_way();
-                          }};
-  windows_guest windows_{vm_, qemu_, agent_};
-  vm_health health_{vm_, asking(), agent_.channel()};
-  vm_job job_{vm_};
-  guest_errands errands_{vm_, asking(), job_};
-  vm_screen screen_;
+  disks_hook disks_{vm_, guard_, qemu_, snapshots_};
+  resize_hook size_{vm_, qemu_, agent_};
+  nat_ports_hook nat_ports_{vm_, qemu_};
+  migration_source_hook departure_{vm_, guard_, qemu_, [this] {
+                                     return snapshots_.is_under_way() ||
+                                            agent_.channel().holds_guest() ||
+                                            disks_.is_under_way() || size_.is_under_way();
+                                   }};
+  windows_hook windows_{vm_, qemu_, agent_};
+  health_hook health_{vm_, asking(), agent_.channel()};
+  job_hook job_{vm_};
+  guest_hook errands_{vm_, asking(), job_};
+  screen_hook screen_;
   vm_reports reports_{vm_, suspension_, job_};  // last: of what the others have done
 
   std::uint64_t crashes_seen_ = 0;

@@ -13,7 +13,7 @@ namespace {
 pb::Phase phase_of(condition c, bool wants_up, bool deleting) {
   switch (c) {
     case condition::absent:
-    case condition::resting:
+    case condition::detached:
       return wants_up ? pb::PHASE_SCHEDULED : pb::PHASE_STOPPED;
     case condition::starting:
       return pb::PHASE_STARTING;
@@ -47,7 +47,7 @@ pb::MissingAddresses missing_addresses(const vm_common& vm, backend_kind backend
 }
 
 /// Text of the VM, of QEMU, of paths: one wrong byte, and the cluster refuses the whole report.
-void clean(words::reason& why) {
+void clean(describe::reason& why) {
   if (!why.said().empty()) why.set_said(clean_line(why.said()));
   if (why.has_because()) clean(*why.mutable_because());
 }
@@ -64,20 +64,20 @@ bool report_budget::take(std::uint64_t now_ms) {
 }
 
 void vm_reports::settle() {
-  const condition now = vm_.life.now();
+  const condition now = vm_.incarnation.now();
   if (vm_.adopting && now != condition::starting) {
     vm_.adopting = false;
     if (vm_.is_up()) vm_.log("info", "adopted, process " + std::to_string(vm_.state.pid));
   }
   // For the cluster it runs all the while: "starting" would be news that is none.
-  if (!vm_.life.has_desire() || vm_.adopting) return;
+  if (!vm_.incarnation.has_desire() || vm_.adopting) return;
   const auto report = all();
   std::string encoded = report.SerializeAsString();
   next_ms_.reset();
   if (encoded == last_) return;
   // What somebody has asked for, and what is final, is told at once.
   if (report.generation() != generation_) budget_ = report_budget{};
-  const bool is_final = !vm_.lives() && now != condition::waiting && now != condition::resting;
+  const bool is_final = !vm_.lives() && now != condition::waiting && now != condition::detached;
   const bool guest_waits = report.move().has_failed();  // for the cluster to end its move
   if (!is_final && !guest_waits && !report.has_end() && !budget_.take(vm_.now_ms)) {
     next_ms_ = budget_.next_ms();
@@ -89,23 +89,23 @@ void vm_reports::settle() {
 }
 
 pb::VmReport_One vm_reports::all() const {
-  const condition now = vm_.life.now();
-  const want wish = vm_.life.wish().state;
+  const condition now = vm_.incarnation.now();
+  const want wish = vm_.incarnation.wish().state;
   const bool wants_up = wish == want::running || wish == want::paused;
   pb::VmReport_One r;
   r.set_vm(vm_.id);
-  r.set_generation(vm_.life.wish().generation);
+  r.set_generation(vm_.incarnation.wish().generation);
   // Its guard was told to end, and stops it: nobody has asked the lifecycle for that.
   const bool host_stops = vm_.state.stopping && vm_.lives() && now != condition::stopping;
   r.set_phase(host_stops ? pb::PHASE_STOPPING : phase_of(now, wants_up, wish == want::deleted));
-  if (auto why = why_it_is_so(host_stops); why.code() != words::reason::NOTHING) {
-    r.set_reason(clean_line(words::say(why)));  // for members of levels 0 and 1
+  if (auto why = why_it_is_so(host_stops); why.code() != describe::reason::NOTHING) {
+    r.set_reason(clean_line(describe::say(why)));  // for members of levels 0 and 1
     *r.mutable_why() = std::move(why);
   }
   r.set_gave_up(now == condition::gave_up);
-  r.set_untouched(now == condition::gave_up && !vm_.facts.opened);
+  r.set_untouched(now == condition::gave_up && !vm_.info.opened);
   r.set_finished(now == condition::finished);
-  r.set_disk_format(vm_.facts.image_format);
+  r.set_disk_format(vm_.info.image_format);
   r.set_set_index(vm_.plan.set_index);
   r.set_gone(now == condition::gone);
   const bool known = !vm_.plan.argv.empty();
@@ -129,17 +129,19 @@ pb::VmReport_One vm_reports::all() const {
   return r;
 }
 
-words::reason vm_reports::why_it_is_so(bool host_stops) const {
-  auto why = host_stops ? words::said(vm_.state.reason) : vm_.life.why();
-  if (!host_stops && vm_.state.trouble != boot_trouble::none &&
-      (vm_.life.now() == condition::starting ||
-       (vm_.is_up() && why.code() == words::reason::NOTHING)))
-    why = words::make_reason(vm_.state.trouble == boot_trouble::loader_refused
-                                 ? words::reason::LOADER_REFUSED
-                                 : words::reason::NOTHING_TO_BOOT);
-  if (why.code() == words::reason::NOTHING && vm_.lives()) why = words::said(vm_.state.copies);
-  if (why.code() == words::reason::NOTHING && vm_.lives()) why = words::said(vm_.state.tpm_trouble);
-  const bool says_nothing = why.code() == words::reason::NOTHING && vm_.lives();
+describe::reason vm_reports::why_it_is_so(bool host_stops) const {
+  auto why = host_stops ? describe::said(vm_.state.reason) : vm_.incarnation.why();
+  if (!host_stops && vm_.state.problem != boot_problem::none &&
+      (vm_.incarnation.now() == condition::starting ||
+       (vm_.is_up() && why.code() == describe::reason::NOTHING)))
+    why = describe::make_reason(vm_.state.problem == boot_problem::loader_refused
+                                    ? describe::reason::LOADER_REFUSED
+                                    : describe::reason::NOTHING_TO_BOOT);
+  if (why.code() == describe::reason::NOTHING && vm_.lives())
+    why = describe::said(vm_.state.copies);
+  if (why.code() == describe::reason::NOTHING && vm_.lives())
+    why = describe::said(vm_.state.tpm_problem);
+  const bool says_nothing = why.code() == describe::reason::NOTHING && vm_.lives();
   if (says_nothing && vm_.wanted && is_stand_in(*vm_.wanted, vm_.context())) why = why_stand_in();
   clean(why);
   return why;

@@ -26,10 +26,10 @@ class report_budget {
   std::uint64_t since_ms_ = 0;  // when `left_` last grew, or was full
 };
 
-class vm_reports final : public vm_part {
+class vm_reports final : public vm_hook {
  public:
-  vm_reports(vm_common& vm, const vm_suspension& suspension, const vm_job& job)
-      : vm_part(vm), suspension_(suspension), job_(job) {}
+  vm_reports(vm_common& vm, const suspension_hook& suspension, const job_hook& job)
+      : vm_hook(vm), suspension_(suspension), job_(job) {}
 
   /// Reports what is new.
   void settle() override;
@@ -38,10 +38,10 @@ class vm_reports final : public vm_part {
 
  private:
   [[nodiscard]] pb::VmReport_One all() const;
-  [[nodiscard]] words::reason why_it_is_so(bool host_stops) const;
+  [[nodiscard]] describe::reason why_it_is_so(bool host_stops) const;
 
-  const vm_suspension& suspension_;
-  const vm_job& job_;
+  const suspension_hook& suspension_;
+  const job_hook& job_;
   std::string last_;              // encoded
   std::uint64_t generation_ = 0;  // of that
   report_budget budget_;

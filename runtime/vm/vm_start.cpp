@@ -16,7 +16,8 @@ constexpr std::uint64_t look_again_ms = 100;
 
 void vm_start::begin() {
   waits_for_ = step::nothing;
-  if (vm_.life.wish().suspends) return keeps_memory();  // so it was told while it waited here
+  if (vm_.incarnation.wish().suspends)
+    return keeps_memory();  // so it was told while it waited here
   auto holds = suspension_.holds_start();
   if (may_be_handed_over(*vm_.wanted)) holds = "waits until its live move has ended";
   if (holds.empty() && snapshots_.holds_disks())
@@ -25,7 +26,7 @@ void vm_start::begin() {
   if (!holds.empty()) {
     waits_for_ = step::others;
     look_ms_ = vm_.now_ms + look_again_ms;
-    return vm_.life.prepares(holds, vm_.now_ms);
+    return vm_.incarnation.prepares(holds, vm_.now_ms);
   }
   auto disks = vm_.environment.store().to_make(vm_.files);
   for (auto& file : warm_.to_fetch()) disks.push_back(std::move(file));
@@ -46,12 +47,12 @@ bool vm_start::cancel() noexcept {
   return std::exchange(waits_for_, step::nothing) != step::nothing;
 }
 
-void vm_start::disks_are(const disks_made& news) {
+void vm_start::disks_are(const disks_made& updates) {
   if (waits_for_ != step::made) return;  // told to end meanwhile
-  if (!news.ended) return vm_.life.prepares(news.how_far, vm_.now_ms);
+  if (!updates.ended) return vm_.incarnation.prepares(updates.how_far, vm_.now_ms);
   waits_for_ = step::nothing;
-  if (news.failure.code != errc::ok) return fail(news.failure, false);
-  warm_.fetched(news.memory_failure);
+  if (updates.failure.code != errc::ok) return fail(updates.failure, false);
+  warm_.fetched(updates.memory_failure);
   begin();
 }
 
@@ -71,7 +72,7 @@ void vm_start::start_guard(const std::vector<unique_fd>& disk_locks) {
   if (!make_plan_of_it()) return;
   for (auto* part : vm_.parts) part->starts();
   // Before anything opens a disk: the next start must not ask again what it is.
-  if (auto kept = store.keep(vm_.files, vm_.facts); !kept) return fail(kept.error(), false);
+  if (auto kept = store.keep(vm_.files, vm_.info); !kept) return fail(kept.error(), false);
   for (const char* old : {name_of::qmp, name_of::agent, name_of::screen, name_of::errors})
     ::unlink(vm_.path(old).c_str());
   if (auto started = guard_.start(std::move(*lock), disk_locks); !started)
@@ -84,8 +85,8 @@ void vm_start::start_guard(const std::vector<unique_fd>& disk_locks) {
 /// False: it cannot run here as it is, and that was told.
 bool vm_start::make_plan_of_it() {
   auto with = vm_.context();
-  auto facts = vm_.facts;  // of an image that is refused nothing is known
-  with.facts = &facts;
+  auto info = vm_.info;  // of an image that is refused nothing is known
+  with.info = &info;
   auto plan = suspension_.resumes() ? suspension_.plan_to_resume(with) : warm_.plan(with);
   if (!plan && suspension_.resumes()) {
     keeps_memory();
@@ -98,15 +99,15 @@ bool vm_start::make_plan_of_it() {
     fail(plan.error(), true);
     return false;
   }
-  vm_.facts = std::move(facts);
+  vm_.info = std::move(info);
   vm_.plan = std::move(*plan);
-  vm_.plan.failures = vm_.life.failures();
+  vm_.plan.failures = vm_.incarnation.failures();
   vm_.state = guard_state{};
   return true;
 }
 
 void vm_start::fail(const error& e, bool hopeless) {
-  vm_.life.exited(
+  vm_.incarnation.exited(
       {ended_by::start, e.message + (e.hint.empty() ? "" : "; " + e.hint), {}, hopeless},
       vm_.now_ms);
 }
@@ -116,7 +117,7 @@ void vm_start::keeps_memory() {
   exit_info how;
   how.by = ended_by::start;
   how.has_memory = true;
-  vm_.life.exited(how, vm_.now_ms);
+  vm_.incarnation.exited(how, vm_.now_ms);
 }
 
 void vm_start::on_time() {

@@ -18,11 +18,11 @@
 
 namespace blixard::vm {
 
-class vm_start final : public vm_part {
+class vm_start final : public vm_hook {
  public:
-  vm_start(vm_common& vm, guard_line& guard, const vm_snapshots& snapshots,
-           vm_suspension& suspension, live_devices& devices, vm_warm& warm)
-      : vm_part(vm),
+  vm_start(vm_common& vm, guard_hook& guard, const snapshots_hook& snapshots,
+           suspension_hook& suspension, devices_hook& devices, warm_hook& warm)
+      : vm_hook(vm),
         guard_(guard),
         snapshots_(snapshots),
         suspension_(suspension),
@@ -35,7 +35,7 @@ class vm_start final : public vm_part {
   [[nodiscard]] bool cancel() noexcept;
 
   /// News of the disks that are made of images for this VM.
-  void disks_are(const disks_made& news);
+  void disks_are(const disks_made& updates);
   /// These disks are its own, or why not.
   void claimed(const std::vector<std::string>& disks, claimed_disks locks);
 
@@ -50,11 +50,11 @@ class vm_start final : public vm_part {
   void fail(const error& e, bool hopeless);
   void keeps_memory();
 
-  guard_line& guard_;
-  const vm_snapshots& snapshots_;
-  vm_suspension& suspension_;
-  live_devices& devices_;
-  vm_warm& warm_;
+  guard_hook& guard_;
+  const snapshots_hook& snapshots_;
+  suspension_hook& suspension_;
+  devices_hook& devices_;
+  warm_hook& warm_;
   step waits_for_ = step::nothing;
   std::uint64_t look_ms_ = 0;             // whether others are done with the VM
   std::vector<std::string> claimed_for_;  // disks of the last claim

@@ -30,13 +30,13 @@ net::proof of_node(std::uint64_t id, const std::string& key = "key") {
 }
 
 /// A router that leads and has caught up, in a cluster of level 2 where "*" has nothing.
-struct door : ::testing::Test, surroundings {
+struct door : ::testing::Test, member_environment {
   state::testing::fixture cluster;
 
   door() {
     to.raft = system.spawn<raft_stub>(seen);
     to.state = system.spawn<state_stub>(seen);
-    to.router = system.spawn<router>(static_cast<host*>(nullptr), to, facts,
+    to.router = system.spawn<router>(static_cast<host*>(nullptr), to, info,
                                      static_cast<net::loop*>(nullptr),
                                      static_cast<net::transport*>(nullptr), nullptr);
     for (std::uint64_t id : {1, 2}) {
@@ -45,24 +45,24 @@ struct door : ::testing::Test, surroundings {
       cluster.register_node(n);
     }
     cluster.clock_ms = unix_time_ms();
-    facts.level = limits::level;
+    info.level = limits::level;
     commit("cluster_level { level: 2 }");
     commit("access_set { name: '*' }");
     commit("access_set { name: 'alice' tenant: '*' role: ROLE_OPERATOR }");
     commit("access_set { name: 'bob' tenant: 'shop' role: ROLE_ADMIN }");
     apply();
-    caf::anon_send(to.router, leader_changed{facts.self, term{2}});
+    caf::anon_send(to.router, leader_changed{info.self, term{2}});
     run();
   }
   void commit(const std::string& text) {
     auto c = written<pb::Command>(text);
     c.mutable_who()->set_node(1);
     EXPECT_EQ(cluster.run(c).message(), "") << text;
-    facts.committed_elsewhere = cluster.sm.applied_index().value();
+    info.committed_elsewhere = cluster.sm.applied_index().value();
   }
   void apply(bool has_caught_up = true) {
-    facts.rights.store(std::make_shared<const state::rights_view>(cluster.sm.for_doors()));
-    ++facts.rights_version;
+    info.permissions.store(std::make_shared<const state::permissions_view>(cluster.sm.for_doors()));
+    ++info.permissions_version;
     published_state now;
     now.applied = cluster.sm.applied_index();
     now.initialized = has_caught_up ? 1 : 0;
@@ -104,14 +104,14 @@ struct door : ::testing::Test, surroundings {
   void refuse_last() {
     const auto from = seen.proposals_batches.back().list.back().from;
     const auto no =
-        error_answer(from.request, make_error(errc::permission_denied, "no"), facts.self);
+        error_answer(from.request, make_error(errc::permission_denied, "no"), info.self);
     caf::anon_send(to.router, answers{{{from, no}}});
     run();
   }
   /// What the door itself says to that request.
   std::optional<error> verdict(const net::proof& shown, frame_kind kind, const slice& body) {
-    const door_facts known{
-        .self = facts.self, .has_tls = true, .own_key = "own", .known = facts.rights.load()};
+    const door_info known{
+        .self = info.self, .has_tls = true, .own_key = "own", .known = info.permissions.load()};
     visitor v{.shown = std::make_shared<const net::proof>(shown)};
     identify(known, cluster.clock_ms, v);
     return why_not(
@@ -154,8 +154,8 @@ TEST_F(door, says_the_time_whatever_the_clock_of_a_client_says) {
 
 TEST_F(door, says_the_time_also_where_it_knows_no_names) {
   state::testing::fixture open;
-  facts.rights.store(std::make_shared<const state::rights_view>(open.sm.for_doors()));
-  ++facts.rights_version;
+  info.permissions.store(std::make_shared<const state::permissions_view>(open.sm.for_doors()));
+  ++info.permissions_version;
   tick();
   inbound in{connection_id{9}};
   in.frames.push_back(frame::make({.kind = frame_kind::command, .request = request_id{1}},

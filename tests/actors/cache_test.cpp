@@ -11,14 +11,14 @@
 namespace blixard::actors::test {
 namespace {
 
-struct cached : surroundings {
+struct cached : member_environment {
   state::machine machine;
 
   cached() {
     to.router = system.spawn<router_stub>(seen);
     to.raft = system.spawn<raft_stub>(seen);
     to.planner = system.spawn<planner_stub>(seen);
-    to.cache = system.spawn<cache>(static_cast<host*>(nullptr), to, facts);
+    to.cache = system.spawn<cache>(static_cast<host*>(nullptr), to, info);
     register_node(1);
     register_node(2);
   }
@@ -44,10 +44,10 @@ struct cached : surroundings {
   }
   void create(const std::string& name, std::uint64_t request) {
     const auto frame = frame::make({.kind = frame_kind::planned}, to_slice(create_command(name)));
-    caf::anon_send(to.cache, plan_command{asker(request), frame});
+    caf::anon_send(to.cache, plan_command{caller(request), frame});
     run();
   }
-  static origin asker(std::uint64_t request) {
+  static origin caller(std::uint64_t request) {
     return {.where = origin::kind::connection, .request = request_id{request}};
   }
   /// The planner is done with the job.
@@ -58,7 +58,7 @@ struct cached : surroundings {
   }
   void use_the_planner() {
     caf::anon_send_exit(to.planner, caf::exit_reason::user_shutdown);
-    to.planner = system.spawn<planner>(to, facts);
+    to.planner = system.spawn<planner>(to, info);
   }
   void place(place_vm vm) {
     const auto nodes = std::make_shared<state::inventory>(*machine.inventory());
@@ -78,7 +78,7 @@ struct cached : surroundings {
     return out;
   }
   pb::CacheStats::One stats_of(const std::string& name) {
-    caf::anon_send(to.cache, local_query{asker(99), nullptr});
+    caf::anon_send(to.cache, local_query{caller(99), nullptr});
     run();
     const auto a = answer_in(seen.answers.back().frame);
     for (const auto& one : a.caches().caches())
@@ -200,7 +200,7 @@ TEST(cache_actor, explain_and_status_are_answered_to_who_asked) {
   create.mutable_vm_create()->mutable_decision()->set_node(2);
   c.apply(create);
   const auto vm = c.machine.vm("default", "web");
-  caf::anon_send(c.to.cache, complete_answer{cached::asker(7), std::make_shared<pb::Answer>(),
+  caf::anon_send(c.to.cache, complete_answer{cached::caller(7), std::make_shared<pb::Answer>(),
                                              c.machine.inventory(), vm});
   c.run();
   EXPECT_TRUE(c.seen.answers.empty());
@@ -211,7 +211,7 @@ TEST(cache_actor, explain_and_status_are_answered_to_who_asked) {
   EXPECT_EQ(explained.decision().candidates_size(), 2);
   EXPECT_EQ(explained.decision().node(), 2U) << "where it is, not where it would go";
 
-  caf::anon_send(c.to.cache, complete_answer{cached::asker(8), std::make_shared<pb::Answer>(),
+  caf::anon_send(c.to.cache, complete_answer{cached::caller(8), std::make_shared<pb::Answer>(),
                                              c.machine.inventory(), nullptr});
   c.run();
   ASSERT_EQ(c.seen.answers.size(), 2U);
@@ -223,7 +223,7 @@ TEST(cache_actor, what_is_known_of_a_link_goes_with_its_peer) {
   const auto quality_of_2 = [&] {
     auto partial = std::make_shared<pb::Answer>();
     partial->mutable_status()->add_members()->set_id(2);
-    caf::anon_send(c.to.cache, complete_answer{cached::asker(1), std::move(partial),
+    caf::anon_send(c.to.cache, complete_answer{cached::caller(1), std::move(partial),
                                                c.machine.inventory(), nullptr});
     c.run();
     return answer_in(c.seen.answers.back().frame).status().members(0).quality();
@@ -232,16 +232,16 @@ TEST(cache_actor, what_is_known_of_a_link_goes_with_its_peer) {
     return std::make_shared<const link_view>(link_view{std::move(links)});
   };
   EXPECT_EQ(quality_of_2(), "disconnected");
-  c.facts.links.store(view({{node_id{2}, true, false, 300}}));
+  c.info.links.store(view({{node_id{2}, true, false, 300}}));
   EXPECT_EQ(quality_of_2(), "excellent");
-  c.facts.links.store(view({}));
+  c.info.links.store(view({}));
   EXPECT_EQ(quality_of_2(), "disconnected");
   EXPECT_EQ(c.stats_of("peer").size(), 0U);
 }
 
 TEST(cache_actor, what_is_no_create_is_refused) {
   cached c;
-  caf::anon_send(c.to.cache, plan_command{cached::asker(4), kv_put("k")});
+  caf::anon_send(c.to.cache, plan_command{cached::caller(4), kv_put("k")});
   c.run();
   ASSERT_EQ(c.seen.answers.size(), 1U);
   EXPECT_EQ(answer_in(c.seen.answers[0].frame).error(),

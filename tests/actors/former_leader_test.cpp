@@ -37,7 +37,7 @@ struct follower {
   net::loop loop;
   metrics::registry registry{"test"};
   published flags;
-  shared_facts facts;
+  shared_info info;
   links to;
   routing::buffer_pool pool;
   bridge in{to};
@@ -48,10 +48,10 @@ struct follower {
   host router_host{system, loop};
 
   follower() {
-    facts.self = node_id{1};
-    facts.registry = &registry;
-    facts.flags = &flags;
-    to.router = spawn_hosted<router>(system, router_host, to, facts, &loop, &io, nullptr);
+    info.self = node_id{1};
+    info.registry = &registry;
+    info.flags = &flags;
+    to.router = spawn_hosted<router>(system, router_host, to, info, &loop, &io, nullptr);
     post(to.router, members_changed{{{node_id{2}, first.where.to_string()},
                                      {node_id{3}, second.where.to_string()}}});
     post(to.router, leader_changed{node_id{2}, term{1}});
@@ -65,7 +65,7 @@ struct follower {
   /// Runs `what` as a client on a thread of its own, on a node whose peers are all connected.
   template <class F>
   void with_client(F&& what) {
-    std::thread asker{[&] {
+    std::thread caller{[&] {
       client c{where};
       await([&] {
         return io.connected(node_id{2}) && io.connected(node_id{3}) &&
@@ -75,7 +75,7 @@ struct follower {
       loop.post([&] { loop.stop(); });
     }};
     loop.run();
-    asker.join();
+    caller.join();
   }
   template <class F>
   void await(F&& is_true) {

@@ -65,10 +65,10 @@ TEST_P(forwarding, costs_no_allocation_and_copies_small_payloads_into_the_write_
   net::loop loop;
   metrics::registry registry{"test"};
   published flags;
-  shared_facts facts;
-  facts.self = node_id{1};
-  facts.registry = &registry;
-  facts.flags = &flags;
+  shared_info info;
+  info.self = node_id{1};
+  info.registry = &registry;
+  info.flags = &flags;
   links to;
   routing::buffer_pool pool;
   bridge in{to};
@@ -76,14 +76,14 @@ TEST_P(forwarding, costs_no_allocation_and_copies_small_payloads_into_the_write_
   const auto where = *io.listen();
   leader far{loop};
   host router_host{system, loop};
-  to.router = spawn_hosted<router>(system, router_host, to, facts, &loop, &io, nullptr);
+  to.router = spawn_hosted<router>(system, router_host, to, info, &loop, &io, nullptr);
   post(to.router, members_changed{{{node_id{2}, far.where.to_string()}}});
   post(to.router, leader_changed{node_id{2}, term{1}});
   far.io.set_peer(node_id{1}, where);
 
   costs at_start, at_end;
   std::atomic<int> answers{0};
-  std::thread asker{[&] {
+  std::thread caller{[&] {
     client c{where};
     const auto body = command_of(value_bytes);
     // Until then requests are held, and the tick that releases them does not tick here.
@@ -106,7 +106,7 @@ TEST_P(forwarding, costs_no_allocation_and_copies_small_payloads_into_the_write_
     loop.post([&] { loop.stop(); });
   }};
   loop.run();
-  asker.join();
+  caller.join();
 
   EXPECT_EQ(answers, warm_up + counted);
   ASSERT_GT(at_start.allocations, 0u) << "nothing is counted";

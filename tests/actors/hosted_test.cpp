@@ -66,7 +66,7 @@ TEST(hosted_actor, runs_on_the_loop_thread_and_urgent_messages_first) {
 }
 
 TEST(hosted_actor, without_a_loop_runs_under_the_test_coordinator) {
-  surroundings s;
+  member_environment s;
   std::vector<std::string> order;
   auto actor = s.system.spawn<probe>(static_cast<host*>(nullptr), &order, nullptr);
   caf::anon_send(actor, tick_atom::value);

@@ -11,8 +11,8 @@ namespace {
 constexpr connection_id greedy{1}, modest{2};
 
 /// A state with the keys `small` (1 byte) and `large` (1 MiB), and clients that read when told to.
-struct stateful : surroundings {
-  std::vector<asker> do_not_read;
+struct stateful : member_environment {
+  std::vector<caller> do_not_read;
 
   stateful() {
     to.router = system.spawn<router_stub>(seen);
@@ -22,9 +22,9 @@ struct stateful : surroundings {
       machine.apply(entry{term{1}, machine.applied_index().next(), entry_kind::normal,
                           kv_put(key, std::string(size, 'v'), request_id{1})->body()});
     to.state = system.spawn<node_state>(
-        static_cast<host*>(nullptr), to, facts, std::move(machine),
+        static_cast<host*>(nullptr), to, info, std::move(machine),
         std::make_shared<const pb::Node>(), static_cast<net::loop*>(nullptr),
-        [this](const asker& who) { return std::ranges::count(do_not_read, who) == 0; });
+        [this](const caller& who) { return std::ranges::count(do_not_read, who) == 0; });
     run();
     end_turn();
   }
@@ -112,7 +112,7 @@ TEST(node_state, a_list_of_a_state_that_was_replaced_is_asked_for_again) {
   turns->being_made = 1;
   turns->over = true;
   list_read read{.asked = {s.client(greedy), question}, .list = state::machine{}.list(all)};
-  s.system.spawn<list_maker>(s.to, turns, std::make_shared<list_read>(std::move(read)));
+  s.system.spawn<list_worker>(s.to, turns, std::make_shared<list_read>(std::move(read)));
   s.run();
   ASSERT_EQ(s.seen.reroutes.size(), 1u);
   EXPECT_EQ(s.seen.reroutes.front().frame, question);

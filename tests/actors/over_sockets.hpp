@@ -41,8 +41,8 @@ class client {
     pollfd p{fd_.get(), POLLOUT, 0};
     (void)::poll(&p, 1, 10'000);
     ::fcntl(fd_.get(), F_SETFL, 0);
-    const timeval patience{10, 0};  // an answer that never comes ends the test
-    ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+    const timeval timeout{10, 0};  // an answer that never comes ends the test
+    ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     send(*net::encode_hello({}));
     receive();
   }

@@ -15,7 +15,7 @@ inline raft::message message_from(std::uint64_t id, raft::message_type type, ter
   return m;
 }
 
-struct raft_node : surroundings {
+struct raft_node : member_environment {
   int exit_code = 0;
   std::uint64_t ticked = 0;
 
@@ -25,7 +25,7 @@ struct raft_node : surroundings {
     to.wal = system.spawn<wal_stub>(seen);
     to.state = system.spawn<state_stub>(seen);
     raft::config core;
-    core.id = facts.self;
+    core.id = info.self;
     core.election_min_ticks = 3;
     core.election_max_ticks = 3;
     core.heartbeat_ticks = 1;
@@ -38,7 +38,7 @@ struct raft_node : surroundings {
                  .term = term{1},
                  .conf = {.voters = std::move(voters), .learners = std::move(learners)}});
     to.raft = system.spawn<raft_driver>(
-        static_cast<host*>(nullptr), to, facts, static_cast<net::loop*>(nullptr),
+        static_cast<host*>(nullptr), to, info, static_cast<net::loop*>(nullptr),
         raft_options{.tick_ns = tick_ns,
                      .fatal = [this](int code, const std::string&) { exit_code = code; }},
         core, disk, log_index{1});
@@ -64,7 +64,7 @@ struct raft_node : surroundings {
     ASSERT_TRUE(flags.is_leader());
   }
   void receive(raft::message m) {
-    m.to = facts.self;
+    m.to = info.self;
     std::vector<slice> pieces;
     raft::encode(m, pieces);
     caf::anon_send(

@@ -5,7 +5,7 @@ namespace blixard::actors::test {
 namespace {
 
 /// As it is received: one piece.
-frame_ptr one_piece(const std::vector<slice>& pieces) {
+frame_ptr one_chunk(const std::vector<slice>& pieces) {
   std::vector<std::byte> bytes;
   for (const auto& p : pieces) bytes.insert(bytes.end(), p.bytes().begin(), p.bytes().end());
   return frame::make({.kind = frame_kind::raft}, slice::copy_of(std::span<const std::byte>{bytes}));
@@ -30,7 +30,7 @@ struct snapshot_follower : raft_node {
   void chunk(std::uint64_t offset, std::uint64_t size) {
     std::vector<slice> pieces;
     raft::encode_chunk(message, {offset, data.size(), data.sub(offset, size)}, pieces);
-    caf::anon_send(to.raft, raft_frames{message.from, {one_piece(pieces)}});
+    caf::anon_send(to.raft, raft_frames{message.from, {one_chunk(pieces)}});
     run();
   }
   /// The newest answer to a chunk: how much is here, and whether the chunk left a gap.
@@ -127,20 +127,20 @@ struct snapshot_leader : raft_node {
       if (!f.bulk) continue;
       EXPECT_EQ(f.to, node_id{3});
       const auto pieces = f.frame->pieces();
-      all.push_back(*raft::decode(one_piece({pieces.begin(), pieces.end()})->body()));
+      all.push_back(*raft::decode(one_chunk({pieces.begin(), pieces.end()})->body()));
     }
     return all;
   }
   void answer(std::uint64_t received, bool gap, std::uint64_t content) {
     auto m = message_from(3, raft::message_type::snapshot);
-    m.to = facts.self;
+    m.to = info.self;
     m.reject = true;
     m.notice = gap;
     m.nonce = content;
     m.snapshot = std::make_shared<const snapshot>(snapshot{log_index{3}, term{2}, {}, {}});
     std::vector<slice> pieces;
     raft::encode_chunk(m, {received, 600'000, {}}, pieces);
-    caf::anon_send(to.raft, raft_frames{node_id{3}, {one_piece(pieces)}});
+    caf::anon_send(to.raft, raft_frames{node_id{3}, {one_chunk(pieces)}});
     run();
   }
 };

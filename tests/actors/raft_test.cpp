@@ -186,7 +186,7 @@ TEST(raft_actor, a_leader_that_found_no_successor_stays_if_the_others_are_no_maj
   n.others_answer_heartbeat();
   ask_to_remove_itself(n);
   ASSERT_TRUE(n.seen.answers.empty());
-  n.facts.links.store(std::make_shared<const link_view>(link_view{{{node_id{2}, true}}}));
+  n.info.links.store(std::make_shared<const link_view>(link_view{{{node_id{2}, true}}}));
   for (int i = 0; i < 7; ++i) {
     n.tick(1);
     n.others_answer_heartbeat();
@@ -313,7 +313,7 @@ TEST(raft_actor, learners_that_have_caught_up_become_voters_together) {
     return out;
   };
   const auto members = [&](const std::string& kind, int count) {
-    const auto shown = n.facts.registry->text("blixard_raft_members");
+    const auto shown = n.info.registry->text("blixard_raft_members");
     return shown.find("blixard_raft_members{kind=\"" + kind + "\"} " + std::to_string(count) +
                       "\n") != std::string::npos;
   };
@@ -331,7 +331,7 @@ TEST(raft_actor, learners_that_have_caught_up_become_voters_together) {
                                                     {raft::conf_op::voter, node_id{3}}}));
   // Applied: joint, where the old half still decides too, and left at once.
   n.apply(3);
-  const auto outgoing = [&] { return n.facts.registry->text("blixard_raft_outgoing_voters"); };
+  const auto outgoing = [&] { return n.info.registry->text("blixard_raft_outgoing_voters"); };
   EXPECT_THAT(outgoing(), testing::HasSubstr("blixard_raft_outgoing_voters 1\n"));
   EXPECT_TRUE(members("voter", 3));
   EXPECT_TRUE(members("learner", 0));
@@ -359,14 +359,14 @@ TEST(raft_actor, each_member_is_counted_in_one_kind) {
   n.sync();
   n.others_acknowledge(3);
   n.apply(3);
-  const auto shown = n.facts.registry->text("blixard_raft_members");
+  const auto shown = n.info.registry->text("blixard_raft_members");
   for (const auto* counted : {"voter\"} 3", "learner\"} 1", "witness\"} 1"})
     EXPECT_THAT(shown, testing::HasSubstr("{kind=\"" + std::string(counted) + "\n"));
 }
 
 TEST(raft_actor, a_leader_says_how_many_more_may_be_lost) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}}, 0, 0, {node_id{5}});
-  const auto spare = [&] { return n.facts.registry->text("blixard_raft_spare_voters"); };
+  const auto spare = [&] { return n.info.registry->text("blixard_raft_spare_voters"); };
   n.lead_three();
   for (int i = 0; i < 30; ++i) {
     n.others_acknowledge(2);
@@ -401,7 +401,7 @@ TEST(raft_actor, a_question_about_the_cluster_gets_a_view_of_its_own_moment) {
   n.run();
   ASSERT_EQ(n.seen.status_queries.size(), 1u);
   EXPECT_EQ(n.seen.status_queries.front().from.request, request_id{9});
-  const auto view = n.facts.raft.load();
+  const auto view = n.info.raft.load();
   EXPECT_EQ(view->commit, log_index{7});
   ASSERT_EQ(view->peers.size(), 3u);
   for (const auto& p : view->peers) EXPECT_EQ(p.match, log_index{7}) << p.id.value();
@@ -494,15 +494,15 @@ raft::message repairing_append(std::uint64_t repair, std::uint64_t last) {
 TEST(raft_actor, a_damaged_log_is_shown_until_it_is_repaired_and_then_the_disk_is_told) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}}, 77);
   n.tick(20);
-  EXPECT_TRUE(n.facts.raft.load()->recovering);
-  const auto shown = n.facts.registry->text("blixard_raft_recovering");
+  EXPECT_TRUE(n.info.raft.load()->recovering);
+  const auto shown = n.info.registry->text("blixard_raft_recovering");
   EXPECT_NE(shown.find("blixard_raft_recovering 1"), std::string::npos) << shown;
   EXPECT_FALSE(n.flags.is_leader());
   n.receive(repairing_append(77, 3));
   EXPECT_EQ(n.seen.repaired, 0) << "its own disk has not got it yet";
   n.sync();
   EXPECT_EQ(n.seen.repaired, 1);
-  EXPECT_FALSE(n.facts.raft.load()->recovering);
+  EXPECT_FALSE(n.info.raft.load()->recovering);
 }
 
 TEST(raft_actor, a_leader_shows_which_member_is_recovering) {
@@ -512,7 +512,7 @@ TEST(raft_actor, a_leader_shows_which_member_is_recovering) {
   m.repair = 77;
   n.receive(std::move(m));
   n.tick(10);
-  for (const auto& p : n.facts.raft.load()->peers) {
+  for (const auto& p : n.info.raft.load()->peers) {
     EXPECT_EQ(p.recovering, p.id == node_id{3});
   }
 }

@@ -10,9 +10,9 @@
 namespace blixard::actors::test {
 namespace {
 
-class asker final : public caf::event_based_actor {
+class caller final : public caf::event_based_actor {
  public:
-  asker(caf::actor_config& c, std::vector<local_answer>* out)
+  caller(caf::actor_config& c, std::vector<local_answer>* out)
       : caf::event_based_actor(c), out_(out) {}
   caf::behavior make_behavior() override {
     return {[this](const local_answer& a) { out_->push_back(a); }};
@@ -22,7 +22,7 @@ class asker final : public caf::event_based_actor {
   std::vector<local_answer>* out_;
 };
 
-struct routed : surroundings {
+struct routed : member_environment {
   routing::inbound_budget budget{64 * limits::MiB};
   std::vector<local_answer> got;
   caf::actor me;
@@ -30,10 +30,10 @@ struct routed : surroundings {
   routed() {
     to.raft = system.spawn<raft_stub>(seen);
     to.state = system.spawn<state_stub>(seen);
-    to.router = system.spawn<router>(static_cast<host*>(nullptr), to, facts,
+    to.router = system.spawn<router>(static_cast<host*>(nullptr), to, info,
                                      static_cast<net::loop*>(nullptr),
                                      static_cast<net::transport*>(nullptr), nullptr, &budget);
-    me = system.spawn<asker>(&got);
+    me = system.spawn<caller>(&got);
   }
   ~routed() { caf::anon_send_exit(me, caf::exit_reason::user_shutdown); }
   void ask(const frame_ptr& f) {
@@ -76,7 +76,7 @@ struct routed : surroundings {
     }
   }
   void lead() {
-    caf::anon_send(to.router, leader_changed{facts.self, term{2}});
+    caf::anon_send(to.router, leader_changed{info.self, term{2}});
     run();
   }
 };
@@ -262,7 +262,7 @@ TEST(router, a_request_without_a_deadline_does_not_keep_its_credit_for_ever) {
   routed r;
   r.lead();
   r.client_asks(limits::client_outstanding_max, 0);
-  r.tick(router::patience_ns / router::tick_ns - 1);
+  r.tick(router::timeout_ns / router::tick_ns - 1);
   r.client_asks(1);
   EXPECT_EQ(r.proposed(), limits::client_outstanding_max);
   r.tick(2);

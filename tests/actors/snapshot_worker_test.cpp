@@ -17,23 +17,23 @@ state::machine with_keys(std::uint64_t count) {
 }
 
 TEST(snapshot_encoder, ends_without_a_snapshot_when_the_process_ends) {
-  surroundings s;
+  member_environment s;
   s.to.wal = s.system.spawn<wal_stub>(s.seen);
-  s.facts.process_ends = true;
+  s.info.process_ends = true;
   const auto machine = with_keys(1000);
   const auto others = s.system.registry().running();
-  spawn_snapshot_encoder(s.system, s.facts, s.to.wal, machine.view(), {cluster_id{7}, {}});
+  spawn_snapshot_encoder(s.system, s.info, s.to.wal, machine.view(), {cluster_id{7}, {}});
   s.system.registry().await_running_count_equal(others);
   s.run();
   EXPECT_TRUE(s.seen.offered.empty());
 }
 
 TEST(snapshot_encoder, offers_its_snapshot_otherwise_and_ends_with_the_log) {
-  surroundings s;
+  member_environment s;
   s.to.wal = s.system.spawn<wal_stub>(s.seen);
   const auto machine = with_keys(1000);
   const auto others = s.system.registry().running();
-  spawn_snapshot_encoder(s.system, s.facts, s.to.wal, machine.view(), {cluster_id{7}, {}});
+  spawn_snapshot_encoder(s.system, s.info, s.to.wal, machine.view(), {cluster_id{7}, {}});
   while (s.seen.offered.empty()) s.run();
   EXPECT_EQ(s.seen.offered, std::vector{log_index{1000}});
   caf::anon_send_exit(s.to.wal, caf::exit_reason::user_shutdown);

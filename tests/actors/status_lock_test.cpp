@@ -56,7 +56,7 @@ struct single_node {
   net::loop loop;
   metrics::registry registry{"test"};
   published flags;
-  shared_facts facts;
+  shared_info info;
   links to;
   routing::buffer_pool pool;
   bridge in{to};
@@ -66,32 +66,32 @@ struct single_node {
   host state_host{system, loop}, cache_host{system, loop};
 
   single_node() {
-    facts.self = node_id{1};
-    facts.cluster = cluster_id{7};
-    facts.registry = &registry;
-    facts.flags = &flags;
+    info.self = node_id{1};
+    info.cluster = cluster_id{7};
+    info.registry = &registry;
+    info.flags = &flags;
     raft::config core;
-    core.id = facts.self;
+    core.id = info.self;
     core.election_min_ticks = core.election_max_ticks = 3;
     core.heartbeat_ticks = 1;
     core.forward = false;
     raft::disk_state disk;
     disk.hard = {.term = term{1}, .vote = {}, .commit = log_index{1}};
     disk.snapshot = std::make_shared<const snapshot>(
-        snapshot{.index = log_index{1}, .term = term{1}, .conf = {.voters = {facts.self}}});
+        snapshot{.index = log_index{1}, .term = term{1}, .conf = {.voters = {info.self}}});
     state::machine machine;
     machine.apply(entry{.term = term{1}, .index = log_index{1}});
     auto self = std::make_shared<pb::Node>();
-    self->set_id(facts.self.value());
-    to.router = spawn_hosted<router>(system, router_host, to, facts, &loop, &io, nullptr);
+    self->set_id(info.self.value());
+    to.router = spawn_hosted<router>(system, router_host, to, info, &loop, &io, nullptr);
     to.wal = spawn_hosted<quick_disk>(system, disk_host, to);
     to.raft = spawn_hosted<raft_driver>(
-        system, raft_host, to, facts, &loop,
+        system, raft_host, to, info, &loop,
         raft_options{.tick_ns = 10'000'000,
                      .fatal = [](int, const std::string& why) { FAIL() << why; }},
         core, disk, log_index{1});
-    to.cache = spawn_hosted<cache>(system, cache_host, to, facts);
-    to.state = spawn_hosted<node_state>(system, state_host, to, facts, std::move(machine),
+    to.cache = spawn_hosted<cache>(system, cache_host, to, info);
+    to.state = spawn_hosted<node_state>(system, state_host, to, info, std::move(machine),
                                         std::move(self), &loop);
   }
   /// On the loop.
@@ -112,7 +112,7 @@ TEST_P(status, is_answered_without_a_lock) {
   if (!locks_are_counted()) GTEST_SKIP() << "not under this sanitizer";
   single_node n;
   std::uint64_t locks = 0;
-  std::thread asker{[&] {
+  std::thread caller{[&] {
     client c{n.where};
     pb::Query query;
     query.mutable_cluster_status();
@@ -134,7 +134,7 @@ TEST_P(status, is_answered_without_a_lock) {
     n.loop.post([&] { n.loop.stop(); });
   }};
   n.loop.run();
-  asker.join();
+  caller.join();
   EXPECT_EQ(locks, 0U) << "in " << asked << " answers";
 }
 

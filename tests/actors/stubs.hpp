@@ -155,23 +155,23 @@ class testing_config : public caf::actor_system_config {
 };
 
 /// One node's surroundings: nothing runs until `run()`.
-struct surroundings {
+struct member_environment {
   // Behind these: an actor that a delayed message refers to lives as long as the system.
   record seen;
   metrics::registry registry{"test"};
   published flags;
   testing_config config;
   caf::actor_system system{config};
-  shared_facts facts;
+  shared_info info;
   links to;
 
-  surroundings() {
-    facts.self = node_id{1};
-    facts.cluster = cluster_id{7};
-    facts.flags = &flags;
-    facts.registry = &registry;
+  member_environment() {
+    info.self = node_id{1};
+    info.cluster = cluster_id{7};
+    info.flags = &flags;
+    info.registry = &registry;
   }
-  ~surroundings() {
+  ~member_environment() {
     for (const auto& a :
          {caf::actor_cast<caf::actor>(to.router), caf::actor_cast<caf::actor>(to.raft),
           caf::actor_cast<caf::actor>(to.wal), caf::actor_cast<caf::actor>(to.state),

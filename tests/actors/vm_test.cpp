@@ -18,30 +18,30 @@ namespace {
 namespace fs = std::filesystem;
 
 /// A data directory that is removed in the end.
-class folder {
+class directory {
  public:
-  folder() { EXPECT_NE(::mkdtemp(path_.data()), nullptr); }
-  ~folder() {
+  directory() { EXPECT_NE(::mkdtemp(path_.data()), nullptr); }
+  ~directory() {
     std::error_code ignored;
     fs::remove_all(path_, ignored);
   }
-  folder(const folder&) = delete;
-  folder& operator=(const folder&) = delete;
+  directory(const directory&) = delete;
+  directory& operator=(const directory&) = delete;
   [[nodiscard]] const std::string& path() const { return path_; }
 
  private:
   std::string path_ = (fs::temp_directory_path() / "blixard-actors-XXXXXX").string();
 };
 
-struct managed : surroundings {
-  folder data;
+struct managed : member_environment {
+  directory data;
   std::unique_ptr<vm::supervisor> supervisor;
 
   managed() {
     to.router = system.spawn<router_stub>(seen);
     to.raft = system.spawn<raft_stub>(seen);
     published_raft r;
-    r.leader = facts.self;
+    r.leader = info.self;
     flags.set_raft(r);
   }
   void start() {
@@ -50,7 +50,7 @@ struct managed : surroundings {
     supervisor = std::make_unique<vm::supervisor>(std::move(o));
     const auto started = supervisor->start();
     ASSERT_TRUE(started) << started.error().message;
-    to.vm = system.spawn<vm_manager>(to, facts, *supervisor, *vm::lease_page::open(lease_path()));
+    to.vm = system.spawn<vm_manager>(to, info, *supervisor, *vm::lease_page::open(lease_path()));
   }
   ~managed() {
     caf::anon_send_exit(to.vm, caf::exit_reason::user_shutdown);
@@ -104,7 +104,7 @@ struct managed : surroundings {
     g.set_duration_ms(duration_ms);
     g.set_registered(registered);
     caf::anon_send(to.vm,
-                   lease_granted{by ? by : facts.self,
+                   lease_granted{by ? by : info.self,
                                  frame::make({.kind = frame_kind::lease_grant}, to_slice(g))});
     run();
   }
@@ -122,7 +122,7 @@ TEST(vm_actor, removes_what_the_cluster_says_and_tells_what_it_keeps) {
     ASSERT_TRUE(write_file(directory + "/data", "what a guest wrote", false));
   }
   m.start();
-  m.facts.level = 1;
+  m.info.level = 1;
   auto node = std::make_shared<pb::Node>();
   node->add_removals(given_up);
   caf::anon_send(m.to.vm, vm_sync{5, {}, node});
@@ -153,7 +153,7 @@ TEST(vm_actor, asks_for_no_lease_before_it_is_registered) {
   pb::LeaseRenewal r;
   ASSERT_TRUE(parse(r, m.seen.renewals[0].frame->body()));
   EXPECT_EQ(r.incarnation(), 5U);
-  EXPECT_EQ(r.node(), m.facts.self.value());
+  EXPECT_EQ(r.node(), m.info.self.value());
 }
 
 TEST(vm_actor, asks_for_no_lease_while_a_vm_that_is_not_its_own_may_live) {
@@ -223,15 +223,15 @@ TEST(vm_actor, takes_a_longer_lease_only_for_the_time_that_the_node_is_away) {
   const auto first = m.asked_at(0);
   m.grant(5, first, true, {}, 60'000);
   EXPECT_EQ(m.lease().deadline_ns, first + 6'000'000'000);
-  m.facts.plan = stop_plan::asked;
+  m.info.plan = stop_plan::asked;
   caf::anon_send(m.to.vm, pause_atom::value);
   m.run();
   ASSERT_EQ(m.seen.renewals.size(), 2U) << "at once";
   m.grant(5, m.asked_at(1));
-  EXPECT_EQ(m.facts.plan, stop_plan::asked) << "that was no longer one";
+  EXPECT_EQ(m.info.plan, stop_plan::asked) << "that was no longer one";
   m.grant(5, m.asked_at(1), true, {}, 60'000);
   EXPECT_EQ(m.lease().deadline_ns, m.asked_at(1) + 60'000'000'000);
-  EXPECT_EQ(m.facts.plan, stop_plan::granted);
+  EXPECT_EQ(m.info.plan, stop_plan::granted);
 }
 
 // ---------------------------------------------------------------- reports

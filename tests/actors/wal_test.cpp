@@ -14,13 +14,13 @@ entry make_entry(std::uint64_t index) {
   return {.term = term{1}, .index = log_index{index}, .data = slice::copy_of("command")};
 }
 
-/// Outlives the actor, which `surroundings` ends.
+/// Outlives the actor, which `member_environment` ends.
 struct under_the_wal {
   storage::sim_disk disk;
   int fatal_code = 0;
 };
 
-struct wal_node : under_the_wal, surroundings {
+struct wal_node : under_the_wal, member_environment {
   explicit wal_node(std::size_t segment_bytes = 1 << 20, std::uint64_t reserve_bytes = 0) {
     to.raft = system.spawn<raft_stub>(seen);
     auto opened = storage::store::open(disk, "data",
@@ -28,7 +28,7 @@ struct wal_node : under_the_wal, surroundings {
                                         .segment_bytes = segment_bytes,
                                         .reserve_bytes = reserve_bytes});
     EXPECT_TRUE(opened.has_value());
-    to.wal = system.spawn<wal>(static_cast<host*>(nullptr), to, facts, std::move(opened->disk),
+    to.wal = system.spawn<wal>(static_cast<host*>(nullptr), to, info, std::move(opened->disk),
                                [this](int code, const std::string&) { fatal_code = code; });
   }
   void wait(std::chrono::nanoseconds time) {
@@ -85,7 +85,7 @@ TEST(wal_actor, requests_that_queued_up_share_one_sync_and_are_acknowledged_toge
 TEST(wal_actor, counts_the_syncs_that_each_entry_waits_for) {
   wal_node n;
   const auto waits = [&] {
-    const auto text = n.facts.registry->text("blixard_wal_sync_waits_total");
+    const auto text = n.info.registry->text("blixard_wal_sync_waits_total");
     return std::stod(text.substr(text.rfind(' ')));
   };
   n.persist(1, 1, net::monotonic_ns());

@@ -23,7 +23,7 @@ TEST(vital, an_actor_whose_handler_throws_ends_the_process_and_is_named) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
   EXPECT_DEATH(
       {
-        surroundings s;
+        member_environment s;
         caf::anon_send(s.system.spawn<thrower>(), tick_atom::value);
         s.run();
       },
@@ -31,8 +31,8 @@ TEST(vital, an_actor_whose_handler_throws_ends_the_process_and_is_named) {
 }
 
 TEST(vital, a_heartbeat_passes_through_the_mailbox) {
-  surroundings s;
-  s.to.planner = s.system.spawn<planner>(s.to, s.facts);
+  member_environment s;
+  s.to.planner = s.system.spawn<planner>(s.to, s.info);
   std::atomic<std::uint64_t> last{0};
   caf::anon_send(s.to.planner, heartbeat{&last});
   EXPECT_EQ(last, 0U) << "nobody has worked yet";

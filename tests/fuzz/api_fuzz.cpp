@@ -16,7 +16,7 @@ void check(const api::route& r, const tl::expected<api::order, error>& got) {
   CHECK(got->command.spec == r.spec);
   for (const auto& flag : r.spec->flags)
     for (const auto& value : got->command.values(flag.name))
-      CHECK(flag.kind != repl::completes::file || got->command.texts.contains(value));
+      CHECK(flag.kind != cli::completes::file || got->command.texts.contains(value));
 }
 
 }  // namespace

@@ -48,9 +48,9 @@ std::string smallest_disk() {
   for (const std::size_t at : {13U, 14U, 16U, 22U}) out[512 + at] = 1;
   out[512 + 12] = 2;
   out[512 + 17] = out[512 + 19] = 16;
-  for (const std::size_t folder : {3U * 512, 4U * 512}) {
-    out.replace(folder, 12, "EFI        \x10");
-    out[folder + 26] = 2;
+  for (const std::size_t directory : {3U * 512, 4U * 512}) {
+    out.replace(directory, 12, "EFI        \x10");
+    out[directory + 26] = 2;
   }
   return out;
 }

@@ -43,7 +43,7 @@ class refusing_port final : public client::port {
 
 void one(input in) {
   refusing_port port;
-  repl::task_clock now{1000, 5000};
+  cli::task_clock now{1000, 5000};
   shell::jsonl_options options;
   options.line_max_bytes = 512;
   shell::jsonl_session session{port, options, [](const std::string& line) {

@@ -20,11 +20,11 @@ void one(input in) {
   const std::size_t most = 1 + in.byte() % 16;
   vm::qmp_parser at_once;
   const auto whole_stream = at_once.feed(in.rest());
-  vm::qmp_parser in_pieces;
+  vm::qmp_parser in_chunks;
   std::vector<vm::qmp_message> pieces;
   (void)vm::json_text(in.rest(), "uuid");
   while (!in.empty())
-    for (auto& m : in_pieces.feed(in.text(most))) pieces.push_back(std::move(m));
+    for (auto& m : in_chunks.feed(in.text(most))) pieces.push_back(std::move(m));
   CHECK(shown(pieces) == shown(whole_stream));
 }
 

@@ -75,7 +75,7 @@ void forged_log(input in) {
       const std::string_view payload = in.text(in.byte() % 40);
       h.length = static_cast<std::uint32_t>(payload.size());
       h.type = static_cast<record_type>(1 + in.byte() % 3);
-      h.life = life_of(salt, in.byte() % 8 == 0 ? in.byte() : sequence);
+      h.incarnation = incarnation_of(salt, in.byte() % 8 == 0 ? in.byte() : sequence);
       h.previous = in.byte() % 8 == 0 ? in.byte() : previous;
       h.index = log_index{in.byte()};
       h.term = term{in.byte()};

@@ -84,22 +84,22 @@ class scenario {
   std::map<std::string, std::string> names_;
 };
 
-class temporary_folder {
+class temporary_directory {
  public:
-  temporary_folder() {
+  temporary_directory() {
     std::string pattern = (fs::temp_directory_path() / "scenario-XXXXXX").string();
     if (mkdtemp(pattern.data()) == nullptr) throw std::runtime_error("mkdtemp failed");
     path = pattern;
   }
-  ~temporary_folder() { fs::remove_all(path); }
+  ~temporary_directory() { fs::remove_all(path); }
   fs::path path;
 };
 
 // The answers of one run, line by line.
 std::vector<std::string> run(const scenario& s) {
-  const temporary_folder folder;
-  const std::string in = (folder.path / "in").string();
-  const std::string out = (folder.path / "out").string();
+  const temporary_directory directory;
+  const std::string in = (directory.path / "in").string();
+  const std::string out = (directory.path / "out").string();
   {
     std::ofstream file(in);
     for (const exchange& e : s.exchanges) file << e.request << '\n';

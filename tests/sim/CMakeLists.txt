@@ -23,9 +23,9 @@ blixard_sim_test(sim_smoke 40 200 blixard-sim --ops 500)
 blixard_add_test(sim_same_hash COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same-history 4
   $<TARGET_FILE:blixard-sim> $<TARGET_FILE:blixard-sim>)
 
-# blixard_with_planted_bugs(NAME library...): an object library of their sources, compiled once more so that
+# blixard_with_injected_bugs(NAME library...): an object library of their sources, compiled once more so that
 # runtime/base/faults/injected_bugs.hpp can make them wrong.
-function(blixard_with_planted_bugs name)
+function(blixard_with_injected_bugs name)
   add_library(${name} OBJECT)
   foreach(library IN LISTS ARGN)
     get_property(sources TARGET ${library} PROPERTY SOURCES)
@@ -34,7 +34,7 @@ function(blixard_with_planted_bugs name)
     target_sources(${name} PRIVATE ${sources})
     target_link_libraries(${name} PUBLIC ${links})
   endforeach()
-  target_compile_definitions(${name} PUBLIC BLIXARD_PLANTED_BUGS)
+  target_compile_definitions(${name} PUBLIC BLIXARD_INJECTED_BUGS)
   blixard_use_precompiled(${name})
 endfunction()
 
@@ -44,16 +44,16 @@ if(BLIXARD_PROFILE STREQUAL release)
   endforeach()
   blixard_add_test(sim_seeds_from_201 COMMAND blixard-sim --seed 201 --seeds 800 --ops 500 --quiet FULL)
 
-  blixard_with_planted_bugs(planted_cluster ${simulated} blixard_replication)
-  blixard_with_planted_bugs(planted_sim blixard_sim)
+  blixard_with_injected_bugs(injected_cluster ${simulated} blixard_replication)
+  blixard_with_injected_bugs(injected_sim blixard_sim)
   add_executable(blixard-sim-mutants ${sim_main} ${sim_heap})
-  target_link_libraries(blixard-sim-mutants PRIVATE planted_sim planted_cluster)
+  target_link_libraries(blixard-sim-mutants PRIVATE injected_sim injected_cluster)
 
-  set(founding_bugs strangers_let_in new_cluster_keeps_id former_leases_forgotten
+  set(recovery_bugs strangers_let_in new_cluster_keeps_id former_leases_forgotten
     unknown_leases_forgotten vm_numbers_again numbers_by_state witness_beside_one
     recovers_committed_only end_unheard events_not_in_backup)
-  set(rights_bugs revoked_token_counts empty_row_is_anybody rights_of_last_asker
-    judged_before_repeat who_in_fingerprint repeat_by_any_name asker_not_in_snapshot word_used_twice
+  set(access_bugs revoked_token_counts empty_row_is_anybody permissions_of_last_caller
+    judged_before_repeat who_in_fingerprint repeat_by_any_name caller_not_in_snapshot word_used_twice
     word_never_ends claim_gives_new_id id_given_again own_commands_unsigned
     event_for_repeat page_ends_in_entry)
   set(policy_bugs two_runs_of_a_vm old_attempt_counts run_outlives_its_node date_due_twice
@@ -79,7 +79,7 @@ if(BLIXARD_PROFILE STREQUAL release)
       lease_without_quorum everybody_votes removal_told_by_one lease_from_arrival empty_disk_votes removed_id_is_new disk_binds_nobody lost_disk_comes_back moved_peer_unheard
       absent_know_all task_begun_twice image_without_task drain_ends_early drain_without_bound drain_asks_once
       placed_by_id room_given_twice trash_keeps_nothing trash_outlives_files gone_too_early
-      ${founding_bugs} ${rights_bugs} ${policy_bugs} ${memory_bugs} ${job_bugs})
+      ${recovery_bugs} ${access_bugs} ${policy_bugs} ${memory_bugs} ${job_bugs})
     string(REGEX MATCH "^([a-z_]+)(:([0-9]+))?$" all ${bug})
     set(name ${CMAKE_MATCH_1})
     set(ops 200)
@@ -91,9 +91,9 @@ if(BLIXARD_PROFILE STREQUAL release)
       set(more --fault disk_full=0.2)  # few disks fill up by themselves
     elseif(name STREQUAL majority_of_copies)
       set(more --fault all_copies=0.01)  # nor are all of them put back from copies
-    elseif(name IN_LIST founding_bugs)
+    elseif(name IN_LIST recovery_bugs)
       set(more --fault recover=0.01 --fault restore=0.01)  # nor is a majority lost for good
-    elseif(name IN_LIST rights_bugs)
+    elseif(name IN_LIST access_bugs)
       set(more --fault rights=0.9)  # nor do most clusters have rights
     elseif(name STREQUAL task_begun_twice OR name STREQUAL image_without_task OR name MATCHES "^drain_")
       set(more --fault tasks=0.5)  # nor tasks
@@ -128,7 +128,7 @@ if(BLIXARD_PROFILE STREQUAL release)
   blixard_add_test(sim_mutants.none_in_the_product FULL COMMAND bash -c
     "! nm -C $<TARGET_FILE:blixard_consensus> $<TARGET_FILE:blixard_raft> $<TARGET_FILE:blixard_storage> $<TARGET_FILE:blixard_state> \
        $<TARGET_FILE:blixard_peers> \
-       | grep -E 'planted|blixard::plant' && nm -C $<TARGET_FILE:blixard-sim-mutants> | grep -q the_planted_bug")
+       | grep -E 'active_[a-z_]*bug|blixard::inject' && nm -C $<TARGET_FILE:blixard-sim-mutants> | grep -q active_bug")
 endif()
 
 blixard_subdirectories()

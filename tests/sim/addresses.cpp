@@ -24,7 +24,7 @@ constexpr std::uint64_t look_every_ns = 200 * ms;
 }  // namespace
 
 bool world::is_up(const link& l, const member& to) const {
-  return l.life != 0 && l.life == to.life && to.process;
+  return l.incarnation != 0 && l.incarnation == to.incarnation && to.process;
 }
 
 world::link& world::link_of(member& from, const member& to) {
@@ -46,7 +46,7 @@ bool world::finds(member& from, member& to) {
     l.at.failed();
     return false;
   }
-  l.life = to.life;
+  l.incarnation = to.incarnation;
   hear_of(to, from, from.where.at);
   return true;
 }
@@ -54,18 +54,18 @@ bool world::finds(member& from, member& to) {
 void world::hear_of(member& who, const member& whom, const net::address& where) {
   auto& l = link_of(who, whom);
   l.next_dial = 0;
-  if (l.at.hear(where, is_up(l, whom))) l.life = 0;
+  if (l.at.hear(where, is_up(l, whom))) l.incarnation = 0;
 }
 
 void world::peers_are(const site& where, const state::machine& machine) {
   if (!addresses_change_) return;
   auto& self = members_.at(where.id);
   machine.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    const auto at = net::address::parse(n.facts->address());
+    const auto at = net::address::parse(n.info->address());
     const auto* peer = members_.find(n.id);
     if (!at || n.id == where.id || peer == nullptr) return;
     auto& l = link_of(self, *peer);
-    if (l.at.know(*at, is_up(l, *peer))) l.life = l.next_dial = 0;
+    if (l.at.know(*at, is_up(l, *peer))) l.incarnation = l.next_dial = 0;
     self.peers[n.id] = *at;
   });
 }

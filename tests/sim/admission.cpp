@@ -11,19 +11,19 @@ constexpr std::uint64_t ask_every_ns = 200 * ms;
 
 void world::begin_to_join(member& m) {
   m.was_member.reset();
-  ask_to_join(m, m.life);
+  ask_to_join(m, m.incarnation);
 }
 
-void world::ask_to_join(member& m, std::uint64_t life) {
-  if (m.life != life || m.process) return;
-  later(ask_every_ns, [this, &m, life] { ask_to_join(m, life); });
+void world::ask_to_join(member& m, std::uint64_t incarnation) {
+  if (m.incarnation != incarnation || m.process) return;
+  later(ask_every_ns, [this, &m, incarnation] { ask_to_join(m, incarnation); });
   const auto* lead = leader();
   if (lead == nullptr) return;
   const auto id = m.where.id;
   const auto to = lead->core().id();
   if (is_cut(id, to) || (!healing_ && dice_.chance(dial(fault::loss)))) return;
   const client_request r{.client = admission_client,
-                         .attempt = id.value() << 32 | life,
+                         .attempt = id.value() << 32 | incarnation,
                          .read = !m.was_member,
                          .body = {}};
   trace("asks_to_join", id, r.read ? 0 : 1, to.value());
@@ -33,7 +33,7 @@ void world::ask_to_join(member& m, std::uint64_t life) {
 
 void world::admission_answered(const client_reply& r) {
   auto& m = members_.at(node_id{r.attempt >> 32});
-  if (m.life != (r.attempt & UINT32_MAX) || m.process) return;
+  if (m.incarnation != (r.attempt & UINT32_MAX) || m.process) return;
   // It asks again: also where the cluster that answers is over.
   if (r.kind != reply_kind::answered || r.generation != generation()) return;
   if (r.answer == nullptr) {  // to the first question, maybe asked twice
@@ -50,8 +50,8 @@ void world::admission_answered(const client_reply& r) {
   // What it does not know any more matters most while it has next to nothing: a restart then must
   // not make it forget that, too, and those who were away may meet it first.
   if (dice_.one_in(3))
-    later(dice_.below(100 * ms), [this, &m, life = m.life] {
-      if (!healing_ && m.life == life && m.process) stop(m, dice_.one_in(2));
+    later(dice_.below(100 * ms), [this, &m, incarnation = m.incarnation] {
+      if (!healing_ && m.incarnation == incarnation && m.process) stop(m, dice_.one_in(2));
     });
   if (dice_.chance(dial(fault::split_change)))
     later(dice_.below(30 * ms), [this] { healing_ ? void() : split(); });
@@ -92,8 +92,8 @@ void world::lose_disk_of(member& m) {
   m.where.lost = true;
   ++counts_.disks_lost;
   trace("disk_lost", id, 0, 0);
-  later(dice_.below(500 * ms), [this, &m, id, life = m.life] {
-    if (m.life == life && !m.process) start(id);
+  later(dice_.below(500 * ms), [this, &m, id, incarnation = m.incarnation] {
+    if (m.incarnation == incarnation && !m.process) start(id);
   });
 }
 

@@ -22,7 +22,7 @@ namespace blixard::sim {
 /// Where something is kept by index: a cluster that is made of another one goes on far behind it,
 /// and within one of them indexes are small.
 [[nodiscard]] constexpr std::size_t place_of(log_index index) noexcept {
-  return index.value() % state::founding_step;
+  return index.value() % state::recovery_step;
 }
 /// `of` is another index of the same cluster.
 [[nodiscard]] constexpr log_index index_at(std::size_t place, log_index of) noexcept {
@@ -134,16 +134,16 @@ class checker {
   void check_data(const raft::core& leader, log_index index) const;
 
   durable_of durable_;
-  struct node_facts {
+  struct node_info {
     seen_core seen;
     term released;  // the newest term that it promised anything in
     led_log led;    // term 0: it does not lead
   };
-  node_facts& known(node_id id) {
+  node_info& known(node_id id) {
     if (nodes_.size() <= id.value()) nodes_.resize(id.value() + 1);
     return nodes_[id.value()];
   }
-  std::vector<node_facts> nodes_;  // by id
+  std::vector<node_info> nodes_;  // by id
   log_index newest_commit_;
   std::uint64_t commits_ = 0;
   std::map<term, node_id> leaders_;

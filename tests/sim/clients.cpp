@@ -167,7 +167,7 @@ void clients::close() {
   }
 }
 
-void clients::begin_anew(const another_cluster& now, std::uint64_t at) {
+void clients::begin_again(const another_cluster& now, std::uint64_t at) {
   for (auto& c : clients_) c.guess = {};
   for (auto& l : last_)
     if (l.index > now.kept) l.index = {};

@@ -42,7 +42,7 @@ class clients {
     std::vector<std::uint64_t> values;  // by key; 0: nothing
   };
   /// After close(): they speak to that one from here on, and nothing of the history before is left.
-  void begin_anew(const another_cluster& now, std::uint64_t at);
+  void begin_again(const another_cluster& now, std::uint64_t at);
   /// The last write of each client that was answered, as it would repeat it.
   struct answered_write {
     slice command;

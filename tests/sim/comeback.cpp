@@ -11,8 +11,8 @@
 
 namespace blixard::sim {
 namespace {
-constexpr std::uint64_t patience_ns = 4000 * ms;  // for all up to the meeting
-constexpr std::uint64_t meeting_ns = 1000 * ms;   // some election timeouts
+constexpr std::uint64_t timeout_ns = 4000 * ms;  // for all up to the meeting
+constexpr std::uint64_t meeting_ns = 1000 * ms;  // some election timeouts
 }  // namespace
 
 void world::begin_comeback() {
@@ -37,7 +37,7 @@ void world::begin_comeback() {
   comeback_.removed = removed;
   for (auto n = voters / 2; n > 0; --n) comeback_.apart.push_back(take());
   comeback_.now = comeback::stage::grows;
-  comeback_.until = now_ + patience_ns;
+  comeback_.until = now_ + timeout_ns;
   trace("comeback", removed, comeback_.apart.front().value(), voters);
   comeback_.added = new_member(false);
   ask_change(core.id(), {.changes = {{raft::conf_op::learner, comeback_.added}}});

@@ -25,8 +25,8 @@ void world::put_back(member& m, const storage::sim_disk& copy) {
   m.older.reset();
   ++counts_.disks_lost;
   trace("put_back", id, 0, 0);
-  later(dice_.below(500 * ms), [this, &m, id, life = m.life] {
-    if (m.life == life && !m.process) start(id);
+  later(dice_.below(500 * ms), [this, &m, id, incarnation = m.incarnation] {
+    if (m.incarnation == incarnation && !m.process) start(id);
   });
 }
 

@@ -21,7 +21,7 @@ std::string told(const std::vector<operation>& history) {
   return out;
 }
 
-constexpr std::uint64_t patience = 10 * 30 * tick_ns;  // ten election timeouts
+constexpr std::uint64_t timeout = 10 * 30 * tick_ns;  // ten election timeouts
 
 }  // namespace
 
@@ -46,32 +46,32 @@ void world::end() {
     bool any = leader() == nullptr;
     if (!any)
       leader()->machine().inventory()->nodes.for_each([&](const state::node_usage& n) {
-        if (n.facts->state() == pb::NODE_DOWN || n.facts->state() == pb::NODE_LEFT) return;
+        if (n.info->state() == pb::NODE_DOWN || n.info->state() == pb::NODE_LEFT) return;
         const auto* m = members_.find(n.id);
-        any = any || n.facts->removed() || m == nullptr || !m->process ||
+        any = any || n.info->removed() || m == nullptr || !m->process ||
               m->process->machine().applied_index() < healed ||
               m->process->machine().applied_index().value() + far <
                   leader()->machine().applied_index().value();
       });
     return any;
   };
-  for (const auto until = now_ + patience; tasks_ && all_catch_up && tasks_->has_job_of(healed);
+  for (const auto until = now_ + timeout; tasks_ && all_catch_up && tasks_->has_job_of(healed);
        step()) {
     if (now_ > until && has_silent_node()) break;
-    if (now_ > until + 30 * patience)  // and it may have to wait for that lease to register
+    if (now_ > until + 30 * timeout)  // and it may have to wait for that lease to register
       throw failure("tasks end", "a task has outlived its job" + told_by_nodes());
   }
-  for (const auto until = now_ + patience; tasks_ && all_catch_up; step()) {
+  for (const auto until = now_ + timeout; tasks_ && all_catch_up; step()) {
     const auto due = leader() == nullptr ? "a VM" : vm_due_to_move(leader()->machine());
     if (due.empty() || (now_ > until && has_silent_node())) break;
-    if (now_ > until + 30 * patience)
+    if (now_ > until + 30 * timeout)
       throw failure("drains go on", due + " does not move" + told_by_nodes());
   }
   const auto& backups = settings_.policy_checks;
-  for (const auto until = now_ + 10 * patience;
+  for (const auto until = now_ + 10 * timeout;
        backups && all_catch_up && !backups->has_good_one_since(healed); step()) {
     if (now_ > until && has_silent_node()) break;
-    if (now_ > until + 30 * patience)
+    if (now_ > until + 30 * timeout)
       throw failure("backups go on", "no night brings a good backup" + told_by_nodes());
   }
   expect_foreseen_failure();
@@ -132,12 +132,12 @@ void world::expect_progress() {
     const auto& process = each.second.process;
     return process && process->core().recovering() && process->core().was_copy();
   };
-  const auto waits = std::ranges::any_of(members_, is_copy) ? patience : 0;
+  const auto waits = std::ranges::any_of(members_, is_copy) ? timeout : 0;
   const auto bytes_before = bulk_bytes_;
   const auto deadline = [&] {
     const auto rate = settings_.snapshot_rate;
     const auto on_the_way = rate == 0 ? 0 : (bulk_bytes_ - bytes_before) * 1000 / rate * ms;
-    return begun + patience / 9 * 10 + waits + std::min(on_the_way, 100 * patience);
+    return begun + timeout / 9 * 10 + waits + std::min(on_the_way, 100 * timeout);
   };
   log_index goal;
   blixard::term goal_term;
@@ -173,7 +173,7 @@ void world::expect_progress() {
 // Those that are more than wanted stop voting. Witnesses cannot: they would be learners without
 // data.
 void world::expect_few_voters() {
-  const auto until = now_ + patience;
+  const auto until = now_ + timeout;
   const auto are_few = [this] {
     const auto* lead = leader();
     return lead != nullptr && !lead->core().configuration().joint() &&

@@ -16,7 +16,7 @@ namespace blixard::sim {
 
 struct world::failover {
   static constexpr std::uint64_t quiet_ns = 60 * tick_ns;  // in which a leader asks again
-  static constexpr std::uint64_t patience_ns = 20'000 * ms;
+  static constexpr std::uint64_t timeout_ns = 20'000 * ms;
 
   world& w;
 
@@ -27,7 +27,7 @@ struct world::failover {
   bool settles(Holds holds) {
     state::host_view last;
     auto since = w.now_;
-    for (const auto until = w.now_ + patience_ns; w.now_ < until;) {
+    for (const auto until = w.now_ + timeout_ns; w.now_ < until;) {
       for (const auto next = w.now_ + 5 * tick_ns; w.now_ < next;) w.step();
       const bool is_same = w.leader() != nullptr && state().for_hosts() == last && holds();
       if (!is_same) since = w.now_;
@@ -41,9 +41,9 @@ struct world::failover {
   [[nodiscard]] bool is_whole() const {
     bool all = state().inventory()->level == limits::level && !state().former_nodes_may_run();
     state().inventory()->nodes.for_each([&](const state::node_usage& n) {
-      if (!state::is_healthy(*n.facts)) return;
-      all = all && w.is_up(n.id) && !n.facts->removed() && !n.facts->draining() &&
-            !n.facts->returning();
+      if (!state::is_healthy(*n.info)) return;
+      all =
+          all && w.is_up(n.id) && !n.info->removed() && !n.info->draining() && !n.info->returning();
     });
     return all;
   }
@@ -118,9 +118,9 @@ struct world::failover {
     pb::Query q;
     q.mutable_cluster_plan()->add_fail(said.node());
     const auto plan = state().answer(q);
-    for (const auto& fate : plan.forecast().vms())
-      if (fate.to() != 0) out[fate.tenant() + "/" + fate.name()] = fate.to();
-    for (const auto& fate : said.vms()) out[fate.tenant() + "/" + fate.name()] = 0;
+    for (const auto& outcome : plan.forecast().vms())
+      if (outcome.to() != 0) out[outcome.tenant() + "/" + outcome.name()] = outcome.to();
+    for (const auto& outcome : said.vms()) out[outcome.tenant() + "/" + outcome.name()] = 0;
     return out;
   }
 
@@ -129,7 +129,7 @@ struct world::failover {
     bool all = true;
     state().inventory()->nodes.for_each([&](const state::node_usage& n) {
       const auto* was = before.find(n.id);
-      all = all && (n.id == dead || (was != nullptr && was->facts_hash == n.facts_hash));
+      all = all && (n.id == dead || (was != nullptr && was->info_hash == n.info_hash));
     });
     return all;
   }
@@ -147,7 +147,7 @@ struct world::failover {
 };
 
 void world::expect_foreseen_failure() {
-  if (options_.seed % 8 != 1 || settings_.rights || settings_.policy_checks)
+  if (options_.seed % 8 != 1 || settings_.permissions || settings_.policy_checks)
     return;  // their models know no such VMs
   settings_.as_foreseen = true;
   failover test{*this};
@@ -162,7 +162,7 @@ void world::expect_foreseen_failure() {
   const auto before = test.state().inventory();
   auto& dead = members_.at(host);
   stop(dead, true);
-  ++dead.life;  // it does not come back
+  ++dead.incarnation;  // it does not come back
   const auto is_over = [&] { return test.state().node(host)->state() == pb::NODE_DOWN; };
   if (!test.settles(is_over))
     throw failure("as foreseen", "a majority was to be left without node " + to_string(host) +

@@ -61,7 +61,7 @@ arguments parse(int argc, char** argv) {
     } else if (name == "--fault") {
       if (!set_dial(a.run, value)) wrong(std::string{"not a fault: "} + value, usage);
     } else if (name == "--mutant") {
-      if (!plant_by_name(a.run, value)) wrong(std::string{"not a mutant here: "} + value, usage);
+      if (!inject_by_name(a.run, value)) wrong(std::string{"not a mutant here: "} + value, usage);
     } else {
       wrong("unknown: " + std::string{name}, usage);
     }
@@ -143,7 +143,7 @@ int main(int argc, char** argv) {
           static_cast<unsigned long long>(r.disks_lost), static_cast<unsigned long long>(r.downs),
           static_cast<unsigned long long>(r.vm_starts),
           static_cast<unsigned long long>(r.undecided),
-          static_cast<unsigned long long>(r.foundings));
+          static_cast<unsigned long long>(r.recoveries));
     std::fflush(stdout);
     if (!r.failed) continue;
     show(o, r);

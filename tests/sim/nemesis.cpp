@@ -169,7 +169,7 @@ void world::strike(fault f) {
     case fault::witnesses:
     case fault::returned_to:
     case fault::hardware:
-    case fault::rights:
+    case fault::permissions:
     case fault::policies:
     case fault::tasks:
     case fault::suspends:
@@ -195,7 +195,7 @@ void world::stop(member& m, bool power) {
   }
   trace(power ? "crash" : "kill", id, m.where.disk.pending(), now_);
   ++counts_.crashes;
-  ++m.life;
+  ++m.incarnation;
   m.process.reset();  // takes an unfinished file away: the power may fail in that
   m.held.clear();
   if (power || !m.where.disk.has_power()) {
@@ -209,17 +209,18 @@ void world::stop(member& m, bool power) {
   }
   m.left = gone;
   if (gone) return;  // as the product: it was removed, and stays down
-  later(dice_.below(dice_.one_in(4) ? 1500 * ms : 200 * ms), [this, id, life = m.life] {
-    if (members_.at(id).life == life) start(id);
-  });
+  later(dice_.below(dice_.one_in(4) ? 1500 * ms : 200 * ms),
+        [this, id, incarnation = m.incarnation] {
+          if (members_.at(id).incarnation == incarnation) start(id);
+        });
 }
 
 // Whether or not it has got its longer lease by then.
 void world::stop_soon(member& m) {
   trace("plan", m.where.id, 0, 0);
   at_once(m.where.id, [](driver& d) { d.ask_for_longer_lease(); });
-  later(dice_.below(200 * ms), [this, &m, life = m.life] {
-    if (m.life == life && m.process && !healing_) stop(m, false);
+  later(dice_.below(200 * ms), [this, &m, incarnation = m.incarnation] {
+    if (m.incarnation == incarnation && m.process && !healing_) stop(m, false);
   });
 }
 
@@ -408,8 +409,8 @@ void world::pause(member& m) {
   const auto length = dice_.below(1000 * ms);
   m.paused_until = now_ + length;
   trace("pause", m.where.id, length, 0);
-  later(length, [&m, life = m.life] {
-    if (m.life != life) return;
+  later(length, [&m, incarnation = m.incarnation] {
+    if (m.incarnation != incarnation) return;
     for (auto held = std::exchange(m.held, {}); auto& what : held) what();
   });
 }

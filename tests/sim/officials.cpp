@@ -23,7 +23,7 @@ slice officials::next(node_id via, std::int64_t now_ms) {
     c = claim();
   } else if (how < 4 && !sent_.empty()) {
     c = recent(sent_);
-    if (how == 1) name_asker(c, via);
+    if (how == 1) name_caller(c, via);
   } else {
     c = sent_.emplace_back(fresh(via));
   }
@@ -37,7 +37,7 @@ slice officials::next(node_id via, std::int64_t now_ms) {
 }
 
 /// Root on a host, a token, a certificate, or nobody.
-void officials::name_asker(pb::Command& c, node_id via) {
+void officials::name_caller(pb::Command& c, node_id via) {
   c.clear_who();
   const auto how = dice_.below(16);
   if (how < 4) {
@@ -55,7 +55,7 @@ pb::Command officials::fresh(node_id via) {
   pb::Command c;
   c.set_client(std::string{official} + std::to_string(sent_.size() % sessions));
   c.set_seq(sent_.size() / sessions + 1);
-  name_asker(c, via);
+  name_caller(c, via);
   const auto what = dice_.below(20);
   const auto& secrets = dice_.one_in(2) ? tokens_ : invitations_;
   if (what < 7) {

@@ -30,7 +30,7 @@ class officials {
 
   [[nodiscard]] pb::Command fresh(node_id via);
   [[nodiscard]] pb::Command claim();
-  void name_asker(pb::Command& c, node_id via);
+  void name_caller(pb::Command& c, node_id via);
   void set_access(pb::AccessSet& out);
   void create_token(pb::TokenCreate& out);
   /// One of the last few.

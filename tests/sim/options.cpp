@@ -151,7 +151,7 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "trash_outlives_files",
 };
 
-constexpr std::array<std::string_view, founding_bug_count> founding_bugs{
+constexpr std::array<std::string_view, recovery_bug_count> recovery_bugs{
     "none",
     "strangers_let_in",
     "new_cluster_keeps_id",
@@ -167,7 +167,7 @@ constexpr std::array<std::string_view, founding_bug_count> founding_bugs{
     "restart_loses_tail",
 };
 
-constexpr std::array<std::string_view, rights_bug_count> rights_bugs{
+constexpr std::array<std::string_view, access_bug_count> access_bugs{
     "none",
     "revoked_token_counts",
     "empty_row_is_anybody",
@@ -196,40 +196,41 @@ std::string_view to_string(fault f) noexcept { return dials[static_cast<std::siz
 
 std::vector<std::string_view> plantable() {
   std::vector<std::string_view> all{mutants.begin() + 1, mutants.end()};
-  if (!bugs_can_be_planted) return all;
+  if (!bugs_can_be_injected) return all;
   all.insert(all.end(), bugs.begin() + 1, bugs.end());
-  all.insert(all.end(), founding_bugs.begin() + 1, founding_bugs.end());
-  all.insert(all.end(), rights_bugs.begin() + 1, rights_bugs.end());
+  all.insert(all.end(), recovery_bugs.begin() + 1, recovery_bugs.end());
+  all.insert(all.end(), access_bugs.begin() + 1, access_bugs.end());
   all.insert(all.end(), policy_bugs.begin() + 1, policy_bugs.end());
   return all;
 }
 
-bool plant_by_name(options& o, std::string_view name) {
+bool inject_by_name(options& o, std::string_view name) {
   const auto driver = std::ranges::find(mutants, name);
   const auto core = std::ranges::find(bugs, name);
-  const auto founding = std::ranges::find(founding_bugs, name);
-  const auto rights = std::ranges::find(rights_bugs, name);
+  const auto recovery = std::ranges::find(recovery_bugs, name);
+  const auto permissions = std::ranges::find(access_bugs, name);
   const auto policies = std::ranges::find(policy_bugs, name);
   if (driver != mutants.end())
     o.driver_bug = static_cast<mutant>(driver - mutants.begin());
-  else if (core != bugs.end() && bugs_can_be_planted)
+  else if (core != bugs.end() && bugs_can_be_injected)
     o.core_bug = static_cast<bug>(core - bugs.begin());
-  else if (founding != founding_bugs.end() && bugs_can_be_planted)
-    o.founding = static_cast<founding_bug>(founding - founding_bugs.begin());
-  else if (rights != rights_bugs.end() && bugs_can_be_planted)
-    o.rights = static_cast<rights_bug>(rights - rights_bugs.begin());
-  else if (policies != policy_bugs.end() && bugs_can_be_planted)
+  else if (recovery != recovery_bugs.end() && bugs_can_be_injected)
+    o.recovery = static_cast<recovery_bug>(recovery - recovery_bugs.begin());
+  else if (permissions != access_bugs.end() && bugs_can_be_injected)
+    o.permissions = static_cast<access_bug>(permissions - access_bugs.begin());
+  else if (policies != policy_bugs.end() && bugs_can_be_injected)
     o.policies = static_cast<policy_bug>(policies - policy_bugs.begin());
   else
     return false;
   return true;
 }
 
-std::string_view planted_in(const options& o) noexcept {
+std::string_view injected_in(const options& o) noexcept {
   if (o.driver_bug != mutant::none) return mutants[static_cast<std::size_t>(o.driver_bug)];
   if (o.core_bug != bug::none) return bugs[static_cast<std::size_t>(o.core_bug)];
-  if (o.founding != founding_bug::none) return founding_bugs[static_cast<std::size_t>(o.founding)];
-  if (o.rights != rights_bug::none) return rights_bugs[static_cast<std::size_t>(o.rights)];
+  if (o.recovery != recovery_bug::none) return recovery_bugs[static_cast<std::size_t>(o.recovery)];
+  if (o.permissions != access_bug::none)
+    return access_bugs[static_cast<std::size_t>(o.permissions)];
   if (o.policies != policy_bug::none) return policy_bugs[static_cast<std::size_t>(o.policies)];
   return {};
 }
@@ -276,7 +277,7 @@ std::array<ppm, fault_count> draw_dials(const options& o) {
     const auto at = static_cast<std::size_t>(fault::suspends);
     out[at] = o.fixed[at].value_or(o.seed / 16 % 2 == 0 ? 400'000 : 20'000);
   }
-  if (o.seed % 64 == 2 && planted_in(o).empty()) {  // other bugs are found as soon as without it
+  if (o.seed % 64 == 2 && injected_in(o).empty()) {  // other bugs are found as soon as without it
     const auto at = static_cast<std::size_t>(fault::hardware);
     out[at] = o.fixed[at].value_or(300'000);
   } else if (o.seed % 16 == 2) {
@@ -284,7 +285,7 @@ std::array<ppm, fault_count> draw_dials(const options& o) {
     out[at] = o.fixed[at].value_or(30'000);
   }
   if (o.seed % 16 == 6) {
-    const auto at = static_cast<std::size_t>(fault::rights);
+    const auto at = static_cast<std::size_t>(fault::permissions);
     out[at] = o.fixed[at].value_or(700'000);
   }
   if (o.seed % 16 == 7) {
@@ -323,7 +324,7 @@ std::string replay_command(const options& o) {
     std::snprintf(text, sizeof text, "=%u.%06u", *o.fixed[i] / 1'000'000, *o.fixed[i] % 1'000'000);
     out += " --fault " + std::string{dials[i].name} + text;
   }
-  if (const auto name = planted_in(o); !name.empty()) out += " --mutant " + std::string{name};
+  if (const auto name = injected_in(o); !name.empty()) out += " --mutant " + std::string{name};
   return out;
 }
 

@@ -70,7 +70,7 @@ enum class fault : std::uint8_t {
   failover,     // leases become longer (`cluster set --failover-after`), or as short as before
   returned_to,  // a node with a frozen VM registers, and that VM's new host shuts down (chance
                 // each)
-  rights,       // somebody with a name gives a command, or a host claims an id (chance per 5 ms)
+  permissions,  // somebody with a name gives a command, or a host claims an id (chance per 5 ms)
   tasks,        // a node begins a job; somebody cancels a task, or drains a node (chance per 50 ms)
   policies,     // VMs are backed up each night, and a run fails (chance per run)
   suspends,     // the owner of a VM suspends, resumes, stops or starts it (chance per 10 ticks)
@@ -106,8 +106,8 @@ struct options {
   std::uint64_t events = 60;  // the last ones that a failure tells; > 0
   mutant driver_bug = mutant::none;
   bug core_bug = bug::none;
-  founding_bug founding = founding_bug::none;
-  rights_bug rights = rights_bug::none;
+  recovery_bug recovery = recovery_bug::none;
+  access_bug permissions = access_bug::none;
   policy_bug policies = policy_bug::none;
   std::array<std::optional<ppm>, fault_count> fixed{};  // dials that the caller sets
 };
@@ -115,9 +115,9 @@ struct options {
 /// Sets a dial from "name=probability" (a decimal in [0, 1]). False: no such thing.
 [[nodiscard]] bool set_dial(options& o, std::string_view text);
 /// Plants a bug by its name. False: this program has no such bug.
-[[nodiscard]] bool plant_by_name(options& o, std::string_view name);
+[[nodiscard]] bool inject_by_name(options& o, std::string_view name);
 /// The name of what is planted; empty: nothing.
-[[nodiscard]] std::string_view planted_in(const options& o) noexcept;
+[[nodiscard]] std::string_view injected_in(const options& o) noexcept;
 /// The dials of one run: a random selection by the seed, overruled by what the caller fixed.
 [[nodiscard]] std::array<ppm, fault_count> draw_dials(const options& o);
 /// The command that repeats the run.

@@ -16,14 +16,15 @@
 namespace blixard::sim {
 
 /// Of the first cluster: the model does not follow into those that are made of it.
-struct world::rights_work {
+struct world::permissions_work {
   officials people;
-  rights_model model;
+  permissions_model model;
   events_model events;
 };
 
-void world::begin_with_rights() {
-  rights_ = std::make_shared<rights_work>(rights_work{officials{dice_.next()}, {}, {}});
+void world::begin_with_permissions() {
+  permissions_ =
+      std::make_shared<permissions_work>(permissions_work{officials{dice_.next()}, {}, {}});
   run_officials();
 }
 
@@ -32,17 +33,17 @@ void world::run_officials() {
   later(dice_.below(10 * ms), [this] { run_officials(); });
   const auto* lead = leader();
   const auto* door = anybody_up();
-  if (!dice_.chance(dial(fault::rights)) || lead == nullptr || door == nullptr ||
-      lead->machine().inventory()->level < state::rights_level)
+  if (!dice_.chance(dial(fault::permissions)) || lead == nullptr || door == nullptr ||
+      lead->machine().inventory()->level < state::permissions_level)
     return;
   const client_request r{
       .client = official_client,
-      .body = rights_->people.next(door->where.id, static_cast<std::int64_t>(now_ / ms))};
+      .body = permissions_->people.next(door->where.id, static_cast<std::int64_t>(now_ / ms))};
   on_node(lead->core().id(), dice_.below(300 * us), [r](driver& d) { d.request(r); });
 }
 
 void world::official_answered(const client_reply& r) const {
-  if (r.kind == reply_kind::answered && r.generation == 0) rights_->model.answered(*r.answer);
+  if (r.kind == reply_kind::answered && r.generation == 0) permissions_->model.answered(*r.answer);
 }
 
 void world::applied(const site& where, const entry& e, const pb::Answer& answer,
@@ -50,15 +51,15 @@ void world::applied(const site& where, const entry& e, const pb::Answer& answer,
   if (tasks_ && where.generation == 0) tasks_->applied(e, answer, after);
   if (settings_.policy_checks && where.generation == 0)
     settings_.policy_checks->applied(e, answer, after);
-  if (!rights_ || where.generation != 0) return;
-  rights_->model.applied(e, answer, after);
-  rights_->events.applied(e, answer, after);
+  if (!permissions_ || where.generation != 0) return;
+  permissions_->model.applied(e, answer, after);
+  permissions_->events.applied(e, answer, after);
 }
 
 // ---------------------------------------------------------------- the router's part
 
 slice driver::signed_by_this_node(const slice& command) const {
-  if (!common_.rights || has(mutant::own_commands_unsigned)) return command;
+  if (!common_.permissions || has(mutant::own_commands_unsigned)) return command;
   const auto is_for_clients = [&](frame_kind kind) {
     return state::judge_client_command(kind, command, limits::level) == errc::ok;
   };
@@ -71,10 +72,10 @@ slice driver::signed_by_this_node(const slice& command) const {
 }
 
 void driver::note_removals() {
-  if (!common_.rights) return;
+  if (!common_.permissions) return;
   routing::peer_keys::notes all;
   machine().inventory()->nodes.for_each([&](const state::node_usage& n) {
-    all[n.id].removed = n.facts->removed() || n.facts->state() == pb::NODE_LEFT;
+    all[n.id].removed = n.info->removed() || n.info->state() == pb::NODE_LEFT;
   });
   keys_.hear_all(machine().applied_index(), std::move(all));
 }

@@ -33,7 +33,7 @@ template <class Fault>
 /// How many seeds it takes to find a planted bug, and which check finds it. The exit code.
 template <class Options, class Run>
 int hunt(const Options& first, std::uint64_t seeds, const Run& run) {
-  const std::string name{planted_in(first)};
+  const std::string name{injected_in(first)};
   for (std::uint64_t n = 0; n < seeds; ++n) {
     auto o = first;
     o.seed += n;

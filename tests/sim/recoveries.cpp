@@ -242,7 +242,7 @@ void world::recover() {
   go_on_as(*m, id, left, true);
 }
 
-consensus::founding_facts world::facts() {
+consensus::recovery_info world::info() {
   return {.random = dice_.next(),
           .salt = 0,
           .unix_ms = state::first_ms + static_cast<std::int64_t>(now_ / ms)};
@@ -262,7 +262,7 @@ cluster_id world::recover_disk(member& m, const slice& applied, state::machine& 
     else
       all = all_of(applied, disk);
     const auto now = is_half ? consensus::finish_recovery(disk, data_dir, left)
-                             : consensus::recover(disk, data_dir, left.owner, facts());
+                             : consensus::recover(disk, data_dir, left.owner, info());
     if (now) {
       disk.lose_power_in(0);
       return now->cluster;
@@ -335,8 +335,7 @@ cluster_id world::restore_disk(member& m) {
                                             {.owner = {m.where.id, cluster_id{}},
                                              .segment_bytes = settings_.segment_bytes}),
                        "an empty disk");
-  return expect(consensus::restore(*opened.disk, m.where.id, std::move(from), facts()),
-                "a restore");
+  return expect(consensus::restore(*opened.disk, m.where.id, std::move(from), info()), "a restore");
 }
 
 // ---------------------------------------------------------------- the beginning of the next one
@@ -353,7 +352,7 @@ void world::go_on_as(member& m, cluster_id id, const heritage& left, bool ends_f
   check_histories();
   end_long_leases_unknown_to(left.state);
   go_on_with_vms(now);
-  clients_->begin_anew({m.where.id, left.committed, values_in(now)}, now_);
+  clients_->begin_again({m.where.id, left.committed, values_in(now)}, now_);
   for (const auto& former : clusters_)
     if (found.snap.index <= former.checks.newest_commit())
       throw failure("no number comes again", "a cluster begins at " + to_string(found.snap.index) +
@@ -362,7 +361,7 @@ void world::go_on_as(member& m, cluster_id id, const heritage& left, bool ends_f
   add_cluster(id, found.snap.index, ends_former);
   take_in(m.where);
   if (dice_.one_in(2)) backup_ = {};  // else it may be used again, or for the first time
-  ++counts_.foundings;
+  ++counts_.recoveries;
   trace("founded", m.where.id, id.value(), found.snap.index.value());
   expect_kept(left, now);
 }

@@ -216,7 +216,7 @@ struct settings {
   std::uint32_t voters = 5;      // at most
   bool ranks = false;            // of elections, by id
   bool adaptive_window = false;  // the core is shown the time
-  bool rights = false;           // permissions.cpp
+  bool permissions = false;      // permissions.cpp
   /// failover.cpp: no owner creates or deletes VMs, and the product's planner places them.
   bool as_foreseen = false;
   ppm tasks = 0;                                      // driver_tasks.cpp

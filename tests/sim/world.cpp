@@ -28,7 +28,7 @@ world::world(const options& o) : options_(o), dice_(o.seed), dials_(draw_dials(o
     later(dice_.below(500 * ms), [this, c] { run_client(c); });
   later(20 * ms, [this] { nemesis(); });
   if (addresses_change_) look_for_moved();
-  if (settings_.rights) begin_with_rights();
+  if (settings_.permissions) begin_with_permissions();
   if (settings_.tasks != 0) tasks_ = std::make_shared<task_model>();
 }
 
@@ -65,15 +65,15 @@ void world::settle_parameters() {
     c.promise_slack_ticks = 2;
   }
   addresses_change_ = dial(fault::moved) != 0 || dial(fault::all_moved) != 0;
-  settings_.rights = dial(fault::rights) != 0;
+  settings_.permissions = dial(fault::permissions) != 0;
   settings_.tasks = dial(fault::tasks);
   settings_.policies = dial(fault::policies);
   // The models of rights and of tasks know nothing of policies.
-  if (settings_.policies != 0 && settings_.tasks == 0 && !settings_.rights)
+  if (settings_.policies != 0 && settings_.tasks == 0 && !settings_.permissions)
     settings_.policy_checks = std::make_shared<policy_model>();
   // Nor do they know of CDs.
   settings_.hardware = dial(fault::hardware);
-  if (settings_.hardware != 0 && settings_.tasks == 0 && !settings_.rights)
+  if (settings_.hardware != 0 && settings_.tasks == 0 && !settings_.permissions)
     settings_.hardware_checks = std::make_shared<hardware_model>();
   settings_.suspends = dial(fault::suspends);
   settings_.jobs = dial(fault::jobs);
@@ -167,7 +167,7 @@ std::uint64_t world::draw_rate(node_id id) {
 
 void world::start(node_id id) {
   auto& m = members_.at(id);
-  ++m.life;
+  ++m.incarnation;
   m.paused_until = 0;
   m.falls_behind = log_index{UINT64_MAX};
   m.held.clear();
@@ -192,7 +192,7 @@ void world::start(node_id id) {
   if (!m.process->core().status().recovering) m.where.spoiled = m.where.lost = false;
   trace("start", id, m.process->core().current_term().value(),
         m.process->core().log().last().value());
-  schedule_tick(id, m.life);
+  schedule_tick(id, m.incarnation);
 }
 
 // ---------------------------------------------------------------- time
@@ -230,13 +230,13 @@ void world::led_far_enough(member& m) {
 }
 
 // A tick that falls into a pause is lost, as timers that do not catch up.
-void world::schedule_tick(node_id id, std::uint64_t life) {
+void world::schedule_tick(node_id id, std::uint64_t incarnation) {
   auto& m = members_.at(id);
   const auto period = tick_ns / 1000 * 1'000'000 / m.where.clock.rate_ppm * 1000;
-  later(period, [this, &m, id, life] {
-    if (m.life != life || !m.process) return;
-    if (now_ >= m.paused_until) guarded(m, life, [](driver& d) { d.tick(); });
-    if (m.life == life) schedule_tick(id, life);
+  later(period, [this, &m, id, incarnation] {
+    if (m.incarnation != incarnation || !m.process) return;
+    if (now_ >= m.paused_until) guarded(m, incarnation, [](driver& d) { d.tick(); });
+    if (m.incarnation == incarnation) schedule_tick(id, incarnation);
   });
 }
 
@@ -314,7 +314,7 @@ void world::arrive(wire&& w) {
   const auto from = w.from;
   const bool bulk = w.bulk;
   if (!is_let_in(w, m.where)) return;
-  guarded(m, m.life, [w = std::move(w)](driver& d) { d.receive(w); });
+  guarded(m, m.incarnation, [w = std::move(w)](driver& d) { d.receive(w); });
   if (bulk) chunk_arrived(from, m.where.id);
 }
 
@@ -385,8 +385,8 @@ void world::leads(node_id id) {
     m.falls_behind = m.process->core().commit();
     return;
   }
-  later(dice_.below(dice_.one_in(2) ? 10 * ms : 100 * ms), [this, &m, life = m.life] {
-    if (!healing_ && m.life == life && m.process) fall(m);
+  later(dice_.below(dice_.one_in(2) ? 10 * ms : 100 * ms), [this, &m, incarnation = m.incarnation] {
+    if (!healing_ && m.incarnation == incarnation && m.process) fall(m);
   });
 }
 
@@ -472,10 +472,10 @@ outcome world::run() {
 }
 
 outcome simulate(const options& o) {
-  plant(o.core_bug);
-  plant(o.founding);
-  plant(o.rights);
-  plant(o.policies);
+  inject(o.core_bug);
+  inject(o.recovery);
+  inject(o.permissions);
+  inject(o.policies);
   set_check_handler([](const std::string& what) { throw failure("CHECK", what); });
   try {
     return std::make_unique<world>(o)->run();

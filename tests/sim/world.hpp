@@ -45,8 +45,8 @@ struct outcome {
   std::uint64_t downs = 0;  // nodes declared down
   std::uint64_t members_changed = 0;
   std::uint64_t disks_lost = 0;
-  std::uint64_t foundings = 0;  // clusters that were made of others
-  std::uint64_t undecided = 0;  // keys whose history was too hard to search
+  std::uint64_t recoveries = 0;  // clusters that were made of others
+  std::uint64_t undecided = 0;   // keys whose history was too hard to search
 };
 
 class world final : public host {
@@ -85,14 +85,14 @@ class world final : public host {
  private:
   struct link {
     net::peer_address at;
-    std::uint64_t life = 0;  // of the peer that it is connected to; 0: it is not
+    std::uint64_t incarnation = 0;  // of the peer that it is connected to; 0: it is not
     std::uint64_t next_dial = 0;
   };
   struct member {
     explicit member(node_id id, std::uint64_t seed) : where(id, seed) {}
     site where;
     std::unique_ptr<driver> process;  // null: down
-    std::uint64_t life = 0;           // events of an earlier one are void
+    std::uint64_t incarnation = 0;    // events of an earlier one are void
     std::uint64_t paused_until = 0;
     std::uint64_t stalled_until = 0;           // its state machine
     log_index falls_behind{UINT64_MAX};        // as a leader that commits more than this
@@ -147,12 +147,12 @@ class world final : public host {
   }
   /// Runs something in a process, unless it has died since; a paused one does it when it wakes up.
   template <class What>
-  void guarded(member& m, std::uint64_t life, What&& what) {
-    if (m.life != life || !m.process) return;
+  void guarded(member& m, std::uint64_t incarnation, What&& what) {
+    if (m.incarnation != incarnation || !m.process) return;
     if (now_ < m.paused_until) {
       m.held.emplace_back().put(
-          [this, &m, life, what = std::decay_t<What>(std::forward<What>(what))]() mutable {
-            guarded(m, life, std::move(what));
+          [this, &m, incarnation, what = std::decay_t<What>(std::forward<What>(what))]() mutable {
+            guarded(m, incarnation, std::move(what));
           });
       return;
     }
@@ -166,17 +166,17 @@ class world final : public host {
   template <class What>
   void on_node(node_id id, std::uint64_t delay, What what) {
     auto& m = members_.at(id);
-    later(delay, [this, &m, life = m.life, what = std::move(what)]() mutable {
-      guarded(m, life, std::move(what));
+    later(delay, [this, &m, incarnation = m.incarnation, what = std::move(what)]() mutable {
+      guarded(m, incarnation, std::move(what));
     });
   }
   template <class What>
   void at_once(node_id id, What&& what) {
     auto& m = members_.at(id);
-    guarded(m, m.life, std::forward<What>(what));
+    guarded(m, m.incarnation, std::forward<What>(what));
   }
   void led_far_enough(member& m);
-  void schedule_tick(node_id id, std::uint64_t life);
+  void schedule_tick(node_id id, std::uint64_t incarnation);
   [[nodiscard]] std::uint64_t draw_rate(node_id id);
   void start(node_id id);
   void pump(node_id from, node_id to, bool bulk);
@@ -237,7 +237,7 @@ class world final : public host {
 
   // admission.cpp
   void begin_to_join(member& m);
-  void ask_to_join(member& m, std::uint64_t life);
+  void ask_to_join(member& m, std::uint64_t incarnation);
   void admission_answered(const client_reply& r);
   void lose_disk();
   void lose_disk_of(member& m);
@@ -264,7 +264,7 @@ class world final : public host {
   void meet(member& m, const member& other);
   void end_former(member& m);
   void leads_former(member& m);
-  [[nodiscard]] consensus::founding_facts facts();
+  [[nodiscard]] consensus::recovery_info info();
   [[nodiscard]] cluster_id recover_disk(member& m, const slice& applied, state::machine& all);
   void expect_no_start(member& m);
   [[nodiscard]] cluster_id restore_disk(member& m);
@@ -291,8 +291,8 @@ class world final : public host {
   void update_all();
 
   // permissions.cpp
-  struct rights_work;
-  void begin_with_rights();
+  struct permissions_work;
+  void begin_with_permissions();
   void run_officials();
   void official_answered(const client_reply& r) const;
 
@@ -328,9 +328,9 @@ class world final : public host {
   vm_data vm_data_;
   roster<member> members_;
   std::unique_ptr<clients> clients_;
-  std::shared_ptr<rights_work> rights_;      // null: in this seed there are none
-  std::shared_ptr<class task_model> tasks_;  // the same
-  std::vector<std::uint64_t> client_wakes_;  // by client: the timer that counts
+  std::shared_ptr<permissions_work> permissions_;  // null: in this seed there are none
+  std::shared_ptr<class task_model> tasks_;        // the same
+  std::vector<std::uint64_t> client_wakes_;        // by client: the timer that counts
 
   std::vector<event> events_;  // the next one last
   std::deque<action> runs_;    // what they do: not moved with them, nor by others that are added

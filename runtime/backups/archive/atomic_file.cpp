@@ -24,11 +24,11 @@ tl::unexpected<error> file_error(const char* what, const std::string& path) {
 
 }  // namespace
 
-new_file::~new_file() {
+atomic_file::~atomic_file() {
   if (fd_) ::unlink(temporary_.c_str());
 }
 
-new_file::done new_file::begin() {
+atomic_file::done atomic_file::begin() {
   do {
     fd_ = unique_fd{::open(temporary_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, mode_)};
     if (!fd_) return file_error("write", temporary_);
@@ -41,14 +41,14 @@ new_file::done new_file::begin() {
 }
 
 /// Whoever held the lock may have placed or removed that file since it was opened here.
-bool new_file::is_there() const {
+bool atomic_file::is_there() const {
   struct stat ours {};
   struct stat named {};
   return ::fstat(fd_.get(), &ours) == 0 && ::stat(temporary_.c_str(), &named) == 0 &&
          ours.st_ino == named.st_ino && ours.st_dev == named.st_dev;
 }
 
-new_file::done new_file::write(std::uint64_t offset, std::string_view bytes) {
+atomic_file::done atomic_file::write(std::uint64_t offset, std::string_view bytes) {
   while (!bytes.empty()) {
     const auto n = ::pwrite(fd_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
     if (n < 0 && errno != EINTR) return file_error("write", temporary_);
@@ -59,11 +59,12 @@ new_file::done new_file::write(std::uint64_t offset, std::string_view bytes) {
   return {};
 }
 
-new_file::done new_file::end() {
+atomic_file::done atomic_file::end() {
   return ::fsync(fd_.get()) == 0 ? done{} : done{file_error("write", temporary_)};
 }
 
-tl::expected<std::size_t, error> new_file::read(std::uint64_t offset, std::span<char> into) const {
+tl::expected<std::size_t, error> atomic_file::read(std::uint64_t offset,
+                                                   std::span<char> into) const {
   std::size_t got = 0;
   while (got < into.size()) {
     const auto n =
@@ -75,21 +76,21 @@ tl::expected<std::size_t, error> new_file::read(std::uint64_t offset, std::span<
   return got;
 }
 
-new_file::done new_file::appear() {
+atomic_file::done atomic_file::appear() {
   if (std::rename(temporary_.c_str(), path_.c_str()) != 0) return file_error("make", path_);
   fd_.reset();
   return {};
 }
 
-new_file::done new_file::place() {
+atomic_file::done atomic_file::place() {
   return appear().and_then(
       [&] { return sync_path(std::filesystem::absolute(path_).parent_path().string()); });
 }
 
-void remove_abandoned(const std::string& folder,
+void remove_abandoned(const std::string& directory,
                       const std::function<bool(const std::string& name)>& ours) {
   std::error_code unreadable;
-  for (const auto& entry : std::filesystem::directory_iterator{folder, unreadable}) {
+  for (const auto& entry : std::filesystem::directory_iterator{directory, unreadable}) {
     if (!ours(entry.path().filename().string())) continue;
     const unique_fd file{::open(entry.path().c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW)};
     if (file && ::flock(file.get(), LOCK_EX | LOCK_NB) == 0) ::unlink(entry.path().c_str());

@@ -17,19 +17,19 @@
 
 namespace blixard::archive {
 
-class new_file {
+class atomic_file {
  public:
   using done = tl::expected<void, error>;
 
   /// `mode`: who may read it, as of open(2). `temporary`: what it is until then, in the same
   /// folder; empty: PATH.tmp.
-  explicit new_file(std::string path, mode_t mode = 0640, std::string temporary = {})
+  explicit atomic_file(std::string path, mode_t mode = 0640, std::string temporary = {})
       : path_(std::move(path)),
         temporary_(temporary.empty() ? path_ + ".tmp" : std::move(temporary)),
         mode_(mode) {}
-  ~new_file();
-  new_file(const new_file&) = delete;
-  new_file& operator=(const new_file&) = delete;
+  ~atomic_file();
+  atomic_file(const atomic_file&) = delete;
+  atomic_file& operator=(const atomic_file&) = delete;
 
   /// Errors: conflict, where another process is at it; as of all, disk_full, not_found,
   /// invalid_argument.
@@ -55,7 +55,7 @@ class new_file {
 };
 
 /// Removes the files in the folder whose names are `ours` and that no process writes any more.
-void remove_abandoned(const std::string& folder,
+void remove_abandoned(const std::string& directory,
                       const std::function<bool(const std::string& name)>& ours);
 
 }  // namespace blixard::archive

@@ -24,14 +24,14 @@ namespace {
 namespace fs = std::filesystem;
 using json = nlohmann::ordered_json;
 
-std::string in_folder_of(const std::string& file, const std::string& name) {
+std::string in_directory_of(const std::string& file, const std::string& name) {
   return (fs::path(file).parent_path() / name).string();
 }
 
 /// web-data.qcow2: another VM's backup could have that name, too.
 std::string path_of_first_releases(const std::string& file, const std::string& disk) {
   const fs::path own(file);
-  return in_folder_of(file, own.stem().string() + "-" + disk + own.extension().string());
+  return in_directory_of(file, own.stem().string() + "-" + disk + own.extension().string());
 }
 
 // ---------------------------------------------------------------- to text
@@ -91,7 +91,7 @@ manifest::file attached_in(const unordered& j, const std::string& own, const std
   out.path = path_beside(own, disk, out.id);
   const auto then = fs::path(text_at(j, "disk")).filename().string();
   if (!own.empty() && !then.empty() && ::access(out.path.c_str(), F_OK) != 0)
-    out.path = in_folder_of(own, then);
+    out.path = in_directory_of(own, then);
   return out;
 }
 
@@ -149,7 +149,7 @@ std::string manifest_of(const std::string& path) { return path + ".json"; }
 
 std::string path_beside(const std::string& file, const std::string& disk, std::uint64_t id) {
   const fs::path own(file);
-  return in_folder_of(
+  return in_directory_of(
       file, own.stem().string() + "." + disk + "." + hex_digits(id) + own.extension().string());
 }
 
@@ -219,8 +219,8 @@ void remove_files_of(const manifest& former, const manifest& now) {
   }
 }
 
-tl::unexpected<error> unusable_backup(std::string message, std::string_view hint) {
-  return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::string(hint)));
+tl::unexpected<error> unusable_backup(std::string message, std::string_view hint, errc code) {
+  return tl::unexpected(make_error(code, std::move(message), std::string(hint)));
 }
 
 }  // namespace blixard::archive

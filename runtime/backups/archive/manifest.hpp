@@ -55,8 +55,8 @@ struct manifest {
 /// After `now` has taken the place of that one: attached disks that only the former had.
 void remove_files_of(const manifest& former, const manifest& now);
 
-/// Returns the invalid_argument error for a backup that cannot be used as requested.
-[[nodiscard]] tl::unexpected<error> unusable_backup(std::string message,
-                                                    std::string_view hint = {});
+/// Returns the error for a backup that cannot be used as requested.
+[[nodiscard]] tl::unexpected<error> unusable_backup(std::string message, std::string_view hint = {},
+                                                    errc code = errc::invalid_argument);
 
 }  // namespace blixard::archive

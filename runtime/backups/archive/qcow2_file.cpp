@@ -38,7 +38,7 @@ std::uint64_t first_entries(std::uint64_t disk_bytes) {
   return parts(parts(disk_bytes, cluster), entries);
 }
 
-struct header_facts {
+struct header_info {
   std::uint64_t disk_bytes = 0;
   std::uint64_t id = 0;
   std::uint64_t first_at = 0;   // cluster of the L1 table
@@ -46,7 +46,7 @@ struct header_facts {
   std::uint64_t counts_clusters = 0;
 };
 
-std::string header_of(const header_facts& at) {
+std::string header_of(const header_info& at) {
   std::string header{magic};
   constexpr unsigned cluster_bits = 16;
   append_big_endian(header, 3, 4);  // version

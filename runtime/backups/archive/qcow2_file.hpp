@@ -20,20 +20,20 @@ namespace blixard::archive {
 class qcow2_file {
  public:
   static constexpr std::uint64_t cluster_bytes = 64 * 1024;
-  using done = new_file::done;
+  using done = atomic_file::done;
 
-  /// `id`: that number. `temporary`: as new_file's.
+  /// `id`: that number. `temporary`: as atomic_file's.
   explicit qcow2_file(std::string path, std::uint64_t id = 0, std::string temporary = {})
       : file_(std::move(path), 0640, std::move(temporary)), id_(id) {}
 
-  /// Errors of this and what follows: new_file's.
+  /// Errors of this and what follows: atomic_file's.
   [[nodiscard]] done begin() { return file_.begin(); }
   /// What the disk has at `offset`, in whole clusters but for its end.
   /// @pre Offsets are multiples of cluster_bytes, and each cluster comes once.
   [[nodiscard]] done put(std::uint64_t offset, std::string_view data);
   /// `disk_bytes`: of the disk. Then it is whole, and can be placed.
   [[nodiscard]] done end(std::uint64_t disk_bytes);
-  [[nodiscard]] new_file& file() noexcept { return file_; }
+  [[nodiscard]] atomic_file& file() noexcept { return file_; }
   /// After end(): of the file.
   [[nodiscard]] std::uint64_t bytes() const noexcept { return next_ * cluster_bytes; }
 
@@ -42,7 +42,7 @@ class qcow2_file {
   [[nodiscard]] done write_table(const std::vector<std::uint64_t>& entries, std::uint64_t& cluster);
   [[nodiscard]] done write_counts(std::uint64_t& table, std::uint64_t& table_clusters);
 
-  new_file file_;
+  atomic_file file_;
   const std::uint64_t id_;
   std::uint64_t next_ = 1;  // cluster of the file; the header has the first
   std::map<std::uint64_t, std::vector<std::uint64_t>> tables_;  // L2, by place in L1

@@ -41,7 +41,7 @@ void take_ports(const pb::RestoreWishes& wishes, pb::VmCreate& create) {
 // ---------------------------------------------------------------- what it does without
 
 template <class Wanted, class Given, class Same, class Name>
-void add_missing(some_names& to, const Wanted& wanted, const Given& given, Same&& same,
+void add_missing(name_list& to, const Wanted& wanted, const Given& given, Same&& same,
                  Name&& name) {
   for (const auto& one : wanted)
     if (std::ranges::none_of(given, [&](const auto& other) { return same(one, other); }))
@@ -51,7 +51,7 @@ void add_missing(some_names& to, const Wanted& wanted, const Given& given, Same&
 /// What others have by now, as a note; empty: nothing. `is`: the VM as it will be.
 std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
   const auto& spec = wanted.spec();
-  some_names lost;
+  name_list lost;
   const auto same_port = [](const auto& a, const auto& b) { return a.host() == b.host(); };
   add_missing(lost, spec.publish(), is.spec().publish(), same_port,
               [](const auto& p) { return "published port " + std::to_string(p.host()); });
@@ -67,7 +67,7 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
   std::string out;
   if (!lost.empty()) out = "restored without its " + lost.text() + ": now in use elsewhere";
   const auto gone = [&out](const char* what, const auto& had, const auto& has, const char* why) {
-    some_names names;
+    name_list names;
     add_missing(
         names, had, has, [](const auto& a, const auto& b) { return a.empty() || a == b; },
         [what](const std::string& name) { return what + name; });
@@ -76,7 +76,7 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
   };
   gone("CD ", spec.cdroms(), is.spec().cdroms(), ": there is no such image");
   gone("device ", spec.devices(), is.spec().devices(), ": not free on any node");
-  some_names moved;
+  name_list moved;
   const auto add_moved = [&](const auto& nics) {
     add_missing(
         moved, nics, is.nics(),

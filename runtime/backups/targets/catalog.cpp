@@ -20,7 +20,7 @@ store catalog_of(const backup_target& target, const restic_options& options) {
 
 /// What it means that the catalog is missing.
 failure of_target(failure f, const backup_target& target) {
-  if (f.cause != trouble::no_store) return f;
+  if (f.cause != problem::no_store) return f;
   const bool is_s3 = target.is == backup_target::kind::s3;
   f.message = "the target " + target.url + (is_s3 ? " is empty" : " is empty, or not mounted");
   f.hint = is_s3 ? "check its name" : "check its name, and mount it on every node";
@@ -81,15 +81,15 @@ tl::expected<bool, failure> contact(const backup_target& target, bool may_create
   const auto catalog = catalog_of(target, options);
   const auto noted = catalog.note({"contact"});
   if (noted) return false;
-  if (noted.error().cause != trouble::no_store || !may_create)
+  if (noted.error().cause != problem::no_store || !may_create)
     return tl::unexpected(of_target(noted.error(), target));
   std::error_code unknown;
-  if (target.is == backup_target::kind::folder &&
+  if (target.is == backup_target::kind::directory &&
       !std::filesystem::is_directory(target.path, unknown))
     return tl::unexpected(
         failure{make_error(errc::not_found, "the folder " + target.path + " is not there",
                            "mount it on every node, or create it"),
-                trouble::no_store});
+                problem::no_store});
   return catalog.create().map([] { return true; });
 }
 
@@ -118,9 +118,9 @@ tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_tar
     if (one.tenant() != tenant || one.vm() != vm) continue;
     auto found = store{target, one.path(), options}.list();
     if (!found) {
-      if (found.error().cause == trouble::damaged)
+      if (found.error().cause == problem::damaged)
         damage = found.error();
-      else if (found.error().cause != trouble::no_store)  // named, and never made
+      else if (found.error().cause != problem::no_store)  // named, and never made
         return tl::unexpected(found.error());
       continue;
     }

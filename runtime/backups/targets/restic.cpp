@@ -111,7 +111,7 @@ std::vector<std::string> arguments(const backup_target& t, const std::string& pa
 }
 
 /// In a session of its own, without a terminal. 0: it was not started, see errno.
-pid_t start(const std::vector<std::string>& argv, const std::string& folder,
+pid_t start(const std::vector<std::string>& argv, const std::string& directory,
             const std::array<int, slots>& files) {
   const std::vector<std::string> environment{"PATH=/usr/bin:/bin", "LC_ALL=C.UTF-8", "GOMAXPROCS=1",
                                              "RESTIC_PROGRESS_FPS=1",
@@ -126,7 +126,7 @@ pid_t start(const std::vector<std::string>& argv, const std::string& folder,
     posix_spawn_file_actions_adddup2(&actions, above[i].get(), static_cast<int>(i));
   }
   posix_spawn_file_actions_addclosefrom_np(&actions, slots);
-  posix_spawn_file_actions_addchdir_np(&actions, folder.empty() ? "/" : folder.c_str());
+  posix_spawn_file_actions_addchdir_np(&actions, directory.empty() ? "/" : directory.c_str());
   sigset_t set;
   sigemptyset(&set);
   posix_spawnattr_setsigmask(&how, &set);
@@ -162,7 +162,7 @@ class child {
     while (!has_ended()) {
       if (!hear(look_every_ms) && !pipes_[1]) std::this_thread::sleep_for(2ms);
       if (const auto why = reason_to_end()) {
-        end(why->cause != trouble::stopped);
+        end(why->cause != problem::stopped);
         return tl::unexpected(*why);
       }
       tell_watchdog();
@@ -173,7 +173,7 @@ class child {
     if (WIFEXITED(*status_) && WEXITSTATUS(*status_) == 0) return output_ + line_;
     if (WIFSIGNALED(*status_))
       return tl::unexpected(
-          diagnosis{trouble::other, "it was killed, by another process or for lack of memory"});
+          diagnosis{problem::other, "it was killed, by another process or for lack of memory"});
     return tl::unexpected(diagnose(errors_));
   }
 
@@ -245,23 +245,23 @@ class child {
       advance(static_cast<std::uint64_t>(info.st_size), 0);
     const auto bytes = call_.output >= 0 ? done_ : output_.size() + line_.size();
     if (bytes <= call_.output_max_bytes) return std::nullopt;
-    return diagnosis{trouble::other, "it gives more than was expected"};
+    return diagnosis{problem::other, "it gives more than was expected"};
   }
 
   std::optional<diagnosis> reason_to_end() {
-    if (options_.goes_on && !options_.goes_on()) return diagnosis{trouble::stopped};
+    if (options_.goes_on && !options_.goes_on()) return diagnosis{problem::stopped};
     if (const auto why = too_much()) return why;
     const auto found = diagnose(errors_);
     if (is_final(found.cause)) return found;
-    if (steady::now() - advanced_ < call_.patience) return std::nullopt;
-    return found.cause == trouble::other ? diagnosis{trouble::stalled} : found;
+    if (steady::now() - advanced_ < call_.timeout) return std::nullopt;
+    return found.cause == problem::other ? diagnosis{problem::stalled} : found;
   }
 
   /// `may_clean_up`: it removes its lock first. Who has lost the right to write does not even that.
   void end(bool may_clean_up) {
-    const auto tell = [this](int signal, steady::duration patience) {
+    const auto tell = [this](int signal, steady::duration timeout) {
       if (!has_ended()) ::kill(signal == SIGKILL ? -pid_ : pid_, signal);
-      for (const auto until = steady::now() + patience; !has_ended() && steady::now() < until;)
+      for (const auto until = steady::now() + timeout; !has_ended() && steady::now() < until;)
         std::this_thread::sleep_for(5ms);
     };
     if (may_clean_up) tell(SIGINT, cleans_up_within);
@@ -305,16 +305,16 @@ std::vector<std::string> in_background(const std::vector<std::string>& argv) {
 
 std::string repository_of(const backup_target& target, const std::string& path) {
   const auto server = target.host + (target.port.empty() ? "" : ":" + target.port);
-  auto folder = target.path + "/" + path;
+  auto directory = target.path + "/" + path;
   switch (target.is) {
     case backup_target::kind::s3:
-      return (target.tls ? "s3:https://" : "s3:http://") + server + folder;
+      return (target.tls ? "s3:https://" : "s3:http://") + server + directory;
     case backup_target::kind::sftp:
-      return "sftp://" + target.user + "@" + server + "/" + folder;
-    case backup_target::kind::folder:
+      return "sftp://" + target.user + "@" + server + "/" + directory;
+    case backup_target::kind::directory:
       break;
   }
-  return folder;
+  return directory;
 }
 
 tl::expected<std::string, failure> run_restic(const backup_target& target, const std::string& path,
@@ -323,13 +323,13 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
   const auto fail = [&](const diagnosis& why) {
     return tl::unexpected(failure_of(why, target, path));
   };
-  if (find_program("restic").empty()) return fail({trouble::not_installed, "restic"});
+  if (find_program("restic").empty()) return fail({problem::not_installed, "restic"});
   if (target.is == backup_target::kind::sftp && find_program("ssh").empty())
-    return fail({trouble::not_installed, "ssh"});
+    return fail({problem::not_installed, "ssh"});
   if (target.is == backup_target::kind::s3 &&
       (target.access_key.empty() || target.secret_key.empty()))
-    return fail({trouble::keys_refused});  // it would ask a cloud's metadata address
-  if (options.goes_on && !options.goes_on()) return fail({trouble::stopped});
+    return fail({problem::keys_refused});  // it would ask a cloud's metadata address
+  if (options.goes_on && !options.goes_on()) return fail({problem::stopped});
   const std::array given{in_memory(call.input),
                          in_memory(target.passphrase),
                          in_memory("[default]\naws_access_key_id=" + target.access_key +
@@ -341,11 +341,11 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
   pipe_ends errors;
   pipe_ends watchdog;  // its other end stays open here, so that no write raises SIGPIPE
   (void)::fcntl(watchdog.said.get(), F_SETFL, O_NONBLOCK);
-  const pid_t pid = start(arguments(target, path, call, options), call.folder,
+  const pid_t pid = start(arguments(target, path, call, options), call.directory,
                           {given[0].get(), call.output >= 0 ? call.output : output.said.get(),
                            errors.said.get(), given[1].get(), given[2].get(), given[3].get(),
                            given[4].get(), given[5].get(), watchdog.heard.get()});
-  if (pid == 0) return fail({trouble::other, "it could not be started: " + system_text()});
+  if (pid == 0) return fail({problem::other, "it could not be started: " + system_text()});
   output.said.reset();
   errors.said.reset();
   child running{pid,

@@ -35,8 +35,8 @@ struct restic_options {
 struct restic_call {
   std::vector<std::string> words;
   /// It has failed when it shows no progress for so long.
-  std::chrono::seconds patience{120};
-  std::string folder = {};  // that it works in
+  std::chrono::seconds timeout{120};
+  std::string directory = {};  // that it works in
   std::string input = {};
   int output = -1;  // a file for its standard output; -1: that is returned
   std::uint64_t output_max_bytes = std::uint64_t{64} << 20U;

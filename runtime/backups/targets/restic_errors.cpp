@@ -12,47 +12,47 @@ constexpr std::string_view failed_on = "restic failed on ";
 
 struct sign {
   std::string_view words;
-  trouble cause;
+  problem cause;
 };
 
 // The first that is found counts. restic asks "Is there a repository?" whatever kept it from the
 // file `config`, and calls a store damaged of which it could not fetch a file: those come last.
 constexpr auto signs = std::to_array<sign>({
-    {"restic-temp-pack", trouble::other},  // it is /tmp that is full, and not the target
-    {"Host key verification failed", trouble::unknown_server},
-    {"x509: ", trouble::unknown_server},
-    {"Permission denied (publickey", trouble::keys_refused},
-    {"Access Key Id you provided does not exist", trouble::keys_refused},
-    {"access key ID you provided does not exist", trouble::keys_refused},
-    {"signature we calculated does not match", trouble::keys_refused},
-    {"Access Denied", trouble::keys_refused},
-    {"no space left on device", trouble::full},
-    {"disk quota exceeded", trouble::full},
-    {"minimum free", trouble::full},
-    {"read-only file system", trouble::read_only},
-    {"permission denied", trouble::denied},
-    {"ssh: connect to host", trouble::unreachable},
-    {"ssh: Could not resolve", trouble::unreachable},
-    {"dial tcp", trouble::unreachable},
-    {"connection reset", trouble::unreachable},
-    {"connection lost", trouble::unreachable},
-    {"i/o timeout", trouble::unreachable},
-    {"ssh command exited", trouble::unreachable},
-    {"unable to start the sftp session", trouble::unreachable},
-    {"stale NFS file handle", trouble::unreachable},
-    {"stale file handle", trouble::unreachable},
-    {"wrong password or no key found", trouble::wrong_passphrase},
-    {"repository is already locked", trouble::locked},
-    {"repository contains errors", trouble::damaged},
-    {"ciphertext verification failed", trouble::damaged},
-    {"invalid data returned", trouble::damaged},
-    {"not found in repository", trouble::damaged},
-    {"not found in index", trouble::damaged},
-    {"config: no such file or directory", trouble::no_store},
-    {"unable to open config file: Lstat: file does not exist", trouble::no_store},
-    {"unable to open config file: Stat: The specified key does not exist", trouble::no_store},
-    {"unable to open config file: Stat: The specified bucket does not exist", trouble::no_store},
-    {"repository does not exist", trouble::no_store},
+    {"restic-temp-pack", problem::other},  // it is /tmp that is full, and not the target
+    {"Host key verification failed", problem::unknown_server},
+    {"x509: ", problem::unknown_server},
+    {"Permission denied (publickey", problem::keys_refused},
+    {"Access Key Id you provided does not exist", problem::keys_refused},
+    {"access key ID you provided does not exist", problem::keys_refused},
+    {"signature we calculated does not match", problem::keys_refused},
+    {"Access Denied", problem::keys_refused},
+    {"no space left on device", problem::full},
+    {"disk quota exceeded", problem::full},
+    {"minimum free", problem::full},
+    {"read-only file system", problem::read_only},
+    {"permission denied", problem::denied},
+    {"ssh: connect to host", problem::unreachable},
+    {"ssh: Could not resolve", problem::unreachable},
+    {"dial tcp", problem::unreachable},
+    {"connection reset", problem::unreachable},
+    {"connection lost", problem::unreachable},
+    {"i/o timeout", problem::unreachable},
+    {"ssh command exited", problem::unreachable},
+    {"unable to start the sftp session", problem::unreachable},
+    {"stale NFS file handle", problem::unreachable},
+    {"stale file handle", problem::unreachable},
+    {"wrong password or no key found", problem::wrong_passphrase},
+    {"repository is already locked", problem::locked},
+    {"repository contains errors", problem::damaged},
+    {"ciphertext verification failed", problem::damaged},
+    {"invalid data returned", problem::damaged},
+    {"not found in repository", problem::damaged},
+    {"not found in index", problem::damaged},
+    {"config: no such file or directory", problem::no_store},
+    {"unable to open config file: Lstat: file does not exist", problem::no_store},
+    {"unable to open config file: Stat: The specified key does not exist", problem::no_store},
+    {"unable to open config file: Stat: The specified bucket does not exist", problem::no_store},
+    {"repository does not exist", problem::no_store},
 });
 
 std::string_view line_around(std::string_view text, std::size_t at) {
@@ -72,45 +72,45 @@ std::string fit_to_show(std::string_view said, const backup_target& target) {
                                         : line;
 }
 
-error error_of(trouble cause, const backup_target& target, const std::string& store,
+error error_of(problem cause, const backup_target& target, const std::string& store,
                const std::string& said) {
   const auto it = "the target " + target.url;
   switch (cause) {
-    case trouble::not_installed:
+    case problem::not_installed:
       return make_error(errc::unsupported, said + " is not installed on this host",
                         "apt-get install restic openssh-client");
-    case trouble::stopped:
+    case problem::stopped:
       return make_error(errc::cancelled, "the work on " + store + " was stopped");
-    case trouble::stalled:
+    case problem::stalled:
       return make_error(errc::unavailable, it + " does not answer");
-    case trouble::unreachable:
+    case problem::unreachable:
       return make_error(errc::unavailable, it + " cannot be reached: " + said);
-    case trouble::unknown_server:
+    case problem::unknown_server:
       return make_error(
           errc::invalid_state, "the server of " + target.url + " is not the expected one: " + said,
           target.is == backup_target::kind::sftp
               ? "if its key has changed, put what `ssh-keyscan` prints into the secrets"
               : "append the certificate of its authority to the secrets");
-    case trouble::keys_refused:
+    case problem::keys_refused:
       return make_error(errc::invalid_argument, it + " refuses the keys in the secrets");
-    case trouble::full:
+    case problem::full:
       return make_error(errc::disk_full, it + " is full", "make room there, or keep fewer backups");
-    case trouble::read_only:
+    case problem::read_only:
       return make_error(errc::invalid_state, it + " is read-only");
-    case trouble::denied:
+    case problem::denied:
       return make_error(errc::invalid_state, it + " denies access: " + said,
                         "the user who reaches it must own its folder");
-    case trouble::wrong_passphrase:
+    case problem::wrong_passphrase:
       return make_error(errc::invalid_argument, "the passphrase does not open " + target.url,
                         "use the one that its backups were made with, or another folder");
-    case trouble::locked:
+    case problem::locked:
       return make_error(errc::conflict, "another restic is working on " + store,
                         "try again when it has ended; the lock of a dead one lasts 30 minutes");
-    case trouble::no_store:
+    case problem::no_store:
       return make_error(errc::not_found, "there is no store " + store);
-    case trouble::damaged:
+    case problem::damaged:
       return make_error(errc::invalid_state, "the store " + store + " is damaged: " + said);
-    case trouble::other:
+    case problem::other:
       break;
   }
   return make_error(errc::invalid_state, std::string{failed_on} + store + ": " + said);
@@ -124,7 +124,7 @@ diagnosis diagnose(std::string_view said) {
       return {one.cause, line_around(said, at)};
   const auto fatal = said.rfind("Fatal: ");
   const auto at = fatal != std::string_view::npos ? fatal : said.find_last_not_of(" \r\n");
-  return {trouble::other, at == std::string_view::npos ? "" : line_around(said, at)};
+  return {problem::other, at == std::string_view::npos ? "" : line_around(said, at)};
 }
 
 failure failure_of(const diagnosis& found, const backup_target& target, const std::string& path) {
@@ -140,8 +140,8 @@ bool blames_backup(const failure& f) {
   const auto is_said = [&](std::string_view words) {
     return f.message.find(words) != std::string::npos;
   };
-  return f.cause == trouble::damaged ||
-         (f.cause == trouble::other && f.message.starts_with(failed_on) &&
+  return f.cause == problem::damaged ||
+         (f.cause == problem::other && f.message.starts_with(failed_on) &&
           std::ranges::any_of(losses, is_said));
 }
 

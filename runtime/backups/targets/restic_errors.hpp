@@ -11,7 +11,7 @@
 
 namespace blixard::backups {
 
-enum class trouble : std::uint8_t {
+enum class problem : std::uint8_t {
   other,
   not_installed,
   stopped,  // by who ran it
@@ -30,19 +30,19 @@ enum class trouble : std::uint8_t {
 
 /// An error for people, and its cause for code.
 struct failure : error {
-  trouble cause = trouble::other;
+  problem cause = problem::other;
 };
 
 struct diagnosis {
-  trouble cause = trouble::other;
+  problem cause = problem::other;
   std::string_view line = {};  // that shows it; else the last one
 };
 /// Of what restic and its `ssh` wrote to standard error.
 [[nodiscard]] diagnosis diagnose(std::string_view said);
 
 /// Trying again does not help, though restic does that for minutes.
-[[nodiscard]] constexpr bool is_final(trouble cause) noexcept {
-  return cause == trouble::full || cause == trouble::read_only || cause == trouble::denied;
+[[nodiscard]] constexpr bool is_final(problem cause) noexcept {
+  return cause == problem::full || cause == problem::read_only || cause == problem::denied;
 }
 
 /// It has none of the target's secrets, nor a character that commands a terminal.

@@ -67,7 +67,7 @@ class backup_run {
   }
 
  private:
-  [[nodiscard]] std::string files() const { return here_.folder + "/files"; }
+  [[nodiscard]] std::string files() const { return here_.directory + "/files"; }
 
   /// A second attempt begins only when the first has ended, or its node's lease has.
   [[nodiscard]] store store_at(int number) const {
@@ -82,19 +82,19 @@ class backup_run {
   /// The last one that there is. Asking for one that is not there costs next to nothing.
   store::done open() {
     auto found = store_at(2).list();
-    const auto is = [](const auto& list, trouble cause) {
+    const auto is = [](const auto& list, problem cause) {
       return !list && list.error().cause == cause;
     };
-    number_ = is(found, trouble::no_store) ? 1 : 2;
+    number_ = is(found, problem::no_store) ? 1 : 2;
     if (number_ == 1) found = store_at(1).list();
-    while (number_ > 1 && number_ < stores_max && (found || is(found, trouble::damaged))) {
+    while (number_ > 1 && number_ < stores_max && (found || is(found, problem::damaged))) {
       auto next = store_at(number_ + 1).list();
-      if (is(next, trouble::no_store)) break;
+      if (is(next, problem::no_store)) break;
       found = std::move(next);
       ++number_;
     }
-    if (is(found, trouble::no_store)) return begin_store();
-    if (is(found, trouble::damaged)) return leave_store(found.error());
+    if (is(found, problem::no_store)) return begin_store();
+    if (is(found, problem::damaged)) return leave_store(found.error());
     if (!found) return tl::unexpected(found.error());
     former_ = std::move(*found);
     for (const auto& one : former_)
@@ -124,7 +124,8 @@ class backup_run {
   // ---------------------------------------------------------------- the files
 
   checked gather() {
-    auto done = make_folder(here_.folder).and_then([this] { return make_folder(files()); });
+    auto done =
+        make_directory(here_.directory).and_then([this] { return make_directory(files()); });
     backup_.set_taken_ms(unix_time_ms());
     // A file of this run could have the time of one of that.
     if (parent_.taken_ms() >= backup_.taken_ms()) parent_.Clear();
@@ -145,7 +146,7 @@ class backup_run {
     backup_.clear_bytes();
     backup_.clear_disks();
     std::error_code ignored;
-    fs::remove_all(here_.folder, ignored);
+    fs::remove_all(here_.directory, ignored);
     return gather().map_error([](const error& why) { return failure{why}; });
   }
 
@@ -180,7 +181,7 @@ class backup_run {
   }
 
   [[nodiscard]] std::string raw_of(const pb::ImageFile& file) const {
-    return here_.folder + "/raw-" + file.disk();
+    return here_.directory + "/raw-" + file.disk();
   }
 
   checked add_disk(const pb::ImageFile& file, archive::manifest& about) {
@@ -210,12 +211,12 @@ class backup_run {
 
   store::done put() {
     auto done = put_once();
-    if (!done && done.error().cause == trouble::damaged)
+    if (!done && done.error().cause == problem::damaged)
       done = leave_store(done.error()).and_then([this] { return gather_whole(); }).and_then([this] {
         return put_once();
       });
     // What this attempt has left there takes the room that others need.
-    if (!done && done.error().cause == trouble::full && run_.attempt() <= 1)
+    if (!done && done.error().cause == problem::full && run_.attempt() <= 1)
       (void)store_at(number_).prune(false);
     return done;
   }
@@ -229,7 +230,7 @@ class backup_run {
     };
     auto added = add();
     const bool is_doubtful =
-        added ? added->unread != stand_ins_ : added.error().cause == trouble::other;
+        added ? added->unread != stand_ins_ : added.error().cause == problem::other;
     if (stand_ins_ == 0 || !is_doubtful) return added;
     if (auto now = to.list()) former_ = std::move(*now);  // with that one, to be forgotten
     return gather_whole().and_then(add);
@@ -243,7 +244,7 @@ class backup_run {
     watch_(pb::Task::CHECKING, 0, 0);
     auto done = to.check(run_.subset(), parts_read);
     // restic also calls a store damaged when the target has failed to deliver a file for a while.
-    if (!done && done.error().cause == trouble::damaged) done = to.check(run_.subset(), parts_read);
+    if (!done && done.error().cause == problem::damaged) done = to.check(run_.subset(), parts_read);
     return done.and_then([&] { return to.mark_good(added->id); });
   }
 
@@ -320,7 +321,7 @@ pb::RunEnd carry_out(const assignment& work, const workplace& here, const watche
   if (!target) return end_of(tl::unexpected(target.error()), {});
   auto end = backup_run{work, here, std::move(*target), watch, goes_on}.go();
   std::error_code ignored;
-  fs::remove_all(here.folder, ignored);
+  fs::remove_all(here.directory, ignored);
   return end;
 }
 

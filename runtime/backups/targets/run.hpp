@@ -41,7 +41,7 @@ struct assignment {
 /// What a run needs of its node.
 struct workplace {
   std::uint64_t cluster = 0;
-  std::string folder;  // that it has for itself
+  std::string directory;  // that it has for itself
   /// Does a job of runtime/images to its end. `goes_on`: as below.
   std::function<tl::expected<pb::Image, error>(const pb::JobStart&, const watcher& watch,
                                                const std::function<bool()>& goes_on)>

@@ -57,11 +57,11 @@ std::vector<pb::BackupTarget> service::targets() const {
 }
 
 tl::expected<pb::StoreReport, error> service::ask(const pb::StoreErrand& errand,
-                                                  const std::string& asker, errand_facts facts) {
+                                                  const std::string& caller, errand_info info) {
   const std::scoped_lock lock{mutex_};
-  facts.cluster = settings_.here.cluster;
-  facts.targets = targets_;
-  return errands_.ask(errand, asker, std::move(facts));
+  info.cluster = settings_.here.cluster;
+  info.targets = targets_;
+  return errands_.ask(errand, caller, std::move(info));
 }
 
 // ---------------------------------------------------------------- its thread
@@ -83,7 +83,7 @@ void service::work() {
   const background behind_others;
   give_up_capabilities();
   std::error_code ignored;
-  std::filesystem::remove_all(settings_.here.folder, ignored);
+  std::filesystem::remove_all(settings_.here.directory, ignored);
   while (const auto taken = next()) {
     const auto& run = taken->run;
     while (!has_lease() && wait_during(run, look_for_lease)) {

@@ -54,10 +54,10 @@ class service {
   /// Those of the cluster, with their secrets.
   [[nodiscard]] std::vector<pb::BackupTarget> targets() const;
 
-  /// As errands::ask. `facts` get their cluster and targets here.
+  /// As errands::ask. `info` get their cluster and targets here.
   [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& errand,
-                                                         const std::string& asker,
-                                                         errand_facts facts);
+                                                         const std::string& caller,
+                                                         errand_info info);
 
  private:
   void work();

@@ -21,7 +21,7 @@ namespace {
 using json = nlohmann::json;
 
 /// With work on all data: a large index is loaded without a word, and a slow line takes its time.
-constexpr std::chrono::minutes long_patience{30};
+constexpr std::chrono::minutes long_timeout{30};
 constexpr std::size_t id_bytes = 4;
 constexpr std::string_view disk_tag = "disk=";
 
@@ -106,7 +106,7 @@ bool tagged::has(std::string_view tag) const { return std::ranges::find(tags, ta
 // ---------------------------------------------------------------- reading
 
 failure store::not_understood() const {
-  return failure_of({trouble::other, "its answer is not understood"}, target_, path_);
+  return failure_of({problem::other, "its answer is not understood"}, target_, path_);
 }
 
 tl::expected<std::vector<tagged>, failure> store::snapshots() const {
@@ -145,7 +145,7 @@ tl::expected<std::string, failure> store::read(const std::string& id,
                                                const std::string& file) const {
   return run_restic(target_, path_,
                     {.words = {"dump", "--no-lock", id, file},
-                     .patience = long_patience,
+                     .timeout = long_timeout,
                      .output_max_bytes = file_max_bytes},
                     options_);
 }
@@ -156,13 +156,13 @@ store::done store::dump(const std::string& id, const std::string& file, const st
   if (!fd) return tl::unexpected(failure{system_error("cannot create " + to)});
   const auto said = run_restic(target_, path_,
                                {.words = {"dump", "--no-lock", id, file},
-                                .patience = long_patience,
+                                .timeout = long_timeout,
                                 .output = fd.get(),
                                 .output_max_bytes = max_bytes},
                                options_);
   if (said) return {};
   ::unlink(to.c_str());
-  if (said.error().cause != trouble::full) return tl::unexpected(said.error());
+  if (said.error().cause != problem::full) return tl::unexpected(said.error());
   return tl::unexpected(failure{system_error("cannot write " + to, ENOSPC)});
 }
 
@@ -174,7 +174,7 @@ tl::expected<std::string, failure> store::write(const restic_call& call) const {
     said = run_restic(target_, path_, {std::move(unlock)}, options_);
     if (said) said = run_restic(target_, path_, call, options_);
   };
-  const auto is_locked = [&] { return !said && said.error().cause == trouble::locked; };
+  const auto is_locked = [&] { return !said && said.error().cause == problem::locked; };
   if (is_locked()) again_after({"unlock"});
   if (is_locked() && in_the_way_ == locks::all_go) again_after({"unlock", "--remove-all"});
   return said;
@@ -187,10 +187,11 @@ store::done store::change(const restic_call& call) const {
 store::done store::create() const { return change({{"init"}}); }
 
 /// Files, and no pipe: of a writer that dies, restic would store the half and call it whole.
-tl::expected<store::added, failure> store::add(const std::string& folder, const std::string& host,
+tl::expected<store::added, failure> store::add(const std::string& directory,
+                                               const std::string& host,
                                                const pb::StoredBackup& about,
                                                const std::string& parent) const {
-  restic_call call{.words = {"backup", "--json"}, .patience = long_patience, .folder = folder};
+  restic_call call{.words = {"backup", "--json"}, .timeout = long_timeout, .directory = directory};
   if (parent.empty())
     call.words.emplace_back("--force");
   else
@@ -214,7 +215,7 @@ store::done store::note(const std::vector<std::string>& tags) const {
 }
 
 store::done store::check(std::uint32_t part, std::uint32_t parts) const {
-  restic_call call{{"check"}, long_patience};
+  restic_call call{{"check"}, long_timeout};
   if (part != 0)
     call.words.push_back("--read-data-subset=" + std::to_string(part) + "/" +
                          std::to_string(parts));
@@ -227,19 +228,19 @@ store::done store::mark_good(const std::string& id) const {
   if (!said) return tl::unexpected(said.error());
   if (said->find("modified tags on 1 ") != std::string::npos) return {};
   return tl::unexpected(
-      failure_of({trouble::other, "the backup could not be marked as good"}, target_, path_));
+      failure_of({problem::other, "the backup could not be marked as good"}, target_, path_));
 }
 
 /// By their ids: one wrong word in restic's own rules would forget them all.
 store::done store::forget(const std::vector<std::string>& ids) const {
   if (ids.empty()) return {};
-  restic_call call{{"forget"}, long_patience};
+  restic_call call{{"forget"}, long_timeout};
   call.words.insert(call.words.end(), ids.begin(), ids.end());
   return change(call);
 }
 
 store::done store::prune(bool has_room) const {
-  restic_call call{{"prune"}, long_patience};
+  restic_call call{{"prune"}, long_timeout};
   if (!has_room) call.words.emplace_back("--max-repack-size=0");
   return change(call);
 }

@@ -78,7 +78,8 @@ class store {
   };
   /// All files of the folder, as a backup that is not good yet. `parent`: the id of a backup from
   /// which restic takes the files that have the same size and time there; empty: it reads all.
-  [[nodiscard]] tl::expected<added, failure> add(const std::string& folder, const std::string& host,
+  [[nodiscard]] tl::expected<added, failure> add(const std::string& directory,
+                                                 const std::string& host,
                                                  const pb::StoredBackup& about,
                                                  const std::string& parent) const;
   /// A snapshot that is there for its tags.

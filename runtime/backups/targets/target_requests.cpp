@@ -16,14 +16,14 @@ constexpr int listed_max = 4000;
 
 class errand_run {
  public:
-  errand_run(const pb::StoreErrand& errand, const errand_facts& facts,
+  errand_run(const pb::StoreErrand& errand, const errand_info& info,
              const std::function<bool()>& goes_on)
-      : errand_(errand), facts_(facts), options_{.goes_on = goes_on} {}
+      : errand_(errand), info_(info), options_{.goes_on = goes_on} {}
 
   /// A list goes on without a target that fails, and says so.
   tl::expected<pb::StoreReport, error> go() {
     const auto targets =
-        errand_.has_target() ? std::vector{with_secrets(errand_.target())} : facts_.targets;
+        errand_.has_target() ? std::vector{with_secrets(errand_.target())} : info_.targets;
     std::optional<error> failed;
     for (const auto& named : targets) {
       const auto done = parse_target(named.url(), named.secrets()).and_then([this](const auto& t) {
@@ -50,8 +50,8 @@ class errand_run {
  private:
   /// A target of the cluster may be named without them.
   [[nodiscard]] pb::BackupTarget with_secrets(const pb::BackupTarget& named) const {
-    const auto known = std::ranges::find(facts_.targets, named.url(), &pb::BackupTarget::url);
-    return named.secrets().empty() && known != facts_.targets.end() ? *known : named;
+    const auto known = std::ranges::find(info_.targets, named.url(), &pb::BackupTarget::url);
+    return named.secrets().empty() && known != info_.targets.end() ? *known : named;
   }
 
   template <class Items>
@@ -71,7 +71,7 @@ class errand_run {
   }
 
   void add(pb::StoredBackup backup) {
-    backup.mutable_store()->set_is_ours(backup.store().cluster() == facts_.cluster);
+    backup.mutable_store()->set_is_ours(backup.store().cluster() == info_.cluster);
     backup.clear_disks();
     *report_.add_backups() = std::move(backup);
   }
@@ -85,9 +85,9 @@ class errand_run {
     auto stores = list_stores(target, options_);
     if (!stores) return tl::unexpected(stores.error());
     for (auto& one : *stores) {
-      if (!facts_.sees(one.tenant())) continue;
+      if (!info_.sees(one.tenant())) continue;
       if (!wanted.tenant().empty() && wanted.tenant() != one.tenant()) continue;
-      one.set_is_ours(one.cluster() == facts_.cluster);
+      one.set_is_ours(one.cluster() == info_.cluster);
       *report_.add_stores() = std::move(one);
     }
     return {};
@@ -95,8 +95,8 @@ class errand_run {
 
   /// Of the VM that the cluster has now: runs write to it.
   [[nodiscard]] bool is_in_use(const pb::BackupStore& s) const {
-    return facts_.vm_id != 0 &&
-           s.path().starts_with(path_of_vm(facts_.cluster, s.tenant(), s.vm(), facts_.vm_id));
+    return info_.vm_id != 0 &&
+           s.path().starts_with(path_of_vm(info_.cluster, s.tenant(), s.vm(), info_.vm_id));
   }
 
   /// What other clusters have there is for who names the target.
@@ -112,7 +112,7 @@ class errand_run {
       const bool is_newest = last_good != all->rend() &&
                              one.store().path() == last_good->store().path() &&
                              one.taken_ms() >= last_good->taken_ms();
-      if (one.store().cluster() != facts_.cluster && !errand_.has_target())
+      if (one.store().cluster() != info_.cluster && !errand_.has_target())
         spare("another cluster has made some of them: name their target with --from " + target.url);
       else if (is_newest)
         spare("the newest good backup stays as long as the VM exists");
@@ -145,7 +145,7 @@ class errand_run {
     ids.reserve(going.size());
     for (const auto& one : going) ids.push_back(one.id());
     if (auto done = in.forget(ids); !done) return done;
-    if (facts_.on_deleted) facts_.on_deleted(going);
+    if (info_.on_deleted) info_.on_deleted(going);
     for (const auto& one : going) add(one);
     if (is_written) {
       spare("their room is freed within a week, by the VM's policy");
@@ -166,7 +166,7 @@ class errand_run {
   }
 
   const pb::StoreErrand& errand_;
-  const errand_facts& facts_;
+  const errand_info& info_;
   const restic_options options_;
   pb::StoreReport report_;
 };
@@ -174,17 +174,17 @@ class errand_run {
 }  // namespace
 
 tl::expected<pb::StoreReport, error> do_errand(const pb::StoreErrand& errand,
-                                               const errand_facts& facts,
+                                               const errand_info& info,
                                                const std::function<bool()>& goes_on) {
   const bool is_whole = errand.has_list() || (errand.has_contact() && errand.has_target()) ||
                         is_dns_label(errand.remove().vm());
   if (!is_whole) return tl::unexpected(make_error(errc::invalid_argument, "it names no work"));
-  return errand_run{errand, facts, goes_on}.go();
+  return errand_run{errand, info, goes_on}.go();
 }
 
 tl::expected<pb::StoreReport, error> errands::ask(const pb::StoreErrand& errand,
-                                                  const std::string& asker, errand_facts facts) {
-  if (const auto known = all_.find({asker, errand.id()}); known != all_.end()) {
+                                                  const std::string& caller, errand_info info) {
+  if (const auto known = all_.find({caller, errand.id()}); known != all_.end()) {
     known->second->asked = clock::now();
     return known->second->has_ended ? known->second->end : pb::StoreReport{};
   }
@@ -196,11 +196,11 @@ tl::expected<pb::StoreReport, error> errands::ask(const pb::StoreErrand& errand,
     e.retry_after_ms = 1000;
     return tl::unexpected(e);
   }
-  auto& fresh = *(all_[{asker, errand.id()}] = std::make_unique<one>());
-  fresh.thread = std::thread{[this, &fresh, errand, known = std::move(facts)] {
+  auto& fresh = *(all_[{caller, errand.id()}] = std::make_unique<one>());
+  fresh.thread = std::thread{[this, &fresh, errand, known = std::move(info)] {
     give_up_capabilities();
     fresh.end = do_errand(errand, known, [&] {
-      return !stopping_ && (errand.has_remove() || clock::now() - fresh.asked.load() < patience);
+      return !stopping_ && (errand.has_remove() || clock::now() - fresh.asked.load() < timeout);
     });
     fresh.has_ended = true;
   }};

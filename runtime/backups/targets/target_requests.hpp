@@ -22,7 +22,7 @@
 namespace blixard::backups {
 
 /// What the cluster knows that is of use for an errand.
-struct errand_facts {
+struct errand_info {
   std::uint64_t cluster = 0;
   std::vector<pb::BackupTarget> targets;
   std::uint64_t vm_id = 0;  // of the VM that has the errand's name now; 0: none has
@@ -34,7 +34,7 @@ struct errand_facts {
 
 /// Blocks.
 [[nodiscard]] tl::expected<pb::StoreReport, error> do_errand(const pb::StoreErrand& errand,
-                                                             const errand_facts& facts,
+                                                             const errand_info& info,
                                                              const std::function<bool()>& goes_on);
 
 /// One thread at a time.
@@ -46,17 +46,17 @@ class errands {
   /// Those that have ended included; then the oldest of these is forgotten.
   static constexpr std::size_t known_max = 32;
   /// A client that has not asked for so long is gone. A removal goes on without it.
-  static constexpr std::chrono::seconds patience{20};
+  static constexpr std::chrono::seconds timeout{20};
 
   errands() = default;
   ~errands() { stop(); }
   errands(const errands&) = delete;
   errands& operator=(const errands&) = delete;
 
-  /// Begins it, or says how it stands. `asker`: only who has begun it hears of it.
+  /// Begins it, or says how it stands. `caller`: only who has begun it hears of it.
   [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& errand,
-                                                         const std::string& asker,
-                                                         errand_facts facts);
+                                                         const std::string& caller,
+                                                         errand_info info);
   void stop();
 
  private:

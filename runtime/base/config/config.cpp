@@ -20,7 +20,7 @@ namespace {
 
 /// The folder that a service manager keeps for a service (systemd: StateDirectory=): there the data
 /// is where nobody names another one.
-constexpr std::string_view service_folder = "STATE_DIRECTORY";
+constexpr std::string_view service_directory = "STATE_DIRECTORY";
 
 /// Values of one setting from one source, and how an error names that place.
 struct given {
@@ -130,7 +130,7 @@ std::vector<std::string> unknown_variables(const config_sources& sources) {
     known.push_back("BLIXARD_" + std::string(other));
   std::vector<std::string> out;
   for (const auto& [name, value] : sources.variables) {
-    if (name == service_folder) continue;
+    if (name == service_directory) continue;
     if (std::ranges::find(known, name) != known.end()) continue;
     const auto hint = did_you_mean(name, known);
     out.push_back("the variable " + name + " is not known and was ignored" +
@@ -244,10 +244,10 @@ tl::expected<void, config_error> apply_given(const given_map& all, const std::st
 void take_own_tls(const config_sources& sources, node_config& config) {
   auto& tls = config.tls;
   if (!tls.cert.empty() || !tls.key.empty() || !has_own_tls(config.data_dir, sources)) return;
-  const auto folder = config.data_dir + "/tls/";
-  tls = {.ca = folder + "ca.pem",
-         .cert = folder + "node.pem",
-         .key = folder + "node.key",
+  const auto directory = config.data_dir + "/tls/";
+  tls = {.ca = directory + "ca.pem",
+         .cert = directory + "node.pem",
+         .key = directory + "node.key",
          .of_cluster = true,
          .clients_ca = tls.ca};
 }
@@ -270,7 +270,7 @@ config_sources system_sources() {
     const auto equals = entry.find('=');
     if (equals == std::string_view::npos) continue;
     const auto name = entry.substr(0, equals);
-    if (name.starts_with("BLIXARD_") || name == service_folder)
+    if (name.starts_with("BLIXARD_") || name == service_directory)
       out.variables.emplace(name, entry.substr(equals + 1));
   }
   out.read_file = [](const std::string& path) { return read_named_file(path); };
@@ -304,7 +304,7 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
   for (auto& [name, what] : won) out.warnings.push_back(std::move(what));
 
   if (auto ok = apply_given(all, sources.home, out.config); !ok) return tl::unexpected(ok.error());
-  if (const auto at = sources.variables.find(service_folder);
+  if (const auto at = sources.variables.find(service_directory);
       out.config.data_dir.empty() && at != sources.variables.end())
     out.config.data_dir = at->second;
   take_own_tls(sources, out.config);

@@ -5,8 +5,8 @@
 //
 //   if (log_.term_at(index) != term_ && !planted(bug::old_term_committed)) return;
 //
-// In the product planted() is false at compile time, and nothing of it is left. The simulation of
-// planted bugs compiles the same sources once more with BLIXARD_PLANTED_BUGS; there one bug at a
+// In the product injected() is false at compile time, and nothing of it is left. The simulation of
+// planted bugs compiles the same sources once more with BLIXARD_INJECTED_BUGS; there one bug at a
 // time can be planted.
 #pragma once
 
@@ -98,16 +98,16 @@ enum class bug : std::uint8_t {
 };
 inline constexpr int bug_count = static_cast<int>(bug::trash_outlives_files) + 1;
 
-#ifdef BLIXARD_PLANTED_BUGS
-inline constexpr bool bugs_can_be_planted = true;
-/// Written by plant() before a run, by the one thread that there is.
-inline bug the_planted_bug = bug::none;
-inline void plant(bug b) noexcept { the_planted_bug = b; }
-[[nodiscard]] inline bool planted(bug b) noexcept { return b == the_planted_bug; }
+#ifdef BLIXARD_INJECTED_BUGS
+inline constexpr bool bugs_can_be_injected = true;
+/// Written by inject() before a run, by the one thread that there is.
+inline bug active_bug = bug::none;
+inline void inject(bug b) noexcept { active_bug = b; }
+[[nodiscard]] inline bool injected(bug b) noexcept { return b == active_bug; }
 #else
-inline constexpr bool bugs_can_be_planted = false;
-inline void plant(bug) noexcept {}
-[[nodiscard]] constexpr bool planted(bug) noexcept { return false; }
+inline constexpr bool bugs_can_be_injected = false;
+inline void inject(bug) noexcept {}
+[[nodiscard]] constexpr bool injected(bug) noexcept { return false; }
 #endif
 
 }  // namespace blixard

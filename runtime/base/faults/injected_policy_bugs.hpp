@@ -19,13 +19,13 @@ enum class policy_bug : std::uint8_t {
 };
 inline constexpr int policy_bug_count = static_cast<int>(policy_bug::backup_of_old_copy) + 1;
 
-#ifdef BLIXARD_PLANTED_BUGS
-inline policy_bug the_planted_policy_bug = policy_bug::none;
-inline void plant(policy_bug b) noexcept { the_planted_policy_bug = b; }
-[[nodiscard]] inline bool planted(policy_bug b) noexcept { return b == the_planted_policy_bug; }
+#ifdef BLIXARD_INJECTED_BUGS
+inline policy_bug active_policy_bug = policy_bug::none;
+inline void inject(policy_bug b) noexcept { active_policy_bug = b; }
+[[nodiscard]] inline bool injected(policy_bug b) noexcept { return b == active_policy_bug; }
 #else
-inline void plant(policy_bug) noexcept {}
-[[nodiscard]] constexpr bool planted(policy_bug) noexcept { return false; }
+inline void inject(policy_bug) noexcept {}
+[[nodiscard]] constexpr bool injected(policy_bug) noexcept { return false; }
 #endif
 
 }  // namespace blixard

@@ -8,7 +8,7 @@
 
 namespace blixard {
 
-enum class founding_bug : std::uint8_t {
+enum class recovery_bug : std::uint8_t {
   none,
   strangers_let_in,          // a node talks to members of another cluster
   new_cluster_keeps_id,      // a cluster that is made of another one, or of its backup, has its id
@@ -23,15 +23,15 @@ enum class founding_bug : std::uint8_t {
   restart_forgets_vote,     // a restart takes the term from the disk and forgets the vote
   restart_loses_tail,       // a restart ignores the last two entries of the log
 };
-inline constexpr int founding_bug_count = static_cast<int>(founding_bug::restart_loses_tail) + 1;
+inline constexpr int recovery_bug_count = static_cast<int>(recovery_bug::restart_loses_tail) + 1;
 
-#ifdef BLIXARD_PLANTED_BUGS
-inline founding_bug the_planted_founding_bug = founding_bug::none;
-inline void plant(founding_bug b) noexcept { the_planted_founding_bug = b; }
-[[nodiscard]] inline bool planted(founding_bug b) noexcept { return b == the_planted_founding_bug; }
+#ifdef BLIXARD_INJECTED_BUGS
+inline recovery_bug active_recovery_bug = recovery_bug::none;
+inline void inject(recovery_bug b) noexcept { active_recovery_bug = b; }
+[[nodiscard]] inline bool injected(recovery_bug b) noexcept { return b == active_recovery_bug; }
 #else
-inline void plant(founding_bug) noexcept {}
-[[nodiscard]] constexpr bool planted(founding_bug) noexcept { return false; }
+inline void inject(recovery_bug) noexcept {}
+[[nodiscard]] constexpr bool injected(recovery_bug) noexcept { return false; }
 #endif
 
 }  // namespace blixard

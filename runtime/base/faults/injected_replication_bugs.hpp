@@ -9,7 +9,7 @@
 
 namespace blixard {
 
-enum class copies_bug : std::uint8_t {
+enum class replication_bug : std::uint8_t {
   none,
   // A copy is lost
   lost_is_out,           // writes go on before anything is decided
@@ -23,15 +23,15 @@ enum class copies_bug : std::uint8_t {
   late_without_end,      // the guest goes on however late a copy is
   late_is_closed,        // an end counts as orderly before a late copy has everything
   // Catching up
-  word_believed,          // a copy whose file says something else than ours is caught up as ours
-  compare_skipped,        // a new guard takes a copy that was out for equal
-  compared_in_cache,      // what a copy has not on its disk counts as equal
-  compared_at_once,       // a new copy, while earlier writes are on their way into the file here
-  rewrite_undecided,      // ranges are copied before the cluster knows that it is a mixture
-  no_standstill,          // a round begins while the guest's writes are under way
-  remembered_too_late,    // what is written in a round is forgotten with it
-  standstill_while_held,  // the guest is to stand still while its writes wait
-  never_slower,           // the guest may write faster than is copied
+  word_believed,        // a copy whose file says something else than ours is caught up as ours
+  compare_skipped,      // a new guard takes a copy that was out for equal
+  compared_in_cache,    // what a copy has not on its disk counts as equal
+  compared_at_once,     // a new copy, while earlier writes are on their way into the file here
+  rewrite_undecided,    // ranges are copied before the cluster knows that it is a mixture
+  no_pause,             // a round begins while the guest's writes are under way
+  remembered_too_late,  // what is written in a round is forgotten with it
+  pause_while_held,     // the guest is to stand still while its writes wait
+  never_slower,         // the guest may write faster than is copied
   // Starts and ends
   begins_undecided,     // a guest begins before the cluster knows that it writes
   any_opener,           // ... when it knows that another one did
@@ -61,18 +61,21 @@ enum class copies_bug : std::uint8_t {
   goes_on_unopened,         // a guest that has come goes on before its disks are open
   any_memory_goes_on,       // though the VM has come by another entry
   // Disks that no VM has (tests/sim/detached)
-  resting_any_generation,  // a copy counts as made, whatever has become of the disk since
-  resting_unstamped,       // nobody knows what a new copy's file has to prove
+  detached_any_generation,  // a copy counts as made, whatever has become of the disk since
+  detached_unstamped,       // nobody knows what a new copy's file has to prove
 };
-inline constexpr int copies_bug_count = static_cast<int>(copies_bug::resting_unstamped) + 1;
+inline constexpr int replication_bug_count =
+    static_cast<int>(replication_bug::detached_unstamped) + 1;
 
-#ifdef BLIXARD_PLANTED_BUGS
-inline copies_bug the_planted_copies_bug = copies_bug::none;
-inline void plant(copies_bug b) noexcept { the_planted_copies_bug = b; }
-[[nodiscard]] inline bool planted(copies_bug b) noexcept { return b == the_planted_copies_bug; }
+#ifdef BLIXARD_INJECTED_BUGS
+inline replication_bug active_replication_bug = replication_bug::none;
+inline void inject(replication_bug b) noexcept { active_replication_bug = b; }
+[[nodiscard]] inline bool injected(replication_bug b) noexcept {
+  return b == active_replication_bug;
+}
 #else
-inline void plant(copies_bug) noexcept {}
-[[nodiscard]] constexpr bool planted(copies_bug) noexcept { return false; }
+inline void inject(replication_bug) noexcept {}
+[[nodiscard]] constexpr bool injected(replication_bug) noexcept { return false; }
 #endif
 
 }  // namespace blixard

@@ -22,7 +22,7 @@ bool may_manage_network() {
          (has[CAP_TO_INDEX(CAP_NET_ADMIN)].effective & CAP_TO_MASK(CAP_NET_ADMIN)) != 0;
 }
 
-bool pass_on_network_rights() {
+bool pass_on_network_permissions() {
   auto self = own_thread();
   capabilities has{};
   if (::syscall(SYS_capget, &self, has.data()) != 0) return false;

@@ -10,7 +10,7 @@ namespace blixard {
 
 /// Programs that this thread starts have what it needs for a network: in a namespace that is its
 /// own. False: it has not.
-[[nodiscard]] bool pass_on_network_rights();
+[[nodiscard]] bool pass_on_network_permissions();
 
 /// Without them for good: this thread and all that it starts from now on. Root keeps its own.
 void give_up_capabilities();

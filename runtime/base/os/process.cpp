@@ -198,8 +198,8 @@ struct process_stat {
 };
 
 /// `folder`: its folder in /proc, of a process or of a thread.
-std::optional<process_stat> read_stat(const std::string& folder) {
-  const auto text = read_file(folder + "/stat", 4096);
+std::optional<process_stat> read_stat(const std::string& directory) {
+  const auto text = read_file(directory + "/stat", 4096);
   if (!text) return std::nullopt;
   // The name (field 2) is in parentheses and may hold anything: count from the last one.
   const auto close = text->rfind(')');
@@ -279,12 +279,12 @@ std::string program_result::reason() const {
 
 std::string find_program(std::string_view name) {
   const char* path = ::getenv("PATH");  // NOLINT(concurrency-mt-unsafe): nothing here sets any
-  std::istringstream folders{std::string{path == nullptr ? "" : path} +
-                             ":/usr/sbin:/sbin:/usr/bin:/bin:/usr/local/bin"};
-  for (std::string folder; std::getline(folders, folder, ':');) {
-    const auto file = folder + "/" + std::string{name};
+  std::istringstream directories{std::string{path == nullptr ? "" : path} +
+                                 ":/usr/sbin:/sbin:/usr/bin:/bin:/usr/local/bin"};
+  for (std::string directory; std::getline(directories, directory, ':');) {
+    const auto file = directory + "/" + std::string{name};
     std::error_code failed;
-    if (!folder.empty() && ::access(file.c_str(), X_OK) == 0 &&
+    if (!directory.empty() && ::access(file.c_str(), X_OK) == 0 &&
         std::filesystem::is_regular_file(file, failed))
       return file;
   }

@@ -75,8 +75,8 @@ tl::expected<void, error> write_file(const std::string& path, std::string_view t
   if (::rename(temporary.c_str(), path.c_str()) != 0)
     return tl::unexpected(system_error("cannot rename to " + path));
   if (!durable) return {};
-  const auto folder = std::filesystem::path(path).parent_path();
-  return sync_path(folder.empty() ? "." : folder.string());
+  const auto directory = std::filesystem::path(path).parent_path();
+  return sync_path(directory.empty() ? "." : directory.string());
 }
 
 tl::expected<void, error> overwrite_file(const std::string& path, std::string_view text,
@@ -93,7 +93,7 @@ tl::expected<void, error> overwrite_file(const std::string& path, std::string_vi
   return {};
 }
 
-tl::expected<void, error> make_folder(const std::string& path) {
+tl::expected<void, error> make_directory(const std::string& path) {
   if (::mkdir(path.c_str(), 0700) == 0 || errno == EEXIST) return {};
   return tl::unexpected(system_error("cannot make " + path));
 }

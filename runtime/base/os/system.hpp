@@ -39,7 +39,7 @@ inline constexpr std::size_t file_max_bytes = std::size_t{16} << 20U;
                                                        std::string_view text, bool durable);
 
 /// For this user alone, where it is missing; not durable yet.
-[[nodiscard]] tl::expected<void, error> make_folder(const std::string& path);
+[[nodiscard]] tl::expected<void, error> make_directory(const std::string& path);
 /// What is in the file, or which names are in the folder, survives a power cut.
 [[nodiscard]] tl::expected<void, error> sync_path(const std::string& path);
 

@@ -177,7 +177,7 @@ tl::expected<backup_target, error> check_target_url(std::string_view url) {
   else if (!url.starts_with('/'))
     return wrong("the target is neither a known URL nor an absolute path", url_forms);
   const auto slash = std::min(url.find('/'), url.size());
-  if (out.is != backup_target::kind::folder)
+  if (out.is != backup_target::kind::directory)
     if (auto ok = take_server(url.substr(0, slash), out); !ok) return tl::unexpected(ok.error());
   out.path = url.substr(slash);
   if (out.path.empty())

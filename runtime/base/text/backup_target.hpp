@@ -23,8 +23,8 @@ inline constexpr std::size_t target_url_max_bytes = 512;
 inline constexpr std::size_t target_secrets_max_bytes = 16 * std::size_t{1024};
 
 struct backup_target {
-  enum class kind : std::uint8_t { folder, s3, sftp };
-  kind is = kind::folder;
+  enum class kind : std::uint8_t { directory, s3, sftp };
+  kind is = kind::directory;
   std::string url;   // without a slash at its end
   bool tls = true;   // of S3
   std::string user;  // of SFTP

@@ -81,7 +81,7 @@ bool natural_less(std::string_view a, std::string_view b) noexcept {
   return a.empty() && b.empty() ? whole_a < whole_b : a.empty();
 }
 
-void some_names::add(const std::string& name) {
+void name_list::add(const std::string& name) {
   constexpr std::size_t shown = 5;
   if (++count_ <= shown)
     text_ += (count_ == 1 ? "" : ", ") + name;
@@ -89,7 +89,7 @@ void some_names::add(const std::string& name) {
     ++more_;
 }
 
-std::string some_names::text() const {
+std::string name_list::text() const {
   return more_ == 0 ? text_ : text_ + " and " + std::to_string(more_) + " more";
 }
 

@@ -49,7 +49,7 @@ inline constexpr std::string_view default_tenant = "default";
 [[nodiscard]] bool natural_less(std::string_view a, std::string_view b) noexcept;
 
 /// Names for a question or a note: "a, b", or "a, b, c, d, e and 7 more".
-class some_names {
+class name_list {
  public:
   void add(const std::string& name);
   [[nodiscard]] bool empty() const noexcept { return count_ == 0; }

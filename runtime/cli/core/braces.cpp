@@ -9,7 +9,7 @@
 
 #include "runtime/base/text/text_table.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using name_parts = std::vector<std::string>;
@@ -94,4 +94,4 @@ tl::expected<std::vector<std::string>, error> expand_braces(const std::string& w
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

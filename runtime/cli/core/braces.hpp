@@ -9,7 +9,7 @@
 
 #include "messages/errc.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// Names that one word may stand for.
 inline constexpr std::size_t braces_names_max = 10'000;
@@ -18,4 +18,4 @@ inline constexpr std::size_t braces_names_max = 10'000;
 /// are not closed, inside each other, or with neither a range nor a list), too_large.
 [[nodiscard]] tl::expected<std::vector<std::string>, error> expand_braces(const std::string& word);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -7,7 +7,7 @@
 #include "messages/check.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
-namespace blixard::repl::build {
+namespace blixard::cli::build {
 namespace {
 
 request_context waiting(std::uint32_t timeout_ms) {
@@ -70,4 +70,4 @@ request local_status(std::uint32_t timeout_ms) {
   return make_request(frame_kind::local, query, waiting(timeout_ms));
 }
 
-}  // namespace blixard::repl::build
+}  // namespace blixard::cli::build

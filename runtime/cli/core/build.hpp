@@ -9,7 +9,7 @@ namespace blixard::pb {
 class VmItems;
 }
 
-namespace blixard::repl::build {
+namespace blixard::cli::build {
 
 using result = tl::expected<request, error>;
 
@@ -17,7 +17,8 @@ using result = tl::expected<request, error>;
 result vm_show(const invocation& i, const request_context& c);
 
 /// The disks that no VM has, from behind `after` on: the third part of `disk list`.
-result detached_disks(const invocation& list, std::string_view after, const request_context& c);
+result list_detached_disks(const invocation& list, std::string_view after,
+                           const request_context& c);
 
 /// True where the command asks for a change, so that an unknown outcome matters; false for reads
 /// and for commands of the shell itself.
@@ -36,4 +37,4 @@ request local_status(std::uint32_t timeout_ms);
 /// The same of `whoami`.
 request local_whoami(std::uint32_t timeout_ms);
 
-}  // namespace blixard::repl::build
+}  // namespace blixard::cli::build

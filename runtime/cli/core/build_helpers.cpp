@@ -7,7 +7,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 
-namespace blixard::repl::build {
+namespace blixard::cli::build {
 namespace {
 
 /// The one encoding of a request: nobody encodes it again on its way.
@@ -129,4 +129,4 @@ tl::expected<std::uint32_t, error> limit_flag(const invocation& i) {
   });
 }
 
-}  // namespace blixard::repl::build
+}  // namespace blixard::cli::build

@@ -11,7 +11,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/core/build.hpp"
 
-namespace blixard::repl::build {
+namespace blixard::cli::build {
 
 using checked = tl::expected<void, error>;
 
@@ -54,4 +54,4 @@ using constraints = google::protobuf::RepeatedPtrField<pb::Constraint>;
 /// Adds what each value of `flag` asks of labels: "K=V", "K", "!K" or "K!=V".
 [[nodiscard]] checked add_constraints(const invocation& i, std::string_view flag, constraints& to);
 
-}  // namespace blixard::repl::build
+}  // namespace blixard::cli::build

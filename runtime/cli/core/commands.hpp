@@ -20,7 +20,7 @@
 #include "messages/errc.hpp"
 #include "runtime/client/port.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 using client::call_id;
 using client::port;
@@ -153,4 +153,4 @@ struct command_spec {
 /// Whether it is `event follow`, which has no end of its own.
 [[nodiscard]] bool follows_events(const invocation& inv);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using strings = std::vector<std::string>;
@@ -127,4 +127,4 @@ std::string common_prefix(const std::vector<std::string>& candidates) {
   return std::string(out);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -8,7 +8,7 @@
 
 #include "runtime/cli/core/commands.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 struct completion {
   std::string word;                     // that is being completed: what was typed of it means this
@@ -23,4 +23,4 @@ struct completion {
 /// The longest text that all begin with; empty for none.
 [[nodiscard]] std::string common_prefix(const std::vector<std::string>& candidates);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

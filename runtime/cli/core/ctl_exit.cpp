@@ -1,6 +1,6 @@
 #include "runtime/cli/core/ctl_exit.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 int ctl_exit_code(errc code) noexcept {
   switch (code) {
@@ -39,4 +39,4 @@ int ctl_exit_code(errc code) noexcept {
   return ctl_exit::unknown;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

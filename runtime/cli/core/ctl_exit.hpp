@@ -5,7 +5,7 @@
 
 #include "messages/errc.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 namespace ctl_exit {
 inline constexpr int ok = 0;
@@ -22,4 +22,4 @@ inline constexpr int unplaceable = 8;
 /// Of `ctl` for an answer's code.
 [[nodiscard]] int ctl_exit_code(errc code) noexcept;
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

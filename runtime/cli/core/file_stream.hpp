@@ -11,7 +11,7 @@
 
 #include "runtime/cli/core/task.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 class file_stream {
  public:
@@ -37,4 +37,4 @@ class file_stream {
   return {.what = task::step::kind::wait, .wait_ms = 1000};
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -7,7 +7,7 @@
 
 #include "runtime/cli/core/commands.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 inline constexpr std::span<const arg_spec> no_args;
 inline constexpr std::span<const flag_spec> no_flags;
@@ -29,4 +29,4 @@ inline constexpr flag_spec after{
 inline constexpr flag_spec wide{.name = "--wide", .help = "show technical columns, too"};
 inline constexpr flag_spec yes{.name = "--yes", .help = "do not ask for confirmation"};
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -12,7 +12,7 @@
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 /// "PHASE_RUNNING" without its prefix, in lower case; numbers of a newer version stay numbers.
@@ -275,4 +275,4 @@ std::string prompt_of(const command_result& r) {
          std::to_string(status.term()) + "> ";
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

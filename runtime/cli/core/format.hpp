@@ -16,7 +16,7 @@ namespace blixard::pb {
 class Answer;
 }
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 struct disk_items;
 
@@ -91,4 +91,4 @@ inline constexpr std::size_t any_width = SIZE_MAX;
 /// "blixard n1 leader t3> " from an answer to a local `cluster status`, or "blixard> ".
 [[nodiscard]] std::string prompt_of(const command_result& r);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -6,7 +6,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/base/text/utf8.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 std::string dash_if(bool nothing, std::string text) { return nothing ? "-" : std::move(text); }
 
 std::string used_of(std::uint64_t used, std::uint64_t total) {
@@ -79,4 +79,4 @@ json copy_json(const disk_row::copy& c) {
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -10,7 +10,7 @@
 #include "runtime/cli/core/resource.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 [[nodiscard]] std::string dash_if(bool nothing, std::string text);
 [[nodiscard]] std::string used_of(std::uint64_t used, std::uint64_t total);
@@ -46,4 +46,4 @@ json page_json(const char* name, const Items& items, One one, bool truncated, js
 
 [[nodiscard]] json copy_json(const disk_row::copy& c);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -5,7 +5,7 @@
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/cli/core/commands.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::size_t columns = 80;
@@ -152,7 +152,7 @@ std::string overview() {
   rows.emplace_back("tools", tools);
   std::string out =
       "A command is a noun, a verb, a name and flags. More: help vm, help vm create\n";
-  for (const auto& [noun, verbs] : rows) out += help_row(noun, verbs, 10);
+  for (const auto& [resource, verbs] : rows) out += help_row(resource, verbs, 10);
   return out + "To begin: vm create web, wait vm web, vm logs web. All take -o json, --timeout S\n";
 }
 
@@ -188,4 +188,4 @@ tl::expected<std::string, error> help_text(std::span<const std::string> topic) {
                                    hint.empty() ? "try help" : std::move(hint)));
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

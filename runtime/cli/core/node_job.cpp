@@ -6,7 +6,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::uint32_t ask_again_ms = 200;
@@ -182,4 +182,4 @@ std::string goes_on_as_task(const std::string& subject, std::uint64_t id) {
          number + "` ends it";
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

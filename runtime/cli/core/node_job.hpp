@@ -12,7 +12,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// Of the commands that have such work done.
 inline constexpr flag_spec time_limit{
@@ -76,4 +76,4 @@ class node_job {
 /// For who has stopped waiting. `subject`: "the drain", "image web".
 [[nodiscard]] std::string goes_on_as_task(const std::string& subject, std::uint64_t id);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

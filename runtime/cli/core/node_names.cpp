@@ -8,7 +8,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::string_view before_id = "node ";
@@ -145,4 +145,4 @@ const node_names& invocation::names() const {
   return nodes ? *nodes : none;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

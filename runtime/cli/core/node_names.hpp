@@ -15,7 +15,7 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/format.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 class node_names {
  public:
@@ -57,4 +57,4 @@ enum class names_from : std::uint8_t {
 /// Whether numbers of nodes are in what a person is to read.
 [[nodiscard]] bool tells_of_nodes(const command_result& r);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -10,7 +10,7 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::array common{
@@ -341,4 +341,4 @@ bool follows_events(const invocation& inv) {
   return inv.spec->group == "event" && inv.spec->verb == "follow";
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

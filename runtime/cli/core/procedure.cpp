@@ -8,7 +8,7 @@
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using kind = task::step::kind;
@@ -51,7 +51,7 @@ class repeated final : public procedure {
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  const asker who_;
+  const caller who_;
   const std::uint32_t pause_ms_;
   std::optional<task> work_;  // nothing between two runs
   std::size_t sent_ = 0;
@@ -162,15 +162,16 @@ bool pages::take(const reply& r) {
   return false;
 }
 
-task::step loose_disks::ask(const invocation& inv, task_clock now, std::uint32_t timeout_ms) const {
+task::step detached_disks::ask(const invocation& inv, task_clock now,
+                               std::uint32_t timeout_ms) const {
   request_context c;
   c.now_ms = now.wall_ms;
   c.timeout_ms = timeout_ms;
-  auto r = build::detached_disks(inv, after_, c);
+  auto r = build::list_detached_disks(inv, after_, c);
   return send_one(std::move(r));
 }
 
-bool loose_disks::take(const reply& r) {
+bool detached_disks::take(const reply& r) {
   page_ = result_of(r);
   if (page_.failure.code == errc::unsupported)
     page_ = {.answer = std::make_shared<const pb::Answer>()};
@@ -179,7 +180,7 @@ bool loose_disks::take(const reply& r) {
   return after_.empty();
 }
 
-void loose_disks::add_bound(std::uint64_t node, some_names& alone, some_names& copied) const {
+void detached_disks::add_bound(std::uint64_t node, name_list& alone, name_list& copied) const {
   if (!page_.ok()) return;
   for (const auto& d : page_.answer->disks().items()) {
     const auto& copies = d.disk().copies();
@@ -188,4 +189,4 @@ void loose_disks::add_bound(std::uint64_t node, some_names& alone, some_names& c
   }
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -19,7 +19,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/cli/core/task.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 class procedure {
  public:
@@ -47,7 +47,7 @@ class procedure {
 struct procedure_plan {
   const invocation& inv;
   std::uint32_t timeout_ms = 0;
-  asker who = asker::person;
+  caller who = caller::person;
   operation_id op = {};  // of the command that the log gets
 };
 
@@ -55,7 +55,7 @@ struct procedure_plan {
 [[nodiscard]] std::unique_ptr<procedure> make_procedure(const procedure_plan& plan);
 
 /// A person is asked before that is done.
-[[nodiscard]] bool asks_first(const invocation& inv, asker who);
+[[nodiscard]] bool asks_first(const invocation& inv, caller who);
 /// Of `vm start` and its like: with more than one name, or --label. Errors: neither, or both.
 [[nodiscard]] tl::expected<bool, error> names_several(const invocation& inv);
 /// `vm create` with more than one name.
@@ -100,7 +100,7 @@ class pages {
 };
 
 /// The disks that no VM has, page by page. A node of the first release knows of none.
-class loose_disks {
+class detached_disks {
  public:
   [[nodiscard]] task::step ask(const invocation& inv, task_clock now,
                                std::uint32_t timeout_ms) const;
@@ -110,7 +110,7 @@ class loose_disks {
   [[nodiscard]] const command_result& page() const noexcept { return page_; }
   /// Adds the names of those on the last page that only that node has: to `copied` where another
   /// one is about to have a copy.
-  void add_bound(std::uint64_t node, some_names& alone, some_names& copied) const;
+  void add_bound(std::uint64_t node, name_list& alone, name_list& copied) const;
 
  private:
   command_result page_;
@@ -152,4 +152,4 @@ inline constexpr std::size_t items_max = 100'000;
 [[nodiscard]] std::unique_ptr<procedure> make_job_search(const procedure_plan& plan,
                                                          command_result missing);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

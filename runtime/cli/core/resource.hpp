@@ -13,7 +13,7 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/format.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 using json = nlohmann::ordered_json;
 
@@ -37,15 +37,15 @@ view plain_view(int result) {
           }};
 }
 
-struct noun {
+struct resource {
   std::vector<command_spec> commands;
   std::vector<view> views;
 };
 
 /// All nouns, in the order of `help`.
-[[nodiscard]] const std::vector<const noun*>& nouns();
+[[nodiscard]] const std::vector<const resource*>& resources();
 
 /// The view of an answer of that kind: of the command's own noun, if that has one.
 [[nodiscard]] const view* view_of(int result, const invocation* inv);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -10,7 +10,7 @@
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/node_names.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 [[nodiscard]] std::string phase_name(pb::Phase p);      // "running"
 [[nodiscard]] std::string desired_name(pb::Desired d);  // "stopped"
@@ -84,4 +84,4 @@ struct disk_items {
 /// The phase of that name. @pre there is one.
 [[nodiscard]] pb::Phase phase_of_name(const std::string& name);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -7,7 +7,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 /// Null: its history has none of that kind behind that entry.
@@ -88,4 +88,4 @@ std::string lost_memory_note(const pb::Vm& vm, log_index since) {
   return lost == nullptr ? "" : shown_name(vm.spec()) + ": " + printable(lost->text());
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -9,7 +9,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// A phase for people. To the cluster such a VM is stopped.
 inline constexpr const char* suspended_phase = "suspended";
@@ -32,4 +32,4 @@ inline constexpr const char* suspended_phase = "suspended";
 /// What to tell a person whose VM has booted instead of going on; empty: it has not.
 [[nodiscard]] std::string lost_memory_note(const pb::Vm& vm, log_index since);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

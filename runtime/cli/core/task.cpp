@@ -12,7 +12,7 @@
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::uint32_t wait_poll_ms = 100;    // between two looks of `wait vm`
@@ -76,7 +76,7 @@ tl::expected<std::uint32_t, error> duration_flag(const invocation& i, std::strin
 
 }  // namespace
 
-task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, asker who)
+task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, caller who)
     : outer_(std::move(inv)),
       inner_(outer_),
       act_(outer_.spec->act),
@@ -249,7 +249,7 @@ task::step task::on_settling_reply(command_result r, task_clock now) {
   const auto phase = phase_of(r);
   if (!applied_ && wanted == suspended_phase && r.failure.code == errc::internal)
     r.failure.hint = "members may run an earlier release: `cluster status` says which";
-  if (!applied_ && (!r.ok() || wanted.empty() || who_ == asker::program))
+  if (!applied_ && (!r.ok() || wanted.empty() || who_ == caller::program))
     return finish(std::move(r));
   if (!applied_) index_ = r.index;
   const auto& vm = r.answer ? r.answer->vm() : pb::Vm::default_instance();
@@ -361,4 +361,4 @@ std::vector<std::string> new_lines(const std::vector<std::string>& before,
   return now;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

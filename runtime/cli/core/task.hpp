@@ -22,7 +22,7 @@
 #include "runtime/cli/core/format.hpp"
 #include "runtime/client/port.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// Times at which a task is told something.
 struct task_clock {
@@ -38,7 +38,7 @@ struct operation_id {
 };
 
 /// Who waits for a command.
-enum class asker : std::uint8_t {
+enum class caller : std::uint8_t {
   person,   // or a script of one: wants to be asked, and to hear when it is done
   program,  // JSON lines: wants the first answer, and never a question
 };
@@ -60,7 +60,7 @@ class task {
 
   /// `timeout_ms` of the whole, unless the command has a --timeout of its own.
   /// @pre inv.spec->act is no matter of the shell's: timing, source, quit.
-  task(invocation inv, operation_id op, std::uint32_t timeout_ms, asker who = asker::person);
+  task(invocation inv, operation_id op, std::uint32_t timeout_ms, caller who = caller::person);
   ~task();
   task(task&&) noexcept;
   task& operator=(task&&) noexcept;
@@ -99,7 +99,7 @@ class task {
   action act_;
   operation_id op_;
   std::uint32_t timeout_ms_;
-  asker who_;
+  caller who_;
   std::unique_ptr<procedure> procedure_;  // does it all, where there is one
   std::uint64_t deadline_ms_ = 0;
   bool endless_ = false;
@@ -121,4 +121,4 @@ class task {
 [[nodiscard]] std::vector<std::string> new_lines(const std::vector<std::string>& before,
                                                  const std::vector<std::string>& now);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

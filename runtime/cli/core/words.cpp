@@ -3,7 +3,7 @@
 
 #include "runtime/cli/core/commands.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::string_view special = " \t\r\n'\"\\#";
@@ -111,4 +111,4 @@ std::string quote_word(std::string_view word) {
   return out + "\"";
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -20,13 +20,13 @@
 namespace blixard::shell {
 namespace {
 
-namespace build = repl::build;
+namespace build = cli::build;
+using cli::command_result;
+using cli::invocation;
+using cli::request_context;
+using cli::result_of;
+using cli::result_of_text;
 using client::port;
-using repl::command_result;
-using repl::invocation;
-using repl::request_context;
-using repl::result_of;
-using repl::result_of_text;
 
 constexpr std::uint64_t silence_ms = 1000;  // then a script's console is done
 

@@ -22,8 +22,8 @@ struct console_ends {
 /// Blocks until somebody leaves (Ctrl-]), the VM is gone, or, without a terminal, until the input
 /// has ended and the VM has been silent for a second. The result has nothing to be shown but why it
 /// failed.
-[[nodiscard]] repl::command_result run_console(client::port& p, const repl::invocation& inv,
-                                               const console_ends& ends);
+[[nodiscard]] cli::command_result run_console(client::port& p, const cli::invocation& inv,
+                                              const console_ends& ends);
 
 /// Without what asks a terminal a question: it would answer now, and type that into a guest that
 /// has long gone on. Pure.

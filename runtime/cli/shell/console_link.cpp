@@ -11,7 +11,7 @@ namespace blixard::shell {
 namespace {
 
 constexpr std::uint32_t shown_before = 64 * limits::KiB;  // of what was printed before
-constexpr std::uint32_t news_ms = 3000;                   // that one question waits for news
+constexpr std::uint32_t updates_ms = 3000;                // that one question waits for news
 constexpr std::uint32_t answer_ms = 7000;                 // that it may take beyond that
 constexpr std::uint64_t again_ms = 300;                   // after a failure
 constexpr std::uint64_t typing_ms = 3000;    // that a VM may take to read, where it is on its way
@@ -22,8 +22,8 @@ bool says_nowhere(errc code) { return code == errc::not_found || code == errc::i
 
 }  // namespace
 
-console_link::console_link(client::port& p, const repl::invocation& console, listener& to)
-    : port_(p), tenant_(repl::build::tenant_of(console)), name_(console.arg(0)), to_(to) {}
+console_link::console_link(client::port& p, const cli::invocation& console, listener& to)
+    : port_(p), tenant_(cli::build::tenant_of(console)), name_(console.arg(0)), to_(to) {}
 
 console_link::~console_link() {
   for (const auto id : {reading_, writing_})
@@ -45,8 +45,8 @@ std::uint64_t console_link::due_ms(std::uint64_t now_ms) const noexcept {
 /// To the node that is asked, which knows the VM's; or by way of the leader, where it does not.
 client::request console_link::make(pb::Query& q, bool by_leader, std::uint32_t timeout_ms) {
   q.set_stale(!by_leader);
-  return repl::build::make_request(by_leader ? frame_kind::query : frame_kind::local, q,
-                                   {.timeout_ms = timeout_ms});
+  return cli::build::make_request(by_leader ? frame_kind::query : frame_kind::local, q,
+                                  {.timeout_ms = timeout_ms});
 }
 
 // ---------------------------------------------------------------- what it prints
@@ -59,25 +59,25 @@ void console_link::ask(std::uint64_t now_ms) {
   read.set_name(name_);
   if (next_) {
     read.set_offset(*next_);
-    read.set_wait_ms(news_ms);
+    read.set_wait_ms(updates_ms);
   } else {
     read.set_back(shown_before);
   }
-  reading_ =
-      port_.submit(make(q, read_by_leader_, news_ms + answer_ms), [this](const client::reply& r) {
-        reading_.reset();
-        take(repl::result_of(r));
-      });
+  reading_ = port_.submit(make(q, read_by_leader_, updates_ms + answer_ms),
+                          [this](const client::reply& r) {
+                            reading_.reset();
+                            take(cli::result_of(r));
+                          });
 }
 
-void console_link::take(const repl::command_result& r) {
+void console_link::take(const cli::command_result& r) {
   if (!r.ok()) return take_failure(r);
   read_by_leader_ = false;
   if (std::exchange(is_lost_, false)) to_.on_note(name_ + " can be reached again", 0);
   if (!r.answer->has_console())
     return to_.on_end(
-        repl::result_of(make_error(errc::unsupported, "the VM's node does not support consoles yet",
-                                   "update that node, or use vm logs")));
+        cli::result_of(make_error(errc::unsupported, "the VM's node does not support consoles yet",
+                                  "update that node, or use vm logs")));
   const auto& piece = r.answer->console();
   const auto before = std::exchange(told_by_, r.node);
   if (before && before != r.node && next_) {
@@ -103,7 +103,7 @@ void console_link::take(const repl::command_result& r) {
   if (!data.empty()) to_.on_output(data, is_earlier);
 }
 
-void console_link::take_failure(const repl::command_result& r) {
+void console_link::take_failure(const cli::command_result& r) {
   const auto code = r.failure.code;
   if (says_nowhere(code) && !std::exchange(read_by_leader_, true)) return;  // asks it at once
   read_by_leader_ = false;
@@ -134,11 +134,11 @@ void console_link::type(std::uint64_t now_ms) {
   writing_ = port_.submit(make(q, write_by_leader_, answer_ms),
                           [this, n = write.data().size(), has_time](const client::reply& r) {
                             writing_.reset();
-                            typed(repl::result_of(r), n, has_time);
+                            typed(cli::result_of(r), n, has_time);
                           });
 }
 
-void console_link::typed(const repl::command_result& r, std::size_t bytes, bool has_time) {
+void console_link::typed(const cli::command_result& r, std::size_t bytes, bool has_time) {
   const auto code = r.failure.code;
   if (code == errc::overloaded || (says_nowhere(code) && has_time)) {  // surely not typed
     if (says_nowhere(code)) write_by_leader_ = !write_by_leader_;

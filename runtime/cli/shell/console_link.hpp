@@ -34,16 +34,16 @@ class console_link {
     /// For a person.
     virtual void on_note(const std::string& text, std::uint64_t skipped_bytes) = 0;
     /// All keys that were waiting are dropped.
-    virtual void on_keys_lost(const repl::command_result& why) = 0;
+    virtual void on_keys_lost(const cli::command_result& why) = 0;
     /// There will be no more output.
-    virtual void on_end(const repl::command_result& why) = 0;
+    virtual void on_end(const cli::command_result& why) = 0;
 
    protected:
     ~listener() = default;
   };
 
   /// `console`: the command, which names the VM.
-  console_link(client::port& p, const repl::invocation& console, listener& to);
+  console_link(client::port& p, const cli::invocation& console, listener& to);
   ~console_link();
   console_link(const console_link&) = delete;
   console_link& operator=(const console_link&) = delete;
@@ -71,9 +71,9 @@ class console_link {
   };
 
   [[nodiscard]] static client::request make(pb::Query& q, bool by_leader, std::uint32_t timeout_ms);
-  void take(const repl::command_result& r);
-  void take_failure(const repl::command_result& r);
-  void typed(const repl::command_result& r, std::size_t bytes, bool has_time);
+  void take(const cli::command_result& r);
+  void take_failure(const cli::command_result& r);
+  void typed(const cli::command_result& r, std::size_t bytes, bool has_time);
 
   client::port& port_;
   const std::string tenant_;

@@ -19,19 +19,19 @@
 namespace blixard::shell {
 namespace {
 
+using cli::command_result;
+using cli::completes;
+using cli::completion;
+using cli::lines_of;
+using cli::names_of;
+using cli::request_context;
+using cli::result_of;
+using cli::task;
+using cli::task_clock;
 using client::call_id;
 using client::port;
 using client::reply;
 using client::request;
-using repl::command_result;
-using repl::completes;
-using repl::completion;
-using repl::lines_of;
-using repl::names_of;
-using repl::request_context;
-using repl::result_of;
-using repl::task;
-using repl::task_clock;
 
 constexpr std::uint64_t last_words_ms = 1000;
 
@@ -210,42 +210,42 @@ command_result ask_once(port& p, const request& r) {
 
 namespace {
 
-command_result ask_for_node_names(port& p, std::uint32_t patience_ms) {
-  auto known = ask_once(p, repl::ask_for_names(patience_ms, repl::names_from::this_node));
-  if (!repl::is_from_a_witness(known)) return known;
-  return ask_once(p, repl::ask_for_names(patience_ms, repl::names_from::leader));
+command_result ask_for_node_names(port& p, std::uint32_t timeout_ms) {
+  auto known = ask_once(p, cli::ask_for_names(timeout_ms, cli::names_from::this_node));
+  if (!cli::is_from_a_witness(known)) return known;
+  return ask_once(p, cli::ask_for_names(timeout_ms, cli::names_from::leader));
 }
 
 /// For what is shown: numbers do, too.
-void learn_node_names(port& p, repl::invocation& inv) {
-  constexpr std::uint32_t patience_ms = 300;
-  if (const auto known = ask_for_node_names(p, patience_ms); known.ok())
-    inv.nodes = std::make_shared<const repl::node_names>(known);
+void learn_node_names(port& p, cli::invocation& inv) {
+  constexpr std::uint32_t timeout_ms = 300;
+  if (const auto known = ask_for_node_names(p, timeout_ms); known.ok())
+    inv.nodes = std::make_shared<const cli::node_names>(known);
 }
 
 }  // namespace
 
-tl::expected<void, error> number_nodes(port& p, repl::invocation& inv) {
-  constexpr std::uint32_t patience_ms = 5000;
-  if (!repl::names_a_node(inv)) {
-    if (repl::tells_of_nodes_meanwhile(inv)) learn_node_names(p, inv);
+tl::expected<void, error> number_nodes(port& p, cli::invocation& inv) {
+  constexpr std::uint32_t timeout_ms = 5000;
+  if (!cli::names_a_node(inv)) {
+    if (cli::tells_of_nodes_meanwhile(inv)) learn_node_names(p, inv);
     return {};
   }
-  const auto known = ask_for_node_names(p, patience_ms);
+  const auto known = ask_for_node_names(p, timeout_ms);
   if (!known.ok()) return tl::unexpected(known.failure);
-  auto names = std::make_shared<const repl::node_names>(known);
+  auto names = std::make_shared<const cli::node_names>(known);
   inv.nodes = names;
-  return repl::put_numbers(*names, inv);
+  return cli::put_numbers(*names, inv);
 }
 
-void name_nodes(port& p, const command_result& r, repl::invocation& inv) {
-  if (!inv.nodes && repl::tells_of_nodes(r)) learn_node_names(p, inv);
+void name_nodes(port& p, const command_result& r, cli::invocation& inv) {
+  if (!inv.nodes && cli::tells_of_nodes(r)) learn_node_names(p, inv);
 }
 
 std::vector<std::string> ask_names(port& p, const completion& wanted, std::uint32_t timeout_ms) {
   if (wanted.live != completes::listed)
-    return lines_of(ask_once(p, repl::build::live_names(wanted, timeout_ms)));
-  const auto list = repl::build::list_of(wanted);
+    return lines_of(ask_once(p, cli::build::live_names(wanted, timeout_ms)));
+  const auto list = cli::build::list_of(wanted);
   request_context context;
   context.timeout_ms = timeout_ms;
   const auto question = list.spec->build(list, context);

@@ -14,12 +14,12 @@
 namespace blixard::shell {
 
 /// The clocks of this machine.
-[[nodiscard]] repl::task_clock system_clock();
+[[nodiscard]] cli::task_clock system_clock();
 
 /// What may end a command early, besides its own end. All are called on the driver's thread.
 struct driver_hooks {
   /// Shows a partial result (follow, watch).
-  std::function<void(const repl::command_result&)> partial;
+  std::function<void(const cli::command_result&)> partial;
   /// Tells a person something besides the result; may be empty.
   std::function<void(const std::string&)> note;
   /// Shows how far it is, on a terminal; an empty text when something else comes. May be empty.
@@ -42,20 +42,19 @@ void show_progress(const std::string& text);
 
 /// Blocks until the task is finished or interrupted; then the result is errc::cancelled (and the
 /// outcome of a request that was sent is unknown: the message says so).
-[[nodiscard]] repl::command_result run_task(client::port& p, repl::task t,
-                                            const driver_hooks& hooks);
+[[nodiscard]] cli::command_result run_task(client::port& p, cli::task t, const driver_hooks& hooks);
 
 /// Asks once and waits, for completion and the prompt; errors as in `reply`.
-[[nodiscard]] repl::command_result ask_once(client::port& p, const client::request& r);
+[[nodiscard]] cli::command_result ask_once(client::port& p, const client::request& r);
 
 /// Lets a command speak of nodes as people do. Numbers take the place of names that stand in it:
-/// errors as repl::node_names::id_of, or that nobody could be asked.
-[[nodiscard]] tl::expected<void, error> number_nodes(client::port& p, repl::invocation& inv);
+/// errors as cli::node_names::id_of, or that nobody could be asked.
+[[nodiscard]] tl::expected<void, error> number_nodes(client::port& p, cli::invocation& inv);
 /// What is told of nodes is told by their names, where `p` knows them.
-void name_nodes(client::port& p, const repl::command_result& r, repl::invocation& inv);
+void name_nodes(client::port& p, const cli::command_result& r, cli::invocation& inv);
 
 /// The names on a node that may stand where the word is: of VMs, nodes, keys, or what a noun lists.
-[[nodiscard]] std::vector<std::string> ask_names(client::port& p, const repl::completion& wanted,
+[[nodiscard]] std::vector<std::string> ask_names(client::port& p, const cli::completion& wanted,
                                                  std::uint32_t timeout_ms);
 
 }  // namespace blixard::shell

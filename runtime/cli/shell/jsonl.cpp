@@ -14,20 +14,20 @@
 
 namespace blixard::shell {
 
+using cli::action;
+using cli::caller;
+using cli::command_result;
+using cli::ctl_exit_code;
+using cli::invocation;
+using cli::operation_id;
+using cli::parse_command;
+using cli::render_json;
+using cli::result_of;
+using cli::split_words;
+using cli::task;
+using cli::task_clock;
 using client::port;
 using client::reply;
-using repl::action;
-using repl::asker;
-using repl::command_result;
-using repl::ctl_exit_code;
-using repl::invocation;
-using repl::operation_id;
-using repl::parse_command;
-using repl::render_json;
-using repl::result_of;
-using repl::split_words;
-using repl::task;
-using repl::task_clock;
 
 /// What one line asks for.
 struct jsonl_session::line_spec {
@@ -244,7 +244,7 @@ void jsonl_session::start(line_spec spec, task_clock now) {
   auto inv = parse_command(spec.words);
   if (!inv) return refuse(inv.error(), spec.id);
   const auto act = inv->spec->act;
-  const bool endless = act == action::watch || repl::follows_events(*inv) ||
+  const bool endless = act == action::watch || cli::follows_events(*inv) ||
                        (act == action::follow && inv->has("--follow"));
   if (endless || act == action::console || act == action::timing || act == action::source ||
       act == action::quit)
@@ -259,28 +259,28 @@ void jsonl_session::start(line_spec spec, task_clock now) {
   // A line's own timeout also bounds commands that would wait longer by default.
   if (spec.timeout_ms) inv->flags["--timeout"] = {std::to_string(*spec.timeout_ms) + "ms"};
   if (spec.id.empty()) ++plain_running_;
-  running_.push_back({spec.id, *inv, task(*inv, spec.op, options_.timeout_ms, asker::program)});
+  running_.push_back({spec.id, *inv, task(*inv, spec.op, options_.timeout_ms, caller::program)});
   const auto at = std::prev(running_.end());
-  if (repl::names_a_node(*inv))
-    return number_nodes(at, std::move(spec.op), repl::names_from::this_node);
+  if (cli::names_a_node(*inv))
+    return number_nodes(at, std::move(spec.op), cli::names_from::this_node);
   step(at, at->work.start(now));
 }
 
 /// The command begins when numbers have taken the place of the names of its nodes.
 void jsonl_session::number_nodes(std::list<running>::iterator at, operation_id op,
-                                 repl::names_from whom) {
+                                 cli::names_from whom) {
   const auto own_ms = parse_duration_ms(at->inv.value("--timeout").value_or(""));
-  const auto patience_ms =
+  const auto timeout_ms =
       std::clamp<std::uint64_t>(own_ms.value_or(options_.timeout_ms), 1, options_.timeout_ms);
-  const auto question = repl::ask_for_names(static_cast<std::uint32_t>(patience_ms), whom);
+  const auto question = cli::ask_for_names(static_cast<std::uint32_t>(timeout_ms), whom);
   port_.submit(question, [this, at, op = std::move(op), whom](const reply& answer) {
     const auto known = result_of(answer);
-    if (whom == repl::names_from::this_node && repl::is_from_a_witness(known))
-      return number_nodes(at, op, repl::names_from::leader);
+    if (whom == cli::names_from::this_node && cli::is_from_a_witness(known))
+      return number_nodes(at, op, cli::names_from::leader);
     if (!known.ok()) return finish(at, result_of(known.failure));
-    if (const auto ok = repl::put_numbers(repl::node_names(known), at->inv); !ok)
+    if (const auto ok = cli::put_numbers(cli::node_names(known), at->inv); !ok)
       return finish(at, result_of(ok.error()));
-    at->work = task(at->inv, op, options_.timeout_ms, asker::program);
+    at->work = task(at->inv, op, options_.timeout_ms, caller::program);
     step(at, at->work.start(now_));
   });
 }
@@ -307,7 +307,7 @@ void jsonl_session::step(std::list<running>::iterator at, task::step s) {
 }
 
 void jsonl_session::finish(std::list<running>::iterator at, const command_result& r) {
-  if (first_failure_ == 0) first_failure_ = repl::exit_code_of(r);
+  if (first_failure_ == 0) first_failure_ = cli::exit_code_of(r);
   auto text = render_json(r, &at->inv, at->id);
   if (at->id.empty()) {
     careful_ = careful_ || outcome_of(r.failure.code) == outcome::info;

@@ -46,10 +46,10 @@ class jsonl_session {
   jsonl_session& operator=(const jsonl_session&) = delete;
 
   /// Bytes of input, cut anywhere. May be called only while wants_input().
-  void feed(std::string_view bytes, repl::task_clock now);
-  void end_of_input(repl::task_clock now);
+  void feed(std::string_view bytes, cli::task_clock now);
+  void end_of_input(cli::task_clock now);
   /// Runs timers that are due. Call it after port::process, too: it continues what that finished.
-  void turn(repl::task_clock now);
+  void turn(cli::task_clock now);
 
   [[nodiscard]] bool wants_input() const noexcept;
   /// True when input has ended and every line is answered.
@@ -68,18 +68,18 @@ class jsonl_session {
     bool writes_key = false;
   };
 
-  void take_lines(repl::task_clock now);
-  void take_line(std::string_view line, repl::task_clock now);
-  void start(line_spec spec, repl::task_clock now);
-  void number_nodes(std::list<running>::iterator at, repl::operation_id op, repl::names_from whom);
-  void step(std::list<running>::iterator at, repl::task::step s);
-  void finish(std::list<running>::iterator at, const repl::command_result& r);
+  void take_lines(cli::task_clock now);
+  void take_line(std::string_view line, cli::task_clock now);
+  void start(line_spec spec, cli::task_clock now);
+  void number_nodes(std::list<running>::iterator at, cli::operation_id op, cli::names_from whom);
+  void step(std::list<running>::iterator at, cli::task::step s);
+  void finish(std::list<running>::iterator at, const cli::command_result& r);
   void answer_plain_in_order();
   void refuse(const error& e, std::string_view id);
-  void add_plain(tl::expected<std::vector<std::string>, error> words, repl::task_clock now);
-  void take_overlong(repl::task_clock now);
+  void add_plain(tl::expected<std::vector<std::string>, error> words, cli::task_clock now);
+  void take_overlong(cli::task_clock now);
   [[nodiscard]] bool is_next_due() const;
-  void start_next_plain(repl::task_clock now);
+  void start_next_plain(cli::task_clock now);
 
   client::port& port_;
   jsonl_options options_;
@@ -93,7 +93,7 @@ class jsonl_session {
   int first_failure_ = 0;
   std::deque<waiting> plain_;  // waiting for their turn
   std::list<running> running_;
-  repl::task_clock now_;  // of the current turn
+  cli::task_clock now_;  // of the current turn
 };
 
 }  // namespace blixard::shell

@@ -13,9 +13,9 @@
 namespace blixard::shell {
 namespace {
 
-constexpr std::uint32_t screen_news_ms = 3000;    // that one question waits for news
-constexpr std::uint32_t screen_answer_ms = 8000;  // that it may take in all
-constexpr std::uint64_t screen_again_ms = 200;    // after a setback
+constexpr std::uint32_t screen_updates_ms = 3000;  // that one question waits for news
+constexpr std::uint32_t screen_answer_ms = 8000;   // that it may take in all
+constexpr std::uint64_t screen_again_ms = 200;     // after a setback
 /// In one request: hundreds of keys. All viewers of a node together stay below one whole piece.
 constexpr std::size_t screen_input_bytes = 2 * limits::KiB;
 
@@ -38,7 +38,7 @@ screen_link::~screen_link() {
 
 std::string screen_link::take_output() { return std::exchange(output_, {}); }
 
-bool screen_link::takes_input() const noexcept { return input_.size() < screen_piece_bytes; }
+bool screen_link::takes_input() const noexcept { return input_.size() < screen_chunk_bytes; }
 
 std::uint64_t screen_link::due_ms(std::uint64_t now_ms) const noexcept {
   std::uint64_t out = UINT64_MAX;
@@ -52,7 +52,7 @@ void screen_link::go_on(std::uint64_t now_ms, bool has_room) {
     auto call = vm_;
     call.set_step(was_opened_ ? pb::ScreenCall::READ : pb::ScreenCall::OPEN);
     call.set_offset(reading_.offset);
-    call.set_wait_ms(screen_news_ms);
+    call.set_wait_ms(screen_updates_ms);
     ask(reading_, call);
   }
   if (is_due(writing_, now_ms) && was_opened_ && has_input()) {
@@ -68,7 +68,7 @@ bool screen_link::is_due(lane& l, std::uint64_t now_ms) {
   if (auto why = std::exchange(l.setback, std::nullopt)) {
     l.failing_since_ms = l.failing_since_ms.value_or(now_ms);
     l.not_before_ms = now_ms + screen_again_ms;
-    if (now_ms - *l.failing_since_ms >= patience_ms && !end_) end_ = std::move(why);
+    if (now_ms - *l.failing_since_ms >= timeout_ms && !end_) end_ = std::move(why);
   }
   return !end_ && !l.asked && now_ms >= l.not_before_ms;
 }
@@ -83,20 +83,20 @@ client::request screen_link::make(const pb::ScreenCall& call, bool by_leader) co
   pb::Query q;
   *q.mutable_screen() = call;
   q.set_stale(!by_leader);
-  repl::request_context c;
+  cli::request_context c;
   c.timeout_ms = screen_answer_ms;
-  return repl::build::make_request(by_leader ? frame_kind::query : frame_kind::local, q, c);
+  return cli::build::make_request(by_leader ? frame_kind::query : frame_kind::local, q, c);
 }
 
 void screen_link::ask(lane& l, const pb::ScreenCall& call) {
   l.asked = port_.submit(make(call, l.by_leader), [this, &l](const client::reply& r) {
     l.asked.reset();
-    if (!end_) take(l, repl::result_of(r));
+    if (!end_) take(l, cli::result_of(r));
   });
 }
 
-void screen_link::take(lane& l, const repl::command_result& r) {
-  if (auto why = repl::screen_failure_of(r); why.code != errc::ok) {
+void screen_link::take(lane& l, const cli::command_result& r) {
+  if (auto why = cli::screen_failure_of(r); why.code != errc::ok) {
     const bool is_nowhere = why.code == errc::not_found || why.code == errc::invalid_state;
     if (is_nowhere && !std::exchange(l.by_leader, true)) return;  // asks it at once
     // Who opens a viewer hears at once what is in the way.

@@ -21,7 +21,7 @@ namespace blixard::shell {
 class screen_link {
  public:
   /// For so long requests may fail for reasons that pass.
-  static constexpr std::uint64_t patience_ms = 15'000;
+  static constexpr std::uint64_t timeout_ms = 15'000;
 
   /// `vm`: names the VM.
   screen_link(client::port& p, pb::ScreenCall vm);
@@ -61,7 +61,7 @@ class screen_link {
   [[nodiscard]] bool is_due(lane& l, std::uint64_t now_ms);
   [[nodiscard]] client::request make(const pb::ScreenCall& call, bool by_leader) const;
   void ask(lane& l, const pb::ScreenCall& call);
-  void take(lane& l, const repl::command_result& r);
+  void take(lane& l, const cli::command_result& r);
 
   client::port& port_;
   pb::ScreenCall vm_;  // with this viewer's id

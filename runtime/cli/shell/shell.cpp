@@ -39,26 +39,26 @@
 namespace blixard::shell {
 namespace {
 
-namespace build = repl::build;
+namespace build = cli::build;
+using cli::action;
+using cli::any_width;
+using cli::command_result;
+using cli::common_prefix;
+using cli::complete_line;
+using cli::completes;
+using cli::completion;
+using cli::ctl_exit_code;
+using cli::escape_word;
+using cli::invocation;
+using cli::parse_command;
+using cli::prompt_of;
+using cli::render_failure;
+using cli::render_json;
+using cli::render_text;
+using cli::result_of;
+using cli::split_words;
+using cli::task;
 using client::port;
-using repl::action;
-using repl::any_width;
-using repl::command_result;
-using repl::common_prefix;
-using repl::complete_line;
-using repl::completes;
-using repl::completion;
-using repl::ctl_exit_code;
-using repl::escape_word;
-using repl::invocation;
-using repl::parse_command;
-using repl::prompt_of;
-using repl::render_failure;
-using repl::render_json;
-using repl::render_text;
-using repl::result_of;
-using repl::split_words;
-using repl::task;
 
 constexpr std::uint32_t prompt_ms = 300;    // a prompt never waits longer for the node
 constexpr std::uint32_t complete_ms = 500;  // nor does Tab
@@ -139,14 +139,14 @@ std::vector<std::string> files_like(const std::string& typed) {
   const auto home = typed.starts_with("~/") ? home_directory() : std::string{};
   const auto prefix = home.empty() ? typed : home + typed.substr(1);
   const auto slash = prefix.rfind('/');
-  const auto folder = slash == std::string::npos ? std::string{} : prefix.substr(0, slash + 1);
+  const auto directory = slash == std::string::npos ? std::string{} : prefix.substr(0, slash + 1);
   std::vector<std::string> out;
   std::error_code ignored;
-  for (fs::directory_iterator at(folder.empty() ? "." : folder, ignored), end; at != end;
+  for (fs::directory_iterator at(directory.empty() ? "." : directory, ignored), end; at != end;
        at.increment(ignored)) {
     const auto name = at->path().filename().string();
-    auto path = folder + name;
-    const bool hidden = name.starts_with('.') && prefix == folder;
+    auto path = directory + name;
+    const bool hidden = name.starts_with('.') && prefix == directory;
     if (hidden || !path.starts_with(prefix)) continue;
     if (at->is_directory(ignored)) path += '/';
     out.push_back(home.empty() ? std::move(path) : "~" + path.substr(home.size()));
@@ -202,7 +202,7 @@ class shell {
     if (!status.ok()) return "blixard (no node)> ";
     if (!name_) {
       const auto who = ask_once(port_, build::local_whoami(prompt_ms));
-      if (who.answer) name_ = repl::prompt_name_of(who);
+      if (who.answer) name_ = cli::prompt_name_of(who);
     }
     return name_.value_or("") + prompt_of(status);
   }
@@ -232,9 +232,9 @@ class shell {
     return out;
   }
 
-  line_end complain(const error& e) { return complain(result_of(e), nullptr); }
+  line_end report_error(const error& e) { return report_error(result_of(e), nullptr); }
 
-  line_end complain(const command_result& r, const invocation* inv) {
+  line_end report_error(const command_result& r, const invocation* inv) {
     if (json_only_) return show(r, inv == nullptr ? invocation{} : *inv, true);
     std::fflush(options_.out);
     auto text = render_failure(r, inv);
@@ -250,10 +250,10 @@ class shell {
       tell("input that is not UTF-8 is read as raw bytes; save text as UTF-8");
     const auto words =
         typed_line(line).and_then([](std::string_view typed) { return split_words(typed); });
-    if (!words) return complain(words.error());
+    if (!words) return report_error(words.error());
     if (words->empty()) return {};
     auto inv = parse_command(*words);
-    if (!inv) return complain(inv.error());
+    if (!inv) return report_error(inv.error());
     switch (inv->spec->act) {
       case action::quit:
         return {0, true};
@@ -277,18 +277,18 @@ class shell {
 
   line_end run_file(const std::string& path) {
     if (depth_ == source_depth_max)
-      return complain(make_error(errc::invalid_argument, path + " is sourced too deeply",
-                                 "does a file source itself?"));
+      return report_error(make_error(errc::invalid_argument, path + " is sourced too deeply",
+                                     "does a file source itself?"));
     std::ifstream in(path);
     in.peek();  // a folder can be opened, but not read
-    if (!in) return complain(make_error(errc::not_found, path + ": " + system_text()));
+    if (!in) return report_error(make_error(errc::not_found, path + ": " + system_text()));
     ++depth_;
     line_end end;
     std::string line;
     for (int number = 1; end.code == 0 && !end.leave && next_line(in, line); ++number) {
       end = line.size() > line_max_bytes
-                ? complain(make_error(errc::too_large, path + " has a line of more than 16 MiB",
-                                      "is it a file of commands?"))
+                ? report_error(make_error(errc::too_large, path + " has a line of more than 16 MiB",
+                                          "is it a file of commands?"))
                 : run_line(line);
       if (end.code != 0) std::fprintf(options_.err, "note: in %s, line %d\n", path.c_str(), number);
     }
@@ -310,21 +310,21 @@ class shell {
 
   line_end run_console_here(const invocation& inv) {
     if (terminal_ == nullptr)  // its lines are commands, not what is typed there
-      return complain(make_error(errc::unsupported, "vm console needs a terminal here",
-                                 "blixard ctl vm console takes a script's input"));
+      return report_error(make_error(errc::unsupported, "vm console needs a terminal here",
+                                     "blixard ctl vm console takes a script's input"));
     const auto end = run_console(port_, inv,
                                  {.in = terminal_->input_fd(),
                                   .out = fileno(options_.out),
                                   .err = options_.err,
                                   .stop_fd = options_.stop_fd,
                                   .in_own_process = options_.stop_fd < 0});
-    return end.ok() ? line_end{} : complain(end, &inv);
+    return end.ok() ? line_end{} : report_error(end, &inv);
   }
 
   line_end run_command(invocation inv) {
     const auto begin = std::chrono::steady_clock::now();
-    inv = repl::as_run_for({.json = json_only_, .terminal = out_is_terminal_}, std::move(inv));
-    if (const auto ok = number_nodes(port_, inv); !ok) return complain(ok.error());
+    inv = cli::as_run_for({.json = json_only_, .terminal = out_is_terminal_}, std::move(inv));
+    if (const auto ok = number_nodes(port_, inv); !ok) return report_error(ok.error());
     const bool watch = inv.spec->act == action::watch;
     task t(std::move(inv), {}, options_.timeout_ms);
     const bool endless = t.endless();
@@ -380,12 +380,12 @@ class shell {
       std::fprintf(options_.out, "%s\n", text.c_str());
     } else {
       print(render_text(r, inv, screen_columns()));
-      if (!r.ok()) return complain(r, &inv);
+      if (!r.ok()) return report_error(r, &inv);
     }
     std::fflush(options_.out);
-    if (!json) std::fputs(for_terminal(repl::errors_of_guest(r)).c_str(), options_.err);
+    if (!json) std::fputs(for_terminal(cli::errors_of_guest(r)).c_str(), options_.err);
     std::fflush(options_.err);
-    return {repl::exit_code_of(r), false};
+    return {cli::exit_code_of(r), false};
   }
 
   port& port_;

@@ -37,9 +37,9 @@ class private_socket {
  public:
   private_socket() = default;
   ~private_socket() {
-    if (folder_.empty()) return;
+    if (directory_.empty()) return;
     ::unlink(path().c_str());
-    ::rmdir(folder_.c_str());
+    ::rmdir(directory_.c_str());
   }
   private_socket(const private_socket&) = delete;
   private_socket& operator=(const private_socket&) = delete;
@@ -49,7 +49,7 @@ class private_socket {
     std::string pattern = "/tmp/blixard-screen-XXXXXX";
     if (::mkdtemp(pattern.data()) == nullptr)
       return tl::unexpected(system_error("cannot make a folder in /tmp"));
-    folder_ = pattern;
+    directory_ = pattern;
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     path().copy(address.sun_path, sizeof address.sun_path - 1);
@@ -59,11 +59,11 @@ class private_socket {
       return tl::unexpected(system_error("cannot listen at " + path()));
     return {};
   }
-  [[nodiscard]] std::string path() const { return folder_ + "/vnc"; }
+  [[nodiscard]] std::string path() const { return directory_ + "/vnc"; }
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
 
  private:
-  std::string folder_;
+  std::string directory_;
   unique_fd fd_;
 };
 
@@ -215,16 +215,16 @@ class viewing {
 
 }  // namespace
 
-bool wants_viewer(const repl::invocation& inv) {
-  return repl::is_vm_screen(*inv.spec) && inv.has("--open");
+bool wants_viewer(const cli::invocation& inv) {
+  return cli::is_vm_screen(*inv.spec) && inv.has("--open");
 }
 
-repl::command_result run_viewer(client::port& p, const repl::invocation& inv, int stop_fd,
-                                std::FILE* err) {
-  const auto end = repl::screen_call_of(inv).and_then([&](const pb::ScreenCall& vm) {
+cli::command_result run_viewer(client::port& p, const cli::invocation& inv, int stop_fd,
+                               std::FILE* err) {
+  const auto end = cli::screen_call_of(inv).and_then([&](const pb::ScreenCall& vm) {
     return viewing{p, vm, stop_fd, err}.run();
   });
-  return end ? repl::result_of_text({}) : repl::result_of(end.error());
+  return end ? cli::result_of_text({}) : cli::result_of(end.error());
 }
 
 }  // namespace blixard::shell

@@ -13,11 +13,11 @@
 
 namespace blixard::shell {
 
-[[nodiscard]] bool wants_viewer(const repl::invocation& inv);
+[[nodiscard]] bool wants_viewer(const cli::invocation& inv);
 
 /// Blocks until the viewer has ended, or `stop_fd` is readable. The result has nothing to be shown
 /// but why it failed; notes go to `err`.
-[[nodiscard]] repl::command_result run_viewer(client::port& p, const repl::invocation& inv,
-                                              int stop_fd, std::FILE* err);
+[[nodiscard]] cli::command_result run_viewer(client::port& p, const cli::invocation& inv,
+                                             int stop_fd, std::FILE* err);
 
 }  // namespace blixard::shell

@@ -12,7 +12,7 @@ constexpr std::uint64_t ask_again_ticks = 20;
 
 }  // namespace
 
-void duties::tick(const role& r, const registration::moment& at) {
+void controllers::tick(const role& r, const registration::moment& at) {
   const auto& state = replica_.state();
   auto& self = replica_.registration();
   if (++ticks_ % ask_again_ticks == 0) places_.ask_again();
@@ -36,7 +36,7 @@ void duties::tick(const role& r, const registration::moment& at) {
     say(duty::places_copies, std::move(command), at);
 }
 
-void duties::changed(const vm_update& vms) {
+void controllers::changed(const vm_update& vms) {
   for (const auto& vm : vms.list) {
     places_.changed(vm_id{vm.id});
     expiries_.changed(vm_id{vm.id});
@@ -44,7 +44,7 @@ void duties::changed(const vm_update& vms) {
   if (vms.nodes) places_.from_the_top();
 }
 
-void duties::say(duty why, slice command, const registration::moment& at) {
+void controllers::say(duty why, slice command, const registration::moment& at) {
   pb::Command said;
   if (!command.empty() && parse(said, command) && pace_.admits(said, at.now_ns))
     to_.propose(why, std::move(command));

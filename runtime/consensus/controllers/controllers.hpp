@@ -25,7 +25,7 @@ namespace blixard::consensus {
 
 enum class duty : std::uint8_t { registers = 1, tells_disk, raises_level, places_copies };
 
-class duties {
+class controllers {
  public:
   class listener {
    public:
@@ -47,9 +47,9 @@ class duties {
     std::span<const std::uint64_t> vouched;
   };
 
-  /// `copy_patience_ms`: for so long a copy may be out before another node gets one.
-  duties(listener& to, replica& of, std::int64_t copy_patience_ms)
-      : to_(to), replica_(of), copies_(copy_patience_ms), disks_(copy_patience_ms) {}
+  /// `copy_timeout_ms`: for so long a copy may be out before another node gets one.
+  controllers(listener& to, replica& of, std::int64_t copy_timeout_ms)
+      : to_(to), replica_(of), copies_(copy_timeout_ms), disks_(copy_timeout_ms) {}
 
   void tick(const role& r, const registration::moment& at);
   /// What was asked for a VM's place before it changed does not count.
@@ -65,13 +65,13 @@ class duties {
 
   listener& to_;
   replica& replica_;
-  place_requests places_;
-  copy_requests copies_;
-  disk_requests disks_;
-  upkeep_requests upkeep_;
-  expiry_requests expiries_;
-  policy_requests policies_;
-  entry_pace pace_;
+  placement_controller places_;
+  replica_controller copies_;
+  disk_controller disks_;
+  maintenance_controller upkeep_;
+  expiry_controller expiries_;
+  policy_controller policies_;
+  proposal_throttle pace_;
   std::uint64_t ticks_ = 0;
 };
 

@@ -16,23 +16,23 @@ constexpr std::uint64_t disk_retry_ns = 2'000'000'000;
 
 }  // namespace
 
-void disk_requests::look_at_nodes(const state::machine& m, std::uint64_t now_ns) {
+void disk_controller::look_at_nodes(const state::machine& m, std::uint64_t now_ns) {
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    if (state::is_healthy(*n.facts))
+    if (state::is_healthy(*n.info))
       away_.erase(n.id);
     else
       away_.try_emplace(n.id, now_ns);
   });
 }
 
-slice disk_requests::due_of(const state::machine& m, const pb::NamedDisk& disk,
-                            std::int64_t unix_ms, std::uint64_t now_ns) const {
+slice disk_controller::due_of(const state::machine& m, const pb::NamedDisk& disk,
+                              std::int64_t unix_ms, std::uint64_t now_ns) const {
   const auto inventory = m.inventory();
   const auto stays_away = [&](node_id node) {
     const auto* n = inventory->find(node);
-    if (n == nullptr || n->facts->state() == pb::NODE_LEFT) return true;
+    if (n == nullptr || n->info->state() == pb::NODE_LEFT) return true;
     const auto since = away_.find(node);
-    return since != away_.end() && now_ns - since->second >= patience_ns_;
+    return since != away_.end() && now_ns - since->second >= timeout_ns_;
   };
   const std::string tenant = tenant_of_disk(disk);
   const auto vm = disk.waits_for().empty() ? nullptr : m.vm(tenant, disk.waits_for());
@@ -49,14 +49,14 @@ slice disk_requests::due_of(const state::machine& m, const pb::NamedDisk& disk,
     c.mutable_disk_attach()->set_vm(disk.waits_for());
     return to_slice(c);
   }
-  const auto wanted = state::loose_copies_wanted(*inventory, disk, vm.get(), stays_away);
+  const auto wanted = state::detached_copies_wanted(*inventory, disk, vm.get(), stays_away);
   if (!wanted) return {};
   *c.mutable_copy_place() = *wanted;
   return to_slice(c);
 }
 
-std::vector<slice> disk_requests::due(const state::machine& m, std::int64_t unix_ms,
-                                      std::uint64_t now_ns) {
+std::vector<slice> disk_controller::due(const state::machine& m, std::int64_t unix_ms,
+                                        std::uint64_t now_ns) {
   std::vector<slice> out;
   if (m.inventory()->level == 0) return out;
   look_at_nodes(m, now_ns);

@@ -21,13 +21,13 @@ class machine;
 
 namespace blixard::consensus {
 
-class disk_requests {
+class disk_controller {
  public:
   static constexpr std::size_t per_tick = 64;  // disks that are looked at
 
-  /// `patience_ms`: for so long a node may be away before others get copies of what it has.
-  explicit disk_requests(std::int64_t patience_ms)
-      : patience_ns_(static_cast<std::uint64_t>(patience_ms) * 1'000'000) {}
+  /// `timeout_ms`: for so long a node may be away before others get copies of what it has.
+  explicit disk_controller(std::int64_t timeout_ms)
+      : timeout_ns_(static_cast<std::uint64_t>(timeout_ms) * 1'000'000) {}
 
   /// Encoded commands. To be called while this node leads.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,
@@ -38,7 +38,7 @@ class disk_requests {
   [[nodiscard]] slice due_of(const state::machine& m, const pb::NamedDisk& disk,
                              std::int64_t unix_ms, std::uint64_t now_ns) const;
 
-  const std::uint64_t patience_ns_;
+  const std::uint64_t timeout_ns_;
   std::string last_;                                      // where the next tick goes on
   std::unordered_map<node_id, std::uint64_t> away_;       // since when, as far as this node knows
   std::unordered_map<std::string, std::uint64_t> asked_;  // when

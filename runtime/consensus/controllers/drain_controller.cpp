@@ -62,15 +62,15 @@ pb::VmMove move_for(const state::inventory& in, const pb::Node& node, const pb::
 }
 
 bool has_moves_to_make(const state::node_usage& n) {
-  if (n.facts->returning()) return n.facts->state() == pb::NODE_READY;
-  return (n.facts->draining() || n.facts->evacuating()) && n.vms != state::phase_counts{};
+  if (n.info->returning()) return n.info->state() == pb::NODE_READY;
+  return (n.info->draining() || n.info->evacuating()) && n.vms != state::phase_counts{};
 }
 
 }  // namespace
 
-void drain_requests::forget_arrivals(const tick& t) {
+void drain_controller::forget_arrivals(const tick& t) {
   std::erase_if(asked_, [&](const auto& asked) {
-    return t.now_ns - asked.second >= ask_again_ns && !planted(bug::drain_asks_once);
+    return t.now_ns - asked.second >= ask_again_ns && !injected(bug::drain_asks_once);
   });
   std::erase_if(departures_, [&](const auto& each) {
     const auto& [id, left] = each;
@@ -84,7 +84,7 @@ void drain_requests::forget_arrivals(const tick& t) {
 }
 
 /// What another leader has begun counts as well.
-void drain_requests::recall(const tick& t, const pb::Node& node) {
+void drain_controller::recall(const tick& t, const pb::Node& node) {
   for (const auto id : node.drained()) {
     const auto vm = t.m.vm(vm_id{id});
     if (!vm) continue;
@@ -100,7 +100,7 @@ void drain_requests::recall(const tick& t, const pb::Node& node) {
 }
 
 /// That have left, and do not run yet. One that has failed holds up only its own group.
-std::size_t drain_requests::on_their_way(const state::machine& m, node_id of) const {
+std::size_t drain_controller::on_their_way(const state::machine& m, node_id of) const {
   return static_cast<std::size_t>(std::ranges::count_if(departures_, [&](const auto& each) {
     const auto vm = m.vm(each.first);
     const auto from = each.second.from;
@@ -109,14 +109,14 @@ std::size_t drain_requests::on_their_way(const state::machine& m, node_id of) co
   }));
 }
 
-bool drain_requests::is_of_a_group_on_its_way(const pb::Vm& vm) const {
+bool drain_controller::is_of_a_group_on_its_way(const pb::Vm& vm) const {
   const auto group = group_of(vm);
   return !group.empty() && std::ranges::any_of(departures_, [&](const auto& each) {
     return each.second.group == group && each.first != vm_id{vm.id()};
   });
 }
 
-void drain_requests::move_some(const tick& t, const pb::Node& node, std::vector<slice>& out) {
+void drain_controller::move_some(const tick& t, const pb::Node& node, std::vector<slice>& out) {
   const auto inventory = t.m.inventory();
   std::size_t under_way = on_their_way(t.m, node_id{node.id()});
   std::vector<shared_vm> waiting;
@@ -150,14 +150,14 @@ void drain_requests::move_some(const tick& t, const pb::Node& node, std::vector<
   }
 }
 
-std::vector<slice> drain_requests::due(const state::machine& m, std::int64_t unix_ms,
-                                       std::uint64_t now_ns) {
+std::vector<slice> drain_controller::due(const state::machine& m, std::int64_t unix_ms,
+                                         std::uint64_t now_ns) {
   const tick t{m, unix_ms, now_ns};
   forget_arrivals(t);
   std::vector<std::shared_ptr<const pb::Node>> busy;
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    if (n.facts->has_drain() || n.facts->evacuating()) recall(t, *n.facts);
-    if (has_moves_to_make(n)) busy.push_back(n.facts);
+    if (n.info->has_drain() || n.info->evacuating()) recall(t, *n.info);
+    if (has_moves_to_make(n)) busy.push_back(n.info);
   });
   std::vector<slice> out;
   for (const auto& node : busy) move_some(t, *node, out);

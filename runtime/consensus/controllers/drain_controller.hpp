@@ -26,7 +26,7 @@ class machine;
 
 namespace blixard::consensus {
 
-class drain_requests {
+class drain_controller {
  public:
   static constexpr std::size_t plans_per_tick = 64;  // of one node's VMs
 

@@ -19,21 +19,21 @@ std::uint64_t counts_since(const pb::Vm* vm) {
 
 }  // namespace
 
-void expiry_requests::state_replaced() {
+void expiry_controller::state_replaced() {
   looked_until_ = vm_id{};
   current_ns_.reset();
   old_until_ = UINT64_MAX;
   for (const auto& known : counts_) changed_.insert(known.first);
 }
 
-void expiry_requests::forget(vm_id id) {
+void expiry_controller::forget(vm_id id) {
   const auto known = counts_.find(id);
   if (known == counts_.end()) return;
   by_due_.erase({known->second.due_ns, id});
   counts_.erase(known);
 }
 
-void expiry_requests::look_at(vm_id id, const pb::Vm* vm, moment at) {
+void expiry_controller::look_at(vm_id id, const pb::Vm* vm, moment at) {
   const auto since = counts_since(vm);
   const auto known = counts_.find(id);
   if (known != counts_.end() && known->second.since_index == since) return;
@@ -41,16 +41,16 @@ void expiry_requests::look_at(vm_id id, const pb::Vm* vm, moment at) {
   if (since == 0) return;
   const auto whole_ns = std::uint64_t{vm->spec().ttl_seconds()} * 1'000'000'000;
   auto wait_ns = since > old_until_ ? whole_ns : std::min(whole_ns, sets_clock_ns);
-  if (planted(bug::expires_by_calendar)) wait_ns = 0;
+  if (injected(bug::expires_by_calendar)) wait_ns = 0;
   remember(id, {since, at.now_ns + wait_ns, at.now_ns + whole_ns});
 }
 
-void expiry_requests::remember(vm_id id, count c) {
+void expiry_controller::remember(vm_id id, count c) {
   counts_[id] = c;
   by_due_.emplace(c.due_ns, id);
 }
 
-void expiry_requests::follow(const state::machine& m, bool has_leader, moment at) {
+void expiry_controller::follow(const state::machine& m, bool has_leader, moment at) {
   for (const auto id : std::exchange(changed_, {})) look_at(id, m.vm(id).get(), at);
   if (looked_until_) {
     const auto some = m.vms_after(*looked_until_, per_look);
@@ -65,7 +65,7 @@ void expiry_requests::follow(const state::machine& m, bool has_leader, moment at
     old_until_ = m.applied_index().value();
 }
 
-std::vector<slice> expiry_requests::due(const state::machine& m, moment at) {
+std::vector<slice> expiry_controller::due(const state::machine& m, moment at) {
   std::vector<pb::Command> out;
   while (!by_due_.empty() && by_due_.begin()->first <= at.now_ns && out.size() < at_once) {
     const auto id = by_due_.begin()->second;

@@ -30,7 +30,7 @@ class machine;
 
 namespace blixard::consensus {
 
-class expiry_requests {
+class expiry_controller {
  public:
   static constexpr std::size_t per_look = 4096;  // VMs that are looked through
   static constexpr std::size_t at_once = 256;    // that are asked for in one tick

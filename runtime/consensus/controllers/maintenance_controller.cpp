@@ -18,8 +18,8 @@ constexpr std::int64_t begins_within_ms = 60'000;
 
 }  // namespace
 
-void upkeep_requests::empty_trash(const state::machine& m, std::int64_t unix_ms,
-                                  std::vector<pb::Command>& out) {
+void maintenance_controller::empty_trash(const state::machine& m, std::int64_t unix_ms,
+                                         std::vector<pb::Command>& out) {
   const auto some = m.trash_after(last_deleted_, per_look);
   if (some.empty() && last_deleted_.empty()) return;
   last_deleted_ = some.size() < per_look ? std::string{} : some.back()->key();
@@ -27,9 +27,9 @@ void upkeep_requests::empty_trash(const state::machine& m, std::int64_t unix_ms,
     if (const auto until_ms = kept_until_ms(*deleted); until_ms != 0 && until_ms <= unix_ms)
       out.emplace_back().mutable_trash_expire()->set_key(deleted->key());
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    const auto* oldest = first_to_go(*n.facts);
-    if (oldest == nullptr || !state::is_healthy(*n.facts) || n.capacity.disk_bytes == 0 ||
-        n.allocated.disk_bytes + trash_bytes_of(*n.facts) <= n.capacity.disk_bytes)
+    const auto* oldest = first_to_go(*n.info);
+    if (oldest == nullptr || !state::is_healthy(*n.info) || n.capacity.disk_bytes == 0 ||
+        n.allocated.disk_bytes + trash_bytes_of(*n.info) <= n.capacity.disk_bytes)
       return;
     auto& expire = *out.emplace_back().mutable_trash_expire();
     expire.set_key(oldest->key());
@@ -37,8 +37,8 @@ void upkeep_requests::empty_trash(const state::machine& m, std::int64_t unix_ms,
   });
 }
 
-void upkeep_requests::compare_copies(const state::machine& m, std::int64_t unix_ms,
-                                     std::vector<pb::Command>& out) {
+void maintenance_controller::compare_copies(const state::machine& m, std::int64_t unix_ms,
+                                            std::vector<pb::Command>& out) {
   const auto every_seconds = m.verify_every_seconds();
   const auto vms = m.vms_after(last_vm_, per_look);
   const auto is_busy = [this](const pb::Disk::Copy& c) {
@@ -67,8 +67,8 @@ void upkeep_requests::compare_copies(const state::machine& m, std::int64_t unix_
   ++turn_;
 }
 
-std::vector<slice> upkeep_requests::due(const state::machine& m, std::int64_t unix_ms,
-                                        std::uint64_t now_ns) {
+std::vector<slice> maintenance_controller::due(const state::machine& m, std::int64_t unix_ms,
+                                               std::uint64_t now_ns) {
   if (now_ns < next_ns_ || m.inventory()->level < state::verify_level) return {};
   next_ns_ = now_ns + look_every_ns;
   std::vector<pb::Command> commands;

@@ -25,7 +25,7 @@ class machine;
 
 namespace blixard::consensus {
 
-class upkeep_requests {
+class maintenance_controller {
  public:
   static constexpr std::size_t per_look = 256;  // VMs, and VMs in the trash
   static constexpr std::uint64_t look_every_ns = 500'000'000;

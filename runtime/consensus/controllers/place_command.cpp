@@ -16,9 +16,9 @@ constexpr int kept_candidates = 8;
 }  // namespace
 
 state::plan_options as_kept(std::span<const std::uint64_t> avoid,
-                            std::span<const std::uint64_t> homes, node_id resident) {
+                            std::span<const std::uint64_t> locations, node_id resident) {
   return {.avoid = avoid,
-          .homes = homes,
+          .locations = locations,
           .resident = resident,
           .leaves = {},
           .listed_max = kept_candidates,
@@ -41,7 +41,7 @@ std::optional<pb::Command> place_command(const state::inventory& in, const place
   const auto& vm = *wanted.vm;
   if (decision.node() == 0) {
     pb::Decision verdict = decision;
-    state::fix_as_pinned(in, vm, state::seat_of(vm), verdict);
+    state::fix_as_pinned(in, vm, state::slot_of(vm), verdict);
     if (state::has_verdict(vm, verdict, in.level)) return std::nullopt;
   }
   if (!state::may_place(vm, node_id{decision.node()}, wanted.now_ms)) return std::nullopt;

@@ -18,7 +18,7 @@ namespace blixard::consensus {
 /// Options for a decision that goes into the log. It needs no reasons against nodes; without them
 /// it can be brought up to date when the inventory changes (state::ranking).
 [[nodiscard]] state::plan_options as_kept(std::span<const std::uint64_t> avoid = {},
-                                          std::span<const std::uint64_t> homes = {},
+                                          std::span<const std::uint64_t> locations = {},
                                           node_id resident = {});
 /// What of a decision goes into the log: with a few candidates, the best first. Apply checks it
 /// with the same code, and takes another one where something has changed since.

@@ -9,13 +9,13 @@
 
 namespace blixard::consensus {
 
-std::vector<place_vm> place_requests::due(const state::machine& m, std::int64_t wall_ms,
-                                          std::uint64_t now_ns) {
+std::vector<place_vm> placement_controller::due(const state::machine& m, std::int64_t wall_ms,
+                                                std::uint64_t now_ns) {
   std::vector<place_vm> out;
   const auto version = m.inventory()->version;
   auto waiting = m.pending_vms(last_.get(), per_tick);
   last_ = waiting.size() < per_tick ? nullptr : waiting.back();
-  if (planted(bug::placed_by_id))
+  if (injected(bug::placed_by_id))
     std::ranges::sort(waiting, {}, [](const auto& vm) { return vm->id(); });
   for (auto& vm : waiting) {
     auto& before = asked_[vm_id{vm->id()}];

@@ -18,7 +18,7 @@ class machine;
 
 namespace blixard::consensus {
 
-class place_requests {
+class placement_controller {
  public:
   static constexpr std::size_t per_tick = 256;
 

@@ -16,8 +16,8 @@ namespace {
 constexpr std::uint32_t skipped_max = 1000;  // that are counted
 
 /// Nothing: the state knows all that the clock says.
-std::optional<pb::PolicyDue> news_of_clock(const pb::Policy& policy, std::int64_t unix_ms) {
-  const bool rewinds = policy.turn_ms() - unix_ms > policy_requests::wrong_clock_ms;
+std::optional<pb::PolicyDue> updates_of_clock(const pb::Policy& policy, std::int64_t unix_ms) {
+  const bool rewinds = policy.turn_ms() - unix_ms > policy_controller::wrong_clock_ms;
   const bool has_come = policy.next_ms() != 0 && policy.next_ms() <= unix_ms;
   if (policy.paused() || (policy.next_ms() != 0 && !has_come && !rewinds)) return std::nullopt;
   const calendar::schedule when{policy.minute(), policy.weekdays(), policy.zone()};
@@ -53,7 +53,7 @@ void follow_clock(const state::machine::tables& t, std::int64_t unix_ms,
       sweep.set_after(policy.sweep().after());
       is_switching = is_switching || state::is_switch(policy);
     }
-    auto due = news_of_clock(policy, unix_ms);
+    auto due = updates_of_clock(policy, unix_ms);
     if (!due) return;
     if (!state::is_switch(policy) || due->date() == 0)
       *out.emplace_back().mutable_policy_due() = std::move(*due);
@@ -65,10 +65,10 @@ void follow_clock(const state::machine::tables& t, std::int64_t unix_ms,
 
 }  // namespace
 
-void policy_requests::give_runs(const state::machine& m, std::int64_t unix_ms,
-                                std::vector<pb::Command>& out) {
+void policy_controller::give_runs(const state::machine& m, std::int64_t unix_ms,
+                                  std::vector<pb::Command>& out) {
   const auto& t = m.policies().tables();
-  const auto& line = std::get<state::cover_table>(t.all).line();
+  const auto& line = std::get<state::coverage_table>(t.all).line();
   if (line.empty()) return;
   // Where a run has ended, the first in line may have room now.
   const auto runs = std::get<state::run_table>(t.all).sum();
@@ -77,7 +77,7 @@ void policy_requests::give_runs(const state::machine& m, std::int64_t unix_ms,
   auto it = line.upper_bound(last_);
   for (std::size_t looked = 0; it != line.end() && looked < per_look; ++it, ++looked) {
     last_ = *it;
-    const auto& row = *std::get<state::cover_table>(t.all).find(it->second);
+    const auto& row = *std::get<state::coverage_table>(t.all).find(it->second);
     const auto next = state::next_run_of(t, row, load, unix_ms);
     // Until a sweep is through, the line does not show who is first.
     if (next.node == 0 || next.policy->has_sweep()) continue;
@@ -90,8 +90,8 @@ void policy_requests::give_runs(const state::machine& m, std::int64_t unix_ms,
   if (it == line.end()) last_ = {};
 }
 
-std::vector<slice> policy_requests::due(const state::machine& m, std::int64_t unix_ms,
-                                        std::uint64_t now_ns) {
+std::vector<slice> policy_controller::due(const state::machine& m, std::int64_t unix_ms,
+                                          std::uint64_t now_ns) {
   if (now_ns < next_ns_) return {};
   next_ns_ = now_ns + look_every_ns;
   std::vector<pb::Command> commands;

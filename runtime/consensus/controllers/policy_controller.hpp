@@ -23,7 +23,7 @@ class machine;
 
 namespace blixard::consensus {
 
-class policy_requests {
+class policy_controller {
  public:
   static constexpr std::size_t per_look = 256;  // covers that wait for a run
   static constexpr std::uint64_t look_every_ns = 200'000'000;

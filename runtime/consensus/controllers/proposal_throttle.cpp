@@ -37,12 +37,12 @@ std::string name_of(const pb::CopiesChange& c) {
 entry_subject subject_of(const pb::Command& c) {
   const int what = c.op_case();
   const auto about = [&](const auto&... parts) {
-    return entry_subject{key_of(what, parts...), entry_pace::usual_ns};
+    return entry_subject{key_of(what, parts...), proposal_throttle::usual_ns};
   };
   if (c.has_vm_place()) {
     const bool fits = c.vm_place().decision().node() != 0;
     return {key_of(what, c.vm_place().vm(), fits),
-            fits ? entry_pace::usual_ns : entry_pace::verdict_ns};
+            fits ? proposal_throttle::usual_ns : proposal_throttle::verdict_ns};
   }
   if (c.has_vm_move()) return about(c.vm_move().tenant(), c.vm_move().name(), c.vm_move().to());
   if (c.has_copies_change()) return about(name_of(c.copies_change()));
@@ -62,10 +62,10 @@ entry_subject subject_of(const pb::Command& c) {
 
 entry_subject subject_of(const pb::VmReport::One& one) {
   return {key_of(pb::Command::kVmReport, one.vm(), one.generation(), one.move().has_failed()),
-          entry_pace::usual_ns};
+          proposal_throttle::usual_ns};
 }
 
-entry_pace::record& entry_pace::find(const std::string& name, std::uint64_t now_ns) {
+proposal_throttle::record& proposal_throttle::find(const std::string& name, std::uint64_t now_ns) {
   const auto known = subjects_.find(hash_text(name));
   if (known != subjects_.end()) return known->second;
   if (subjects_.size() >= subjects_max && now_ns - swept_ns_ >= first_ns) {
@@ -75,7 +75,7 @@ entry_pace::record& entry_pace::find(const std::string& name, std::uint64_t now_
   return subjects_[subjects_.size() < subjects_max ? hash_text(name) : 0];
 }
 
-bool entry_pace::admits(const entry_subject& subject, std::uint64_t now_ns) {
+bool proposal_throttle::admits(const entry_subject& subject, std::uint64_t now_ns) {
   auto& r = find(subject.name, now_ns);
   if (r.written != 0 && r.is_over(now_ns)) r = {};
   r.longest_ns = std::max(r.longest_ns, subject.longest_ns);
@@ -90,7 +90,7 @@ bool entry_pace::admits(const entry_subject& subject, std::uint64_t now_ns) {
   return true;
 }
 
-void entry_pace::take_back(const entry_subject& subject) {
+void proposal_throttle::take_back(const entry_subject& subject) {
   const auto known = subjects_.find(hash_text(subject.name));
   if (known != subjects_.end() && known->second.written != 0) --known->second.written;
 }

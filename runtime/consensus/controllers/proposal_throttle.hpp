@@ -35,7 +35,7 @@ struct entry_subject {
 /// Of one VM in a report, which may have many.
 [[nodiscard]] entry_subject subject_of(const pb::VmReport_One& one);
 
-class entry_pace {
+class proposal_throttle {
  public:
   static constexpr std::uint32_t at_once = 32;
   static constexpr std::uint64_t first_ns = 1'000'000'000;

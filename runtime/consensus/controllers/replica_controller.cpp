@@ -16,8 +16,8 @@ constexpr std::uint64_t copy_retry_ns = 2'000'000'000;
 
 }  // namespace
 
-std::vector<slice> copy_requests::due(const state::machine& m, std::int64_t unix_ms,
-                                      std::uint64_t now_ns) {
+std::vector<slice> replica_controller::due(const state::machine& m, std::int64_t unix_ms,
+                                           std::uint64_t now_ns) {
   std::vector<slice> out;
   const auto inventory = m.inventory();
   if (inventory->level == 0) return out;
@@ -29,7 +29,7 @@ std::vector<slice> copy_requests::due(const state::machine& m, std::int64_t unix
     const vm_id id{vm->id()};
     if (asked_.contains(id)) continue;
     const auto* target = inventory->find(node_id{vm->move_to()});
-    if (target != nullptr && !state::is_healthy(*target->facts)) {
+    if (target != nullptr && !state::is_healthy(*target->info)) {
       asked_[id] = now_ns;
       pb::Command stay;
       stay.mutable_vm_move()->set_tenant(vm->spec().tenant());
@@ -37,7 +37,7 @@ std::vector<slice> copy_requests::due(const state::machine& m, std::int64_t unix
       out.push_back(stamped(std::move(stay), unix_ms));
       continue;
     }
-    const auto wanted = state::copies_wanted(*inventory, *vm, unix_ms, patience_ms_);
+    const auto wanted = state::copies_wanted(*inventory, *vm, unix_ms, timeout_ms_);
     if (!wanted) continue;
     asked_[id] = now_ns;
     pb::Command c;

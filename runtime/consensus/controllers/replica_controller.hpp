@@ -15,22 +15,22 @@
 
 namespace blixard::consensus {
 
-class copy_requests {
+class replica_controller {
  public:
   static constexpr std::size_t per_tick = 64;  // VMs that are looked at
 
-  /// `patience_ms`: for so long a copy may be out before another node gets one.
-  explicit copy_requests(std::int64_t patience_ms) : patience_ms_(patience_ms) {}
+  /// `timeout_ms`: for so long a copy may be out before another node gets one.
+  explicit replica_controller(std::int64_t timeout_ms) : timeout_ms_(timeout_ms) {}
 
   /// Encoded commands. To be called while this node leads.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,
                                        std::uint64_t now_ns);
 
  private:
-  const std::int64_t patience_ms_;
+  const std::int64_t timeout_ms_;
   vm_id last_;                                      // where the next tick goes on
   std::unordered_map<vm_id, std::uint64_t> asked_;  // when, by the monotonic clock
-  drain_requests drains_;
+  drain_controller drains_;
 };
 
 }  // namespace blixard::consensus

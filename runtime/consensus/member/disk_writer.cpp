@@ -39,7 +39,7 @@ bool disk_writer::begin(std::uint64_t now_ns) {
     return false;
   }
   if (!check(written)) return false;
-  if (planted(bug::ack_before_sync)) tell_written(false);
+  if (injected(bug::ack_before_sync)) tell_written(false);
   return true;
 }
 
@@ -59,7 +59,7 @@ void disk_writer::finish(std::uint64_t now_ns) {
 void disk_writer::tell_written(bool synced) {
   const auto& what = queue_.waiting();
   auto last = what.back().seq;
-  if (planted(founding_bug::ack_newest_sequence)) last = persist_seq{last.value() + 1};
+  if (injected(recovery_bug::ack_newest_sequence)) last = persist_seq{last.value() + 1};
   to_.written(what, last, synced);
 }
 
@@ -94,10 +94,10 @@ void disk_writer::wait_for_space(const storage::storage_error& why, std::uint64_
 void disk_writer::tell_space(bool full, std::uint64_t now_ns, const std::string& why) {
   const bool wanted = disk_->room().wants_snapshot;
   const bool due = wanted && now_ns - space_told_ns_ > pace_.snapshot_wanted_ns;
-  const bool is_news = std::exchange(full_, full) != full;
-  if (!is_news && !due) return;
+  const bool is_update = std::exchange(full_, full) != full;
+  if (!is_update && !due) return;
   space_told_ns_ = now_ns;
-  to_.space_is({full, wanted}, !is_news ? std::string{} : full ? why : disk_has_space);
+  to_.space_is({full, wanted}, !is_update ? std::string{} : full ? why : disk_has_space);
 }
 
 void disk_writer::store(snapshot&& own) {

@@ -40,8 +40,8 @@ class disk_writer {
     /// All of `what` is on the disk, and durable if `synced`.
     virtual void written(const std::vector<persist_request>& what, persist_seq last,
                          bool synced) = 0;
-    /// `news`: for a person; empty: it is only said again, while a snapshot could help.
-    virtual void space_is(const disk_space& now, const std::string& news) = 0;
+    /// `updates`: for a person; empty: it is only said again, while a snapshot could help.
+    virtual void space_is(const disk_space& now, const std::string& updates) = 0;
     /// Fill it, then place() it.
     virtual void file(snapshot_filing&& filing) = 0;
     /// Of the node's own.

@@ -6,14 +6,14 @@
 
 namespace blixard::consensus {
 
-void own_lease::begin(std::uint64_t incarnation, bool still_runs) noexcept {
+void local_lease::begin(std::uint64_t incarnation, bool still_runs) noexcept {
   incarnation_ = incarnation;
   has_strangers_ = !still_runs;
   renewed_ns_ = 0;
 }
 
-bool own_lease::asks(node_id leader, std::uint64_t now_ns) {
-  const bool waits = has_strangers_ && !planted(bug::lease_beside_strangers);
+bool local_lease::asks(node_id leader, std::uint64_t now_ns) {
+  const bool waits = has_strangers_ && !injected(bug::lease_beside_strangers);
   if (incarnation_ == 0 || waits || !leader || now_ns - renewed_ns_ < pace_.renew_ns) return false;
   renewed_ns_ = now_ns;
   while (!asked_.empty() && now_ns - asked_.front().sent_ns >= pace_.usual_ns) asked_.pop_front();
@@ -21,19 +21,19 @@ bool own_lease::asks(node_id leader, std::uint64_t now_ns) {
   return true;
 }
 
-std::optional<std::uint64_t> own_lease::granted(const grant& g, std::uint64_t now_ns) const {
-  const bool waits = has_strangers_ && !planted(bug::lease_beside_strangers);
+std::optional<std::uint64_t> local_lease::granted(const grant& g, std::uint64_t now_ns) const {
+  const bool waits = has_strangers_ && !injected(bug::lease_beside_strangers);
   if (g.incarnation != incarnation_ || waits) return std::nullopt;
   const bool was_asked = std::ranges::any_of(
       asked_, [&](const question& q) { return q.leader == g.from && q.sent_ns == g.sent_ns; });
   if (!was_asked) return std::nullopt;
   // Not from when the answer came (lease_table.hpp).
-  const auto since = planted(bug::lease_from_arrival) ? now_ns : g.sent_ns;
+  const auto since = injected(bug::lease_from_arrival) ? now_ns : g.sent_ns;
   // One that goes on takes no more than usual, so that what it got before it was restarted ends.
   return since + (stops_ ? g.lease_ns : std::min(g.lease_ns, pace_.usual_ns));
 }
 
-void own_lease::hold_longer() noexcept {
+void local_lease::hold_longer() noexcept {
   stops_ = true;
   renewed_ns_ = 0;
 }

@@ -16,7 +16,7 @@
 
 namespace blixard::consensus {
 
-class own_lease {
+class local_lease {
  public:
   struct pace {
     std::uint64_t usual_ns = 0;  // how long one lasts
@@ -30,7 +30,7 @@ class own_lease {
     std::uint64_t lease_ns = 0;
   };
 
-  explicit own_lease(pace p) noexcept : pace_(p), least_ns_(p.usual_ns) {}
+  explicit local_lease(pace p) noexcept : pace_(p), least_ns_(p.usual_ns) {}
 
   /// What an administrator wants; 0: as long as ever.
   void usual_is(std::uint64_t ns) noexcept { pace_.usual_ns = std::max(ns, least_ns_); }

@@ -13,7 +13,7 @@ namespace blixard::consensus {
 namespace {
 
 // So long the others may need to elect a leader; a leader ends the doubt.
-constexpr std::uint64_t beyond_repair_patience_ns = 10'000'000'000;
+constexpr std::uint64_t beyond_repair_timeout_ns = 10'000'000'000;
 
 std::size_t wire_bytes(std::span<const frame_ptr> frames) noexcept {
   std::size_t n = 0;
@@ -36,7 +36,7 @@ error try_later(std::string what, std::string hint, std::uint32_t ms) {
 
 }  // namespace
 
-member::member(surroundings& to, options how, const raft::config& core,
+member::member(member_environment& to, options how, const raft::config& core,
                const raft::disk_state& disk, log_index applied)
     : b_(to, std::move(how), core, disk, applied),
       reads_(b_),
@@ -115,7 +115,7 @@ void member::propose(proposal& p, std::size_t arrived_bytes) {
                            "log says so); reads still work"));
   const auto index = b_.core.propose(keep(p.frame->body(), arrived_bytes));
   if (!index) return refuse_proposal(p, index.error());
-  if (planted(bug::ack_before_commit)) return b_.to.done(p.from, {});
+  if (injected(bug::ack_before_commit)) return b_.to.done(p.from, {});
   b_.commands.add({*index, b_.core.current_term(), p.from, b_.to.now_ns()});
 }
 
@@ -322,7 +322,7 @@ void member::persist(raft::output& out) {
   snapshots_.appended(out.entries);
   take(request.entries, out.entries);
   request.hard = out.hard ? out.hard : late_hard_;
-  if (planted(bug::hard_state_not_written) && request.entries.empty()) request.hard.reset();
+  if (injected(bug::hard_state_not_written) && request.entries.empty()) request.hard.reset();
   late_hard_.reset();
   b_.to.persist(std::move(request));
 }
@@ -404,7 +404,7 @@ void member::role_changed() {
     reads_.stop_leading();
     snapshots_.stop_leading();
     b_.heard.clear();
-    if (planted(bug::fail_when_unknown))
+    if (injected(bug::fail_when_unknown))
       b_.commands.forget(log_index{UINT64_MAX}, [this](const auto& c) { lose(c); });
   }
   role_ = role;
@@ -456,7 +456,7 @@ void member::watch_repair() {
     beyond_repair_ns_ = b_.to.now_ns();
     b_.note(fact::beyond_repair, {}, 0, b_.core.was_copy() ? 1 : 0);
   }
-  if (b_.to.now_ns() - beyond_repair_ns_ < beyond_repair_patience_ns) return;
+  if (b_.to.now_ns() - beyond_repair_ns_ < beyond_repair_timeout_ns) return;
   const std::string what =
       b_.core.was_copy() ? "this node runs on a copy of its data directory, which may be outdated, "
                            "and too many other members also run on copies or have damaged logs"

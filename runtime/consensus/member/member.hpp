@@ -1,6 +1,6 @@
 // One member of the cluster: what a node does around its Raft core, written once for the running
 // node (actors/raft/raft.hpp) and for the simulator (tests/sim/driver/driver.hpp). Pure: the clock,
-// the disk, the state machine and the network are behind `surroundings`.
+// the disk, the state machine and the network are behind `member_environment`.
 //
 //   frames, commands, reads, ticks ─► core ─┬─► persist ─► disk ─► persisted() ─┐
 //                                  ▲        ├─► messages: at once, or when what they promise is
@@ -28,8 +28,8 @@ class member {
   /// Payloads of batches below this size are copied before the log keeps them.
   static constexpr std::size_t sparse_bytes = 4 * limits::KiB;
 
-  member(surroundings& to, options how, const raft::config& core, const raft::disk_state& disk,
-         log_index applied);
+  member(member_environment& to, options how, const raft::config& core,
+         const raft::disk_state& disk, log_index applied);
 
   // --- what arrives. All return at once; consequences leave with flush(), those of persisted() now
   void receive(const raft_frames& in);
@@ -46,7 +46,7 @@ class member {
   }
 
   /// Who may vote, by the same.
-  void electorate_is(electorate e) { membership_.set_electorate(std::move(e)); }
+  void voter_set_is(voter_set e) { membership_.set_voter_set(std::move(e)); }
 
   void persisted(persist_seq seq);
   void applied(log_index index);
@@ -92,7 +92,7 @@ class member {
   void declare_down();
   void watch_repair();
 
-  basis b_;
+  member_context b_;
   read_rounds reads_;
   snapshots snapshots_;
   membership membership_;

@@ -24,9 +24,9 @@ struct options {
   cluster_id cluster;
   bool witness = false;  // this node votes and has no data
   std::uint64_t tick_ns = 0;
-  std::uint32_t election_ticks = 0;                    // the longest election timeout of any member
-  std::uint64_t voter_patience_ns = 15'000'000'000;    // until a silent voter is replaced
-  std::uint64_t transfer_patience_ns = 5'000'000'000;  // for another one to take over
+  std::uint32_t election_ticks = 0;                   // the longest election timeout of any member
+  std::uint64_t voter_timeout_ns = 15'000'000'000;    // until a silent voter is replaced
+  std::uint64_t transfer_timeout_ns = 5'000'000'000;  // for another one to take over
   /// Who has been removed is told so often, and believes it after so long.
   std::uint64_t notice_every_ns = 500'000'000;
   std::uint64_t notice_span_ns = 2'000'000'000;
@@ -77,9 +77,9 @@ class peer_times {
   std::unordered_map<node_id, std::uint64_t> heard_ns_;
 };
 
-struct basis {
-  basis(surroundings& node, options o, const raft::config& config, const raft::disk_state& disk,
-        log_index applied_before)
+struct member_context {
+  member_context(member_environment& node, options o, const raft::config& config,
+                 const raft::disk_state& disk, log_index applied_before)
       : how(std::move(o)),
         to(node),
         core(config, disk, applied_before, disk.snapshot),
@@ -89,7 +89,7 @@ struct basis {
         applied(applied_before) {}
 
   options how;
-  surroundings& to;
+  member_environment& to;
   raft::core core;
   outbox out;
   waiting_commands commands;

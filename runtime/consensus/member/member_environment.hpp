@@ -49,7 +49,7 @@ enum class fact : std::uint8_t {
   node_down,      // the lease of `who` has ended, a: its incarnation, b: 1 for a member
 };
 
-class surroundings {
+class member_environment {
  public:
   [[nodiscard]] virtual std::uint64_t now_ns() const = 0;
   /// Goes on while the machine sleeps.
@@ -107,10 +107,10 @@ class surroundings {
   virtual void end(int code, const std::string& why) = 0;
 
  protected:
-  surroundings() = default;
-  surroundings(const surroundings&) = default;
-  surroundings& operator=(const surroundings&) = default;
-  ~surroundings() = default;
+  member_environment() = default;
+  member_environment(const member_environment&) = default;
+  member_environment& operator=(const member_environment&) = default;
+  ~member_environment() = default;
 };
 
 }  // namespace blixard::consensus

@@ -27,7 +27,7 @@ pb::NodeAddress asked_by(const pb::AdminRequest& request) {
 
 }  // namespace
 
-membership::membership(basis& b)
+membership::membership(member_context& b)
     : b_(b), was_member_(b.core.configuration().contains(b.core.id())) {}
 
 // ---------------------------------------------------------------- joining
@@ -57,7 +57,7 @@ std::optional<error> membership::why_not_join(const pb::AdminRequest& request) c
   // Both would be needed from then on. And it runs only when it has heard that it was admitted: who
   // tells it that, where the other one stops before?
   if (wish.witness() && !member && conf.voters.size() == 1 &&
-      !planted(founding_bug::witness_beside_one))
+      !injected(recovery_bug::witness_beside_one))
     return make_error(errc::invalid_state,
                       "a witness cannot join a cluster that has only one voter",
                       "let another node with data join first");
@@ -112,14 +112,14 @@ void membership::look_at_voters() {
   const auto& core = b_.core;
   if (!core.is_leader() || last_proposed_ > b_.applied || conf.joint() ||
       !core.log().knows_term(b_.applied) || core.log().term_at(b_.applied) != core.current_term() ||
-      (conf.learners.empty() && conf.voters.size() <= electorate_.wanted))
+      (conf.learners.empty() && conf.voters.size() <= voter_set_.wanted))
     return;
   // Whether somebody could take a voter's place is a question about all learners: not so often.
-  if (conf.voters.size() == electorate_.wanted && b_.ticks % 100 != 0) return;
+  if (conf.voters.size() == voter_set_.wanted && b_.ticks % 100 != 0) return;
   const auto enough = std::min(commit - std::min(commit, promote_lag_entries), before);
   auto seen = b_.core.status();
-  b_.heard.complete(seen, b_.to.now_ns(), b_.how.voter_patience_ns, b_.leading_since_ns);
-  const auto change = next_change(electorate_, conf, seen.peers, b_.core.id(), log_index{enough});
+  b_.heard.complete(seen, b_.to.now_ns(), b_.how.voter_timeout_ns, b_.leading_since_ns);
+  const auto change = next_change(voter_set_, conf, seen.peers, b_.core.id(), log_index{enough});
   if (change.changes.empty()) return;
   const auto index = b_.core.propose_conf(change);
   if (!index) return;
@@ -197,7 +197,7 @@ void membership::transfer(const origin& from, node_id target) {
     return b_.to.refuse(
         from, make_error(errc::not_found, "node " + to_string(target) + " is not a voter with data",
                          "see `cluster status`"));
-  transfer_ = {from, target, b_.to.now_ns() + b_.how.transfer_patience_ns};
+  transfer_ = {from, target, b_.to.now_ns() + b_.how.transfer_timeout_ns};
 }
 
 bool membership::hand_over() {
@@ -281,7 +281,7 @@ void membership::told_removed(node_id by) {
   const auto sure = static_cast<std::size_t>(std::ranges::count_if(notices_, [&](const auto& n) {
     return n.second.last_ns - n.second.first_ns >= while_ns && now - n.second.last_ns < while_ns;
   }));
-  if ((sure * 2 >= conf.voters.size() && sure > 0) || planted(bug::removal_told_by_one))
+  if ((sure * 2 >= conf.voters.size() && sure > 0) || injected(bug::removal_told_by_one))
     b_.to.end(static_cast<int>(exit_code::removed),
               "this node was removed from the cluster while it was away");
 }

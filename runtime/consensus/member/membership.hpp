@@ -19,7 +19,7 @@ namespace blixard::consensus {
 
 class membership {
  public:
-  explicit membership(basis& b);
+  explicit membership(member_context& b);
 
   // --- what administrators ask of the leader
   void join(const origin& from, const pb::AdminRequest& request);
@@ -33,7 +33,7 @@ class membership {
   void on_tick();
   /// Now and then: who votes.
   void look_at_voters();
-  void set_electorate(electorate e) { electorate_ = std::move(e); }
+  void set_voter_set(voter_set e) { voter_set_ = std::move(e); }
   void leader_is(node_id leader);
   void conf_is(const conf_state& conf);
 
@@ -51,8 +51,8 @@ class membership {
   void leave();
   void remove_member(const origin& from, const frame& request, node_id id);
 
-  basis& b_;
-  electorate electorate_;
+  member_context& b_;
+  voter_set voter_set_;
   log_index last_proposed_;  // change of the configuration
   /// When learners were last looked at, so much was committed; none: they were not.
   std::uint64_t committed_before_ = UINT64_MAX;

@@ -41,16 +41,16 @@ request_id supersede_key(raft::message_type t) noexcept {
 }  // namespace
 
 bool outbox::add(raft::message& m) {
-  pieces_.clear();
-  encoder_.encode(m, pieces_);
+  chunks_.clear();
+  encoder_.encode(m, chunks_);
   peer_frame f{.to = m.to,
                .bulk = false,
                .frame = frame::make({.kind = frame_kind::raft,
                                      .cls = class_of(m.type),
                                      .request = supersede_key(m.type),
                                      .target = m.to},
-                                    std::span<slice>{pieces_})};
-  if (m.after.value() == 0 || m.after <= durable_ || planted(bug::gate_ignored)) {
+                                    std::span<slice>{chunks_})};
+  if (m.after.value() == 0 || m.after <= durable_ || injected(bug::gate_ignored)) {
     (m.notice ? notices_ : ready_.frames).push_back(std::move(f));
     return true;
   }

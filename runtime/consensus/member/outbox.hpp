@@ -38,7 +38,7 @@ class outbox {
     peer_frame frame;
   };
   raft::encoder encoder_;
-  std::vector<slice> pieces_;  // scratch
+  std::vector<slice> chunks_;  // scratch
   std::uint64_t assembled_ = 0;
   persist_seq durable_;
   std::deque<gated> gated_;  // ascending by `after`

@@ -22,7 +22,7 @@ void read_rounds::ask(reads& list) {
 
 void read_rounds::begin() {
   if (next_.queries.empty() && next_.leases.empty()) return;
-  if (planted(bug::lease_without_quorum) && b_.core.is_leader())
+  if (injected(bug::lease_without_quorum) && b_.core.is_leader())
     grant(std::exchange(next_.leases, {}));
   const auto context = ++last_context_;
   if (!b_.core.is_leader() || !b_.core.read_index(context)) {

@@ -18,7 +18,7 @@ namespace blixard::consensus {
 
 class read_rounds {
  public:
-  explicit read_rounds(basis& b) noexcept : b_(b) {}
+  explicit read_rounds(member_context& b) noexcept : b_(b) {}
 
   /// At most limits::reads_max wait; more are refused.
   void ask(reads& list);
@@ -44,7 +44,7 @@ class read_rounds {
   void route(round& r);
   void grant(const std::vector<lease_request>& list);
 
-  basis& b_;
+  member_context& b_;
   std::size_t waiting_ = 0;  // queries in the three that follow together
   round next_;
   std::map<std::uint64_t, round> rounds_;  // by context

@@ -16,15 +16,15 @@ tl::unexpected<storage::storage_error> unreadable(const std::string& why) {
   return storage::fail(storage::storage_errc::corrupt, why);
 }
 
-cluster_id named(const state::founding& how, std::uint64_t random) {
-  return planted(founding_bug::new_cluster_keeps_id) ? how.former
-                                                     : next_generation(how.former, random);
+cluster_id named(const state::recovery& how, std::uint64_t random) {
+  return injected(recovery_bug::new_cluster_keeps_id) ? how.former
+                                                      : next_generation(how.former, random);
 }
 
 /// Durably replaces what `disk` has by `machine`, as the first snapshot of a cluster whose only
 /// member is `how.member`. `known`: the highest term that the disk has seen.
 storage::result<void> found_cluster(storage::store& disk, state::machine machine,
-                                    const state::founding& how, cluster_id id, term known) {
+                                    const state::recovery& how, cluster_id id, term known) {
   machine.begin_cluster(how);
   snapshot first{.index = machine.applied_index(),
                  .term = machine.applied_term(),
@@ -59,20 +59,20 @@ storage::result<storage::identity> name_owner(storage::file_system& fs, const st
 
 storage::result<storage::identity> recover(storage::file_system& fs, const std::string& dir,
                                            const storage::identity& owner,
-                                           const founding_facts& facts) {
-  auto opened = storage::store::open(fs, dir, {.owner = owner, .salt = facts.salt});
+                                           const recovery_info& info) {
+  auto opened = storage::store::open(fs, dir, {.owner = owner, .salt = info.salt});
   if (!opened) return tl::unexpected(opened.error());
   if (opened->found.corrupt)
     if (auto done = opened->disk->accept_damage(); !done) return tl::unexpected(done.error());
   const auto known = opened->found.hard.term;
   auto left = replay(std::move(opened->found));
   if (!left) return unreadable(left.error());
-  const state::founding how{.former = owner.cluster,
+  const state::recovery how{.former = owner.cluster,
                             .member = owner.node,
                             .keeps_directory = true,
-                            .unix_ms = facts.unix_ms,
-                            .others_are_off = facts.others_are_off};
-  const auto id = named(how, facts.random);
+                            .unix_ms = info.unix_ms,
+                            .others_are_off = info.others_are_off};
+  const auto id = named(how, info.random);
   if (auto done = found_cluster(*opened->disk, std::move(left->machine), how, id, known); !done)
     return tl::unexpected(done.error());
   return name_owner(fs, dir, {owner.node, id});
@@ -96,12 +96,12 @@ storage::result<backup> read_backup(storage::file_system& fs, const std::string&
 }
 
 storage::result<cluster_id> restore(storage::store& disk, node_id self, backup from,
-                                    const founding_facts& facts) {
-  const state::founding how{.former = from.cluster,
+                                    const recovery_info& info) {
+  const state::recovery how{.former = from.cluster,
                             .member = self,
-                            .unix_ms = facts.unix_ms,
-                            .others_are_off = facts.others_are_off};
-  const auto id = named(how, facts.random);
+                            .unix_ms = info.unix_ms,
+                            .others_are_off = info.others_are_off};
+  const auto id = named(how, info.random);
   if (auto done = found_cluster(disk, std::move(from.machine), how, id, term{}); !done)
     return tl::unexpected(done.error());
   if (auto done = disk.set_cluster(id); !done) return tl::unexpected(done.error());

@@ -17,7 +17,7 @@
 
 namespace blixard::consensus {
 
-struct founding_facts {
+struct recovery_info {
   std::uint64_t random = 0;     // bits that nobody can guess: for the new cluster's id
   std::uint64_t salt = 0;       // as storage::store_options
   std::int64_t unix_ms = 0;     // now
@@ -29,7 +29,7 @@ struct founding_facts {
 [[nodiscard]] storage::result<storage::identity> recover(storage::file_system& fs,
                                                          const std::string& dir,
                                                          const storage::identity& owner,
-                                                         const founding_facts& facts);
+                                                         const recovery_info& info);
 
 /// Whether a recovery was interrupted, and what it has left to do.
 [[nodiscard]] bool is_half_recovered(const remains& r) noexcept;
@@ -48,6 +48,6 @@ struct backup {
 /// Makes a cluster of it on the disk of `self`, its only member. `disk` is a new directory, of no
 /// cluster yet; one that this fails on is of no use.
 [[nodiscard]] storage::result<cluster_id> restore(storage::store& disk, node_id self, backup from,
-                                                  const founding_facts& facts);
+                                                  const recovery_info& info);
 
 }  // namespace blixard::consensus

@@ -42,13 +42,13 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   const auto usual = m.usual_lease_seconds();
   const auto lease = former_lease_seconds(at, usual);
   pb::Node network;
-  state::set_troubles(network, at.network_reason, at.network_troubles, m.inventory()->level);
-  const bool is_news = known && ((known->lease_seconds() > usual && lease == 0) ||
-                                 known->guest_missing() != at.guest_missing ||
-                                 known->certificate_ends() != at.certificate_ends ||
-                                 known->network_reason() != network.network_reason() ||
-                                 !std::ranges::equal(known->troubles(), network.troubles()));
-  if (stops_ || (registered_ && !is_news)) return {};
+  state::set_troubles(network, at.network_reason, at.network_problems, m.inventory()->level);
+  const bool is_update = known && ((known->lease_seconds() > usual && lease == 0) ||
+                                   known->guest_missing() != at.guest_missing ||
+                                   known->certificate_ends() != at.certificate_ends ||
+                                   known->network_reason() != network.network_reason() ||
+                                   !std::ranges::equal(known->troubles(), network.troubles()));
+  if (stops_ || (registered_ && !is_update)) return {};
   if (register_sent_ns_ != 0 && at.now_ns - register_sent_ns_ < pace_.register_ns) return {};
   register_sent_ns_ = at.now_ns;
   registered_ = false;
@@ -69,7 +69,7 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   *node.mutable_troubles() = network.troubles();
   // This state may be behind: where the usual lease has become shorter since, the page still holds
   // one of the former length.
-  node.set_lease_seconds(planted(bug::lowered_lease_forgotten) ? lease : std::max(lease, usual));
+  node.set_lease_seconds(injected(bug::lowered_lease_forgotten) ? lease : std::max(lease, usual));
   return to_slice(c);
 }
 

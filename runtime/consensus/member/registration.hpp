@@ -46,7 +46,7 @@ class registration {
     std::string
         guest_missing;  // why VMs that name nothing to boot cannot run here; empty: they can
     std::string network_reason;                 // why its network is what it is
-    std::vector<std::string> network_troubles;  // what others on its host have in the way
+    std::vector<std::string> network_problems;  // what others on its host have in the way
   };
 
   /// `self`: id, name, address, capacity, backends, labels, version, disk.

@@ -9,7 +9,7 @@
 
 namespace blixard::consensus {
 
-snapshots::snapshots(basis& b, const raft::disk_state& disk)
+snapshots::snapshots(member_context& b, const raft::disk_state& disk)
     : b_(b),
       newest_(disk.snapshot ? disk.snapshot->index : log_index{}),
       sendable_(newest_),
@@ -31,7 +31,7 @@ void snapshots::maybe_take() {
       b_.applied > sendable_ && (needed_ || growth_.is_too_much() ||
                                  (b_.how.snapshot_entries != 0 &&
                                   b_.applied.value() >= newest_.value() + b_.how.snapshot_entries));
-  if (!due && askers_.empty()) return;
+  if (!due && callers_.empty()) return;
   // The configuration that goes with it must be the one at the snapshot's index, which is what was
   // handed out (the state machine works in order): wait while a change of it is on its way.
   if (b_.applied < b_.conf_handed) return;
@@ -41,32 +41,32 @@ void snapshots::maybe_take() {
 }
 
 void snapshots::ask(const origin& from) {
-  if (askers_.size() >= limits::client_outstanding_max) {
+  if (callers_.size() >= limits::client_outstanding_max) {
     auto e = make_error(errc::overloaded, "too many requests are waiting for a snapshot");
     e.retry_after_ms = 1000;
     return b_.to.refuse(from, e);
   }
-  askers_.push_back(from);
+  callers_.push_back(from);
   maybe_take();
 }
 
 void snapshots::stored(snapshot s) {
   taking_ = false;
-  auto askers = std::exchange(askers_, {});
+  auto callers = std::exchange(callers_, {});
   if (s.empty()) {
     // The log is kept, and the next attempt waits for more entries, or a moment where somebody
     // needs it.
     newest_ = b_.applied;
     growth_.snapshot_failed();
     not_before_ = b_.ticks + b_.how.snapshot_retry_ticks;
-    for (const auto& a : askers)
+    for (const auto& a : callers)
       b_.to.refuse(a, make_error(errc::disk_full, "the snapshot could not be stored",
                                  "free space in the data directory"));
     return;
   }
   b_.note(fact::snapshot_taken);
   const auto index = s.index;
-  const auto written = askers.empty() ? std::string{} : b_.to.describe(s);
+  const auto written = callers.empty() ? std::string{} : b_.to.describe(s);
   bytes_ = s.data.size();
   growth_.snapshot_ends(storage::raw_size(s.data));
   sendable_ = std::max(sendable_, index);
@@ -77,7 +77,7 @@ void snapshots::stored(snapshot s) {
     marks_.compacted(first);
     b_.to.compact(first.prev());
   }
-  for (const auto& a : askers) b_.to.done(a, written);
+  for (const auto& a : callers) b_.to.done(a, written);
 }
 
 // Nothing new for one: what the newest covers may still be there, for the sake of the one before.

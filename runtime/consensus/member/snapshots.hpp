@@ -15,7 +15,7 @@ namespace blixard::consensus {
 
 class snapshots {
  public:
-  snapshots(basis& b, const raft::disk_state& disk);
+  snapshots(member_context& b, const raft::disk_state& disk);
 
   // --- of this node's own state
   /// Takes one if it is due, or if somebody asks.
@@ -44,14 +44,14 @@ class snapshots {
  private:
   [[nodiscard]] log_index first_to_keep(log_index taken);
 
-  basis& b_;
+  member_context& b_;
   log_index newest_;    // applied when the last one was taken, or tried
   log_index sendable_;  // the newest that the core has
   std::uint64_t bytes_ = 0;
   bool taking_ = false;
   bool needed_ = false;           // by who answers and is behind the log, or by the disk
   std::uint64_t not_before_ = 0;  // tick, after one that could not be stored
-  std::vector<origin> askers_;
+  std::vector<origin> callers_;
   raft::log_meter marks_;
   raft::log_growth growth_;
   raft::payload_meter payloads_;

@@ -21,8 +21,8 @@ tl::expected<loaded_state, error> load_state(const slice& data) {
 raft::disk_state take_log(storage::recovery& found) {
   raft::disk_state out{.hard = found.hard};
   out.entries = std::move(found.entries);
-  if (planted(founding_bug::restart_forgets_vote)) out.hard.vote = {};
-  if (planted(founding_bug::restart_loses_tail) && out.entries.size() > 2)
+  if (injected(recovery_bug::restart_forgets_vote)) out.hard.vote = {};
+  if (injected(recovery_bug::restart_loses_tail) && out.entries.size() > 2)
     out.entries.resize(out.entries.size() - 2);
   if (!found.snap.empty()) out.snapshot = std::make_shared<const snapshot>(std::move(found.snap));
   return out;

@@ -29,7 +29,7 @@ replica::~replica() = default;
 void replica::apply(committed&& batch) {
   if (loading_) return (void)behind_.emplace_back(std::move(batch));
   auto& entries = batch.entries;
-  if (planted(bug::reorder_applied) && entries.size() > 2)
+  if (injected(bug::reorder_applied) && entries.size() > 2)
     std::swap(entries[0].data, entries[1].data);
   auto waiting = batch.origins.begin();
   for (const auto& e : entries) {
@@ -86,12 +86,12 @@ void replica::tell_nodes() {
   if (machine_.former_nodes_may_run())
     holders.push_back({.id = {}, .incarnation = 1, .lease_ns = longest_lease_ns_});
   machine_.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    const auto& f = *n.facts;
+    const auto& f = *n.info;
     if (f.state() == pb::NODE_LEFT) return;
     holders.push_back({n.id, f.incarnation(), f.state() == pb::NODE_DOWN,
                        std::uint64_t{f.lease_seconds()} * 1'000'000'000});
   });
-  to_.new_nodes(std::move(holders), electorate_of(machine_));
+  to_.new_nodes(std::move(holders), voter_set_of(machine_));
   if (!registration_.follow(machine_)) return;
   told_node_ = machine_.node(self_);
   to_.all_vms({.incarnation = registration_.incarnation(),
@@ -146,7 +146,7 @@ void replica::loaded(state::machine& m) {
       install(std::get<snapshot>(next));
       continue;
     }
-    if (planted(bug::skip_after_install)) batch->entries.front().data = {};
+    if (injected(bug::skip_after_install)) batch->entries.front().data = {};
     apply(std::move(*batch));
   }
 }

@@ -37,7 +37,7 @@ class replica {
     virtual void new_state() = 0;
     virtual void new_inventory() = 0;
     /// Also when something else holds for all of them: another level, other settings.
-    virtual void new_nodes(std::vector<state::leaseholder>&& holders, electorate&& voters) = 0;
+    virtual void new_nodes(std::vector<state::leaseholder>&& holders, voter_set&& voters) = 0;
     virtual void all_vms(vm_sync&& all) = 0;
     virtual void some_vms(vm_update&& changed) = 0;
     /// Behind what raft has to know of the state for it: who holds a lease.

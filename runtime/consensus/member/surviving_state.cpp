@@ -38,13 +38,13 @@ class rehearsal {
  public:
   explicit rehearsal(remains r) : self_(r.owner.node), machine_(std::move(r.machine)) {}
 
-  std::vector<vm_fate> run() {
+  std::vector<vm_outcome> run() {
     others_end();
     self_comes_back();
     place_all();
     pb::Query all;
     all.mutable_vm_list();
-    std::vector<vm_fate> out;
+    std::vector<vm_outcome> out;
     while (true) {
       const auto page = machine_.answer(all);
       for (const auto& vm : page.vms().vms())
@@ -67,7 +67,7 @@ class rehearsal {
   void others_end() {
     std::vector<std::shared_ptr<const pb::Node>> there;
     machine_.inventory()->nodes.for_each([&](const state::node_usage& n) {
-      if (n.id != self_) there.push_back(n.facts);
+      if (n.id != self_) there.push_back(n.info);
     });
     for (const auto& node : there) {
       pb::Command c;
@@ -127,7 +127,7 @@ tl::expected<remains, std::string> replay(storage::recovery found) {
   }
   state::applied_result result;
   for (const auto& e : found.entries) {
-    if (planted(founding_bug::recovers_committed_only) && e.index > found.hard.commit) break;
+    if (injected(recovery_bug::recovers_committed_only) && e.index > found.hard.commit) break;
     out.machine.apply(e, result);
     if (e.kind == entry_kind::conf) out.conf = follow(std::move(out.conf), e);
   }
@@ -139,12 +139,12 @@ tl::expected<remains, std::string> replay(storage::recovery found) {
 std::vector<pb::Node> others_in(const remains& r) {
   std::vector<pb::Node> out;
   r.machine.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    if (n.id != r.owner.node && n.facts->state() != pb::NODE_LEFT) out.push_back(*n.facts);
+    if (n.id != r.owner.node && n.info->state() != pb::NODE_LEFT) out.push_back(*n.info);
   });
   return out;
 }
 
-std::vector<vm_fate> fates_of_vms(remains r) {
+std::vector<vm_outcome> outcomes_of_vms(remains r) {
   r.machine.begin_cluster(
       {.former = r.owner.cluster, .member = r.owner.node, .keeps_directory = true});
   return rehearsal{std::move(r)}.run();

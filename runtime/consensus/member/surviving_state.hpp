@@ -31,7 +31,7 @@ struct remains {
 [[nodiscard]] std::vector<pb::Node> others_in(const remains& r);
 
 /// What becomes of a VM that should run.
-struct vm_fate {
+struct vm_outcome {
   std::string tenant;
   std::string name;
   std::string why_not;  // it does not run; empty: it does
@@ -40,6 +40,6 @@ struct vm_fate {
 
 /// By the state machine's own rules: all other nodes are gone, `r.owner.node` is back. In order of
 /// names. Uses the machine up.
-[[nodiscard]] std::vector<vm_fate> fates_of_vms(remains r);
+[[nodiscard]] std::vector<vm_outcome> outcomes_of_vms(remains r);
 
 }  // namespace blixard::consensus

@@ -21,16 +21,16 @@ std::uint64_t hash_of(std::string_view text) noexcept { return text.empty() ? 0 
 /// The voters as they would be, and how they are spread.
 class spread {
  public:
-  spread(const electorate& who, const conf_state& conf) : who_(who), voters_(conf.voters) {}
+  spread(const voter_set& who, const conf_state& conf) : who_(who), voters_(conf.voters) {}
 
   /// With how many others a member shares its place: a zone counts more than a host.
   [[nodiscard]] std::size_t crowd_of(node_id id) const {
-    const auto own = seat_of(id);
+    const auto own = slot_of(id);
     std::size_t zone = 0;
     std::size_t host = 0;
     for (const node_id v : voters_) {
       if (v == id) continue;
-      const auto other = seat_of(v);
+      const auto other = slot_of(v);
       zone += own.zone != 0 && other.zone == own.zone ? 1 : 0;
       host += own.host != 0 && other.host == own.host ? 1 : 0;
     }
@@ -41,11 +41,11 @@ class spread {
   [[nodiscard]] std::size_t size() const noexcept { return voters_.size(); }
 
  private:
-  [[nodiscard]] electorate::seat seat_of(node_id id) const {
-    const auto at = std::ranges::lower_bound(who_.seats, id, {}, &electorate::seat::id);
-    return at != who_.seats.end() && at->id == id ? *at : electorate::seat{.id = id};
+  [[nodiscard]] voter_set::slot slot_of(node_id id) const {
+    const auto at = std::ranges::lower_bound(who_.slots, id, {}, &voter_set::slot::id);
+    return at != who_.slots.end() && at->id == id ? *at : voter_set::slot{.id = id};
   }
-  const electorate& who_;
+  const voter_set& who_;
   std::vector<node_id> voters_;
 };
 
@@ -67,23 +67,23 @@ const peer_status* worst(const spread& now, const std::vector<const peer_status*
 
 }  // namespace
 
-electorate electorate_of(const state::machine& m) {
+voter_set voter_set_of(const state::machine& m) {
   // Members of the first release make voters of all learners, whenever one of them leads.
   const bool all_know = m.inventory()->level != 0;
-  electorate out{.wanted = all_know ? m.voters_wanted() : electorate::everybody, .seats = {}};
+  voter_set out{.wanted = all_know ? m.voters_wanted() : voter_set::everybody, .slots = {}};
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    if (n.facts->state() == pb::NODE_LEFT) return;
-    electorate::seat seat{.id = n.id};
-    for (const auto& l : n.facts->labels())
-      if (l.key() == zone_label) seat.zone = hash_of(l.value());
-    const std::string_view address = n.facts->address();
-    seat.host = hash_of(address.substr(0, address.rfind(':')));
-    out.seats.push_back(seat);
+    if (n.info->state() == pb::NODE_LEFT) return;
+    voter_set::slot slot{.id = n.id};
+    for (const auto& l : n.info->labels())
+      if (l.key() == zone_label) slot.zone = hash_of(l.value());
+    const std::string_view address = n.info->address();
+    slot.host = hash_of(address.substr(0, address.rfind(':')));
+    out.slots.push_back(slot);
   });
   return out;
 }
 
-raft::conf_change next_change(const electorate& who, const conf_state& conf,
+raft::conf_change next_change(const voter_set& who, const conf_state& conf,
                               std::span<const peer_status> peers, node_id leader,
                               log_index enough) {
   std::vector<const peer_status*> ready;
@@ -105,9 +105,9 @@ raft::conf_change next_change(const electorate& who, const conf_state& conf,
     now.remove(p->id);
     std::erase(voting, p);
   };
-  while (!ready.empty() && (now.size() < who.wanted || planted(bug::everybody_votes)))
+  while (!ready.empty() && (now.size() < who.wanted || injected(bug::everybody_votes)))
     promote(best(now, ready));
-  while (!voting.empty() && now.size() > who.wanted && !planted(bug::everybody_votes))
+  while (!voting.empty() && now.size() > who.wanted && !injected(bug::everybody_votes))
     spare(worst(now, voting));
   if (!out.changes.empty() || ready.empty() || voting.empty()) return out;
   const auto* out_of = worst(now, voting);

@@ -24,23 +24,23 @@ class machine;
 
 namespace blixard::consensus {
 
-struct electorate {
+struct voter_set {
   static constexpr std::uint32_t everybody = UINT32_MAX;
   /// Where a member is: hashes of its label `zone` and of its host's address; 0: not known.
-  struct seat {
+  struct slot {
     node_id id;
     std::uint64_t zone = 0;
     std::uint64_t host = 0;
   };
   std::uint32_t wanted = everybody;
-  std::vector<seat> seats;  // ascending by id
+  std::vector<slot> slots;  // ascending by id
 };
 
-[[nodiscard]] electorate electorate_of(const state::machine& m);
+[[nodiscard]] voter_set voter_set_of(const state::machine& m);
 
 /// The next change, for `leader`; without changes: none. `peers` as it sees them, with those as
 /// active that have answered lately; a learner is ready when it has `enough`.
-[[nodiscard]] raft::conf_change next_change(const electorate& who, const conf_state& conf,
+[[nodiscard]] raft::conf_change next_change(const voter_set& who, const conf_state& conf,
                                             std::span<const raft::peer_status> peers,
                                             node_id leader, log_index enough);
 

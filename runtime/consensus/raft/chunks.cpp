@@ -98,13 +98,13 @@ snapshot_receiver::answer snapshot_receiver::take(const snapshot_name& name,
   CHECK_LE(chunk.data.size(), name.total);
   CHECK_LE(chunk.offset, name.total - chunk.data.size());
   const bool fits = data_ && chunk.offset + chunk.data.size() <= name_.total;
-  if (!data_ || (name != name_ && !(fits && planted(bug::chunk_of_another)))) {
+  if (!data_ || (name != name_ && !(fits && injected(bug::chunk_of_another)))) {
     if (chunk.offset != 0) return {.received = 0, .gap = true, .fresh = {}};
     name_ = name;
     data_ = buffer::make(std::max<std::uint64_t>(name.total, 1));
     received_ = 0;
   }
-  if (chunk.offset > received_ && !planted(bug::chunk_behind_a_gap))
+  if (chunk.offset > received_ && !injected(bug::chunk_behind_a_gap))
     return {.received = received_, .gap = true, .fresh = {}};
   const auto known = received_ - std::min(received_, chunk.offset);
   if (known >= chunk.data.size()) return {.received = received_, .gap = false, .fresh = {}};

@@ -274,11 +274,11 @@ snapshot_chunk whole(const message& msg) {
 class assembler {
  public:
   assembler(ref<buffer> head, std::vector<slice>& pieces)
-      : head_(std::move(head)), w(head_->data()), from_(head_->data()), pieces_(pieces) {}
+      : head_(std::move(head)), w(head_->data()), from_(head_->data()), chunks_(pieces) {}
 
   void put(const slice& data) {
     cut();
-    pieces_.push_back(data);
+    chunks_.push_back(data);
     total_ += data.size();
   }
   std::size_t finish() {
@@ -289,7 +289,7 @@ class assembler {
  private:
   void cut() {
     const auto size = static_cast<std::size_t>(w.position() - from_);
-    if (size != 0) pieces_.push_back({head_, from_, size});
+    if (size != 0) chunks_.push_back({head_, from_, size});
     total_ += size;
     from_ = w.position();
   }
@@ -300,7 +300,7 @@ class assembler {
 
  private:
   const std::byte* from_;
-  std::vector<slice>& pieces_;
+  std::vector<slice>& chunks_;
   std::size_t total_ = 0;
 };
 

@@ -15,7 +15,7 @@ bool core::conf_change_allowed(const conf_change& change) const {
   // A change that is not applied yet would be decided in a configuration that nobody uses; and one
   // before the first commit of the term could overtake another leader's (the 2015 erratum on
   // single-server changes).
-  if (log_.last_conf() > applied_ && !planted(bug::change_while_pending)) return false;
+  if (log_.last_conf() > applied_ && !injected(bug::change_while_pending)) return false;
   if (!committed_in_term()) return false;
   const auto next = apply_change(tracker_.conf(), change);
   return next && data_stays(*next);
@@ -28,7 +28,7 @@ bool core::conf_change_allowed(const conf_change& change) const {
 // only one that has.
 log_index core::data_limit() const {
   const conf_state& conf = tracker_.conf();
-  if (conf.witnesses.empty() || planted(bug::witness_has_data)) return log_.last();
+  if (conf.witnesses.empty() || injected(bug::witness_has_data)) return log_.last();
   const auto durable = [](const progress& p) { return p.repair == 0 ? p.match.value() : 0; };
   std::uint64_t sure = std::min(log_.last().value(), tracker_.data_of(durable));
   if (const progress* self = tracker_.find(config_.id)) sure = std::min(sure, durable(*self));

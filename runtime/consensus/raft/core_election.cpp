@@ -27,8 +27,8 @@ std::uint32_t core::draw_timeout() {
 // committed.
 bool core::may_campaign() const {
   return (!recovering() || copies_may_vote()) && tracker_.is_voter(config_.id) &&
-         (!is_witness() || planted(bug::witness_leads)) &&
-         (log_.confs(applied_, commit_).empty() || planted(bug::campaign_guard));
+         (!is_witness() || injected(bug::witness_leads)) &&
+         (log_.confs(applied_, commit_).empty() || injected(bug::campaign_guard));
 }
 
 std::uint32_t core::promise_ticks() const noexcept {
@@ -94,7 +94,7 @@ void core::start_election(bool force) {
   // Whoever grants us a vote trusts our term, our vote and the log that we advertise: all of it
   // must survive a crash of ours. The same holds for our own vote.
   self_vote_after_ = std::max(gate_.for_vote(), gate_.for_log(log_.last()));
-  const bool ungated = planted(bug::vote_request_not_gated);
+  const bool ungated = injected(bug::vote_request_not_gated);
   request_votes(message_type::vote, force, ungated ? persist_seq{} : self_vote_after_);
 }
 
@@ -147,12 +147,12 @@ void core::record_vote(node_id from, bool granted) {
 void core::on_vote_request(const message& m) {
   const bool pre = m.type == message_type::prevote;
   const bool free = vote_ == m.from || (!vote_ && !lead_) || (pre && m.term > term_) ||
-                    planted(bug::two_votes_per_term);
+                    injected(bug::two_votes_per_term);
   const bool promised = !m.force && now_ < promised_until_;
-  const bool whole = (!recovering() || planted(bug::damaged_node_votes)) && m.repair == 0;
+  const bool whole = (!recovering() || injected(bug::damaged_node_votes)) && m.repair == 0;
   const bool has_all = log_.is_up_to_date(m.log_term, m.log_index);
   const bool grant = free && !promised && (whole || may_vote_as_copy(m)) &&
-                     (has_all || planted(bug::election_restriction));
+                     (has_all || injected(bug::election_restriction));
   if (grant && !pre) {
     election_elapsed_ = 0;
     if (vote_ != m.from) gate_.vote_changed();
@@ -165,7 +165,7 @@ void core::on_vote_request(const message& m) {
   r.reject = !grant;
   if (!grant) return;
   r.term = m.term;
-  if (!pre && !planted(bug::vote_not_gated)) r.after = gate_.for_vote();
+  if (!pre && !injected(bug::vote_not_gated)) r.after = gate_.for_vote();
 }
 
 // Whoever is asked for a vote says what it knows to be committed. Without this, a voter could be
@@ -218,7 +218,7 @@ void core::enter_term(blixard::term t) {
     term_ = t;
     vote_ = {};
     agreed_ = {};
-    if (!planted(bug::term_not_persisted)) gate_.vote_changed();
+    if (!injected(bug::term_not_persisted)) gate_.vote_changed();
   }
   lead_ = {};
   election_elapsed_ = 0;

@@ -30,7 +30,7 @@ namespace blixard::raft {
 // ---------------------------------------------------------------- the damaged node
 
 void core::learn_repair_target(const message& m) {
-  if (repair_ == 0 || (m.repair != repair_ && !planted(bug::repair_by_old_append))) return;
+  if (repair_ == 0 || (m.repair != repair_ && !injected(bug::repair_by_old_append))) return;
   repair_target_ = std::min(repair_target_.value_or(m.match), m.match);
 }
 

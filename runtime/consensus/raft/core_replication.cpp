@@ -34,7 +34,7 @@ log_index core::append_own(entry_kind kind, slice data) {
   const log_index index = log_.last().next();
   uncommitted_bytes_ += data.size();
   append({term_, index, kind, std::move(data)});
-  if (planted(bug::own_log_not_gated)) tracker_.find(config_.id)->acknowledge(index);
+  if (injected(bug::own_log_not_gated)) tracker_.find(config_.id)->acknowledge(index);
   replicate_wanted_ = true;
   return index;
 }
@@ -121,7 +121,7 @@ log_index core::store_entries(message& m) {
     }
     append(std::move(e));
   }
-  if (planted(bug::stale_append_truncates) && last_new < log_.last()) {
+  if (injected(bug::stale_append_truncates) && last_new < log_.last()) {
     log_.truncate(last_new.next());
     gate_.log_changed(last_new.next());
   }
@@ -204,8 +204,8 @@ void core::on_append_response(const message& m) {
 
 void core::on_accepted(progress& p, const message& m) {
   const log_index match = m.match;
-  const bool news = p.acknowledge(match);
-  if (!news && !(p.state == progress_state::probe && match == p.match)) return;
+  const bool updates = p.acknowledge(match);
+  if (!updates && !(p.state == progress_state::probe && match == p.match)) return;
   switch (p.state) {
     case progress_state::probe:
       extend_lease(p, {match, p.probe_at}, m.promise_us);
@@ -256,7 +256,7 @@ void core::maybe_commit() {
       tracker_.quorum_of([](const progress& p) { return p.repair == 0 ? p.match.value() : 0; })};
   const log_index index = std::min(held, held <= commit_ ? held : data_limit());
   if (index <= commit_ || index > log_.last()) return;
-  if (log_.term_at(index) != term_ && !planted(bug::old_term_committed)) return;
+  if (log_.term_at(index) != term_ && !injected(bug::old_term_committed)) return;
   const bool first_of_term = !committed_in_term();
   commit_to(index);
   replicate_wanted_ = true;

@@ -29,11 +29,11 @@ namespace {
 // More elections than there were between a copy and its return.
 constexpr std::uint64_t lost_terms = 1'000'000;
 // Longest election timeouts without a word of a leader, or of a whole candidate with a newer log.
-constexpr std::uint64_t patience_timeouts = 10;
+constexpr std::uint64_t timeout_timeouts = 10;
 }  // namespace
 
 void core::wait_for_whole_members() noexcept {
-  copies_vote_at_ = now_ + patience_timeouts * config_.election_max_ticks;
+  copies_vote_at_ = now_ + timeout_timeouts * config_.election_max_ticks;
 }
 
 term core::next_term_of_copy() const {
@@ -52,7 +52,7 @@ std::vector<node_id> core::all_known_voters() const {
 }
 
 vote_result core::tally_of_copies() const {
-  if (planted(bug::majority_of_copies))
+  if (injected(bug::majority_of_copies))
     return tally(tracker_.conf(), [this](node_id id) { return vote_of(id); });
   auto result = vote_result::won;
   for (const node_id id : all_known_voters()) {

@@ -45,7 +45,7 @@ log_index first_to_keep(log_index taken, std::span<const peer_status> peers,
   return std::max(needed, back(std::max(keep.most, keep.always))).next();
 }
 
-shortened_log shorten(const status& s, const log_meter& bytes, const log_facts& own,
+shortened_log shorten(const status& s, const log_meter& bytes, const log_info& own,
                       const log_limits& limits) {
   const bool somebody_waits = std::ranges::any_of(s.peers, [&](const peer_status& p) {
     return p.id != own.self && p.recent_active && !p.pending_snapshot && p.match.next() < s.first;

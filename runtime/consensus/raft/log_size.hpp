@@ -104,7 +104,7 @@ struct log_limits {
   std::uint64_t least_bytes = 0;
 };
 /// Of the node whose log it is.
-struct log_facts {
+struct log_info {
   node_id self;
   log_index applied;                 // by its state machine
   log_index sendable;                // the newest snapshot that its core has
@@ -119,7 +119,7 @@ struct shortened_log {
 /// does not have to wait for a snapshot: it keeps what members that answer still need, and for
 /// those that may come back as many bytes as a snapshot would send them. Who needs more than that
 /// gets a snapshot, which is taken then.
-[[nodiscard]] shortened_log shorten(const status& s, const log_meter& bytes, const log_facts& own,
+[[nodiscard]] shortened_log shorten(const status& s, const log_meter& bytes, const log_info& own,
                                     const log_limits& limits);
 
 }  // namespace blixard::raft

@@ -47,7 +47,7 @@ template <class Reached>
 template <class Reached>
 [[nodiscard]] std::uint64_t quorum_index(const conf_state& conf, const Reached& reached) {
   const std::uint64_t in = quorum_index(std::span{conf.voters}, reached);
-  if (planted(bug::commit_by_one_side)) return in;
+  if (injected(bug::commit_by_one_side)) return in;
   return std::min(in, quorum_index(std::span{conf.outgoing}, reached));
 }
 
@@ -84,7 +84,7 @@ template <class Vote>
 template <class Vote>
 [[nodiscard]] vote_result tally(const conf_state& conf, const Vote& vote) {
   const vote_result in = tally(std::span{conf.voters}, vote);
-  if (planted(bug::vote_by_one_side)) return in;
+  if (injected(bug::vote_by_one_side)) return in;
   const vote_result out = tally(std::span{conf.outgoing}, vote);
   if (in == vote_result::lost || out == vote_result::lost) return vote_result::lost;
   return in == out ? in : vote_result::pending;

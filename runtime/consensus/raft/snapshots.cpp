@@ -32,7 +32,7 @@ bool snapshots_in::is_believable(const core& self, const message& m, bool known)
   if (m.term < self.current_term()) return false;
   const auto& conf = self.configuration();
   const bool led_by_it =
-      m.term == self.current_term() && m.from == self.lead() && !planted(bug::leader_unknown);
+      m.term == self.current_term() && m.from == self.lead() && !injected(bug::leader_unknown);
   return known || led_by_it || self.recovering() || conf.contains(m.from) ||
          !conf.contains(self.id());
 }

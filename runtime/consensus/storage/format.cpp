@@ -17,7 +17,7 @@ constexpr std::array<std::byte, record_align> record_padding{};
 constexpr std::size_t at_crc = 4;
 constexpr std::size_t at_length = 8;
 constexpr std::size_t at_type = 12;
-constexpr std::size_t at_life = 16;
+constexpr std::size_t at_incarnation = 16;
 constexpr std::size_t at_previous = 20;
 constexpr std::size_t at_index = 24;
 constexpr std::size_t at_term = 32;
@@ -39,7 +39,7 @@ constexpr std::uint32_t high_half(std::uint64_t v) noexcept { return low_half(v 
 }  // namespace
 
 // The finalizer of SplitMix64: every bit of the result depends on all of both.
-std::uint64_t life_of(std::uint64_t salt, std::uint64_t sequence) noexcept {
+std::uint64_t incarnation_of(std::uint64_t salt, std::uint64_t sequence) noexcept {
   if (salt == 0) return std::uint64_t{crc_start} << 32 | low_half(sequence);
   std::uint64_t x = salt + sequence * 0x9E3779B97F4A7C15;
   x = (x ^ (x >> 30)) * 0xBF58476D1CE4E5B9;
@@ -52,27 +52,29 @@ std::uint32_t encode_record(std::byte* at, const record_header& head,
   put(at, record_magic);
   put(at + at_length, head.length);
   put(at + at_type, static_cast<std::uint32_t>(head.type));
-  put(at + at_life, low_half(head.life));
+  put(at + at_incarnation, low_half(head.incarnation));
   put(at + at_previous, head.previous);
   put(at + at_index, head.index.value());
   put(at + at_term, head.term.value());
   put(at + at_durable, head.durable.packed());
-  std::uint32_t crc = crc32c(high_half(head.life), at + at_length, record_header_bytes - at_length);
+  std::uint32_t crc =
+      crc32c(high_half(head.incarnation), at + at_length, record_header_bytes - at_length);
   crc = crc32c(crc, payload.data(), payload.size());
   crc = crc32c(crc, record_padding.data(), padded(payload.size()) - payload.size());
   put(at + at_crc, crc);
   return crc;
 }
 
-std::optional<record_header> decode_record(const std::byte* at, std::uint64_t life) noexcept {
+std::optional<record_header> decode_record(const std::byte* at,
+                                           std::uint64_t incarnation) noexcept {
   if (get<std::uint32_t>(at) != record_magic) return std::nullopt;
-  if (get<std::uint32_t>(at + at_life) != low_half(life)) return std::nullopt;
+  if (get<std::uint32_t>(at + at_incarnation) != low_half(incarnation)) return std::nullopt;
   const auto type = get<std::uint32_t>(at + at_type);
   if (type < 1 || type > 3) return std::nullopt;
   record_header head;
   head.length = get<std::uint32_t>(at + at_length);
   head.type = static_cast<record_type>(type);
-  head.life = life;
+  head.incarnation = incarnation;
   head.previous = get<std::uint32_t>(at + at_previous);
   head.index = log_index{get<std::uint64_t>(at + at_index)};
   head.term = blixard::term{get<std::uint64_t>(at + at_term)};
@@ -85,7 +87,7 @@ std::uint32_t stored_checksum(const std::byte* at) noexcept {
 }
 
 std::uint32_t record_checksum(const std::byte* at, const record_header& head) noexcept {
-  return crc32c(high_half(head.life), at + at_length,
+  return crc32c(high_half(head.incarnation), at + at_length,
                 record_header_bytes - at_length + padded(head.length));
 }
 

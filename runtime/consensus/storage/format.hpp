@@ -52,14 +52,14 @@ enum class record_type : std::uint8_t {
 /// What tells the records of one life of a segment from all others, and from whatever clients can
 /// make up: the low half stands in each record, the high half is what its checksum begins with.
 /// `salt` is that of the data directory, which nobody else knows; 0: one of format 1 has none.
-[[nodiscard]] std::uint64_t life_of(std::uint64_t salt, std::uint64_t sequence) noexcept;
+[[nodiscard]] std::uint64_t incarnation_of(std::uint64_t salt, std::uint64_t sequence) noexcept;
 
 /// The fixed part of a record, in host representation.
 struct record_header {
   std::uint32_t length = 0;  // of the payload, without padding
   record_type type = record_type::normal;
-  std::uint64_t life = 0;      // of the segment: life_of()
-  std::uint32_t previous = 0;  // checksum of the record before, across segments
+  std::uint64_t incarnation = 0;  // of the segment: incarnation_of()
+  std::uint32_t previous = 0;     // checksum of the record before, across segments
   log_index index;
   blixard::term term;
   wal_position durable;  // everything before this was durable when the record was written
@@ -89,7 +89,7 @@ std::uint32_t encode_record(std::byte* at, const record_header& head,
 
 /// A header as it stands at `at` (record_header_bytes), unchecked but for magic, type and life.
 [[nodiscard]] std::optional<record_header> decode_record(const std::byte* at,
-                                                         std::uint64_t life) noexcept;
+                                                         std::uint64_t incarnation) noexcept;
 /// The checksum stored in a header.
 [[nodiscard]] std::uint32_t stored_checksum(const std::byte* at) noexcept;
 /// The checksum that a header, its payload and the padding ought to have; record_bytes(head.length)

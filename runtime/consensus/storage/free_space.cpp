@@ -13,13 +13,13 @@ constexpr fsfilcnt_t enough_from_inodes = 64;
 
 }  // namespace
 
-data_room look_at_room(const std::string& data_dir, data_room before) {
+free_space look_at_room(const std::string& data_dir, free_space before) {
   struct statvfs fs {};
   if (::access(data_dir.c_str(), W_OK) != 0 || ::statvfs(data_dir.c_str(), &fs) != 0)
-    return data_room::read_only;
-  const fsfilcnt_t wanted = before == data_room::full ? enough_from_inodes : full_below_inodes;
-  if (fs.f_files != 0 && fs.f_favail < wanted) return data_room::full;  // 0: it has no such limit
-  if (fs.f_blocks == 0) return data_room::enough;                       // it does not say
+    return free_space::read_only;
+  const fsfilcnt_t wanted = before == free_space::full ? enough_from_inodes : full_below_inodes;
+  if (fs.f_files != 0 && fs.f_favail < wanted) return free_space::full;  // 0: it has no such limit
+  if (fs.f_blocks == 0) return free_space::enough;                       // it does not say
   return room_with(std::uint64_t{fs.f_bavail} * fs.f_frsize, before);
 }
 

@@ -12,7 +12,7 @@
 
 namespace blixard::storage {
 
-enum class data_room : std::uint8_t {
+enum class free_space : std::uint8_t {
   enough,
   full,
   read_only,  // for another reason than a lack of space
@@ -21,12 +21,12 @@ enum class data_room : std::uint8_t {
 inline constexpr std::uint64_t full_below_bytes = 4 * limits::MiB;
 inline constexpr std::uint64_t enough_from_bytes = 16 * limits::MiB;
 
-[[nodiscard]] constexpr data_room room_with(std::uint64_t free_bytes, data_room before) noexcept {
-  const auto wanted = before == data_room::full ? enough_from_bytes : full_below_bytes;
-  return free_bytes < wanted ? data_room::full : data_room::enough;
+[[nodiscard]] constexpr free_space room_with(std::uint64_t free_bytes, free_space before) noexcept {
+  const auto wanted = before == free_space::full ? enough_from_bytes : full_below_bytes;
+  return free_bytes < wanted ? free_space::full : free_space::enough;
 }
 
 /// Of the file system as it is now. `before`: what was said of it the last time.
-[[nodiscard]] data_room look_at_room(const std::string& data_dir, data_room before);
+[[nodiscard]] free_space look_at_room(const std::string& data_dir, free_space before);
 
 }  // namespace blixard::storage

@@ -56,7 +56,7 @@ std::optional<incoming_snapshot> incoming_file::load() {
         size > name->total - found.received)
       break;
     const auto sum = crc32c(crc, head + 4, chunk_head_bytes - 4 + size);
-    if (sum != get<std::uint32_t>(head) && !planted(bug::incoming_unchecked)) break;
+    if (sum != get<std::uint32_t>(head) && !injected(bug::incoming_unchecked)) break;
     std::memcpy(found.data->data() + found.received, head + chunk_head_bytes, size);
     found.received += size;
     crc = sum;

@@ -75,7 +75,7 @@ class segment_bytes {
 
 struct found_file {
   std::uint64_t sequence = 0;
-  std::uint64_t life = 0;
+  std::uint64_t incarnation = 0;
   std::unique_ptr<segment_bytes> bytes;
   decoded_segment header;
 };
@@ -100,7 +100,7 @@ result<read_record> read_at(found_file& f, std::uint64_t offset) {
   const auto head = in.at(offset, record_header_bytes);
   if (!head) return tl::unexpected(head.error());
   if (*head == nullptr) return found;
-  const auto decoded = decode_record(*head, f.life);
+  const auto decoded = decode_record(*head, f.incarnation);
   if (!decoded) return found;
   found.head = *decoded;
   found.state = reading::pieces;
@@ -176,7 +176,7 @@ class walker {
       if (auto done = judge_end(i); !done) return tl::unexpected(done.error());
     }
     if (!out_.corrupt && out_.end < log_.durable)
-      complain("the log ends before entries that are known to have been synced to disk");
+      report_error("the log ends before entries that are known to have been synced to disk");
     if (out_.corrupt && listener_.behind) {
       if (auto done = tell_what_is_behind(); !done) return tl::unexpected(done.error());
     }
@@ -195,7 +195,7 @@ class walker {
       const auto size = (*handle)->size();
       if (!size) return tl::unexpected(size.error());
       found_file one{*sequence,
-                     life_of(log_.salt, *sequence),
+                     incarnation_of(log_.salt, *sequence),
                      std::make_unique<segment_bytes>(std::move(*handle), *size),
                      {}};
       const auto head = one.bytes->at(0, segment_header_bytes);
@@ -224,7 +224,7 @@ class walker {
     found_file& f = files_[i];
     if (i == 0) out_.previous = f.header.head.previous;
     if (const auto why = listener_.segment(f.header.head); !why.empty()) {
-      complain_at({f.sequence, 0}, why);
+      report_error_at({f.sequence, 0}, why);
       return false;
     }
     out_.live.push_back({f.sequence, f.bytes->size(), f.header.head.last_index, log_index{}});
@@ -236,7 +236,7 @@ class walker {
       if (!*good) break;
     }
     if (next == nullptr || out_.corrupt) return false;
-    if (next->end != out_.end) complain("a record is unreadable; the log continues after it");
+    if (next->end != out_.end) report_error("a record is unreadable; the log continues after it");
     return !out_.corrupt;
   }
 
@@ -247,7 +247,7 @@ class walker {
     if (record->state != reading::good || record->head.previous != out_.previous) return false;
     const auto payload = f.bytes->share(out_.end.offset + record_header_bytes, record->head.length);
     if (const auto why = listener_.record({out_.end, record->head, payload}); !why.empty()) {
-      complain(why);
+      report_error(why);
       return false;
     }
     auto& here = out_.live.back();
@@ -288,9 +288,9 @@ class walker {
       const bool in_log = !out_.live.empty() && out_.live.back().sequence == f.sequence;
       if (!in_log) (rest.end != 0 ? out_.junk : out_.spares).push_back(f.sequence);
     }
-    if (later_write) complain("a record is unreadable; later records exist");
+    if (later_write) report_error("a record is unreadable; later records exist");
     if (!later_write && unreadable)
-      complain("the disk cannot read the data at or after this position");
+      report_error("the disk cannot read the data at or after this position");
     return {};
   }
 
@@ -318,8 +318,8 @@ class walker {
     return std::ranges::all_of(std::span{*rest, size - from}, is_zero) ? 0 : size;
   }
 
-  void complain(const std::string& what) { complain_at(out_.end, what); }
-  void complain_at(wal_position at, const std::string& what) {
+  void report_error(const std::string& what) { report_error_at(out_.end, what); }
+  void report_error_at(wal_position at, const std::string& what) {
     out_.corrupt = damage{"wal/" + segment_name(at.segment), at.offset, what, true};
   }
 

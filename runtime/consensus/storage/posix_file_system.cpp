@@ -27,8 +27,8 @@
 namespace blixard::storage {
 namespace {
 
-constexpr std::uint64_t fill_piece_bytes = 1 << 20;
-constexpr std::uint64_t fill_max_bytes = 64 * fill_piece_bytes;  // in one call: others wait for it
+constexpr std::uint64_t fill_chunk_bytes = 1 << 20;
+constexpr std::uint64_t fill_max_bytes = 64 * fill_chunk_bytes;  // in one call: others wait for it
 
 /// A child holds the lock of a node that was killed until it runs a program of its own.
 constexpr std::chrono::seconds lock_wait{2};
@@ -121,7 +121,7 @@ class posix_file final : public file {
   }
   /// With bytes that no file system makes smaller.
   result<void> fill(std::uint64_t from, std::uint64_t to) {
-    std::vector<std::uint64_t> noise(fill_piece_bytes / sizeof(std::uint64_t));
+    std::vector<std::uint64_t> noise(fill_chunk_bytes / sizeof(std::uint64_t));
     std::mt19937_64 next{from};
     while (from < to) {
       std::ranges::generate(noise, next);
@@ -130,7 +130,7 @@ class posix_file final : public file {
               pwrite(bytes.first(std::min<std::uint64_t>(bytes.size(), to - from)), from);
           !written)
         return written;
-      from += fill_piece_bytes;
+      from += fill_chunk_bytes;
     }
     return {};
   }

@@ -104,7 +104,7 @@ struct sim_disk::state {
   std::uint64_t random = 0;
   std::uint64_t order = 0;
   std::uint64_t files_made = 0;
-  std::uint64_t life = 0;  // open files of an earlier one are dead
+  std::uint64_t incarnation = 0;  // open files of an earlier one are dead
   std::uint64_t fail_sync_in = 0;
   std::uint64_t fail_write_in = 0;
   int fail_sync_sys = 0;
@@ -226,7 +226,7 @@ void sim_disk::state::restart_from_durable() {
   locks.clear();
   power_lost_in = 0;
   powerless = false;
-  ++life;
+  ++incarnation;
 }
 
 class sim_file final : public file {
@@ -234,12 +234,12 @@ class sim_file final : public file {
   sim_file(std::shared_ptr<sim_disk::state> disk, inode_ptr node, bool writable, std::string path)
       : disk_(std::move(disk)),
         node_(std::move(node)),
-        life_(disk_->life),
+        incarnation_(disk_->incarnation),
         writable_(writable),
         path_(std::move(path)) {}
 
   result<std::size_t> pread(std::span<std::byte> into, std::uint64_t offset) override {
-    if (life_ != disk_->life) return tl::unexpected(dead_handle());
+    if (incarnation_ != disk_->incarnation) return tl::unexpected(dead_handle());
     if (offset >= node_->live.size()) return 0;
     const auto n =
         static_cast<std::size_t>(std::min<std::uint64_t>(into.size(), node_->live.size() - offset));
@@ -248,7 +248,7 @@ class sim_file final : public file {
   }
 
   result<void> pwritev(std::span<const iovec> pieces, std::uint64_t offset) override {
-    if (life_ != disk_->life) return tl::unexpected(dead_handle());
+    if (incarnation_ != disk_->incarnation) return tl::unexpected(dead_handle());
     if (!writable_) return tl::unexpected(system_error(EBADF, "write", path_));
     data_op op;
     op.offset = offset;
@@ -274,7 +274,7 @@ class sim_file final : public file {
   }
 
   result<void> sync() override {
-    if (life_ != disk_->life) return tl::unexpected(dead_handle());
+    if (incarnation_ != disk_->incarnation) return tl::unexpected(dead_handle());
     if (const int sys = disk_->sync_fault(); sys != 0) {
       if (disk_->faults.failed_sync_forgets && !disk_->powerless) disk_->forget(*node_);
       return tl::unexpected(system_error(sys, "sync", path_));
@@ -286,7 +286,7 @@ class sim_file final : public file {
   }
 
   result<void> truncate(std::uint64_t size) override {
-    if (life_ != disk_->life) return tl::unexpected(dead_handle());
+    if (incarnation_ != disk_->incarnation) return tl::unexpected(dead_handle());
     if (disk_->power_fails()) return tl::unexpected(system_error(EIO, "resize", path_));
     if (size > node_->live.size() && !fits(size - node_->live.size()))
       return tl::unexpected(system_error(ENOSPC, "resize", path_));
@@ -301,7 +301,7 @@ class sim_file final : public file {
   }
 
   result<std::uint64_t> size() override {
-    if (life_ != disk_->life) return tl::unexpected(dead_handle());
+    if (incarnation_ != disk_->incarnation) return tl::unexpected(dead_handle());
     return node_->live.size();
   }
   void start_writeback(std::uint64_t, std::uint64_t) override {}
@@ -323,7 +323,7 @@ class sim_file final : public file {
 
   std::shared_ptr<sim_disk::state> disk_;
   inode_ptr node_;
-  std::uint64_t life_;
+  std::uint64_t incarnation_;
   bool writable_;
   std::string path_;
 };
@@ -388,8 +388,8 @@ result<std::unique_ptr<file_lock>> sim_disk::lock(const std::string& path) {
     return tl::unexpected(system_error(ENOENT, "open", path));
   if (!state_->locks.insert(path).second)
     return fail(storage_errc::locked, path + " is locked: another node runs on it");
-  return std::make_unique<sim_lock>([disk = state_, life = state_->life, path] {
-    if (disk->life == life) disk->locks.erase(path);
+  return std::make_unique<sim_lock>([disk = state_, incarnation = state_->incarnation, path] {
+    if (disk->incarnation == incarnation) disk->locks.erase(path);
   });
 }
 
@@ -531,7 +531,7 @@ void sim_disk::kill_process() {
   CHECK(has_power());
   state_->power_lost_in = 0;
   state_->locks.clear();
-  ++state_->life;
+  ++state_->incarnation;
 }
 
 /// Changes both images. What is still queued would write over the damage at the next sync, so that

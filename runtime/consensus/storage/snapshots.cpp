@@ -134,7 +134,7 @@ class file_writer final : public snapshot_writer {
       return tl::unexpected(system_error(fault.error, "rename", temporary()));
     if (auto done = fs_.rename(temporary(), dir_ + "/" + name_); !done) return done;
     placed_ = true;
-    if (planted(bug::snapshot_without_dir_sync)) return {};
+    if (injected(bug::snapshot_without_dir_sync)) return {};
     if (const auto fault = BLIXARD_FAULT("snap.after_rename"); fault.error != 0)
       return tl::unexpected(system_error(fault.error, "sync", dir_));
     return fs_.sync_dir(dir_);

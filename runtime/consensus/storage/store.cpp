@@ -31,7 +31,7 @@ struct findings {
   recovery found;
 };
 
-void complain(findings& f, std::string file, std::string what, bool repairable = true) {
+void report_error(findings& f, std::string file, std::string what, bool repairable = true) {
   // The first is told, but for one that no peer can repair: that decides.
   if (f.found.corrupt && (repairable || !f.found.corrupt->repairable)) return;
   f.found.corrupt = damage{std::move(file), 0, std::move(what), repairable};
@@ -43,9 +43,9 @@ void join_snapshot(findings& f) {
   for (const auto& name : f.snaps.bad)
     f.found.warnings.push_back("snap/" + name + " is damaged; an older one and the log replace it");
   if (snap.index < f.log.base_index()) {
-    complain(f, "snap",
-             "no readable snapshot reaches the log, which begins at " +
-                 to_string(f.log.base_index().next()));
+    report_error(f, "snap",
+                 "no readable snapshot reaches the log, which begins at " +
+                     to_string(f.log.base_index().next()));
     f.log = log_image{};
     f.restart_log = true;
   }
@@ -57,16 +57,16 @@ void join_snapshot(findings& f) {
 void join_meta(findings& f) {
   auto& found = f.found;
   if (f.meta.damaged)
-    complain(f, "meta", "term and vote are unreadable: this node may have voted and not know it",
-             false);
+    report_error(f, "meta",
+                 "term and vote are unreadable: this node may have voted and not know it", false);
   else if (f.meta.bad_copies != 0)
     found.warnings.push_back("meta: " + std::to_string(f.meta.bad_copies) +
                              " of 4 copies were damaged and are written again");
   found.hard = f.meta.state.hard;
   if (found.hard.commit > found.last_index)
-    complain(f, "wal",
-             "entries up to " + to_string(found.hard.commit) + " were committed, the log ends at " +
-                 to_string(found.last_index));
+    report_error(f, "wal",
+                 "entries up to " + to_string(found.hard.commit) +
+                     " were committed, the log ends at " + to_string(found.last_index));
   found.hard.commit = std::clamp(found.hard.commit, found.snap.index, found.last_index);
   // A lost record may have replaced entries that are still there: then those are not the committed
   // ones. Nothing but the snapshot is known to be.
@@ -81,7 +81,7 @@ void join_copy(findings& f) {
   auto& found = f.found;
   if (!found.repair_to || found.corrupt) found.hard.floor = {};
   if (!f.meta.copied || found.corrupt || !found.owner.cluster) return;
-  if (planted(bug::copy_is_original)) return;
+  if (injected(bug::copy_is_original)) return;
   found.copied = true;
   if (!found.repair_to || found.hard.floor) found.hard.floor = no_floor;
   found.repair_to = std::max({found.repair_to, found.last_index, log_index{1}});
@@ -115,7 +115,7 @@ result<findings> look(file_system& fs, const place& at, snapshots& snaps) {
     return fail(storage_errc::corrupt,
                 at.dir + " holds data, but no node.json that says which node it belongs to");
   if (!at.fresh && f.meta.missing)
-    complain(f, "meta", "the file with term and vote is missing", false);
+    report_error(f, "meta", "the file with term and vote is missing", false);
   f.file_tail_index = f.log.last_index();
   f.file_tail_term = f.log.last_term();
   join_snapshot(f);
@@ -406,7 +406,7 @@ result<void> disk_store::write_meta_durably(const meta_state& wanted) {
   if (const auto fault = BLIXARD_FAULT("meta.before_write"); fault.error != 0)
     return tl::unexpected(system_error(fault.error, "write", dir_.path() + "/meta"));
   if (auto done = meta_->write(wanted); !done) return done;
-  if (planted(bug::vote_not_synced)) return {};
+  if (injected(bug::vote_not_synced)) return {};
   if (auto done = meta_->sync(); !done) return done;
   (void)BLIXARD_FAULT("meta.after_sync");
   durable_meta_ = wanted;
@@ -569,7 +569,7 @@ result<void> disk_store::start_over(term known) {
   CHECK_EQ(tail_, log_index{});
   CHECK_GE(known, hard_.term);
   hard_ = {known, {}, {}};
-  if (!planted(bug::repair_forgotten)) repair_to_ = log_index{1};  // how much it was nobody knows
+  if (!injected(bug::repair_forgotten)) repair_to_ = log_index{1};  // how much it was nobody knows
   return write_meta_durably(wanted_meta());
 }
 

@@ -143,22 +143,22 @@ result<void> wal::flush() {
 
 /// Appends the pieces of one record: padding of the one before and this header, then the payload.
 void wal::gather(std::span<const std::byte> head, const pending& record) {
-  pieces_.push_back(piece(head.data(), head.size()));
+  chunks_.push_back(piece(head.data(), head.size()));
   if (!record.payload.empty())
-    pieces_.push_back(piece(record.payload.data(), record.payload.size()));
+    chunks_.push_back(piece(record.payload.data(), record.payload.size()));
 }
 
 result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
   const std::uint64_t sequence = new_segment ? spares_.front().sequence : end_.segment;
-  pieces_.clear();
+  chunks_.clear();
   if (new_segment) {
     segment_block_ =
         encode_segment({sequence, options_.node, end_, previous_, tail_index_, tail_term_});
-    pieces_.push_back(piece(segment_block_.data(), segment_block_.size()));
+    chunks_.push_back(piece(segment_block_.data(), segment_block_.size()));
   }
   if (heads_.size() < pending_.size() * head_room) heads_.resize(pending_.size() * head_room);
   next_previous_ = previous_;
-  const std::uint64_t life = life_of(options_.salt, sequence);
+  const std::uint64_t incarnation = incarnation_of(options_.salt, sequence);
   std::byte* at = heads_.data();
   std::size_t padding = 0;
   for (const auto& p : pending_) {
@@ -166,7 +166,7 @@ result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
     at = std::fill_n(at, padding, std::byte{});
     const record_header head{static_cast<std::uint32_t>(p.payload.size()),
                              p.type,
-                             life,
+                             incarnation,
                              next_previous_,
                              p.index,
                              p.term,
@@ -176,7 +176,7 @@ result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
     gather({from, at}, p);
     padding = padded(p.payload.size()) - p.payload.size();
   }
-  if (padding != 0) pieces_.push_back(piece(zeros.data(), padding));
+  if (padding != 0) chunks_.push_back(piece(zeros.data(), padding));
 
   if (const auto fault = BLIXARD_FAULT("wal.before_write"); fault.error != 0)
     return tl::unexpected(system_error(fault.error, "write", path(sequence)));
@@ -184,8 +184,8 @@ result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
     return write_short(fault.short_bytes, new_segment);
   file& f = new_segment ? *spares_.front().handle : *current_;
   // Where the disk takes a part of it, the new segment's header says that the log goes on there.
-  if (new_segment && !planted(bug::refused_segment_forgotten)) rotate_ = true;
-  if (auto done = f.pwritev(pieces_, new_segment ? 0 : end_.offset); !done) return done;
+  if (new_segment && !injected(bug::refused_segment_forgotten)) rotate_ = true;
+  if (auto done = f.pwritev(chunks_, new_segment ? 0 : end_.offset); !done) return done;
   if (const auto fault = BLIXARD_FAULT("wal.after_write"); fault.error != 0)
     return tl::unexpected(system_error(fault.error, "write", path(sequence)));
   return {};
@@ -195,7 +195,7 @@ result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
 result<void> wal::write_short(std::size_t bytes, bool new_segment) {
   file& f = new_segment ? *spares_.front().handle : *current_;
   std::uint64_t at = new_segment ? 0 : end_.offset;
-  for (const iovec& one : pieces_) {
+  for (const iovec& one : chunks_) {
     const std::size_t n = std::min(bytes, one.iov_len);
     if (auto done = f.pwrite({static_cast<const std::byte*>(one.iov_base), n}, at); !done)
       return done;
@@ -277,11 +277,11 @@ result<void> wal::settle_names() {
 
 result<void> wal::fill(file& f, std::uint64_t& filled, std::uint64_t to) {
   const std::uint64_t from = filled;
-  pieces_.clear();
+  chunks_.clear();
   for (std::uint64_t at = from; at < to; at += zeros.size())
-    pieces_.push_back(piece(
+    chunks_.push_back(piece(
         zeros.data(), static_cast<std::size_t>(std::min<std::uint64_t>(zeros.size(), to - at))));
-  if (auto done = f.pwritev(pieces_, from); !done) return done;
+  if (auto done = f.pwritev(chunks_, from); !done) return done;
   f.start_writeback(from, to - from);
   filled = to;
   return {};

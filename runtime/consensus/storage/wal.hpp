@@ -110,7 +110,7 @@ class wal {
   // Reused from write to write.
   std::vector<pending> pending_;
   std::vector<std::byte> heads_;
-  std::vector<iovec> pieces_;
+  std::vector<iovec> chunks_;
   segment_header_block segment_block_{};
   store_stats counters_;
 };

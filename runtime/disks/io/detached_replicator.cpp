@@ -32,22 +32,22 @@ constexpr int look_every_ms = 200;  // whether it is to be given up
 /// The disk here, and the connection to the copy.
 class copier {
  public:
-  copier(const writer_facts& who, std::string folder, const std::atomic<bool>& give_up)
-      : folder_(std::move(folder)), give_up_(give_up), to_(who, scratch_) {
+  copier(const writer_info& who, std::string directory, const std::atomic<bool>& give_up)
+      : directory_(std::move(directory)), give_up_(give_up), to_(who, scratch_) {
     if (who.tls) scratch_.make();
   }
 
   /// `mark`: of the disk here.
-  tl::expected<void, error> run(const resting_copies::task& t, const unique_fd& data,
-                                std::uint64_t bytes, copies::stamp mark) {
+  tl::expected<void, error> run(const detached_replicator::task& t, const unique_fd& data,
+                                std::uint64_t bytes, replication::stamp mark) {
     if (auto ok = to_.dial(t.to, t.address, t.generation); !ok) return ok;
     if (auto ok = until([this] { return to_.now() == link::state::ready; }); !ok) return ok;
-    if (auto ok = stamp({t.generation + 1, copies::stamp::word::mixture}); !ok) return ok;
+    if (auto ok = stamp({t.generation + 1, replication::stamp::word::mixture}); !ok) return ok;
     for (std::uint64_t at = 0; at < bytes; at += batch_bytes)
       if (auto ok = bring_up(data.get(), at, std::min(batch_bytes, bytes - at)); !ok) return ok;
-    if (mark.is != copies::stamp::word::whole) {  // nobody has ever said anything of it
-      mark = {.generation = t.generation, .is = copies::stamp::word::whole};
-      if (auto ok = write_stamp(folder_, mark); !ok) return ok;
+    if (mark.is != replication::stamp::word::whole) {  // nobody has ever said anything of it
+      mark = {.generation = t.generation, .is = replication::stamp::word::whole};
+      if (auto ok = write_stamp(directory_, mark); !ok) return ok;
     }
     return stamp(mark);
   }
@@ -96,7 +96,7 @@ class copier {
     return until([this] { return owed_ == 0; });
   }
 
-  tl::expected<void, error> stamp(const copies::stamp& mark) {
+  tl::expected<void, error> stamp(const replication::stamp& mark) {
     send({.what = verb::stamp, .offset = mark.generation, .length = told_with(mark)});
     return answered();
   }
@@ -123,7 +123,7 @@ class copier {
     return answered();
   }
 
-  const std::string folder_;
+  const std::string directory_;
   const std::atomic<bool>& give_up_;
   net::tls_scratch scratch_;
   link to_;
@@ -134,9 +134,9 @@ class copier {
 
 }  // namespace
 
-resting_copies::~resting_copies() { stop(); }
+detached_replicator::~detached_replicator() { stop(); }
 
-void resting_copies::stop() {
+void detached_replicator::stop() {
   {
     const std::scoped_lock lock{mutex_};
     stopping_ = give_up_ = true;
@@ -145,11 +145,11 @@ void resting_copies::stop() {
   if (thread_.joinable()) thread_.join();
 }
 
-bool resting_copies::is_wanted(const task& t) const {
+bool detached_replicator::is_wanted(const task& t) const {
   return std::ranges::find(wanted_, t) != wanted_.end();
 }
 
-void resting_copies::set(cluster_id cluster, std::vector<task> all) {
+void detached_replicator::set(cluster_id cluster, std::vector<task> all) {
   {
     const std::scoped_lock lock{mutex_};
     cluster_ = cluster;
@@ -166,7 +166,7 @@ void resting_copies::set(cluster_id cluster, std::vector<task> all) {
   changed_.notify_all();
 }
 
-void resting_copies::release(const std::string& disk) {
+void detached_replicator::release(const std::string& disk) {
   std::unique_lock lock{mutex_};
   std::erase_if(wanted_, [&](const task& t) { return t.disk == disk; });
   if (copied_ != disk) return;
@@ -174,7 +174,7 @@ void resting_copies::release(const std::string& disk) {
   changed_.wait(lock, [&] { return copied_ != disk; });
 }
 
-void resting_copies::run() {
+void detached_replicator::run() {
   std::unique_lock lock{mutex_};
   const auto is_due = [this](const task& t) {
     return std::ranges::find(finished_, t) == finished_.end();
@@ -208,7 +208,7 @@ void resting_copies::run() {
 }
 
 /// Once, however often it is tried. Precondition: mutex_ is held.
-void resting_copies::note_failure(const task& t, const std::string& why) {
+void detached_replicator::note_failure(const task& t, const std::string& why) {
   auto text = t.to ? "no copy of disk " + t.key + " for node " + to_string(t.to) + " yet: " + why
                    : "disk " + t.key + ": " + why;
   auto& last = noted_[t.key];
@@ -217,31 +217,32 @@ void resting_copies::note_failure(const task& t, const std::string& why) {
   last = std::move(text);
 }
 
-tl::unexpected<error> resting_copies::refuse(const task& t, const char* why) const {
+tl::unexpected<error> detached_replicator::refuse(const task& t, const char* why) const {
   settings_.unfit(t);
   return tl::unexpected(make_error(errc::invalid_state, why));
 }
 
-tl::expected<void, error> resting_copies::copy(const task& t) {
-  const auto folder = folder_of(settings_.data_dir, t.disk);
-  const auto path = folder + "/data";
+tl::expected<void, error> detached_replicator::copy(const task& t) {
+  const auto directory = directory_of(settings_.data_dir, t.disk);
+  const auto path = directory + "/data";
   if (t.fresh_bytes != 0 && ::access(path.c_str(), F_OK) != 0)
-    if (const auto made = copy_file::open(settings_.data_dir, t.disk, t.fresh_bytes, {}); !made)
+    if (const auto made = replica_file::open(settings_.data_dir, t.disk, t.fresh_bytes, {}); !made)
       return tl::unexpected(made.error());
   const unique_fd data{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!data && errno == ENOENT) return refuse(t, "the disk is no longer on this node");
   struct stat info {};
   if (!data || ::fstat(data.get(), &info) != 0)
     return tl::unexpected(system_error("cannot open " + path));
-  const auto held = t.to ? lock_copy(folder) : tl::expected<unique_fd, error>{};
+  const auto held = t.to ? lock_copy(directory) : tl::expected<unique_fd, error>{};
   if (!held) return tl::unexpected(held.error());
-  const auto mark = read_stamp(folder);
-  if (const auto* why = copies::why_unfit(mark, t.stamp); why != nullptr) return refuse(t, why);
+  const auto mark = read_stamp(directory);
+  if (const auto* why = replication::why_unfit(mark, t.stamp); why != nullptr)
+    return refuse(t, why);
   if (!t.to) return {};
-  const auto owner = owner_in(folder);
+  const auto owner = owner_in(directory);
   if (!owner) return tl::unexpected(owner.error());
   const auto bytes = static_cast<std::uint64_t>(info.st_size);
-  writer_facts who;
+  writer_info who;
   who.self = settings_.self;
   {
     const std::scoped_lock lock{mutex_};
@@ -250,7 +251,7 @@ tl::expected<void, error> resting_copies::copy(const task& t) {
   who.tls = settings_.tls;
   who.disks.push_back({uuid_of(t.disk), bytes});
   who.owner = *owner;
-  return copier{who, folder, give_up_}.run(t, data, bytes, mark);
+  return copier{who, directory, give_up_}.run(t, data, bytes, mark);
 }
 
 }  // namespace blixard::disks

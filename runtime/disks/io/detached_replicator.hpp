@@ -31,7 +31,7 @@ class tls_credentials;
 
 namespace blixard::disks {
 
-class resting_copies {
+class detached_replicator {
  public:
   struct task {
     std::string key;               // pb::NamedDisk.key
@@ -57,10 +57,10 @@ class resting_copies {
     std::chrono::milliseconds again{5'000};        // after one that failed
   };
 
-  explicit resting_copies(settings s) : settings_(std::move(s)) {}
-  ~resting_copies();
-  resting_copies(const resting_copies&) = delete;
-  resting_copies& operator=(const resting_copies&) = delete;
+  explicit detached_replicator(settings s) : settings_(std::move(s)) {}
+  ~detached_replicator();
+  detached_replicator(const detached_replicator&) = delete;
+  detached_replicator& operator=(const detached_replicator&) = delete;
 
   /// Waits for its thread; nothing is copied any more.
   void stop();

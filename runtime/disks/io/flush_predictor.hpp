@@ -13,7 +13,7 @@
 
 namespace blixard::disks {
 
-class flush_rhythm {
+class flush_predictor {
  public:
   /// More writes than this between two flushes are no rhythm: their sync takes long by itself.
   static constexpr std::uint32_t writes_max = 32;

@@ -29,7 +29,7 @@ class layout {
   [[nodiscard]] std::uint64_t size_of(std::size_t disk) const noexcept { return sizes_[disk]; }
 
   /// The ranges that a part of a disk touches; at least one.
-  [[nodiscard]] copies::stretch ranges_of(const place& p) const noexcept {
+  [[nodiscard]] replication::stretch ranges_of(const place& p) const noexcept {
     const auto first = p.offset / range_bytes;
     const auto last = (p.offset + std::max<std::uint64_t>(p.length, 1) - 1) / range_bytes;
     return {begins_[p.disk] + first, static_cast<std::uint32_t>(last - first + 1)};
@@ -37,7 +37,7 @@ class layout {
 
   /// Calls f(place, number of its first range within `s`) for the part of each disk.
   template <class F>
-  void for_each_place(copies::stretch s, F&& f) const {
+  void for_each_place(replication::stretch s, F&& f) const {
     std::uint32_t done = 0;
     for (std::size_t disk = 0; disk < begins_.size() && done < s.count; ++disk) {
       const auto first = s.first + done;

@@ -27,7 +27,7 @@ class tls_credentials;
 namespace blixard::disks {
 
 /// Who writes, and what. The same for all links of a VM; outlives them.
-struct writer_facts {
+struct writer_info {
   struct disk {
     std::string id;           // uuid_bytes
     std::uint64_t bytes = 0;  // its size
@@ -44,7 +44,7 @@ class link {
  public:
   enum class state : std::uint8_t { closed, connecting, greeting, opening, ready };
   /// `scratch`: of the thread; used with TLS only.
-  link(const writer_facts& who, net::tls_scratch& scratch) : who_(who), scratch_(scratch) {}
+  link(const writer_info& who, net::tls_scratch& scratch) : who_(who), scratch_(scratch) {}
 
   /// `where`: host:port as the other node tells it. `generation`: of the writer's decision.
   [[nodiscard]] tl::expected<void, error> dial(node_id to, const std::string& where,
@@ -55,7 +55,9 @@ class link {
   [[nodiscard]] int fd() const noexcept;  // -1: closed
   [[nodiscard]] short events() const noexcept;
   /// What all disks there say; once ready.
-  [[nodiscard]] copies::stamp told() const noexcept { return told_.value_or(copies::stamp{}); }
+  [[nodiscard]] replication::stamp told() const noexcept {
+    return told_.value_or(replication::stamp{});
+  }
   /// Something came since the last call.
   [[nodiscard]] bool take_heard() noexcept { return std::exchange(heard_, false); }
 
@@ -78,7 +80,7 @@ class link {
   void open_disks();
   [[nodiscard]] tl::expected<void, error> hear_opened();
 
-  const writer_facts& who_;
+  const writer_info& who_;
   net::tls_scratch& scratch_;
   state state_ = state::closed;
   node_id to_;
@@ -86,7 +88,7 @@ class link {
   std::shared_ptr<net::tls_outcome> tls_;
   std::unique_ptr<message_stream> stream_;
   std::size_t opened_ = 0;
-  std::optional<copies::stamp> told_;  // by those that are to prove something
+  std::optional<replication::stamp> told_;  // by those that are to prove something
   bool heard_ = false;
 };
 

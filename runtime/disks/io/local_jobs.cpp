@@ -76,15 +76,16 @@ tl::expected<void, error> local_jobs::copy(const place& from, local_result& to) 
   return {};
 }
 
-tl::expected<void, error> local_jobs::stamp(const copies::stamp& mark) {
+tl::expected<void, error> local_jobs::stamp(const replication::stamp& mark) {
   for (const auto& f : files_) {
-    const auto says = read_stamp(f.folder);  // where nothing new is said of the data, writes wait
+    const auto says =
+        read_stamp(f.directory);  // where nothing new is said of the data, writes wait
     if (says.is == mark.is && says.generation == mark.generation) continue;
     if (::fdatasync(f.data.get()) != 0)
-      return tl::unexpected(system_error("cannot sync " + f.folder + "/data"));
+      return tl::unexpected(system_error("cannot sync " + f.directory + "/data"));
   }
   for (const auto& f : files_)
-    if (auto ok = write_stamp(f.folder, mark); !ok) return ok;
+    if (auto ok = write_stamp(f.directory, mark); !ok) return ok;
   return {};
 }
 

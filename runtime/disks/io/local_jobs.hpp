@@ -22,8 +22,8 @@ struct local_job {
   enum class kind : std::uint8_t { compare, copy, stamp };
   kind what = kind::stamp;
   std::uint32_t number = 0;
-  copies::stretch ranges;
-  copies::stamp mark;
+  replication::stretch ranges;
+  replication::stamp mark;
 };
 
 struct local_result {
@@ -41,7 +41,7 @@ struct local_result {
 class local_jobs {
  public:
   struct file {
-    std::string folder;
+    std::string directory;
     unique_fd data;
   };
   /// `done` is called in the helper's thread. `files` and `where` outlive this.
@@ -55,7 +55,7 @@ class local_jobs {
   void carry_out(const local_job& job);
   [[nodiscard]] tl::expected<void, error> compare(const local_job& job, local_result& to);
   [[nodiscard]] tl::expected<void, error> copy(const place& from, local_result& to);
-  [[nodiscard]] tl::expected<void, error> stamp(const copies::stamp& mark);
+  [[nodiscard]] tl::expected<void, error> stamp(const replication::stamp& mark);
 
   const std::vector<file>& files_;
   const layout& where_;

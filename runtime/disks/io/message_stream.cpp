@@ -61,7 +61,7 @@ void message_stream::send_bytes(slice bytes) {
 }
 
 tl::expected<void, error> message_stream::flush() {
-  std::array<iovec, 2 * pieces_at_once> regions;
+  std::array<iovec, 2 * chunks_at_once> regions;
   needs_read_ = false;
   while (!out_.empty() || blocked_) {
     std::size_t n = 0;
@@ -74,7 +74,7 @@ tl::expected<void, error> message_stream::flush() {
       regions[n++] = {const_cast<std::byte*>(at) + before, size - before};
       asked += size - before;
     };
-    const auto count = std::min(out_.size(), pieces_at_once);
+    const auto count = std::min(out_.size(), chunks_at_once);
     for (std::size_t i = 0; i < count; ++i) {
       const auto& p = out_.at(first_ + i);
       add(p.head.data(), p.head_bytes);

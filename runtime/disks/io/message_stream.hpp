@@ -64,7 +64,7 @@ class message_stream {
     slice body;
     [[nodiscard]] std::size_t size() const noexcept { return head_bytes + body.size(); }
   };
-  static constexpr std::size_t pieces_at_once = 32;
+  static constexpr std::size_t chunks_at_once = 32;
 
   void make_room();
   void account_sent(std::size_t bytes);

@@ -59,7 +59,7 @@ bool receiver::await_end(std::unique_lock<std::mutex>& lock, const std::string& 
   found->second.by->end();
   changed_.notify_all();  // it may be waiting here, too
   const auto* former = found->second.by;
-  return changed_.wait_for(lock, patience, [&] {
+  return changed_.wait_for(lock, timeout, [&] {
     const auto now = writers_.find(uuid);
     return now == writers_.end() || now->second.by != former ||
            (for_whom != nullptr && for_whom->is_ending());
@@ -90,9 +90,9 @@ tl::expected<unique_fd, error> receiver::release(const std::string& uuid) {
           errc::unavailable,
           "the last write to disk " + uuid + " has not finished: is the host's disk healthy?"));
   // With mutex_ held: nobody can come in between.
-  const auto folder = folder_of(settings_.data_dir, uuid);
-  if (auto made = make_folder(folder); !made) return tl::unexpected(made.error());
-  return lock_copy(folder);
+  const auto directory = directory_of(settings_.data_dir, uuid);
+  if (auto made = make_directory(directory); !made) return tl::unexpected(made.error());
+  return lock_copy(directory);
 }
 
 void receiver::ended(keeper& k, const error& why) {

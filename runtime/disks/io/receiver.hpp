@@ -33,9 +33,9 @@ class receiver final : keeper_owner {
     std::size_t connections_max = 256;  // beyond: told so, and closed
     /// For the log, from any thread.
     std::function<void(const std::string&)> note = [](const std::string&) {};
-    keeper::patience each;
+    keeper::timeout each;
   };
-  static constexpr std::chrono::seconds patience{10};  // with a writer that is to end
+  static constexpr std::chrono::seconds timeout{10};  // with a writer that is to end
 
   explicit receiver(settings s) : settings_(std::move(s)) {}
   /// Ends all, and waits for them.

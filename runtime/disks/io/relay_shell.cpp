@@ -20,7 +20,7 @@
 namespace blixard::disks {
 namespace {
 
-using mode = copies::standing::mode;
+using mode = replication::standing::mode;
 
 /// Buffers for the data of writes: made when they are needed, kept for as many as QEMU may have.
 constexpr routing::buffer_classes data_classes{
@@ -28,8 +28,9 @@ constexpr routing::buffer_classes data_classes{
 
 constexpr std::size_t notes_max = 100;  // that nobody has taken
 
-bool same(const std::vector<copies::standing>& a, const std::vector<copies::standing>& b) {
-  const auto all = [](const copies::standing& s) {
+bool same(const std::vector<replication::standing>& a,
+          const std::vector<replication::standing>& b) {
+  const auto all = [](const replication::standing& s) {
     return std::tie(s.node, s.is, s.connected, s.percent, s.why);
   };
   return std::ranges::equal(a, b, {}, all, all);
@@ -70,33 +71,33 @@ tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread
 /// All or none: what was open before stays so where one cannot be opened.
 tl::expected<void, error> relay_shell::open_files(std::vector<relay_thread::disk>& disks) {
   layout where;
-  std::vector<writer_facts::disk> facts;
+  std::vector<writer_info::disk> info;
   std::vector<local_jobs::file> files;
   for (const auto& disk : disks) {
-    const auto path = disk.folder + "/data";
+    const auto path = disk.directory + "/data";
     unique_fd data{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
-    struct stat info {};
-    if (!data || ::fstat(data.get(), &info) != 0)
+    struct stat status {};
+    if (!data || ::fstat(data.get(), &status) != 0)
       return tl::unexpected(system_error("cannot open " + path));
-    const auto id = uuid_of(disk.folder.substr(disk.folder.rfind('/') + 1));
-    if (id.empty() || info.st_size == 0)
+    const auto id = uuid_of(disk.directory.substr(disk.directory.rfind('/') + 1));
+    if (id.empty() || status.st_size == 0)
       return tl::unexpected(make_error(errc::invalid_argument, path + " is not a disk"));
-    const auto bytes = static_cast<std::uint64_t>(info.st_size);
+    const auto bytes = static_cast<std::uint64_t>(status.st_size);
     where.add(bytes);
-    facts.push_back({id, bytes, disk.unstamped});
-    files.push_back({disk.folder, std::move(data)});
+    info.push_back({id, bytes, disk.unstamped});
+    files.push_back({disk.directory, std::move(data)});
   }
   std::vector<std::unique_ptr<nbd_server>> servers;
   for (std::size_t i = 0; i < disks.size(); ++i) {
-    const auto known = std::ranges::find(files_, disks[i].folder, &local_jobs::file::folder);
+    const auto known = std::ranges::find(files_, disks[i].directory, &local_jobs::file::directory);
     if (!disks[i].qemu && known != files_.end())
       servers.push_back(std::move(servers_[static_cast<std::size_t>(known - files_.begin())]));
     else
       servers.push_back(
-          std::make_unique<nbd_server>(std::move(disks[i].qemu), facts[i].bytes, pool_));
+          std::make_unique<nbd_server>(std::move(disks[i].qemu), info[i].bytes, pool_));
   }
   where_ = std::move(where);
-  who_.disks = std::move(facts);
+  who_.disks = std::move(info);
   files_ = std::move(files);
   servers_ = std::move(servers);
   return {};
@@ -107,17 +108,17 @@ void relay_shell::make_relay() {
   ops_.assign(count, {});
   free_.clear();
   for (std::uint32_t i = count; i > 0; --i) free_.push_back(i - 1);
-  std::vector<std::string> folders;
+  std::vector<std::string> directories;
   for (std::size_t i = 0; i < files_.size(); ++i)
-    if (!who_.disks[i].unstamped) folders.push_back(files_[i].folder);
-  relay_ = std::make_unique<copies::relay>(
-      copies::relay::settings{.self = who_.self,
-                              .ranges = where_.ranges(),
-                              .ops_max = count,
-                              .own = read_stamps(folders),
-                              .opener = random_bits(),
-                              .lag_ms = lag_ms_,
-                              .disks = static_cast<std::uint32_t>(files_.size())});
+    if (!who_.disks[i].unstamped) directories.push_back(files_[i].directory);
+  relay_ = std::make_unique<replication::relay>(
+      replication::relay::settings{.self = who_.self,
+                                   .ranges = where_.ranges(),
+                                   .ops_max = count,
+                                   .own = read_stamps(directories),
+                                   .opener = random_bits(),
+                                   .lag_ms = lag_ms_,
+                                   .disks = static_cast<std::uint32_t>(files_.size())});
   helper_ = std::make_unique<local_jobs>(files_, where_, [this](local_result r) {
     {
       const std::scoped_lock lock{mutex_};
@@ -145,8 +146,8 @@ void relay_shell::reopen(std::vector<relay_thread::disk>& disks) {
     return relay_->rest(now_ms_);
   }
   closing_ = false;
-  news_.should = relay_thread::guest::waits;
-  may_have_news_ = changed_ = true;
+  updates_.should = relay_thread::guest::waits;
+  may_have_updates_ = changed_ = true;
 }
 
 // ---------------------------------------------------------------- a turn
@@ -158,9 +159,9 @@ int relay_shell::wait_ms() const {
   auto until = relay_->wake_ms();
   for (const auto& w : ways_)
     if (w->to.now() != link::state::closed && w->to.now() != link::state::ready)
-      until = std::min(until, w->heard_ms + copies::silence_ms);
+      until = std::min(until, w->heard_ms + replication::silence_ms);
   for (const auto& o : ops_)
-    if (reads_ > 0 && o.read_from) until = std::min(until, o.since_ms + copies::silence_ms);
+    if (reads_ > 0 && o.read_from) until = std::min(until, o.since_ms + replication::silence_ms);
   if (until == UINT64_MAX) return -1;
   const auto at = now();
   return until <= at ? 0 : static_cast<int>(std::min<std::uint64_t>(until - at, 60'000));
@@ -185,7 +186,7 @@ void relay_shell::turn(orders& o) {
     reopen(*disks);
     hear_guard(o);  // what was decided since is for the new relay
     act();
-    return tell_news();  // what was polled is of those before
+    return tell_updates();  // what was polled is of those before
   }
   hear_guard(o);
   if (polled_[0].revents != 0) hear_helper();
@@ -195,13 +196,13 @@ void relay_shell::turn(orders& o) {
   // Time last: what has come in meanwhile is no silence.
   if (now_ms_ >= relay_->wake_ms()) {
     relay_->tick(now_ms_);
-    may_have_news_ = true;
+    may_have_updates_ = true;
     act();
   }
   if (qemu_ended_ && !end_told_) hear_end();
   flush_ways();
   for (const auto& s : servers_) s->flush();
-  if (std::exchange(may_have_news_, false)) tell_news();
+  if (std::exchange(may_have_updates_, false)) tell_updates();
 }
 
 void relay_shell::freeze(bool frozen) {
@@ -221,17 +222,18 @@ void relay_shell::freeze(bool frozen) {
 }
 
 void relay_shell::hear_guard(orders& o) {
-  may_have_news_ = may_have_news_ || o.decided || o.stood_still;
+  may_have_updates_ = may_have_updates_ || o.decided || o.paused;
   if (o.decided) relay_->decide(*std::exchange(o.decided, std::nullopt), now_ms_);
-  const auto still = std::exchange(o.stood_still, std::nullopt);
-  if (still && *still == news_.standstill && news_.should == relay_thread::guest::stands_still)
-    relay_->stood_still(now_ms_);
+  const auto still = std::exchange(o.paused, std::nullopt);
+  if (still && *still == updates_.pause_request &&
+      updates_.should == relay_thread::guest::is_paused)
+    relay_->paused(now_ms_);
   if (const auto spared = std::exchange(o.spare_guest, std::nullopt)) {
-    may_have_news_ = true;
+    may_have_updates_ = true;
     relay_->spare_guest(*spared, now_ms_);
   }
   if (std::exchange(o.close, false) && !closing_) {
-    closing_ = may_have_news_ = true;
+    closing_ = may_have_updates_ = true;
     relay_->rest(now_ms_);
   }
   qemu_ended_ = o.qemu_ended;
@@ -298,7 +300,7 @@ void relay_shell::hear_end() {
     return;  // until there is a number for it
   end_told_ = true;
   relay_->ended(clean, now_ms_);
-  may_have_news_ = true;
+  may_have_updates_ = true;
   act();
 }
 
@@ -334,38 +336,38 @@ void relay_shell::act_on(const action& a) {
     case action::kind::sync:
     case action::kind::write_stamp:
       return start_job(a);
-    case action::kind::stand_still:
-      ++news_.standstill;
-      news_.should = relay_thread::guest::stands_still;
+    case action::kind::pause_guest:
+      ++updates_.pause_request;
+      updates_.should = relay_thread::guest::is_paused;
       break;
     case action::kind::begin:
       for (auto& disk : who_.disks) disk.unstamped = false;  // that came before it
       [[fallthrough]];
     case action::kind::go_on:
-      news_.should = relay_thread::guest::runs;
+      updates_.should = relay_thread::guest::runs;
       break;
   }
-  changed_ = may_have_news_ = true;
+  changed_ = may_have_updates_ = true;
 }
 
 void relay_shell::note(std::string text) {
-  if (news_.notes.size() >= notes_max) return;
-  news_.notes.push_back(std::move(text));
+  if (updates_.notes.size() >= notes_max) return;
+  updates_.notes.push_back(std::move(text));
   changed_ = true;
 }
 
-void relay_shell::tell_news() {
+void relay_shell::tell_updates() {
   const auto& wish = relay_->wanted();
   auto copies = relay_->standings();
   const bool finished = end_told_ && relay_->is_finished();
   const bool closed = closing_ && relay_->is_finished();
-  if (wish == news_.wish && finished == news_.finished && closed == news_.closed &&
-      same(copies, news_.copies))
+  if (wish == updates_.wish && finished == updates_.finished && closed == updates_.closed &&
+      same(copies, updates_.copies))
     return;
-  news_.wish = wish;
-  news_.copies = std::move(copies);
-  news_.finished = finished;
-  news_.closed = closed;
+  updates_.wish = wish;
+  updates_.copies = std::move(copies);
+  updates_.finished = finished;
+  updates_.closed = closed;
   changed_ = true;
 }
 

@@ -1,4 +1,5 @@
-// The sockets and files around copies::relay, for one thread that calls turn() again and again.
+// The sockets and files around replication::relay, for one thread that calls turn() again and
+// again.
 //
 //   requests ──► ops_ (a number each) ──► relay ──► actions: to a link, to the helper, to QEMU, or
 //   answers, results, time ───────────────►                  to the guard
@@ -31,8 +32,8 @@ class relay_shell {
  public:
   /// What the guard has said since the last turn.
   struct orders {
-    std::optional<copies::decision> decided;
-    std::optional<std::uint32_t> stood_still;
+    std::optional<replication::decision> decided;
+    std::optional<std::uint32_t> paused;
     std::optional<bool> spare_guest;
     bool close = false;
     std::optional<std::vector<relay_thread::disk>> reopen;
@@ -49,13 +50,13 @@ class relay_shell {
   /// relay_thread::freeze(). After the end of it wait() returns at once.
   void freeze(bool frozen);
   [[nodiscard]] bool is_frozen() const noexcept { return frozen_ms_ != 0; }
-  /// True: news() has changed since the last call.
+  /// True: updates() has changed since the last call.
   [[nodiscard]] bool take_changed() noexcept { return std::exchange(changed_, false); }
   /// Its notes are for whoever takes them.
-  [[nodiscard]] relay_thread::news& news() noexcept { return news_; }
+  [[nodiscard]] relay_thread::updates& updates() noexcept { return updates_; }
 
  private:
-  using action = copies::action;
+  using action = replication::action;
   static constexpr std::size_t ops_per_disk = 16;  // QEMU's client has no more under way
 
   struct op {
@@ -74,14 +75,13 @@ class relay_shell {
   };
   /// To another node; there is one for each that was dialled.
   struct way {
-    way(node_id n, const writer_facts& who, net::tls_scratch& scratch)
-        : node(n), to(who, scratch) {}
+    way(node_id n, const writer_info& who, net::tls_scratch& scratch) : node(n), to(who, scratch) {}
     node_id node;
     link to;
     std::uint64_t dialled_ms = 0;
     std::uint64_t heard_ms = 0;
     bool was_cut = false;  // by freeze(), and the relay does not know yet
-    copies::send_order<late_request> late;
+    replication::send_order<late_request> late;
   };
   struct job {
     std::uint32_t number = 0;
@@ -90,7 +90,7 @@ class relay_shell {
     std::uint32_t left = 0;  // answers of the copy
     bool done_here = true;   // the helper's part
     std::vector<checksum> here, there;
-    copies::sight seen = {};  // of verify
+    replication::sight seen = {};  // of verify
   };
 
   relay_shell(relay_thread::settings s, int wake);
@@ -109,7 +109,7 @@ class relay_shell {
   void hear_end();
   void act();
   void act_on(const action& a);
-  void tell_news();
+  void tell_updates();
   void note(std::string text);
 
   // relay_shell_links.cpp: other nodes, and jobs
@@ -137,7 +137,7 @@ class relay_shell {
   void send_parts(job& j, std::vector<local_result::part>& parts);
   void finish_if_done(job& j);
 
-  writer_facts who_;
+  writer_info who_;
   int wake_ = -1;
   std::uint64_t lag_ms_ = 0;
   layout where_;
@@ -147,7 +147,7 @@ class relay_shell {
   net::tls_scratch scratch_;
   std::vector<std::unique_ptr<way>> ways_;
 
-  std::unique_ptr<copies::relay> relay_;
+  std::unique_ptr<replication::relay> relay_;
   std::vector<action> actions_;
   std::vector<op> ops_;
   std::vector<std::uint32_t> free_;
@@ -162,9 +162,9 @@ class relay_shell {
   bool qemu_ended_ = false;
   bool end_told_ = false;
   bool closing_ = false;  // until there is another relay
-  bool may_have_news_ = true;
+  bool may_have_updates_ = true;
   bool changed_ = true;
-  relay_thread::news news_;
+  relay_thread::updates updates_;
 
   std::mutex mutex_;
   std::vector<local_result> results_;   // under mutex_

@@ -44,7 +44,7 @@ void relay_shell::dial(node_id node) {
     w = ways_.back().get();
   }
   const auto& decided = relay_->decided();
-  const auto copy = std::ranges::find(decided.copies, node, &copies::copy::node);
+  const auto copy = std::ranges::find(decided.copies, node, &replication::copy::node);
   const auto where = copy == decided.copies.end() ? std::string{} : copy->address;
   w->dialled_ms = w->heard_ms = now_ms_;
   if (const auto ok = w->to.dial(node, where, decided.generation); !ok) lose(*w, ok.error());
@@ -58,11 +58,11 @@ void relay_shell::hear_ways() {
     if (w.to.fd() < 0) continue;
     if (polled_[i].revents != 0 && polled_[i].fd == w.to.fd()) hear(w);
     if (w.to.fd() < 0 || w.to.now() == link::state::ready) continue;
-    if (now_ms_ >= w.heard_ms + copies::silence_ms || now_ms_ >= w.dialled_ms + open_within_ms)
+    if (now_ms_ >= w.heard_ms + replication::silence_ms || now_ms_ >= w.dialled_ms + open_within_ms)
       lose(w, make_error(errc::timeout, "it does not answer"));
   }
   for (std::uint32_t i = 0; i < ops_.size() && reads_ > 0; ++i)
-    if (ops_[i].read_from && now_ms_ >= ops_[i].since_ms + copies::silence_ms)
+    if (ops_[i].read_from && now_ms_ >= ops_[i].since_ms + replication::silence_ms)
       if (auto* w = find_way(ops_[i].read_from))
         lose(*w, make_error(errc::timeout, "it does not answer"));
 }
@@ -74,7 +74,7 @@ void relay_shell::hear(way& w) {
   if (w.to.now() != link::state::ready) return;
   if (!was_ready) {
     relay_->connected(w.node, w.to.told(), now_ms_);
-    may_have_news_ = true;
+    may_have_updates_ = true;
   }
   while (w.to.now() == link::state::ready) {
     const auto next = w.to.next();
@@ -105,7 +105,7 @@ void relay_shell::on_message(way& w, const message_stream::received& m) {
   if (use == of_late) {
     if (m.head.what == verb::flush) w.late.flushed();
     relay_->arrived(w.node, number, now_ms_);
-    may_have_news_ = may_have_news_ || qemu_ended_;
+    may_have_updates_ = may_have_updates_ || qemu_ended_;
     send_late(w);
   } else if (use == of_write && number < ops_.size()) {
     relay_->answered(w.node, number, now_ms_);
@@ -137,13 +137,13 @@ void relay_shell::cut(way& w) {
 void relay_shell::lose(way& w, const error& why) {
   close(w);
   relay_->lost(w.node, why.message, now_ms_);
-  may_have_news_ = true;
+  may_have_updates_ = true;
 }
 
 void relay_shell::fail(node_id node, const std::string& why) {
   if (auto* w = find_way(node)) close(*w);
   relay_->failed(node, why, now_ms_);
-  may_have_news_ = true;
+  may_have_updates_ = true;
 }
 
 void relay_shell::flush_ways() {
@@ -221,9 +221,9 @@ void relay_shell::stop_reading(op& o) noexcept {
 void relay_shell::note_read(const op& o, const std::string& outcome) {
   if (read_noted_ms_ != 0 && now_ms_ < read_noted_ms_ + note_reads_every_ms) return;
   read_noted_ms_ = now_ms_;
-  news_.unreadable = "QEMU cannot read byte " + std::to_string(o.request.offset) + " of " +
-                     files_[o.disk].folder + "/data: " + outcome;
-  note(news_.unreadable);
+  updates_.unreadable = "QEMU cannot read byte " + std::to_string(o.request.offset) + " of " +
+                        files_[o.disk].directory + "/data: " + outcome;
+  note(updates_.unreadable);
 }
 
 // ---------------------------------------------------------------- jobs
@@ -328,7 +328,7 @@ void relay_shell::send_parts(job& j, std::vector<local_result::part>& parts) {
 void relay_shell::finish_if_done(job& j) {
   if (j.left > 0 || !j.done_here) return;
   auto seen = j.seen;
-  static_assert(copies::compare_ranges_max <= 64);
+  static_assert(replication::compare_ranges_max <= 64);
   for (std::size_t i = 0; i < std::min(j.here.size(), j.there.size()); ++i)
     if (j.here[i] != j.there[i]) seen.differ |= std::uint64_t{1} << i;
   const auto number = j.number;
@@ -338,7 +338,7 @@ void relay_shell::finish_if_done(job& j) {
     relay_->looked(number, seen, now_ms_);
   else
     relay_->finished(number, seen.differ, now_ms_);
-  may_have_news_ = true;
+  may_have_updates_ = true;
 }
 
 }  // namespace blixard::disks

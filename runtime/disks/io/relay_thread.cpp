@@ -48,13 +48,13 @@ class relay_thread::impl {
     signal(wake_);
   }
 
-  [[nodiscard]] int news_fd() const noexcept { return told_.get(); }
-  news take_news() {
+  [[nodiscard]] int updates_fd() const noexcept { return told_.get(); }
+  updates take_updates() {
     std::uint64_t count = 0;
     [[maybe_unused]] const auto n = ::read(told_.get(), &count, sizeof count);
     const std::scoped_lock lock{mutex_};
-    news taken = news_;
-    news_.notes.clear();
+    updates taken = updates_;
+    updates_.notes.clear();
     return taken;
   }
 
@@ -88,12 +88,12 @@ class relay_thread::impl {
   void tell() {
     {
       const std::scoped_lock lock{mutex_};
-      auto notes = std::move(news_.notes);
-      auto& from = shell_->news();
+      auto notes = std::move(updates_.notes);
+      auto& from = shell_->updates();
       for (auto& note : from.notes) notes.push_back(std::move(note));
       from.notes.clear();
-      news_ = from;
-      news_.notes = std::move(notes);
+      updates_ = from;
+      updates_.notes = std::move(notes);
     }
     signal(told_);
   }
@@ -102,7 +102,7 @@ class relay_thread::impl {
   const unique_fd told_ = make_event();
   std::mutex mutex_;
   bool stopping_ = false;  // under mutex_
-  news news_;              // under mutex_
+  updates updates_;        // under mutex_
   std::unique_ptr<relay_shell> shell_;
   std::thread thread_;
 };
@@ -116,11 +116,11 @@ tl::expected<std::unique_ptr<relay_thread>, error> relay_thread::start(settings 
   return std::unique_ptr<relay_thread>{new relay_thread(std::move(made))};
 }
 
-void relay_thread::decide(copies::decision d) {
+void relay_thread::decide(replication::decision d) {
   impl_->give([&] { impl_->orders_.decided = std::move(d); });
 }
-void relay_thread::stood_still(std::uint32_t standstill) {
-  impl_->give([&] { impl_->orders_.stood_still = standstill; });
+void relay_thread::paused(std::uint32_t pause_request) {
+  impl_->give([&] { impl_->orders_.paused = pause_request; });
 }
 void relay_thread::close() {
   impl_->give([&] { impl_->orders_.close = true; });
@@ -137,7 +137,7 @@ void relay_thread::freeze(bool frozen) {
 void relay_thread::qemu_ended() {
   impl_->give([&] { impl_->orders_.qemu_ended = true; });
 }
-int relay_thread::news_fd() const noexcept { return impl_->news_fd(); }
-relay_thread::news relay_thread::take_news() { return impl_->take_news(); }
+int relay_thread::updates_fd() const noexcept { return impl_->updates_fd(); }
+relay_thread::updates relay_thread::take_updates() { return impl_->take_updates(); }
 
 }  // namespace blixard::disks

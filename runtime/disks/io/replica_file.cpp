@@ -32,40 +32,41 @@ tl::expected<void, error> forget_cache(int fd, const std::string& path) {
 
 }  // namespace
 
-std::string folder_of(const std::string& data_dir, const std::string& uuid) {
+std::string directory_of(const std::string& data_dir, const std::string& uuid) {
   return data_dir + "/disks/" + uuid;
 }
 
-tl::expected<unique_fd, error> lock_copy(const std::string& folder) {
-  auto lock = take_lock(folder + "/lock");
+tl::expected<unique_fd, error> lock_copy(const std::string& directory) {
+  auto lock = take_lock(directory + "/lock");
   if (!lock && lock.error().code == errc::conflict)
     lock.error().message = "another process writes to the copy: " + lock.error().message;
   return lock;
 }
 
-tl::expected<std::string, error> owner_in(const std::string& folder) {
-  auto text = read_file(folder + "/vm.json", owner_max_bytes);
+tl::expected<std::string, error> owner_in(const std::string& directory) {
+  auto text = read_file(directory + "/vm.json", owner_max_bytes);
   if (!text && text.error().code == errc::not_found) return std::string{};
   return text;
 }
 
-tl::expected<copy_file, error> copy_file::open(const std::string& data_dir, const std::string& uuid,
-                                               std::uint64_t bytes, std::string_view owner) {
-  copy_file f;
-  f.folder_ = folder_of(data_dir, uuid);
+tl::expected<replica_file, error> replica_file::open(const std::string& data_dir,
+                                                     const std::string& uuid, std::uint64_t bytes,
+                                                     std::string_view owner) {
+  replica_file f;
+  f.directory_ = directory_of(data_dir, uuid);
   f.bytes_ = bytes;
-  for (const auto& folder : {data_dir + "/disks", f.folder_})
-    if (auto made = make_folder(folder); !made) return tl::unexpected(made.error());
-  auto lock = lock_copy(f.folder_);
+  for (const auto& directory : {data_dir + "/disks", f.directory_})
+    if (auto made = make_directory(directory); !made) return tl::unexpected(made.error());
+  auto lock = lock_copy(f.directory_);
   if (!lock) return tl::unexpected(lock.error());
   f.lock_ = std::move(*lock);
-  const auto known = owner_in(f.folder_);
+  const auto known = owner_in(f.directory_);
   if (!known) return tl::unexpected(known.error());
   if (*known != owner)
-    if (auto ok = write_file(f.folder_ + "/vm.json", owner, true); !ok)
+    if (auto ok = write_file(f.directory_ + "/vm.json", owner, true); !ok)
       return tl::unexpected(ok.error());
 
-  const std::string path = f.folder_ + "/data";
+  const std::string path = f.directory_ + "/data";
   const bool is_new = ::access(path.c_str(), F_OK) != 0;
   f.data_ = unique_fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
   struct stat info {};
@@ -76,19 +77,19 @@ tl::expected<copy_file, error> copy_file::open(const std::string& data_dir, cons
     return tl::unexpected(system_error("cannot size " + path));
   if (auto ok = forget_cache(f.data_.get(), path); !ok) return tl::unexpected(ok.error());
   if (is_new)
-    for (const auto& folder : {f.folder_, data_dir + "/disks", data_dir})
-      if (auto ok = sync_path(folder); !ok) return tl::unexpected(ok.error());
+    for (const auto& directory : {f.directory_, data_dir + "/disks", data_dir})
+      if (auto ok = sync_path(directory); !ok) return tl::unexpected(ok.error());
   return f;
 }
 
-tl::expected<void, error> copy_file::write(std::uint64_t offset,
-                                           std::span<const std::byte> bytes) const {
+tl::expected<void, error> replica_file::write(std::uint64_t offset,
+                                              std::span<const std::byte> bytes) const {
   if (const auto fault = BLIXARD_FAULT("disks.write"); fault.error != 0)
     return tl::unexpected(system_error("cannot write to the copy", fault.error));
   return write_at(data_.get(), offset, bytes, "cannot write to the copy");
 }
 
-tl::expected<void, error> copy_file::zeroes(std::uint64_t offset, std::uint64_t length) const {
+tl::expected<void, error> replica_file::zeroes(std::uint64_t offset, std::uint64_t length) const {
   const auto change = [&](int mode) {
     return ::fallocate(data_.get(), mode | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(offset),
                        static_cast<off_t>(length)) == 0;
@@ -103,7 +104,7 @@ tl::expected<void, error> copy_file::zeroes(std::uint64_t offset, std::uint64_t 
   return {};
 }
 
-tl::expected<void, error> copy_file::sync() const {
+tl::expected<void, error> replica_file::sync() const {
   if (const auto fault = BLIXARD_FAULT("disks.sync"); fault.error != 0)
     return tl::unexpected(system_error("cannot sync the copy", fault.error));
   if (::fdatasync(data_.get()) != 0) return tl::unexpected(system_error("cannot sync the copy"));

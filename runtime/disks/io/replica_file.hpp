@@ -22,27 +22,27 @@
 namespace blixard::disks {
 
 /// The folder of a disk under a node's data directory; `uuid` in text.
-[[nodiscard]] std::string folder_of(const std::string& data_dir, const std::string& uuid);
+[[nodiscard]] std::string directory_of(const std::string& data_dir, const std::string& uuid);
 
 /// The lock of the copy in that folder. Errors: conflict, where somebody writes to it.
-[[nodiscard]] tl::expected<unique_fd, error> lock_copy(const std::string& folder);
+[[nodiscard]] tl::expected<unique_fd, error> lock_copy(const std::string& directory);
 /// What vm.json says there; empty where there is none.
-[[nodiscard]] tl::expected<std::string, error> owner_in(const std::string& folder);
+[[nodiscard]] tl::expected<std::string, error> owner_in(const std::string& directory);
 
-class copy_file {
+class replica_file {
  public:
-  copy_file() = default;  // none
+  replica_file() = default;  // none
   /// Makes what is missing, and the file larger where it has less than `bytes`; durable on return.
   /// Nothing of it is in memory then that is not on the disk. `owner`: the text of vm.json. Errors:
   /// also those of lock_copy.
-  [[nodiscard]] static tl::expected<copy_file, error> open(const std::string& data_dir,
-                                                           const std::string& uuid,
-                                                           std::uint64_t bytes,
-                                                           std::string_view owner);
+  [[nodiscard]] static tl::expected<replica_file, error> open(const std::string& data_dir,
+                                                              const std::string& uuid,
+                                                              std::uint64_t bytes,
+                                                              std::string_view owner);
 
   [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
   [[nodiscard]] int fd() const noexcept { return data_.get(); }
-  [[nodiscard]] const std::string& folder() const noexcept { return folder_; }
+  [[nodiscard]] const std::string& directory() const noexcept { return directory_; }
 
   [[nodiscard]] tl::expected<void, error> write(std::uint64_t offset,
                                                 std::span<const std::byte> bytes) const;
@@ -53,7 +53,7 @@ class copy_file {
   [[nodiscard]] tl::expected<void, error> sync() const;
 
  private:
-  std::string folder_;
+  std::string directory_;
   unique_fd lock_;
   unique_fd data_;
   std::uint64_t bytes_ = 0;

@@ -25,7 +25,7 @@ tl::unexpected<error> refuse(const char* why) {
 }
 
 tl::expected<void, error> check_place(const message& m, std::uint64_t length,
-                                      const copy_file* file) {
+                                      const replica_file* file) {
   if (file == nullptr) return refuse("that disk was not opened");
   if (length > file->bytes() || m.offset > file->bytes() - length)
     return refuse("that is beyond the end of the disk");
@@ -34,16 +34,16 @@ tl::expected<void, error> check_place(const message& m, std::uint64_t length,
 
 }  // namespace
 
-keeper::keeper(keeper_owner& owner, std::string data_dir, const patience& p, node_id writer,
+keeper::keeper(keeper_owner& owner, std::string data_dir, const timeout& p, node_id writer,
                std::unique_ptr<net::byte_stream> stream)
     : owner_(owner),
       data_dir_(std::move(data_dir)),
-      patience_(p),
+      timeout_(p),
       writer_(writer),
       wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
       fresh_(std::move(stream)) {
   syncer_.emplace([this](sync_job& job) { do_sync(job); });
-  clerk_.emplace([this](clerk_job& job) { do_job(job); });
+  worker_.emplace([this](worker_job& job) { do_job(job); });
 }
 
 keeper::~keeper() {
@@ -79,7 +79,7 @@ void keeper::run() {
       ending_ = true;
     }
   syncer_.reset();
-  clerk_.reset();
+  worker_.reset();
   results_.clear();
   for (auto& disk : disks_) disk.reset();
   stream_.reset();
@@ -90,9 +90,9 @@ void keeper::run() {
 
 int keeper::wait_ms(clock::time_point now) const {
   auto until = clock::time_point::max();
-  if (syncing_ || clerk_jobs_ > 0) until = std::min(until, silent_since() + alive_every);
-  if (!any_open_ && clerk_jobs_ == 0) until = std::min(until, began_ + patience_.open_within);
-  if (stream_->is_half()) until = std::min(until, heard_ + patience_.whole_within);
+  if (syncing_ || worker_jobs_ > 0) until = std::min(until, silent_since() + alive_every);
+  if (!any_open_ && worker_jobs_ == 0) until = std::min(until, began_ + timeout_.open_within);
+  if (stream_->is_half()) until = std::min(until, heard_ + timeout_.whole_within);
   if (until == clock::time_point::max()) return -1;
   const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - now).count();
   return static_cast<int>(std::max<std::int64_t>(left, 0));
@@ -112,12 +112,12 @@ tl::expected<void, error> keeper::turn() {
   if ((fds[0].revents & ~POLLOUT) != 0)
     if (auto ok = read_and_serve(); !ok) return ok;
   const auto now = clock::now();
-  if (!any_open_ && now >= began_ + patience_.open_within && clerk_jobs_ == 0)
+  if (!any_open_ && now >= began_ + timeout_.open_within && worker_jobs_ == 0)
     return tl::unexpected(make_error(errc::timeout, "no disk was opened in time"));
-  if (stream_->is_half() && now >= heard_ + patience_.whole_within)
+  if (stream_->is_half() && now >= heard_ + timeout_.whole_within)
     return tl::unexpected(
         make_error(errc::timeout, "the rest of a message did not arrive in time"));
-  if ((syncing_ || clerk_jobs_ > 0) && now >= silent_since() + alive_every &&
+  if ((syncing_ || worker_jobs_ > 0) && now >= silent_since() + alive_every &&
       stream_->queued_bytes() == 0)
     stream_->send({.what = verb::alive});
   if (stream_->queued_bytes() > 0) spoke_ = now;
@@ -158,7 +158,7 @@ tl::expected<void, error> keeper::serve(const message_stream::received& m) {
     case verb::open:
     case verb::read:
     case verb::checksums:
-      return give_clerk(m);
+      return give_worker(m);
     case verb::alive:
       break;
   }
@@ -210,8 +210,8 @@ void keeper::synced(const sync_job& job, const message& outcome, const slice& wh
     if (lost_) {
       reply(w.what, tl::unexpected(*lost_));
     } else if (w.what.what == verb::stamp) {
-      ++clerk_jobs_;
-      if (!clerk_->post({w.what, {}, {}})) end_for_want_of_threads();
+      ++worker_jobs_;
+      if (!worker_->post({w.what, {}, {}})) end_for_want_of_threads();
     } else {
       reply(w.what, {});
     }
@@ -238,9 +238,9 @@ void keeper::end_for_want_of_threads() noexcept { ending_ = true; }
 
 // ---------------------------------------------------------------- what takes long
 
-tl::expected<void, error> keeper::give_clerk(const message_stream::received& m) {
-  if (clerk_jobs_ >= jobs_max) return refuse("too many requests at a time");
-  clerk_job job{m.head, {}, {}};
+tl::expected<void, error> keeper::give_worker(const message_stream::received& m) {
+  if (worker_jobs_ >= jobs_max) return refuse("too many requests at a time");
+  worker_job job{m.head, {}, {}};
   if (m.head.what == verb::open) {
     const std::string_view body{reinterpret_cast<const char*>(m.body.data()), m.body.size()};
     if (m.head.disk >= disks_max || disks_[m.head.disk] || body.size() < uuid_bytes)
@@ -248,12 +248,12 @@ tl::expected<void, error> keeper::give_clerk(const message_stream::received& m) 
     job.uuid = uuid_text(body.substr(0, uuid_bytes));
     job.text = body.substr(uuid_bytes);
   }
-  ++clerk_jobs_;
-  if (!clerk_->post(std::move(job))) end_for_want_of_threads();
+  ++worker_jobs_;
+  if (!worker_->post(std::move(job))) end_for_want_of_threads();
   return {};
 }
 
-void keeper::do_job(clerk_job& job) {
+void keeper::do_job(worker_job& job) {
   result r;
   r.reply = job.what;
   tl::expected<void, error> done;
@@ -270,19 +270,19 @@ void keeper::do_job(clerk_job& job) {
   tell(std::move(r));
 }
 
-tl::expected<void, error> keeper::open(const clerk_job& job, result& to) {
+tl::expected<void, error> keeper::open(const worker_job& job, result& to) {
   if (auto ok = owner_.claim(*this, job.uuid, job.what.offset); !ok) return ok;
   opened_by_ = job.what.offset;
-  auto file = copy_file::open(data_dir_, job.uuid, job.what.length, job.text);
+  auto file = replica_file::open(data_dir_, job.uuid, job.what.length, job.text);
   if (!file) return tl::unexpected(file.error());
-  const auto says = read_stamp(file->folder());
+  const auto says = read_stamp(file->directory());
   to.reply.offset = says.generation;
   to.reply.length = told_with(says);
-  to.opened = std::make_unique<copy_file>(std::move(*file));
+  to.opened = std::make_unique<replica_file>(std::move(*file));
   return {};
 }
 
-tl::expected<void, error> keeper::look_at(const clerk_job& job, result& to) {
+tl::expected<void, error> keeper::look_at(const worker_job& job, result& to) {
   const auto& m = job.what;
   const auto* file = m.disk < disks_max ? disks_[m.disk].get() : nullptr;
   if (auto ok = check_place(m, m.length, file); !ok) return ok;
@@ -305,13 +305,13 @@ tl::expected<void, error> keeper::look_at(const clerk_job& job, result& to) {
   return {};
 }
 
-tl::expected<void, error> keeper::put_stamps(const clerk_job& job) {
+tl::expected<void, error> keeper::put_stamps(const worker_job& job) {
   const auto mark = stamp_of(job.what.offset, job.what.length);
-  if (mark.is != copies::stamp::word::whole && mark.is != copies::stamp::word::mixture)
+  if (mark.is != replication::stamp::word::whole && mark.is != replication::stamp::word::mixture)
     return refuse("no such stamp");
   for (const auto& disk : disks_)
     if (disk)
-      if (auto ok = write_stamp(disk->folder(), mark, opened_by_); !ok) return ok;
+      if (auto ok = write_stamp(disk->directory(), mark, opened_by_); !ok) return ok;
   return {};
 }
 
@@ -335,7 +335,7 @@ void keeper::take_results() {
       synced(*r.synced, r.reply, r.body);
       continue;
     }
-    --clerk_jobs_;
+    --worker_jobs_;
     if (r.opened && !disks_[r.reply.disk]) {
       disks_[r.reply.disk] = std::move(r.opened);
       any_open_ = true;

@@ -55,12 +55,12 @@ class keeper {
   static constexpr std::size_t jobs_max = 64;  // for the clerk
   /// So much is never written without a sync: the next one that is asked for would take too long.
   static constexpr std::size_t unsynced_max_bytes = 64 * limits::MiB;
-  struct patience {
+  struct timeout {
     std::chrono::milliseconds open_within{5'000};    // a new connection, its first disk
     std::chrono::milliseconds whole_within{10'000};  // a message that has begun
   };
 
-  keeper(keeper_owner& owner, std::string data_dir, const patience& p, node_id writer,
+  keeper(keeper_owner& owner, std::string data_dir, const timeout& p, node_id writer,
          std::unique_ptr<net::byte_stream> stream);
   ~keeper();
   keeper(const keeper&) = delete;
@@ -76,7 +76,7 @@ class keeper {
  private:
   using clock = std::chrono::steady_clock;
 
-  struct clerk_job {
+  struct worker_job {
     message what;
     std::string text;  // open: what vm.json is to have
     std::string uuid;  // open
@@ -88,7 +88,7 @@ class keeper {
   struct result {
     message reply;
     slice body;
-    std::unique_ptr<copy_file> opened;
+    std::unique_ptr<replica_file> opened;
     std::optional<sync_job> synced;
   };
   struct waiting {  // for a sync
@@ -106,22 +106,22 @@ class keeper {
   void wait_for_sync(const message& m);
   void begin_sync();
   void synced(const sync_job& job, const message& outcome, const slice& why);
-  [[nodiscard]] tl::expected<void, error> give_clerk(const message_stream::received& m);
+  [[nodiscard]] tl::expected<void, error> give_worker(const message_stream::received& m);
   void take_results();
   void reply(message m, const tl::expected<void, error>& outcome);
   void tell(result r);
   void end_for_want_of_threads() noexcept;
 
   // In the threads of clerk and syncer.
-  void do_job(clerk_job& job);
-  [[nodiscard]] tl::expected<void, error> open(const clerk_job& job, result& to);
-  [[nodiscard]] tl::expected<void, error> look_at(const clerk_job& job, result& to);
-  [[nodiscard]] tl::expected<void, error> put_stamps(const clerk_job& job);
+  void do_job(worker_job& job);
+  [[nodiscard]] tl::expected<void, error> open(const worker_job& job, result& to);
+  [[nodiscard]] tl::expected<void, error> look_at(const worker_job& job, result& to);
+  [[nodiscard]] tl::expected<void, error> put_stamps(const worker_job& job);
   void do_sync(sync_job& job);
 
   keeper_owner& owner_;
   const std::string data_dir_;
-  const patience patience_;
+  const timeout timeout_;
   const node_id writer_;
   std::atomic<bool> ending_{false};
   unique_fd wake_;
@@ -135,10 +135,10 @@ class keeper {
   clock::time_point spoke_{};
 
   // Set once each, before anything else about that disk is given to another thread.
-  std::array<std::unique_ptr<copy_file>, disks_max> disks_;
+  std::array<std::unique_ptr<replica_file>, disks_max> disks_;
   bool any_open_ = false;
 
-  flush_rhythm rhythm_;
+  flush_predictor rhythm_;
   std::uint64_t written_ = 0;  // writes that the files have
   std::uint64_t durable_ = 0;  // of them
   std::uint32_t dirty_ = 0;    // disks written since the last sync began, a bit for each
@@ -146,14 +146,14 @@ class keeper {
   bool syncing_ = false;
   std::optional<error> lost_;  // a sync has failed
   std::vector<waiting> waiting_;
-  std::size_t clerk_jobs_ = 0;
+  std::size_t worker_jobs_ = 0;
 
   std::mutex mutex_;
   std::vector<result> results_;  // under mutex_
   std::vector<result> taken_;
 
   std::optional<worker<sync_job>> syncer_;
-  std::optional<worker<clerk_job>> clerk_;
+  std::optional<worker<worker_job>> worker_;
   std::uint64_t opened_by_ = 0;  // the generation of who writes; the clerk's
 };
 

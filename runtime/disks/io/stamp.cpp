@@ -14,23 +14,25 @@ namespace blixard::disks {
 namespace {
 
 using nlohmann::json;
-using word = copies::stamp::word;
+using word = replication::stamp::word;
 
 constexpr std::size_t text_max_bytes = 512;
 constexpr const char* name = "stamp";
 constexpr unsigned word_bits = 8;
 
-storage::file_identity identity_in(const std::string& folder) {
-  const unique_fd data{::open((folder + "/data").c_str(), O_RDONLY | O_CLOEXEC)};
+storage::file_identity identity_in(const std::string& directory) {
+  const unique_fd data{::open((directory + "/data").c_str(), O_RDONLY | O_CLOEXEC)};
   return data ? storage::identity_of(data.get()) : storage::file_identity{};
 }
 
-std::string disk_of(const std::string& folder) { return folder.substr(folder.rfind('/') + 1); }
+std::string disk_of(const std::string& directory) {
+  return directory.substr(directory.rfind('/') + 1);
+}
 
 }  // namespace
 
-copies::stamp read_stamp(const std::string& folder) {
-  const auto text = read_file(folder + "/" + name, text_max_bytes);
+replication::stamp read_stamp(const std::string& directory) {
+  const auto text = read_file(directory + "/" + name, text_max_bytes);
   if (!text) return {};
   const json j = json::parse(*text, nullptr, false);
   if (!j.is_object()) return {};
@@ -38,9 +40,9 @@ copies::stamp read_stamp(const std::string& folder) {
     const storage::file_identity written_for{j.at("born").get<std::uint64_t>(),
                                              j.at("number").get<std::uint64_t>(),
                                              j.at("volume").get<std::uint64_t>()};
-    if (j.at("disk") != disk_of(folder) || ::access((folder + "/data").c_str(), F_OK) != 0)
+    if (j.at("disk") != disk_of(directory) || ::access((directory + "/data").c_str(), F_OK) != 0)
       return {};
-    const bool is_original = !storage::differ(written_for, identity_in(folder));
+    const bool is_original = !storage::differ(written_for, identity_in(directory));
     return {j.at("generation").get<std::uint64_t>(),
             !j.at("whole").get<bool>() ? word::mixture
             : is_original              ? word::whole
@@ -51,8 +53,8 @@ copies::stamp read_stamp(const std::string& folder) {
   }
 }
 
-std::uint64_t last_written(const std::string& folder) {
-  const auto text = read_file(folder + "/" + name, text_max_bytes);
+std::uint64_t last_written(const std::string& directory) {
+  const auto text = read_file(directory + "/" + name, text_max_bytes);
   const json j = text ? json::parse(*text, nullptr, false) : json{};
   const auto number = [&j](const char* key) {
     const auto at = j.is_object() ? j.find(key) : j.end();
@@ -61,45 +63,42 @@ std::uint64_t last_written(const std::string& folder) {
   return std::max(number("generation"), number("writer"));
 }
 
-std::uint64_t told_with(const copies::stamp& s) noexcept {
-  return s.basis << word_bits | static_cast<std::uint64_t>(s.is);
+std::uint64_t told_with(const replication::stamp& s) noexcept {
+  return s.member_context << word_bits | static_cast<std::uint64_t>(s.is);
 }
 
-copies::stamp stamp_of(std::uint64_t generation, std::uint64_t told) noexcept {
+replication::stamp stamp_of(std::uint64_t generation, std::uint64_t told) noexcept {
   const auto what = told & ((1U << word_bits) - 1);
   for (const auto is : {word::whole, word::mixture, word::returned})
     if (what == static_cast<std::uint64_t>(is)) return {generation, is, told >> word_bits};
   return {};
 }
 
-copies::stamp common(const copies::stamp& a, const copies::stamp& b) noexcept {
+replication::stamp common(const replication::stamp& a, const replication::stamp& b) noexcept {
   if (a.is == word::none || b.is == word::none) return {};
   const auto worst = a.is == word::mixture || b.is == word::mixture ? word::mixture
                      : a.is == word::whole                          ? b.is
                                                                     : a.is;
-  return {std::min(a.generation, b.generation), worst, std::min(a.basis, b.basis)};
+  return {std::min(a.generation, b.generation), worst,
+          std::min(a.member_context, b.member_context)};
 }
 
-copies::stamp read_stamps(std::span<const std::string> folders) {
-  if (folders.empty()) return {};
-  auto all = read_stamp(folders.front());
-  for (const auto& folder : folders.subspan(1)) all = common(all, read_stamp(folder));
+replication::stamp read_stamps(std::span<const std::string> directories) {
+  if (directories.empty()) return {};
+  auto all = read_stamp(directories.front());
+  for (const auto& directory : directories.subspan(1)) all = common(all, read_stamp(directory));
   return all;
 }
 
-tl::expected<void, error> write_stamp(const std::string& folder, const copies::stamp& s,
+tl::expected<void, error> write_stamp(const std::string& directory, const replication::stamp& s,
                                       std::uint64_t writer) {
-  const auto file = identity_in(folder);
-  const json j{{"disk", disk_of(folder)},
-               {"generation", s.generation},
-               {"whole", s.is == word::whole},
-               {"born", file.born_ns},
-               {"number", file.number},
-               {"volume", file.volume},
-               {"basis", s.basis},
-               {"writer", writer}};
+  const auto file = identity_in(directory);
+  const json j{{"disk", disk_of(directory)},   {"generation", s.generation},
+               {"whole", s.is == word::whole}, {"born", file.born_ns},
+               {"number", file.number},        {"volume", file.volume},
+               {"basis", s.member_context},    {"writer", writer}};
   const auto text = j.dump() + "\n";
-  const auto path = folder + "/" + name;
+  const auto path = directory + "/" + name;
   auto replaced = write_file(path, text, true);
   if (replaced || replaced.error().code != errc::disk_full) return replaced;
   return overwrite_file(path, text, true);  // it has its block; a torn one proves nothing

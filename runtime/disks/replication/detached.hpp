@@ -6,7 +6,7 @@
 
 #include "runtime/disks/replication/relay.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 
 /// Why no copy is to be made of it; null: it may be. `at_least`: the stamp that the cluster knows
 /// of it; 0: nobody has ever said anything of it.
@@ -17,4 +17,4 @@ namespace blixard::copies {
   return at_least != 0 && is_older ? "the local disk is older than expected" : nullptr;
 }
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -8,7 +8,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/disks/replication/relay.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 
 static_assert(static_cast<int>(copy_state::out) == pb::Disk::COPY_OUT);
 static_assert(static_cast<int>(copy_state::rewritten) == pb::Disk::COPY_REWRITTEN);
@@ -97,7 +97,7 @@ pb::Why why_of(const move_failure& f) {
       break;
     case move_failure::cause::stalled:
       out.set_code(pb::Why::MOVE_STALLED);
-      out.add_n(move_patience_ms);
+      out.add_n(move_timeout_ms);
       break;
     case move_failure::cause::differs:
       out.set_code(pb::Why::MEMORY_DIFFERS);
@@ -110,4 +110,4 @@ pb::Why why_of(const move_failure& f) {
   return out;
 }
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -14,7 +14,7 @@ class Vm;
 class Why;
 }  // namespace blixard::pb
 
-namespace blixard::copies {
+namespace blixard::replication {
 
 /// Where nodes listen, host:port.
 using node_addresses = std::map<node_id, std::string>;
@@ -30,4 +30,4 @@ using node_addresses = std::map<node_id, std::string>;
   return w.what == change::progress || (w.what == change::verify && w.found.empty());
 }
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -4,15 +4,15 @@
 
 #include "runtime/base/faults/injected_replication_bugs.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 
 // ---------------------------------------------------------------- the source
 
-void move_source::decide(const whereabouts& vm, std::uint64_t now_ms) {
+void move_source::decide(const duplicate_check& vm, std::uint64_t now_ms) {
   if (vm.generation < vm_.generation) return;
   vm_ = vm;
   if (failure_ && failure_->generation < vm.generation) failure_.reset();
-  if (!vm.to && !planted(copies_bug::handed_to_old_copy)) fail(move_failure::cause::copy_out);
+  if (!vm.to && !injected(replication_bug::handed_to_old_copy)) fail(move_failure::cause::copy_out);
   settle(now_ms);
 }
 
@@ -39,9 +39,9 @@ void move_source::sent(std::uint64_t bytes, std::uint64_t of_bytes, std::uint64_
   sent_bytes_ = bytes;
   moved_ms_ = now_ms;
   if (of_bytes != 0 && bytes / sent_times_max >= of_bytes) hold();
-  if (planted(copies_bug::closed_while_it_may_run) && disks_ != disks_are::none)
+  if (injected(replication_bug::closed_while_it_may_run) && disks_ != disks_are::none)
     steps_.push_back(move_step::close_disks);
-  if (planted(copies_bug::handed_over_early)) completed(now_ms);
+  if (injected(replication_bug::handed_over_early)) completed(now_ms);
 }
 
 void move_source::completed(std::uint64_t now_ms) {
@@ -80,7 +80,7 @@ void move_source::tick(std::uint64_t now_ms) {
 /// Where it waits for the cluster, giving up would wait for the cluster, too.
 std::optional<std::uint64_t> move_source::wake_ms() const noexcept {
   const bool waits = at_ == stage::waits || at_ == stage::sends || at_ == stage::compares;
-  return waits && !is_off() ? std::optional{moved_ms_ + move_patience_ms} : std::nullopt;
+  return waits && !is_off() ? std::optional{moved_ms_ + move_timeout_ms} : std::nullopt;
 }
 
 std::optional<wish> move_source::wanted() const {
@@ -94,7 +94,7 @@ std::optional<wish> move_source::wanted() const {
 void move_source::settle(std::uint64_t now_ms) {
   if (at_ == stage::idle || at_ == stage::ended) return;
   if (vm_.node != self_ ||
-      (vm_.placed != try_.placed && !planted(copies_bug::source_of_another_stay))) {
+      (vm_.placed != try_.placed && !injected(replication_bug::source_of_another_stay))) {
     steps_.push_back(move_step::end);
     return enter(stage::ended, now_ms);
   }
@@ -114,13 +114,13 @@ void move_source::settle(std::uint64_t now_ms) {
     case stage::closes:
       if (disks_ == disks_are::open || disks_ == disks_are::busy) return;
       if (is_off()) return stay();
-      if (disks_ == disks_are::closed && !planted(copies_bug::source_keeps_locks))
+      if (disks_ == disks_are::closed && !injected(replication_bug::source_keeps_locks))
         steps_.push_back(move_step::release_locks);
       return enter(stage::hands_over, now_ms);
     case stage::hands_over:
       // That it has failed is not enough: its wish may be on its way.
       if (vm_.generation != try_.generation ||
-          (failure_ && planted(copies_bug::source_goes_on_early)))
+          (failure_ && injected(replication_bug::source_goes_on_early)))
         stay();
       return;
     case stage::idle:
@@ -141,7 +141,7 @@ void move_source::enter(stage next, std::uint64_t now_ms) noexcept {
 }
 
 void move_source::close(std::uint64_t now_ms) {
-  if (planted(copies_bug::handed_over_open)) return enter(stage::hands_over, now_ms);
+  if (injected(replication_bug::handed_over_open)) return enter(stage::hands_over, now_ms);
   if (disks_ != disks_are::none) steps_.push_back(move_step::close_disks);
   enter(stage::closes, now_ms);
   settle(now_ms);
@@ -162,7 +162,7 @@ void move_source::stay() {
 
 // ---------------------------------------------------------------- the target
 
-void move_target::decide(const whereabouts& vm, std::uint64_t now_ms) {
+void move_target::decide(const duplicate_check& vm, std::uint64_t now_ms) {
   if (vm.generation < vm_.generation) return;
   vm_ = vm;
   settle(now_ms);
@@ -186,16 +186,17 @@ void move_target::settle(std::uint64_t now_ms) {
   if (is_over_ || vm_.generation <= generation_) return;
   // The VM may have come by a cold move or a failover since: this memory is older than its disks.
   if (vm_.node != self_ ||
-      (vm_.came_with != generation_ && !planted(copies_bug::any_memory_goes_on))) {
+      (vm_.came_with != generation_ && !injected(replication_bug::any_memory_goes_on))) {
     is_over_ = true;
     return steps_.push_back(move_step::end);
   }
-  if (!loaded_ms_ && !planted(copies_bug::handed_over_early)) return;
+  if (!loaded_ms_ && !injected(replication_bug::handed_over_early)) return;
   if (has_disks_ && !std::exchange(opens_, true)) steps_.push_back(move_step::open_disks);
-  if (has_disks_ && disks_ != disks_are::open && !planted(copies_bug::goes_on_unopened)) return;
+  if (has_disks_ && disks_ != disks_are::open && !injected(replication_bug::goes_on_unopened))
+    return;
   is_over_ = true;
   still_ms_ = now_ms - loaded_ms_.value_or(now_ms);
   steps_.push_back(move_step::let_go);
 }
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -16,7 +16,7 @@
 #include "runtime/disks/replication/relay.hpp"
 #include "runtime/disks/replication/scan.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 
 /// Whether a file is at least as new as the cluster knows it to be. 0: there is nothing to prove.
 [[nodiscard]] inline bool proves(const stamp& told, const copy& known) noexcept {
@@ -116,4 +116,4 @@ struct peer {
   return static_cast<std::uint32_t>(100 - 100 * left / p.most_left);
 }
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <bit>
 
-namespace blixard::copies {
+namespace blixard::replication {
 
 range_set::range_set(std::uint64_t size) : size_(size) {
   for (auto bits = size; levels_.empty() || bits > 1;) {
@@ -88,4 +88,4 @@ stretch range_set::take_first(std::uint32_t max) noexcept {
   return taken;
 }
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

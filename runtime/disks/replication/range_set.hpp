@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <vector>
 
-namespace blixard::copies {
+namespace blixard::replication {
 
 /// Ranges that lie side by side.
 struct stretch {
@@ -58,4 +58,4 @@ class range_set {
   std::vector<std::vector<std::uint64_t>> levels_;  // [0]: a bit for each range; the last: one word
 };
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -7,7 +7,7 @@
 #include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/disks/replication/peer.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 /// A round may leave half of its own size behind, and these.
@@ -18,7 +18,7 @@ constexpr std::uint64_t always_remembered = 16;
 void backlog::lost() noexcept {
   missed.insert(todo);
   todo.clear();
-  if (!planted(copies_bug::unsynced_forgotten)) {
+  if (!injected(replication_bug::unsynced_forgotten)) {
     missed.insert(unsynced);
     missed.insert(syncing);
   }
@@ -55,7 +55,7 @@ void relay::write(std::uint32_t op, stretch ranges, std::uint64_t now_ms) {
     if (p == nullptr) continue;
     switch (p->is) {
       case standing::mode::in_step:
-        if (!planted(copies_bug::unanswered_forgotten)) p->ranges.unsynced.insert(ranges);
+        if (!injected(replication_bug::unanswered_forgotten)) p->ranges.unsynced.insert(ranges);
         if (settings_.lag_ms != 0) {
           forward_late(slot, op, now_ms);
           break;
@@ -126,7 +126,7 @@ void relay::forward_late(std::size_t slot, std::uint32_t op, clock_ms now_ms) {
 
 /// Some time is left, for what is under way to the guest.
 bool relay::may_lag(const peer& p, clock_ms now_ms) const noexcept {
-  if (planted(copies_bug::late_without_end)) return true;
+  if (injected(replication_bug::late_without_end)) return true;
   if (p.late_ranges >= late_ranges_max || p.late.size() >= late_ranges_max) return false;
   const auto told_ms = p.late.empty() ? 0 : p.late.front().told_ms;
   return told_ms == 0 || now_ms < told_ms + settings_.lag_ms * 3 / 4;
@@ -169,7 +169,8 @@ void relay::release_late(std::size_t slot, clock_ms now_ms) {
 /// QEMU is gone: whether the copies in step have all that it has written on their disks. Asks for
 /// what is missing.
 bool relay::has_drained(clock_ms now_ms) {
-  if ((settings_.lag_ms == 0 && !resting_) || planted(copies_bug::late_is_closed)) return true;
+  if ((settings_.lag_ms == 0 && !detached_) || injected(replication_bug::late_is_closed))
+    return true;
   bool drained = true;
   for (const auto& p : peers_) {
     if (!p || p->is != standing::mode::in_step) continue;
@@ -187,7 +188,7 @@ void relay::sync_began(std::size_t slot, std::uint32_t op) {
   auto& p = *peers_[slot];
   p.flush = op;
   std::swap(p.ranges.syncing, p.ranges.unsynced);
-  if (planted(copies_bug::sync_covers_all)) return;
+  if (injected(replication_bug::sync_covers_all)) return;
   for (const auto& o : ops_)
     if ((o.waits & bit(slot)) != 0) p.ranges.unsynced.insert(o.ranges);
 }
@@ -204,7 +205,7 @@ void relay::answered(node_id copy, std::uint32_t op, std::uint64_t now_ms) {
   auto& o = ops_[op];
   const auto its = bit(slot_of(*p));
   if ((o.waits & its) == 0) return;  // QEMU is gone
-  if (planted(copies_bug::unanswered_forgotten)) p->ranges.unsynced.insert(o.ranges);
+  if (injected(replication_bug::unanswered_forgotten)) p->ranges.unsynced.insert(o.ranges);
   o.waits &= static_cast<std::uint8_t>(~its);
   answer_if_done(op);
 }
@@ -219,7 +220,8 @@ void relay::release(std::size_t slot) {
   for (std::uint32_t op = 0; op < ops_.size(); ++op) {
     auto& o = ops_[op];
     if ((o.waits & bit(slot)) == 0) continue;
-    if (!planted(copies_bug::unanswered_forgotten)) peers_[slot]->ranges.missed.insert(o.ranges);
+    if (!injected(replication_bug::unanswered_forgotten))
+      peers_[slot]->ranges.missed.insert(o.ranges);
     o.waits &= static_cast<std::uint8_t>(~bit(slot));
     answer_if_done(op);
   }
@@ -229,7 +231,7 @@ void relay::release(std::size_t slot) {
 bool relay::may_remember(std::size_t slot, stretch s) const {
   const auto& p = *peers_[slot];
   if (p.node != brought_up_ || round_.size == 0 || guest_ != guest::runs || spared_) return true;
-  if (planted(copies_bug::never_slower)) return true;
+  if (injected(replication_bug::never_slower)) return true;
   const auto more = p.ranges.missed.lacks(s);
   return more == 0 || p.ranges.missed.count() + more <= round_.copied / 2 + always_remembered;
 }
@@ -251,18 +253,18 @@ void relay::release_slowed(bool all) {
 
 // --- the guest
 
-void relay::stood_still(std::uint64_t now_ms) {
+void relay::paused(std::uint64_t now_ms) {
   if (guest_ != guest::told_to_stop) return;
   guest_ = guest::still;
-  if (resting_) return ended(true, now_ms);
+  if (detached_) return ended(true, now_ms);
   settle(now_ms);
 }
 
 void relay::rest(std::uint64_t now_ms) {
-  if (resting_ || guest_ == guest::gone) return;
-  resting_ = true;
+  if (detached_ || guest_ == guest::gone) return;
+  detached_ = true;
   const bool stands = guest_ == guest::still || guest_ == guest::waits;
-  if (stands || planted(copies_bug::rests_while_it_runs)) return ended(true, now_ms);
+  if (stands || injected(replication_bug::rests_while_it_runs)) return ended(true, now_ms);
   settle(now_ms);
 }
 
@@ -276,10 +278,10 @@ void relay::spare_guest(bool spared, std::uint64_t now_ms) {
 
 /// Not while writes wait for the cluster: QEMU would wait for them.
 void relay::come_to_rest() {
-  if (!resting_ || guest_ != guest::runs || is_anybody_held()) return;
+  if (!detached_ || guest_ != guest::runs || is_anybody_held()) return;
   guest_ = guest::told_to_stop;
   release_slowed(true);
-  actions_.push_back({.what = action::kind::stand_still});
+  actions_.push_back({.what = action::kind::pause_guest});
 }
 
 void relay::ended(bool clean, std::uint64_t now_ms) {
@@ -288,13 +290,13 @@ void relay::ended(bool clean, std::uint64_t now_ms) {
            (p->ranges.unsynced.empty() && p->ranges.syncing.empty());
   };
   // Where there is time to ask for what is missing, has_drained() does.
-  const bool may_ask = settings_.lag_ms != 0 || resting_;
+  const bool may_ask = settings_.lag_ms != 0 || detached_;
   clean_end_ = (clean && (may_ask || std::ranges::all_of(peers_, owes_nothing))) ||
-               planted(copies_bug::killed_is_closed);
+               injected(replication_bug::killed_is_closed);
   guest_ = guest::gone;
   for (std::uint32_t op = 0; op < ops_.size(); ++op) {
     const bool waited = std::exchange(ops_[op].waits, std::uint8_t{0}) != 0;
-    if (waited && resting_) answer_if_done(op);  // QEMU is still there: as in flush()
+    if (waited && detached_) answer_if_done(op);  // QEMU is still there: as in flush()
   }
   for (const auto& p : peers_)
     if (p) p->delayed.clear();
@@ -334,4 +336,4 @@ bool relay::is_in_step(node_id copy) const noexcept {
   return p != nullptr && p->is == standing::mode::in_step && p->late.empty();
 }
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -23,7 +23,7 @@
 #include "runtime/disks/replication/decision.hpp"
 #include "runtime/disks/replication/range_set.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 
 inline constexpr std::uint32_t range_bytes = 64 * 1024;
 /// Other copies than the writer's: two, and one that is to replace one of them.
@@ -63,7 +63,7 @@ struct stamp {
   word is = word::none;
   // What its writer knew to be decided: twice that generation, and one more in the writer's own
   // file. Of all whole copies one with the highest has everything, whatever was never decided.
-  std::uint64_t basis = 0;
+  std::uint64_t member_context = 0;
   friend bool operator==(const stamp&, const stamp&) = default;
 };
 
@@ -81,7 +81,7 @@ struct action {
     copy_ranges,  // `ranges` from here to `copy`
     sync,         // what `copy` has, to its disk
     write_stamp,  // `mark` to `copy`, maybe the own one: sync its data, then write and sync it
-    stand_still,  // QMP stop: then stood_still(), or ended(). While a write waits, it waits, too
+    pause_guest,  // QMP stop: then paused(), or ended(). While a write waits, it waits, too
     go_on,        // QMP cont, unless somebody else has paused the guest
     begin,        // the guest may run for the first time
   };
@@ -152,8 +152,8 @@ class relay {
   void write(std::uint32_t op, stretch ranges, std::uint64_t now_ms);
   /// Also after a write that has to be durable when it is answered (FUA).
   void flush(std::uint32_t op, std::uint64_t now_ms);
-  /// After stand_still: nothing of QEMU's is under way, neither here nor to the local file.
-  void stood_still(std::uint64_t now_ms);
+  /// After pause_guest: nothing of QEMU's is under way, neither here nor to the local file.
+  void paused(std::uint64_t now_ms);
   /// QEMU is gone, and what it has sent was handed in. `clean`: it has synced and closed its disks
   /// itself (NBD_CMD_DISC on each); one that was killed may have written here what nobody else has.
   void ended(bool clean, std::uint64_t now_ms);
@@ -295,7 +295,7 @@ class relay {
   void start(job j, clock_ms now_ms);
   [[nodiscard]] bool is_anybody_held() const noexcept;
   void bring_up(clock_ms now_ms);
-  void ask_to_stand_still(peer& p, clock_ms now_ms);
+  void request_pause(peer& p, clock_ms now_ms);
   void come_to_rest();
   void compare(peer& p, clock_ms now_ms);
   void copy_from_here(peer& p, clock_ms now_ms);
@@ -304,14 +304,14 @@ class relay {
   void let_go_on();
 
   // relay_verify.cpp: comparing copies that are in step
-  void verify_anew();
+  void verify_again();
   [[nodiscard]] peer* one_to_verify() const noexcept;
   void verify(clock_ms now_ms);
   void verify_while_still(peer& p, clock_ms now_ms);
   void look(const peer& p, stretch ranges, clock_ms now_ms);
   void end_pass(peer& p, clock_ms now_ms);
   void drop_looks(peer& p);
-  [[nodiscard]] std::optional<wish> news_of_verify(clock_ms now_ms);
+  [[nodiscard]] std::optional<wish> updates_of_verify(clock_ms now_ms);
 
   // relay_proposals.cpp: what the cluster is to decide
   [[nodiscard]] std::optional<wish> next_wish(clock_ms now_ms);
@@ -331,7 +331,7 @@ class relay {
   bool decided_ = false;           // there was one
   bool begun_ = false;             // the cluster knows that this guest writes
   bool clean_end_ = false;
-  bool resting_ = false;  // rest() was called
+  bool detached_ = false;  // rest() was called
   bool spared_ = false;
   guest guest_ = guest::waits;
   clock_ms reach_until_ms_ = 0;  // at a start: copies in sync
@@ -355,4 +355,4 @@ class relay {
   std::optional<wish> wanted_;
 };
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

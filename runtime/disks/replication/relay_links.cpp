@@ -7,7 +7,7 @@
 #include "runtime/disks/replication/peer.hpp"
 #include "runtime/disks/replication/relay.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
@@ -45,7 +45,8 @@ const copy* relay::decided_of(node_id node) const noexcept {
 bool relay::may_count(const peer& p) const noexcept {
   const auto* const known = decided_of(p.node);
   if (known != nullptr && known->state == copy_state::in_sync) return true;
-  return p.in_sync_wished == decision_.generation && !planted(copies_bug::in_sync_wish_is_void);
+  return p.in_sync_wished == decision_.generation &&
+         !injected(replication_bug::in_sync_wish_is_void);
 }
 
 // --- decisions
@@ -55,8 +56,8 @@ bool relay::may_count(const peer& p) const noexcept {
 bool relay::is_to_be_noted(const decision& d) const noexcept {
   const auto own = std::ranges::find(d.copies, settings_.self, &copy::node);
   return d.open && d.opener == settings_.opener && own != d.copies.end() &&
-         own->state == copy_state::in_sync && own_.basis < basis_of(d.generation) + 1 &&
-         !planted(copies_bug::stamps_compete);
+         own->state == copy_state::in_sync && own_.member_context < basis_of(d.generation) + 1 &&
+         !injected(replication_bug::stamps_compete);
 }
 
 void relay::decide(const decision& d, std::uint64_t now_ms) {
@@ -81,9 +82,10 @@ void relay::apply(const decision& d, clock_ms now_ms) {
   decided_ = true;
   decision_ = d;
   update_peers();
-  if (d.verify != verifying_.id) verify_anew();
-  const bool ours = (d.open && (d.opener == settings_.opener || planted(copies_bug::any_opener))) ||
-                    planted(copies_bug::begins_undecided);
+  if (d.verify != verifying_.id) verify_again();
+  const bool ours =
+      (d.open && (d.opener == settings_.opener || injected(replication_bug::any_opener))) ||
+      injected(replication_bug::begins_undecided);
   const bool begins = ours && !begun_;
   begun_ = begun_ || ours;
   for (std::size_t slot = 0; slot < peers_max; ++slot)
@@ -110,7 +112,7 @@ void relay::update_peers() {
     const auto free = std::ranges::find_if(peers_, [](const auto& p) { return !p; });
     if (c.node == settings_.self || find(c.node) != nullptr || free == peers_.end()) continue;
     *free = std::make_unique<peer>(c, settings_.ranges);
-    (*free)->came_late = begun_ && !planted(copies_bug::compared_at_once);
+    (*free)->came_late = begun_ && !injected(replication_bug::compared_at_once);
   }
 }
 
@@ -152,18 +154,18 @@ void relay::connected(node_id copy, stamp told, std::uint64_t now_ms) {
   p->dialling = false;
   p->connected = true;
   p->owes = 0;
-  p->is_synced = planted(copies_bug::compared_in_cache);
+  p->is_synced = injected(replication_bug::compared_in_cache);
   p->differs = 0;
   // Files that prove nothing are all alike.
   const bool proves_something = told.is != stamp::word::none && told.is != stamp::word::returned;
   const bool ours = proves_something && p->word && (told == *p->word || told == p->told);
-  if (!ours && !planted(copies_bug::word_believed)) {
+  if (!ours && !injected(replication_bug::word_believed)) {
     p->ranges.unknown.insert_all();
     // It was in step, maybe, and has another file now.
-    const bool was_known = begun_ && p->word && !planted(copies_bug::compared_at_once);
+    const bool was_known = begun_ && p->word && !injected(replication_bug::compared_at_once);
     p->came_late = p->came_late || was_known;
   }
-  if (planted(copies_bug::compare_skipped)) p->ranges.unknown.clear();
+  if (injected(replication_bug::compare_skipped)) p->ranges.unknown.clear();
   p->word = told;
   p->told = told;
   p->most_left = p->ranges.left();
@@ -236,7 +238,8 @@ void relay::lose(std::size_t slot, std::string why, clock_ms now_ms) {
     p.is = standing::mode::held;
     p.out_ms = begun_ ? now_ms : reach_until_ms_;
   }
-  if (p.is == standing::mode::held && may_count(p) && !planted(copies_bug::lost_is_out)) return;
+  if (p.is == standing::mode::held && may_count(p) && !injected(replication_bug::lost_is_out))
+    return;
   p.is = standing::mode::behind;
   release(slot);
 }
@@ -250,13 +253,14 @@ void relay::heard(node_id copy, std::uint64_t now_ms) {
 /// From then on a guest that started from it would lack more than it may.
 std::uint64_t relay::late_until(const peer& p) const noexcept {
   const bool lacks = !p.late.empty() && p.late.front().told_ms != 0;
-  return lacks && !planted(copies_bug::late_without_end) ? p.late.front().told_ms + settings_.lag_ms
-                                                         : never;
+  return lacks && !injected(replication_bug::late_without_end)
+             ? p.late.front().told_ms + settings_.lag_ms
+             : never;
 }
 
 /// Empty: it does what it should.
 std::string relay::silence_of(const peer& p, clock_ms now_ms) const {
-  if (!p.connected || p.owes == 0 || planted(copies_bug::silence_ignored)) return {};
+  if (!p.connected || p.owes == 0 || injected(replication_bug::silence_ignored)) return {};
   if (now_ms >= p.heard_ms + silence_ms) return "it does not answer";
   const auto its = bit(slot_of(p));
   const auto is_stuck = [&](clock_ms since) { return now_ms >= since + stuck_ms; };
@@ -303,4 +307,4 @@ std::uint64_t relay::wake_ms() const noexcept {
   return wake;
 }
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

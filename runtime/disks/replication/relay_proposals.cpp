@@ -8,7 +8,7 @@
 #include "runtime/disks/replication/peer.hpp"
 #include "runtime/disks/replication/relay.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 /// Progress is an entry in the log: not for less.
@@ -32,7 +32,7 @@ void relay::settle(clock_ms now_ms) {
     p.in_sync_wished = decision_.generation;
     next->differed = p.differs;
   }
-  if (next && next->what == change::out && planted(copies_bug::wished_is_decided) && begun_) {
+  if (next && next->what == change::out && injected(replication_bug::wished_is_decided) && begun_) {
     find(next->copy)->is = standing::mode::behind;
     release(slot_of(*find(next->copy)));
   }
@@ -43,7 +43,7 @@ std::optional<wish> relay::next_wish(clock_ms now_ms) {
   const auto* const own = decided_of(settings_.self);
   if (own == nullptr || own->state != copy_state::in_sync) return {};
   // Closed disks may be another relay's by now: a stamp from here would contradict its own.
-  if (resting_ && is_finished()) return {};
+  if (detached_ && is_finished()) return {};
   if (!begun_) return wish_before_start(*own, now_ms);
   wish w{.generation = decision_.generation};
   const auto about = [&](const peer& p, change what) {
@@ -61,7 +61,7 @@ std::optional<wish> relay::next_wish(clock_ms now_ms) {
     return is_finished() || !has_drained(now_ms) ? std::nullopt : std::optional{w};
   }
   auto* const p = find(brought_up_);
-  if (p == nullptr) return news_of_verify(now_ms);
+  if (p == nullptr) return updates_of_verify(now_ms);
   const bool compared = p->ranges.unknown.empty() && jobs_of(p->node) == 0;
   if (compared && !p->ranges.missed.empty() && !is_mixture(*p)) return about(*p, change::rewrite);
   return progress_of(*p, now_ms);
@@ -74,7 +74,7 @@ std::optional<bool> relay::is_outdone() const {
   const auto age = [](const stamp& s) {
     const bool is_whole = s.is == stamp::word::whole;
     return is_whole || s.is == stamp::word::returned
-               ? std::tuple{s.basis, s.generation + 1, is_whole}
+               ? std::tuple{s.member_context, s.generation + 1, is_whole}
                : std::tuple{0UL, 0UL, false};
   };
   bool outdone = false;
@@ -92,7 +92,7 @@ std::optional<wish> relay::wish_before_start(const copy& own, clock_ms now_ms) {
   const wish gives_up{
       .what = change::out, .generation = decision_.generation, .copy = settings_.self};
   const bool unsure = decision_.open && decision_.opener == any_may_be_newest;
-  if (unsure && !planted(copies_bug::first_is_newest)) {
+  if (unsure && !injected(replication_bug::first_is_newest)) {
     const auto outdone = is_outdone();
     own_why_ = !outdone ? "the other copies may be newer and must be checked first" : "";
     if (!outdone) return {};
@@ -109,7 +109,8 @@ std::optional<wish> relay::wish_before_start(const copy& own, clock_ms now_ms) {
     return {};
   }
   // Where there is no other copy at all, there is nothing better.
-  if (!proves(own_, own) && decision_.copies.size() > 1 && !planted(copies_bug::old_file_starts)) {
+  if (!proves(own_, own) && decision_.copies.size() > 1 &&
+      !injected(replication_bug::old_file_starts)) {
     own_why_ = "its disk is older than expected: was it restored from a backup?";
     if (!unsure) return gives_up;
     // None is newer. Where it says nothing of itself, a person has to say that it counts.
@@ -145,7 +146,7 @@ std::optional<wish> relay::progress_of(peer& p, clock_ms now_ms) const {
 
 /// Its file says so, and the cluster knows it: ranges of it may be written over.
 bool relay::is_mixture(const peer& p) const noexcept {
-  if (planted(copies_bug::rewrite_undecided)) return true;
+  if (injected(replication_bug::rewrite_undecided)) return true;
   return decided_of(p.node)->state == copy_state::rewritten && p.word->is == stamp::word::mixture;
 }
 
@@ -155,11 +156,13 @@ bool relay::is_mixture(const peer& p) const noexcept {
 /// mixture as one. Asks for what is missing.
 bool relay::stamp_for(wish& w, clock_ms now_ms) {
   const bool gives_up = w.what == change::out && w.copy == settings_.self;
-  const bool is_news = w.what == change::progress || w.what == change::verify;
-  if (is_news || gives_up || planted(copies_bug::not_stamped)) return true;
-  stamp whole{.generation = w.generation + 1, .is = stamp::word::whole, .basis = own_.basis};
+  const bool is_update = w.what == change::progress || w.what == change::verify;
+  if (is_update || gives_up || injected(replication_bug::not_stamped)) return true;
+  stamp whole{.generation = w.generation + 1,
+              .is = stamp::word::whole,
+              .member_context = own_.member_context};
   bool all = is_stamped(settings_.self, own_, whole, now_ms);
-  whole.basis = basis_of(w.generation);
+  whole.member_context = basis_of(w.generation);
   w.stamped.push_back(settings_.self);
   for (const auto& p : peers_) {
     if (!p) continue;
@@ -184,4 +187,4 @@ bool relay::is_stamped(node_id copy, const stamp& says, const stamp& mark, clock
   return false;
 }
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

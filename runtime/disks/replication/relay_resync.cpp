@@ -14,7 +14,7 @@
 #include "runtime/disks/replication/peer.hpp"
 #include "runtime/disks/replication/relay.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 /// What is copied while the guest stands still: 1 MiB.
@@ -83,7 +83,7 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
     case action::kind::answer:
     case action::kind::dial:
     case action::kind::hang_up:
-    case action::kind::stand_still:
+    case action::kind::pause_guest:
     case action::kind::go_on:
     case action::kind::begin:
       break;
@@ -126,7 +126,7 @@ void relay::bring_up(clock_ms now_ms) {
   auto* const p = one_to_bring_up();
   if (p == nullptr) return verify(now_ms);
   auto& r = p->ranges;
-  if (p->came_late && guest_ != guest::still) return ask_to_stand_still(*p, now_ms);
+  if (p->came_late && guest_ != guest::still) return request_pause(*p, now_ms);
   p->came_late = false;
   if (!r.unknown.empty()) return compare(*p, now_ms);
   if (!r.todo.empty() && r.unsynced.count() < unsynced_max) return copy_from_here(*p, now_ms);
@@ -135,17 +135,17 @@ void relay::bring_up(clock_ms now_ms) {
   if (!r.unsynced.empty()) return start({.what = action::kind::sync, .copy = p->node}, now_ms);
   if (guest_ == guest::still) return next_round(*p, now_ms);
   if (!r.missed.empty() && !is_mixture(*p)) return;  // that is wished for
-  ask_to_stand_still(*p, now_ms);
+  request_pause(*p, now_ms);
 }
 
-void relay::ask_to_stand_still(peer& p, clock_ms now_ms) {
+void relay::request_pause(peer& p, clock_ms now_ms) {
   // Not while writes wait for the cluster: it would wait for them.
-  if (is_anybody_held() && !planted(copies_bug::standstill_while_held)) return;
+  if (is_anybody_held() && !injected(replication_bug::pause_while_held)) return;
   if (guest_ != guest::runs || spared_) return;
-  if (planted(copies_bug::no_standstill)) return next_round(p, now_ms);
+  if (injected(replication_bug::no_pause)) return next_round(p, now_ms);
   guest_ = guest::told_to_stop;
   release_slowed(true);
-  actions_.push_back({.what = action::kind::stand_still});
+  actions_.push_back({.what = action::kind::pause_guest});
 }
 
 void relay::compare(peer& p, clock_ms now_ms) {
@@ -174,7 +174,7 @@ void relay::next_round(peer& p, clock_ms now_ms) {
   if (p.ranges.missed.empty()) return join(p, now_ms);
   if (!is_mixture(p)) return let_go_on();
   const auto before = round_.size;
-  if (planted(copies_bug::remembered_too_late) && before != 0) p.ranges.missed.clear();
+  if (injected(replication_bug::remembered_too_late) && before != 0) p.ranges.missed.clear();
   std::swap(p.ranges.todo, p.ranges.missed);
   round_ = {.size = p.ranges.todo.count()};
   // A guest that has much under way when it is stopped leaves as much each time.
@@ -201,4 +201,4 @@ void relay::let_go_on() {
   actions_.push_back({.what = action::kind::go_on});
 }
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -16,7 +16,7 @@
 #include "runtime/disks/replication/peer.hpp"
 #include "runtime/disks/replication/relay.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 constexpr std::uint32_t passes_beside_guest = 2;
@@ -49,7 +49,7 @@ bool is_unverified(const peer& p) noexcept {
 }  // namespace
 
 /// What was found for another request says nothing about this one.
-void relay::verify_anew() {
+void relay::verify_again() {
   for (const auto& p : peers_)
     if (p) p->verified.reset();
   for (auto& one : looks_) one.counts = false;
@@ -75,7 +75,7 @@ void relay::verify(clock_ms now_ms) {
     return look(*p, s.todo.take_first(compare_ranges_max), now_ms);
   if (spared_ || is_anybody_held()) return;  // a standstill would wait for the cluster
   guest_ = guest::told_to_stop;
-  actions_.push_back({.what = action::kind::stand_still});
+  actions_.push_back({.what = action::kind::pause_guest});
 }
 
 void relay::verify_while_still(peer& p, clock_ms now_ms) {
@@ -94,7 +94,8 @@ void relay::verify_while_still(peer& p, clock_ms now_ms) {
     v.next_ms = now_ms + std::max(still_pause_ms, 10 * (now_ms - v.still_since_ms));
     return let_go_on();
   }
-  if (v.still_looked || (p.late_ranges != 0 && !planted(copies_bug::verified_while_late))) return;
+  if (v.still_looked || (p.late_ranges != 0 && !injected(replication_bug::verified_while_late)))
+    return;
   v.still_looked = true;
   for (auto left = still_ranges_max; left != 0 && !s.todo.empty();) {
     const auto ranges = s.todo.take_first(left);
@@ -122,7 +123,7 @@ void relay::looked(std::uint32_t number, const sight& seen, std::uint64_t now_ms
   auto& p = *find(one.copy);
   auto& s = *p.verified;
   const bool is_sure =
-      (one.is_sure && guest_ == guest::still) || planted(copies_bug::verified_while_it_runs);
+      (one.is_sure && guest_ == guest::still) || injected(replication_bug::verified_while_it_runs);
   if (seen.unreadable_here) s.unreadable_here += one.ranges.count;
   if (seen.unreadable_there) {
     s.found.unreadable += one.ranges.count;
@@ -158,7 +159,8 @@ void relay::end_pass(peer& p, clock_ms now_ms) {
   let_go_on();
   // Of a local file that cannot be read the copy could get nothing, and would stay a mixture.
   const bool repairs = decision_.repair_from == settings_.self && s.unreadable_here == 0;
-  if (s.bad.empty() || guest_ == guest::gone || !(repairs || planted(copies_bug::verify_repairs)))
+  if (s.bad.empty() || guest_ == guest::gone ||
+      !(repairs || injected(replication_bug::verify_repairs)))
     return;
   s.found.repaired = true;
   p.ranges.missed.insert(s.bad);
@@ -174,7 +176,7 @@ void relay::drop_looks(peer& p) {
 }
 
 /// How far it is; or, with all copies in step done, what was found.
-std::optional<wish> relay::news_of_verify(clock_ms now_ms) {
+std::optional<wish> relay::updates_of_verify(clock_ms now_ms) {
   auto& v = verifying_;
   if (v.id == 0) return {};
   wish w{.what = change::verify, .generation = decision_.generation, .verify = v.id};
@@ -202,4 +204,4 @@ std::optional<wish> relay::news_of_verify(clock_ms now_ms) {
               .verify = v.id};
 }
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -11,7 +11,7 @@
 #include "runtime/disks/replication/decision.hpp"
 #include "runtime/disks/replication/range_set.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 
 struct scan {
   scan(node_id copy, std::uint64_t ranges)
@@ -28,4 +28,4 @@ struct scan {
   bool done = false;
 };
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -11,7 +11,7 @@
 
 #include "runtime/base/faults/injected_replication_bugs.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 
 template <class Item>
 class send_order {
@@ -22,7 +22,7 @@ class send_order {
     if (waiting_.empty() || flushing_) return std::nullopt;
     auto [item, is_flush] = std::move(waiting_.front());
     waiting_.pop_front();
-    flushing_ = is_flush && !planted(copies_bug::late_out_of_order);
+    flushing_ = is_flush && !injected(replication_bug::late_out_of_order);
     return std::optional<Item>{std::move(item)};
   }
   /// The flush that was sent is done.
@@ -38,4 +38,4 @@ class send_order {
   bool flushing_ = false;
 };
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -132,10 +132,10 @@ int give(const std::string& group, char sign) {
 }
 
 /// Waits until nobody has the other end any more, then takes the controllers back.
-[[noreturn]] void watch(int life, const std::string& group) {
+[[noreturn]] void watch(int incarnation, const std::string& group) {
   ::setsid();
   ::prctl(PR_SET_NAME, "blixard-limits");
-  ::dup2(life, 0);
+  ::dup2(incarnation, 0);
   ::close_range(1, ~0U, 0);
   char none = 0;
   while (::read(0, &none, 1) < 0 && errno == EINTR) {
@@ -184,10 +184,10 @@ vm_controllers::vm_controllers(const std::string& root) {
   if (!is_our_own(group)) return;
   const auto own = group + leaf;
   if (::mkdir(own.c_str(), 0755) != 0 && errno != EEXIST) return;
-  std::array<int, 2> life{};
-  if (!move_all(group, own) || ::pipe2(life.data(), O_CLOEXEC) != 0) return;
-  const unique_fd watched{life[0]};
-  life_ = unique_fd{life[1]};
+  std::array<int, 2> incarnation{};
+  if (!move_all(group, own) || ::pipe2(incarnation.data(), O_CLOEXEC) != 0) return;
+  const unique_fd watched{incarnation[0]};
+  incarnation_ = unique_fd{incarnation[1]};
   const auto watcher = ::fork();
   if (watcher == 0) watch(watched.get(), group);
   if (watcher > 0 && give(group, '+') > 0) group_ = group;

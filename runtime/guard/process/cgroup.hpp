@@ -55,7 +55,7 @@ class vm_controllers {
 
  private:
   std::string group_;
-  unique_fd life_;  // closed with this process: then the watcher gives them back
+  unique_fd incarnation_;  // closed with this process: then the watcher gives them back
 };
 
 /// Writes a control file of a group. False when that is not possible.

@@ -94,7 +94,7 @@ void place_files(const child_files& files, int error_pipe) {
   if (::getppid() != r.guard) ::_exit(127);
   reset_signals(r.files.monitor >= 0);
   if (r.cgroup_procs >= 0 && ::write(r.cgroup_procs, "0", 1) != 1) fail_exec(r.error_pipe);
-  if (r.files.shield >= 0 && !ram_shield::raise(r.files.shield)) fail_exec(r.error_pipe);
+  if (r.files.shield >= 0 && !ram_protection::raise(r.files.shield)) fail_exec(r.error_pipe);
   const rlimit no_core{0, 0};
   ::setrlimit(RLIMIT_CORE, &no_core);
   if (::chdir(r.directory) != 0 || ::dup2(r.files.input, 0) < 0 || ::dup2(r.files.output, 1) < 0 ||

@@ -8,37 +8,37 @@
 
 namespace blixard::vm {
 
-disk_fitter::disk_fitter(const launch_plan& plan, guard_monitor& qemu,
-                         std::unique_ptr<guard_disks>& copies, guard_state& state)
+disk_hotplug::disk_hotplug(const launch_plan& plan, guard_monitor& qemu,
+                           std::unique_ptr<guard_disks>& copies, guard_state& state)
     : qemu_(qemu), copies_(copies), state_(state), plugs_(qemu, plan.disks, plan.ports) {
   state_.plugs = true;
   state_.disks = plan.disks;
   state_.ports = plan.ports;
 }
 
-bool disk_fitter::has(const std::string& disk) const {
+bool disk_hotplug::has(const std::string& disk) const {
   return std::ranges::find(plugs_.disks(), disk) != plugs_.disks().end();
 }
 
 /// One that the guest has not yet is plugged in later.
-tl::expected<guard_disks::disk, error> disk_fitter::prepare(const fitted_disks::disk& disk,
-                                                            bool copied, unique_fd lock) {
-  guard_disks::disk out{disk.folder, {}, std::move(lock), disk.unstamped};
+tl::expected<guard_disks::disk, error> disk_hotplug::prepare(const fitted_disks::disk& disk,
+                                                             bool copied, unique_fd lock) {
+  guard_disks::disk out{disk.directory, {}, std::move(lock), disk.unstamped};
   if (has(disk.id)) return out;
-  plugged_disk fresh{disk.id, disk.name, disk.folder + "/data", {}, {}};
+  plugged_disk fresh{disk.id, disk.name, disk.directory + "/data", {}, {}};
   if (copied) {
     auto pair = disks::make_nbd_pair();
     if (!pair) return tl::unexpected(pair.error());
     out.socket = std::move(pair->first);
     fresh.copies = std::move(pair->second);
-    const int held = out.lock ? out.lock.get() : copies_ ? copies_->lock_of(disk.folder) : -1;
+    const int held = out.lock ? out.lock.get() : copies_ ? copies_->lock_of(disk.directory) : -1;
     fresh.lock = duplicate(held);
   }
   coming_.push_back(std::move(fresh));
   return out;
 }
 
-tl::expected<void, error> disk_fitter::fit(std::string_view text, std::vector<unique_fd> locks) {
+tl::expected<void, error> disk_hotplug::fit(std::string_view text, std::vector<unique_fd> locks) {
   const auto wanted = decode_disks(text);
   if (!wanted) return tl::unexpected(wanted.error());
   const bool copied = wanted->copied.node != 0;
@@ -56,8 +56,8 @@ tl::expected<void, error> disk_fitter::fit(std::string_view text, std::vector<un
   return {};
 }
 
-tl::expected<void, error> disk_fitter::copy(const copied_disks& how,
-                                            std::vector<guard_disks::disk> all) {
+tl::expected<void, error> disk_hotplug::copy(const copied_disks& how,
+                                             std::vector<guard_disks::disk> all) {
   if (all.empty()) {  // the last one has gone
     copies_.reset();
     state_.halted = state_.closed = false;
@@ -76,11 +76,11 @@ tl::expected<void, error> disk_fitter::copy(const copied_disks& how,
   return {};
 }
 
-void disk_fitter::go_on() {
+void disk_hotplug::go_on() {
   for (auto& disk : std::exchange(coming_, {})) plugs_.plug(std::move(disk));
 }
 
-bool disk_fitter::tick(std::uint64_t now_ms) {
+bool disk_hotplug::tick(std::uint64_t now_ms) {
   plugs_.tick(now_ms);
   const bool same = state_.disks == plugs_.disks() && state_.ports == plugs_.ports() &&
                     state_.disks_reason == plugs_.why();

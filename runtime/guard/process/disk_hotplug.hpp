@@ -1,6 +1,6 @@
 // The guard's part in giving its guest other disks while it runs.
 //
-//   supervisor ─ disks, unplug ─► disk_fitter ─┬─► guard_disks: another relay, with all of them
+//   supervisor ─ disks, unplug ─► disk_hotplug ─┬─► guard_disks: another relay, with all of them
 //                                              └─► disk_plugs: what is new, once that is ready
 //
 // The supervisor sees to the order (runtime/vm/hooks/disks_hook.hpp).
@@ -23,11 +23,11 @@
 
 namespace blixard::vm {
 
-class disk_fitter {
+class disk_hotplug {
  public:
   /// All outlive this. `copies` is made with the first disk that has some, and goes with the last.
-  disk_fitter(const launch_plan& plan, guard_monitor& qemu, std::unique_ptr<guard_disks>& copies,
-              guard_state& state);
+  disk_hotplug(const launch_plan& plan, guard_monitor& qemu, std::unique_ptr<guard_disks>& copies,
+               guard_state& state);
 
   /// fitted_disks in text, with the locks that it speaks of.
   [[nodiscard]] tl::expected<void, error> fit(std::string_view text, std::vector<unique_fd> locks);

@@ -56,7 +56,7 @@ constexpr std::size_t last_lines = 100;  // of the console, in which a kernel sa
 
 /// A guest that comes from another node gets them when that has let go of its disks.
 unsigned inherited_locks(const launch_plan& plan) {
-  return plan.arrives_as != 0 ? 0 : static_cast<unsigned>(plan.copied.folders.size());
+  return plan.arrives_as != 0 ? 0 : static_cast<unsigned>(plan.copied.directories.size());
 }
 
 struct channel {
@@ -71,11 +71,11 @@ std::optional<channel> make_channel() {
 
 }  // namespace
 
-void complain(const std::string& text) { std::fprintf(stderr, "guard: %s\n", text.c_str()); }
+void report_error(const std::string& text) { std::fprintf(stderr, "guard: %s\n", text.c_str()); }
 
 int guard::run() {
   if (auto ready = prepare(); !ready) {
-    complain(ready.error().message);
+    report_error(ready.error().message);
     return EXIT_FAILURE;
   }
   if (start()) {
@@ -147,14 +147,14 @@ tl::expected<std::string, error> guard::prepare_place() {
     return tl::unexpected(system_error("cannot make a monitor"));
   state_.pauses = monitor_.has_value();
   if (monitor_) {
-    fitter_.emplace(plan_, *monitor_, disks_, state_);
+    hotplug_.emplace(plan_, *monitor_, disks_, state_);
     memory_.emplace(*monitor_, state_.memory, plan_.incoming);
     move_.emplace(plan_, *monitor_, *memory_, disks_, state_);
     keeper_.emplace(*monitor_, *memory_, state_, plan_.resumes, plan_.warm.state);
     state_.copies_memory = true;
     state_.halted = plan_.incoming;
   }
-  if (!plan_.copied.folders.empty()) {
+  if (!plan_.copied.directories.empty()) {
     auto disks = guard_disks::start(plan_.copied, std::move(disk_locks_));
     if (!disks) return tl::unexpected(disks.error());
     disks_ = std::move(*disks);
@@ -182,7 +182,7 @@ tl::expected<unique_fd, error> guard::start_tpm() {
 
 tl::expected<void, error> guard::open_ram(child_files& files) {
   if (plan_.warm.ram.empty()) return {};
-  return ram_shield::open(plan_.warm.ram).map([&](ram_shield shield) {
+  return ram_protection::open(plan_.warm.ram).map([&](ram_protection shield) {
     files.ram = shield.ram();
     files.shield = shield.socket();
     shield_ = std::move(shield);
@@ -284,7 +284,7 @@ void guard::turn() {
   if (fds[10].revents != 0) memory_taker_.reset();
   for (std::size_t i = fixed; i < fds.size(); ++i)
     if (fds[i].revents != 0) on_control(fds[i].fd);
-  if (fitter_ && !frozen_ && fitter_->tick(guest_ms())) publish(false);
+  if (hotplug_ && !frozen_ && hotplug_->tick(guest_ms())) publish(false);
   if (memory_ && !frozen_ && !child_ended_) on_memory();
   if (keeper_ && !frozen_ && !child_ended_) keep_memory();
   if (tpm_ && !frozen_ && !child_ended_ && !killed_by_) keep_tpm();
@@ -296,13 +296,13 @@ void guard::keep_tpm() {
                          !monitor_->holds(guard_monitor::cause::copies) &&
                          (!memory_->holds_guest() || memory_->is_sending());
   if (!tpm_->tick(guest_ms(), may_write)) return;
-  if (!state_.tpm_trouble.empty()) console_->note(state_.tpm_trouble);
+  if (!state_.tpm_problem.empty()) console_->note(state_.tpm_problem);
   publish(false);
 }
 
 void guard::on_monitor() {
   const auto events = monitor_->read();
-  fitter_->hear(events);
+  hotplug_->hear(events);
   memory_->hear(events);
   move_->hear(events, guest_ms());
   if (tpm_) tpm_->hear(events, guest_ms());
@@ -327,8 +327,8 @@ void guard::on_memory() {
     copies_memory_ = static_cast<bool>(memory_taker_);
     if (!copies_memory_) memory_->go_on();
   }
-  const bool has_news = memory_->tick(guest_ms());
-  if (!has_news && move_->is_idle()) return;
+  const bool has_updates = memory_->tick(guest_ms());
+  if (!has_updates && move_->is_idle()) return;
   if (!killed_by_ && !move_->work(guest_ms()))
     kill_vm(ended_by::command, "its memory is out of date");
   state_.halted = is_halted();
@@ -534,7 +534,7 @@ void guard::on_stop_timer() {
 }
 
 int guard::wait_ms() const {
-  const auto of_guest = fitter_ && !frozen_ ? fitter_->deadline() : std::nullopt;
+  const auto of_guest = hotplug_ && !frozen_ ? hotplug_->deadline() : std::nullopt;
   auto next = of_guest ? *of_guest + stood_ms_ : UINT64_MAX;
   if (memory_ && !frozen_ && !killed_by_)
     for (const auto due : {memory_->deadline(), move_->deadline(), keeper_->deadline(),
@@ -584,7 +584,7 @@ void guard::conclude() {
   if (state_.by == ended_by::itself && !monitor_) await_signal();
   ::waitpid(static_cast<pid_t>(state_.pid), nullptr, 0);
   if (!kill_all_children(orphan_deadline_ms))
-    complain("some processes of the VM could not be killed");
+    report_error("some processes of the VM could not be killed");
   drain(output_, *console_, 64 * limits::MiB);
   drain(error_out_, *errors_, limits::MiB);
   if (keeper_) keeper_->qemu_ended();
@@ -615,8 +615,8 @@ void guard::drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes) {
 }
 
 void guard::look_for_ready(std::string_view console) {
-  if (const auto trouble = plan_.uefi ? uefi_.hear(console) : boot_trouble::none;
-      std::exchange(state_.trouble, trouble) != trouble)
+  if (const auto problem = plan_.uefi ? uefi_.hear(console) : boot_problem::none;
+      std::exchange(state_.problem, problem) != problem)
     publish(false);
   if (state_.ready || plan_.ready_text.empty()) return;
   recent_ += console;
@@ -632,21 +632,21 @@ void guard::look_for_ready(std::string_view console) {
 int guard_main(int argc, char** argv) {
   const bool use_lease = !(argc == 2 && std::strcmp(argv[1], "--no-lease") == 0);
   if (argc < 1 || argc > 2 || (argc == 2 && use_lease)) {
-    complain("usage: blixard guard DIR [--no-lease]  (started by a node, not by hand)");
+    report_error("usage: blixard guard DIR [--no-lease]  (started by a node, not by hand)");
     return static_cast<int>(exit_code::usage);
   }
   if (::chdir(argv[0]) != 0) {
-    complain(system_error(argv[0]).message);
+    report_error(system_error(argv[0]).message);
     return EXIT_FAILURE;
   }
   const auto text = read_file(name_of::spec);
   if (!text) {
-    complain(text.error().message);
+    report_error(text.error().message);
     return EXIT_FAILURE;
   }
   auto plan = decode_plan(*text);
   if (!plan) {
-    complain(plan.error().message);
+    report_error(plan.error().message);
     return EXIT_FAILURE;
   }
   ::syscall(SYS_close_range, lock_fd + 1 + inherited_locks(*plan), ~0U, 0);

@@ -53,7 +53,7 @@ void guard::on_control(int fd) {
 
 void guard::decide(std::string_view json) {
   const auto decision = decode_decision(json);
-  if (!decision) return complain("decide: " + decision.error().message);
+  if (!decision) return report_error("decide: " + decision.error().message);
   if (disks_) disks_->decide(*decision);
   if (move_) move_->decide(decision->vm, guest_ms());
 }
@@ -68,7 +68,7 @@ void guard::on_disks() {
   if (goes_on) disks_->command(*monitor_);
   if (encode(state_) != before) publish(false);
   if (!goes_on) disks_->command(*monitor_);
-  if (disks_->lets_run()) fitter_->go_on();
+  if (disks_->lets_run()) hotplug_->go_on();
 }
 
 /// Nothing of the VM lives any more. That all copies have all of its disk is the cluster's to
@@ -112,11 +112,11 @@ void guard::obey(std::string_view command, std::vector<unique_fd>& files) {
   } else if (child_ended_) {
     return;  // its pid may be another process's by now
   } else if (command.starts_with(fit)) {
-    auto fitted = fitter_ ? fitter_->fit(command.substr(fit.size()), std::exchange(files, {}))
-                          : tl::unexpected(make_error(errc::unsupported, "there is no QEMU"));
-    if (!fitted) complain(fitted.error().message);
+    auto fitted = hotplug_ ? hotplug_->fit(command.substr(fit.size()), std::exchange(files, {}))
+                           : tl::unexpected(make_error(errc::unsupported, "there is no QEMU"));
+    if (!fitted) report_error(fitted.error().message);
   } else if (command.starts_with(unplug)) {
-    if (fitter_) fitter_->unplug(command.substr(unplug.size()), guest_ms());
+    if (hotplug_) hotplug_->unplug(command.substr(unplug.size()), guest_ms());
   } else if (command.starts_with(suspend)) {
     if (keeper_)
       keeper_->save(parse_unsigned(command.substr(suspend.size())).value_or(0), guest_ms());
@@ -139,17 +139,17 @@ void guard::obey(std::string_view command, std::vector<unique_fd>& files) {
     else
       pause_process(pause);
   } else if (!move_ || !move_->obey(command, files, guest_ms())) {
-    complain("unknown command");
+    report_error("unknown command");
   }
 }
 
 void guard::publish(bool durable) {
   const std::string& text = published_ = encode(state_) + "\n";
   if (auto written = write_file(name_of::state, text, durable); !written) {
-    complain(written.error().message);
+    report_error(written.error().message);
     // How the VM ended must not be lost with a full disk: it would be started again.
     if (auto instead = overwrite_file(name_of::state, text, false); !instead)
-      complain(instead.error().message);
+      report_error(instead.error().message);
   }
   for (const auto& [fd, unused] : controls_)
     ::send(fd, text.data(), text.size(), MSG_NOSIGNAL | MSG_DONTWAIT);

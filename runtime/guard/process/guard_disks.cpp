@@ -14,9 +14,9 @@ namespace blixard::vm {
 namespace {
 
 /// What a person should know of the disks here, and of copies that are not as good.
-std::string describe_news(const disks::relay_thread::news& news) {
-  std::string out = news.unreadable;
-  for (const auto& c : news.copies) {
+std::string describe_updates(const disks::relay_thread::updates& updates) {
+  std::string out = updates.unreadable;
+  for (const auto& c : updates.copies) {
     if (c.why.empty()) continue;
     out += (out.empty() ? "" : "; ") + std::string{"the copy of its disk on node "} +
            to_string(c.node) + ": " + c.why;
@@ -30,13 +30,13 @@ tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const copie
                                                                      std::vector<unique_fd> locks) {
   std::vector<disk> all;
   std::vector<unique_fd> remote;
-  locks.resize(plan.folders.size());
-  for (std::size_t i = 0; i < plan.folders.size(); ++i) {
+  locks.resize(plan.directories.size());
+  for (std::size_t i = 0; i < plan.directories.size(); ++i) {
     auto pair = disks::make_nbd_pair();
     if (!pair) return tl::unexpected(pair.error());
-    const auto& folder = plan.folders[i];
-    all.push_back({folder, std::move(pair->first), std::move(locks[i]),
-                   std::ranges::find(plan.unstamped, folder) != plan.unstamped.end()});
+    const auto& directory = plan.directories[i];
+    all.push_back({directory, std::move(pair->first), std::move(locks[i]),
+                   std::ranges::find(plan.unstamped, directory) != plan.unstamped.end()});
     remote.push_back(std::move(pair->second));
   }
   auto out = start(plan, std::move(all));
@@ -49,9 +49,9 @@ tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const copie
   auto out = std::make_unique<guard_disks>();
   disks::relay_thread::settings s;
   for (auto& d : disks) {
-    out->folders_.push_back(d.folder);
+    out->directories_.push_back(d.directory);
     out->locks_.push_back(std::move(d.lock));
-    s.disks.push_back({std::move(d.folder), std::move(d.socket), d.unstamped});
+    s.disks.push_back({std::move(d.directory), std::move(d.socket), d.unstamped});
   }
   s.closed = !out->has_locks();
   s.self = node_id{how.node};
@@ -65,29 +65,30 @@ tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const copie
   return out;
 }
 
-int guard_disks::lock_of(const std::string& folder) const noexcept {
-  const auto known = std::ranges::find(folders_, folder);
-  return known == folders_.end() ? -1
-                                 : locks_[static_cast<std::size_t>(known - folders_.begin())].get();
+int guard_disks::lock_of(const std::string& directory) const noexcept {
+  const auto known = std::ranges::find(directories_, directory);
+  return known == directories_.end()
+             ? -1
+             : locks_[static_cast<std::size_t>(known - directories_.begin())].get();
 }
 
 void guard_disks::reopen(std::vector<disk> disks) {
   std::vector<disks::relay_thread::disk> all;
-  std::vector<std::string> folders;
+  std::vector<std::string> directories;
   std::vector<unique_fd> locks;
   for (auto& d : disks) {
-    const auto known = std::ranges::find(folders_, d.folder);
-    if (known != folders_.end() && !d.lock)
-      d.lock = std::move(locks_[static_cast<std::size_t>(known - folders_.begin())]);
-    folders.push_back(d.folder);
+    const auto known = std::ranges::find(directories_, d.directory);
+    if (known != directories_.end() && !d.lock)
+      d.lock = std::move(locks_[static_cast<std::size_t>(known - directories_.begin())]);
+    directories.push_back(d.directory);
     locks.push_back(std::move(d.lock));
-    all.push_back({std::move(d.folder), std::move(d.socket), d.unstamped});
+    all.push_back({std::move(d.directory), std::move(d.socket), d.unstamped});
   }
   // QEMU inherited descriptors of its first locks: they hold until somebody lets go of them by
   // word.
   for (const auto& lock : locks_)
     if (lock) ::flock(lock.get(), LOCK_UN);
-  folders_ = std::move(folders);
+  directories_ = std::move(directories);
   locks_ = std::move(locks);
   relay_->reopen(std::move(all));
 }
@@ -97,31 +98,31 @@ void guard_disks::release_locks() {
 }
 
 void guard_disks::open_again(std::vector<unique_fd> locks) {
-  locks.resize(folders_.size());
+  locks.resize(directories_.size());
   std::vector<disk> all;
   all.reserve(locks.size());
   for (std::size_t i = 0; i < locks.size(); ++i)
-    all.push_back({folders_[i], {}, std::move(locks[i])});
+    all.push_back({directories_[i], {}, std::move(locks[i])});
   reopen(std::move(all));
   relay_->decide(decided_);
 }
 
 void guard_disks::hear(guard_state& state) {
-  const auto news = relay_->take_news();
-  should_ = news.should;
-  standstill_ = news.standstill;
-  finished_ = news.finished;
-  closed_ = news.closed;
+  const auto updates = relay_->take_updates();
+  should_ = updates.should;
+  pause_ = updates.pause_request;
+  finished_ = updates.finished;
+  closed_ = updates.closed;
   state.halted = should_ != guest::runs;
   state.closed = closed_;
-  state.wish = news.wish ? encode(*news.wish) : std::string{};
-  state.copies = describe_news(news);
-  for (const auto& note : news.notes) std::fprintf(stderr, "guard: %s\n", note.c_str());
+  state.wish = updates.wish ? encode(*updates.wish) : std::string{};
+  state.copies = describe_updates(updates);
+  for (const auto& note : updates.notes) std::fprintf(stderr, "guard: %s\n", note.c_str());
 }
 
 void guard_disks::command(guard_monitor& qemu) {
-  if (should_ == guest::stands_still && standstill_ != told_standstill_) {
-    told_standstill_ = standstill_;
+  if (should_ == guest::is_paused && pause_ != told_pause_) {
+    told_pause_ = pause_;
     qemu.hold(guard_monitor::cause::copies);
   } else if (should_ == guest::runs && told_ != guest::runs) {
     qemu.let_go(guard_monitor::cause::copies);
@@ -131,7 +132,7 @@ void guard_disks::command(guard_monitor& qemu) {
 }
 
 void guard_disks::look_at(guard_monitor& qemu) {
-  if (qemu.take_stood_still()) relay_->stood_still(told_standstill_);
+  if (qemu.take_pause()) relay_->paused(told_pause_);
 }
 
 }  // namespace blixard::vm

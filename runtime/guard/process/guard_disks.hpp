@@ -25,7 +25,7 @@ namespace blixard::vm {
 class guard_disks {
  public:
   struct disk {
-    std::string folder;
+    std::string directory;
     unique_fd socket;  // our end of the one that QEMU has for it
     unique_fd lock;    // of the folder
     bool unstamped = false;
@@ -43,7 +43,7 @@ class guard_disks {
 
   [[nodiscard]] const std::vector<unique_fd>& locks() const noexcept { return locks_; }
   /// -1: that is not one of its folders.
-  [[nodiscard]] int lock_of(const std::string& folder) const noexcept;
+  [[nodiscard]] int lock_of(const std::string& directory) const noexcept;
 
   /// The guest is to get other disks: it stands still until there are some. closed() says when.
   void close() { relay_->close(); }
@@ -62,9 +62,9 @@ class guard_disks {
   [[nodiscard]] bool lets_run() const noexcept { return should_ == guest::runs; }
 
   /// What the cluster has decided, as the supervisor says it.
-  void decide(copies::decision d) { relay_->decide(decided_ = std::move(d)); }
+  void decide(replication::decision d) { relay_->decide(decided_ = std::move(d)); }
   /// To be polled for reading.
-  [[nodiscard]] int fd() const noexcept { return relay_->news_fd(); }
+  [[nodiscard]] int fd() const noexcept { return relay_->updates_fd(); }
   /// Takes what the relay says into `state`. To be published before command().
   void hear(guard_state& state);
   /// Lets the guest stand still or go on, as it was heard.
@@ -80,14 +80,14 @@ class guard_disks {
  private:
   using guest = disks::relay_thread::guest;
 
-  std::vector<std::string> folders_;
+  std::vector<std::string> directories_;
   std::vector<unique_fd> locks_;  // of these
   std::unique_ptr<disks::relay_thread> relay_;
-  copies::decision decided_;  // last
+  replication::decision decided_;  // last
   guest should_ = guest::waits;
   guest told_ = guest::waits;  // what QEMU was told last
-  std::uint32_t standstill_ = 0;
-  std::uint32_t told_standstill_ = 0;
+  std::uint32_t pause_ = 0;
+  std::uint32_t told_pause_ = 0;
   bool finished_ = false;
   bool closed_ = false;
 };

@@ -30,7 +30,7 @@
 namespace blixard::vm {
 
 /// A line in guard.log.
-void complain(const std::string& text);
+void report_error(const std::string& text);
 
 /// One VM from its start to its recorded end.
 class guard {
@@ -113,12 +113,12 @@ class guard {
   std::optional<guard_monitor> monitor_;  // of QEMU
   std::vector<unique_fd> disk_locks_;     // until disks_ has them
   std::unique_ptr<guard_disks> disks_;    // null: none of them has copies elsewhere
-  std::optional<disk_fitter> fitter_;     // where there is a monitor
+  std::optional<disk_hotplug> hotplug_;   // where there is a monitor
   std::optional<memory_stream> memory_;   // the same
   std::optional<guard_move> move_;        // the same
-  std::optional<memory_keeper> keeper_;   // the same
+  std::optional<memory_saver> keeper_;    // the same
   std::optional<guard_tpm> tpm_;          // where the guest has one
-  std::optional<ram_shield> shield_;      // where its memory begins as a file
+  std::optional<ram_protection> shield_;  // where its memory begins as a file
   unique_fd memory_taker_;                // of a snapshot: the guest goes on when that hangs up
   bool copies_memory_ = false;            // to that one, until the guest goes on
   std::uint64_t stop_deadline_ms_ = 0;    // while state_.stopping; of now_ms(), as the next one

@@ -11,8 +11,8 @@
 namespace blixard::vm {
 namespace {
 
-using copies::disks_are;
-using copies::move_step;
+using replication::disks_are;
+using replication::move_step;
 
 /// Up to the next blank, which goes with it.
 std::string_view take_word(std::string_view& text) {
@@ -44,7 +44,7 @@ guard_move::guard_move(const launch_plan& plan, guard_monitor& qemu, memory_stre
       stops_first_(plan.accelerator != "kvm"),
       source_(node_id{plan.node}, stops_first_) {
   if (plan.arrives_as != 0)
-    target_.emplace(node_id{plan.node}, plan.arrives_as, !plan.copied.folders.empty());
+    target_.emplace(node_id{plan.node}, plan.arrives_as, !plan.copied.directories.empty());
   state_.moves = true;
   show();
 }
@@ -91,7 +91,7 @@ void guard_move::take_locks(std::vector<unique_fd> locks) {
   disks_->open_again(std::move(locks));
 }
 
-void guard_move::decide(const copies::whereabouts& vm, std::uint64_t now_ms) {
+void guard_move::decide(const replication::duplicate_check& vm, std::uint64_t now_ms) {
   refused_ = refused_ && vm.generation <= state_.move_try;
   source_.decide(vm, now_ms);
   if (target_) target_->decide(vm, now_ms);

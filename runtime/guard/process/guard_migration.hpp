@@ -29,7 +29,7 @@ class guard_move {
   /// False: that order is about something else. It takes the descriptors that are its own.
   [[nodiscard]] bool obey(std::string_view order, std::vector<unique_fd>& files,
                           std::uint64_t now_ms);
-  void decide(const copies::whereabouts& vm, std::uint64_t now_ms);
+  void decide(const replication::duplicate_check& vm, std::uint64_t now_ms);
   void hear(const std::vector<qmp_message>& events, std::uint64_t now_ms);
   /// The guest is to stay, if it still can.
   void give_up(std::string why, std::uint64_t now_ms) { source_.lost(std::move(why), now_ms); }
@@ -47,18 +47,18 @@ class guard_move {
   void take_locks(std::vector<unique_fd> locks);
   void look(std::uint64_t now_ms);
   void compare(std::uint64_t now_ms);
-  void carry_out(copies::move_step step, std::uint64_t now_ms);
+  void carry_out(replication::move_step step, std::uint64_t now_ms);
 
   guard_monitor& qemu_;
   memory_stream& memory_;
   const std::unique_ptr<guard_disks>& disks_;
   guard_state& state_;
   const bool stops_first_;
-  copies::move_source source_;
-  std::optional<copies::move_target> target_;  // until the guest has gone on here
-  unique_fd stream_;                           // until the memory is sent
-  bool sends_ = false;                         // until QEMU's last word
-  bool refused_ = false;                       // the last try
+  replication::move_source source_;
+  std::optional<replication::move_target> target_;  // until the guest has gone on here
+  unique_fd stream_;                                // until the memory is sent
+  bool sends_ = false;                              // until QEMU's last word
+  bool refused_ = false;                            // the last try
   bool compares_ = false;
   bool reopens_ = false;  // its disks, after a try
   bool ends_ = false;

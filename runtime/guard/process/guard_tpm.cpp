@@ -19,13 +19,13 @@
 namespace blixard::vm {
 namespace {
 
-constexpr const char* tpm_folder = "tpm";
+constexpr const char* tpm_directory = "tpm";
 constexpr const char* tpm_state_file = "tpm/tpm2-00.permall";
 constexpr const char* tpm_slot_file = "tpm/slot";  // what QEMU is to write
 
-void remove_tpm_folder() {
+void remove_tpm_directory() {
   std::error_code ignored;
-  std::filesystem::remove_all(tpm_folder, ignored);
+  std::filesystem::remove_all(tpm_directory, ignored);
 }
 
 /// QMP has no command that writes. This one is done, and durable (-f), before QEMU takes the next:
@@ -56,7 +56,7 @@ tl::expected<std::string, error> tpm_to_start_with(kept_tpm kept, const launch_p
           "this one (`vm set NAME --new-tpm`)"));
 }
 
-guard_tpm::~guard_tpm() { remove_tpm_folder(); }
+guard_tpm::~guard_tpm() { remove_tpm_directory(); }
 
 // ------------------------------------------------------------------ swtpm
 
@@ -69,12 +69,12 @@ tl::expected<std::string, error> guard_tpm::read_area() const {
 }
 
 tl::expected<void, error> guard_tpm::lay_out_state() {
-  remove_tpm_folder();
+  remove_tpm_directory();
   disk_ = unique_fd{::open(plan_.tpm.disk.c_str(), O_RDONLY | O_CLOEXEC)};
   // A QEMU that was killed may have left the newer slot in the host's cache alone.
   if (!disk_ || ::fdatasync(disk_.get()) != 0)
     return tl::unexpected(system_error("cannot read the state of its TPM in " + plan_.tpm.disk));
-  if (auto made = make_folder(tpm_folder); !made || plan_.incoming) return made;
+  if (auto made = make_directory(tpm_directory); !made || plan_.incoming) return made;
   const auto state = read_area().and_then(
       [this](const std::string& area) { return tpm_to_start_with(read_tpm(area), plan_); });
   if (!state) return tl::unexpected(state.error());
@@ -86,7 +86,7 @@ tl::expected<void, error> guard_tpm::lay_out_state() {
 tl::expected<unique_fd, error> guard_tpm::start(int lock, const vm_cgroup& group) {
   if (auto laid = lay_out_state(); !laid) return tl::unexpected(laid.error());
   changes_ = unique_fd{::inotify_init1(IN_CLOEXEC | IN_NONBLOCK)};
-  if (!changes_ || ::inotify_add_watch(changes_.get(), tpm_folder, IN_MOVED_TO) < 0)
+  if (!changes_ || ::inotify_add_watch(changes_.get(), tpm_directory, IN_MOVED_TO) < 0)
     return tl::unexpected(
         system_error("cannot watch the state of its TPM (see sysctl fs.inotify)"));
   std::array<int, 2> ends{};
@@ -103,7 +103,7 @@ tl::expected<unique_fd, error> guard_tpm::start(int lock, const vm_cgroup& group
   swtpm.argv = {plan_.tpm.program, "socket",
                 "--tpm2",          "--terminate",
                 "--ctrl",          "type=unixio,clientfd=" + std::to_string(guard_monitor_fd),
-                "--tpmstate",      std::string{"dir="} + tpm_folder + ",mode=0600"};
+                "--tpmstate",      std::string{"dir="} + tpm_directory + ",mode=0600"};
   swtpm.env = plan_.env;
   // In the place of a monitor: like QEMU it then outlasts the signals of a host that shuts down.
   const child_files files{.input = STDIN_FILENO,
@@ -210,13 +210,13 @@ bool guard_tpm::tick(std::uint64_t now_ms, bool may_write) {
     qemu_.ask("quit", {}, -1, [](const auto&) {});
   }
   // One failure is no news: a memory that has just gone takes the disks with it.
-  const auto trouble = !death_.empty() ? death_ + "; it has one again when it is restarted"
+  const auto problem = !death_.empty() ? death_ + "; it has one again when it is restarted"
                        : failures_ > 1 ? "the last change of its TPM is not kept: " + failure_
                                        : std::string{};
-  const bool is_news = state_.tpm_kept != is_kept_ || state_.tpm_trouble != trouble;
+  const bool is_update = state_.tpm_kept != is_kept_ || state_.tpm_problem != problem;
   state_.tpm_kept = is_kept_;
-  state_.tpm_trouble = trouble;
-  return is_news;
+  state_.tpm_problem = problem;
+  return is_update;
 }
 
 std::optional<std::uint64_t> guard_tpm::deadline() const {

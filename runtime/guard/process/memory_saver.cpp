@@ -52,21 +52,21 @@ std::vector<std::string> disk_files_in(const std::string& nodes) {
   return out;
 }
 
-memory_keeper::memory_keeper(guard_monitor& qemu, memory_stream& stream, guard_state& state,
-                             bool resumes, std::string warm)
+memory_saver::memory_saver(guard_monitor& qemu, memory_stream& stream, guard_state& state,
+                           bool resumes, std::string warm)
     : qemu_(qemu), stream_(stream), state_(state), kept_(state.kept), warm_(std::move(warm)) {
   if (!resumes && warm_.empty()) return;
   kept_.is = step::loading;
   stage_ = stage::waits;
 }
 
-void memory_keeper::set(step is, std::string why) {
+void memory_saver::set(step is, std::string why) {
   kept_.is = is;
   kept_.why = std::move(why);
   changed_ = true;
 }
 
-void memory_keeper::save(std::uint64_t order, std::uint64_t now_ms) {
+void memory_saver::save(std::uint64_t order, std::uint64_t now_ms) {
   if (kept_.is == step::loading || kept_.is == step::not_loaded) return;
   kept_.order = order;
   changed_ = true;
@@ -79,18 +79,18 @@ void memory_keeper::save(std::uint64_t order, std::uint64_t now_ms) {
   since_ms_ = now_ms_ = now_ms;
 }
 
-void memory_keeper::cancel() {
+void memory_saver::cancel() {
   if (!saves() || stage_ == stage::commits) return;
   cancelled_ = true;
   if (stage_ == stage::waits) fail({});
   if (stage_ == stage::streams) stream_.cancel("it was told to go on");
 }
 
-bool memory_keeper::may_be_ended() const noexcept {
+bool memory_saver::may_be_ended() const noexcept {
   return kept_.is == step::loading && stage_ != stage::commits;
 }
 
-void memory_keeper::fail(const std::string& why) {
+void memory_saver::fail(const std::string& why) {
   const bool has_sent = std::exchange(stage_, stage::idle) >= stage::streams;
   socket_.reset();
   if (!saves()) return set(step::not_loaded, why);
@@ -103,7 +103,7 @@ void memory_keeper::fail(const std::string& why) {
 
 // ------------------------------------------------------------------ before the stream
 
-void memory_keeper::ask_qemu() {
+void memory_saver::ask_qemu() {
   // The supervisor writes there what the machine has become since its start.
   const auto plan = read_file(name_of::spec).and_then(decode_plan);
   if (!plan) return fail(plan.error().message);
@@ -131,7 +131,7 @@ void memory_keeper::ask_qemu() {
                    });
 }
 
-void memory_keeper::begin_stream() {
+void memory_saver::begin_stream() {
   if (cancelled_) return fail({});
   if (saves() && stream_.holds_guest()) return fail("it is moving to another node");
   std::array<int, 2> ends{};
@@ -144,14 +144,14 @@ void memory_keeper::begin_stream() {
   saves() ? begin_saving(unique_fd{ends[1]}) : begin_loading(unique_fd{ends[1]});
 }
 
-void memory_keeper::begin_saving(unique_fd theirs) {
+void memory_saver::begin_saving(unique_fd theirs) {
   if (freeing_.valid()) freeing_.wait();  // the last try has had the same name
   writer_ = std::make_unique<memory_writer>(name_of::memory);
   job_ = std::async(std::launch::async, [this] { return writer_->take(socket_.get(), bytes_); });
   stream_.send(std::move(theirs), {.answers = false, .stops_first = true}, now_ms_);
 }
 
-void memory_keeper::begin_loading(unique_fd theirs) {
+void memory_saver::begin_loading(unique_fd theirs) {
   auto file = memory_file::open(warm_.empty() ? name_of::memory : warm_);
   if (!file) return fail(file.error().message);
   if (!warm_.empty()) file->header.disks.clear();  // its disks are new ones
@@ -163,11 +163,11 @@ void memory_keeper::begin_loading(unique_fd theirs) {
 
 // ------------------------------------------------------------------ the stream, and its end
 
-bool memory_keeper::job_has_ended() {
+bool memory_saver::job_has_ended() {
   return job_.valid() && job_.wait_for(std::chrono::seconds{0}) == std::future_status::ready;
 }
 
-void memory_keeper::follow_stream(bool disks_answer) {
+void memory_saver::follow_stream(bool disks_answer) {
   if (now_ms_ >= since_ms_ + tell_every_ms) {
     since_ms_ = now_ms_;
     kept_.bytes = bytes_.load(std::memory_order_relaxed);
@@ -186,7 +186,7 @@ void memory_keeper::follow_stream(bool disks_answer) {
   if (saves() || disks_answer) commit();
 }
 
-void memory_keeper::commit() {
+void memory_saver::commit() {
   stage_ = stage::commits;
   kept_.bytes = bytes_.load(std::memory_order_relaxed);
   socket_.reset();
@@ -208,7 +208,7 @@ void memory_keeper::commit() {
       saves() ? std::async(std::launch::async, name_it) : std::async(std::launch::async, remove_it);
 }
 
-void memory_keeper::committed(const outcome& done) {
+void memory_saver::committed(const outcome& done) {
   if (!done) return fail(done.error().message);
   stage_ = stage::idle;
   if (saves()) return set(step::saved);
@@ -218,7 +218,7 @@ void memory_keeper::committed(const outcome& done) {
       std::async(std::launch::async, [gone = std::move(file_->fd)]() mutable { gone.reset(); });
 }
 
-bool memory_keeper::tick(std::uint64_t now_ms, bool disks_answer) {
+bool memory_saver::tick(std::uint64_t now_ms, bool disks_answer) {
   now_ms_ = now_ms;
   // A host that shuts down has given that move up, but QEMU or the cluster has the last word.
   const bool is_moving = saves() && stream_.holds_guest();
@@ -235,11 +235,11 @@ bool memory_keeper::tick(std::uint64_t now_ms, bool disks_answer) {
   return std::exchange(changed_, false);
 }
 
-std::optional<std::uint64_t> memory_keeper::deadline() const {
+std::optional<std::uint64_t> memory_saver::deadline() const {
   return stage_ == stage::idle ? std::nullopt : std::optional{now_ms_ + look_every_ms};
 }
 
-void memory_keeper::qemu_ended() {
+void memory_saver::qemu_ended() {
   const auto was = std::exchange(stage_, stage::idle);
   if (was == stage::idle) return;
   ::shutdown(socket_.get(), SHUT_RDWR);

@@ -28,7 +28,7 @@ namespace blixard::vm {
 /// without its seed, which is made anew for each start. Pure.
 [[nodiscard]] std::vector<std::string> disk_files_in(const std::string& nodes);
 
-class memory_keeper {
+class memory_saver {
  public:
   static constexpr std::uint64_t look_every_ms = 5;
   static constexpr std::uint64_t tell_every_ms = 5000;
@@ -36,11 +36,11 @@ class memory_keeper {
 
   /// All outlive this; it writes state.kept. `resumes`: as in launch_plan. `warm`: as
   /// warm_plan::state; that file is loaded in the same way, and stays.
-  memory_keeper(guard_monitor& qemu, memory_stream& stream, guard_state& state, bool resumes,
-                std::string warm = {});
-  ~memory_keeper() { qemu_ended(); }
-  memory_keeper(const memory_keeper&) = delete;
-  memory_keeper& operator=(const memory_keeper&) = delete;
+  memory_saver(guard_monitor& qemu, memory_stream& stream, guard_state& state, bool resumes,
+               std::string warm = {});
+  ~memory_saver() { qemu_ended(); }
+  memory_saver(const memory_saver&) = delete;
+  memory_saver& operator=(const memory_saver&) = delete;
 
   /// `order`: as in kept_memory. Nothing happens while it loads.
   void save(std::uint64_t order, std::uint64_t now_ms);

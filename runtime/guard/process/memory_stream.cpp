@@ -27,14 +27,14 @@ std::string capabilities_for(bool answers, bool throttles) {
       .dump();
 }
 
-std::uint64_t figure(const json& object, const char* key) {
+std::uint64_t statistic(const json& object, const char* key) {
   const auto at = object.find(key);
   return at != object.end() && at->is_number_unsigned() ? at->get<std::uint64_t>() : 0;
 }
 
 }  // namespace
 
-std::uint32_t standstill_ms_after(std::uint32_t rounds) noexcept {
+std::uint32_t pause_ms_after(std::uint32_t rounds) noexcept {
   if (rounds < 5) return 50;
   return rounds < 15 ? 300 : 1000;
 }
@@ -53,10 +53,10 @@ void memory_stream::send(unique_fd to, way how, std::uint64_t now_ms) {
   stream_ = std::move(to);
   now_ms_ = moved_ms_ = now_ms;
   look_ms_ = now_ms + look_every_ms;
-  standstill_ms_ = standstill_ms_after(0);
+  pause_ms_ = pause_ms_after(0);
   how.stops_first ? qemu_.hold(guard_monitor::cause::memory) : qemu_.keep_for_memory();
   const json parameters{{"max-bandwidth", std::uint64_t{1} << 40U},  // QEMU's own limit is 1 Gbit/s
-                        {"downtime-limit", standstill_ms_},
+                        {"downtime-limit", pause_ms_},
                         {"cpu-throttle-initial", 30},
                         {"cpu-throttle-increment", 20}};
   run({{"migrate-set-capabilities", capabilities_for(how.answers, !how.stops_first)},
@@ -119,7 +119,7 @@ void memory_stream::is_whole() {
   qemu_.stands_for_memory();
   if (sends_)
     qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
-      if (answer && state_.is == step::whole) take_figures(*answer);
+      if (answer && state_.is == step::whole) take_stats(*answer);
     });
 }
 
@@ -142,19 +142,19 @@ void memory_stream::go_on() {
   qemu_.let_go(guard_monitor::cause::memory);
 }
 
-void memory_stream::take_figures(std::string_view text) {
+void memory_stream::take_stats(std::string_view text) {
   const auto all = json::parse(text, nullptr, false);
   const auto ram = all.find("ram");
   if (ram == all.end()) return;
-  if (figure(*ram, "transferred") != state_.sent_bytes) moved_ms_ = now_ms_;
-  state_.sent_bytes = figure(*ram, "transferred");
-  state_.left_bytes = figure(*ram, "remaining");
-  state_.total_bytes = figure(*ram, "total");
-  state_.rounds = static_cast<std::uint32_t>(figure(*ram, "dirty-sync-count"));
-  state_.throttle_percent = static_cast<std::uint32_t>(figure(all, "cpu-throttle-percentage"));
+  if (statistic(*ram, "transferred") != state_.sent_bytes) moved_ms_ = now_ms_;
+  state_.sent_bytes = statistic(*ram, "transferred");
+  state_.left_bytes = statistic(*ram, "remaining");
+  state_.total_bytes = statistic(*ram, "total");
+  state_.rounds = static_cast<std::uint32_t>(statistic(*ram, "dirty-sync-count"));
+  state_.throttle_percent = static_cast<std::uint32_t>(statistic(all, "cpu-throttle-percentage"));
   if (state_.is != step::flowing) return;
-  const auto allowed = standstill_ms_after(state_.rounds);
-  if (std::exchange(standstill_ms_, allowed) != allowed)
+  const auto allowed = pause_ms_after(state_.rounds);
+  if (std::exchange(pause_ms_, allowed) != allowed)
     qemu_.ask("migrate-set-parameters", json{{"downtime-limit", allowed}}.dump(), -1,
               [](const auto&) {});
 }
@@ -168,7 +168,7 @@ bool memory_stream::tick(std::uint64_t now_ms) {
     if (!std::exchange(is_asking_, true))
       qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
         is_asking_ = false;
-        if (answer && state_.is == step::flowing) take_figures(*answer);
+        if (answer && state_.is == step::flowing) take_stats(*answer);
       });
   }
   const bool same = told_ == state_ && told_holds_ == holds_;

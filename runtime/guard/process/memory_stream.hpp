@@ -23,7 +23,7 @@ namespace blixard::vm {
 
 /// For how long a guest that runs may stand still for the rest of its memory, after so many rounds:
 /// a busy one gets longer. Pure.
-[[nodiscard]] std::uint32_t standstill_ms_after(std::uint32_t rounds) noexcept;
+[[nodiscard]] std::uint32_t pause_ms_after(std::uint32_t rounds) noexcept;
 
 class memory_stream {
  public:
@@ -71,7 +71,7 @@ class memory_stream {
     bool with_stream = false;
   };
   void run(std::vector<command> rest);
-  void take_figures(std::string_view json);
+  void take_stats(std::string_view json);
   void is_whole();
   void fail(const std::string& reason);
 
@@ -87,7 +87,7 @@ class memory_stream {
   std::uint64_t now_ms_ = 0;
   std::uint64_t look_ms_ = 0;
   std::uint64_t moved_ms_ = 0;  // when something has left last
-  std::uint32_t standstill_ms_ = 0;
+  std::uint32_t pause_ms_ = 0;
   unique_fd dump_;
   memory_digest digest_;
 };

@@ -44,12 +44,12 @@ void guard_monitor::press_power_button() {
 void guard_monitor::hold(cause why) {
   held_.set(static_cast<std::size_t>(why));
   if (stands_) {
-    stood_still_ = stood_still_ || why == cause::copies;
+    paused_ = paused_ || why == cause::copies;
     return;
   }
   if (why != cause::copies) return say("stop");
   stopping_ = true;
-  stood_still_ = false;
+  paused_ = false;
   say("stop", ++last_stop_);
 }
 
@@ -84,7 +84,7 @@ void guard_monitor::hear(const qmp_message& m) {
   if (m.kind == qmp_kind::event && m.name == "SHUTDOWN") shutdown_ = json_text(m.text, "reason");
   if (m.kind == qmp_kind::result && m.id == last_stop_ && stopping_) {
     stopping_ = false;
-    stood_still_ = true;
+    paused_ = true;
   }
   if (m.id <= first_question) return;
   const auto asked = asked_.extract(m.id);

@@ -34,7 +34,7 @@ class guard_monitor {
   /// Why the guest stands still. It goes on when none of these is left.
   enum class cause : std::uint8_t { person, copies, lease, memory };
   static constexpr std::size_t causes = 4;
-  /// QEMU stops the guest, with nothing of it under way; of `copies` take_stood_still() says when.
+  /// QEMU stops the guest, with nothing of it under way; of `copies` take_pause() says when.
   void hold(cause why);
   void let_go(cause why);
   /// QEMU was started with its guest stopped, for the sake of its copies.
@@ -48,7 +48,7 @@ class guard_monitor {
     stands_ = true;
   }
   /// True once, when what hold(copies) asked for is so.
-  [[nodiscard]] bool take_stood_still() noexcept { return std::exchange(stood_still_, false); }
+  [[nodiscard]] bool take_pause() noexcept { return std::exchange(paused_, false); }
   /// Whether the guest stands still for that, or was told to.
   [[nodiscard]] bool holds(cause why) const noexcept {
     return held_.test(static_cast<std::size_t>(why));
@@ -83,7 +83,7 @@ class guard_monitor {
   std::string shutdown_;
   std::uint64_t last_stop_ = 1;  // id of the last command to stop
   bool stopping_ = false;        // it is not answered yet
-  bool stood_still_ = false;
+  bool paused_ = false;
   bool stands_ = false;  // stands_for_memory()
   std::bitset<causes> held_;
   std::uint64_t last_question_ = first_question;

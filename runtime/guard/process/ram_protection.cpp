@@ -21,8 +21,8 @@
 
 namespace blixard::vm {
 
-tl::expected<ram_shield, error> ram_shield::open(const std::string& path) {
-  ram_shield out;
+tl::expected<ram_protection, error> ram_protection::open(const std::string& path) {
+  ram_protection out;
   out.ram_ = unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!out.ram_ || ::fstat(out.ram_.get(), &out.file_) != 0)
     return tl::unexpected(system_error("cannot open the file of its memory"));
@@ -34,7 +34,7 @@ tl::expected<ram_shield, error> ram_shield::open(const std::string& path) {
   return out;
 }
 
-bool ram_shield::raise(int socket) noexcept {
+bool ram_protection::raise(int socket) noexcept {
   std::array<sock_filter, 4> rules{{{BPF_LD | BPF_W | BPF_ABS, 0, 0, offsetof(seccomp_data, nr)},
                                     {BPF_JMP | BPF_JEQ | BPF_K, 0, 1, SYS_fallocate},
                                     {BPF_RET | BPF_K, 0, 0, SECCOMP_RET_USER_NOTIF},
@@ -46,7 +46,7 @@ bool ram_shield::raise(int socket) noexcept {
   return questions >= 0 && send_with_files(socket, "\n", {&questions, 1});
 }
 
-void ram_shield::listen() {
+void ram_protection::listen() {
   std::array<char, 1> byte{};
   std::vector<unique_fd> files;
   if (receive_with_files(ours_.get(), byte, files) == 1 && files.size() == 1)
@@ -54,7 +54,7 @@ void ram_shield::listen() {
   for (auto* fd : {&ram_, &ours_, &theirs_}) fd->reset();
 }
 
-void ram_shield::answer(short events) {
+void ram_protection::answer(short events) {
   if ((events & POLLIN) == 0) return questions_.reset();  // QEMU has ended
   seccomp_notif asked{};
   if (::ioctl(questions_.get(), SECCOMP_IOCTL_NOTIF_RECV, &asked) != 0) return;  // interrupted

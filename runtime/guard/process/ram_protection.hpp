@@ -16,10 +16,10 @@
 
 namespace blixard::vm {
 
-class ram_shield {
+class ram_protection {
  public:
   /// Errors: as system_error.
-  [[nodiscard]] static tl::expected<ram_shield, error> open(const std::string& path);
+  [[nodiscard]] static tl::expected<ram_protection, error> open(const std::string& path);
 
   /// For child_files.
   [[nodiscard]] int ram() const noexcept { return ram_.get(); }

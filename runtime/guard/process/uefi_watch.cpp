@@ -6,11 +6,11 @@
 
 namespace blixard::vm {
 
-boot_trouble uefi_watch::hear(std::string_view printed) {
+boot_problem uefi_watch::hear(std::string_view printed) {
   constexpr std::size_t line_max_bytes = 1024;
   for (auto end = printed.find('\n');; end = printed.find('\n')) {
     line_ += printed.substr(0, end).substr(0, line_max_bytes - line_.size());
-    if (end == std::string_view::npos) return trouble_;
+    if (end == std::string_view::npos) return problem_;
     if (line_.find("BdsDxe: ") != std::string::npos || line_.find(">>Start ") != std::string::npos)
       take_line(clean_line(line_));
     line_.clear();
@@ -28,11 +28,11 @@ void uefi_watch::take_line(std::string_view line) {
                         line.starts_with(">>Start PXE") ||
                         (starts && line.find("\"EFI Internal Shell\"") != std::string_view::npos);
   if (is_refused && !is_built_in)
-    trouble_ = boot_trouble::loader_refused;
+    problem_ = boot_problem::loader_refused;
   else if (starts && !is_built_in)
-    trouble_ = boot_trouble::none;
-  else if (gives_up && trouble_ == boot_trouble::none)
-    trouble_ = boot_trouble::no_loader;
+    problem_ = boot_problem::none;
+  else if (gives_up && problem_ == boot_problem::none)
+    problem_ = boot_problem::no_loader;
 }
 
 }  // namespace blixard::vm

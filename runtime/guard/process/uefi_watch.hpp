@@ -16,13 +16,13 @@ namespace blixard::vm {
 class uefi_watch {
  public:
   /// Of the console, in pieces of any size. Returns how it is by now.
-  boot_trouble hear(std::string_view printed);
+  boot_problem hear(std::string_view printed);
 
  private:
   void take_line(std::string_view line);
 
   std::string line_;  // the beginning of one that has no end yet
-  boot_trouble trouble_ = boot_trouble::none;
+  boot_problem problem_ = boot_problem::none;
 };
 
 }  // namespace blixard::vm

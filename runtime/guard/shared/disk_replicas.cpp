@@ -7,9 +7,9 @@
 namespace blixard::vm {
 namespace {
 
-using copies::change;
-using copies::copy_state;
 using nlohmann::json;
+using replication::change;
+using replication::copy_state;
 
 constexpr std::array change_names{"progress", "open",  "close",  "out",      "rewrite",
                                   "in_sync",  "refit", "verify", "hand_over"};
@@ -33,7 +33,7 @@ auto decode(F&& read) -> tl::expected<decltype(read()), error> try {
 
 }  // namespace
 
-std::string encode(const copies::decision& d) {
+std::string encode(const replication::decision& d) {
   json copies = json::array();
   for (const auto& c : d.copies)
     copies.push_back({{"node", c.node.value()},
@@ -56,7 +56,7 @@ std::string encode(const copies::decision& d) {
       .dump();
 }
 
-std::string encode(const copies::wish& w) {
+std::string encode(const replication::wish& w) {
   json stamped = json::array();
   for (const auto node : w.stamped) stamped.push_back(node.value());
   json found = json::array();
@@ -83,10 +83,10 @@ std::string encode(const copies::wish& w) {
       .dump();
 }
 
-tl::expected<copies::decision, error> decode_decision(std::string_view text) {
+tl::expected<replication::decision, error> decode_decision(std::string_view text) {
   return decode([&] {
     const json j = json::parse(text);
-    copies::decision d;
+    replication::decision d;
     d.generation = j.at("generation").get<std::uint64_t>();
     d.open = j.at("open").get<bool>();
     d.opener = j.at("opener").get<std::uint64_t>();
@@ -109,10 +109,10 @@ tl::expected<copies::decision, error> decode_decision(std::string_view text) {
   });
 }
 
-tl::expected<copies::wish, error> decode_wish(std::string_view text) {
+tl::expected<replication::wish, error> decode_wish(std::string_view text) {
   return decode([&] {
     const json j = json::parse(text);
-    copies::wish w;
+    replication::wish w;
     w.what = enum_from_json<change>(change_names, j.at("what"));
     w.generation = j.at("generation").get<std::uint64_t>();
     w.copy = node_id{j.at("copy").get<std::uint64_t>()};

@@ -14,9 +14,9 @@
 namespace blixard::vm {
 
 // JSON objects of one line. Errors: errc::internal with what is wrong.
-[[nodiscard]] std::string encode(const copies::decision& d);
-[[nodiscard]] std::string encode(const copies::wish& w);
-[[nodiscard]] tl::expected<copies::decision, error> decode_decision(std::string_view text);
-[[nodiscard]] tl::expected<copies::wish, error> decode_wish(std::string_view text);
+[[nodiscard]] std::string encode(const replication::decision& d);
+[[nodiscard]] std::string encode(const replication::wish& w);
+[[nodiscard]] tl::expected<replication::decision, error> decode_decision(std::string_view text);
+[[nodiscard]] tl::expected<replication::wish, error> decode_wish(std::string_view text);
 
 }  // namespace blixard::vm

@@ -25,8 +25,8 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape::of_run, memory_bytes, restarts
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape, accelerator, machine, cpu, uuid, vcpus, vcpus_max,
                                    memory_bytes, memory_max_bytes, kernel, disk_image, own_disk,
                                    seed, screen, tpm, windows, copied, user_network, links,
-                                   loose_cards, forwards, more_processors, more_memory, disk_ports,
-                                   attached, cpu_features, run)
+                                   detached_cards, forwards, more_processors, more_memory,
+                                   disk_ports, attached, cpu_features, run)
 
 namespace {
 
@@ -163,7 +163,7 @@ void describe_machine(qmp_execute execute, const launch_plan& plan, const guard_
   const bool has_own = shape->own_disk && !state.disks.empty();
   shape->attached.assign(state.disks.begin() + (has_own ? 1 : 0), state.disks.end());
   shape->disk_ports = state.ports;
-  shape->copied = !plan.copied.folders.empty();
+  shape->copied = !plan.copied.directories.empty();
   shape->forwards = plan.forwards;
   shape->run = {plan.memory_bytes, plan.restarts, plan.set_index, plan.started_index};
   std::make_shared<describing>(std::move(execute), std::move(*shape), std::move(done))->begin();

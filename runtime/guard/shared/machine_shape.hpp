@@ -76,7 +76,7 @@ struct machine_shape {
   bool tpm = false;
   windows_machine windows;
   std::vector<qemu_link> links;
-  std::vector<std::string> loose_cards;
+  std::vector<std::string> detached_cards;
   std::vector<std::string> forwards;  // as in launch_plan
   std::vector<plugged_processor> more_processors;
   std::vector<plugged_memory> more_memory;

@@ -13,7 +13,7 @@ using nlohmann::json;
 
 constexpr std::array phase_names{"starting", "running", "paused", "exited"};
 constexpr std::array ended_names{"itself", "command", "lease", "start"};
-constexpr std::array trouble_names{"none", "loader_refused", "no_loader"};
+constexpr std::array problem_names{"none", "loader_refused", "no_loader"};
 constexpr std::array kept_names{"none",    "saving",  "saved",      "not_saved",
                                 "loading", "resumed", "not_loaded", "warm"};
 constexpr std::array memory_names{"none", "flowing", "whole", "failed"};
@@ -45,7 +45,7 @@ T whole(const json& j, const char* key, T otherwise) {
 }
 
 json json_of(const copied_disks& c) {
-  return {{"folders", c.folders},
+  return {{"folders", c.directories},
           {"unstamped", c.unstamped},
           {"node", c.node},
           {"cluster", c.cluster},
@@ -179,7 +179,7 @@ std::string encode(const fitted_disks& f) {
   for (const auto& d : f.disks)
     disks.push_back({{"id", d.id},
                      {"name", d.name},
-                     {"folder", d.folder},
+                     {"folder", d.directory},
                      {"lock", d.lock},
                      {"unstamped", d.unstamped}});
   return dump(json{{"disks", std::move(disks)}, {"copied", json_of(f.copied)}});
@@ -195,7 +195,7 @@ std::string encode(const guard_state& s) {
                    {"cgroup", s.cgroup},
                    {"limits", s.limits},
                    {"ready", s.ready},
-                   {"trouble", trouble_names.at(static_cast<std::size_t>(s.trouble))},
+                   {"trouble", problem_names.at(static_cast<std::size_t>(s.problem))},
                    {"stopping", s.stopping},
                    {"by", ended_names.at(static_cast<std::size_t>(s.by))},
                    {"exit_code", s.exit_code},
@@ -211,7 +211,7 @@ std::string encode(const guard_state& s) {
                    {"wish", s.wish},
                    {"copies", s.copies},
                    {"tpm_kept", s.tpm_kept},
-                   {"tpm_trouble", s.tpm_trouble},
+                   {"tpm_trouble", s.tpm_problem},
                    {"plugs", s.plugs},
                    {"closed", s.closed},
                    {"disks", s.disks},
@@ -297,8 +297,8 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.cgroup = j.value("cgroup", "");
   s.limits = j.value("limits", "");
   s.ready = j.value("ready", false);
-  s.trouble =
-      by_name<boot_trouble>(trouble_names, j.value("trouble", "")).value_or(boot_trouble::none);
+  s.problem =
+      by_name<boot_problem>(problem_names, j.value("trouble", "")).value_or(boot_problem::none);
   s.stopping = j.value("stopping", false);
   s.exit_code = whole(j, "exit_code", -1);
   s.signal = whole(j, "signal", 0);
@@ -313,7 +313,7 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.wish = j.value("wish", "");
   s.copies = j.value("copies", "");
   s.tpm_kept = j.value("tpm_kept", false);
-  s.tpm_trouble = j.value("tpm_trouble", "");
+  s.tpm_problem = j.value("tpm_trouble", "");
   s.plugs = j.value("plugs", false);
   s.closed = j.value("closed", false);
   s.disks = j.value("disks", std::vector<std::string>{});

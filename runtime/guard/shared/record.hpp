@@ -44,9 +44,9 @@ inline constexpr const char* memory = "memory";        // of a suspended guest (
 /// socket for each of them, on the descriptors after its monitor's; the guard has the locks of
 /// their folders, on those after the VM's.
 struct copied_disks {
-  std::vector<std::string> folders;    // DATA/disks/UUID; none: no disk is copied
-  std::vector<std::string> unstamped;  // those of them of which that is true (vm_replicas.hpp)
-  std::uint64_t node = 0;              // this one
+  std::vector<std::string> directories;  // DATA/disks/UUID; none: no disk is copied
+  std::vector<std::string> unstamped;    // those of them of which that is true (vm_replicas.hpp)
+  std::uint64_t node = 0;                // this one
   std::uint64_t cluster = 0;
   std::string owner;              // the text of vm.json
   std::uint32_t lag_seconds = 0;  // pb::VmSpec.copy_lag_seconds
@@ -179,7 +179,7 @@ struct memory_state {
 };
 
 /// Why UEFI starts no system, by what it prints (uefi_watch.hpp).
-enum class boot_trouble : std::uint8_t { none, loader_refused, no_loader };
+enum class boot_problem : std::uint8_t { none, loader_refused, no_loader };
 
 struct guard_state {
   guard_phase phase = guard_phase::starting;
@@ -191,7 +191,7 @@ struct guard_state {
   std::string cgroup;      // directory of its own cgroup, or empty
   std::string limits;      // which limits hold, for a person
   bool ready = false;      // launch_plan::ready_text has been on the console
-  boot_trouble trouble = boot_trouble::none;
+  boot_problem problem = boot_problem::none;
   /// The guard itself was told to end (SIGTERM: the host shuts down) and stops the VM in good
   /// order. Stays true when it has exited: then nobody has asked for the VM's end, and it has not
   /// failed.
@@ -216,10 +216,11 @@ struct guard_state {
   bool pauses = false;
   kept_memory kept;
   bool copies_memory = false;  // qemu: the guard knows the word `copy-memory`
-  std::string wish;  // copies::wish, to be carried to the cluster (disk_replicas.hpp); empty: none
+  std::string
+      wish;  // replication::wish, to be carried to the cluster (disk_replicas.hpp); empty: none
   std::string copies;       // for a person: what is wrong with them
   bool tpm_kept = false;    // the state of this run's TPM has reached its disk
-  std::string tpm_trouble;  // for a person: why its last change has not
+  std::string tpm_problem;  // for a person: why its last change has not
   // qemu: disks that come and go while it runs (qemu_disk_hotplug.hpp)
   bool plugs = false;              // the guard knows how
   bool closed = false;             // the guest stands still, to be given other disks
@@ -231,12 +232,12 @@ struct guard_state {
   memory_state memory;
   std::uint64_t move_try = 0;  // the VM's generation, of the last try to leave
   bool is_leaving = false;     // that try has not ended
-  /// Why it has failed: copies::move_failure::cause, and its words.
+  /// Why it has failed: replication::move_failure::cause, and its words.
   std::optional<std::uint32_t> move_failure;
   std::string move_said;
   bool wants_digest = false;  // of the memory on the other node
   std::optional<std::uint64_t>
-      still_ms;              // of a guest that has come and gone on: copies::move_target
+      still_ms;              // of a guest that has come and gone on: replication::move_target
   bool is_arriving = false;  // its guest has not gone on here yet
   bool wants_locks = false;  // of its disks, to go on here
 };
@@ -246,8 +247,8 @@ struct fitted_disks {
   struct disk {
     std::string id;
     std::string name;
-    std::string folder;  // DATA/disks/UUID
-    bool lock = false;   // that of the folder comes with it; else the guard has it, or needs none
+    std::string directory;  // DATA/disks/UUID
+    bool lock = false;  // that of the folder comes with it; else the guard has it, or needs none
     bool unstamped = false;  // as copied_disks has it
     friend bool operator==(const disk&, const disk&) = default;
   };

@@ -32,7 +32,7 @@ frame_ptr packing::pack(frame_ptr f, std::size_t min_bytes) {
   const auto& h = f->header();
   const bool urgent = h.cls == priority::critical || h.cls == priority::high;
   if (urgent || min_bytes == 0 || h.length < min_bytes) return f;
-  auto& p = patience_[static_cast<std::size_t>(h.cls)];
+  auto& p = timeout_[static_cast<std::size_t>(h.cls)];
   if (p.skip > 0) {
     --p.skip;
     return f;

@@ -48,7 +48,7 @@ class packing {
   [[nodiscard]] frame_ptr unpack(const frame& f, std::size_t max_bytes);
 
  private:
-  struct patience {
+  struct timeout {
     std::uint32_t skip = 0;      // bodies that are not tried now
     std::uint32_t failures = 0;  // in a row
   };
@@ -61,7 +61,7 @@ class packing {
 
   routing::buffer_pool& pool_;
   transport_counters& counters_;
-  std::array<patience, priority_count> patience_{};
+  std::array<timeout, priority_count> timeout_{};
   std::unique_ptr<ZSTD_CCtx_s, free_context> compressor_;
   std::unique_ptr<ZSTD_DCtx_s, free_context> decompressor_;
 };

@@ -16,7 +16,7 @@
 namespace blixard::routing {
 
 template <class Asker, class T>
-class asker_turns {
+class caller_queue {
  public:
   void add(const Asker& who, T request) {
     waiting_[who].push_back(std::move(request));

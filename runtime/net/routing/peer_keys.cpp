@@ -11,7 +11,7 @@ namespace blixard::routing {
 
 // ---------------------------------------------------------------- what is known
 
-void peer_keys::put(node_id id, note n, news& out) {
+void peer_keys::put(node_id id, note n, updates& out) {
   const auto [at, is_new] = notes_.try_emplace(id);
   auto& known = at->second;
   if (!is_new && n.as_of <= known.as_of) return;
@@ -21,8 +21,8 @@ void peer_keys::put(node_id id, note n, news& out) {
   known = std::move(n);
 }
 
-peer_keys::news peer_keys::hear_all(log_index index, notes all) {
-  news out;
+peer_keys::updates peer_keys::hear_all(log_index index, notes all) {
+  updates out;
   if (index <= whole_) return out;
   whole_ = index;
   for (auto& [id, n] : all) {
@@ -32,8 +32,8 @@ peer_keys::news peer_keys::hear_all(log_index index, notes all) {
   return out;
 }
 
-peer_keys::news peer_keys::hear(node_id about, note n) {
-  news out;
+peer_keys::updates peer_keys::hear(node_id about, note n) {
+  updates out;
   // A list that names members alone says nothing against a removal.
   if (n.as_of > whole_ || (n.removed && !notes_.contains(about))) put(about, std::move(n), out);
   return out;
@@ -44,7 +44,7 @@ void peer_keys::leader_is(node_id leader, std::uint64_t now_ns) noexcept {
     leaderless_since_ns_.reset();
   else if (!leaderless_since_ns_)
     leaderless_since_ns_ = now_ns;
-  is_out_of_patience_ = leaderless_since_ns_ && now_ns - *leaderless_since_ns_ >= patience_ns_;
+  is_out_of_timeout_ = leaderless_since_ns_ && now_ns - *leaderless_since_ns_ >= timeout_ns_;
 }
 
 const peer_keys::note* peer_keys::find(node_id id) const {
@@ -59,7 +59,7 @@ peer_standing peer_keys::standing_of(node_id id, std::string_view key) const {
 }
 
 bool peer_keys::follows(node_id removed, node_id leader) const noexcept {
-  return removed == leader || (is_out_of_patience_ && !has_keys_);
+  return removed == leader || (is_out_of_timeout_ && !has_keys_);
 }
 
 // ---------------------------------------------------------------- asking
@@ -106,7 +106,7 @@ std::optional<peer_keys> peer_keys::decode(const std::string& text, cluster_id o
     return std::nullopt;
   peer_keys out;
   out.whole_ = log_index{whole};
-  for (news ignored; count > 0; --count) {
+  for (updates ignored; count > 0; --count) {
     std::uint64_t id = 0;
     std::uint64_t as_of = 0;
     std::string is;

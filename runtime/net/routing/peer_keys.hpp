@@ -44,7 +44,7 @@ class peer_keys {
   static constexpr std::size_t doubts_max = 64;
   static constexpr std::size_t asked_at_once = 2;  // members
   static constexpr std::uint64_t round_ns = 500'000'000;
-  static constexpr std::uint64_t usual_patience_ns = 10'000'000'000;
+  static constexpr std::uint64_t usual_timeout_ns = 10'000'000'000;
 
   struct note {
     std::string key;  // pb::Node.key; empty: none is noted
@@ -54,7 +54,7 @@ class peer_keys {
   using notes = std::map<node_id, note>;
 
   /// What has become different.
-  struct news {
+  struct updates {
     bool any = false;
     std::vector<node_id> replaced;  // their former keys count no more
   };
@@ -63,19 +63,19 @@ class peer_keys {
     node_id about;
   };
 
-  /// `patience_ns`: see follows().
-  explicit peer_keys(std::uint64_t patience_ns = usual_patience_ns) : patience_ns_(patience_ns) {}
+  /// `timeout_ns`: see follows().
+  explicit peer_keys(std::uint64_t timeout_ns = usual_timeout_ns) : timeout_ns_(timeout_ns) {}
 
   /// These were all nodes at that index; their own `as_of` is not looked at.
-  news hear_all(log_index index, notes all);
+  updates hear_all(log_index index, notes all);
   /// The answer of a peer that is a member.
-  news hear(node_id about, note n);
+  updates hear(node_id about, note n);
   /// Each tick. 0: there is none.
   void leader_is(node_id leader, std::uint64_t now_ns) noexcept;
 
   [[nodiscard]] peer_standing standing_of(node_id id, std::string_view key) const;
   /// Whether Raft hears a removed peer all the same: while it leads, so that it can hand over. And
-  /// with the users' own certificates after `patience_ns` without a leader: the id may have joined
+  /// with the users' own certificates after `timeout_ns` without a leader: the id may have joined
   /// again, with nobody left to say so.
   [[nodiscard]] bool follows(node_id removed, node_id leader) const noexcept;
   /// Null: nothing is known.
@@ -96,7 +96,7 @@ class peer_keys {
   [[nodiscard]] static std::optional<peer_keys> decode(const std::string& text, cluster_id of);
 
  private:
-  void put(node_id id, note n, news& out);
+  void put(node_id id, note n, updates& out);
 
   notes notes_;
   log_index whole_;        // whoever has no note was no member at this index
@@ -104,9 +104,9 @@ class peer_keys {
   std::set<node_id> doubts_;
   std::uint64_t next_round_ns_ = 0;
   std::size_t asked_ = 0;
-  std::uint64_t patience_ns_;
+  std::uint64_t timeout_ns_;
   std::optional<std::uint64_t> leaderless_since_ns_;
-  bool is_out_of_patience_ = false;
+  bool is_out_of_timeout_ = false;
 };
 
 /// In the data directory.

@@ -22,7 +22,7 @@ auto in_file(const std::string& path) {
 
 }  // namespace
 
-tls_files tls_folder::files() const {
+tls_files tls_directory::files() const {
   return {.ca = path_ + "/ca.pem",
           .cert = path_ + "/node.pem",
           .key = path_ + "/node.key",
@@ -30,36 +30,36 @@ tls_files tls_folder::files() const {
           .clients_ca = {}};
 }
 
-std::string tls_folder::text_of(const char* name) const {
+std::string tls_directory::text_of(const char* name) const {
   return read_file(path_ + "/" + name, pem_file_max_bytes).value_or("");
 }
 
-tls_folder::done tls_folder::put(const char* name, std::string_view text) const {
+tls_directory::done tls_directory::put(const char* name, std::string_view text) const {
   return text_of(name) == text ? done{} : write_file(path_ + "/" + name, text, true);
 }
 
-tls_folder::done tls_folder::make() const {
-  return make_folder(path_).and_then(
+tls_directory::done tls_directory::make() const {
+  return make_directory(path_).and_then(
       [&] { return sync_path(std::filesystem::path(path_).parent_path().string()); });
 }
 
-tl::expected<authority, error> tls_folder::signer() const {
+tl::expected<authority, error> tls_directory::signer() const {
   const auto file = path_ + "/authority.pem";
   return read_file(file, pem_file_max_bytes).and_then([&](const std::string& text) {
     return authority::parse(text).map_error(in_file(file));
   });
 }
 
-tl::expected<std::string, error> tls_folder::public_key() const {
+tl::expected<std::string, error> tls_directory::public_key() const {
   const auto file = files().key;
   return read_file(file, pem_file_max_bytes).and_then([&](const std::string& text) {
     return public_half(text).map_error(in_file(file));
   });
 }
 
-std::string tls_folder::trusted() const { return text_of("ca.pem"); }
+std::string tls_directory::trusted() const { return text_of("ca.pem"); }
 
-tls_folder::done tls_folder::found(node_id self) const {
+tls_directory::done tls_directory::found(node_id self) const {
   if (auto made = make(); !made) return made;
   auto own = signer();
   if (!own || !public_key())
@@ -69,19 +69,19 @@ tls_folder::done tls_folder::found(node_id self) const {
   return adopt(*own, self).and_then([&] { return trust_newest(); });
 }
 
-bool tls_folder::is_due(node_id self) const {
+bool tls_directory::is_due(node_id self) const {
   const auto by = signer();
   const auto key = public_key();
   return by && key &&
          (trusted() != by->chain || !by->has_certified(text_of("node.pem"), self, *key));
 }
 
-tls_folder::done tls_folder::renew(node_id self) const {
+tls_directory::done tls_directory::renew(node_id self) const {
   if (!is_due(self)) return {};
   return signer().and_then([&](const authority& by) { return adopt(by, self); });
 }
 
-tls_folder::done tls_folder::adopt(const authority& newest, node_id self) const {
+tls_directory::done tls_directory::adopt(const authority& newest, node_id self) const {
   const auto key = public_key();
   if (!key) return tl::unexpected(key.error());
   if (auto kept = put("authority.pem", newest.key + newest.chain); !kept) return kept;
@@ -90,7 +90,7 @@ tls_folder::done tls_folder::adopt(const authority& newest, node_id self) const 
 }
 
 // The longer chain first: the certificate before stays good by it.
-tls_folder::done tls_folder::take(std::string_view certificate) const {
+tls_directory::done tls_directory::take(std::string_view certificate) const {
   const auto all = certificates_in(certificate);
   if (all.size() < 2)
     return tl::unexpected(make_error(errc::invalid_argument, "a certificate without an authority"));
@@ -99,7 +99,8 @@ tls_folder::done tls_folder::take(std::string_view certificate) const {
   return put("ca.pem", chain).and_then([&] { return put("node.pem", all.front() + chain); });
 }
 
-tls_folder::done tls_folder::enter(std::string_view key, const std::string& certificate) const {
+tls_directory::done tls_directory::enter(std::string_view key,
+                                         const std::string& certificate) const {
   ::unlink((path_ + "/authority.pem").c_str());
   drop_invitation();
   return make()
@@ -108,13 +109,13 @@ tls_folder::done tls_folder::enter(std::string_view key, const std::string& cert
       .and_then([&] { return trust_newest(); });
 }
 
-tls_folder::done tls_folder::trust_newest() const {
+tls_directory::done tls_directory::trust_newest() const {
   const auto all = certificates_in(trusted());
   return all.empty() ? done{} : put("newest-ca.pem", all.front());
 }
 
 // Kept, because a browser remembers the very certificate that somebody has accepted.
-tl::expected<std::string, error> tls_folder::host_certificate(
+tl::expected<std::string, error> tls_directory::host_certificate(
     const std::vector<std::string>& names) const {
   const auto by = signer();
   const auto key = public_key();
@@ -132,16 +133,16 @@ tl::expected<std::string, error> tls_folder::host_certificate(
   });
 }
 
-std::string tls_folder::invitation() const {
+std::string tls_directory::invitation() const {
   const auto secret = text_of("invitation");
   return secret.size() == word::part_bytes ? secret : std::string{};
 }
 
-tls_folder::done tls_folder::keep_invitation(std::string_view secret) const {
+tls_directory::done tls_directory::keep_invitation(std::string_view secret) const {
   return put("invitation", secret);
 }
 
-void tls_folder::drop_invitation() const {
+void tls_directory::drop_invitation() const {
   if (::unlink((path_ + "/invitation").c_str()) == 0) (void)sync_path(path_);
 }
 

@@ -25,11 +25,11 @@
 
 namespace blixard::net {
 
-class tls_folder {
+class tls_directory {
  public:
   using done = tl::expected<void, error>;
 
-  explicit tls_folder(const std::string& data_dir) : path_(data_dir + "/tls") {}
+  explicit tls_directory(const std::string& data_dir) : path_(data_dir + "/tls") {}
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   /// For tls_credentials.

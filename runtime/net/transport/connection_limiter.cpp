@@ -29,19 +29,19 @@ std::size_t strangers_max(const transport_config& config, std::size_t most) {
 
 }  // namespace
 
-doorkeeper::doorkeeper(connection_shared& shared, const transport_config& config,
-                       transport_handler& handler, const dialler& peers)
+connection_limiter::connection_limiter(connection_shared& shared, const transport_config& config,
+                                       transport_handler& handler, const dialler& peers)
     : shared_(shared), config_(config), handler_(handler), members_(peers) {}
 
 // A peer says hello as soon as it is connected: of those that have not, the one that has had the
 // most time for it goes.
-void doorkeeper::came(session& s) {
+void connection_limiter::came(session& s) {
   if (greeting_.size() >= strangers_max(config_, greeting_max))
     greeting_.front()->close(close_reason::crowded_out);
   count_as(s, standing::greeting);
 }
 
-bool doorkeeper::let_in(session& s) {
+bool connection_limiter::let_in(session& s) {
   if (s.info().role == peer_role::peer) {
     if (!has_room_for_peer(s)) return false;
     count_as(s, standing::peer);
@@ -52,7 +52,7 @@ bool doorkeeper::let_in(session& s) {
   return true;
 }
 
-bool doorkeeper::has_room_for_peer(const session& s) {
+bool connection_limiter::has_room_for_peer(const session& s) {
   const auto& asks = s.info();
   const bool member = members_.is_member(asks.node);
   std::size_t same = 0;
@@ -68,15 +68,15 @@ bool doorkeeper::has_room_for_peer(const session& s) {
   return true;
 }
 
-bool doorkeeper::may_wait_until_told(session& s) {
+bool connection_limiter::may_wait_until_told(session& s) {
   if (refused_ >= strangers_max(config_, refusals_at_once)) return false;
   count_as(s, standing::refused);
   return true;
 }
 
-void doorkeeper::left(session& s) { count_as(s, standing::uncounted); }
+void connection_limiter::left(session& s) { count_as(s, standing::uncounted); }
 
-void doorkeeper::count_as(session& s, standing next) {
+void connection_limiter::count_as(session& s, standing next) {
   const auto before = s.counts_as();
   if (before == standing::greeting) std::erase(greeting_, &s);
   if (before == standing::peer) std::erase(peers_, &s);
@@ -89,7 +89,7 @@ void doorkeeper::count_as(session& s, standing next) {
   s.set_standing(next);
 }
 
-void doorkeeper::refused(const session& s, const error& why) {
+void connection_limiter::refused(const session& s, const error& why) {
   const auto now = shared_.io.now_ns();
   if (now - period_begin_ns_ >= telling_period_ns) {
     period_begin_ns_ = now;
@@ -105,7 +105,7 @@ void doorkeeper::refused(const session& s, const error& why) {
 
 // Beyond half of the bound for all queues, a client may have no more than its share of the other
 // half: then all of them together stay within the bound.
-bool doorkeeper::has_too_much(const session& s) const {
+bool connection_limiter::has_too_much(const session& s) const {
   if (s.info().role != peer_role::client) return false;
   const auto half = config_.send_total_max_bytes / 2;
   std::size_t all = 0;
@@ -116,7 +116,7 @@ bool doorkeeper::has_too_much(const session& s) const {
 }
 
 // Who reads all that it gets is served, whatever others leave lying: has_too_much bounds the sum.
-bool doorkeeper::takes_answers(const session& s) const {
+bool connection_limiter::takes_answers(const session& s) const {
   if (!s.open()) return false;
   const auto own = s.conn().queued_bytes(priority::normal);
   if (own == 0) return true;

@@ -20,11 +20,11 @@
 
 namespace blixard::net {
 
-class doorkeeper {
+class connection_limiter {
  public:
   /// `peers` says who is a member.
-  doorkeeper(connection_shared& shared, const transport_config& config, transport_handler& handler,
-             const dialler& peers);
+  connection_limiter(connection_shared& shared, const transport_config& config,
+                     transport_handler& handler, const dialler& peers);
 
   /// Was accepted, and has not said hello.
   void came(session& s);

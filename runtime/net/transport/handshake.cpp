@@ -16,7 +16,7 @@ static_assert(static_cast<int>(channel::memory) == pb::Hello::MEMORY);
 static_assert(static_cast<int>(channel::bulk) == pb::Hello::BULK);
 
 std::optional<error> judge_cluster(const hello& theirs, const local_identity& us) {
-  if (may_be_one(theirs.cluster, us.cluster) || planted(founding_bug::strangers_let_in))
+  if (may_be_one(theirs.cluster, us.cluster) || injected(recovery_bug::strangers_let_in))
     return std::nullopt;
   auto why = "cluster " + hex_digits(us.cluster.value()) + " does not talk to members of cluster " +
              hex_digits(theirs.cluster.value());

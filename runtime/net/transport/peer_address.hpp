@@ -29,7 +29,7 @@ class peer_address {
   }
   /// The peer was heard of there. True: as above.
   [[nodiscard]] bool hear(const address& where, bool connected) {
-    if (planted(founding_bug::moved_peer_unheard)) return false;
+    if (injected(recovery_bug::moved_peer_unheard)) return false;
     const address before = now();
     told_ = where;
     if (connected) return false;

@@ -51,7 +51,7 @@ transport::transport(loop& l, routing::buffer_pool& pool, transport_handler& han
                [this](const auto& about, unique_fd fd) -> session& {
                  return open(about, std::move(fd));
                }),
-      doorkeeper_(shared_, config_, handler, dialler_) {
+      limiter_(shared_, config_, handler, dialler_) {
   CHECK_GT(config_.frame_max_bytes, 0u);
   CHECK_GE(config_.send_queue_max_bytes, 16u);
   CHECK_GT(config_.ping_interval_ms, 0u);
@@ -102,7 +102,7 @@ void transport::on_io(std::uint32_t) noexcept {
     }
     shared_.counters.accepted.add();
     auto& s = open({.remote = next->remote}, std::move(next->fd));
-    doorkeeper_.came(s);
+    limiter_.came(s);
     if (!s.start(config_.handshake_timeout_ms)) s.close(close_reason::io_error);
   }
 }
@@ -185,7 +185,7 @@ void transport::on_missed(session& s, cluster_id by) {
   missed_ns_ = loop_.now_ns();
   const auto why = why_no_clients();
   if (!why || is_known) return;
-  doorkeeper_.refused(s, *why);
+  limiter_.refused(s, *why);
   // Clients that came a moment before go now, not at their next tick.
   for_each_session([&](session& other) {
     if (&other != &s && other.info().role == peer_role::client) other.tick(missed_ns_);
@@ -196,7 +196,7 @@ void transport::on_refused(session& s, const error& why) {
   if (s.info().outgoing)
     dialler_.refused(s, why);
   else
-    doorkeeper_.refused(s, why);
+    limiter_.refused(s, why);
 }
 
 void transport::on_ready(session& s) {
@@ -218,7 +218,7 @@ void transport::on_closed(session& s) {
   if (s.info().outgoing)
     dialler_.lost(s);
   else
-    doorkeeper_.left(s);
+    limiter_.left(s);
 }
 
 // ---------------------------------------------------------------- clients without a socket
@@ -253,7 +253,7 @@ bool transport::send(connection_id to, frame_ptr f, std::uint64_t supersede_key)
     shared_.counters.of(f->header().cls).dropped_frames.add();
     return false;
   }
-  if (s->send(std::move(f), supersede_key) && !doorkeeper_.has_too_much(*s)) return true;
+  if (s->send(std::move(f), supersede_key) && !limiter_.has_too_much(*s)) return true;
   if (s->info().role == peer_role::client) s->close(close_reason::send_queue_full);
   return false;
 }
@@ -270,14 +270,14 @@ std::size_t transport::room(node_id to, channel c, priority cls) const {
 }
 
 bool transport::takes_answers(connection_id to) const {
-  if (const session* s = find(to)) return doorkeeper_.takes_answers(*s);
+  if (const session* s = find(to)) return limiter_.takes_answers(*s);
   const auto it = inner_.find(to);
   return it != inner_.end() && it->second.client->takes_answers();
 }
 
 bool transport::takes_answers(node_id to) const {
   const session* s = dialler_.find(to, channel::main);
-  return s != nullptr && doorkeeper_.takes_answers(*s);
+  return s != nullptr && limiter_.takes_answers(*s);
 }
 
 bool transport::connected(node_id id) const {

@@ -147,8 +147,8 @@ class transport final : io_handler, turn_hook, session_owner {
   routing::peer_standing standing_of(node_id id, const std::string& key) override {
     return judge_ ? judge_(id, key) : routing::peer_standing::member;
   }
-  bool let_in(session& s) override { return doorkeeper_.let_in(s); }
-  bool may_wait_until_told(session& s) override { return doorkeeper_.may_wait_until_told(s); }
+  bool let_in(session& s) override { return limiter_.let_in(s); }
+  bool may_wait_until_told(session& s) override { return limiter_.may_wait_until_told(s); }
   void on_missed(session& s, cluster_id by) override;
   [[nodiscard]] std::optional<error> why_no_clients() const override;
   void on_refused(session& s, const error& why) override;
@@ -178,7 +178,7 @@ class transport final : io_handler, turn_hook, session_owner {
   transport_config config_;
   connection_shared shared_;
   dialler dialler_;
-  doorkeeper doorkeeper_;
+  connection_limiter limiter_;
   peer_judge judge_;
   tls_scratch tls_scratch_;       // empty without TLS
   std::string tls_plain_answer_;  // to one that speaks without TLS

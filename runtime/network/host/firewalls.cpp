@@ -12,7 +12,7 @@ namespace blixard::network {
 namespace {
 
 /// What becomes of a packet that is like no other.
-enum class fate { goes_on, is_accepted, is_dropped };
+enum class chain_verdict { goes_on, is_accepted, is_dropped };
 
 struct chain {
   bool is_input = false;
@@ -50,26 +50,26 @@ std::vector<std::string> essence_of(std::string_view rule) {
 }
 
 /// `seen`: chains to which it has gone already, and which it has left.
-fate follow(const chains& all, const std::string& name, std::set<std::string>& seen) {
+chain_verdict follow(const chains& all, const std::string& name, std::set<std::string>& seen) {
   const auto it = all.find(name);
-  if (it == all.end() || !seen.insert(name).second) return fate::goes_on;
+  if (it == all.end() || !seen.insert(name).second) return chain_verdict::goes_on;
   bool may_have_returned = false;
   for (const auto& rule : it->second.rules) {
     const auto words = essence_of(rule);
     const auto what = words.empty() ? std::string{} : words[0];
     if (what == "drop" || what == "reject")
-      return may_have_returned ? fate::goes_on : fate::is_dropped;
-    if (what == "accept") return fate::is_accepted;
-    if (what == "return") return fate::goes_on;
+      return may_have_returned ? chain_verdict::goes_on : chain_verdict::is_dropped;
+    if (what == "accept") return chain_verdict::is_accepted;
+    if (what == "return") return chain_verdict::goes_on;
     if (words.size() > 1 && (what == "jump" || what == "goto")) {
       const auto there = follow(all, words[1], seen);
-      if (there != fate::goes_on) return there;
+      if (there != chain_verdict::goes_on) return there;
       if (what == "goto") break;
     }
     // The rest is about some packets only.
     may_have_returned = may_have_returned || (!words.empty() && words.back() == "return");
   }
-  return it->second.drops ? fate::is_dropped : fate::goes_on;
+  return it->second.drops ? chain_verdict::is_dropped : chain_verdict::goes_on;
 }
 
 /// One table, as nft lists it: what is in a chain stands further in than the chain.
@@ -159,14 +159,15 @@ std::optional<wall> wall_in(const std::string& table) {
   const auto all = chains_of(table);
   for (const auto& [name, c] : all) {
     std::set<std::string> seen;
-    if (!(c.is_input || c.is_forward) || follow(all, name, seen) != fate::is_dropped) continue;
+    if (!(c.is_input || c.is_forward) || follow(all, name, seen) != chain_verdict::is_dropped)
+      continue;
     (c.is_input ? out.input : out.forward) = name;
   }
   return out.input.empty() && out.forward.empty() ? std::nullopt : std::optional(out);
 }
 
-std::vector<std::string> complaints_about(const wall& w, const host& here,
-                                          const std::set<std::string>& bridges) {
+std::vector<std::string> error_reports_about(const wall& w, const host& here,
+                                             const std::set<std::string>& bridges) {
   std::vector<std::string> out;
   const auto opener = opener_of(w, here);
   const auto has = [&](const std::string& what) { return w.text.find(what) != std::string::npos; };
@@ -206,7 +207,7 @@ std::vector<std::string> firewalls_in_the_way(const host& here) {
     if (words[1] != "ip" && words[1] != "inet" && !(words[1] == "ip6" && here.has_ipv6)) continue;
     const auto w = wall_in(run_tool({nft, "-t", "list", "table", words[1], words[2]}).output);
     if (!w) continue;
-    const auto found = complaints_about(*w, here, bridges_seen_by(words[1], here));
+    const auto found = error_reports_about(*w, here, bridges_seen_by(words[1], here));
     out.insert(out.end(), found.begin(), found.end());
   }
   return out;

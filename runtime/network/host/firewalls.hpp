@@ -29,8 +29,8 @@ struct wall {
 
 /// Why VMs do not get past it, and what mends that; empty: somebody has mended it. `bridges`: those
 /// with VMs on them of which it sees what goes from one link to another (br_netfilter).
-[[nodiscard]] std::vector<std::string> complaints_about(const wall& w, const host& here,
-                                                        const std::set<std::string>& bridges = {});
+[[nodiscard]] std::vector<std::string> error_reports_about(
+    const wall& w, const host& here, const std::set<std::string>& bridges = {});
 
 /// About all of this host. Asks the tools; blocks.
 [[nodiscard]] std::vector<std::string> firewalls_in_the_way(const host& here);

@@ -39,12 +39,12 @@ constexpr const char* bounds = R"(table ip blixard_try {
 }
 )";
 /// A host on which something changes all the time is not looked at more often.
-constexpr auto between_news = 500ms;
-constexpr auto between_news_at_most = 10s;  // where a look takes long
+constexpr auto between_updates = 500ms;
+constexpr auto between_updates_at_most = 10s;  // where a look takes long
 /// So many looks are at what the kernel tells of, before one that is at everything all the same.
-constexpr unsigned looks_without_news = 6;
+constexpr unsigned looks_without_updates = 6;
 /// Of what the cluster is told about this host's troubles; the log has all.
-constexpr std::size_t troubles_max_bytes = 1500;
+constexpr std::size_t problems_max_bytes = 1500;
 constexpr std::size_t failed_max_bytes = 300;  // of the ports that cannot be had
 /// Always the same words: each change of them is a command to all nodes, and the tools name lines
 /// of their input.
@@ -52,18 +52,19 @@ constexpr const char* refused = "the host refuses part of the network setup: see
 
 }  // namespace
 
-host_network::host_network(carrier by, host here, log note, std::shared_ptr<own_space> space,
+host_network::host_network(reconciler by, host here, log note,
+                           std::shared_ptr<private_namespace> space,
                            std::chrono::milliseconds look_every)
-    : carrier_(std::move(by)),
+    : reconciler_(std::move(by)),
       here_(std::move(here)),
       note_(std::move(note)),
       space_(std::move(space)),
       look_every_(look_every),
-      answerer_(space_.get()),
+      responder_(space_.get()),
       wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
   thread_ = std::thread{[this] { run(); }};
   if (space_)
-    watch_.emplace(space_->way_out(), [this](const std::string& trouble) { on_uplink(trouble); });
+    watch_.emplace(space_->way_out(), [this](const std::string& problem) { on_uplink(problem); });
 }
 
 host_network::~host_network() { stop(); }
@@ -78,13 +79,13 @@ void host_network::stop() {
   if (thread_.joinable()) thread_.join();
 }
 
-void host_network::on_uplink(const std::string& trouble) {
-  note_(trouble.empty() ? "info" : "warn",
-        trouble.empty() ? "slirp4netns has been started again" : trouble);
+void host_network::on_uplink(const std::string& problem) {
+  note_(problem.empty() ? "info" : "warn",
+        problem.empty() ? "slirp4netns has been started again" : problem);
   {
     const std::scoped_lock hold{mutex_};
-    uplink_trouble_ = trouble;
-    uplink_is_new_ = trouble.empty();
+    uplink_problem_ = problem;
+    uplink_is_new_ = problem.empty();
   }
   (void)::eventfd_write(wake_.get(), 1);
 }
@@ -99,13 +100,13 @@ void host_network::hear(state::host_view now, bool is_current) {
   (void)::eventfd_write(wake_.get(), 1);
 }
 
-std::vector<std::string> host_network::troubles() {
-  const auto unanswered = answerer_.trouble();
+std::vector<std::string> host_network::problems() {
+  const auto unanswered = responder_.problem();
   const std::scoped_lock hold{mutex_};
-  std::vector<std::string> out{uplink_trouble_};
+  std::vector<std::string> out{uplink_problem_};
   out.insert(out.end(), failed_.begin(), failed_.end());
   out.push_back(unanswered);
-  out.insert(out.end(), troubles_.begin(), troubles_.end());
+  out.insert(out.end(), problems_.begin(), problems_.end());
   std::erase(out, "");
   return out;
 }
@@ -129,13 +130,13 @@ void host_network::leave() {
   if (space_)
     space_->end();
   else
-    carrier_.remove_all();
+    reconciler_.remove_all();
 }
 
 void host_network::run() {
   ::prctl(PR_SET_NAME, "blixard-net");
   if (space_) space_->go_there();
-  news_ = std::make_unique<kernel_news>();
+  updates_ = std::make_unique<kernel_events>();
   next_look_ = steady::now() + look_every_;
   for (occasion o; wait(o); o = {}) attend_to(std::move(o));
 }
@@ -146,8 +147,8 @@ bool host_network::wait(occasion& out) {
   const bool hears_tables = begin >= next_tables_;
   const bool hears_rest = begin >= next_rest_;
   std::array<pollfd, 3> fds{{{wake_.get(), POLLIN, 0},
-                             {hears_tables ? news_->tables() : -1, POLLIN, 0},
-                             {hears_rest ? news_->rest() : -1, POLLIN, 0}}};
+                             {hears_tables ? updates_->tables() : -1, POLLIN, 0},
+                             {hears_rest ? updates_->rest() : -1, POLLIN, 0}}};
   auto until = next_look_;
   if (!hears_tables) until = std::min(until, next_tables_);
   if (!hears_rest) until = std::min(until, next_rest_);
@@ -158,8 +159,8 @@ bool host_network::wait(occasion& out) {
   eventfd_t times = 0;
   (void)::eventfd_read(wake_.get(), &times);
   out.is_time = steady::now() >= next_look_;
-  if (hears_tables) news_->take_tables(out.told);
-  if (hears_rest) news_->take_rest(out.told);
+  if (hears_tables) updates_->take_tables(out.told);
+  if (hears_rest) updates_->take_rest(out.told);
   const std::scoped_lock hold{mutex_};
   out.heard = heard_;
   out.uplink_is_new = std::exchange(uplink_is_new_, false);
@@ -176,35 +177,36 @@ bool host_network::is_urgent() {
 void host_network::attend_to(occasion&& o) {
   const auto begin = steady::now();
   if (o.is_time) next_look_ = begin + look_every_;
-  if (o.told.of_table) next_tables_ = begin + between_news;
+  if (o.told.of_table) next_tables_ = begin + between_updates;
   // Now and then also what the kernel should have told of.
-  const bool is_turn = o.is_time && (!news_->hears_all() || ++looks_ % looks_without_news == 0);
-  const bool has_news = o.told.of_table || o.told.of_rest;
-  if (o.told.of_others) carrier_.hear_tables();
-  auto missing = o.is_time || has_news ? carrier_.find_missing(is_turn) : std::set<part>{};
-  if (o.is_time || o.told.of_rest) carrier_.own_taps();
+  const bool is_turn =
+      o.is_time && (!updates_->hears_all() || ++looks_ % looks_without_updates == 0);
+  const bool has_updates = o.told.of_table || o.told.of_rest;
+  if (o.told.of_others) reconciler_.hear_tables();
+  auto missing = o.is_time || has_updates ? reconciler_.find_missing(is_turn) : std::set<part>{};
+  if (o.is_time || o.told.of_rest) reconciler_.own_taps();
   // What the tools have refused is tried again at each look.
-  const bool tries_again = o.is_time && !last_complaint_.empty();
+  const bool tries_again = o.is_time && !last_error_report_.empty();
   // Before anything is thought about: until then VMs have no walls.
-  const bool has_no_walls = missing.contains(part::table);
-  if (has_no_walls) carry_out();
+  const bool has_no_firewall = missing.contains(part::table);
+  if (has_no_firewall) carry_out();
   const bool all_is_new = !picture_.nodes;
   bool changed = take_in(std::move(o.heard)) || o.uplink_is_new;
   const bool at_routes = o.is_time || o.told.of_rest || all_is_new;
   if (changed || at_routes) changed = look_around(changed || o.is_time, at_routes) || changed;
   if (o.told.of_rest)
-    next_rest_ = begin + std::clamp<steady::duration>(10 * (steady::now() - begin), between_news,
-                                                      between_news_at_most);
+    next_rest_ = begin + std::clamp<steady::duration>(10 * (steady::now() - begin), between_updates,
+                                                      between_updates_at_most);
   if (changed || tries_again)
     work();
-  else if (!missing.empty() && !has_no_walls)
+  else if (!missing.empty() && !has_no_firewall)
     carry_out();
   if (o.told.is_guess) missing.erase(part::table);  // nobody is blamed for that
   tell_of_missing(missing, o.told);
   look_at_firewalls(o, is_turn);
 }
 
-void host_network::tell_of_missing(const std::set<part>& missing, const news& told) {
+void host_network::tell_of_missing(const std::set<part>& missing, const updates& told) {
   const auto now = steady::now();
   for (const auto what : missing) {
     const auto by = told.by.find(what);
@@ -280,8 +282,8 @@ void host_network::look_at_host() {
   const auto there = read_kernel_state();
   if (!there) return;
   const auto networks = networks_of_host(*there, links_to_outside(routes_));
-  here_.apart4 = carrier_.is_router(false) ? std::set<std::string>{} : networks;
-  here_.apart6 = carrier_.is_router(true) ? std::set<std::string>{} : networks;
+  here_.apart4 = reconciler_.is_router(false) ? std::set<std::string>{} : networks;
+  here_.apart6 = reconciler_.is_router(true) ? std::set<std::string>{} : networks;
   here_.bridge_macs.clear();
   for (const auto& name : networks)
     if (const auto& l = there->links.at(name); l.kind == "bridge") here_.bridge_macs[name] = l.mac;
@@ -316,9 +318,9 @@ void host_network::tell_of(std::vector<std::string>& known, std::vector<std::str
   std::size_t bytes = 0;
   for (const auto* lines : {&in_the_way_, &taken_away_, &crowded_, &firewalls_})
     for (const auto& line : *lines)
-      if (bytes + line.size() < troubles_max_bytes) bytes += all.emplace_back(line).size();
+      if (bytes + line.size() < problems_max_bytes) bytes += all.emplace_back(line).size();
   const std::scoped_lock hold{mutex_};
-  troubles_ = std::move(all);
+  problems_ = std::move(all);
 }
 
 std::set<way_in> host_network::ways_in(bool has_overlay) const {
@@ -351,23 +353,23 @@ void host_network::carry_out() {
   // in between the port would lead from the LAN to a VM that has it on 127.0.0.1.
   const auto ways = space_ ? ways_in(plan_.has_overlay) : std::set<way_in>{};
   if (space_) space_->way_out().keep_only(ways);
-  auto complaint = carrier_.carry_out(plan_, here_);
+  auto error_report = reconciler_.carry_out(plan_, here_);
   std::vector<std::string> told;
-  if (!complaint.empty()) told.emplace_back(refused);
-  if (const auto news = carrier_.take_news(); !news.empty()) note_("info", news);
+  if (!error_report.empty()) told.emplace_back(refused);
+  if (const auto updates = reconciler_.take_updates(); !updates.empty()) note_("info", updates);
   if (space_)
     if (const auto failed = space_->way_out().let_in(ways); !failed.empty()) {
-      complaint += (complaint.empty() ? "" : "; ") + failed;
+      error_report += (error_report.empty() ? "" : "; ") + failed;
       told.push_back(failed.substr(0, failed_max_bytes));
     }
-  answerer_.serve(std::make_shared<const directory>(picture_, here_));
-  if (complaint != last_complaint_) {
-    if (complaint.empty())
+  responder_.serve(std::make_shared<const directory>(picture_, here_));
+  if (error_report != last_error_report_) {
+    if (error_report.empty())
       note_("info", "the network of the VMs works again");
     else
-      note_("warn", "the network of the VMs: " + complaint);
+      note_("warn", "the network of the VMs: " + error_report);
   }
-  last_complaint_ = std::move(complaint);
+  last_error_report_ = std::move(error_report);
   const std::scoped_lock hold{mutex_};
   failed_ = std::move(told);
 }

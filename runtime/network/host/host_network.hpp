@@ -26,7 +26,8 @@ class host_network {
 
   /// `space`: where the network is; null: on the host, as the calling thread is. `look_every`: at
   /// what the kernel does not tell of by itself.
-  host_network(carrier by, host here, log note, std::shared_ptr<own_space> space = nullptr,
+  host_network(reconciler by, host here, log note,
+               std::shared_ptr<private_namespace> space = nullptr,
                std::chrono::milliseconds look_every = std::chrono::seconds{10});
   /// What was made stays: VMs outlive the daemon.
   ~host_network();
@@ -39,7 +40,7 @@ class host_network {
   void hear(state::host_view now, bool is_current);
   /// What others on this host have that is in the way of the network now: for a person, one
   /// sentence each. Any thread.
-  [[nodiscard]] std::vector<std::string> troubles();
+  [[nodiscard]] std::vector<std::string> problems();
   /// Whether a VM of this host listens there, for a person. Any thread; blocks for a second at
   /// most.
   [[nodiscard]] std::string probe_port(ipv4 address, std::uint16_t port) const;
@@ -53,15 +54,15 @@ class host_network {
     state::host_view heard;
     bool uplink_is_new = false;
     bool is_time = false;
-    news told;
+    updates told;
   };
 
   void run();
   [[nodiscard]] bool wait(occasion& out);
   [[nodiscard]] bool is_urgent();
   void attend_to(occasion&& o);
-  void tell_of_missing(const std::set<part>& missing, const news& told);
-  void on_uplink(const std::string& trouble);
+  void tell_of_missing(const std::set<part>& missing, const updates& told);
+  void on_uplink(const std::string& problem);
   /// False: nothing has changed that networks follow from.
   bool take_in(state::host_view&& now);
   void work();
@@ -75,19 +76,19 @@ class host_network {
   /// Ports of the host that lead to VMs by way of the space.
   [[nodiscard]] std::set<way_in> ways_in(bool has_overlay) const;
 
-  carrier carrier_;  // the thread's, until it has ended
+  reconciler reconciler_;  // the thread's, until it has ended
   host here_;
   const log note_;
-  const std::shared_ptr<own_space> space_;
+  const std::shared_ptr<private_namespace> space_;
   const std::chrono::milliseconds look_every_;
-  std::unique_ptr<kernel_news> news_;
+  std::unique_ptr<kernel_events> updates_;
   steady::time_point next_look_, next_tables_, next_rest_;
   unsigned looks_ = 0;
   picture picture_;
   plan plan_;  // as last carried out
-  answerer answerer_;
+  responder responder_;
   undone undone_;
-  std::string last_complaint_;
+  std::string last_error_report_;
   bool knows_firewalls_ = false, firewalls_changed_ = false;
   std::string routes_;  // of the host, at the last look
   bool knows_kernel_ = false;
@@ -98,8 +99,8 @@ class host_network {
   const unique_fd wake_;
   std::mutex mutex_;        // protects what follows
   state::host_view heard_;  // the latest
-  std::vector<std::string> troubles_, failed_;
-  std::string uplink_trouble_;
+  std::vector<std::string> problems_, failed_;
+  std::string uplink_problem_;
   bool uplink_is_new_ = false;
   bool stopping_ = false;
   std::thread thread_;

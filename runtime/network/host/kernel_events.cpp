@@ -72,12 +72,12 @@ bool takes_away(const kernel_message& m, part& what) {
 }  // namespace
 
 std::string name_of_process(std::uint32_t pid, std::string known) {
-  const auto folder = "/proc/" + std::to_string(pid) + "/";
-  if (known.empty()) std::getline(std::ifstream{folder + "comm"}, known);
+  const auto directory = "/proc/" + std::to_string(pid) + "/";
+  if (known.empty()) std::getline(std::ifstream{directory + "comm"}, known);
   // Its control group ends with the service: "0::/system.slice/nftables.service".
   constexpr std::string_view service = ".service";
   std::string group;
-  std::getline(std::ifstream{folder + "cgroup"}, group);
+  std::getline(std::ifstream{directory + "cgroup"}, group);
   const auto unit = group.substr(group.rfind('/') + 1);
   if (pid == 0 || !unit.ends_with(service) || unit.starts_with("user@")) return known;
   const auto name = unit.substr(0, unit.size() - service.size());
@@ -88,7 +88,7 @@ std::string name_of_sender(std::uint32_t port, const char* networkd) {
   return port == 1 && ::access(networkd, F_OK) == 0 ? "systemd-networkd" : name_of_process(port);
 }
 
-kernel_news::kernel_news() : tables_(NETLINK_NETFILTER), rest_(NETLINK_ROUTE) {
+kernel_events::kernel_events() : tables_(NETLINK_NETFILTER), rest_(NETLINK_ROUTE) {
   hears_all_ = tables_.join(NFNLGRP_NFTABLES);
   for (const unsigned group :
        {RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR, RTNLGRP_IPV4_ROUTE,
@@ -97,7 +97,7 @@ kernel_news::kernel_news() : tables_(NETLINK_NETFILTER), rest_(NETLINK_ROUTE) {
   for (const unsigned group : {RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE}) (void)rest_.join(group);
 }
 
-void kernel_news::take_tables(news& out) {
+void kernel_events::take_tables(updates& out) {
   bool is_hurt = false;
   const auto hear = [&](const kernel_message& m) {
     const auto all = behind(sizeof(nfgenmsg), m);
@@ -112,12 +112,12 @@ void kernel_news::take_tables(news& out) {
     out.of_table = out.of_table || is_our_own;
     out.of_others = out.of_others || !is_our_own;
   };
-  if (tables_.take_news(hear)) return;
+  if (tables_.take_updates(hear)) return;
   out.is_guess = !out.of_table;
   out.of_table = out.of_others = true;
 }
 
-void kernel_news::take_rest(news& out) {
+void kernel_events::take_rest(updates& out) {
   const auto hear = [&](const kernel_message& m) {
     out.of_rest = true;
     part what{};
@@ -125,7 +125,7 @@ void kernel_news::take_rest(news& out) {
     auto& by = out.by[what];
     if (by.empty()) by = name_of_sender(m.sender);
   };
-  if (!rest_.take_news(hear)) out.of_rest = true;
+  if (!rest_.take_updates(hear)) out.of_rest = true;
 }
 
 // ---------------------------------------------------------------- whose change it was
@@ -135,7 +135,7 @@ table_watch::table_watch() : tables_(NETLINK_NETFILTER) { (void)tables_.join(NFN
 std::optional<unsigned> table_watch::count() {
   unsigned changes = 0;
   bool is_counted = false;
-  const bool has_all = tables_.take_news([&](const kernel_message& m) {
+  const bool has_all = tables_.take_updates([&](const kernel_message& m) {
     if (ends_change(m))
       is_counted = false;
     else if (is_about_our_table(m) && !std::exchange(is_counted, true))

@@ -16,7 +16,7 @@ namespace blixard::network {
 /// Of what a node makes on its host.
 enum class part { table, links, routes, forwarding };
 
-struct news {
+struct updates {
   bool of_table = false;   // our own in nftables has changed, by whoever, or may have
   bool is_guess = false;   // of_table only because some news were lost
   bool of_others = false;  // tables of others have changed: firewalls
@@ -25,14 +25,14 @@ struct news {
   std::map<part, std::string> by;
 };
 
-class kernel_news {
+class kernel_events {
  public:
   /// Of the calling thread's network namespace.
-  kernel_news();
+  kernel_events();
 
   /// Adds what has come since: of tables, or of the rest.
-  void take_tables(news& out);
-  void take_rest(news& out);
+  void take_tables(updates& out);
+  void take_rest(updates& out);
   /// For poll(); -1: there is none.
   [[nodiscard]] int tables() const noexcept { return tables_.fd(); }
   [[nodiscard]] int rest() const noexcept { return rest_.fd(); }

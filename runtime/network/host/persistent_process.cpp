@@ -20,9 +20,9 @@ constexpr int process_timeout_ms = 10'000;
 
 }  // namespace
 
-lasting_process lasting_process::begin(const std::vector<std::string>& argv,
-                                       const std::string& folder,
-                                       const std::function<bool(int ready)>& first) {
+persistent_process persistent_process::begin(const std::vector<std::string>& argv,
+                                             const std::string& directory,
+                                             const std::function<bool(int ready)>& first) {
   std::array<int, 2> fds{};
   if (::pipe2(fds.data(), O_CLOEXEC) != 0) return {};
   const unique_fd heard{fds[0]};
@@ -33,7 +33,8 @@ lasting_process lasting_process::begin(const std::vector<std::string>& argv,
     ::setsid();
     const int nothing = ::open("/dev/null", O_RDWR);
     for (int fd = 0; fd < 3; ++fd) ::dup2(nothing, fd);
-    if (::chdir(folder.c_str()) == 0 && first(ready.get())) ::execv(arguments[0], arguments.data());
+    if (::chdir(directory.c_str()) == 0 && first(ready.get()))
+      ::execv(arguments[0], arguments.data());
     ::_exit(1);
   }
   ready.reset();
@@ -46,21 +47,21 @@ lasting_process lasting_process::begin(const std::vector<std::string>& argv,
   return {};
 }
 
-lasting_process lasting_process::find(const std::string& file) {
-  lasting_process out;
+persistent_process persistent_process::find(const std::string& file) {
+  persistent_process out;
   std::ifstream{file} >> out.pid >> out.start;
-  return out.lives() ? out : lasting_process{};
+  return out.lives() ? out : persistent_process{};
 }
 
-void lasting_process::keep(const std::string& file) const {
+void persistent_process::keep(const std::string& file) const {
   std::ofstream{file} << pid << ' ' << start << '\n';
 }
 
-bool lasting_process::lives() const {
+bool persistent_process::lives() const {
   return pid > 0 && process_start_time(pid) == std::optional(start);
 }
 
-void lasting_process::end() const {
+void persistent_process::end() const {
   const auto process = open_process(pid, start);
   if (!process) return;
   kill_process(process);

@@ -11,18 +11,18 @@
 
 namespace blixard::network {
 
-struct lasting_process {
+struct persistent_process {
   pid_t pid = 0;  // 0: there is none
   std::uint64_t start = 0;
 
   /// It has `ready` and nothing else of this process, runs `first` in `folder`, then the program.
   /// Returns once something was written to `ready`; none: it did not come to that. Where there are
   /// threads, `first` may do only what is safe behind a fork.
-  [[nodiscard]] static lasting_process begin(const std::vector<std::string>& argv,
-                                             const std::string& folder,
-                                             const std::function<bool(int ready)>& first);
+  [[nodiscard]] static persistent_process begin(const std::vector<std::string>& argv,
+                                                const std::string& directory,
+                                                const std::function<bool(int ready)>& first);
   /// What was written to that file; none: there is no such process any more.
-  [[nodiscard]] static lasting_process find(const std::string& file);
+  [[nodiscard]] static persistent_process find(const std::string& file);
   void keep(const std::string& file) const;
 
   [[nodiscard]] bool lives() const;

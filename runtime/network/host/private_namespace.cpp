@@ -32,14 +32,14 @@ bool make_namespaces() {
 
 }  // namespace
 
-own_space::own_space(const std::string& folder)
-    : folder_(folder),
-      keeper_(lasting_process::find(folder + "/" + space_record_name)),
-      uplink_(folder) {}
+private_namespace::private_namespace(const std::string& directory)
+    : directory_(directory),
+      keeper_(persistent_process::find(directory + "/" + space_record_name)),
+      uplink_(directory) {}
 
-tl::expected<void, error> own_space::start_keeper() {
+tl::expected<void, error> private_namespace::start_keeper() {
   const auto program = find_tool("sleep");
-  keeper_ = lasting_process::begin({program, "infinity"}, folder_, [](int ready) {
+  keeper_ = persistent_process::begin({program, "infinity"}, directory_, [](int ready) {
     return make_namespaces() && ::write(ready, "1", 1) == 1;
   });
   if (keeper_.pid == 0) return unsupported("this host does not allow unprivileged user namespaces");
@@ -48,22 +48,22 @@ tl::expected<void, error> own_space::start_keeper() {
 
 /// Who owns the namespace may do in it what root does on a host; the programs of iproute2 and
 /// nftables and the guards of VMs inherit that.
-tl::expected<void, error> own_space::become_owner() const {
+tl::expected<void, error> private_namespace::become_owner() const {
   const auto there = "/proc/" + std::to_string(keeper_.pid) + "/ns/user";
   const unique_fd space{::open(there.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!space || ::setns(space.get(), CLONE_NEWUSER) != 0)
     return tl::unexpected(system_error("a user namespace"));
-  if (!pass_on_network_rights())
+  if (!pass_on_network_permissions())
     return unsupported("this host does not let unprivileged users manage a network namespace");
   return {};
 }
 
-tl::expected<own_space, error> own_space::enter(const std::string& data_dir) {
+tl::expected<private_namespace, error> private_namespace::enter(const std::string& data_dir) {
   if (::access("/dev/net/tun", R_OK | W_OK) != 0)
     return tl::unexpected(system_error("/dev/net/tun"));
   std::error_code failed;
   std::filesystem::create_directories(data_dir, failed);
-  own_space out{std::filesystem::absolute(data_dir, failed).string()};
+  private_namespace out{std::filesystem::absolute(data_dir, failed).string()};
   const bool is_new = !out.keeper_.lives();
   if (is_new) {
     out.uplink_.end();
@@ -73,7 +73,7 @@ tl::expected<own_space, error> own_space::enter(const std::string& data_dir) {
     if (is_new) out.end();
     return tl::unexpected(done.error());
   }
-  out.keeper_.keep(out.folder_ + "/" + space_record_name);
+  out.keeper_.keep(out.directory_ + "/" + space_record_name);
   if (auto done = out.become_owner(); !done) {
     if (is_new) out.end();
     return tl::unexpected(done.error());
@@ -81,19 +81,23 @@ tl::expected<own_space, error> own_space::enter(const std::string& data_dir) {
   return out;
 }
 
-void own_space::clear_away(const std::string& data_dir) { own_space{data_dir}.end(); }
+void private_namespace::clear_away(const std::string& data_dir) {
+  private_namespace{data_dir}.end();
+}
 
-std::string own_space::path() const { return "/proc/" + std::to_string(keeper_.pid) + "/ns/net"; }
+std::string private_namespace::path() const {
+  return "/proc/" + std::to_string(keeper_.pid) + "/ns/net";
+}
 
-void own_space::go_there() const {
+void private_namespace::go_there() const {
   const unique_fd space{::open(path().c_str(), O_RDONLY | O_CLOEXEC)};
   ::setns(space.get(), CLONE_NEWNET);
 }
 
-void own_space::end() {
+void private_namespace::end() {
   uplink_.end();
   keeper_.end();
-  ::unlink((folder_ + "/" + space_record_name).c_str());
+  ::unlink((directory_ + "/" + space_record_name).c_str());
 }
 
 }  // namespace blixard::network

@@ -18,11 +18,11 @@
 
 namespace blixard::network {
 
-class own_space {
+class private_namespace {
  public:
   /// Before the process has threads. Finds what a former life of the node has left. Errors: what is
   /// missing, in words that go behind "restricted: ".
-  [[nodiscard]] static tl::expected<own_space, error> enter(const std::string& data_dir);
+  [[nodiscard]] static tl::expected<private_namespace, error> enter(const std::string& data_dir);
 
   /// Ends what is left of a former life's, with all that is in it. Only for who has the data
   /// directory: another process of the node may be using it.
@@ -37,12 +37,12 @@ class own_space {
   void end();
 
  private:
-  explicit own_space(const std::string& folder);
+  explicit private_namespace(const std::string& directory);
   tl::expected<void, error> start_keeper();
   [[nodiscard]] tl::expected<void, error> become_owner() const;
 
-  std::string folder_;
-  lasting_process keeper_;
+  std::string directory_;
+  persistent_process keeper_;
   uplink uplink_;
 };
 

@@ -123,8 +123,8 @@ std::vector<flow_judge> judges_of(const plan& wanted) {
 
 }  // namespace
 
-tl::expected<carrier, error> carrier::take() {
-  carrier out;
+tl::expected<reconciler, error> reconciler::take() {
+  reconciler out;
   if (!may_manage_network())
     return unsupported("the node is not root and does not have CAP_NET_ADMIN");
   if (::access("/dev/net/tun", R_OK | W_OK) != 0)
@@ -157,7 +157,7 @@ bool has_bridges_of_others() {
 
 }  // namespace
 
-bool carrier::clear_away(node_id self) {
+bool reconciler::clear_away(node_id self) {
   const auto is_there = [](const char* link) { return ::if_nametoindex(link) != 0; };
   if (std::ranges::none_of(links_between_hosts, is_there)) return false;
   auto old = take();
@@ -168,7 +168,7 @@ bool carrier::clear_away(node_id self) {
   return true;
 }
 
-tl::expected<std::string, error> carrier::encrypt() {
+tl::expected<std::string, error> reconciler::encrypt() {
   auto made = tunnel::open();
   if (!made) return tl::unexpected(made.error());
   tunnel_ = std::move(*made);
@@ -178,7 +178,7 @@ tl::expected<std::string, error> carrier::encrypt() {
 // ---------------------------------------------------------------- links
 
 /// What is there of a former life and is not wanted any more goes when the steps are compared.
-void carrier::find_old() {
+void reconciler::find_old() {
   looked_ = true;
   const auto there = read_kernel_state().value_or(kernel_state{});
   for (const auto& line : there.lines) {
@@ -207,12 +207,12 @@ void carrier::find_old() {
     has_had_vms = has_had_vms || (is_tap(name) && !l.alias.empty());
   }
   has_forwarded_ = is_marked && has_had_vms;
-  has_walls_ = run_tool({nft_, "-t", "list", "table", "ip", "blixard"}).ok();
+  has_firewall_ = run_tool({nft_, "-t", "list", "table", "ip", "blixard"}).ok();
   if (run_tool({nft_, "-t", "list", "table", "bridge", "blixard"}).ok())
     bridge_filter_ = unknown_table;
 }
 
-bool carrier::make_overlay(const host& here) {
+bool reconciler::make_overlay(const host& here) {
   const std::pair known{::if_nametoindex(overlay), here.address};
   if (known.first != 0 && known == overlay_) return true;
   const auto shown = run_tool({ip_, "-d", "-o", "link", "show", "dev", overlay});
@@ -241,11 +241,11 @@ bool carrier::make_overlay(const host& here) {
 }
 
 /// Those between the hosts. False: they are not there.
-bool carrier::make_links(const plan& wanted, const host& here) {
+bool reconciler::make_links(const plan& wanted, const host& here) {
   if (wanted.has_overlay && !make_overlay(here)) return false;
   if (tunnel_)
-    if (const auto complaint = tunnel_->restore(); !complaint.empty()) {
-      note(complaint);
+    if (const auto error_report = tunnel_->restore(); !error_report.empty()) {
+      note(error_report);
       return false;
     }
   bool made = true;
@@ -261,7 +261,7 @@ bool carrier::make_links(const plan& wanted, const host& here) {
   return made;
 }
 
-void carrier::mark(const host& here) {
+void reconciler::mark(const host& here) {
   auto text = owner_mark(here.self);
   for (const auto& f : all_forwarding)
     if (was_off_.contains(f.setting)) text += f.was_off;
@@ -271,7 +271,7 @@ void carrier::mark(const host& here) {
   marked_ = now;
 }
 
-void carrier::forward_packets(const plan& wanted, const host& here) {
+void reconciler::forward_packets(const plan& wanted, const host& here) {
   std::string now;
   std::vector<forwarding> off;
   for (const auto& f : all_forwarding)
@@ -293,7 +293,7 @@ void carrier::forward_packets(const plan& wanted, const host& here) {
 }
 
 /// Each link has a setting of its own, which begins as `conf/default` says.
-void carrier::forward_at_links(const kernel_state& there) {
+void reconciler::forward_at_links(const kernel_state& there) {
   for (const auto& name : links_) {
     const auto link = there.links.find(name);
     const bool is_right = link != there.links.end() && forwards_all(link->second, has_ipv6_);
@@ -307,7 +307,7 @@ void carrier::forward_at_links(const kernel_state& there) {
 }
 
 /// False: there is none.
-bool carrier::make_tap(const std::string& tap, bool has_ipv6) {
+bool reconciler::make_tap(const std::string& tap, bool has_ipv6) {
   if (::if_nametoindex(tap.c_str()) == 0)
     if (const auto made = vm::open_tap(tap); !made) {
       note(made.error().message);
@@ -322,7 +322,7 @@ bool carrier::make_tap(const std::string& tap, bool has_ipv6) {
 }
 
 /// Behind a bridge that knows of VLANs the host itself has to be on this one.
-void carrier::make_vlans(const plan& wanted, const kernel_state& there) {
+void reconciler::make_vlans(const plan& wanted, const kernel_state& there) {
   if (bridge_filter_ != wanted.bridge_filter) return;  // it keeps the VLANs from the host
   batch next;
   std::vector<std::string> fresh;
@@ -339,11 +339,11 @@ void carrier::make_vlans(const plan& wanted, const kernel_state& there) {
     links_.insert({v.bridge(), v.link()});
   }
   // Another link of the host may have that VLAN, which ends there.
-  if (const auto complaints = run(next); !complaints.empty()) note(complaints);
+  if (const auto error_reports = run(next); !error_reports.empty()) note(error_reports);
   for (const auto& link : fresh) allow_ipv6(link, false);
 }
 
-void carrier::make_taps(const plan& wanted, const kernel_state& there) {
+void reconciler::make_taps(const plan& wanted, const kernel_state& there) {
   const link_state nothing;
   ownerless_.clear();
   unused_.merge(ahead_);
@@ -364,7 +364,7 @@ void carrier::make_taps(const plan& wanted, const kernel_state& there) {
   own_taps();
 }
 
-void carrier::own_taps() {
+void reconciler::own_taps() {
   std::erase_if(ownerless_, [](const std::string& tap) {
     return ::if_nametoindex(tap.c_str()) == 0 || vm::own_tap(tap);
   });
@@ -372,7 +372,7 @@ void carrier::own_taps() {
 }
 
 /// A VM that has not come live may have been started here since, and have its link open.
-void carrier::remove_unused_taps() {
+void reconciler::remove_unused_taps() {
   std::erase_if(unused_, [this](const std::string& tap) {
     if (!vm::remove_idle_tap(tap)) return false;
     links_.erase(tap);
@@ -382,7 +382,7 @@ void carrier::remove_unused_taps() {
 
 /// What is no longer wanted of ours. A tap that is open is only cut off: its guard may know of a
 /// later state than we do, in which the VM is here again.
-void carrier::remove_links(const plan& wanted) {
+void reconciler::remove_links(const plan& wanted) {
   auto stays_too = unused_;
   for (const auto& v : wanted.vlans) stays_too.insert({v.bridge(), v.link()});
   batch gone;
@@ -402,7 +402,7 @@ void carrier::remove_links(const plan& wanted) {
 
 // ---------------------------------------------------------------- steps
 
-void carrier::run_steps(const plan& wanted, const kernel_state& there) {
+void reconciler::run_steps(const plan& wanted, const kernel_state& there) {
   batch gone;
   for (auto it = made_.rbegin(); it != made_.rend(); ++it)
     if (!wanted.steps.contains(it->first)) gone.add(it->second, it->second.remove);
@@ -410,18 +410,18 @@ void carrier::run_steps(const plan& wanted, const kernel_state& there) {
   batch next;
   for (const auto& [name, s] : wanted.steps)
     if (!there.has(s)) next.add(s, s.make);
-  if (const auto complaints = run(next); !complaints.empty()) note(complaints);
+  if (const auto error_reports = run(next); !error_reports.empty()) note(error_reports);
   made_ = wanted.steps;
 }
 
 /// What the tools have said; empty: all went well.
-std::string carrier::run(const batch& b) const {
+std::string reconciler::run(const batch& b) const {
   std::string out;
   const auto feed = [&](std::vector<std::string> argv, const std::string& lines) {
     if (lines.empty()) return;
     argv.insert(argv.end(), {"-force", "-batch", "-"});
     const auto done = run_tool(argv, lines);
-    if (!done.ok()) out += (out.empty() ? "" : "; ") + complaint_of(argv[0], done);
+    if (!done.ok()) out += (out.empty() ? "" : "; ") + error_report_of(argv[0], done);
   };
   feed({ip_}, b.ip);
   feed({ip_, "-6"}, b.ip6);
@@ -430,14 +430,14 @@ std::string carrier::run(const batch& b) const {
 }
 
 /// All changes of our own go by it: any other one is harm.
-outcome carrier::change_tables(const std::string& commands) {
+outcome reconciler::change_tables(const std::string& commands) {
   watch_.begin_own();
   auto done = run_tool({nft_, "-f", "-"}, commands);
   watch_.end_own(done.ok());
   return done;
 }
 
-void carrier::set_filter(const std::string& text) {
+void reconciler::set_filter(const std::string& text) {
   if (text == filter_) return;
   const auto has_6 = [](const std::string& all) {
     return all.find("table ip6 blixard {") != std::string::npos;
@@ -446,26 +446,26 @@ void carrier::set_filter(const std::string& text) {
   auto done = change_tables(filter_change(filter_, text));
   // Somebody has had a hand in it.
   if (!done.ok() && !filter_.empty()) done = change_tables(text);
-  if (!done.ok()) note(complaint_of("nft", done));
+  if (!done.ok()) note(error_report_of("nft", done));
   if (done.ok() && may_have_6 && !has_6(text)) (void)change_tables("delete table ip6 blixard\n");
   filter_ = done.ok() ? text : std::string{};
-  has_walls_ = has_walls_ || done.ok();
+  has_firewall_ = has_firewall_ || done.ok();
 }
 
-void carrier::set_bridge_filter(const std::string& text) {
+void reconciler::set_bridge_filter(const std::string& text) {
   if (text == bridge_filter_) return;
   if (text.empty()) {
     (void)change_tables("delete table bridge blixard\n");
   } else if (const auto done = change_tables(text); !done.ok()) {
     return note("VMs on bridges are not prevented from spoofing MAC addresses: " +
-                complaint_of("nft", done));
+                error_report_of("nft", done));
   }
   bridge_filter_ = text;
 }
 
 /// Where packets go is decided by the first one, and who never pauses would go on sending to where
 /// a VM was, or as the host was while there were no walls.
-void carrier::forget_wrong_flows(const plan& wanted) {
+void reconciler::forget_wrong_flows(const plan& wanted) {
   const auto judges = judges_of(wanted);
   const auto forgotten = forget_flows([&](const flow& f) {
     return std::ranges::any_of(judges, [&](const flow_judge& j) { return !j.is_right(f); });
@@ -475,10 +475,10 @@ void carrier::forget_wrong_flows(const plan& wanted) {
          " not match the current network rules: removed from this host's connection tracking");
 }
 
-void carrier::forget_flows_that_left(const plan& wanted) {
+void reconciler::forget_flows_that_left(const plan& wanted) {
   auto left = std::exchange(seated_, {});
   for (const auto& side : wanted.sides)
-    for (const auto& [address, link] : side.seats) left.erase(*seated_.insert(address).first);
+    for (const auto& [address, link] : side.slots) left.erase(*seated_.insert(address).first);
   if (left.empty()) return;
   const auto judges = judges_of(wanted);
   (void)forget_flows([&](const flow& f) {
@@ -486,24 +486,24 @@ void carrier::forget_flows_that_left(const plan& wanted) {
   });
 }
 
-std::string carrier::carry_out(const plan& wanted, const host& here) {
-  complaints_.clear();
+std::string reconciler::carry_out(const plan& wanted, const host& here) {
+  error_reports_.clear();
   if (wanted.filter.empty()) return {};
   if (!looked_) find_old();
   make_all(wanted, here);
   refused_.clear();
-  if (!complaints_.empty()) refused_ = find_lacks(true);
-  return complaints_;
+  if (!error_reports_.empty()) refused_ = find_lacks(true);
+  return error_reports_;
 }
 
-void carrier::make_all(const plan& wanted, const host& here) {
+void reconciler::make_all(const plan& wanted, const host& here) {
   // First, so that no VM is ever without its walls.
-  const bool had_walls = has_walls_;
+  const bool had_firewall = has_firewall_;
   set_filter(wanted.filter);
   set_bridge_filter(wanted.bridge_filter);
-  if (!has_walls_)
+  if (!has_firewall_)
     return note("the node's nftables table is missing, so it creates no links or routes for VMs");
-  if (!had_walls) forget_wrong_flows(wanted);
+  if (!had_firewall) forget_wrong_flows(wanted);
   if (!make_links(wanted, here)) return;
   forwards_ = wanted.forwards;
   if (forwards_) forward_packets(wanted, here);
@@ -514,18 +514,18 @@ void carrier::make_all(const plan& wanted, const host& here) {
   remove_links(wanted);
   if (forwards_) forward_at_links(there);
   if (tunnel_)
-    if (const auto complaint = tunnel_->connect(wanted.far_ends); !complaint.empty())
-      note(complaint);
+    if (const auto error_report = tunnel_->connect(wanted.far_ends); !error_report.empty())
+      note(error_report);
   run_steps(wanted, there);
   const bool has_moved = published_ != wanted.published;
   published_ = wanted.published;
-  if (had_walls && has_moved) forget_wrong_flows(wanted);
+  if (had_firewall && has_moved) forget_wrong_flows(wanted);
   forget_flows_that_left(wanted);
 }
 
 // ---------------------------------------------------------------- what is there
 
-bool carrier::has_all_tables() const {
+bool reconciler::has_all_tables() const {
   for (const std::string family : {"ip", "ip6", "bridge"}) {
     const auto& text = family == "bridge" ? bridge_filter_ : filter_;
     if (text.find("table " + family + " blixard {") == std::string::npos) continue;
@@ -535,7 +535,7 @@ bool carrier::has_all_tables() const {
   return true;
 }
 
-bool carrier::is_router(bool ipv6) {
+bool reconciler::is_router(bool ipv6) {
   if (!looked_) find_old();
   return std::ranges::any_of(all_forwarding, [&](const forwarding& f) {
     return f.is_ipv6 == ipv6 && ((kernel_has(f.setting) == "1" && !was_off_.contains(f.setting)) ||
@@ -543,14 +543,14 @@ bool carrier::is_router(bool ipv6) {
   });
 }
 
-std::set<part> carrier::find_missing(bool ask_tools) {
+std::set<part> reconciler::find_missing(bool ask_tools) {
   std::set<part> out;
   const bool has_harm = watch_.take_harm();
   const bool has_doubt = watch_.take_doubt() || ask_tools;
   if (!filter_.empty() && (has_harm || (has_doubt && !has_all_tables()))) {
     filter_.clear();
     bridge_filter_ = unknown_table;  // a saved copy may have brought one back
-    has_walls_ = false;
+    has_firewall_ = false;
     out.insert(part::table);
   }
   for (const auto& [name, what] : find_lacks(ask_tools))
@@ -559,7 +559,7 @@ std::set<part> carrier::find_missing(bool ask_tools) {
 }
 
 /// All but the tables, each by a name of its own.
-std::map<std::string, part> carrier::find_lacks(bool ask_tools) {
+std::map<std::string, part> reconciler::find_lacks(bool ask_tools) {
   std::map<std::string, part> out;
   const auto there = read_kernel_state();
   if (!there) return out;
@@ -584,7 +584,7 @@ std::map<std::string, part> carrier::find_lacks(bool ask_tools) {
   return out;
 }
 
-void carrier::remove_all() {
+void reconciler::remove_all() {
   if (!looked_) find_old();
   run_steps({}, {});
   links_.merge(std::exchange(unused_, {}));
@@ -599,7 +599,7 @@ void carrier::remove_all() {
     (void)change_tables("delete table " + family + " blixard\n");
   filter_.clear();
   bridge_filter_.clear();
-  has_walls_ = false;
+  has_firewall_ = false;
 }
 
 }  // namespace blixard::network

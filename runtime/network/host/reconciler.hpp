@@ -25,11 +25,11 @@
 
 namespace blixard::network {
 
-class carrier {
+class reconciler {
  public:
   /// Takes the host's network. Errors: what is missing, or that another node has it, in words that
   /// go behind "restricted: ".
-  [[nodiscard]] static tl::expected<carrier, error> take();
+  [[nodiscard]] static tl::expected<reconciler, error> take();
   /// Removes what a former life of this node has made, when it has no network any more. True: there
   /// was something.
   static bool clear_away(node_id self);
@@ -52,7 +52,7 @@ class carrier {
   /// Whether the host forwards packets whatever we do: it did so before, or its settings say so.
   [[nodiscard]] bool is_router(bool ipv6);
   /// What was changed on the host besides, for its log, once; empty: nothing.
-  [[nodiscard]] std::string take_news() { return std::exchange(news_, {}); }
+  [[nodiscard]] std::string take_updates() { return std::exchange(updates_, {}); }
   /// Removes everything of ours.
   void remove_all();
 
@@ -65,7 +65,7 @@ class carrier {
     }
   };
 
-  carrier() = default;
+  reconciler() = default;
 
   void find_old();
   [[nodiscard]] bool has_all_tables() const;
@@ -88,8 +88,10 @@ class carrier {
   void forget_wrong_flows(const plan& wanted);
   void remove_unused_taps();
   void forget_flows_that_left(const plan& wanted);
-  void note(const std::string& what) { complaints_ += (complaints_.empty() ? "" : "; ") + what; }
-  void tell(const std::string& what) { news_ += (news_.empty() ? "" : "; ") + what; }
+  void note(const std::string& what) {
+    error_reports_ += (error_reports_.empty() ? "" : "; ") + what;
+  }
+  void tell(const std::string& what) { updates_ += (updates_.empty() ? "" : "; ") + what; }
 
   unique_fd taken_;
   std::string ip_, bridge_, nft_;
@@ -106,14 +108,14 @@ class carrier {
   std::set<std::string_view> was_off_;        // kernel settings that we have switched on
   bool forwards_ = false, has_ipv6_ = false;  // as of plan
   bool has_forwarded_ = false;                // for us, be it in a former life
-  bool has_walls_ = false;                    // the kernel has a table of ours, be it an older one
+  bool has_firewall_ = false;                 // the kernel has a table of ours, be it an older one
   std::string filter_, bridge_filter_;
   std::map<std::string, std::string> published_;  // as of plan
   std::set<std::string> seated_;                  // addresses of the VMs here
   std::set<std::string> ahead_;                   // plan::taps_ahead
   std::set<std::string> unused_;  // taps that were wanted, and go once nobody has them open
-  std::string complaints_;
-  std::string news_;
+  std::string error_reports_;
+  std::string updates_;
 };
 
 }  // namespace blixard::network

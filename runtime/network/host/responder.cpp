@@ -88,7 +88,7 @@ std::string why_silent(int failed, const char* what, const char* protocol, std::
 }  // namespace
 
 /// What the thread has; nobody else sees it.
-class answerer::desk {
+class responder::desk {
  public:
   /// `server`: for names that are no VMs'; empty: those of the host.
   explicit desk(std::string server) : server_(std::move(server)) {}
@@ -96,12 +96,12 @@ class answerer::desk {
   void turn(int wake);
   /// Takes again what others had.
   void try_again();
-  [[nodiscard]] const std::string& trouble() const noexcept { return trouble_; }
+  [[nodiscard]] const std::string& problem() const noexcept { return problem_; }
 
  private:
   struct guest {
     const std::string* link;
-    const seat* at;
+    const slot* at;
   };
 
   std::vector<unsigned> know_links();
@@ -114,10 +114,10 @@ class answerer::desk {
   void on_router();
   void on_dns(const link_socket& from);
   void on_streams(const counter& c);
-  void on_name(const guest& g, std::string_view question, bool by_tcp, inquiries::told answer);
-  void tell_of_router(unsigned link, const seat& s) const;
+  void on_name(const guest& g, std::string_view question, bool by_tcp, dns_forwarder::told answer);
+  void tell_of_router(unsigned link, const slot& s) const;
   void tell_all_of_routers();
-  [[nodiscard]] name_servers servers_for(const seat& s) const;
+  [[nodiscard]] name_servers servers_for(const slot& s) const;
 
   std::shared_ptr<const directory> all_ = std::make_shared<directory>();
   std::map<unsigned, guest> guests_;     // by the number of their link
@@ -126,16 +126,16 @@ class answerer::desk {
   std::map<ipv4, counter> counters_;  // by the address of the gateway
   group_members members_;
   // Each half of what is there for names.
-  inquiries inquiries_{names_for(descriptor_limit()) / 2};
+  dns_forwarder inquiries_{names_for(descriptor_limit()) / 2};
   guest_streams streams_{names_for(descriptor_limit()) / 2};
   steady::time_point next_router_word_ = steady::now() + router_word_every;
   steady::time_point next_try_, next_stream_;
-  std::string trouble_;
+  std::string problem_;
   std::array<char, 65'535> buffer_{};
   const std::string server_;
 };
 
-void answerer::desk::serve(std::shared_ptr<const directory> all) {
+void responder::desk::serve(std::shared_ptr<const directory> all) {
   all_ = std::move(all);
   const auto fresh = know_links();
   open_sockets();
@@ -143,11 +143,11 @@ void answerer::desk::serve(std::shared_ptr<const directory> all) {
 }
 
 /// The answer: those with IPv6 that were not there before.
-std::vector<unsigned> answerer::desk::know_links() {
+std::vector<unsigned> responder::desk::know_links() {
   const auto before = std::exchange(guests_, {});
   by_address_.clear();
   const auto numbers = link_numbers();
-  for (const auto& [name, s] : all_->seats()) {
+  for (const auto& [name, s] : all_->slots()) {
     const auto number = numbers.find(name);
     if (number == numbers.end()) continue;
     guests_[number->second] = {&name, &s};
@@ -164,12 +164,12 @@ std::vector<unsigned> answerer::desk::know_links() {
   return fresh;
 }
 
-void answerer::desk::open_sockets() {
-  trouble_.clear();
+void responder::desk::open_sockets() {
+  problem_.clear();
   const auto need = [this](bool is_there, auto open, const char* what, const char* protocol,
                            std::uint16_t port) {
     const int failed = is_there ? 0 : open();
-    if (failed != 0 && trouble_.empty()) trouble_ = why_silent(failed, what, protocol, port);
+    if (failed != 0 && problem_.empty()) problem_ = why_silent(failed, what, protocol, port);
   };
   std::set<ipv4> gateways;
   bool has_ipv6 = false;
@@ -204,19 +204,19 @@ void answerer::desk::open_sockets() {
   if (!router_) (void)router_.open_for_routers();
 }
 
-void answerer::desk::try_again() {
-  if (steady::now() < next_try_ || trouble_.empty()) return;
+void responder::desk::try_again() {
+  if (steady::now() < next_try_ || problem_.empty()) return;
   next_try_ = steady::now() + try_again_after;
   open_sockets();
 }
 
 /// Null: it is no VM's link.
-const answerer::desk::guest* answerer::desk::guest_at(unsigned link) const {
+const responder::desk::guest* responder::desk::guest_at(unsigned link) const {
   const auto found = guests_.find(link);
   return found == guests_.end() ? nullptr : &found->second;
 }
 
-void answerer::desk::turn(int wake) {
+void responder::desk::turn(int wake) {
   std::vector<pollfd> fds{{wake, POLLIN, 0},
                           {dhcp_.fd(), POLLIN, 0},
                           {dhcp6_.fd(), POLLIN, 0},
@@ -233,15 +233,15 @@ void answerer::desk::turn(int wake) {
   streams_.add_to(fds);
   tell_all_of_routers();
   const bool is_busy = inquiries_.size() + streams_.size() != 0 || !takes_streams;
-  const int wait_ms = is_busy ? 200 : trouble_.empty() ? 60'000 : 5'000;
+  const int wait_ms = is_busy ? 200 : problem_.empty() ? 60'000 : 5'000;
   (void)::poll(fds.data(), fds.size(), wait_ms);
   const std::span all{fds};
   // First those that are known here by their places: what follows opens more.
   inquiries_.turn(all.subspan(asked, streams - asked));
   streams_.turn(all.subspan(streams), [this](std::uint64_t stream, const std::string& whose,
                                              std::string_view question) {
-    const auto s = all_->seats().find(whose);
-    if (s == all_->seats().end()) return;
+    const auto s = all_->slots().find(whose);
+    if (s == all_->slots().end()) return;
     on_name({&s->first, &s->second}, question, true,
             [this, stream](std::string_view answer) { streams_.answer(stream, answer); });
   });
@@ -258,7 +258,7 @@ void answerer::desk::turn(int wake) {
 
 /// Calls answer(packet, guest); what comes from elsewhere is for others.
 template <class Answer>
-void answerer::desk::each_packet(const link_socket& from, Answer answer) {
+void responder::desk::each_packet(const link_socket& from, Answer answer) {
   for (int i = 0; i < packets_per_turn; ++i) {
     const auto packet = from.next(buffer_);
     if (!packet) return;
@@ -266,7 +266,7 @@ void answerer::desk::each_packet(const link_socket& from, Answer answer) {
   }
 }
 
-void answerer::desk::on_dhcp(const link_socket& from) {
+void responder::desk::on_dhcp(const link_socket& from) {
   each_packet(from, [&from](const link_socket::packet& p, const guest& g) {
     const auto& offered = g.at->offered;
     const auto answer = dhcp_answer(p.bytes, offered);
@@ -279,7 +279,7 @@ void answerer::desk::on_dhcp(const link_socket& from) {
   });
 }
 
-void answerer::desk::on_dhcp6() {
+void responder::desk::on_dhcp6() {
   each_packet(dhcp6_, [this](const link_socket::packet& p, const guest& g) {
     if (!g.at->address6) return;
     if (const auto answer = dhcp6_answer(p.bytes, *g.at->address6); !answer.empty())
@@ -287,13 +287,13 @@ void answerer::desk::on_dhcp6() {
   });
 }
 
-void answerer::desk::on_router() {
+void responder::desk::on_router() {
   each_packet(router_, [this](const link_socket::packet& p, const guest& g) {
     tell_of_router(p.link, *g.at);
   });
 }
 
-void answerer::desk::tell_of_router(unsigned link, const seat& s) const {
+void responder::desk::tell_of_router(unsigned link, const slot& s) const {
   if (!router_ || !s.address6) return;
   sockaddr_in6 everybody{};
   everybody.sin6_family = AF_INET6;
@@ -301,7 +301,7 @@ void answerer::desk::tell_of_router(unsigned link, const seat& s) const {
   router_.send(link, everybody, router_word(gateway_mac, s.offered.mtu, s.only6));
 }
 
-void answerer::desk::tell_all_of_routers() {
+void responder::desk::tell_all_of_routers() {
   if (steady::now() < next_router_word_) return;
   next_router_word_ = steady::now() + router_word_every;
   for (const auto& [link, g] : guests_) tell_of_router(link, *g.at);
@@ -309,7 +309,7 @@ void answerer::desk::tell_all_of_routers() {
 
 // ---------------------------------------------------------------- names
 
-void answerer::desk::on_dns(const link_socket& from) {
+void responder::desk::on_dns(const link_socket& from) {
   each_packet(from, [&](const link_socket::packet& p, const guest& g) {
     const auto to = reinterpret_cast<const sockaddr_in&>(p.from);
     const auto q = parse_question(p.bytes);
@@ -325,7 +325,7 @@ void answerer::desk::on_dns(const link_socket& from) {
 }
 
 /// Whoever has no address of a VM here is not let in.
-void answerer::desk::on_streams(const counter& c) {
+void responder::desk::on_streams(const counter& c) {
   for (int i = 0; i < packets_per_turn; ++i) {
     sockaddr_in from{};
     socklen_t size = sizeof from;
@@ -339,8 +339,8 @@ void answerer::desk::on_streams(const counter& c) {
   }
 }
 
-void answerer::desk::on_name(const guest& g, std::string_view question, bool by_tcp,
-                             inquiries::told answer) {
+void responder::desk::on_name(const guest& g, std::string_view question, bool by_tcp,
+                              dns_forwarder::told answer) {
   const auto q = parse_question(question);
   if (!q) return;
   const auto found = q->is_internet ? all_->look_up(*g.at, q->name) : std::nullopt;
@@ -350,7 +350,7 @@ void answerer::desk::on_name(const guest& g, std::string_view question, bool by_
                     all_->beside(*found)));
 }
 
-name_servers answerer::desk::servers_for(const seat& s) const {
+name_servers responder::desk::servers_for(const slot& s) const {
   name_servers out;
   if (s.dns.empty() && server_.empty())
     return read_resolv_conf(read_file("/etc/resolv.conf").value_or(""));
@@ -360,12 +360,12 @@ name_servers answerer::desk::servers_for(const seat& s) const {
 
 // ---------------------------------------------------------------- the thread
 
-answerer::answerer(const own_space* space)
+responder::responder(const private_namespace* space)
     : space_(space), wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
   thread_ = std::thread{[this] { run(); }};
 }
 
-answerer::~answerer() {
+responder::~responder() {
   {
     const std::scoped_lock hold{mutex_};
     stopping_ = true;
@@ -374,7 +374,7 @@ answerer::~answerer() {
   thread_.join();
 }
 
-void answerer::serve(std::shared_ptr<const directory> all) {
+void responder::serve(std::shared_ptr<const directory> all) {
   {
     const std::scoped_lock hold{mutex_};
     next_ = std::move(all);
@@ -382,12 +382,12 @@ void answerer::serve(std::shared_ptr<const directory> all) {
   (void)::eventfd_write(wake_.get(), 1);
 }
 
-std::string answerer::trouble() {
+std::string responder::problem() {
   const std::scoped_lock hold{mutex_};
-  return trouble_;
+  return problem_;
 }
 
-void answerer::run() {
+void responder::run() {
   ::prctl(PR_SET_NAME, "blixard-names");
   if (space_ != nullptr) space_->go_there();
   desk d{space_ == nullptr ? std::string{} : uplink::name_server};
@@ -398,7 +398,7 @@ void answerer::run() {
     if (!is_told) d.try_again();
     {
       const std::scoped_lock hold{mutex_};
-      trouble_ = d.trouble();
+      problem_ = d.problem();
     }
     if (!is_told) continue;
     std::shared_ptr<const directory> next;

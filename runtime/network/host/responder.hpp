@@ -20,28 +20,28 @@
 
 namespace blixard::network {
 
-class answerer {
+class responder {
  public:
   /// `space`: where the links are; null: on the host. Outlives this.
-  explicit answerer(const own_space* space = nullptr);
-  ~answerer();
-  answerer(const answerer&) = delete;
-  answerer& operator=(const answerer&) = delete;
+  explicit responder(const private_namespace* space = nullptr);
+  ~responder();
+  responder(const responder&) = delete;
+  responder& operator=(const responder&) = delete;
 
   /// From here on. The links are there, with their addresses. Any thread.
   void serve(std::shared_ptr<const directory> all);
   /// What keeps guests from getting answers; empty: nothing. Any thread.
-  [[nodiscard]] std::string trouble();
+  [[nodiscard]] std::string problem();
 
  private:
   class desk;
   void run();
 
-  const own_space* space_;
+  const private_namespace* space_;
   unique_fd wake_;
   std::mutex mutex_;  // protects what follows
   std::shared_ptr<const directory> next_;
-  std::string trouble_;
+  std::string problem_;
   bool stopping_ = false;
   std::thread thread_;
 };

@@ -27,10 +27,10 @@ bool gives(std::string line, const std::string& setting, std::string& value) {
 /// In the order in which they are loaded. The first folder that has a name hides the others.
 std::vector<fs::path> settings_of(const fs::path& root) {
   std::map<std::string, fs::path> files;
-  for (const char* folder :
+  for (const char* directory :
        {"etc/sysctl.d", "run/sysctl.d", "usr/local/lib/sysctl.d", "usr/lib/sysctl.d"}) {
     std::error_code failed;
-    for (const auto& file : fs::directory_iterator{root / folder, failed})
+    for (const auto& file : fs::directory_iterator{root / directory, failed})
       if (file.path().extension() == ".conf")
         files.emplace(file.path().filename().string(), file.path());
   }

@@ -34,9 +34,9 @@ constexpr auto longest_pause = 60s;
 
 }  // namespace
 
-tl::expected<void, error> uplink::open(const lasting_process& space) {
+tl::expected<void, error> uplink::open(const persistent_process& space) {
   space_ = space;
-  process_ = lasting_process::find(folder_ + "/" + uplink_record_name);
+  process_ = persistent_process::find(directory_ + "/" + uplink_record_name);
   if (process_.lives()) return {};
   return start(false);
 }
@@ -51,7 +51,7 @@ tl::expected<void, error> uplink::start(bool owns_space) {
   const auto program = find_tool(program_name);
   if (program.empty())
     return unsupported("slirp4netns is not installed (apt-get install slirp4netns)");
-  ::unlink((folder_ + "/" + socket_name).c_str());
+  ::unlink((directory_ + "/" + socket_name).c_str());
   constexpr int ready_fd = 3;
   const auto there = "/proc/" + std::to_string(space_.pid) + "/ns/";
   std::vector<std::string> argv{program,
@@ -63,30 +63,30 @@ tl::expected<void, error> uplink::start(bool owns_space) {
                                 "--netns-type=path"};
   if (!owns_space) argv.push_back("--userns-path=" + there + "user");
   argv.insert(argv.end(), {there + "net", "tap0"});
-  process_ = lasting_process::begin(argv, folder_,
-                                    [](int ready) { return ::dup2(ready, ready_fd) == ready_fd; });
+  process_ = persistent_process::begin(
+      argv, directory_, [](int ready) { return ::dup2(ready, ready_fd) == ready_fd; });
   if (process_.pid == 0) return unsupported("slirp4netns does not work here");
-  process_.keep(folder_ + "/" + uplink_record_name);
+  process_.keep(directory_ + "/" + uplink_record_name);
   return {};
 }
 
 unique_fd uplink::process() const { return open_process(process_.pid, process_.start); }
 
 void uplink::end() {
-  process_ = lasting_process::find(folder_ + "/" + uplink_record_name);
+  process_ = persistent_process::find(directory_ + "/" + uplink_record_name);
   process_.end();
-  ::unlink((folder_ + "/" + uplink_record_name).c_str());
+  ::unlink((directory_ + "/" + uplink_record_name).c_str());
 }
 
 // ---------------------------------------------------------------- ways in
 
 /// One request to slirp4netns, and its answer.
 std::string uplink::ask(const std::string& request) const {
-  const auto to = vm::connect_unix(folder_, socket_name);
+  const auto to = vm::connect_unix(directory_, socket_name);
   if (!to) return {};
   ::fcntl(to->get(), F_SETFL, 0);  // waits, for so long:
-  const timeval patience{answer_seconds, 0};
-  ::setsockopt(to->get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+  const timeval timeout{answer_seconds, 0};
+  ::setsockopt(to->get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
   (void)!::write(to->get(), request.data(), request.size());
   ::shutdown(to->get(), SHUT_WR);
   std::string out;
@@ -127,12 +127,12 @@ void uplink::keep_only(const std::set<way_in>& wanted) const {
 
 std::string uplink::let_in(const std::set<way_in>& wanted) const {
   const auto there = ways();
-  std::string complaints;
+  std::string error_reports;
   for (const auto& way : wanted)
     if (!there.contains(way) && !add(way))
-      complaints += (complaints.empty() ? "port " : ", port ") + std::to_string(way.port.number) +
-                    " of this host cannot be opened";
-  return complaints;
+      error_reports += (error_reports.empty() ? "port " : ", port ") +
+                       std::to_string(way.port.number) + " of this host cannot be opened";
+  return error_reports;
 }
 
 // ---------------------------------------------------------------- again

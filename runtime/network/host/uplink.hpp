@@ -32,10 +32,10 @@ class uplink {
   static constexpr const char* name_server = "10.0.2.3";
 
   /// `folder`: where its socket is, and what a later life finds it by.
-  explicit uplink(std::string folder) : folder_(std::move(folder)) {}
+  explicit uplink(std::string directory) : directory_(std::move(directory)) {}
 
   /// That of a former life, else a new one. `space`: a process that is in the namespace.
-  [[nodiscard]] tl::expected<void, error> open(const lasting_process& space);
+  [[nodiscard]] tl::expected<void, error> open(const persistent_process& space);
   /// Another one, by a thread on the host's network; the process owns the namespace by now.
   [[nodiscard]] tl::expected<void, error> open_again();
   /// Ready to be read from once it has ended; none: it has.
@@ -56,8 +56,8 @@ class uplink {
   [[nodiscard]] std::string ask(const std::string& request) const;
   [[nodiscard]] bool add(const way_in& way) const;
 
-  std::string folder_;
-  lasting_process space_, process_;
+  std::string directory_;
+  persistent_process space_, process_;
 };
 
 /// How long to wait before it is started again that ended after so long; `before`: the last time.
@@ -68,7 +68,7 @@ class uplink {
 class uplink_watch {
  public:
   /// Trouble, for a person; empty: it is there again, and no ways lead in. Another thread.
-  using told = std::function<void(const std::string& trouble)>;
+  using told = std::function<void(const std::string& problem)>;
 
   /// By a thread on the host's network.
   uplink_watch(uplink& of, told t);

@@ -79,7 +79,7 @@ struct host {
 /// Whether it has its IPv6 address where it is.
 [[nodiscard]] inline bool has_ipv6(const picture& all, const pb::Vm& vm) {
   const auto* node = all.nodes->find(node_id{vm.node()});
-  return node != nullptr && state::reach_of(*node->facts).has_ipv6;
+  return node != nullptr && state::reach_of(*node->info).has_ipv6;
 }
 
 /// The links between the hosts: as it is, and encrypted.

@@ -81,7 +81,7 @@ const family six{"ip6", "ipv6_addr", "icmpv6", "ipv6-icmp"};
 
 class table {
  public:
-  table(const walls& w, const host& here) : w_(w), here_(here), f_(w.is_6 ? six : four) {}
+  table(const firewall_policy& w, const host& here) : w_(w), here_(here), f_(w.is_6 ? six : four) {}
 
   std::string str() {
     for (const auto& way : w_.ways) (way.is_shut ? shut_ : open_) += line_of(way);
@@ -117,8 +117,8 @@ class table {
     auto out = apart() + set_of("inside", ranges, w_.inside) + set_of("natted", ranges, w_.natted) +
                set_of("nodes", f_.address, w_.nodes) + set_of("hosts", f_.address, w_.hosts) +
                list_of("set", "members", f_.address + " . inet_service", w_.members, door_text) +
-               list_of("set", "seats", "ifname . " + f_.address, w_.seats,
-                       [](const auto& seat) { return "\"" + seat.second + "\" . " + seat.first; });
+               list_of("set", "seats", "ifname . " + f_.address, w_.slots,
+                       [](const auto& slot) { return "\"" + slot.second + "\" . " + slot.first; });
     out +=
         list_of("map", "published", "inet_proto . inet_service : " + f_.address + " . inet_service",
                 w_.published, [&](const auto& p) {
@@ -136,7 +136,7 @@ class table {
              "  }\n";
     return out +
            list_of("map", "arriving", f_.address + " : verdict", w_.groups,
-                   [](const auto& seat) { return seat.first + " : jump from_" + seat.second; });
+                   [](const auto& slot) { return slot.first + " : jump from_" + slot.second; });
   }
 
   /// Links of the host. With br_netfilter a frame that only crosses a bridge is forwarded, too,
@@ -298,7 +298,7 @@ class table {
     return guests() + filters(ours) + nat(ours);
   }
 
-  const walls& w_;
+  const firewall_policy& w_;
   const host& here_;
   const family& f_;
   std::string shut_, open_;  // rules, by what they do
@@ -326,6 +326,6 @@ std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_
 )";
 }
 
-std::string filter_for(const walls& w, const host& here) { return table{w, here}.str(); }
+std::string filter_for(const firewall_policy& w, const host& here) { return table{w, here}.str(); }
 
 }  // namespace blixard::network

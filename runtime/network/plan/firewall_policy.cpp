@@ -28,9 +28,9 @@ class wall_builder {
       if (n->name() == state::default_network) range6_ = n->subnet6();
   }
 
-  walls run() {
+  firewall_policy run() {
     for (const auto& n : all_.networks) add_network(*n);
-    all_.nodes->nodes.for_each([&](const state::node_usage& n) { add_host(*n.facts); });
+    all_.nodes->nodes.for_each([&](const state::node_usage& n) { add_host(*n.info); });
     find_what_is_here();
     for (const auto* rule : rules_) add_way(*rule);
     all_.each_vm([this](const pb::Vm& vm) { add_vm(vm); });
@@ -84,7 +84,7 @@ class wall_builder {
       for (const auto& nic : vm.nics()) {
         const auto address = address_of(vm, nic);
         if (address.empty()) continue;
-        out_.seats[address] = vm::tap_name(made_mac_of(nic));
+        out_.slots[address] = vm::tap_name(made_mac_of(nic));
         if (vm.nics_size() > 1) out_.sharing[vm.nics_size()].insert(vm::tap_name(made_mac_of(nic)));
         out_.groups[address] = set_of(vm.spec().tenant(), nic.network(), {});
         std::erase_if(others, [&](const pb::Rule* rule) {
@@ -174,7 +174,7 @@ class wall_builder {
   std::map<std::string, std::string> names_;  // of sets, by what VMs are called for by
   /// By tenant, and the first label that a VM has to have.
   std::map<std::pair<std::string, std::string>, std::vector<selector>> selectors_;
-  walls out_;
+  firewall_policy out_;
 };
 
 std::string text_of(const std::string& address) {
@@ -207,13 +207,14 @@ bool is_protocol(const way& w, const flow& f) {
 
 }  // namespace
 
-walls walls_of(const picture& all, const host& here, bool ipv6) {
+firewall_policy firewall_policy_of(const picture& all, const host& here, bool ipv6) {
   return wall_builder{all, here, ipv6}.run();
 }
 
 // ---------------------------------------------------------------- connections
 
-flow_judge::flow_judge(const walls& by, std::set<std::string> own) : by_(by), own_(std::move(own)) {
+flow_judge::flow_judge(const firewall_policy& by, std::set<std::string> own)
+    : by_(by), own_(std::move(own)) {
   for (const auto& one : by.inside) inside_.push_back(parse(one));
   for (const auto& one : by.natted) natted_.push_back(parse(one));
   for (const auto& w : by.ways) sources_.push_back(w.is_range ? parse(w.from) : range{});
@@ -271,20 +272,20 @@ bool flow_judge::is_right(const flow& f) const {
   if (where == nullptr && f.is_led() && is_own(f.to) && ends_inside && !may_stay) return false;
   if (is_own(f.from) || is_own(f.answers_from)) return true;
   const auto to = text_of(f.answers_from);
-  const auto seat = by_.groups.find(to);
+  const auto slot = by_.groups.find(to);
   // Without the host's own address answers would go elsewhere, or to nobody.
   const bool needs_address =
-      ends_inside ? f.is_led() && (seat == by_.groups.end() || is_in(inside_, f.from))
+      ends_inside ? f.is_led() && (slot == by_.groups.end() || is_in(inside_, f.from))
                   : is_in(natted_, f.from);
   if (needs_address && f.answers_to == f.from) return false;
-  return seat == by_.groups.end() || is_let_in(f, to);
+  return slot == by_.groups.end() || is_let_in(f, to);
 }
 
 bool flow_judge::has_left(const flow& f, const std::set<std::string>& addresses) const {
   if ((f.from.size() != sizeof(ipv4)) != by_.is_6 || f.is_led()) return false;
   const auto leaves_nobody = [&](const std::string& one, const std::string& other) {
     return addresses.contains(text_of(one)) && !is_own(other) &&
-           !by_.seats.contains(text_of(other));
+           !by_.slots.contains(text_of(other));
   };
   return leaves_nobody(f.from, f.to) || leaves_nobody(f.to, f.from);
 }

@@ -32,7 +32,7 @@ struct way {
 };
 
 /// Addresses are texts, as nft has them.
-struct walls {
+struct firewall_policy {
   bool is_6 = false;
   std::set<std::string> inside, natted;      // ranges of the networks that are on this host
   std::set<std::string> gateways;            // which VMs ask for names
@@ -40,7 +40,7 @@ struct walls {
   std::string self;                          // this one of them; empty: it has no address there
   std::set<std::string> hosts;               // on the LAN of the hosts
   std::set<door> members;                    // where the cluster itself listens
-  std::map<std::string, std::string> seats;  // of VMs here: their links, by address
+  std::map<std::string, std::string> slots;  // of VMs here: their links, by address
   std::map<int, std::set<std::string>>
       sharing;                                // of VMs here with several links: these, by how many
   std::map<std::string, std::string> groups;  // of the same: the set of who reaches them anyway
@@ -50,13 +50,13 @@ struct walls {
   std::set<std::uint16_t> own_ports;                  // TCP: the host's own in any case
 };
 
-[[nodiscard]] walls walls_of(const picture& all, const host& here, bool ipv6);
+[[nodiscard]] firewall_policy firewall_policy_of(const picture& all, const host& here, bool ipv6);
 
 /// Whether connections are as the table would have had them begin.
 class flow_judge {
  public:
   /// `own`: addresses of the host itself, as in packets.
-  flow_judge(const walls& by, std::set<std::string> own);
+  flow_judge(const firewall_policy& by, std::set<std::string> own);
   [[nodiscard]] bool is_right(const flow& f) const;
   /// It is of one of these VMs, which have left, and does not pass this host any more. If the VM
   /// came back, its packets would not fit what the host remembers.
@@ -77,7 +77,7 @@ class flow_judge {
   [[nodiscard]] bool is_let_in(const flow& f, const std::string& to) const;
   [[nodiscard]] bool is_about(const way& w, const flow& f, const std::string& to) const;
 
-  const walls& by_;
+  const firewall_policy& by_;
   const std::set<std::string> own_;
   std::vector<range> inside_, natted_;
   std::vector<range> sources_;  // of ways that are about ranges, in their order

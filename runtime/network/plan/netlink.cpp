@@ -12,8 +12,8 @@ namespace {
 
 constexpr std::size_t buffer_bytes = std::size_t{256}
                                      << 10U;  // lists come in parts of up to 32 KiB
-constexpr int news_bytes = 4 << 20;           // that wait, at most
-constexpr int patience_seconds = 10;
+constexpr int updates_bytes = 4 << 20;        // that wait, at most
+constexpr int timeout_seconds = 10;
 
 constexpr std::size_t aligned(std::size_t size) { return (size + 3) & ~std::size_t{3}; }
 
@@ -71,9 +71,9 @@ netlink::netlink(int protocol)
   sockaddr_nl self{};
   self.nl_family = AF_NETLINK;
   if (::bind(fd_.get(), reinterpret_cast<const sockaddr*>(&self), sizeof self) != 0) fd_.reset();
-  const timeval patience{patience_seconds, 0};
-  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVBUFFORCE, &news_bytes, sizeof news_bytes);
+  const timeval timeout{timeout_seconds, 0};
+  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVBUFFORCE, &updates_bytes, sizeof updates_bytes);
   const int one = 1;
   ::setsockopt(fd_.get(), SOL_NETLINK, NETLINK_GET_STRICT_CHK, &one, sizeof one);
 }
@@ -130,7 +130,7 @@ int netlink::command(std::uint16_t type, std::string_view request) {
   }
 }
 
-bool netlink::take_news(const listener& each) {
+bool netlink::take_updates(const listener& each) {
   bool has_all = true;
   for (;;) {
     errno = 0;

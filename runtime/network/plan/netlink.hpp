@@ -69,7 +69,7 @@ class netlink {
   /// The answer is the error's number; 0: it is done.
   int command(std::uint16_t type, std::string_view request);
   /// What has come since, without waiting. False: some of it was lost.
-  bool take_news(const listener& each);
+  bool take_updates(const listener& each);
   /// For poll().
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
 

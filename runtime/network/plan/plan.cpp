@@ -58,8 +58,9 @@ class planner {
   plan run() {
     const auto self = nodes_.find(here_.self);
     if (self == nodes_.end()) return {};  // not a member yet
-    out_.sides.push_back(walls_of(all_, here_, false));
-    if (here_.has_ipv6 && !range6_.empty()) out_.sides.push_back(walls_of(all_, here_, true));
+    out_.sides.push_back(firewall_policy_of(all_, here_, false));
+    if (here_.has_ipv6 && !range6_.empty())
+      out_.sides.push_back(firewall_policy_of(all_, here_, true));
     for (const auto& side : out_.sides) out_.filter += filter_for(side, here_);
     own_ = to_text(self->second);
     if (here_.has_ipv6) own6_ = beside(range6_, self->second);
@@ -108,7 +109,7 @@ class planner {
   /// Whether IPv6 leads to that node.
   [[nodiscard]] bool has6(node_id id) const {
     const state::node_reach both{.who = pb::Node::REACH_ALL, .has_ipv6 = true};
-    return !own6_.empty() && state::reach_of(*all_.nodes->find(id)->facts) == both;
+    return !own6_.empty() && state::reach_of(*all_.nodes->find(id)->info) == both;
   }
   /// Whoever is not there is not looked for outside.
   void add_end(const std::string& subnet) {
@@ -121,10 +122,10 @@ class planner {
   /// The address by which other hosts reach it; nothing where its VMs have no addresses.
   [[nodiscard]] std::string host_of(node_id id) const {
     const auto* n = all_.nodes->find(id);
-    if (n == nullptr || n->facts->state() == pb::NODE_LEFT ||
-        state::reach_of(*n->facts).who != pb::Node::REACH_ALL)
+    if (n == nullptr || n->info->state() == pb::NODE_LEFT ||
+        state::reach_of(*n->info).who != pb::Node::REACH_ALL)
       return {};
-    const auto where = parse_endpoint(n->facts->address());
+    const auto where = parse_endpoint(n->info->address());
     return where ? where->host : std::string{};
   }
 
@@ -133,11 +134,11 @@ class planner {
     const bool other_family =
         (at.find(':') == std::string::npos) != (here_.address.find(':') == std::string::npos);
     if (at.empty() || other_family) return;
-    if (const auto& key = all_.nodes->find(id)->facts->tunnel_key();
+    if (const auto& key = all_.nodes->find(id)->info->tunnel_key();
         here_.has_tunnel && key.size() == tunnel_key_bytes)
       return add_far_end(id, key, address, at);
     out_.has_overlay = true;
-    out_.whole_checksums = out_.whole_checksums || all_.nodes->find(id)->facts->relayed();
+    out_.whole_checksums = out_.whole_checksums || all_.nodes->find(id)->info->relayed();
     const auto mac = mac_text(address);
     const std::string dev = std::string{" dev "} + overlay;
     const auto address6 = has6(id) ? beside(range6_, address) : std::string{};
@@ -319,7 +320,7 @@ bool is_same_for_networks(const picture& a, const picture& b) {
   if (!a.nodes || !b.nodes || a.tables != b.tables) return a == b;
   bool same = true;
   state::node_tree::compare(a.nodes->nodes, b.nodes->nodes, [&](const auto* was, const auto* is) {
-    return same = was != nullptr && is != nullptr && was->facts == is->facts;
+    return same = was != nullptr && is != nullptr && was->info == is->info;
   });
   if (!same) return false;
   state::vm_tree::compare(a.vms, b.vms, [&](const auto* was, const auto* is) {

@@ -52,7 +52,7 @@ struct plan {
   /// In this order: links, addresses, neighbours, routes, rules.
   std::map<std::string, step> steps;
   std::map<std::string, std::string> published;  // ports, and where the VM behind each is
-  std::vector<walls> sides;                      // by IPv4, and by IPv6 where there is that
+  std::vector<firewall_policy> sides;            // by IPv4, and by IPv6 where there is that
   std::string filter;         // for `nft -f`: their tables; empty: nothing is known yet
   std::string bridge_filter;  // the same for links on bridges of the host; empty: there are none
 };
@@ -65,7 +65,7 @@ struct plan {
 
 /// The tables (filter.cpp). On a bridge only hardware addresses are ours to give. `on_vlans`: the
 /// ports of our own bridges.
-[[nodiscard]] std::string filter_for(const walls& w, const host& here);
+[[nodiscard]] std::string filter_for(const firewall_policy& w, const host& here);
 [[nodiscard]] std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_taps,
                                             const std::set<std::string>& on_vlans,
                                             const host& here);

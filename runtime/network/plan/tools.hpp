@@ -32,7 +32,7 @@ using outcome = program_result;
 }
 
 /// For the log, where it has failed: the tools repeat lines of theirs, which may be long.
-[[nodiscard]] inline std::string complaint_of(std::string_view name, const outcome& failed) {
+[[nodiscard]] inline std::string error_report_of(std::string_view name, const outcome& failed) {
   constexpr std::size_t max_bytes = 1000;
   const bool has_words = failed.signal == 0 && !failed.output.empty();
   return std::string{name} + ": " +

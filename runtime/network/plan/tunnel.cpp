@@ -66,13 +66,14 @@ tl::expected<tunnel, error> tunnel::open() {
   const auto open_part = key_in(run_tool({out.wg_, "pubkey"}, *key + "\n"));
   if (!open_part) return unsupported("wg could not derive the public key");
   out.public_key_ = *bytes_of_base64(*open_part);
-  if (const auto complaint = out.restore(); !complaint.empty()) return unsupported(complaint);
+  if (const auto error_report = out.restore(); !error_report.empty())
+    return unsupported(error_report);
   return out;
 }
 
 std::string tunnel::restore() {
   if (::if_nametoindex(tunnel_link) == 0)
-    if (auto complaint = make_link(); !complaint.empty()) return complaint;
+    if (auto error_report = make_link(); !error_report.empty()) return error_report;
   const auto index = ::if_nametoindex(tunnel_link);
   is_known_ = is_known_ && index == index_;
   index_ = index;
@@ -116,10 +117,10 @@ std::string tunnel::connect(const std::map<std::string, far_end>& wanted) {
   const char* how = is_known_ ? "addconf" : "syncconf";
   is_known_ = false;
   if (gone.size() > 3)
-    if (const auto done = run_tool(gone); !done.ok()) return complaint_of("wg", done);
+    if (const auto done = run_tool(gone); !done.ok()) return error_report_of("wg", done);
   if (!changed.empty())
     if (const auto done = run_tool({wg_, how, tunnel_link, "/dev/stdin"}, changed); !done.ok())
-      return complaint_of("wg", done);
+      return error_report_of("wg", done);
   made_ = wanted;
   is_known_ = true;
   return {};

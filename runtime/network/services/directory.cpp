@@ -34,7 +34,7 @@ directory::directory(const picture& all, const host& here) {
       if (node_id{vm.node()} != here.self || !plan) continue;
       const auto& dns = network->second->dns();
       const bool is_first = &nic == &vm.nics(0);
-      seats_[vm::tap_name(made_mac_of(nic))] = {
+      slots_[vm::tap_name(made_mac_of(nic))] = {
           .offered = {.mac = nic.mac(),
                       .address = *address,
                       .subnet = plan->subnet(),
@@ -48,7 +48,7 @@ directory::directory(const picture& all, const host& here) {
           .dns = {dns.begin(), dns.end()},
           .address6 = address6};
       if (address6 && !is_first)
-        seats_[vm::tap_name(made_mac_of(nic))].only6 = around(*address6, plan->subnet());
+        slots_[vm::tap_name(made_mac_of(nic))].only6 = around(*address6, plan->subnet());
     }
   });
 }
@@ -60,21 +60,22 @@ std::vector<ipv6> directory::beside(const std::vector<ipv4>& addresses) const {
   return out;
 }
 
-std::optional<std::vector<ipv4>> directory::look_up(const seat& asker,
+std::optional<std::vector<ipv4>> directory::look_up(const slot& caller,
                                                     std::string_view name) const {
   if (name != vm_domain && !name.ends_with("." + std::string{vm_domain})) return std::nullopt;
   name.remove_suffix(std::min(name.size(), vm_domain.size() + 1));
   const auto dot = name.find('.');
-  const key wanted{dot == std::string_view::npos ? asker.tenant : name.substr(dot + 1),
+  const key wanted{dot == std::string_view::npos ? caller.tenant : name.substr(dot + 1),
                    std::string{name.substr(0, dot)}};
   const auto found = names_.find(wanted);
   std::vector<ipv4> near;
   std::vector<ipv4> all;
   if (found == names_.end()) return all;
-  if (not_well_.contains(wanted) && wanted != key{asker.tenant, asker.offered.hostname}) return all;
+  if (not_well_.contains(wanted) && wanted != key{caller.tenant, caller.offered.hostname})
+    return all;
   for (const auto& [network, address] : found->second) {
     all.push_back(address);
-    if (network == asker.network) near.push_back(address);
+    if (network == caller.network) near.push_back(address);
   }
   return near.empty() ? all : near;
 }

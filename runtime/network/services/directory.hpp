@@ -21,7 +21,7 @@
 namespace blixard::network {
 
 /// A link of this host with a VM that gets its address from the cluster.
-struct seat {
+struct slot {
   lease offered;
   std::string tenant;
   std::string network;
@@ -36,17 +36,17 @@ class directory {
   directory(const picture& all, const host& here);
 
   /// By the link's name.
-  [[nodiscard]] const std::map<std::string, seat>& seats() const noexcept { return seats_; }
+  [[nodiscard]] const std::map<std::string, slot>& slots() const noexcept { return slots_; }
   /// The addresses that a name has for whoever sits there: on the same network, where there is one.
   /// Nothing: it is no name of a VM's kind. Empty: no VM has it, or one that is not well.
-  [[nodiscard]] std::optional<std::vector<ipv4>> look_up(const seat& asker,
+  [[nodiscard]] std::optional<std::vector<ipv4>> look_up(const slot& caller,
                                                          std::string_view name) const;
   /// The IPv6 addresses beside those, where VMs have them.
   [[nodiscard]] std::vector<ipv6> beside(const std::vector<ipv4>& addresses) const;
 
  private:
   using key = std::pair<std::string, std::string>;  // tenant, name
-  std::map<std::string, seat> seats_;
+  std::map<std::string, slot> slots_;
   std::map<key, std::vector<std::pair<std::string, ipv4>>> names_;  // by network
   std::set<key> not_well_;  // only they themselves find their names
   std::map<ipv4, ipv6> beside_;

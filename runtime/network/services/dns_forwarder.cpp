@@ -30,8 +30,8 @@ bool is_same_question(std::string_view a, std::string_view b) {
 
 }  // namespace
 
-void inquiries::ask(const std::string& whose, std::string_view question, name_servers at,
-                    bool by_tcp, told answer) {
+void dns_forwarder::ask(const std::string& whose, std::string_view question, name_servers at,
+                        bool by_tcp, told answer) {
   one q{.whose = whose,
         .question = std::string{question},
         .at = std::move(at),
@@ -44,7 +44,7 @@ void inquiries::ask(const std::string& whose, std::string_view question, name_se
   all_.push_back(std::move(q));
 }
 
-void inquiries::make_room(const std::string& whose) {
+void dns_forwarder::make_room(const std::string& whose) {
   if (all_.size() < most_) return;
   std::map<std::string, std::size_t> counts;
   for (const auto& q : all_) ++counts[q.whose];
@@ -54,12 +54,12 @@ void inquiries::make_room(const std::string& whose) {
   all_.erase(oldest == all_.end() ? all_.begin() : oldest);
 }
 
-void inquiries::add_to(std::vector<pollfd>& fds) const {
+void dns_forwarder::add_to(std::vector<pollfd>& fds) const {
   for (const auto& q : all_)
     fds.push_back({q.server.get(), static_cast<short>(q.out.empty() ? POLLIN : POLLOUT), 0});
 }
 
-void inquiries::turn(std::span<const pollfd> fds) {
+void dns_forwarder::turn(std::span<const pollfd> fds) {
   auto at = fds.begin();
   for (auto q = all_.begin(); q != all_.end() && at != fds.end(); ++at) {
     const bool is_done =
@@ -71,7 +71,7 @@ void inquiries::turn(std::span<const pollfd> fds) {
 // ---------------------------------------------------------------- one of them
 
 /// To the next server. True: there is none left, and the guest knows.
-bool inquiries::go_on(one& q) {
+bool dns_forwarder::go_on(one& q) {
   if (ask_next(q)) return false;
   if (!q.refusal.empty()) {
     q.answer(q.refusal);
@@ -81,19 +81,19 @@ bool inquiries::go_on(one& q) {
   return true;
 }
 
-bool inquiries::ask_next(one& q) {
+bool dns_forwarder::ask_next(one& q) {
   const auto& servers = q.at.at;
   if (q.refused >= servers.size()) return false;
   while (q.asked < servers.size() * static_cast<std::size_t>(q.at.rounds)) {
     if (!dial(q, servers[(q.first + q.asked++) % servers.size()])) continue;
-    q.until = steady::now() + q.at.patience;
+    q.until = steady::now() + q.at.timeout;
     return true;
   }
   return false;
 }
 
 /// False: it is no address, or nobody is there.
-bool inquiries::dial(one& q, const std::string& server) {
+bool dns_forwarder::dial(one& q, const std::string& server) {
   addrinfo wanted{};
   wanted.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV;
   wanted.ai_socktype = q.by_tcp ? SOCK_STREAM : SOCK_DGRAM;
@@ -114,7 +114,7 @@ bool inquiries::dial(one& q, const std::string& server) {
   return true;
 }
 
-bool inquiries::listen(one& q, short events) {
+bool dns_forwarder::listen(one& q, short events) {
   if (q.by_tcp) return listen_by_tcp(q, events);
   std::array<char, packet_bytes> answer{};
   const auto n = ::recv(q.server.get(), answer.data(), answer.size(), 0);
@@ -122,7 +122,7 @@ bool inquiries::listen(one& q, short events) {
   return take(q, {answer.data(), static_cast<std::size_t>(n)});
 }
 
-bool inquiries::listen_by_tcp(one& q, short events) {
+bool dns_forwarder::listen_by_tcp(one& q, short events) {
   if (!q.out.empty()) {
     const auto n = (events & POLLOUT) == 0
                        ? -1
@@ -140,7 +140,7 @@ bool inquiries::listen_by_tcp(one& q, short events) {
   return take(q, answer);
 }
 
-bool inquiries::take(one& q, std::string_view answer) {
+bool dns_forwarder::take(one& q, std::string_view answer) {
   if (!is_same_question(answer, q.question)) return false;
   if (!is_refusal(answer)) {
     q.answer(answer);

@@ -23,13 +23,13 @@
 
 namespace blixard::network {
 
-class inquiries {
+class dns_forwarder {
  public:
   /// Called once with the answer, or with the word that nobody has one; not at all where the
   /// question had to make room.
   using told = std::function<void(std::string_view answer)>;
 
-  explicit inquiries(std::size_t most) : most_(most) {}
+  explicit dns_forwarder(std::size_t most) : most_(most) {}
 
   /// `whose`: the link of who asks. `by_tcp`: as it was asked itself.
   void ask(const std::string& whose, std::string_view question, name_servers at, bool by_tcp,

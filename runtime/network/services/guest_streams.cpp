@@ -15,7 +15,7 @@ using namespace std::chrono_literals;
 constexpr std::size_t length_size = 2;
 constexpr std::size_t waiting_max = 16'384;  // bytes of questions of one guest
 constexpr auto silence = 10s;                // then it has ended
-constexpr auto patience = 120s;              // with servers, whose answer may never come
+constexpr auto timeout = 120s;               // with servers, whose answer may never come
 
 }  // namespace
 
@@ -98,7 +98,7 @@ void guest_streams::ask_next(std::uint64_t number, one& s, const asked& ask) {
   const auto question = s.in.substr(length_size, size);
   s.in.erase(0, length_size + size);
   s.waits = true;
-  s.until = steady::now() + patience;
+  s.until = steady::now() + timeout;
   ask(number, s.whose, question);
 }
 

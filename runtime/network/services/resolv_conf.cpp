@@ -8,7 +8,7 @@ namespace blixard::network {
 namespace {
 
 constexpr std::size_t servers_max = 3;  // of more the host itself knows nothing
-constexpr int patience_max_seconds = 30;
+constexpr int timeout_max_seconds = 30;
 constexpr int rounds_max = 5;
 
 /// Of "timeout:3"; nothing changes where it is no such option.
@@ -25,7 +25,7 @@ void read_number(std::string_view option, std::string_view name, int most, int& 
 
 name_servers read_resolv_conf(std::string_view text) {
   name_servers out;
-  auto seconds = static_cast<int>(out.patience.count());
+  auto seconds = static_cast<int>(out.timeout.count());
   std::istringstream lines{std::string{text}};
   for (std::string line; std::getline(lines, line);) {
     // A keyword begins its line; "#" and ";" there make a comment.
@@ -36,13 +36,13 @@ name_servers read_resolv_conf(std::string_view text) {
       out.at.push_back(value);
     if (key != "options") continue;
     while (words >> value) {
-      read_number(value, "timeout:", patience_max_seconds, seconds);
+      read_number(value, "timeout:", timeout_max_seconds, seconds);
       read_number(value, "attempts:", rounds_max, out.rounds);
       out.takes_turns = out.takes_turns || value == "rotate";
       out.by_tcp = out.by_tcp || value == "use-vc";
     }
   }
-  out.patience = std::chrono::seconds{seconds};
+  out.timeout = std::chrono::seconds{seconds};
   if (out.at.empty()) out.at.emplace_back("127.0.0.1");
   return out;
 }

@@ -12,7 +12,7 @@ namespace blixard::network {
 struct name_servers {
   /// Addresses as getaddrinfo reads them: "9.9.9.9", "fe80::1%eth0". In this order.
   std::vector<std::string> at;
-  std::chrono::seconds patience{2};  // then the next one is asked
+  std::chrono::seconds timeout{2};  // then the next one is asked
   int rounds = 2;
   bool takes_turns = false;  // each question begins with another one
   bool by_tcp = false;       // always

@@ -95,10 +95,10 @@ plan_job::plan_job(std::shared_ptr<const state::inventory> in, const pb::VmSpec&
     : in_(std::move(in)),
       spec_(std::make_unique<pb::VmSpec>(placed_part(spec))),
       avoid_(options.avoid.begin(), options.avoid.end()),
-      homes_(options.homes.begin(), options.homes.end()),
+      locations_(options.locations.begin(), options.locations.end()),
       options_(options) {
   options_.avoid = avoid_;
-  options_.homes = homes_;
+  options_.locations = locations_;
 }
 plan_job::~plan_job() = default;
 

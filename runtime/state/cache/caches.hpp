@@ -58,8 +58,8 @@ class plan_job {
   std::string shape_;
   std::shared_ptr<const state::inventory> in_;
   std::unique_ptr<const pb::VmSpec> spec_;
-  std::vector<std::uint64_t> avoid_;  // what options_.avoid refers to
-  std::vector<std::uint64_t> homes_;  // what options_.homes refers to
+  std::vector<std::uint64_t> avoid_;      // what options_.avoid refers to
+  std::vector<std::uint64_t> locations_;  // what options_.homes refers to
   state::plan_options options_;
   ticket flight_;  // 0: outside the flights
   waiter_id owner_ = 0;

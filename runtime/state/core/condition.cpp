@@ -56,7 +56,7 @@ bool is_healthy(condition c) noexcept {
 census count_nodes(const inventory& in, const eyes& see) {
   census out;
   in.nodes.for_each([&](const node_usage& n) {
-    const auto c = condition_of(*n.facts, look(see, n.id));
+    const auto c = condition_of(*n.info, look(see, n.id));
     ++out.nodes[static_cast<std::size_t>(c)];
     if (!is_there(c)) return;
     if (is_healthy(c)) ++out.healthy;

@@ -24,7 +24,7 @@ bool is_request_path(const std::string& path) {
          std::ranges::all_of(path, [](char c) { return c > ' ' && c < 0x7f; });
 }
 
-bool says_unwell(const pb::Why& why) noexcept {
+bool says_unhealthy(const pb::Why& why) noexcept {
   return why.code() == pb::Why::UNWELL || why.code() == pb::Why::NEVER_WELL;
 }
 
@@ -52,7 +52,7 @@ tl::expected<void, error> check_health(const pb::VmSpec& spec) {
     return bad_check("the path or the command of a health check has at most " +
                      std::to_string(health_limits::text_bytes) + " bytes");
   if (c.kind() == health_check::HTTP && !is_request_path(c.path()))
-    return bad_check("path " + words::quote(c.path()) + " cannot stand in an HTTP request",
+    return bad_check("path " + describe::quote(c.path()) + " cannot stand in an HTTP request",
                      "begin with '/', and write %20 for a space");
   if (c.kind() == health_check::EXEC &&
       (c.command().empty() || c.command().find('\0') != std::string::npos))
@@ -89,9 +89,9 @@ void forget_other_health(const pb::Vm& before, pb::Vm& vm, const moment& now) {
 void note_health(pb::Vm& vm, const moment& now, const pb::VmReport::One& said) {
   if (now.level < health_level || !has_health_check(vm.spec())) return;
   // A newer report may have taken the place of the one that said so first.
-  const bool ended_unwell = says_unwell(said.why());
-  const auto health = ended_unwell ? pb::HEALTH_UNWELL : said.health();
-  auto why = ended_unwell ? said.why() : said.health_why();
+  const bool ended_unhealthy = says_unhealthy(said.why());
+  const auto health = ended_unhealthy ? pb::HEALTH_UNWELL : said.health();
+  auto why = ended_unhealthy ? said.why() : said.health_why();
   why.clear_then();
   const bool is_open = health == pb::HEALTH_UNKNOWN || health == pb::HEALTH_STARTING;
   const bool counts = health == pb::HEALTH_UNWELL ? vm.phase() != pb::PHASE_STOPPED
@@ -103,7 +103,7 @@ void note_health(pb::Vm& vm, const moment& now, const pb::VmReport::One& said) {
     vm.set_health(health);
     vm.set_health_ms(now.time_ms);
     if (health == pb::HEALTH_WELL)
-      note_seen(vm, now, words::make_reason(pb::Why::WELL));
+      note_seen(vm, now, describe::make_reason(pb::Why::WELL));
     else if (!is_open && why.code() != pb::Why::NOTHING)
       note_seen(vm, now, why);
   }

@@ -72,7 +72,7 @@ reason kind_of(reason why) {
 void note(pb::Vm& vm, const moment& now, reason why) {
   auto& event = add_event(vm, now);
   if (now.level < codes_level)
-    return event.set_text(bounded(words::say(why, now.level), limits::vm_event_max_bytes));
+    return event.set_text(bounded(describe::say(why, now.level), limits::vm_event_max_bytes));
   shorten(why);
   *event.mutable_why() = std::move(why);
   // What the command does next to the VM, such as to place it, is the cluster's doing.
@@ -91,7 +91,7 @@ void note_seen(pb::Vm& vm, const moment& now, reason why) {
   auto& events = *vm.mutable_events();
   if (now.level == 0) return note(vm, now, std::move(why));
   if (now.level < codes_level) {
-    const auto text = words::say(why, now.level);
+    const auto text = describe::say(why, now.level);
     const int same = find_same_text(vm, text);
     if (same < 0) return note(vm, now, std::move(why));
     auto again = once_more(events[same], text);
@@ -116,8 +116,8 @@ void enter(pb::Vm& vm, const moment& now, pb::Phase phase) {
   vm.set_phase(phase);
   vm.set_phase_ms(now.time_ms);
   health_follows_phase(vm);
-  const bool runs_anew = phase == pb::PHASE_SCHEDULED || phase == pb::PHASE_STARTING;
-  if (runs_anew && vm.has_lifetime()) vm.mutable_lifetime()->clear_end();
+  const bool runs_again = phase == pb::PHASE_SCHEDULED || phase == pb::PHASE_STARTING;
+  if (runs_again && vm.has_lifetime()) vm.mutable_lifetime()->clear_end();
 }
 
 void count_give_up(pb::Vm& vm, const moment& now) {
@@ -145,8 +145,8 @@ reason placed(const pb::VmSpec& spec, const pb::Decision& decision, node_id chos
   return make_reason(
       reason::PLACED,
       {chosen.value(),
-       pinned ? words::is_pinned : static_cast<std::uint64_t>(spec.placement().strategy()), score,
-       decision.fitting()});
+       pinned ? describe::is_pinned : static_cast<std::uint64_t>(spec.placement().strategy()),
+       score, decision.fitting()});
 }
 
 reason observed(const pb::Vm& before, const pb::Vm& now) {

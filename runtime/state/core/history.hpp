@@ -23,12 +23,12 @@ struct moment {
 };
 
 /// Appends an event; the oldest goes where there are too many, long words are cut.
-void note(pb::Vm& vm, const moment& now, words::reason why);
-void note(pb::Vm& vm, const moment& now, words::reason::Code code);
+void note(pb::Vm& vm, const moment& now, describe::reason why);
+void note(pb::Vm& vm, const moment& now, describe::reason::Code code);
 
 /// The same for what a node saw, which may be the same again and again: since the last placement or
 /// command each kind of it has one event, that says how often.
-void note_seen(pb::Vm& vm, const moment& now, words::reason why);
+void note_seen(pb::Vm& vm, const moment& now, describe::reason why);
 
 /// Enters a phase, if it is another one.
 void enter(pb::Vm& vm, const moment& now, pb::Phase phase);
@@ -41,10 +41,10 @@ void count_give_up(pb::Vm& vm, const moment& now);
 void forgive(pb::Vm& vm);
 
 /// PLACED: where, by which strategy, how well it fits.
-[[nodiscard]] words::reason placed(const pb::VmSpec& spec, const pb::Decision& decision,
-                                   node_id chosen);
+[[nodiscard]] describe::reason placed(const pb::VmSpec& spec, const pb::Decision& decision,
+                                      node_id chosen);
 
 /// What a node's report tells of the VM's run, where it says something new; none where it does not.
-[[nodiscard]] words::reason observed(const pb::Vm& before, const pb::Vm& now);
+[[nodiscard]] describe::reason observed(const pb::Vm& before, const pb::Vm& now);
 
 }  // namespace blixard::state

@@ -76,7 +76,7 @@ bool summarize(const inventory& in, node_id node, pb::Summary& out) {
     return true;
   }
   out.set_nodes_total(1);
-  out.set_nodes_healthy(is_healthy(*one->facts) ? 1 : 0);
+  out.set_nodes_healthy(is_healthy(*one->info) ? 1 : 0);
   to_proto(one->capacity, *out.mutable_total());
   to_proto(one->allocated, *out.mutable_used());
   for (const auto n : one->vms) out.add_vms_by_phase(n);

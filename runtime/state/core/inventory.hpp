@@ -64,11 +64,11 @@ using phase_counts = std::array<std::uint32_t, phase_count>;
 /// differ in comes first: it is compared for all of a leaf.
 struct node_usage {
   node_id id;
-  std::shared_ptr<const pb::Node> facts;  // as registered; its `allocated` is not set
-  resources allocated;                    // by all VMs assigned to the node, whatever their phase
-  resources capacity;                     // of facts
-  phase_counts vms{};                     // assigned to the node, by phase
-  hash128 facts_hash;                     // of facts, for the digest; placement ignores it
+  std::shared_ptr<const pb::Node> info;  // as registered; its `allocated` is not set
+  resources allocated;                   // by all VMs assigned to the node, whatever their phase
+  resources capacity;                    // of facts
+  phase_counts vms{};                    // assigned to the node, by phase
+  hash128 info_hash;                     // of facts, for the digest; placement ignores it
 };
 
 struct node_order {

@@ -55,7 +55,7 @@ class lease_table {
     leading_ = true;
     known_from_ = last;
     for (auto& n : nodes_) {
-      n.until_ns = planted(bug::leases_forgotten) ? 0 : now_ns + wait_for(n);
+      n.until_ns = injected(bug::leases_forgotten) ? 0 : now_ns + wait_for(n);
       n.condemned = 0;
     }
   }
@@ -87,7 +87,7 @@ class lease_table {
   [[nodiscard]] std::uint64_t grant(node_id node, std::uint64_t incarnation, std::uint64_t now_ns) {
     auto* n = find(node);
     if (!leading_ || n == nullptr || n->down || n->incarnation != incarnation) return 0;
-    if (n->condemned == incarnation && !planted(bug::condemned_gets_lease)) return 0;
+    if (n->condemned == incarnation && !injected(bug::condemned_gets_lease)) return 0;
     // An earlier and longer one may end later.
     n->until_ns = std::max(n->until_ns, now_ns + wait_for(*n));
     const bool may_former_run = !nodes_.front().id;  // rule 4
@@ -127,8 +127,8 @@ class lease_table {
   /// From a grant to when it counts as over. A longer one gets more margin: clocks drift all the
   /// time.
   [[nodiscard]] std::uint64_t wait_for(const leaseholder& n) const noexcept {
-    const auto lease = planted(bug::long_lease_forgotten) ? duration_ : lease_of(n);
-    const auto margin = planted(bug::lease_without_margin) ? 0 : margin_;
+    const auto lease = injected(bug::long_lease_forgotten) ? duration_ : lease_of(n);
+    const auto margin = injected(bug::lease_without_margin) ? 0 : margin_;
     return lease + lease / duration_ * margin +
            (lease % duration_ * margin + duration_ - 1) / duration_;
   }

@@ -51,7 +51,7 @@ inline constexpr std::uint32_t failover_level = 2;
 
 /// From there on the folder that a VM left behind on a node can be deleted, also where that node
 /// has a copy of its disk.
-inline constexpr std::uint32_t left_folders_level = 2;
+inline constexpr std::uint32_t left_directories_level = 2;
 
 /// From there on a snapshot can have the name of its VM in its own.
 inline constexpr std::uint32_t named_with_vm_level = 2;
@@ -67,7 +67,7 @@ inline constexpr std::uint32_t missing_addresses_level = 3;
 inline constexpr std::uint32_t doubt_level = 2;
 
 /// From there on a command says who has given it, and names have roles.
-inline constexpr std::uint32_t rights_level = 2;
+inline constexpr std::uint32_t permissions_level = 2;
 
 /// From there on drains and moves say how they began, and the jobs of nodes are tasks.
 inline constexpr std::uint32_t tasks_level = 2;

@@ -55,13 +55,13 @@ struct list_options {
   node_id without_lease;
   std::int64_t since_ms = 0;  // that its lease ended (unix time); 0: not known
   eyes see;                   // what nodes are
-  rights of_asker;            // the machine fills it in, by pb::Query.who
+  permissions of_caller;      // the machine fills it in, by pb::Query.who
   std::int64_t now_ms = 0;    // the answering node's clock (unix time); 0: not known
 };
 
 /// Without a majority nothing tells the log that a node's VMs stand still without its lease.
 void show_without_lease(pb::Vm& vm, std::int64_t since_ms);
 /// Its node does not answer: it may run, or not.
-void show_silent(pb::Vm& vm, const words::namer& names);
+void show_silent(pb::Vm& vm, const describe::namer& names);
 
 }  // namespace blixard::state

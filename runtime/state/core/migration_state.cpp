@@ -25,13 +25,13 @@ tl::expected<void, error> may_hand_over(const pb::Vm& vm, const pb::CopiesChange
     return tl::unexpected(make_error(code, std::move(why)));
   };
   const bool is_that_try =
-      vm.generation() == change.vm_generation() || planted(copies_bug::handed_over_late);
+      vm.generation() == change.vm_generation() || injected(replication_bug::handed_over_late);
   if (vm.node() != change.node() || !may_be_handed_over(vm) || vm.move_to() != change.copy() ||
       !is_that_try)
     return no(errc::conflict, "that try to move it has ended");
-  if (!vm.disks().empty() && vm.disks_open() && !planted(copies_bug::handed_over_open))
+  if (!vm.disks().empty() && vm.disks_open() && !injected(replication_bug::handed_over_open))
     return no(errc::invalid_state, "its disks are open");
-  if (!is_ready_to_move(vm) && !planted(copies_bug::handed_to_old_copy))
+  if (!is_ready_to_move(vm) && !injected(replication_bug::handed_to_old_copy))
     return no(errc::invalid_state,
               "the copy on node " + std::to_string(vm.move_to()) + " is not in sync");
   return {};
@@ -72,9 +72,9 @@ void follow_move(const pb::Vm* old, pb::Vm& now) {
     now.clear_move();
     now.clear_moving();
   }
-  const bool begins_anew =
+  const bool begins_again =
       old != nullptr && old->node() == now.node() && old->placed_index() != now.placed_index();
-  if (now.has_arrival() && (now.node() != now.arrival().moved().to() || begins_anew))
+  if (now.has_arrival() && (now.node() != now.arrival().moved().to() || begins_again))
     end_arrival(now, pb::Moved::STARTED_ANEW);
   if (old == nullptr) return;
   if (may_be_handed_over(now) && !has_guest_to_keep(now)) {

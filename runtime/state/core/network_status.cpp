@@ -36,25 +36,25 @@ void set_reach(pb::Node& n, node_reach reach) {
     if (w.means == reach) n.set_network(std::string{w.text});
 }
 
-std::vector<std::string> troubles_of(const pb::Node& n) {
+std::vector<std::string> problems_of(const pb::Node& n) {
   if (!n.troubles().empty()) return {n.troubles().begin(), n.troubles().end()};
   const auto at = n.network_reason().find(in_the_way);
   if (at == std::string::npos) return {};
   return {n.network_reason().substr(at + in_the_way.size())};
 }
 
-void set_troubles(pb::Node& n, const std::string& reason, const std::vector<std::string>& troubles,
+void set_troubles(pb::Node& n, const std::string& reason, const std::vector<std::string>& problems,
                   std::uint32_t level) {
   n.set_network_reason(reason);
-  n.mutable_troubles()->Assign(troubles.begin(), troubles.end());
+  n.mutable_troubles()->Assign(problems.begin(), problems.end());
   if (level >= 2) return;
-  name_troubles(n);
+  name_problems(n);
   n.clear_troubles();
 }
 
-void name_troubles(pb::Node& shown) {
+void name_problems(pb::Node& shown) {
   if (shown.troubles().empty()) return;
-  *shown.mutable_network_reason() += std::string{in_the_way} + joined(troubles_of(shown));
+  *shown.mutable_network_reason() += std::string{in_the_way} + joined(problems_of(shown));
 }
 
 std::string joined(const std::vector<std::string>& sentences) {

@@ -25,12 +25,12 @@ struct node_reach {
 void set_reach(pb::Node& node, node_reach reach);
 
 /// One sentence each; none: nothing is in the way.
-[[nodiscard]] std::vector<std::string> troubles_of(const pb::Node& node);
+[[nodiscard]] std::vector<std::string> problems_of(const pb::Node& node);
 /// What a node registers with in a cluster of that level. `reason`: why its network is what it is.
 void set_troubles(pb::Node& node, const std::string& reason,
-                  const std::vector<std::string>& troubles, std::uint32_t level);
+                  const std::vector<std::string>& problems, std::uint32_t level);
 /// For an answer: the reason names them, too.
-void name_troubles(pb::Node& shown);
+void name_problems(pb::Node& shown);
 
 /// With "; " between them.
 [[nodiscard]] std::string joined(const std::vector<std::string>& sentences);

@@ -6,12 +6,12 @@
 
 namespace blixard::state {
 
-words::namer names_of(const inventory& in) {
+describe::namer names_of(const inventory& in) {
   return [nodes = in.nodes](std::uint64_t id) {
     const auto* node = nodes.find(node_id{id});
-    const bool is_named = node != nullptr && is_own_node_name(id, node->facts->name()) &&
-                          !reads_as_node_number(node->facts->name());
-    return is_named ? node->facts->name() : std::to_string(id);
+    const bool is_named = node != nullptr && is_own_node_name(id, node->info->name()) &&
+                          !reads_as_node_number(node->info->name());
+    return is_named ? node->info->name() : std::to_string(id);
   };
 }
 

@@ -7,6 +7,6 @@
 namespace blixard::state {
 
 /// As they are now, for as long as it lives.
-[[nodiscard]] words::namer names_of(const inventory& in);
+[[nodiscard]] describe::namer names_of(const inventory& in);
 
 }  // namespace blixard::state

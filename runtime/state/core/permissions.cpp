@@ -43,12 +43,12 @@ std::string name_of(const pb::Who& who) {
   return who.name().empty() ? "anybody" : who.name();
 }
 
-rights rights::none() {
+permissions permissions::none() {
   static const auto nothing = std::make_shared<const pb::Access>();
-  return rights{nothing};
+  return permissions{nothing};
 }
 
-pb::Role rights::in(std::string_view tenant) const noexcept {
+pb::Role permissions::in(std::string_view tenant) const noexcept {
   if (!row_) return pb::ROLE_ADMIN;
   pb::Role most = pb::ROLE_NONE;
   for (const auto& grant : row_->grants())
@@ -57,14 +57,14 @@ pb::Role rights::in(std::string_view tenant) const noexcept {
   return most;
 }
 
-pb::Role rights::somewhere() const noexcept {
+pb::Role permissions::somewhere() const noexcept {
   if (!row_) return pb::ROLE_ADMIN;
   pb::Role most = pb::ROLE_NONE;
   for (const auto& grant : row_->grants()) most = std::max(most, grant.role());
   return most;
 }
 
-pb::Access rights::grants() const {
+pb::Access permissions::grants() const {
   if (row_) return *row_;
   pb::Access all;
   auto& grant = *all.add_grants();

@@ -29,12 +29,12 @@ inline constexpr std::string_view everywhere = "*";
 [[nodiscard]] std::string name_of(const pb::Who& who);
 
 /// The roles of one name. A small value; any thread may read it.
-class rights {
+class permissions {
  public:
   /// Admin everywhere.
-  rights() = default;
-  explicit rights(std::shared_ptr<const pb::Access> row) noexcept : row_(std::move(row)) {}
-  [[nodiscard]] static rights none();
+  permissions() = default;
+  explicit permissions(std::shared_ptr<const pb::Access> row) noexcept : row_(std::move(row)) {}
+  [[nodiscard]] static permissions none();
 
   /// In that tenant, or `everywhere`.
   [[nodiscard]] pb::Role in(std::string_view tenant) const noexcept;
@@ -63,7 +63,7 @@ struct lacking_role {
 class judge {
  public:
   /// `who` outlives it.
-  judge(const pb::Who& who, rights has) noexcept : who_(who), has_(std::move(has)) {}
+  judge(const pb::Who& who, permissions has) noexcept : who_(who), has_(std::move(has)) {}
 
   /// `what`, as in "`vm delete`", takes that role in that tenant.
   void takes(pb::Role role, std::string_view tenant, std::string_view what);
@@ -73,7 +73,7 @@ class judge {
   void refuse(error why);
 
   [[nodiscard]] const pb::Who& who() const noexcept { return who_; }
-  [[nodiscard]] const rights& has() const noexcept { return has_; }
+  [[nodiscard]] const permissions& has() const noexcept { return has_; }
   /// Nothing: it may.
   [[nodiscard]] const std::optional<error>& refusal() const noexcept { return refusal_; }
   /// Where that is the reason of the refusal.
@@ -81,7 +81,7 @@ class judge {
 
  private:
   const pb::Who& who_;
-  const rights has_;
+  const permissions has_;
   std::optional<error> refusal_;
   lacking_role lacks_;
 };

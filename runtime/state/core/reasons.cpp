@@ -35,7 +35,7 @@ void set_why(pb::Vm& vm, const moment& now, reason why) {
   clear_why(vm);
   if (why.code() == reason::NOTHING) return;
   if (now.level < codes_level)
-    vm.set_reason(words::say(why, now.level));
+    vm.set_reason(describe::say(why, now.level));
   else
     *vm.mutable_why() = std::move(why);
 }
@@ -60,17 +60,17 @@ reason as_reported(const reason& why) {
 
 void add_reason(pb::NodeReason& to, const reason& why, std::uint32_t level) {
   if (level < codes_level)
-    to.add_reasons(words::say(why, level));
+    to.add_reasons(describe::say(why, level));
   else
     *to.add_why() = why;
 }
 
 pb::Decision in_level(pb::Decision decision, std::uint32_t level) {
   if (level >= codes_level) return decision;
-  if (!decision.fixes().empty()) decision.set_fix(words::say_fixes(decision.fixes(), level));
+  if (!decision.fixes().empty()) decision.set_fix(describe::say_fixes(decision.fixes(), level));
   decision.clear_fixes();
   for (auto& node : *decision.mutable_rejected()) {
-    for (const auto& why : node.why()) node.add_reasons(words::say(why, level));
+    for (const auto& why : node.why()) node.add_reasons(describe::say(why, level));
     node.clear_why();
   }
   return decision;
@@ -91,7 +91,7 @@ void clear_verdict(pb::Vm& vm) {
 bool has_verdict(const pb::Vm& vm, const pb::Decision& verdict, std::uint32_t level) {
   if (vm.rejected().empty()) return false;
   return vm.fix().empty() ? is_same(vm.fixes(), verdict.fixes())
-                          : vm.fix() == words::say_fixes(verdict.fixes(), level);
+                          : vm.fix() == describe::say_fixes(verdict.fixes(), level);
 }
 
 }  // namespace blixard::state

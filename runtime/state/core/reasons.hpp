@@ -10,12 +10,12 @@
 
 namespace blixard::state {
 
-using words::because;
-using words::codes_level;
-using words::make_reason;
-using words::reason;
-using words::reasons;
-using words::said;
+using describe::because;
+using describe::codes_level;
+using describe::make_reason;
+using describe::reason;
+using describe::reasons;
+using describe::said;
 
 [[nodiscard]] bool is_same(const reason& a, const reason& b);
 [[nodiscard]] bool is_same(const reasons& a, const reasons& b);

@@ -54,7 +54,7 @@ void raise_generation(pb::Vm& vm, const pb::CopiesChange& change) {
 /// What an earlier guest has written last may be on some copies and not on others: the one that it
 /// starts from counts.
 tl::expected<void, error> open(pb::Vm& vm, const pb::CopiesChange& change, std::int64_t now_ms) {
-  if (vm.disks_open() && !planted(copies_bug::open_keeps_copies))
+  if (vm.disks_open() && !injected(replication_bug::open_keeps_copies))
     for (const auto& c : vm.disks(0).copies())
       if (c.node() != change.node() && is_good(c))
         change_on(vm, c.node(),
@@ -151,21 +151,21 @@ void keep_unsettled(const pb::Vm& vm, const pb::Verified& before, pb::Verified& 
 }
 
 /// What a comparison says changes no copy, and holds whatever has been decided since.
-tl::expected<void, error> take_news(pb::Vm& vm, const pb::CopiesChange& change,
-                                    std::int64_t now_ms) {
-  const auto& news = change.verified();
-  if (vm.verifying().id() != news.id())
+tl::expected<void, error> take_updates(pb::Vm& vm, const pb::CopiesChange& change,
+                                       std::int64_t now_ms) {
+  const auto& updates = change.verified();
+  if (vm.verifying().id() != updates.id())
     return refused(errc::conflict, "that comparison of its copies has ended");
-  if (static_cast<std::uint32_t>(news.copies_size()) > copies_max)
+  if (static_cast<std::uint32_t>(updates.copies_size()) > copies_max)
     return refused(errc::invalid_argument, "it has not so many copies");
-  if (news.copies().empty()) {
+  if (updates.copies().empty()) {
     vm.mutable_verifying()->set_begun(true);
     vm.mutable_verifying()->set_percent(std::min(change.percent(), std::uint32_t{100}));
     return {};
   }
   vm.clear_verifying();
   auto& found = *vm.mutable_verified();
-  const auto before = std::exchange(found, news);
+  const auto before = std::exchange(found, updates);
   found.set_time_ms(now_ms);
   found.set_node(change.node());
   found.clear_disks();
@@ -175,7 +175,7 @@ tl::expected<void, error> take_news(pb::Vm& vm, const pb::CopiesChange& change,
 }
 
 tl::expected<void, error> check_generation(const pb::Vm& vm, std::uint64_t generation) {
-  if (vm.copies_generation() == generation || planted(copies_bug::any_generation)) return {};
+  if (vm.copies_generation() == generation || injected(replication_bug::any_generation)) return {};
   return refused(errc::conflict, "its copies have generation " +
                                      std::to_string(vm.copies_generation()) + ", not " +
                                      std::to_string(generation));
@@ -188,7 +188,7 @@ tl::expected<void, error> change_copies(pb::Vm& vm, const pb::CopiesChange& chan
   if (vm.node() == 0 || vm.node() != change.node())
     return refused(errc::conflict, "node " + std::to_string(change.node()) + " does not run it");
   if (change.what() == pb::CopiesChange::VERIFY && vm.has_verifying())
-    return take_news(vm, change, now_ms);
+    return take_updates(vm, change, now_ms);
   if (auto current = check_generation(vm, change.generation()); !current) return current;
   if (change.disks() != 0 && change.disks() != static_cast<std::uint32_t>(vm.disks_size()))
     return refused(errc::conflict, "it has " + std::to_string(vm.disks_size()) + " disks, not " +
@@ -241,7 +241,7 @@ tl::expected<void, error> place_copy(pb::Vm& vm, const pb::CopyPlace& request,
     return refused(errc::invalid_state, "it has enough copies");
   // What was said about a copy that is gone must not hold for one that takes its place. The stamps
   // are as they were.
-  if (!planted(copies_bug::place_keeps_generation))
+  if (!injected(replication_bug::place_keeps_generation))
     vm.set_copies_generation(vm.copies_generation() + 1);
   for (auto& disk : *vm.mutable_disks()) {
     auto& copies = *disk.mutable_copies();

@@ -8,12 +8,12 @@
 
 namespace blixard::state {
 
-using words::backend_name;
-using words::bounded;
-using words::node_state_name;
-using words::phase_name;
-using words::quote;
-using words::size_text;
+using describe::backend_name;
+using describe::bounded;
+using describe::node_state_name;
+using describe::phase_name;
+using describe::quote;
+using describe::size_text;
 
 inline std::string vm_label(const pb::Vm& vm) { return "VM " + quote(vm.spec().name()); }
 

@@ -112,9 +112,9 @@ std::string made_disk_id(log_index at, std::int64_t time_ms, std::string_view wh
   return as_id(hash_of(object_kind::named, at.value() ^ static_cast<std::uint64_t>(time_ms), what));
 }
 
-std::vector<std::uint64_t> homes_of(const pb::Vm& vm, std::uint32_t level) {
+std::vector<std::uint64_t> locations_of(const pb::Vm& vm, std::uint32_t level) {
   std::vector<std::uint64_t> out;
-  if (level == 0 || planted(bug::disk_binds_nobody)) return out;
+  if (level == 0 || injected(bug::disk_binds_nobody)) return out;
   if (vm.disks().empty()) {  // none, or of the first release
     if (has_disk(vm.spec()) && vm.node() != 0) out.push_back(vm.node());
     return out;
@@ -126,18 +126,18 @@ std::vector<std::uint64_t> homes_of(const pb::Vm& vm, std::uint32_t level) {
   return out;
 }
 
-std::vector<std::uint64_t> homes_of(const pb::Vm& vm, const inventory& in) {
-  auto out = homes_of(vm, in.level);
+std::vector<std::uint64_t> locations_of(const pb::Vm& vm, const inventory& in) {
+  auto out = locations_of(vm, in.level);
   if (!is_unsure_of_copies(vm)) return out;
   const auto is_there = [&](std::uint64_t home) {
     const auto* n = in.find(node_id{home});
-    return n != nullptr && is_healthy(*n->facts) && !n->facts->removed();
+    return n != nullptr && is_healthy(*n->info) && !n->info->removed();
   };
   if (!std::ranges::all_of(out, is_there)) std::erase_if(out, is_there);
   return out;
 }
 
-node_id seat_of(const pb::Vm& vm) noexcept {
+node_id slot_of(const pb::Vm& vm) noexcept {
   if (vm.node() != 0 || vm.disks().empty() || vm.disks(0).copies().empty())
     return node_id{vm.node()};
   const auto& copies = vm.disks(0).copies();
@@ -212,7 +212,7 @@ given_up give_up_copies(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_in
   for (auto& disk : *vm.mutable_disks()) {
     disk.clear_copies();
     disk.clear_format();
-    if (!disk.image().empty() || planted(bug::lost_disk_comes_back)) continue;
+    if (!disk.image().empty() || injected(bug::lost_disk_comes_back)) continue;
     remember_file(vm, disk.id().empty() ? recipe(vm, made_for::disk) : disk.id());
     disk.set_id(next_id(vm, disk.id(), at, made_for::disk));
   }

@@ -42,15 +42,15 @@ void make_disks(pb::Vm& vm, std::string_view id);
 
 /// The nodes that have a good copy of its disks, ascending: it runs on one of them. None: anywhere.
 /// At level 0 no disk binds.
-[[nodiscard]] std::vector<std::uint64_t> homes_of(const pb::Vm& vm, std::uint32_t level);
+[[nodiscard]] std::vector<std::uint64_t> locations_of(const pb::Vm& vm, std::uint32_t level);
 /// The same, for whoever looks for a place now: where any copy may be the newest, and not all of
 /// their nodes are there, it is at home on those that are missing.
-[[nodiscard]] std::vector<std::uint64_t> homes_of(const pb::Vm& vm, const inventory& in);
+[[nodiscard]] std::vector<std::uint64_t> locations_of(const pb::Vm& vm, const inventory& in);
 
 /// The node that keeps a place for it: the one that it is assigned to, else one with a good copy of
 /// its disk, so that it finds room when it comes back: the node that it has lost, or the first. 0:
 /// none.
-[[nodiscard]] node_id seat_of(const pb::Vm& vm) noexcept;
+[[nodiscard]] node_id slot_of(const pb::Vm& vm) noexcept;
 
 /// A VM of the first release has its disks where it is, and has written there if it ever came up.
 /// To be called before its node or phase change.

@@ -69,33 +69,33 @@ bool check_identity(const request& r, const node_usage& n, collector& c) {
   if (r.names_no_node && c.add(of_kind(objection_kind::unnamed))) return true;
   if (r.pinned && n.id != r.pinned && c.add(of_kind(objection_kind::pinned))) return true;
   // Whoever has its disk there is not new to the node.
-  const bool comes_home = !r.homes.empty() && n.facts->state() == pb::NODE_CORDONED;
-  if ((n.facts->state() != pb::NODE_READY && !comes_home) || n.facts->removed()) {
+  const bool comes_home = !r.locations.empty() && n.info->state() == pb::NODE_CORDONED;
+  if ((n.info->state() != pb::NODE_READY && !comes_home) || n.info->removed()) {
     objection o = of_kind(objection_kind::state);
-    o.state = n.facts->state();
-    o.removed = n.facts->removed();
-    o.witness = is_witness(r, *n.facts);
+    o.state = n.info->state();
+    o.removed = n.info->removed();
+    o.witness = is_witness(r, *n.info);
     if (c.add(o)) return true;
   }
-  if (r.in.level >= tpm_level && r.spec.tpm() && !n.facts->qemu().swtpm() &&
+  if (r.in.level >= tpm_level && r.spec.tpm() && !n.info->qemu().swtpm() &&
       c.add(of_kind(objection_kind::tpm)))
     return true;
-  if (!has_backend(*n.facts, r.spec.backend()) && c.add(of_kind(objection_kind::backend)))
+  if (!has_backend(*n.info, r.spec.backend()) && c.add(of_kind(objection_kind::backend)))
     return true;
-  if (r.in.level >= firmware_level && has_backend(*n.facts, pb::BACKEND_QEMU) &&
-      !has_firmware(*n.facts, r.spec) && c.add(of_kind(objection_kind::firmware)))
+  if (r.in.level >= firmware_level && has_backend(*n.info, pb::BACKEND_QEMU) &&
+      !has_firmware(*n.info, r.spec) && c.add(of_kind(objection_kind::firmware)))
     return true;
-  if (r.in.level >= machines_level && !has_cpu(*n.facts, r.spec.cpu()) &&
+  if (r.in.level >= machines_level && !has_cpu(*n.info, r.spec.cpu()) &&
       c.add(of_kind(objection_kind::cpu)))
     return true;
-  return r.needs_guest && !n.facts->guest_missing().empty() &&
-         has_backend(*n.facts, pb::BACKEND_QEMU) && c.add(of_kind(objection_kind::guest));
+  return r.needs_guest && !n.info->guest_missing().empty() &&
+         has_backend(*n.info, pb::BACKEND_QEMU) && c.add(of_kind(objection_kind::guest));
 }
 
 bool check_labels(const request& r, const node_usage& n, collector& c) {
   const auto& constraints = r.spec.placement().constraints();
   for (int i = 0; i < constraints.size(); ++i) {
-    if (satisfies(n.facts->labels(), constraints[i])) continue;
+    if (satisfies(n.info->labels(), constraints[i])) continue;
     objection o = of_kind(objection_kind::label);
     o.constraint = i;
     if (c.add(o)) return true;
@@ -157,7 +157,7 @@ bool check_node_devices(const request& r, const node_usage& n, collector& c) {
   if (r.in.level < devices_level) return false;
   for (int i = 0; i < r.spec.devices_size(); ++i) {
     const auto& name = r.spec.devices(i);
-    if (has_device(*n.facts, name) && without(r, n, r.in.group_count(device_name(name), n.id)) == 0)
+    if (has_device(*n.info, name) && without(r, n, r.in.group_count(device_name(name), n.id)) == 0)
       continue;
     objection o = of_kind(objection_kind::device);
     o.constraint = i;
@@ -202,18 +202,18 @@ reason reason_of(const request& r, const node_usage& n, const objection& o) {
     case unnamed:
       return make_reason(reason::NAMES_NO_NODE);
     case state:
-      return state_reason(r, *n.facts, o);
+      return state_reason(r, *n.info, o);
     case backend:
-      return backend_reason(r, *n.facts);
+      return backend_reason(r, *n.info);
     case firmware:
       return make_reason(reason::LACKS_FIRMWARE,
                          {r.spec.firmware() == pb::FIRMWARE_SECURE ? 1U : 0U});
     case guest:
-      return make_reason(reason::LACKS_GUEST, {}, {n.facts->guest_missing()});
+      return make_reason(reason::LACKS_GUEST, {}, {n.info->guest_missing()});
     case cpu:
-      return lacks_cpu(*n.facts, r.spec.cpu());
+      return lacks_cpu(*n.info, r.spec.cpu());
     case label:
-      return label_reason(r.spec.placement().constraints(o.constraint), *n.facts);
+      return label_reason(r.spec.placement().constraints(o.constraint), *n.info);
     case tpm:
       return make_reason(reason::LACKS_SWTPM);
     case vcpus:
@@ -229,12 +229,12 @@ reason reason_of(const request& r, const node_usage& n, const objection& o) {
       return make_reason(reason::PORT_TAKEN, {o.need});
     case device: {
       const auto& name = r.spec.devices(o.constraint);
-      return make_reason(has_device(*n.facts, name) ? reason::DEVICE_TAKEN : reason::LACKS_DEVICE,
+      return make_reason(has_device(*n.info, name) ? reason::DEVICE_TAKEN : reason::LACKS_DEVICE,
                          {}, {name});
     }
     case away: {
       auto out = make_reason(reason::DISK_ELSEWHERE);
-      for (const auto home : r.homes) out.add_n(home);
+      for (const auto home : r.locations) out.add_n(home);
       return out;
     }
   }
@@ -281,7 +281,7 @@ std::uint64_t effort(const objection& o) {
 
 /// Of a node that has never registered nothing else is known yet.
 bool matters(const node_usage& n, const objection& o) {
-  const bool unknown = n.facts->state() == pb::NODE_JOINING && n.facts->incarnation() == 0;
+  const bool unknown = n.info->state() == pb::NODE_JOINING && n.info->incarnation() == 0;
   return !unknown || o.kind == objection_kind::state || o.kind == objection_kind::pinned ||
          o.kind == objection_kind::away;
 }
@@ -291,7 +291,7 @@ void count_zones(request& r) {
   r.spread = r.spec.placement().spread();
   r.in.groups.for_each_from(group_probe{r.group, node_id{}}, [&](const group_usage& g) {
     if (g.group != r.group) return false;
-    const auto& node = *r.in.find(g.node)->facts;
+    const auto& node = *r.in.find(g.node)->info;
     const bool has_itself = g.node == r.resident || g.node == r.leaves;
     if (is_healthy(node)) r.zones[zone_of(node, r.spread)] += g.vms - (has_itself ? 1 : 0);
     return true;
@@ -339,7 +339,7 @@ request make_request(const inventory& in, const pb::VmSpec& spec, const plan_opt
       .soft = p.soft(),
       .ports = std::move(ports),
       .avoid = options.avoid,
-      .homes = options.homes,
+      .locations = options.locations,
       .resident = options.resident,
       .leaves = options.leaves,
       .seed = options.seed,
@@ -355,17 +355,17 @@ std::string_view zone_of(const pb::Node& node, std::string_view label) noexcept 
 }
 
 std::uint32_t zone_members(const request& r, const node_usage& n) noexcept {
-  const auto zone = r.zones.find(zone_of(*n.facts, r.spread));
+  const auto zone = r.zones.find(zone_of(*n.info, r.spread));
   return zone == r.zones.end() ? 0 : zone->second;
 }
 
 void explain_zones(const inventory& in, const pb::Vm& vm, pb::Decision& decision) {
-  const auto r = make_request(in, vm.spec(), {.resident = seat_of(vm)});
+  const auto r = make_request(in, vm.spec(), {.resident = slot_of(vm)});
   if (r.spread.empty()) return;
   decision.set_spread(std::string{r.spread});
   for (auto& candidate : *decision.mutable_candidates())
     if (const auto* n = in.find(node_id{candidate.node()})) {
-      candidate.set_zone(std::string{zone_of(*n->facts, r.spread)});
+      candidate.set_zone(std::string{zone_of(*n->info, r.spread)});
       candidate.set_zone_vms(zone_members(r, *n));
     }
 }
@@ -374,7 +374,7 @@ resources used_without(const request& r, const node_usage& n) noexcept {
   resources used = n.allocated;
   if (n.id == r.resident)
     used -= r.needs;
-  else if (!r.homes.empty() && is_home(r, n.id))
+  else if (!r.locations.empty() && is_home(r, n.id))
     used.disk_bytes -= std::min(used.disk_bytes, r.needs.disk_bytes);  // its copy takes it already
   return used;
 }
@@ -384,13 +384,13 @@ std::uint32_t group_members(const request& r, const node_usage& n) {
 }
 
 bool is_home(const request& r, node_id node) noexcept {
-  return r.homes.empty() || std::ranges::find(r.homes, node.value()) != r.homes.end();
+  return r.locations.empty() || std::ranges::find(r.locations, node.value()) != r.locations.end();
 }
 
 bool is_out_of_sight(const request& r, const node_usage& n) noexcept {
   if (n.id == r.leaves) return true;
-  if (n.facts->state() != pb::NODE_LEFT || n.id == r.pinned) return false;
-  return r.homes.empty() || !is_home(r, n.id);
+  if (n.info->state() != pb::NODE_LEFT || n.id == r.pinned) return false;
+  return r.locations.empty() || !is_home(r, n.id);
 }
 
 bool find_objections(const request& r, const node_usage& n, std::vector<objection>* out) {
@@ -424,7 +424,7 @@ void cheapest_fix::offer(node_id node, const std::vector<objection>& against) {
 reasons cheapest_fix::fixes(const request& r) const {
   reasons out;
   if (!node_) {
-    *out.Add() = r.homes.empty() ? make_reason(reason::ADD_NODE) : do_without(r.spec);
+    *out.Add() = r.locations.empty() ? make_reason(reason::ADD_NODE) : do_without(r.spec);
     return out;
   }
   if (r.pinned && r.in.find(r.pinned) == nullptr) {
@@ -434,24 +434,24 @@ reasons cheapest_fix::fixes(const request& r) const {
   const auto& node = *r.in.find(node_);
   for (const auto& o : against_)
     if (r.in.level == 0 || matters(node, o))
-      *out.Add() = because(make_reason(reason::FIX, {node_.value(), r.homes.empty() ? 0U : 1U}),
+      *out.Add() = because(make_reason(reason::FIX, {node_.value(), r.locations.empty() ? 0U : 1U}),
                            reason_of(r, node, o));
-  if (!r.homes.empty() && !r.pinned && !is_healthy(*node.facts)) *out.Add() = do_without(r.spec);
+  if (!r.locations.empty() && !r.pinned && !is_healthy(*node.info)) *out.Add() = do_without(r.spec);
   return out;
 }
 
 reasons fixes_where_pinned(const inventory& in, const pb::Vm& vm, node_id resident) {
-  const auto homes = homes_of(vm, in.level);
+  const auto locations = locations_of(vm, in.level);
   plan_options options;
-  options.homes = homes;
+  options.locations = locations;
   options.resident = resident;
   request r = make_request(in, vm.spec(), options);
   const auto* node = r.pinned ? in.find(r.pinned) : nullptr;
-  if (node == nullptr || is_witness(r, *node->facts)) return {};
+  if (node == nullptr || is_witness(r, *node->info)) return {};
   std::vector<objection> against;
   if (find_objections(r, *node, &against)) return {};
   const std::array only{r.pinned.value()};
-  r.homes = only;  // no other node helps
+  r.locations = only;  // no other node helps
   cheapest_fix fix;
   fix.offer(r.pinned, against);
   return fix.fixes(r);

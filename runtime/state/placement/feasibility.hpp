@@ -46,8 +46,8 @@ struct request {
   std::uint32_t max_per_node;
   bool soft;
   std::vector<wanted_port> ports;
-  std::span<const std::uint64_t> avoid;  // nodes that gave the VM up
-  std::span<const std::uint64_t> homes;  // nodes that have its disk; none: any may take it
+  std::span<const std::uint64_t> avoid;      // nodes that gave the VM up
+  std::span<const std::uint64_t> locations;  // nodes that have its disk; none: any may take it
   node_id resident;
   node_id leaves;  // out of sight
   std::uint64_t seed;
@@ -122,7 +122,7 @@ class cheapest_fix {
  public:
   void offer(node_id node, const std::vector<objection>& against);
   /// All that it takes; if no node was offered, what to do about that.
-  [[nodiscard]] words::reasons fixes(const request& r) const;
+  [[nodiscard]] describe::reasons fixes(const request& r) const;
 
  private:
   node_id node_;
@@ -133,8 +133,8 @@ class cheapest_fix {
 /// The fixes for a VM that is there already and pinned: nothing changes that, so what stands
 /// against its own node has to go. None: it is not pinned, or nothing does. `resident`: as
 /// plan_options'.
-[[nodiscard]] words::reasons fixes_where_pinned(const inventory& in, const pb::Vm& vm,
-                                                node_id resident);
+[[nodiscard]] describe::reasons fixes_where_pinned(const inventory& in, const pb::Vm& vm,
+                                                   node_id resident);
 /// Puts those in the place of a decision's, where there are any.
 void fix_as_pinned(const inventory& in, const pb::Vm& vm, node_id resident, pb::Decision& out);
 

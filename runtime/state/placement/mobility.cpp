@@ -71,7 +71,7 @@ std::vector<const pb::QemuOffer*> peers_of(const inventory& in, const pb::Node& 
                                            const pb::VmSpec& spec) {
   std::vector<const pb::QemuOffer*> out{&home.qemu()};
   in.nodes.for_each([&](const node_usage& n) {
-    const pb::Node& node = *n.facts;
+    const pb::Node& node = *n.info;
     const auto is_met = [&](const pb::Constraint& c) { return satisfies(node.labels(), c); };
     if (!node.removed() && !node.qemu().cpus().empty() && has_cpu(node, spec.cpu()) &&
         has_firmware(node, spec) && node.accelerator() == home.accelerator() &&
@@ -107,8 +107,8 @@ reason why_not_live(const pb::Vm& vm, const pb::Node& from, const pb::Node& to,
 }
 
 bool can_move_live(const inventory& in, const pb::Vm& vm, node_id to) {
-  const auto& from = *in.find(node_id{vm.node()})->facts;
-  return why_not_live(vm, from, *in.find(to)->facts, in.level).code() == reason::NOTHING;
+  const auto& from = *in.find(node_id{vm.node()})->info;
+  return why_not_live(vm, from, *in.find(to)->info, in.level).code() == reason::NOTHING;
 }
 
 bool can_ever_move_live(const pb::Vm& vm, const pb::Node& from, std::uint32_t level) {
@@ -127,7 +127,7 @@ reason lacks_cpu(const pb::Node& node, const std::string& wanted) {
 
 void fit_machine(const inventory& in, pb::Vm& vm, const moment& now) {
   if (!vm.has_machine() || vm.node() == 0) return;
-  const auto& home = *in.find(node_id{vm.node()})->facts;
+  const auto& home = *in.find(node_id{vm.node()})->info;
   if (!home.has_qemu()) return;
   const auto& offer = home.qemu();
   const auto& wanted = vm.spec().cpu();

@@ -19,8 +19,8 @@ namespace blixard::state {
 
 /// Why the VM, which is on `from`, could go to `to` only by ending and starting there; no reason:
 /// it can move live. Whether `to` has room, and a copy of its disks, is not looked at.
-[[nodiscard]] words::reason why_not_live(const pb::Vm& vm, const pb::Node& from, const pb::Node& to,
-                                         std::uint32_t level);
+[[nodiscard]] describe::reason why_not_live(const pb::Vm& vm, const pb::Node& from,
+                                            const pb::Node& to, std::uint32_t level);
 /// The same of a VM that has a node, without the reason.
 [[nodiscard]] bool can_move_live(const inventory& in, const pb::Vm& vm, node_id to);
 /// False: whatever the other node has, it moves cold.
@@ -29,7 +29,7 @@ namespace blixard::state {
 /// Whether the node has what pb::VmSpec.cpu asks for. Only a named model can be missing.
 [[nodiscard]] bool has_cpu(const pb::Node& node, const std::string& wanted);
 /// The reason against one that has not.
-[[nodiscard]] words::reason lacks_cpu(const pb::Node& node, const std::string& wanted);
+[[nodiscard]] describe::reason lacks_cpu(const pb::Node& node, const std::string& wanted);
 
 /// The VM is to start on its node: it keeps its pb::Vm.machine as far as that node has it, and gets
 /// the rest as all nodes have it on which it may run. O(nodes) where something is chosen.

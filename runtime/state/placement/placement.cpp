@@ -73,7 +73,7 @@ bool fits(const inventory& in, const pb::VmSpec& spec, node_id node, const plan_
 
 std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
   // Where a disk is away, what would help names the VM.
-  const std::string_view name = options.homes.empty() ? std::string_view{} : spec.name();
+  const std::string_view name = options.locations.empty() ? std::string_view{} : spec.name();
   // Lengths before what has one, so that no two shapes run together. Groups are counted per tenant.
   const std::array<std::uint64_t, 16> head{options.resident.value(),
                                            options.leaves.value(),
@@ -86,7 +86,7 @@ std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
                                            static_cast<std::uint64_t>(spec.backend()),
                                            boots_default_guest(spec) ? 1U : 0U,
                                            options.avoid.size(),
-                                           options.homes.size(),
+                                           options.locations.size(),
                                            name.size(),
                                            spec.cpu().size(),
                                            static_cast<std::uint64_t>(spec.ports_size()),
@@ -94,11 +94,12 @@ std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
   const auto& placement = spec.placement();
   const auto placement_bytes = placement.ByteSizeLong();  // once: it remembers the sizes inside
   std::string out;
-  out.reserve(sizeof head + options.avoid.size_bytes() + options.homes.size_bytes() + name.size() +
-              spec.tenant().size() + placement_bytes);
+  out.reserve(sizeof head + options.avoid.size_bytes() + options.locations.size_bytes() +
+              name.size() + spec.tenant().size() + placement_bytes);
   out.append(reinterpret_cast<const char*>(head.data()), sizeof head);
   out.append(reinterpret_cast<const char*>(options.avoid.data()), options.avoid.size_bytes());
-  out.append(reinterpret_cast<const char*>(options.homes.data()), options.homes.size_bytes());
+  out.append(reinterpret_cast<const char*>(options.locations.data()),
+             options.locations.size_bytes());
   out += name;
   out += spec.cpu();
   out += static_cast<char>(spec.firmware());

@@ -41,7 +41,7 @@ struct plan_options {
   std::span<const std::uint64_t> avoid;
   /// Ids of the nodes that have the VM's disk, ascending; none: any may take it. Must outlive the
   /// call.
-  std::span<const std::uint64_t> homes;
+  std::span<const std::uint64_t> locations;
   /// The node that the VM is counted on already: its own needs are not held against it. 0: none.
   node_id resident;
   /// A node that the VM is to leave, which is no candidate. 0: none.

@@ -22,13 +22,13 @@ ranking::ranking(const inventory& in, const pb::VmSpec& spec, const plan_options
     : version_(in.version),
       spec_(std::make_unique<const pb::VmSpec>(spec)),
       avoid_(options.avoid.begin(), options.avoid.end()),
-      homes_(options.homes.begin(), options.homes.end()),
+      locations_(options.locations.begin(), options.locations.end()),
       options_(options),
       by_turn_(spec.placement().strategy() == pb::STRATEGY_ROUND_ROBIN),
       last_(in.round_robin),
       decision_(std::make_unique<pb::Decision>()) {
   options_.avoid = avoid_;
-  options_.homes = homes_;
+  options_.locations = locations_;
   decision_->set_inventory_version(in.version.value());
   auto all = score_all(make_request(in, *spec_, options_), options_.rejected_max, *decision_);
   fitting_ = all.size();
@@ -78,7 +78,7 @@ bool ranking::advance(const inventory& to) {
   if (!find_changes(to, r.group) || (by_turn_ && !turn_to(to.round_robin))) return false;
   for (const auto& c : changed_) {
     r.members = c.members;
-    if (c.before->facts)
+    if (c.before->info)
       if (const auto was = score(r, *c.before)) take_out(*was);
     r.members.reset();
     if (const auto* now = to.find(c.id))

@@ -87,8 +87,8 @@ class ranking {
 
   log_index version_;  // of the inventory
   std::unique_ptr<const pb::VmSpec> spec_;
-  std::vector<std::uint64_t> avoid_;  // what options_.avoid refers to
-  std::vector<std::uint64_t> homes_;  // what options_.homes refers to
+  std::vector<std::uint64_t> avoid_;      // what options_.avoid refers to
+  std::vector<std::uint64_t> locations_;  // what options_.homes refers to
   plan_options options_;
   bool by_turn_;
   node_id last_;  // whose turn it was

@@ -66,7 +66,7 @@ pb::VmSpec needs_of_copy(const pb::VmSpec& spec) {
 
 bool has_left(const inventory& in, const pb::Disk::Copy& copy) {
   const auto* n = in.find(node_id{copy.node()});
-  return n == nullptr || n->facts->state() == pb::NODE_LEFT;
+  return n == nullptr || n->info->state() == pb::NODE_LEFT;
 }
 
 /// Copies of a VM's disk, as somebody sees them who wants the right number in the right places.
@@ -98,7 +98,7 @@ class copy_plan {
   }
   [[nodiscard]] bool stays(const pb::Disk::Copy& c) const {
     const auto* n = in_.find(node_id{c.node()});
-    return is_in_use(c) || n == nullptr || !n->facts->draining();
+    return is_in_use(c) || n == nullptr || !n->info->draining();
   }
   [[nodiscard]] bool can_go(const pb::Disk::Copy& c) const {
     if (is_in_use(c)) return false;
@@ -150,19 +150,19 @@ node_id node_for_copy(const inventory& in, const pb::Vm& vm) {
   std::vector<std::string_view> zones;
   for (const auto& copy : vm.disks(0).copies())
     if (const auto* n = in.find(node_id{copy.node()}))
-      zones.push_back(zone_of(*n->facts, zone_label));
+      zones.push_back(zone_of(*n->info, zone_label));
   const auto& traces = vm.traces();
   node_id best;
   std::tuple<bool, bool, std::int64_t> best_score;
   std::size_t candidates = 0;
   for_each_in_turn(in, vm.created_index(), [&](const node_usage& n) {
-    if (copy_on(vm, n.id) != nullptr || keeps_file_of(*n.facts, vm) ||
+    if (copy_on(vm, n.id) != nullptr || keeps_file_of(*n.info, vm) ||
         !find_objections(wanted, n, nullptr))
       return true;
     const auto free =
         n.capacity.disk_bytes - std::min(n.capacity.disk_bytes, n.allocated.disk_bytes);
     const std::tuple score{
-        std::ranges::find(zones, zone_of(*n.facts, zone_label)) == zones.end(),
+        std::ranges::find(zones, zone_of(*n.info, zone_label)) == zones.end(),
         // What it keeps of the VM from before may be all that is left of something.
         std::find(traces.begin(), traces.end(), n.id.value()) == traces.end(),
         n.capacity.disk_bytes == 0 ? 0 : share(free, n.capacity.disk_bytes)};
@@ -192,7 +192,7 @@ bool copies_can_change(const pb::Vm& vm, std::uint32_t level) noexcept {
 }
 
 std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm,
-                                           std::int64_t now_ms, std::int64_t patience_ms) {
+                                           std::int64_t now_ms, std::int64_t timeout_ms) {
   const bool has_copies = vm.move_to() != 0 ? can_be_copied(vm) : is_copied(vm);
   if (!copies_can_change(vm, in.level) || !has_copies) return std::nullopt;
   pb::CopyPlace request;
@@ -205,7 +205,7 @@ std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm
   }
   // It was there when the move began, and the entry that takes it away was on its way.
   if (const auto* target = in.find(node_id{vm.move_to()});
-      target != nullptr && is_healthy(*target->facts) && copy_on(vm, target->id) == nullptr) {
+      target != nullptr && is_healthy(*target->info) && copy_on(vm, target->id) == nullptr) {
     request.set_add(vm.move_to());
     return request;
   }
@@ -216,7 +216,7 @@ std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm
   }
   for (const auto& c : vm.disks(0).copies()) {
     if (c.node() == vm.node() || is_good(c)) continue;
-    const bool waited = c.state() == pb::Disk::COPY_OUT && now_ms - c.since_ms() >= patience_ms;
+    const bool waited = c.state() == pb::Disk::COPY_OUT && now_ms - c.since_ms() >= timeout_ms;
     if (!has_left(in, c) && !(waited && next)) continue;
     request.set_drop(c.node());
     return request;
@@ -226,29 +226,29 @@ std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm
 
 bool is_about_leaving(const inventory& in, const pb::Vm& vm, const pb::VmExplain& q) {
   const auto* node = in.find(node_id{vm.node()});
-  return node != nullptr && (q.elsewhere() || node->facts->draining());
+  return node != nullptr && (q.elsewhere() || node->info->draining());
 }
 
 pb::Decision plan_of_move(const inventory& in, const pb::Vm& vm, plan_options options) {
   options.leaves = node_id{vm.node()};
-  auto homes = homes_of(vm, in);
-  std::erase_if(homes, [&](std::uint64_t home) {  // who moves a VM anywhere does not mean these
+  auto locations = locations_of(vm, in);
+  std::erase_if(locations, [&](std::uint64_t home) {  // who moves a VM anywhere does not mean these
     const auto* n = in.find(node_id{home});
-    return home == vm.node() || n == nullptr || n->facts->cordoned() ||
-           (in.level >= drains_level && n->facts->state() == pb::NODE_CORDONED);
+    return home == vm.node() || n == nullptr || n->info->cordoned() ||
+           (in.level >= drains_level && n->info->state() == pb::NODE_CORDONED);
   });
   const auto* from = in.find(node_id{vm.node()});
-  const bool may_be_live = from != nullptr && can_ever_move_live(vm, *from->facts, in.level);
+  const bool may_be_live = from != nullptr && can_ever_move_live(vm, *from->info, in.level);
   const auto is_cold = [&](const pb::Decision& d) {
     return may_be_live && !can_move_live(in, vm, node_id{d.node()});
   };
   const auto among = [&](std::span<const std::uint64_t> nodes) {
-    options.homes = nodes;
+    options.locations = nodes;
     auto best = plan(in, vm.spec(), options);
     if (best.node() != 0 && is_cold(best)) prefer_live(in, vm, options, best);
     return best;
   };
-  auto by_copy = homes.empty() ? pb::Decision{} : among(homes);
+  auto by_copy = locations.empty() ? pb::Decision{} : among(locations);
   if (by_copy.node() != 0 && !is_cold(by_copy)) return by_copy;
   auto out = among({});
   // A whole disk is copied rather than a guest is ended.

@@ -25,12 +25,12 @@ void add_copies(const inventory& in, pb::Vm& vm, std::int64_t now_ms);
 [[nodiscard]] bool copies_can_change(const pb::Vm& vm, std::uint32_t level) noexcept;
 
 /// What the leader asks for, of such a VM: one more copy where there are too few, not counting
-/// those on nodes that drain; another one instead of one that has been out for `patience_ms`, or
+/// those on nodes that drain; another one instead of one that has been out for `timeout_ms`, or
 /// whose node has left for good; one less where there are too many, as after a move. Nothing: it is
 /// as it should be, or no node is left.
 [[nodiscard]] std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm,
                                                          std::int64_t now_ms,
-                                                         std::int64_t patience_ms);
+                                                         std::int64_t timeout_ms);
 
 /// Whether `vm explain` is about where the VM could go from its node, as of one that drains; else
 /// it is about where it would be placed now.

@@ -114,10 +114,10 @@ std::vector<scored> score_all(const request& r, std::size_t rejected_max, pb::De
     if (is_home(r, n.id)) fix.offer(n.id, against);
     if (has_room()) describe(r, n, against, *out.add_rejected());
   };
-  if (r.homes.empty()) {
+  if (r.locations.empty()) {
     r.in.nodes.for_each(judge);
   } else {
-    for (const auto id : r.homes)
+    for (const auto id : r.locations)
       if (const auto* n = r.in.find(node_id{id})) judge(*n);
     // The others are only to be listed.
     if (has_room())

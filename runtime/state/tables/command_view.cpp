@@ -200,7 +200,7 @@ subject subject_of(frame_kind kind, const slice& body) noexcept {
     return subject::key_write;
   const bool gives =
       operation == c::kAccessSetFieldNumber || operation == c::kTokenCreateFieldNumber;
-  return gives ? subject::rights : subject::other;
+  return gives ? subject::permissions : subject::other;
 }
 
 }  // namespace blixard::state

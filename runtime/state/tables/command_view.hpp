@@ -39,10 +39,10 @@ struct kv_put_view {
 enum class subject : std::uint8_t {
   key_read,
   key_write,
-  rights,      // gives or takes them
-  invitation,  // what a host that has one asks
-  forged,      // says itself who asks
-  unreadable,  // to its end; or is about two things
+  permissions,  // gives or takes them
+  invitation,   // what a host that has one asks
+  forged,       // says itself who asks
+  unreadable,   // to its end; or is about two things
   other
 };
 [[nodiscard]] subject subject_of(frame_kind kind, const slice& body) noexcept;

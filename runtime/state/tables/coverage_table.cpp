@@ -9,7 +9,7 @@ namespace blixard::state {
 namespace {
 
 /// By its last good run a VM whose target hangs would be the first of its node each night.
-cover_table::place turn_of_cover(const pb::Cover& row) {
+coverage_table::place turn_of_cover(const pb::Cover& row) {
   constexpr auto behind_all = std::numeric_limits<std::int64_t>::max() / 2;
   if (row.failure().code() != pb::Why::RUN_OVERDUE) return {row.good_ms(), row.key()};
   return {behind_all + std::min(row.failed_ms(), behind_all), row.key()};
@@ -31,30 +31,30 @@ bool is_troubled(const pb::Cover& row) noexcept {
   return standing_of(row) >= pb::Cover::FAILING || row.test().verdict() == pb::BackupTest::FAILED;
 }
 
-void cover_table::put(pb::Cover row) {
+void coverage_table::put(pb::Cover row) {
   if (const auto* old = rows_.find(row.key())) count(*old, false);
   count(row, true);
   rows_.put(std::move(row));
 }
 
-void cover_table::erase(const std::string& key) {
+void coverage_table::erase(const std::string& key) {
   if (const auto* old = rows_.find(key)) count(*old, false);
   rows_.erase(key);
 }
 
-const cover_table::tally& cover_table::of(std::string_view policy) const {
+const coverage_table::tally& coverage_table::of(std::string_view policy) const {
   static const tally none;
   const auto it = tallies_.find(policy);
   return it == tallies_.end() ? none : it->second;
 }
 
-restored cover_table::restore(const pb::SnapshotRecord& record) {
+restored coverage_table::restore(const pb::SnapshotRecord& record) {
   const auto outcome = rows_.restore(record);
   if (outcome == restored::yes) count(record.cover(), true);
   return outcome;
 }
 
-void cover_table::count(const pb::Cover& row, bool is_there) {
+void coverage_table::count(const pb::Cover& row, bool is_there) {
   const auto enter = [is_there](auto& set, const auto& item) {
     if (is_there)
       set.insert(item);

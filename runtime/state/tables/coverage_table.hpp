@@ -15,11 +15,11 @@
 
 namespace blixard::state {
 
-const noun& cover_noun();
+const rule_set& coverage_rules();
 
-class cover_table {
+class coverage_table {
  public:
-  using rows = named_table<pb::Cover, &pb::Cover::key, cover_noun>;
+  using rows = named_table<pb::Cover, &pb::Cover::key, coverage_rules>;
   /// The time of its last good run, and its key: who has gone without for the longest is first.
   /// Those whose last attempt has used up its time are behind all others.
   using place = std::pair<std::int64_t, std::string>;
@@ -45,7 +45,7 @@ class cover_table {
   [[nodiscard]] hash128 sum() const noexcept { return rows_.sum(); }
   [[nodiscard]] hash128 sum_from_scratch() const { return rows_.sum_from_scratch(); }
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept { return rows_.stored_bytes(); }
-  [[nodiscard]] static std::vector<const noun*> nouns() { return rows::nouns(); }
+  [[nodiscard]] static std::vector<const rule_set*> rule_sets() { return rows::rule_sets(); }
 
  private:
   void count(const pb::Cover& row, bool is_there);

@@ -21,7 +21,7 @@
 
 namespace blixard::state {
 
-[[nodiscard]] const noun& event_noun();
+[[nodiscard]] const rule_set& event_rules();
 
 class event_table {
  public:
@@ -67,7 +67,7 @@ class event_table {
   [[nodiscard]] hash128 sum() const;
   [[nodiscard]] hash128 sum_from_scratch() const;
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept { return 0; }
-  [[nodiscard]] static std::vector<const noun*> nouns() { return {&event_noun()}; }
+  [[nodiscard]] static std::vector<const rule_set*> rule_sets() { return {&event_rules()}; }
 
  private:
   void close_page();

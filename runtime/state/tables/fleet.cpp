@@ -30,16 +30,16 @@ std::string group_of(const pb::Vm& vm) {
 
 /// What stopped VMs hold of a node that is away is nothing that its absence leaves to others.
 bool is_in_sums(const node_usage& n) noexcept {
-  return n.facts->state() != pb::NODE_DOWN && n.facts->state() != pb::NODE_LEFT;
+  return n.info->state() != pb::NODE_DOWN && n.info->state() != pb::NODE_LEFT;
 }
 
 /// Nodes that have a copy of its disk and keep no place for it: they give the disk's space alone.
-std::vector<node_id> copies_beside_seat(const pb::Vm& vm) {
+std::vector<node_id> copies_beside_slot(const pb::Vm& vm) {
   std::vector<node_id> out;
   if (vm.disks().empty()) return out;
-  const node_id seat = seat_of(vm);
+  const node_id slot = slot_of(vm);
   for (const auto& copy : vm.disks(0).copies())
-    if (node_id{copy.node()} != seat) out.emplace_back(copy.node());
+    if (node_id{copy.node()} != slot) out.emplace_back(copy.node());
   return out;
 }
 
@@ -96,14 +96,14 @@ hash128 fleet::hash(const pb::Vm& vm) {
 hash128 fleet::hash(const node_usage& node) {
   const std::array<std::uint64_t, 3> a{node.allocated.vcpus, node.allocated.memory_bytes,
                                        node.allocated.disk_bytes};
-  hash128 h = node.facts_hash;
+  hash128 h = node.info_hash;
   h += hash_of(object_kind::node, node.id.value(),
                {reinterpret_cast<const char*>(a.data()), sizeof a});
   return h;
 }
 
-hash128 fleet::hash(const pb::Node& facts) {
-  return hash_of(object_kind::node, facts.id(), facts.SerializeAsString());
+hash128 fleet::hash(const pb::Node& info) {
+  return hash_of(object_kind::node, info.id(), info.SerializeAsString());
 }
 
 vm_ptr fleet::vm(vm_id id) const {
@@ -122,7 +122,7 @@ vm_ptr fleet::owner_of(std::string_view file_id) const {
 
 node_ptr fleet::node(node_id id) const {
   const auto* n = inventory_.find(id);
-  return n == nullptr ? nullptr : n->facts;
+  return n == nullptr ? nullptr : n->info;
 }
 
 vm_ptr fleet::vm_with_disk(std::string_view tenant, std::string_view name) const {
@@ -131,7 +131,7 @@ vm_ptr fleet::vm_with_disk(std::string_view tenant, std::string_view name) const
   return owner && has_own_disk(*owner) ? owner : nullptr;
 }
 
-const pb::NamedDisk* fleet::loose_disk_of(std::string_view file_id) const {
+const pb::NamedDisk* fleet::detached_disk_of(std::string_view file_id) const {
   const auto it = disk_files_.find(std::string{file_id});
   return it == disk_files_.end() ? nullptr : disks_.find(it->second);
 }
@@ -167,7 +167,7 @@ void fleet::number_stay(const pb::Vm* old, pb::Vm& now) const {
   if (now.node() == 0)
     now.clear_placed_index();
   else if (now.placed_index() == 0 || (moved && now.placed_index() == known))
-    now.set_placed_index(planted(bug::stay_keeps_its_number) ? 1 : index_.value());
+    now.set_placed_index(injected(bug::stay_keeps_its_number) ? 1 : index_.value());
   if (now.node() != 0) now.clear_left_behind();
 }
 
@@ -201,9 +201,9 @@ void fleet::put_vm(pb::Vm vm) {
     charge_tenant(now->spec().tenant(), 1, needs_of_vm(*now), sign::plus);
   }
 
-  const bool same_place = old && seat_of(*old) == seat_of(*now) &&
+  const bool same_place = old && slot_of(*old) == slot_of(*now) &&
                           awaited_on(*old) == awaited_on(*now) &&
-                          copies_beside_seat(*old) == copies_beside_seat(*now);
+                          copies_beside_slot(*old) == copies_beside_slot(*now);
   if (same_place && same_needs && old->node() == now->node() && old->phase() == now->phase())
     return;
   if (!same_place || !same_needs) {
@@ -257,30 +257,30 @@ void fleet::remove_vm(vm_id id) {
   names_.erase(vm_name_order::key_of(gone.vm));
   if (changes_ != nullptr) replaced_.vms.push_back({gone.vm, nullptr});
   note(id);
-  moved(seat_of(*gone.vm) || !copies_beside_seat(*gone.vm).empty());
+  moved(slot_of(*gone.vm) || !copies_beside_slot(*gone.vm).empty());
 }
 
 /// Its nodes, before it comes or goes.
 void fleet::remember(const pb::Vm& vm) {
-  if (const auto seat = seat_of(vm)) inventory_.remember(seat, index_, group_of(vm));
+  if (const auto slot = slot_of(vm)) inventory_.remember(slot, index_, group_of(vm));
   if (const auto target = awaited_on(vm)) inventory_.remember(target, index_, group_of(vm));
-  for (const auto node : copies_beside_seat(vm)) inventory_.remember(node, index_);
+  for (const auto node : copies_beside_slot(vm)) inventory_.remember(node, index_);
 }
 
 void fleet::charge(const pb::Vm& vm, sign s) {
   const int by = static_cast<int>(s);
   add_to_count(inventory_.sums.vms[phase_of(vm)], by);
-  for (const auto node : copies_beside_seat(vm))
+  for (const auto node : copies_beside_slot(vm))
     charge_node(node, {0, 0, disk_bytes_of(vm.spec())}, s, nullptr);
   if (const auto target = awaited_on(vm)) {
     const auto needs = needs_here(vm);
     charge_node(target, {needs.vcpus, needs.memory_bytes, 0}, s, nullptr);
     charge_group(vm, target, s);
   }
-  const auto seat = seat_of(vm);
-  if (!seat) return;
-  charge_node(seat, needs_here(vm), s, &vm);
-  charge_group(vm, seat, s);
+  const auto slot = slot_of(vm);
+  if (!slot) return;
+  charge_node(slot, needs_here(vm), s, &vm);
+  charge_group(vm, slot, s);
 }
 
 /// It takes its place on the nodes that have it.
@@ -349,15 +349,15 @@ void fleet::replace_usage(const node_usage& old, node_usage now) {
 }
 
 void fleet::count_node(const node_usage& n, sign s) {
-  const auto state = n.facts->state();
+  const auto state = n.info->state();
   add_to_count(inventory_.sums.nodes_by_state[static_cast<std::size_t>(state)],
                static_cast<int>(s));
   if (is_in_sums(n) && s == sign::plus) inventory_.sums.allocated += n.allocated;
   if (is_in_sums(n) && s == sign::minus) inventory_.sums.allocated -= n.allocated;
   if (state == pb::NODE_LEFT) return;
-  if (n.facts->removed()) return add_to_count(inventory_.sums.nodes_leaving, static_cast<int>(s));
+  if (n.info->removed()) return add_to_count(inventory_.sums.nodes_leaving, static_cast<int>(s));
   add_to_count(inventory_.sums.nodes, static_cast<int>(s));
-  if (!is_healthy(*n.facts)) return;
+  if (!is_healthy(*n.info)) return;
   add_to_count(inventory_.sums.nodes_healthy, static_cast<int>(s));
   if (s == sign::plus)
     inventory_.sums.capacity += n.capacity;
@@ -381,9 +381,9 @@ void fleet::put_node(pb::Node node) {
   }
   now.id = id;
   now.capacity = from_proto(node.capacity());
-  auto before = std::exchange(now.facts, std::make_shared<const pb::Node>(std::move(node)));
-  if (changes_ != nullptr) replaced_.nodes.push_back({std::move(before), now.facts});
-  now.facts_hash = hash(*now.facts);
+  auto before = std::exchange(now.info, std::make_shared<const pb::Node>(std::move(node)));
+  if (changes_ != nullptr) replaced_.nodes.push_back({std::move(before), now.info});
+  now.info_hash = hash(*now.info);
   count_node(now, sign::plus);
   sum_ += hash(now);
   inventory_.nodes.put(std::move(now));
@@ -415,9 +415,9 @@ bool fleet::restore_vm(pb::Vm vm) {
   const auto& spec = vm.spec();
   if (vm.id() == 0 || vms_.find(vm_id{vm.id()}) != nullptr || !pb::Phase_IsValid(vm.phase()))
     return false;
-  if (const auto seat = seat_of(vm); seat && inventory_.find(seat) == nullptr) return false;
+  if (const auto slot = slot_of(vm); slot && inventory_.find(slot) == nullptr) return false;
   if (const auto to = awaited_on(vm); to && inventory_.find(to) == nullptr) return false;
-  for (const auto node : copies_beside_seat(vm))
+  for (const auto node : copies_beside_slot(vm))
     if (inventory_.find(node) == nullptr) return false;
   if (names_.find(vm_name{spec.tenant(), spec.name()}) != nullptr) return false;
   put_vm(std::move(vm));
@@ -443,7 +443,7 @@ void fleet::restore_versions(log_index version, log_index summary_version, node_
 
 bool fleet::is_there(node_id node) const {
   const auto* known = inventory_.find(node);
-  return known != nullptr && is_healthy(*known->facts);
+  return known != nullptr && is_healthy(*known->info);
 }
 
 // ---------------------------------------------------------------- as a table
@@ -486,15 +486,15 @@ hash128 fleet::sum_from_scratch() const {
   hash128 out = disks_.sum_from_scratch();
   vms_.for_each([&](const vm_item& i) { out += hash(*i.vm); });
   inventory_.nodes.for_each([&](node_usage n) {
-    n.facts_hash = hash(*n.facts);
+    n.info_hash = hash(*n.info);
     out += hash(n);
   });
   return out;
 }
 
-std::vector<const noun*> fleet::nouns() {
-  return {&vm_noun(),   &set_noun(),  &report_noun(),  &node_noun(),   &file_noun(),
-          &disk_noun(), &copy_noun(), &cluster_noun(), &verify_noun(), &job_noun()};
+std::vector<const rule_set*> fleet::rule_sets() {
+  return {&vm_rules(),   &vm_set_rules(),  &report_rules(),  &node_rules(),   &file_rules(),
+          &disk_rules(), &replica_rules(), &cluster_rules(), &verify_rules(), &job_rules()};
 }
 
 }  // namespace blixard::state

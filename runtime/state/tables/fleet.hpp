@@ -71,8 +71,8 @@ struct vm_name_order {
   static std::uint8_t tag_of(vm_name n) noexcept { return state::tag_of(n.name); }
 };
 
-[[nodiscard]] const noun& disk_noun();
-using disk_table = named_table<pb::NamedDisk, &pb::NamedDisk::key, disk_noun>;
+[[nodiscard]] const rule_set& disk_rules();
+using disk_table = named_table<pb::NamedDisk, &pb::NamedDisk::key, disk_rules>;
 /// pb::NamedDisk.key
 [[nodiscard]] std::string disk_key(std::string_view tenant, std::string_view name);
 
@@ -167,14 +167,14 @@ class fleet {
   void set_level(std::uint32_t level);
 
   [[nodiscard]] const vm_tree& vms() const noexcept { return vms_; }
-  [[nodiscard]] const disk_table& loose_disks() const noexcept { return disks_; }
+  [[nodiscard]] const disk_table& detached_disks() const noexcept { return disks_; }
   /// The one whose files go by that id; null: there is none.
-  [[nodiscard]] const pb::NamedDisk* loose_disk_of(std::string_view file_id) const;
+  [[nodiscard]] const pb::NamedDisk* detached_disk_of(std::string_view file_id) const;
   [[nodiscard]] const state::inventory& inventory() const noexcept { return inventory_; }
   [[nodiscard]] std::shared_ptr<const state::inventory> publish() const;
   /// Ids of the VMs assigned to the node, ascending.
   [[nodiscard]] const std::set<vm_id>& vms_on(node_id node) const {
-    return by<seat_index>().on(node);
+    return by<slot_index>().on(node);
   }
   /// Tenants that have any.
   [[nodiscard]] const tenant_tree& tenants() const noexcept { return tenants_; }
@@ -196,14 +196,14 @@ class fleet {
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept {
     return vm_bytes_ + disks_.stored_bytes();
   }
-  [[nodiscard]] static std::vector<const noun*> nouns();
+  [[nodiscard]] static std::vector<const rule_set*> rule_sets();
 
   void restore_versions(log_index version, log_index summary_version, node_id round_robin);
   void restore_level(std::uint32_t level) noexcept { inventory_.level = level; }
 
  private:
   [[nodiscard]] static hash128 hash(const pb::Vm& vm);
-  [[nodiscard]] static hash128 hash(const pb::Node& facts);
+  [[nodiscard]] static hash128 hash(const pb::Node& info);
   [[nodiscard]] static hash128 hash(const node_usage& node);  // of facts_hash and what is allocated
   bool restore_node(pb::Node node);
   bool restore_vm(pb::Vm vm);
@@ -242,14 +242,14 @@ class fleet {
 };
 
 // What there is to be done with them, by the files in which it stands.
-[[nodiscard]] const noun& vm_noun();
-[[nodiscard]] const noun& set_noun();
-[[nodiscard]] const noun& report_noun();
-[[nodiscard]] const noun& node_noun();
-[[nodiscard]] const noun& copy_noun();
-[[nodiscard]] const noun& cluster_noun();
-[[nodiscard]] const noun& job_noun();
-[[nodiscard]] const noun& verify_noun();
-[[nodiscard]] const noun& file_noun();
+[[nodiscard]] const rule_set& vm_rules();
+[[nodiscard]] const rule_set& vm_set_rules();
+[[nodiscard]] const rule_set& report_rules();
+[[nodiscard]] const rule_set& node_rules();
+[[nodiscard]] const rule_set& replica_rules();
+[[nodiscard]] const rule_set& cluster_rules();
+[[nodiscard]] const rule_set& job_rules();
+[[nodiscard]] const rule_set& verify_rules();
+[[nodiscard]] const rule_set& file_rules();
 
 }  // namespace blixard::state

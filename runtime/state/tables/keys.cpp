@@ -304,10 +304,10 @@ void put_key(const at_work& w, const kv_put_view& put, applied_result& out) {
   key_commands{w}.put(put, *out.answer, out.changed);
 }
 
-std::vector<const noun*> key_table::nouns() {
+std::vector<const rule_set*> key_table::rule_sets() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun keys{
+  static const rule_set keys{
       .commands = {{c::kKvPutFieldNumber, 0, proposer::client, room::asked, needs::the_door,
                     [](const at_work& w, const c& command, applied_result& out) {
                       const auto& p = command.kv_put();
@@ -335,8 +335,8 @@ std::vector<const noun*> key_table::nouns() {
                    }}},
       .names = {{pb::Complete::KEYS,
                  [](const machine::tables& t, const std::string& prefix,
-                    const rights& asker) -> std::unique_ptr<listing> {
-                   if (!asker.sees(everywhere)) return std::make_unique<name_listing>(prefix);
+                    const permissions& caller) -> std::unique_ptr<listing> {
+                   if (!caller.sees(everywhere)) return std::make_unique<name_listing>(prefix);
                    return std::make_unique<key_names>(t.kv.items(), prefix);
                  }}}};
   return {&keys};

@@ -133,7 +133,7 @@ class key_table {
   [[nodiscard]] hash128 sum() const noexcept { return sum_; }
   [[nodiscard]] hash128 sum_from_scratch() const;
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept { return bytes_; }
-  [[nodiscard]] static std::vector<const noun*> nouns();
+  [[nodiscard]] static std::vector<const rule_set*> rule_sets();
 
  private:
   kv_tree tree_;

@@ -43,9 +43,9 @@ class Vm;
 
 namespace blixard::state {
 
-struct host_view;    // host_view.hpp
-struct rights_view;  // permissions_view.hpp
-class policy_view;   // policy_view.hpp
+struct host_view;         // host_view.hpp
+struct permissions_view;  // permissions_view.hpp
+class policy_view;        // policy_view.hpp
 
 /// What one entry changed, so that nobody has to look through the state for it. Of tables that are
 /// not named here a copy says whether they have changed since: it is another one.
@@ -83,7 +83,7 @@ struct snapshot_context {
 };
 
 /// How a state becomes the beginning of another cluster.
-struct founding {
+struct recovery {
   cluster_id former;             // whose it was
   node_id member;                // the only one, for now
   bool keeps_directory = false;  // that the member had in the former one, with all of its log
@@ -108,7 +108,7 @@ class snapshot_view {
   /// The same, as one slice. Precondition: less than 4 GiB.
   [[nodiscard]] slice encode(const snapshot_context& context) const;
   /// What the command would be answered if it came next. Not of keys. O(VMs).
-  [[nodiscard]] pb::Answer trial(const pb::Command& command) const;
+  [[nodiscard]] pb::Answer dry_run(const pb::Command& command) const;
   /// Ends this view. Where it is the last copy, with a call of `between` after each few dozen
   /// objects that are freed, so that this takes its time (os/background.hpp).
   void let_go(const std::function<void()>& between);
@@ -134,7 +134,7 @@ class machine {
 
   /// Goes on as the state of another cluster (recovery.cpp): at a later index, in a later term,
   /// without the nodes that are no members of it.
-  void begin_cluster(const founding& how);
+  void begin_cluster(const recovery& how);
   /// Since then: nodes of the former cluster that this state knows nothing of, or not what they
   /// run, may still run VMs. Until NodeDown of node 0.
   [[nodiscard]] bool former_nodes_may_run() const;
@@ -164,11 +164,11 @@ class machine {
   [[nodiscard]] std::optional<error> refusal_of(const pb::Query& query,
                                                 void (&needs)(const tables&, const pb::Query&,
                                                               judge&)) const;
-  [[nodiscard]] rights rights_of(const pb::Who& who) const;
+  [[nodiscard]] permissions permissions_of(const pb::Who& who) const;
   /// Who is known, as it is now; any thread may read it. O(1).
-  [[nodiscard]] rights_view for_doors() const;
+  [[nodiscard]] permissions_view for_doors() const;
   /// Another one whenever names, tokens or authorities are others.
-  [[nodiscard]] hash128 rights_stamp() const noexcept;
+  [[nodiscard]] hash128 permissions_stamp() const noexcept;
 
   /// The inventory as it is now; the same pointer until one of its versions moves.
   [[nodiscard]] std::shared_ptr<const state::inventory> inventory() const;

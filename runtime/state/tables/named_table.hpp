@@ -25,7 +25,7 @@
 
 namespace blixard::state {
 
-template <class Message, const std::string& (Message::*Name)() const, const noun& (*Noun)()>
+template <class Message, const std::string& (Message::*Name)() const, const rule_set& (*Noun)()>
 class named_table {
  public:
   struct item {
@@ -96,7 +96,7 @@ class named_table {
     return out;
   }
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept { return bytes_; }
-  [[nodiscard]] static std::vector<const noun*> nouns() { return {&Noun()}; }
+  [[nodiscard]] static std::vector<const rule_set*> rule_sets() { return {&Noun()}; }
 
  private:
   static const google::protobuf::FieldDescriptor* field() {

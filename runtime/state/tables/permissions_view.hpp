@@ -11,7 +11,7 @@
 
 namespace blixard::state {
 
-struct rights_view {
+struct permissions_view {
   std::shared_ptr<const inventory> nodes;
   access_table::tree names;
   token_table::tree tokens;
@@ -20,7 +20,7 @@ struct rights_view {
 
   /// Somebody has said who may do what, or the cluster lets its hosts in itself.
   [[nodiscard]] bool is_in_force() const noexcept { return !names.empty() || !authorities.empty(); }
-  [[nodiscard]] rights of(const pb::Who& who) const;
+  [[nodiscard]] permissions of(const pb::Who& who) const;
   /// By the sha256 of its secret; null: there is none. It may have ended.
   [[nodiscard]] const pb::Token* token(std::string_view hash) const;
   /// pb::Node.key that speaks for that id: of a member, or of a host that has claimed the id and is

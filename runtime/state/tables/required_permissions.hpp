@@ -57,7 +57,7 @@ void any_operator(const tables& t, const pb::Query& q, judge& j);
 void job_start(const tables& t, const pb::Query& q, judge& j);
 void file_read(const tables& t, const pb::Query& q, judge& j);
 /// A target that the client names is the business of admins: a node goes where it is told.
-void store_errand(const tables& t, const pb::Query& q, judge& j);
+void target_request(const tables& t, const pb::Query& q, judge& j);
 /// An invitation; or a member, for its own key.
 void host_certificate(const tables& t, const pb::Query& q, judge& j);
 
@@ -67,16 +67,16 @@ namespace blixard::state {
 
 /// Whose image it is; `everywhere`: everybody's.
 [[nodiscard]] std::string_view tenant_of(const pb::Image& image) noexcept;
-[[nodiscard]] bool sees(const rights& asker, const pb::Image& image) noexcept;
+[[nodiscard]] bool sees(const permissions& caller, const pb::Image& image) noexcept;
 /// Whether operators of that tenant may put VMs on the network.
 [[nodiscard]] bool is_open_to(const pb::Network& network, std::string_view tenant) noexcept;
 /// Without the tenants that who asks has no role in; nothing: it is open to none of the others.
-[[nodiscard]] std::optional<pb::Network> as_seen(const rights& asker, pb::Network network);
+[[nodiscard]] std::optional<pb::Network> as_seen(const permissions& caller, pb::Network network);
 
 /// Whether it has what only operators see: variables, user data, the hash of a password.
 [[nodiscard]] bool has_secrets(const pb::Vm& vm) noexcept;
 void leave_out_secrets(pb::Vm& vm);
 /// Files of VMs that are not for who asks to see.
-void leave_out_files(const rights& asker, pb::Node& node);
+void leave_out_files(const permissions& caller, pb::Node& node);
 
 }  // namespace blixard::state

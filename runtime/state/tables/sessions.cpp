@@ -64,7 +64,7 @@ std::uint64_t fingerprint(std::string_view command) {
   for_each_field(command, [&](int field, std::string_view bytes) {
     if (field == pb::Command::kClientFieldNumber || field == pb::Command::kSeqFieldNumber ||
         field == pb::Command::kTimeMsFieldNumber ||
-        (field == pb::Command::kWhoFieldNumber && !planted(rights_bug::who_in_fingerprint)))
+        (field == pb::Command::kWhoFieldNumber && !injected(access_bug::who_in_fingerprint)))
       return;
     // Sessions are in backups: the hash must be no way to try passphrases.
     if (field == pb::Command::kPolicyCreateFieldNumber ||
@@ -114,7 +114,7 @@ session_table::looked_up session_table::look_up(std::string_view client, std::ui
   if (const auto* r = results_.find(result_order::probe{client, seq})) {
     const auto agree = [](std::uint64_t a, std::uint64_t b) { return a == 0 || b == 0 || a == b; };
     const bool same = agree(command, r->command) &&
-                      (agree(who, r->who) || planted(rights_bug::repeat_by_any_name));
+                      (agree(who, r->who) || injected(access_bug::repeat_by_any_name));
     return {same ? verdict::repeated : verdict::another, r->answer, r->words, s->floor};
   }
   if (seq <= s->floor) return {verdict::forgotten, nullptr, nullptr, s->floor};
@@ -299,7 +299,7 @@ void session_copy::write(record_writer& out) const {
     r.set_answer(*s.answer);
     r.set_last_index(s.index);
     r.set_command(s.command);
-    if (!planted(rights_bug::asker_not_in_snapshot)) r.set_who(s.who);
+    if (!injected(access_bug::caller_not_in_snapshot)) r.set_who(s.who);
     if (s.words) r.set_words(*s.words);
     return out.add(record);
   });

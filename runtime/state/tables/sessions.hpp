@@ -157,7 +157,7 @@ class session_table {
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept {
     return 0;
   }  // it has bounds of its own
-  [[nodiscard]] static std::vector<const noun*> nouns() { return {}; }
+  [[nodiscard]] static std::vector<const rule_set*> rule_sets() { return {}; }
 
  private:
   bool restore_session(std::string_view client, std::uint64_t floor, std::uint64_t last_index);

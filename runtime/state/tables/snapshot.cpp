@@ -26,7 +26,7 @@ struct snapshot_view::parts {
 namespace {
 
 constexpr std::uint32_t format_version = 1;
-constexpr std::size_t piece_bytes = 64 * 1024;
+constexpr std::size_t chunk_bytes = 64 * 1024;
 constexpr std::size_t record_max_bytes = limits::frame_max_bytes;  // none of ours comes near it
 
 void conf_to_proto(const conf_state& c, pb::ConfState& out) {
@@ -84,17 +84,17 @@ bool record_writer::add(const pb::SnapshotRecord& record) {
       prefix[google::protobuf::io::CodedOutputStream::StaticVarintSize32<UINT32_MAX>::value];
   const auto* end = google::protobuf::io::CodedOutputStream::WriteVarint32ToArray(
       static_cast<std::uint32_t>(size), prefix);
-  piece_.append(reinterpret_cast<const char*>(prefix), static_cast<std::size_t>(end - prefix));
-  const auto at = piece_.size();
-  piece_.resize(at + size);
-  auto* const to = reinterpret_cast<std::uint8_t*>(piece_.data()) + at;
+  chunk_.append(reinterpret_cast<const char*>(prefix), static_cast<std::size_t>(end - prefix));
+  const auto at = chunk_.size();
+  chunk_.resize(at + size);
+  auto* const to = reinterpret_cast<std::uint8_t*>(chunk_.data()) + at;
   CHECK(record.SerializeWithCachedSizesToArray(to) == to + size);
-  return piece_.size() < piece_bytes || flush();
+  return chunk_.size() < chunk_bytes || flush();
 }
 
 bool record_writer::flush() {
-  if (!stopped_ && !piece_.empty()) stopped_ = !sink_(std::as_bytes(std::span{piece_}));
-  piece_.clear();
+  if (!stopped_ && !chunk_.empty()) stopped_ = !sink_(std::as_bytes(std::span{chunk_}));
+  chunk_.clear();
   return !stopped_;
 }
 
@@ -130,7 +130,7 @@ slice snapshot_view::encode(const snapshot_context& context) const {
 
 snapshot_view machine::tables::view() const {
   auto p = std::make_shared<snapshot_view::parts>();
-  const bool repeats = planted(bug::applied_twice) && applied > log_index{1};
+  const bool repeats = injected(bug::applied_twice) && applied > log_index{1};
   p->applied = repeats ? applied.prev() : applied;
   p->applied_term = applied_term;
   p->next_vm_id = next_vm_id;
@@ -138,7 +138,7 @@ snapshot_view machine::tables::view() const {
   p->of_secrets = std::get<authority_table>(all).sum();
   p->of_secrets += std::get<target_table>(all).sum();
   p->tables = std::apply([](const auto&... table) { return std::tuple{table.frozen()...}; }, all);
-  if (planted(bug::sessions_lost)) {
+  if (injected(bug::sessions_lost)) {
     p->digest -= sessions.sum();
     std::get<session_copy>(p->tables) = {};
   }
@@ -191,7 +191,7 @@ bool restore(const pb::SnapshotRecord& record, Tables& into) {
 
 // The indexes of a machine cannot be shared with another one. So the command is applied to a
 // machine that is loaded from this view, without what no such command reads.
-pb::Answer snapshot_view::trial(const pb::Command& command) const {
+pb::Answer snapshot_view::dry_run(const pb::Command& command) const {
   const auto t = std::make_unique<machine::tables>();
   const auto& in = fleet_of(*parts_).inventory;
   t->applied = parts_->applied;

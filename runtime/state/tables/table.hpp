@@ -32,14 +32,14 @@ class record_writer {
 
  private:
   const byte_sink& sink_;
-  std::string piece_;
+  std::string chunk_;
   bool stopped_ = false;
 };
 
 /// Whose record of a snapshot it is, and whether it agrees with those before.
 enum class restored : std::uint8_t { others, yes, contradicts };
 
-struct noun;
+struct rule_set;
 
 template <class T>
 concept replicated_table = requires(T table, const T& same, const typename T::copy& copy,
@@ -59,7 +59,7 @@ concept replicated_table = requires(T table, const T& same, const typename T::co
   /// something else bounds it.
   { same.stored_bytes() } -> std::same_as<std::uint64_t>;
   /// What can be done with it.
-  { T::nouns() } -> std::same_as<std::vector<const noun*>>;
+  { T::rule_sets() } -> std::same_as<std::vector<const rule_set*>>;
 };
 
 struct at_work;  // tables.hpp
@@ -106,7 +106,7 @@ struct query_rule {
 struct names_rule {
   int what;  // pb::Complete::What
   std::unique_ptr<listing> (*list)(const machine::tables&, const std::string& prefix,
-                                   const rights& of_asker);
+                                   const permissions& of_caller);
 };
 
 /// What somebody is about to get: a VM, a disk.
@@ -116,7 +116,7 @@ struct demand {
   resources takes;
 };
 
-struct noun {
+struct rule_set {
   std::vector<command_rule> commands;
   std::vector<query_rule> queries;
   std::vector<names_rule> names;

@@ -13,33 +13,33 @@
 
 namespace blixard::state {
 
-const noun& quota_noun();
-const noun& settings_noun();
-const noun& image_noun();
-const noun& network_noun();
-const noun& rule_noun();
-const noun& access_noun();
-const noun& token_noun();
-const noun& host_noun();
-const noun& trash_noun();
-const noun& task_noun();
-const noun& policy_noun();
-const noun& target_noun();
-const noun& run_noun();
+const rule_set& quota_rules();
+const rule_set& settings_rules();
+const rule_set& image_rules();
+const rule_set& network_rules();
+const rule_set& firewall_rules();
+const rule_set& access_rules();
+const rule_set& token_rules();
+const rule_set& host_rules();
+const rule_set& trash_rules();
+const rule_set& task_rules();
+const rule_set& policy_rules();
+const rule_set& target_rules();
+const rule_set& run_rules();
 
-using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_noun>;
-using settings_table = named_table<pb::ClusterSettings, &pb::ClusterSettings::name, settings_noun>;
-using image_table = named_table<pb::Image, &pb::Image::name, image_noun>;
-using network_table = named_table<pb::Network, &pb::Network::name, network_noun>;
-using rule_table = named_table<pb::Rule, &pb::Rule::name, rule_noun>;
-using access_table = named_table<pb::Access, &pb::Access::name, access_noun>;
-using token_table = named_table<pb::Token, &pb::Token::id, token_noun>;
-using authority_table = named_table<pb::Authority, &pb::Authority::name, host_noun>;
-using task_table = named_table<pb::Task, &pb::Task::key, task_noun>;
-using policy_table = named_table<pb::Policy, &pb::Policy::name, policy_noun>;
-using target_table = named_table<pb::BackupTarget, &pb::BackupTarget::url, target_noun>;
-using run_table = named_table<pb::Run, &pb::Run::key, run_noun>;
-using trash_table = named_table<pb::DeletedVm, &pb::DeletedVm::key, trash_noun>;
+using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_rules>;
+using settings_table = named_table<pb::ClusterSettings, &pb::ClusterSettings::name, settings_rules>;
+using image_table = named_table<pb::Image, &pb::Image::name, image_rules>;
+using network_table = named_table<pb::Network, &pb::Network::name, network_rules>;
+using rule_table = named_table<pb::Rule, &pb::Rule::name, firewall_rules>;
+using access_table = named_table<pb::Access, &pb::Access::name, access_rules>;
+using token_table = named_table<pb::Token, &pb::Token::id, token_rules>;
+using authority_table = named_table<pb::Authority, &pb::Authority::name, host_rules>;
+using task_table = named_table<pb::Task, &pb::Task::key, task_rules>;
+using policy_table = named_table<pb::Policy, &pb::Policy::name, policy_rules>;
+using target_table = named_table<pb::BackupTarget, &pb::BackupTarget::url, target_rules>;
+using run_table = named_table<pb::Run, &pb::Run::key, run_rules>;
+using trash_table = named_table<pb::DeletedVm, &pb::DeletedVm::key, trash_rules>;
 
 using all_tables = std::tuple<  //
     key_table,                  //
@@ -57,7 +57,7 @@ using all_tables = std::tuple<  //
     trash_table,                //
     policy_table,               //
     target_table,               //
-    cover_table,                //
+    coverage_table,             //
     run_table,                  //
     authority_table>;
 

@@ -26,7 +26,7 @@ struct machine::tables {
   blixard::term applied_term;
   std::int64_t time_ms = 0;  // of the command that is being applied
   pb::Who who;               // of that one
-  rights of_asker;           // the same
+  permissions of_caller;     // the same
   bool is_judged = false;    // `scratch` is that command, and has yet to leave its event
   lacking_role lacked;       // where it was refused for that
   std::uint64_t next_vm_id = 1;
@@ -53,7 +53,7 @@ struct machine::tables {
   [[nodiscard]] std::uint32_t level() const noexcept { return vms_and_nodes.inventory().level; }
 
   // --- access.cpp
-  [[nodiscard]] rights rights_of(const pb::Who& asker) const;
+  [[nodiscard]] permissions permissions_of(const pb::Who& caller) const;
 
   // --- snapshot.cpp
   [[nodiscard]] snapshot_view view() const;
@@ -61,8 +61,8 @@ struct machine::tables {
  private:
   void execute(const entry& e, applied_result& out);
   template <class Run>  // void(pb::Answer&)
-  void execute_once(std::string_view client, std::uint64_t seq, std::uint64_t asker, const entry& e,
-                    applied_result& out, Run&& run);
+  void execute_once(std::string_view client, std::uint64_t seq, std::uint64_t caller,
+                    const entry& e, applied_result& out, Run&& run);
   void dispatch(const pb::Command& command, applied_result& out);
   [[nodiscard]] hash128 counters_hash() const;
   void whole_list(const pb::Query& query, pb::Answer& out) const;
@@ -88,7 +88,7 @@ struct at_work {
   /// Below codes_level the words of a refusal are hashed with the client's session, so they have to
   /// be those that members of released versions write, byte for byte.
   [[nodiscard]] std::string worded(std::string today, std::string released) const {
-    return level() < words::codes_level ? std::move(released) : std::move(today);
+    return level() < describe::codes_level ? std::move(released) : std::move(today);
   }
 };
 
@@ -117,7 +117,7 @@ void reply(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
 /// The same for an answer that leaves out what who asks may not see.
 template <auto Part, auto What>
 void reply_as_seen(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
-  What(t, (query.*Part)(), t.rights_of(query.who()), out);
+  What(t, (query.*Part)(), t.permissions_of(query.who()), out);
 }
 
 /// The hot command, from the entry's own bytes.

@@ -49,7 +49,7 @@ place_in_line place_in_line::of(const pb::Vm& vm) noexcept {
   return {-std::int64_t{vm.spec().priority()}, vm_id{vm.id()}};
 }
 
-void seat_index::update(const pb::Vm* old, const pb::Vm* now) {
+void slot_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto node_of = [](const pb::Vm* vm) { return node_id{vm == nullptr ? 0 : vm->node()}; };
   if (const auto before = node_of(old), after = node_of(now); before != after) {
     if (before) by_node_[before].erase(vm_id{old->id()});
@@ -59,7 +59,7 @@ void seat_index::update(const pb::Vm* old, const pb::Vm* now) {
   if (now != nullptr && is_pending(*now)) pending_.insert(place_in_line::of(*now));
 }
 
-const std::set<vm_id>& seat_index::on(node_id node) const { return all_of(by_node_, node); }
+const std::set<vm_id>& slot_index::on(node_id node) const { return all_of(by_node_, node); }
 
 /// Ids are drawn: that two VMs have one is a made-up log's, and then the first keeps it.
 void disk_index::update(const pb::Vm* old, const pb::Vm* now) {

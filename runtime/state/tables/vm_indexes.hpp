@@ -30,7 +30,7 @@ struct place_in_line {
 };
 
 /// Where VMs are assigned, and which wait for a node.
-class seat_index {
+class slot_index {
  public:
   /// A VM was created (`old` null), has changed, or is gone (`now` null): so for all of them.
   void update(const pb::Vm* old, const pb::Vm* now);
@@ -96,6 +96,6 @@ class task_index {
   std::unordered_map<std::uint64_t, vm_id> by_task_;
 };
 
-using vm_indexes = std::tuple<seat_index, disk_index, image_index, task_index, address_book>;
+using vm_indexes = std::tuple<slot_index, disk_index, image_index, task_index, address_book>;
 
 }  // namespace blixard::state

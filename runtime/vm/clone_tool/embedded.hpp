@@ -3,11 +3,11 @@
 
 #include <string_view>
 
-namespace blixard::keeper {
+namespace blixard::clone_tool {
 
 /// For Linux on x86-64. Empty where the node was built on another kind of processor.
 [[nodiscard]] std::string_view program();
 /// renew.sh
 [[nodiscard]] std::string_view script();
 
-}  // namespace blixard::keeper
+}  // namespace blixard::clone_tool

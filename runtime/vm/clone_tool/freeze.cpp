@@ -4,7 +4,7 @@
 
 #include "runtime/vm/clone_tool/protocol.hpp"
 
-namespace blixard::keeper {
+namespace blixard::clone_tool {
 namespace {
 
 constexpr std::string_view pen = "/blixard-held";
@@ -67,7 +67,7 @@ failure holder::find_groups() {
   for (const char* usual : {"/sys/fs/cgroup", "/sys/fs/cgroup/unified"})
     if (root_.empty() && exists(text{usual, "/cgroup.controllers"})) root_ = text{usual};
   if (root_.empty()) {
-    root_ = text{folder, "/groups"};
+    root_ = text{directory, "/groups"};
     call(__NR_mkdir, root_.c_str(), 0700);
     const long result = call(__NR_mount, "none", root_.c_str(), "cgroup2", 0, 0);
     if (result < 0) return unless(result, "mount its control groups (cgroup2)");
@@ -110,7 +110,7 @@ long holder::freeze_below(const text& group, std::string_view but) {
     std::uint8_t type;
     char name[1];
   };
-  constexpr std::uint8_t is_folder = 4;
+  constexpr std::uint8_t is_directory = 4;
   const file list{group.c_str(), O_RDONLY | O_DIRECTORY};
   if (list.fd() < 0) return list.fd();
   alignas(entry) std::array<char, 4096> block;
@@ -122,7 +122,7 @@ long holder::freeze_below(const text& group, std::string_view but) {
       const auto* one = reinterpret_cast<const entry*>(at);
       const std::string_view name{at + offsetof(entry, name)};
       at += one->bytes;
-      if (one->type != is_folder || name == "." || name == ".." || name == but) continue;
+      if (one->type != is_directory || name == "." || name == ".." || name == but) continue;
       const long result = freeze(text{group, "/", name});
       if (result < 0) return result;
       found += result;
@@ -169,7 +169,7 @@ void holder::let_go() {
     write_file(text{take_until(rest, '\n')}, "0");
   constexpr int lazily = 2;
   if (has_mounted_) call(__NR_umount2, root_.c_str(), lazily);
-  call(__NR_rmdir, text{folder, "/groups"}.c_str());
+  call(__NR_rmdir, text{directory, "/groups"}.c_str());
 }
 
-}  // namespace blixard::keeper
+}  // namespace blixard::clone_tool

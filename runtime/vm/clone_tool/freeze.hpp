@@ -14,7 +14,7 @@
 
 #include "runtime/vm/clone_tool/system.hpp"
 
-namespace blixard::keeper {
+namespace blixard::clone_tool {
 
 class holder {
  public:
@@ -36,4 +36,4 @@ class holder {
   std::size_t frozen_bytes_ = 0;
 };
 
-}  // namespace blixard::keeper
+}  // namespace blixard::clone_tool

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <span>
 
-namespace blixard::keeper {
+namespace blixard::clone_tool {
 namespace {
 
 constexpr std::uint8_t family4 = 2;
@@ -222,4 +222,4 @@ text text_of(const mac_address& mac) {
   return out;
 }
 
-}  // namespace blixard::keeper
+}  // namespace blixard::clone_tool

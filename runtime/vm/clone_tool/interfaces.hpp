@@ -8,7 +8,7 @@
 #include "runtime/vm/clone_tool/protocol.hpp"
 #include "runtime/vm/clone_tool/system.hpp"
 
-namespace blixard::keeper {
+namespace blixard::clone_tool {
 
 struct guest_link {
   int index = 0;  // 0: there is none
@@ -28,4 +28,4 @@ struct link_change {
 /// "02:bb:0a:4d:00:05"
 [[nodiscard]] text text_of(const mac_address& mac);
 
-}  // namespace blixard::keeper
+}  // namespace blixard::clone_tool

@@ -22,7 +22,7 @@
 #include "runtime/vm/clone_tool/script.hpp"
 #include "runtime/vm/clone_tool/system.hpp"
 
-namespace blixard::keeper {
+namespace blixard::clone_tool {
 namespace {
 
 holder programs;  // too large for the stack
@@ -84,7 +84,7 @@ class keeper {
   std::array<guest_link, links_max> links_;
 };
 
-failure keeper::hold(long agent, const char* renew_sh) {
+failure clone_tool::hold(long agent, const char* renew_sh) {
   for (std::size_t i = 0; i < source_.link_count; ++i) {
     links_[i] = find_link(source_.links[i].mac);
     if (links_[i].index == 0)
@@ -95,7 +95,7 @@ failure keeper::hold(long agent, const char* renew_sh) {
   return programs.hold(agent);
 }
 
-failure keeper::renew(const order& copy) {
+failure clone_tool::renew(const order& copy) {
   if (copy.link_count != source_.link_count)
     return failure{"it has ", long{copy.link_count}, " links, its source ",
                    long{source_.link_count}};
@@ -125,7 +125,7 @@ failure keeper::renew(const order& copy) {
   return script_.run({lines.data(), fixed + copy.link_count});
 }
 
-void keeper::wait(const file& orders, const file& answer) {
+void clone_tool::wait(const file& orders, const file& answer) {
   while (true) {
     pollfd next{static_cast<int>(orders.fd()), POLLIN, 0};
     const long ready = call(__NR_poll, &next, 1, source_.hold_ms);
@@ -169,7 +169,7 @@ void report(std::string_view what) {
 }
 
 void keep(const order& source, const char* renew_sh, long agent) {
-  const file lock{folder, O_RDONLY | O_DIRECTORY};
+  const file lock{directory, O_RDONLY | O_DIRECTORY};
   if (!take_over(lock)) return report("they are held for something else");
   constexpr int named_pipe = 0010600;
   call(__NR_mknod, orders_path, named_pipe, 0);
@@ -211,11 +211,11 @@ int begin(long argc, const char* const* argv) {
 }
 
 }  // namespace
-}  // namespace blixard::keeper
+}  // namespace blixard::clone_tool
 
 /// `stack`: as the kernel has made it, with the number of arguments and those.
 extern "C" [[gnu::used]] void keeper_main(const long* stack) {
-  using namespace blixard::keeper;
+  using namespace blixard::clone_tool;
   call(__NR_exit, begin(stack[0], reinterpret_cast<const char* const*>(stack + 1)));
 }
 

@@ -7,13 +7,13 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace blixard::keeper {
+namespace blixard::clone_tool {
 
 inline constexpr std::uint32_t version = 1;
 inline constexpr std::size_t links_max = 16;
 
 /// In the guest's memory, and gone once its programs go on.
-inline constexpr const char* folder = "/dev/.blixard";
+inline constexpr const char* directory = "/dev/.blixard";
 /// A named pipe, which takes an `order`.
 inline constexpr const char* orders_path = "/dev/.blixard/orders";
 /// Empty until the order is carried out. Then, written at once: `done`, or what has failed.
@@ -49,4 +49,4 @@ struct order {
 static_assert(sizeof(order) == 208 + links_max * 96, "nothing stands between its parts");
 static_assert(sizeof(order) <= 4096, "a pipe keeps it in one piece");
 
-}  // namespace blixard::keeper
+}  // namespace blixard::clone_tool

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <utility>
 
-namespace blixard::keeper {
+namespace blixard::clone_tool {
 namespace {
 
 enum reaction : std::uint64_t { as_usual = 0, ignore = 1 };
@@ -77,4 +77,4 @@ failure script::run(std::span<const text> lines) {
   return status == 0 ? failure{} : last_words();
 }
 
-}  // namespace blixard::keeper
+}  // namespace blixard::clone_tool

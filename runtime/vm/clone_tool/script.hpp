@@ -6,7 +6,7 @@
 
 #include "runtime/vm/clone_tool/system.hpp"
 
-namespace blixard::keeper {
+namespace blixard::clone_tool {
 
 inline constexpr const char* output_path = "/dev/.blixard/output";  // of the script
 
@@ -25,4 +25,4 @@ class script {
   long input_ = -1;
 };
 
-}  // namespace blixard::keeper
+}  // namespace blixard::clone_tool

@@ -32,7 +32,7 @@ std::size_t strlen(const char* chars) {
 }
 }
 
-namespace blixard::keeper {
+namespace blixard::clone_tool {
 
 long system_call(long number, long a, long b, long c, long d, long e) {
   asm volatile("mov %4, %%r10; mov %5, %%r8; xor %%r9d, %%r9d; syscall"
@@ -97,4 +97,4 @@ long number_in(std::string_view digits) {
   return n;
 }
 
-}  // namespace blixard::keeper
+}  // namespace blixard::clone_tool

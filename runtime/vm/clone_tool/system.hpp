@@ -10,7 +10,7 @@
 #include <cstdint>
 #include <string_view>
 
-namespace blixard::keeper {
+namespace blixard::clone_tool {
 
 long system_call(long number, long a = 0, long b = 0, long c = 0, long d = 0, long e = 0);
 
@@ -75,4 +75,4 @@ std::string_view take_until(std::string_view& rest, char separator);
 /// Of the digits with which it begins.
 [[nodiscard]] long number_in(std::string_view digits);
 
-}  // namespace blixard::keeper
+}  // namespace blixard::clone_tool

@@ -158,20 +158,20 @@ void guest_command::looked(const agent_answer& a, std::uint64_t now_ms) {
 
 // ------------------------------------------------------------------ a piece of a file
 
-file_piece::file_piece(ask_agent by, pb::GuestFile order)
+file_chunk::file_chunk(ask_agent by, pb::GuestFile order)
     : call_(std::move(by)), order_(std::move(order)) {
   const char* mode = order_.read_bytes() != 0 ? "rb" : "r+b";
   call_.ask({.command = "guest-file-open",
              .arguments = as_arguments({{"path", order_.path()}, {"mode", mode}})});
 }
 
-void file_piece::ask(stage next, const char* command, const std::string& more_arguments) {
+void file_chunk::ask(stage next, const char* command, const std::string& more_arguments) {
   stage_ = next;
   call_.ask(
       {command, R"({"handle":)" + std::to_string(handle_) + more_arguments + "}", long_answer_ms});
 }
 
-void file_piece::work() {
+void file_chunk::work() {
   const auto a = call_.take();
   if (!a) return;
   const auto before = stage_;
@@ -186,7 +186,7 @@ void file_piece::work() {
     ask(stage::closing, "guest-file-close", {});
 }
 
-void file_piece::go_on(const std::string& answer) {
+void file_chunk::go_on(const std::string& answer) {
   const auto said = json::parse(answer, nullptr, false);
   const bool reads = order_.read_bytes() != 0;
   switch (stage_) {

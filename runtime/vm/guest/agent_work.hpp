@@ -75,12 +75,12 @@ class guest_command {
   std::optional<outcome> end_;
 };
 
-class file_piece {
+class file_chunk {
  public:
   /// Errors: as agent_answer.
   using outcome = tl::expected<pb::GuestPiece, error>;
 
-  file_piece(ask_agent by, pb::GuestFile order);
+  file_chunk(ask_agent by, pb::GuestFile order);
 
   void work();
   /// work() has something to do.

@@ -33,7 +33,7 @@ class identity_step::talk {
     pb::Why why;
     why.set_code(code);
     // It may be the guest's word, and a record takes only UTF-8.
-    for (const char c : said.substr(0, keeper::answer_max_bytes))
+    for (const char c : said.substr(0, clone_tool::answer_max_bytes))
       why.mutable_said()->push_back(c >= ' ' && c <= '~' ? c : '?');
     end = tl::unexpected(std::move(why));
   }
@@ -44,9 +44,9 @@ namespace {
 using nlohmann::json;
 
 constexpr std::size_t machine_id_bytes = 16;
-constexpr std::size_t fresh_bytes = sizeof(keeper::order::entropy) + machine_id_bytes;
+constexpr std::size_t fresh_bytes = sizeof(clone_tool::order::entropy) + machine_id_bytes;
 /// For one answer: fifty copies may share a processor.
-constexpr std::uint64_t patience_ms = 60'000;
+constexpr std::uint64_t timeout_ms = 60'000;
 
 constexpr std::array needed_commands{"guest-exec",      "guest-exec-status", "guest-file-open",
                                      "guest-file-read", "guest-file-write",  "guest-file-close"};
@@ -68,12 +68,12 @@ void put(std::array<byte, size>& to, std::string_view from) {
               to.begin());
 }
 
-keeper::order order_for(keeper::verb what, const guest_identity& who) {
-  keeper::order out{.what = what, .hold_ms = identity_step::hold_ms};
+clone_tool::order order_for(clone_tool::verb what, const guest_identity& who) {
+  clone_tool::order out{.what = what, .hold_ms = identity_step::hold_ms};
   constexpr std::size_t hostname_max = 64;  // of Linux
   put(out.hostname, std::string_view{who.hostname}.substr(0, hostname_max));
   put(out.instance_id, who.uuid);
-  out.link_count = static_cast<std::uint32_t>(std::min(who.links.size(), keeper::links_max));
+  out.link_count = static_cast<std::uint32_t>(std::min(who.links.size(), clone_tool::links_max));
   for (std::size_t i = 0; i < out.link_count; ++i) {
     const auto& from = who.links[i];
     auto& to = out.links.at(i);
@@ -87,7 +87,7 @@ keeper::order order_for(keeper::verb what, const guest_identity& who) {
   return out;
 }
 
-std::string_view bytes_of_order(const keeper::order& order) {
+std::string_view bytes_of_order(const clone_tool::order& order) {
   return {reinterpret_cast<const char*>(&order), sizeof order};
 }
 
@@ -114,18 +114,18 @@ class preparation final : public identity_step::talk {
  public:
   preparation(ask_agent by, const guest_identity& source, std::uint64_t now_ms)
       : by_(std::move(by)), call_(by_), until_ms_(now_ms + identity_step::within_ms) {
-    const auto order = order_for(keeper::verb::hold, source);
-    for (const char* word : {"/bin/sh", "-c", loader, keeper::folder}) exec_.add_argv(word);
+    const auto order = order_for(clone_tool::verb::hold, source);
+    for (const char* word : {"/bin/sh", "-c", loader, clone_tool::directory}) exec_.add_argv(word);
     exec_.add_argv(hex_of(bytes_of_order(order)));
-    exec_.add_argv(std::string{keeper::script()});
-    exec_.set_input(std::string{keeper::program()});
-    exec_.set_timeout_ms(patience_ms);
+    exec_.add_argv(std::string{clone_tool::script()});
+    exec_.set_input(std::string{clone_tool::program()});
+    exec_.set_timeout_ms(timeout_ms);
     if (exec_.input().empty())
       fail(pb::Why::GUEST_NOT_HELD, "this node was not built for x86-64");
-    else if (source.links.size() > keeper::links_max)
+    else if (source.links.size() > clone_tool::links_max)
       fail(pb::Why::GUEST_NOT_HELD, "it has too many links");
     else
-      call_.ask({.command = "guest-info", .within_ms = patience_ms / 4});
+      call_.ask({.command = "guest-info", .within_ms = timeout_ms / 4});
   }
 
   void work(std::uint64_t now_ms) override {
@@ -160,7 +160,7 @@ class preparation final : public identity_step::talk {
     }
     if (result->exit_code() == other_system)
       return fail(pb::Why::COPIES_NEED_LINUX, first_line_of(result->out()));
-    if (result->out() == keeper::done) {
+    if (result->out() == clone_tool::done) {
       end.emplace();
       return;
     }
@@ -181,7 +181,7 @@ class preparation final : public identity_step::talk {
 ///   open answer ─► open orders ─► write ─► close ─► read, until there is something ─► close
 class ordering final : public identity_step::talk {
  public:
-  ordering(ask_agent by, const keeper::order& order, std::uint64_t now_ms)
+  ordering(ask_agent by, const clone_tool::order& order, std::uint64_t now_ms)
       : call_(std::move(by)), order_(order), began_ms_(now_ms) {
     ask(now_ms);
   }
@@ -205,18 +205,18 @@ class ordering final : public identity_step::talk {
   static constexpr std::uint64_t agent_appears_ms = 10'000;
 
   [[nodiscard]] std::uint64_t until_ms() const { return began_ms_ + identity_step::within_ms; }
-  [[nodiscard]] bool renews() const { return order_.what == keeper::verb::renew; }
+  [[nodiscard]] bool renews() const { return order_.what == clone_tool::verb::renew; }
 
   void ask(const char* command, const json& arguments) {
-    call_.ask({command, arguments.dump(), patience_ms});
+    call_.ask({command, arguments.dump(), timeout_ms});
   }
 
   void ask(std::uint64_t now_ms) {
     switch (stage_) {
       case stage::opening_answer:
-        return ask("guest-file-open", {{"path", keeper::answer_path}, {"mode", "r"}});
+        return ask("guest-file-open", {{"path", clone_tool::answer_path}, {"mode", "r"}});
       case stage::opening_orders:
-        return ask("guest-file-open", {{"path", keeper::orders_path}, {"mode", "r+"}});
+        return ask("guest-file-open", {{"path", clone_tool::orders_path}, {"mode", "r+"}});
       case stage::writing: {
         auto order = order_;
         order.unix_ms += now_ms - began_ms_;
@@ -226,7 +226,8 @@ class ordering final : public identity_step::talk {
       case stage::closing:
         return ask("guest-file-close", {{"handle", *orders_}});
       case stage::reading:
-        return ask("guest-file-read", {{"handle", *answer_}, {"count", keeper::answer_max_bytes}});
+        return ask("guest-file-read",
+                   {{"handle", *answer_}, {"count", clone_tool::answer_max_bytes}});
     }
   }
 
@@ -250,7 +251,7 @@ class ordering final : public identity_step::talk {
         const auto data = field_of(said, "buf-b64");
         const auto text = bytes_of_base64(data.is_string() ? data.get<std::string>() : "");
         if (!text || text->empty()) return pause(now_ms);
-        return *text == keeper::done ? succeed() : give_up(*text);
+        return *text == clone_tool::done ? succeed() : give_up(*text);
       }
     }
   }
@@ -287,7 +288,7 @@ class ordering final : public identity_step::talk {
   }
 
   agent_call call_;
-  keeper::order order_;
+  clone_tool::order order_;
   std::uint64_t began_ms_;
   std::uint64_t next_ms_ = 0;
   stage stage_ = stage::opening_answer;
@@ -324,7 +325,7 @@ identity_step identity_step::prepare(ask_agent by, const guest_identity& source,
 
 identity_step identity_step::release(ask_agent by, std::uint64_t now_ms) {
   const auto fresh = fresh_start::now();
-  keeper::order order{.what = keeper::verb::release, .unix_ms = fresh.unix_ms};
+  clone_tool::order order{.what = clone_tool::verb::release, .unix_ms = fresh.unix_ms};
   put(order.entropy, fresh.random);
   return identity_step{std::make_unique<ordering>(std::move(by), order, now_ms)};
 }
@@ -332,7 +333,7 @@ identity_step identity_step::release(ask_agent by, std::uint64_t now_ms) {
 identity_step identity_step::renew(ask_agent by, const guest_identity& copy,
                                    const fresh_start& fresh, std::uint64_t now_ms) {
   CHECK_EQ(fresh.random.size(), fresh_bytes);
-  auto order = order_for(keeper::verb::renew, copy);
+  auto order = order_for(clone_tool::verb::renew, copy);
   order.unix_ms = fresh.unix_ms;
   put(order.entropy, fresh.random);
   put(order.machine_id, hex_of(std::string_view{fresh.random}.substr(order.entropy.size())));

@@ -65,7 +65,7 @@ void health_judge::failed(const pb::Why& cause, std::uint64_t now_ms) {
     fails_to_start(cause, took_ms, now_ms);
   else if (++in_a_row_ >= rules_.threshold)
     become(pb::HEALTH_UNWELL,
-           words::because(words::make_reason(pb::Why::UNWELL, {in_a_row_}), cause), now_ms);
+           describe::because(describe::make_reason(pb::Why::UNWELL, {in_a_row_}), cause), now_ms);
 }
 
 void health_judge::fails_to_start(const pb::Why& cause, std::uint64_t took_ms,
@@ -74,7 +74,7 @@ void health_judge::fails_to_start(const pb::Why& cause, std::uint64_t took_ms,
   booted_ms_ += took_ms;
   if (booted_ms_ >= rules_.boot_ms)
     become(pb::HEALTH_UNWELL,
-           words::because(words::make_reason(pb::Why::NEVER_WELL, {rules_.boot_ms}), cause),
+           describe::because(describe::make_reason(pb::Why::NEVER_WELL, {rules_.boot_ms}), cause),
            now_ms);
   else if (booted_ms_ >= explains_after_ms && why_.code() == pb::Why::NOTHING)
     why_ = cause;
@@ -85,7 +85,7 @@ void health_judge::is_impossible(const pb::Why& why, std::uint64_t now_ms) {
   become(pb::HEALTH_UNCHECKED, why, now_ms);
 }
 
-void health_judge::stood_still(std::uint64_t now_ms) noexcept {
+void health_judge::paused(std::uint64_t now_ms) noexcept {
   excused_ = true;
   last_ms_ = now_ms;
   if (health_ == pb::HEALTH_WELL) in_a_row_ = 0;

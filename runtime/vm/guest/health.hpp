@@ -49,7 +49,7 @@ class health_judge {
   void is_impossible(const pb::Why& why, std::uint64_t now_ms);
 
   /// The guest, or its node, has not run for a while.
-  void stood_still(std::uint64_t now_ms) noexcept;
+  void paused(std::uint64_t now_ms) noexcept;
   /// The guest boots again. Only one that was well gets time for that: another may do nothing else.
   void reboots(std::uint64_t now_ms);
 

@@ -52,7 +52,7 @@ tl::expected<way_to_port, pb::Why> way_to_check(const pb::Vm& vm, const launch_p
   const auto port = static_cast<std::uint16_t>(check.port());
   if (!vm.spec().process().argv().empty()) return way_to_port{INADDR_LOOPBACK, port, {}};
   if (plan.backend != backend_kind::qemu)
-    return tl::unexpected(words::make_reason(pb::Why::NO_GUEST));
+    return tl::unexpected(describe::make_reason(pb::Why::NO_GUEST));
   for (const auto& nic : vm.nics()) {
     const auto address = parse_ipv4(nic.address());
     const auto link = tap_name(made_mac_of(nic));
@@ -71,7 +71,7 @@ tl::expected<way_to_port, pb::Why> way_to_check(const pb::Vm& vm, const launch_p
                                               open.host == wanted.host() && open.guest == port)
         return way_to_port{INADDR_LOOPBACK, open.host, {}};
   return tl::unexpected(
-      words::make_reason(pb::Why::NO_WAY_TO_PORT, {port, forward_would_do ? 1U : 0U}));
+      describe::make_reason(pb::Why::NO_WAY_TO_PORT, {port, forward_would_do ? 1U : 0U}));
 }
 
 std::uint32_t http_status_in(std::string_view head) noexcept {
@@ -123,11 +123,11 @@ std::optional<pb::Why> port_check::result(std::uint64_t waited_ms) {
   if (!head_.empty()) {
     const auto status = http_status_in(head_);
     if (status >= 200 && status < 400) return pb::Why{};
-    return words::make_reason(pb::Why::HTTP_STATUS, {port_, status});
+    return describe::make_reason(pb::Why::HTTP_STATUS, {port_, status});
   }
   if (is_over && (connected_ || failed_ == ECONNREFUSED || failed_ == ECONNRESET))
-    return words::make_reason(pb::Why::PORT_REFUSES, {port_});
-  return words::make_reason(pb::Why::PORT_SILENT, {port_, waited_ms});
+    return describe::make_reason(pb::Why::PORT_REFUSES, {port_});
+  return describe::make_reason(pb::Why::PORT_SILENT, {port_, waited_ms});
 }
 
 bool port_check::read_answer() {

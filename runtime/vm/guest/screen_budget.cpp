@@ -24,7 +24,7 @@ tl::expected<screen_budget::place, error> screen_budget::admit_viewer() const {
 
 tl::expected<screen_budget::place, error> screen_budget::admit_picture(std::uint64_t now_ms) {
   forget_old(now_ms);
-  if (places_taken(waiting_) + under_way_.size() < askers_max) return waiting_;
+  if (places_taken(waiting_) + under_way_.size() < callers_max) return waiting_;
   return tl::unexpected(error{.code = errc::overloaded,
                               .message = "too many ask this VM's node for pictures of screens",
                               .hint = "try again",
@@ -37,7 +37,7 @@ std::size_t screen_budget::take(std::uint64_t id, std::uint64_t offset, std::siz
   forget_old(now_ms);
   std::size_t left = bytes_max;
   for (const auto& p : under_way_) left -= std::min(left, p.bytes);
-  const auto bytes = std::min(wanted, std::max(left / 2, piece_min_bytes));
+  const auto bytes = std::min(wanted, std::max(left / 2, chunk_min_bytes));
   under_way_.push_back({.id = id, .end = offset + bytes, .bytes = bytes, .sent_ms = now_ms});
   return bytes;
 }

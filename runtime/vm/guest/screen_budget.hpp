@@ -21,14 +21,14 @@ namespace blixard::vm {
 class screen_budget {
  public:
   /// 52 ms at 20 Mbit/s; a heartbeat may be 100 ms late.
-  static constexpr std::size_t bytes_max = 2 * screen_piece_bytes;
+  static constexpr std::size_t bytes_max = 2 * screen_chunk_bytes;
   /// Also beyond `bytes_max`.
-  static constexpr std::size_t piece_min_bytes = 512;
+  static constexpr std::size_t chunk_min_bytes = 512;
   /// A piece of which nothing is heard for so long lies with a slow client, not on the way.
   static constexpr std::uint64_t under_way_ms = 500;
   static constexpr std::size_t viewers_max = 32;
   /// No new picture beside so many requests that wait for one and pieces that are under way.
-  static constexpr std::size_t askers_max = 128;
+  static constexpr std::size_t callers_max = 128;
 
   /// Taken until its last copy is gone, which may be after the budget.
   using place = std::shared_ptr<const void>;

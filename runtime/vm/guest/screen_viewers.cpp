@@ -99,7 +99,7 @@ void screen_viewers::read(viewer& v, const pb::ScreenCall& call, screen_answer d
 bool screen_viewers::serve(viewer& v, std::uint64_t now_ms) {
   if (!v.waits) return now_ms < v.heard_ms + gone_after_ms;
   if (v.held.empty()) {
-    v.held.resize(screen_piece_bytes);
+    v.held.resize(screen_chunk_bytes);
     const auto n = ::recv(v.socket.get(), v.held.data(), v.held.size(), MSG_DONTWAIT);
     if (n == 0 || (n < 0 && !would_block())) {
       dismiss(v);

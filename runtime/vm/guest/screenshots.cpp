@@ -11,7 +11,7 @@
 
 namespace blixard::vm {
 
-void screen_pictures::take(const pb::ScreenCall& call, screen_answer done, std::uint64_t now_ms) {
+void screenshots::take(const pb::ScreenCall& call, screen_answer done, std::uint64_t now_ms) {
   if (call.id() != 0) {
     const auto kept = std::ranges::find(kept_, call.id(), &picture::id);
     if (kept == kept_.end())
@@ -19,7 +19,7 @@ void screen_pictures::take(const pb::ScreenCall& call, screen_answer done, std::
           make_error(errc::conflict, "the node does not have that picture any more", "try again")));
     kept->kept_until_ms = now_ms + kept_ms;
     budget_.has_arrived(call.id(), call.offset());
-    return done(piece_of(*kept, call.offset(), now_ms));
+    return done(chunk_of(*kept, call.offset(), now_ms));
   }
   if (waiting_.size() >= waiting_max)
     return done(tl::unexpected(error{.code = errc::overloaded,
@@ -33,7 +33,7 @@ void screen_pictures::take(const pb::ScreenCall& call, screen_answer done, std::
   work(now_ms);
 }
 
-void screen_pictures::work(std::uint64_t now_ms) {
+void screenshots::work(std::uint64_t now_ms) {
   std::erase_if(kept_, [now_ms](const picture& p) { return p.kept_until_ms <= now_ms; });
   if (!waiting_.empty() && served_.empty() && now_ms >= not_before_ms_) {
     served_.swap(waiting_);
@@ -52,7 +52,7 @@ void screen_pictures::work(std::uint64_t now_ms) {
   made_.reset();
 }
 
-tl::expected<screen_pictures::picture, error> screen_pictures::open_dump() const {
+tl::expected<screenshots::picture, error> screenshots::open_dump() const {
   const auto path = directory_ + "/" + file_name;
   picture made;
   made.file = unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)};
@@ -65,11 +65,11 @@ tl::expected<screen_pictures::picture, error> screen_pictures::open_dump() const
   return made;
 }
 
-void screen_pictures::hand_out(tl::expected<picture, error> made, std::uint64_t now_ms) {
+void screenshots::hand_out(tl::expected<picture, error> made, std::uint64_t now_ms) {
   not_before_ms_ = now_ms + pause_ms;
   bool has_more = false;
   for (const auto& done : std::exchange(served_, {})) {
-    auto first = made.and_then([&](const picture& p) { return piece_of(p, 0, now_ms); });
+    auto first = made.and_then([&](const picture& p) { return chunk_of(p, 0, now_ms); });
     has_more = has_more || (first && first->data().size() < first->bytes());
     done(std::move(first));
   }
@@ -80,9 +80,8 @@ void screen_pictures::hand_out(tl::expected<picture, error> made, std::uint64_t 
   kept_.push_back(std::move(*made));
 }
 
-tl::expected<pb::ScreenPiece, error> screen_pictures::piece_of(const picture& p,
-                                                               std::uint64_t offset,
-                                                               std::uint64_t now_ms) {
+tl::expected<pb::ScreenPiece, error> screenshots::chunk_of(const picture& p, std::uint64_t offset,
+                                                           std::uint64_t now_ms) {
   if (offset >= p.bytes)
     return tl::unexpected(make_error(errc::invalid_argument, "the picture ends before that"));
   std::string data(budget_.take(p.id, offset, p.bytes - offset, now_ms), '\0');
@@ -96,7 +95,7 @@ tl::expected<pb::ScreenPiece, error> screen_pictures::piece_of(const picture& p,
   return piece;
 }
 
-void screen_pictures::end_all() {
+void screenshots::end_all() {
   const auto why = make_error(errc::invalid_state, "the VM has ended before there was a picture");
   for (auto* all : {&served_, &waiting_})
     for (const auto& done : std::exchange(*all, {})) done(tl::unexpected(why));
@@ -104,7 +103,7 @@ void screen_pictures::end_all() {
   kept_.clear();
 }
 
-std::optional<std::uint64_t> screen_pictures::deadline() const {
+std::optional<std::uint64_t> screenshots::deadline() const {
   std::optional<std::uint64_t> first;
   if (!waiting_.empty() && served_.empty()) first = not_before_ms_;
   for (const auto& p : kept_) first = std::min(first.value_or(UINT64_MAX), p.kept_until_ms);

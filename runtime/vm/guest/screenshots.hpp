@@ -21,7 +21,7 @@
 
 namespace blixard::vm {
 
-class screen_pictures {
+class screenshots {
  public:
   static constexpr std::size_t waiting_max = 64;
   static constexpr std::size_t kept_max = 8;
@@ -31,7 +31,7 @@ class screen_pictures {
   static constexpr const char* file_name = "screen.png";
 
   /// `directory`: that one. `execute` calls its handlers while this is there.
-  screen_pictures(screen_budget& budget, std::string directory, qmp_execute execute)
+  screenshots(screen_budget& budget, std::string directory, qmp_execute execute)
       : budget_(budget), directory_(std::move(directory)), execute_(std::move(execute)) {}
 
   /// Errors: overloaded, conflict (that picture is not kept any more), those of QEMU.
@@ -53,7 +53,7 @@ class screen_pictures {
 
   [[nodiscard]] tl::expected<picture, error> open_dump() const;
   void hand_out(tl::expected<picture, error> made, std::uint64_t now_ms);
-  [[nodiscard]] tl::expected<pb::ScreenPiece, error> piece_of(const picture& p,
+  [[nodiscard]] tl::expected<pb::ScreenPiece, error> chunk_of(const picture& p,
                                                               std::uint64_t offset,
                                                               std::uint64_t now_ms);
 

@@ -4,16 +4,16 @@
 
 namespace blixard::vm {
 
-agent_line::agent_line(vm_common& vm, qemu_line& qemu)
-    : vm_part(vm),
+agent_hook::agent_hook(vm_common& vm, qemu_hook& qemu)
+    : vm_hook(vm),
       qemu_(qemu),
       agent_(vm.directory, [this](int fd) { vm_.environment.watch(vm_.id, fd_role::agent, fd); }) {}
 
-bool agent_line::guest_runs() const {
-  return vm_.is_qemu() && vm_.life.now() == condition::running && !vm_.state.frozen;
+bool agent_hook::guest_runs() const {
+  return vm_.is_qemu() && vm_.incarnation.now() == condition::running && !vm_.state.frozen;
 }
 
-void agent_line::ask(agent_question question, agent_handler done) {
+void agent_hook::ask(agent_question question, agent_handler done) {
   if (!guest_runs() || !qemu_.is_ready())
     return done(tl::unexpected(make_error(errc::unavailable, "the guest does not run")));
   if (agent_.is_there()) return agent_.ask(std::move(question), std::move(done), vm_.now_ms);
@@ -27,7 +27,7 @@ void agent_line::ask(agent_question question, agent_handler done) {
       });
 }
 
-void agent_line::on_event(fd_role role) {
+void agent_hook::on_event(fd_role role) {
   if (role == fd_role::agent) agent_.work(vm_.now_ms);
 }
 

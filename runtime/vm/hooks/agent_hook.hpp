@@ -12,9 +12,9 @@
 
 namespace blixard::vm {
 
-class agent_line final : public vm_part {
+class agent_hook final : public vm_hook {
  public:
-  agent_line(vm_common& vm, qemu_line& qemu);
+  agent_hook(vm_common& vm, qemu_hook& qemu);
 
   /// Returns at once. `done` is called once, on the supervisor's thread, perhaps before this
   /// returns, and while all parts are there. It may ask again. Errors: see agent_answer.
@@ -32,7 +32,7 @@ class agent_line final : public vm_part {
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return agent_.deadline(); }
 
  private:
-  qemu_line& qemu_;
+  qemu_hook& qemu_;
   guest_agent agent_;
 };
 

@@ -23,7 +23,7 @@ const pb::Medium* missing_medium(const vm_common& vm) {
   return nullptr;
 }
 
-std::string live_devices::fetch() {
+std::string devices_hook::fetch() {
   const auto* medium = missing_medium(vm_);
   if (medium == nullptr) return {};
   if (ordered_ != medium->hash() && vm_.now_ms >= order_ms_) {
@@ -36,29 +36,29 @@ std::string live_devices::fetch() {
   return how_far_;
 }
 
-void live_devices::media_are(const disks_made& news) {
-  if (!news.ended) {
-    if (!news.how_far.empty()) how_far_ = news.how_far;
+void devices_hook::media_are(const disks_made& updates) {
+  if (!updates.ended) {
+    if (!updates.how_far.empty()) how_far_ = updates.how_far;
     return;
   }
   ordered_.clear();
   seen_.reset();
-  if (news.failure.code == errc::ok) return;
-  how_far_ = "cannot fetch a CD: " + news.failure.message;
+  if (updates.failure.code == errc::ok) return;
+  how_far_ = "cannot fetch a CD: " + updates.failure.message;
   order_ms_ = vm_.now_ms + again_ms;
 }
 
-void live_devices::heard(const guard_state& before) {
+void devices_hook::heard(const guard_state& before) {
   if (before.disks != vm_.state.disks || before.ports != vm_.state.ports) seen_.reset();
 }
 
-void live_devices::settle() {
+void devices_hook::settle() {
   if (look_ms_ && *look_ms_ <= vm_.now_ms) {
     look_ms_.reset();
     seen_.reset();
   }
   if (!vm_.wanted || seen_ == vm_.wanted || under_way_ != 0) return;
-  if (!vm_.life.has_desire()) {  // it is to come from another node
+  if (!vm_.incarnation.has_desire()) {  // it is to come from another node
     seen_ = vm_.is_arriving ? nullptr : vm_.wanted;
     if (seen_ && !fetch().empty()) look_ms_ = vm_.now_ms + look_every_ms;
     return;
@@ -72,7 +72,7 @@ void live_devices::settle() {
   change_machine();
 }
 
-void live_devices::change_machine() {
+void devices_hook::change_machine() {
   auto wishes = block_wishes_of(*seen_, vm_.environment.options().data_dir);
   if (!wishes) return;
   for (auto& file : wishes->drives)
@@ -88,7 +88,7 @@ void live_devices::change_machine() {
   });
 }
 
-void live_devices::one_ended(const qmp_client::answer& answer) {
+void devices_hook::one_ended(const qmp_client::answer& answer) {
   // A new line to its QEMU begins anew by itself.
   if (!answer && answer.error().code != errc::connection_lost)
     refusing_ = "QEMU has not changed a CD or a limit: " + clean_line(answer.error().message);
@@ -97,14 +97,14 @@ void live_devices::one_ended(const qmp_client::answer& answer) {
   refused_ = std::exchange(refusing_, {});
 }
 
-void live_devices::ended() {
+void devices_hook::ended() {
   seen_.reset();
   look_ms_.reset();
   waits_.clear();
   refused_.clear();
 }
 
-void live_devices::describe(pb::VmReport_One& report) const {
+void devices_hook::describe(pb::VmReport_One& report) const {
   report.set_devices_reason(refused_.empty() ? clean_line(waits_) : refused_);
 }
 

@@ -21,14 +21,14 @@ namespace blixard::vm {
 /// The first of the VM's CDs that this node does not have; null: it has all.
 [[nodiscard]] const pb::Medium* missing_medium(const vm_common& vm);
 
-class live_devices final : public vm_part {
+class devices_hook final : public vm_hook {
  public:
-  live_devices(vm_common& vm, qemu_line& qemu) : vm_part(vm), qemu_(qemu) {}
+  devices_hook(vm_common& vm, qemu_hook& qemu) : vm_hook(vm), qemu_(qemu) {}
 
   /// Sees to it that its CDs come. How far that is, for a person; empty: all are here.
   [[nodiscard]] std::string fetch();
   /// News of that.
-  void media_are(const disks_made& news);
+  void media_are(const disks_made& updates);
 
   void heard(const guard_state& before) override;
   void connected() override { seen_.reset(); }
@@ -44,7 +44,7 @@ class live_devices final : public vm_part {
   void change_machine();
   void one_ended(const qmp_client::answer& answer);
 
-  qemu_line& qemu_;
+  qemu_hook& qemu_;
   std::shared_ptr<const pb::Vm> seen_;  // the wish that was acted on; null: none counts
   std::optional<std::uint64_t> look_ms_;
   int under_way_ = 0;           // commands

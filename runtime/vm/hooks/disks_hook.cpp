@@ -38,7 +38,7 @@ bool is_to_change(const pb::Vm& vm) {
 
 }  // namespace
 
-void disk_changes::settle() {
+void disks_hook::settle() {
   if (!is_possible()) {
     step_ = step::done;
     return;
@@ -56,10 +56,10 @@ void disk_changes::settle() {
   if (again_ms_ <= vm_.now_ms) again_ms_ = vm_.now_ms + soon_ms;  // for another look
 }
 
-bool disk_changes::is_possible() {
+bool disks_hook::is_possible() {
   // Who stands still for that does not hear that it is to stop.
   const bool is_halfway =
-      vm_.life.now() == condition::stopping && (vm_.state.closed || step_ == step::close);
+      vm_.incarnation.now() == condition::stopping && (vm_.state.closed || step_ == step::close);
   if (!vm_.wanted || !guard_.is_there() || !vm_.is_qemu() || !(vm_.is_up() || is_halfway))
     return false;
   if (vm_.is_leaving || vm_.state.is_leaving) return false;  // that closes them, too
@@ -73,7 +73,7 @@ bool disk_changes::is_possible() {
 }
 
 /// Whether that is the next step, or the same one after its time.
-bool disk_changes::is_due(step next, std::uint64_t every_ms) {
+bool disks_hook::is_due(step next, std::uint64_t every_ms) {
   if (next == step_ && vm_.now_ms < again_ms_) return false;
   step_ = next;
   again_ms_ = vm_.now_ms + every_ms;
@@ -81,7 +81,7 @@ bool disk_changes::is_due(step next, std::uint64_t every_ms) {
 }
 
 /// False: the guest still has one that is to leave.
-bool disk_changes::let_go() {
+bool disks_hook::let_go() {
   bool all_gone = true;
   for (const auto& disk : vm_.files.attached) {
     if (!disk.leaves || !contains(vm_.state.disks, disk.id)) continue;
@@ -96,7 +96,7 @@ bool disk_changes::let_go() {
   return all_gone;
 }
 
-void disk_changes::change() {
+void disks_hook::change() {
   const auto free = std::ranges::count(vm_.state.ports, std::string{});
   if (vm_.wanted->joining_size() > free) {
     reason_ = "its QEMU has no free port for another disk; the disk is attached " +
@@ -110,12 +110,12 @@ void disk_changes::change() {
     return;
   }
   if (is_due(step::change, soon_ms))
-    vm_.environment.wish(
-        vm_.id, {.what = copies::change::refit, .generation = vm_.wanted->copies_generation()});
+    vm_.environment.wish(vm_.id, {.what = replication::change::refit,
+                                  .generation = vm_.wanted->copies_generation()});
 }
 
 /// The cluster has changed them: the guard gets what is new, and the guest goes on.
-void disk_changes::claim() {
+void disks_hook::claim() {
   if (!vm_.state.disks_reason.empty()) reason_ = vm_.state.disks_reason;
   if (step_ == step::tell && vm_.now_ms < again_ms_) return;  // its guard is at it
   if (vm_.is_copying() && !vm_.state.closed) {  // it could not take them the last time
@@ -139,14 +139,14 @@ void disk_changes::claim() {
 }
 
 /// Its guard has the locks of the others.
-std::vector<std::string> disk_changes::disks_to_claim() const {
+std::vector<std::string> disks_hook::disks_to_claim() const {
   std::vector<std::string> fresh;
   for (const auto& id : vm_.files.disks)
-    if (!contains(vm_.plan.copied.folders, vm_.folder_of_disk(id))) fresh.push_back(id);
+    if (!contains(vm_.plan.copied.directories, vm_.directory_of_disk(id))) fresh.push_back(id);
   return fresh;
 }
 
-void disk_changes::claimed(const std::vector<std::string>& disks, claimed_disks locks) {
+void disks_hook::claimed(const std::vector<std::string>& disks, claimed_disks locks) {
   if (disks != claimed_for_) return;  // another claim came behind it
   again_ms_ = vm_.now_ms + soon_ms;
   if (!locks)
@@ -155,7 +155,7 @@ void disk_changes::claimed(const std::vector<std::string>& disks, claimed_disks 
     tell(*locks);
 }
 
-void disk_changes::tell(const std::vector<unique_fd>& locks) {
+void disks_hook::tell(const std::vector<unique_fd>& locks) {
   auto all = all_of_them(!locks.empty());
   std::vector<int> files;
   files.reserve(locks.size());
@@ -166,41 +166,41 @@ void disk_changes::tell(const std::vector<unique_fd>& locks) {
   vm_.plan.copied = std::move(all.copied);
   vm_.plan.disks = vm_.files.disks;
   vm_.keep_plan();  // who adopts this VM has to know who stops its guest
-  guard_.tell_decision_anew();
+  guard_.tell_decision_again();
 }
 
 /// As the guard gets them; `with_locks`: of those that it has not yet.
-fitted_disks disk_changes::all_of_them(bool with_locks) const {
+fitted_disks disks_hook::all_of_them(bool with_locks) const {
   fitted_disks all;
   if (vm_.is_copying() || with_locks) {
     all.copied = vm_.context().copied;
     all.copied.lag_seconds = vm_.wanted->spec().copy_lag_seconds();
   }
-  std::vector<std::string> folders;
-  folders.reserve(vm_.files.disks.size());
-  for (const auto& id : vm_.files.disks) folders.push_back(vm_.folder_of_disk(id));
-  const auto unstamped = unstamped_of(*vm_.wanted, folders);
+  std::vector<std::string> directories;
+  directories.reserve(vm_.files.disks.size());
+  for (const auto& id : vm_.files.disks) directories.push_back(vm_.directory_of_disk(id));
+  const auto unstamped = unstamped_of(*vm_.wanted, directories);
   for (const auto& id : vm_.files.disks) {
     const auto named = std::ranges::find(vm_.files.attached, id, &attached_disk::id);
-    const auto folder = vm_.folder_of_disk(id);
-    const bool is_new = with_locks && !contains(vm_.plan.copied.folders, folder);
+    const auto directory = vm_.directory_of_disk(id);
+    const bool is_new = with_locks && !contains(vm_.plan.copied.directories, directory);
     all.disks.push_back({id, named == vm_.files.attached.end() ? std::string{} : named->name,
-                         folder, is_new, contains(unstamped, folder)});
+                         directory, is_new, contains(unstamped, directory)});
   }
-  if (all.copied.node != 0) all.copied.folders = std::move(folders);
+  if (all.copied.node != 0) all.copied.directories = std::move(directories);
   return all;
 }
 
 /// What has no copies may grow under its guest.
-void disk_changes::grow() {
+void disks_hook::grow() {
   if (!qemu_.is_ready()) return;
   if (contains(vm_.state.disks, vm_.files.own_disk))
     grow(vm_.files.own_disk, "scratch", vm_.wanted->spec().disk_bytes());
   for (const auto& disk : vm_.files.attached) grow(disk.id, node_of_disk(disk.id), disk.bytes);
 }
 
-void disk_changes::grow(const std::string& disk, const std::string& node, std::uint64_t bytes) {
-  const auto file = vm_.folder_of_disk(disk) + "/data";
+void disks_hook::grow(const std::string& disk, const std::string& node, std::uint64_t bytes) {
+  const auto file = vm_.directory_of_disk(disk) + "/data";
   std::error_code failed;
   if (bytes == 0 || std::filesystem::file_size(file, failed) >= bytes || failed) return;
   std::filesystem::resize_file(file, bytes, failed);
@@ -214,11 +214,11 @@ void disk_changes::grow(const std::string& disk, const std::string& node, std::u
                 });
 }
 
-std::optional<std::uint64_t> disk_changes::deadline() const {
+std::optional<std::uint64_t> disks_hook::deadline() const {
   return is_under_way() ? std::optional{again_ms_} : std::nullopt;
 }
 
-void disk_changes::describe(pb::VmReport_One& report) const {
+void disks_hook::describe(pb::VmReport_One& report) const {
   report.set_disks_reason(clean_line(reason_));
   if (vm_.state.plugs) report.set_disks(static_cast<std::uint32_t>(vm_.state.disks.size()));
 }

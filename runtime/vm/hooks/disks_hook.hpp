@@ -2,8 +2,8 @@
 //
 //   detach  the guest lets go of it (guard) ─┐
 //   attach  the cluster says that it may ────┴─► the guest stands still, its disks are closed
-//     ─► the cluster changes them (copies::change::refit) ─► the guard has the new ones, the guest
-//     goes on and finds them
+//     ─► the cluster changes them (replication::change::refit) ─► the guard has the new ones, the
+//     guest goes on and finds them
 //
 // Each step follows from what is true by now, so that a supervisor that was started in between goes
 // on where the last one was. Disks without copies need no standstill.
@@ -20,10 +20,10 @@
 
 namespace blixard::vm {
 
-class disk_changes final : public vm_part {
+class disks_hook final : public vm_hook {
  public:
-  disk_changes(vm_common& vm, guard_line& guard, qemu_line& qemu, const vm_snapshots& snapshots)
-      : vm_part(vm), guard_(guard), qemu_(qemu), snapshots_(snapshots) {}
+  disks_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu, const snapshots_hook& snapshots)
+      : vm_hook(vm), guard_(guard), qemu_(qemu), snapshots_(snapshots) {}
 
   [[nodiscard]] bool is_under_way() const noexcept { return step_ != step::done; }
   /// It waits for claimed().
@@ -49,9 +49,9 @@ class disk_changes final : public vm_part {
   void grow();
   void grow(const std::string& disk, const std::string& node, std::uint64_t bytes);
 
-  guard_line& guard_;
-  qemu_line& qemu_;
-  const vm_snapshots& snapshots_;
+  guard_hook& guard_;
+  qemu_hook& qemu_;
+  const snapshots_hook& snapshots_;
   step step_ = step::done;                // the last one
   std::uint64_t again_ms_ = 0;            // then it is taken again
   std::uint32_t in_vain_ = 0;             // times that its QEMU did not take the disks

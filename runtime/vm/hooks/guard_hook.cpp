@@ -26,8 +26,8 @@ namespace blixard::vm {
 namespace {
 
 constexpr std::uint64_t wish_again_ms = 500;
-constexpr std::uint64_t conclude_retry_ms = 10;       // between looks at the lock
-constexpr std::uint64_t conclude_patience_ms = 1000;  // then stragglers are killed
+constexpr std::uint64_t conclude_retry_ms = 10;      // between looks at the lock
+constexpr std::uint64_t conclude_timeout_ms = 1000;  // then stragglers are killed
 constexpr std::size_t line_max_bytes = 64 * limits::KiB;
 
 /// True when the process behind a pidfd has ended.
@@ -40,7 +40,7 @@ bool has_ended(const unique_fd& process) {
 
 // ------------------------------------------------------------------ beginning
 
-void guard_line::adopt() {
+void guard_hook::adopt() {
   if (!vm_.state.wish.empty()) wish_ms_ = vm_.now_ms;  // who heard of it may not have passed it on
   auto control = connect_unix(vm_.directory, name_of::socket);
   if (control) return watch_control(std::move(*control));
@@ -48,7 +48,7 @@ void guard_line::adopt() {
   on_end();
 }
 
-tl::expected<void, error> guard_line::start(unique_fd lock,
+tl::expected<void, error> guard_hook::start(unique_fd lock,
                                             const std::vector<unique_fd>& disk_locks) {
   if (auto written = write_file(vm_.path(name_of::spec), encode(vm_.plan), false); !written)
     return written;
@@ -80,7 +80,7 @@ tl::expected<void, error> guard_line::start(unique_fd lock,
   return {};
 }
 
-void guard_line::watch_control(unique_fd control) {
+void guard_hook::watch_control(unique_fd control) {
   control_ = std::move(control);
   input_.clear();
   vm_.environment.watch(vm_.id, fd_role::control, control_.get());
@@ -88,29 +88,29 @@ void guard_line::watch_control(unique_fd control) {
 
 // ------------------------------------------------------------------ what it is told
 
-void guard_line::say(const std::string& word) {
+void guard_hook::say(const std::string& word) {
   const std::string line = word + "\n";
   if (control_) ::send(control_.get(), line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-bool guard_line::say(const std::string& word, std::span<const int> files) {
+bool guard_hook::say(const std::string& word, std::span<const int> files) {
   return send_with_files(control_.get(), word + "\n", files);
 }
 
-void guard_line::tell_decision() {
+void guard_hook::tell_decision() {
   if (!(vm_.is_copying() || vm_.plan.node != 0) || !control_ || !vm_.wanted) return;
-  auto decision = encode(copies::decision_of(*vm_.wanted, vm_.where));
+  auto decision = encode(replication::decision_of(*vm_.wanted, vm_.where));
   if (decision == told_decision_) return;
   told_decision_ = std::move(decision);
   say("decide " + told_decision_);
 }
 
-void guard_line::tell_decision_anew() {
+void guard_hook::tell_decision_again() {
   told_decision_.clear();
   tell_decision();
 }
 
-void guard_line::kill() {
+void guard_hook::kill() {
   ++kills_;
   vm_.state.frozen = false;  // its end takes no lease, and has its time
   say("kill");
@@ -123,7 +123,7 @@ void guard_line::kill() {
 
 // ------------------------------------------------------------------ what it says
 
-void guard_line::on_event(fd_role role) {
+void guard_hook::on_event(fd_role role) {
   if (role == fd_role::control) listen();
   // An event of the same turn may have started the next guard: its end is not what was seen.
   if (role == fd_role::guard && has_ended(process_)) {
@@ -132,7 +132,7 @@ void guard_line::on_event(fd_role role) {
   }
 }
 
-void guard_line::listen() {
+void guard_hook::listen() {
   std::array<char, 4096> block{};
   while (control_) {
     const ssize_t n = ::recv(control_.get(), block.data(), block.size(), MSG_DONTWAIT);
@@ -148,7 +148,7 @@ void guard_line::listen() {
   }
 }
 
-void guard_line::take_state(const guard_state& state) {
+void guard_hook::take_state(const guard_state& state) {
   const auto before = std::exchange(vm_.state, state);
   if (state.wish != before.wish) carry_wish();
   if (!process_ && pid_ == 0) {
@@ -160,30 +160,30 @@ void guard_line::take_state(const guard_state& state) {
   for (auto* part : vm_.parts) part->heard(before);
   const bool runs = state.phase == guard_phase::running && !vm_.is_qemu();  // QEMU says it itself
   if (!runs && state.phase != guard_phase::paused) return;
-  vm_.life.started(vm_.now_ms);
-  runs ? vm_.life.resumed(vm_.now_ms) : vm_.life.paused(vm_.now_ms);
+  vm_.incarnation.started(vm_.now_ms);
+  runs ? vm_.incarnation.resumed(vm_.now_ms) : vm_.incarnation.paused(vm_.now_ms);
 }
 
 /// Again and again, since a command may be lost, until the guard wishes for something else.
-void guard_line::carry_wish() {
+void guard_hook::carry_wish() {
   wish_ms_.reset();
   if (vm_.state.wish.empty()) return;
   const auto wish = decode_wish(vm_.state.wish);
   if (!wish) return vm_.log("warn", wish.error().message);
   vm_.environment.wish(vm_.id, *wish);
-  if (!copies::is_progress(*wish)) wish_ms_ = vm_.now_ms + wish_again_ms;
+  if (!replication::is_progress(*wish)) wish_ms_ = vm_.now_ms + wish_again_ms;
 }
 
 // ------------------------------------------------------------------ its end
 
-void guard_line::reap() {
+void guard_hook::reap() {
   if (is_child_ && pid_ != 0) ::waitpid(pid_, nullptr, WNOHANG);
   pid_ = 0;
   is_child_ = false;
   process_.reset();
 }
 
-void guard_line::on_end() {
+void guard_hook::on_end() {
   vm_.state.frozen = false;
   control_.reset();
   input_.clear();
@@ -191,13 +191,13 @@ void guard_line::on_end() {
   conclude();
 }
 
-void guard_line::conclude() {
+void guard_hook::conclude() {
   const auto lock = take_lock(vm_.path(name_of::lock));
   const bool free = lock || lock.error().code != errc::conflict;
   if (!free || is_child_) {
     // A lock that stays held for seconds is looked at less often.
     const std::uint64_t waited = vm_.now_ms - conclude_since_ms_;
-    if (waited > conclude_patience_ms) clear_stragglers();
+    if (waited > conclude_timeout_ms) clear_stragglers();
     conclude_ms_ = vm_.now_ms + std::max(conclude_retry_ms, waited / 10);
     return;
   }
@@ -215,10 +215,10 @@ void guard_line::conclude() {
   vm_.state.wish.clear();
   vm_.state.copies.clear();
   vm_.state.is_leaving = vm_.state.wants_locks = false;
-  if (has_run) vm_.life.exited(info, vm_.now_ms);
+  if (has_run) vm_.incarnation.exited(info, vm_.now_ms);
 }
 
-void guard_line::clear_stragglers() {
+void guard_hook::clear_stragglers() {
   kill_process(process_);
   kill_cgroup(vm_.state.cgroup);
   for (const pid_t pid : holders_of(vm_.path(name_of::lock))) {
@@ -231,12 +231,12 @@ void guard_line::clear_stragglers() {
 
 // ------------------------------------------------------------------ time
 
-void guard_line::on_time() {
+void guard_hook::on_time() {
   if (conclude_ms_ && *conclude_ms_ <= vm_.now_ms) conclude();
   if (wish_ms_ && *wish_ms_ <= vm_.now_ms) carry_wish();
 }
 
-std::optional<std::uint64_t> guard_line::deadline() const {
+std::optional<std::uint64_t> guard_hook::deadline() const {
   return soonest({conclude_ms_, wish_ms_});
 }
 

@@ -14,9 +14,9 @@
 
 namespace blixard::vm {
 
-class guard_line final : public vm_part {
+class guard_hook final : public vm_hook {
  public:
-  using vm_part::vm_part;
+  using vm_hook::vm_hook;
 
   /// The one that an earlier supervisor has started.
   void adopt();
@@ -31,7 +31,7 @@ class guard_line final : public vm_part {
   /// What the cluster has decided about the VM and the copies of its disks; once to each guard.
   void tell_decision();
   /// The same to a guard that has got other disks.
-  void tell_decision_anew();
+  void tell_decision_again();
   /// The VM. The first time its guard does it, then guard and VM are killed from here.
   void kill();
 

@@ -50,7 +50,7 @@ tl::expected<void, error> check_order(const pb::GuestExec& order) {
   if (bytes <= guest_limits::input_bytes) return {};
   return errand_refused(
       errc::too_large,
-      "the command and its input have more than " + words::size_text(guest_limits::input_bytes),
+      "the command and its input have more than " + describe::size_text(guest_limits::input_bytes),
       "put it into a file: see `help vm copy`");
 }
 
@@ -58,24 +58,25 @@ tl::expected<void, error> check_order(const pb::GuestExec& order) {
 
 // ------------------------------------------------------------------ what is asked for
 
-void guest_errands::take(guest_request request) {
+void guest_hook::take(guest_request request) {
   if (request.query.has_guest_exec())
     exec(request.query.guest_exec(), std::move(request.done));
   else
     file(std::move(*request.query.mutable_guest_file()), std::move(request.done));
 }
 
-tl::expected<void, error> guest_errands::check_guest() const {
+tl::expected<void, error> guest_hook::check_guest() const {
   const auto& name = vm_.files.name;
-  if (vm_.life.now() == condition::paused)
+  if (vm_.incarnation.now() == condition::paused)
     return errand_refused(errc::invalid_state, called() + " is paused",
                           "`vm resume " + name + "` lets it go on");
-  const auto now = vm_.life.now();
-  const bool is_wanted = !vm_.life.has_desire() || vm_.life.wish().state == want::running;
+  const auto now = vm_.incarnation.now();
+  const bool is_wanted =
+      !vm_.incarnation.has_desire() || vm_.incarnation.wish().state == want::running;
   if (is_wanted && (now == condition::absent || now == condition::starting))
     return not_yet(make_error(errc::invalid_state, called() + " does not run yet",
                               "`vm show " + name + "` says why"));
-  if (vm_.life.now() != condition::running || vm_.state.frozen)
+  if (vm_.incarnation.now() != condition::running || vm_.state.frozen)
     return errand_refused(errc::invalid_state, called() + " does not run",
                           "`vm show " + name + "` says why");
   if (!vm_.is_qemu())
@@ -84,7 +85,7 @@ tl::expected<void, error> guest_errands::check_guest() const {
   return {};
 }
 
-tl::expected<void, error> guest_errands::start(const pb::GuestExec& order) {
+tl::expected<void, error> guest_hook::start(const pb::GuestExec& order) {
   if (order.step() != pb::GuestExec::START || std::ranges::find(ids_, order.id()) != ids_.end())
     return errand_refused(errc::internal,
                           "the node does not know what came of the command: " + called() +
@@ -108,7 +109,7 @@ tl::expected<void, error> guest_errands::start(const pb::GuestExec& order) {
   return {};
 }
 
-void guest_errands::exec(const pb::GuestExec& order, answer_to done) {
+void guest_hook::exec(const pb::GuestExec& order, answer_to done) {
   auto one = std::ranges::find(runs_, order.id(), &run::id);
   if (one == runs_.end()) {
     if (auto ok = start(order); !ok) return done(tl::unexpected(std::move(ok.error())));
@@ -124,21 +125,21 @@ void guest_errands::exec(const pb::GuestExec& order, answer_to done) {
   if (one->command.end()) tell(*one);
 }
 
-void guest_errands::file(pb::GuestFile order, answer_to done) {
+void guest_hook::file(pb::GuestFile order, answer_to done) {
   if (order.path().size() > guest_limits::path_bytes ||
-      std::max<std::size_t>(order.read_bytes(), order.data().size()) > guest_limits::piece_bytes)
+      std::max<std::size_t>(order.read_bytes(), order.data().size()) > guest_limits::chunk_bytes)
     return done(errand_refused(errc::too_large, "the path or the piece of the file is too long"));
   if (auto ok = check_guest(); !ok) return done(tl::unexpected(std::move(ok.error())));
-  if (pieces_.size() >= pieces_max)
-    return done(too_many_errands(called() + " copies " + std::to_string(pieces_max) + " files"));
-  pieces_.push_back({file_piece{ask_, std::move(order)}, std::move(done)});
+  if (chunks_.size() >= chunks_max)
+    return done(too_many_errands(called() + " copies " + std::to_string(chunks_max) + " files"));
+  chunks_.push_back({file_chunk{ask_, std::move(order)}, std::move(done)});
 }
 
 // ------------------------------------------------------------------ what comes of it
 
-error guest_errands::explained(const error& e) const {
+error guest_hook::explained(const error& e) const {
   constexpr std::size_t said_max_bytes = 512;
-  const auto said = words::bounded(clean_line(e.message), said_max_bytes);
+  const auto said = describe::bounded(clean_line(e.message), said_max_bytes);
   const auto agent = "the agent in " + called();
   if (e.code == errc::unsupported) {
     const bool is_default_guest = !vm_.plan.ready_text.empty();
@@ -146,7 +147,8 @@ error guest_errands::explained(const error& e) const {
         errc::invalid_state, "no agent runs in " + called(),
         is_default_guest
             ? "run `blixard guest --agent` on the nodes, then `vm restart " + vm_.files.name + "`"
-            : "if it has booted, install one in the guest: " + std::string{words::installs_agent});
+            : "if it has booted, install one in the guest: " +
+                  std::string{describe::installs_agent});
   }
   if (e.code == errc::timeout)
     return make_error(e.code, agent + " does not answer",
@@ -157,7 +159,7 @@ error guest_errands::explained(const error& e) const {
   return make_error(e.code, called() + ": " + said, "try again in a moment");
 }
 
-void guest_errands::tell(run& one) {
+void guest_hook::tell(run& one) {
   const auto done = std::exchange(one.waits, nullptr);
   if (!done) return;
   const auto& end = one.command.end();
@@ -181,18 +183,18 @@ void guest_errands::tell(run& one) {
                       "--timeout gives it more time"));
 }
 
-bool guest_errands::agent_may_come() const {
+bool guest_hook::agent_may_come() const {
   return runs_since_ms_ != 0 && vm_.now_ms < runs_since_ms_ + agent_comes_ms && vm_.wanted &&
          should_have_agent(vm_.wanted->spec(), vm_.plan);
 }
 
-void guest_errands::settle() {
+void guest_hook::settle() {
   if (vm_.is_up() && std::exchange(is_booting_, false)) runs_since_ms_ = vm_.now_ms;
 }
 
 /// Only once its client has the result, or has had its time: with the VM that is gone, too. A
 /// command that could not be started ends nothing.
-void guest_errands::end_job_with(run& one) {
+void guest_hook::end_job_with(run& one) {
   const auto& end = one.command.end();
   if (!one.is_last || !end || (!one.is_fetched && vm_.now_ms < one.kept_until_ms)) return;
   one.is_last = false;
@@ -200,7 +202,7 @@ void guest_errands::end_job_with(run& one) {
     job_.command_ended(end_of_command(end->value_or(pb::GuestOutput{})));
 }
 
-void guest_errands::on_time() {
+void guest_hook::on_time() {
   for (auto& one : runs_) {
     one.command.work(vm_.now_ms);
     if (one.command.end() && !one.kept_until_ms) one.kept_until_ms = vm_.now_ms + kept_ms;
@@ -209,7 +211,7 @@ void guest_errands::on_time() {
   }
   runs_.remove_if(
       [this](const run& one) { return one.kept_until_ms && vm_.now_ms >= *one.kept_until_ms; });
-  for (auto& one : pieces_) {
+  for (auto& one : chunks_) {
     one.work.work();
     const auto& end = one.work.end();
     if (!end) continue;
@@ -217,30 +219,30 @@ void guest_errands::on_time() {
     if (*end) *a.mutable_guest_piece() = **end;
     *end ? one.done(std::move(a)) : one.done(tl::unexpected(explained(end->error())));
   }
-  pieces_.remove_if([](const piece& one) { return one.work.end().has_value(); });
+  chunks_.remove_if([](const piece& one) { return one.work.end().has_value(); });
 }
 
-std::optional<std::uint64_t> guest_errands::deadline() const {
+std::optional<std::uint64_t> guest_hook::deadline() const {
   std::optional<std::uint64_t> out;
   for (const auto& one : runs_)
     out = soonest({out, one.command.deadline(), one.kept_until_ms,
                    one.is_last && one.is_fetched ? std::optional<std::uint64_t>{0} : std::nullopt,
                    one.waits ? std::optional{one.waits_until_ms} : std::nullopt});
-  if (std::ranges::any_of(pieces_, [](const piece& one) { return one.work.is_due(); })) out = 0;
+  if (std::ranges::any_of(chunks_, [](const piece& one) { return one.work.is_due(); })) out = 0;
   return out;
 }
 
 /// Numbers of processes and files mean others in the next run.
-void guest_errands::ended() {
+void guest_hook::ended() {
   const auto gone = errand_refused(
       errc::internal, called() + " has ended, moved or been suspended, or its node stops",
       "in a guest that has kept its memory a command goes on, but its end is not told");
   for (const auto& one : runs_)
     if (one.waits) one.waits(gone);
-  for (const auto& one : pieces_) one.done(gone);
+  for (const auto& one : chunks_) one.done(gone);
   runs_.remove_if([](const run& one) { return !one.command.end(); });
   for (auto& one : runs_) one.is_last = false;
-  pieces_.clear();
+  chunks_.clear();
 }
 
 }  // namespace blixard::vm

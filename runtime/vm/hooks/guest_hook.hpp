@@ -22,11 +22,11 @@
 
 namespace blixard::vm {
 
-class guest_errands final : public vm_part {
+class guest_hook final : public vm_hook {
  public:
   // Of one VM.
   static constexpr std::size_t commands_max = 16;  // that run, or whose result is not fetched
-  static constexpr std::size_t pieces_max = 8;
+  static constexpr std::size_t chunks_max = 8;
   static constexpr std::size_t ids_max = 256;
   static constexpr std::uint64_t kept_ms = 30'000;
   static constexpr std::uint64_t wait_max_ms = 5'000;
@@ -34,8 +34,8 @@ class guest_errands final : public vm_part {
   static constexpr std::uint64_t agent_comes_ms = 120'000;
 
   /// `ask`: the guest's agent, whenever the VM runs in QEMU.
-  guest_errands(vm_common& vm, ask_agent ask, vm_job& job)
-      : vm_part(vm), ask_(std::move(ask)), job_(job) {}
+  guest_hook(vm_common& vm, ask_agent ask, job_hook& job)
+      : vm_hook(vm), ask_(std::move(ask)), job_(job) {}
 
   void take(guest_request request);
 
@@ -60,7 +60,7 @@ class guest_errands final : public vm_part {
     bool is_last = false;  // the VM ends with it, and has not been told yet
   };
   struct piece {
-    file_piece work;
+    file_chunk work;
     answer_to done;
   };
 
@@ -75,12 +75,12 @@ class guest_errands final : public vm_part {
   [[nodiscard]] std::string called() const { return "VM '" + vm_.files.name + "'"; }
 
   const ask_agent ask_;
-  vm_job& job_;
+  job_hook& job_;
   bool is_booting_ = false;
   std::uint64_t runs_since_ms_ = 0;  // 0: no agent is waited for
   std::list<run> runs_;              // oldest first
   std::deque<std::uint64_t> ids_;    // of the last ones that were started
-  std::list<piece> pieces_;
+  std::list<piece> chunks_;
 };
 
 }  // namespace blixard::vm

@@ -11,12 +11,12 @@
 
 namespace blixard::vm {
 
-vm_health::vm_health(vm_common& vm, ask_agent ask, const guest_agent& channel)
-    : vm_part(vm), channel_(channel), ask_(std::move(ask)), ping_(ask_) {}
+health_hook::health_hook(vm_common& vm, ask_agent ask, const guest_agent& channel)
+    : vm_hook(vm), channel_(channel), ask_(std::move(ask)), ping_(ask_) {}
 
 // ------------------------------------------------------------------ when it is checked
 
-pb::Health vm_health::first_verdict() const {
+pb::Health health_hook::first_verdict() const {
   if (was_up_) return pb::HEALTH_UNKNOWN;
   // An earlier process of this node has seen this very run.
   const bool is_known = vm_.wanted->health() == pb::HEALTH_WELL && vm_.state.pid != 0 &&
@@ -26,7 +26,7 @@ pb::Health vm_health::first_verdict() const {
   return is_known || has_come ? pb::HEALTH_WELL : pb::HEALTH_STARTING;
 }
 
-void vm_health::settle() {
+void health_hook::settle() {
   if (!vm_.wanted) return;
   const auto& wanted = vm_.wanted->spec().health();
   if (!asks_the_same(wanted, check_)) {
@@ -42,13 +42,12 @@ void vm_health::settle() {
   const bool is_held = vm_.state.frozen || vm_.state.halted || vm_.state.stopping ||
                        channel_.holds_guest() || vm_.holds_programs;
   // Without a deadline it was paused until now.
-  if (judge_ && (is_held || !runs() || (!due_ms_ && !is_checking())))
-    judge_->stood_still(vm_.now_ms);
+  if (judge_ && (is_held || !runs() || (!due_ms_ && !is_checking()))) judge_->paused(vm_.now_ms);
   if (!runs()) drop_check();
   due_ms_ = next_ms();
 }
 
-std::optional<std::uint64_t> vm_health::next_ms() const {
+std::optional<std::uint64_t> health_hook::next_ms() const {
   if (!judge_ || !runs()) return std::nullopt;
   // The agent's line has a deadline for each question; this one shows whether the node stood still.
   auto at = judge_->next_check_ms();
@@ -57,27 +56,27 @@ std::optional<std::uint64_t> vm_health::next_ms() const {
   return ping_.is_answered() ? vm_.now_ms : std::max(at, vm_.now_ms);
 }
 
-void vm_health::on_time() {
+void health_hook::on_time() {
   if (!judge_ || !runs()) return;
   const bool is_due = !is_checking() && vm_.now_ms >= judge_->next_check_ms();
-  if (due_ms_ && vm_.now_ms > *due_ms_ + late_ms) judge_->stood_still(vm_.now_ms);
+  if (due_ms_ && vm_.now_ms > *due_ms_ + late_ms) judge_->paused(vm_.now_ms);
   if (is_due) begin_check();
   look_at_check();
 }
 
-void vm_health::reboots() {
+void health_hook::reboots() {
   drop_check();
   if (judge_) judge_->reboots(vm_.now_ms);
 }
 
-void vm_health::ended() {
+void health_hook::ended() {
   drop_check();
   judge_.reset();
   was_up_ = false;
   due_ms_.reset();
 }
 
-void vm_health::describe(pb::VmReport_One& report) const {
+void health_hook::describe(pb::VmReport_One& report) const {
   if (!judge_) return;
   report.set_health(judge_->health());
   if (judge_->why().code() != pb::Why::NOTHING) *report.mutable_health_why() = judge_->why();
@@ -85,14 +84,14 @@ void vm_health::describe(pb::VmReport_One& report) const {
 
 // ------------------------------------------------------------------ one check
 
-void vm_health::begin_check() {
+void health_hook::begin_check() {
   const auto timeout_ms = judge_->rules().timeout_ms;
   judge_->asks();
   until_ms_ = vm_.now_ms + timeout_ms;
   if (check_.kind() == pb::HealthCheck::HTTP || check_.kind() == pb::HealthCheck::TCP)
     return begin_port_check();
   if (!vm_.is_qemu())
-    return judge_->is_impossible(words::make_reason(pb::Why::NO_GUEST), vm_.now_ms);
+    return judge_->is_impossible(describe::make_reason(pb::Why::NO_GUEST), vm_.now_ms);
   if (check_.kind() != pb::HealthCheck::EXEC)
     return ping_.ask({.command = "guest-ping", .within_ms = timeout_ms});
   pb::GuestExec order;
@@ -104,7 +103,7 @@ void vm_health::begin_check() {
   command_.emplace(ask_, order, guest_command::output::dropped, vm_.now_ms);
 }
 
-void vm_health::begin_port_check() {
+void health_hook::begin_port_check() {
   const auto way = way_to_check(*vm_.wanted, vm_.plan);
   if (!way) return judge_->is_impossible(way.error(), vm_.now_ms);
   auto begun = port_check::begin(check_, *way, vm_.plan.network_space);
@@ -113,7 +112,7 @@ void vm_health::begin_port_check() {
   vm_.environment.watch(vm_.id, fd_role::probe, port_->fd());
 }
 
-void vm_health::look_at_check() {
+void health_hook::look_at_check() {
   if (port_) {
     if (const auto why = port_->result(vm_.now_ms >= until_ms_ ? judge_->rules().timeout_ms : 0))
       conclude(*why);
@@ -123,13 +122,13 @@ void vm_health::look_at_check() {
     if (!end) return;
     if (!*end) return agent_failed(end->error());
     const auto code = (*end)->exit_code();
-    conclude(code == 0 ? pb::Why{} : words::make_reason(pb::Why::CHECK_EXITED, {code}));
+    conclude(code == 0 ? pb::Why{} : describe::make_reason(pb::Why::CHECK_EXITED, {code}));
   } else if (const auto answer = ping_.take()) {
     *answer ? conclude({}) : agent_failed(answer->error());
   }
 }
 
-void vm_health::agent_failed(const error& e) {
+void health_hook::agent_failed(const error& e) {
   constexpr std::size_t said_max_bytes = 200;
   const auto timeout_ms = judge_->rules().timeout_ms;
   if (e.code == errc::unavailable) {
@@ -137,24 +136,25 @@ void vm_health::agent_failed(const error& e) {
     return judge_->was_void(vm_.now_ms);
   }
   if (e.code == errc::cancelled)
-    return conclude(words::make_reason(pb::Why::CHECK_TOO_SLOW, {timeout_ms}));
+    return conclude(describe::make_reason(pb::Why::CHECK_TOO_SLOW, {timeout_ms}));
   if (e.code == errc::timeout)
-    return conclude(words::make_reason(pb::Why::AGENT_SILENT, {timeout_ms}));
-  if (e.code == errc::unsupported) return conclude(words::make_reason(pb::Why::NO_AGENT));
-  auto why = words::make_reason(pb::Why::AGENT_REFUSES);
-  why.set_said(words::bounded(clean_line(e.message), said_max_bytes));
+    return conclude(describe::make_reason(pb::Why::AGENT_SILENT, {timeout_ms}));
+  if (e.code == errc::unsupported) return conclude(describe::make_reason(pb::Why::NO_AGENT));
+  auto why = describe::make_reason(pb::Why::AGENT_REFUSES);
+  why.set_said(describe::bounded(clean_line(e.message), said_max_bytes));
   conclude(why);
 }
 
-void vm_health::conclude(const pb::Why& failure) {
+void health_hook::conclude(const pb::Why& failure) {
   drop_check();
   if (failure.code() == pb::Why::NOTHING) return judge_->passed(vm_.now_ms);
   judge_->failed(failure, vm_.now_ms);
-  if (judge_->health() == pb::HEALTH_UNWELL && vm_.life.wish().policy.when != restart_when::never)
-    vm_.life.unwell(judge_->why(), judge_->was_well_ms(), vm_.now_ms);
+  if (judge_->health() == pb::HEALTH_UNWELL &&
+      vm_.incarnation.wish().policy.when != restart_when::never)
+    vm_.incarnation.unhealthy(judge_->why(), judge_->was_well_ms(), vm_.now_ms);
 }
 
-void vm_health::drop_check() {
+void health_hook::drop_check() {
   port_.reset();
   command_.reset();
   if (ping_.is_open()) ping_ = agent_call{ask_};

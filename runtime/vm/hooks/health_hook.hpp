@@ -13,12 +13,12 @@
 
 namespace blixard::vm {
 
-class vm_health final : public vm_part {
+class health_hook final : public vm_hook {
  public:
   /// A node that comes so much later than it wanted to has stood still itself.
   static constexpr std::uint64_t late_ms = 1000;
 
-  vm_health(vm_common& vm, ask_agent ask, const guest_agent& channel);
+  health_hook(vm_common& vm, ask_agent ask, const guest_agent& channel);
 
   void reboots() override;
   void settle() override;
@@ -29,7 +29,7 @@ class vm_health final : public vm_part {
   void describe(pb::VmReport_One& report) const override;
 
  private:
-  [[nodiscard]] bool runs() const { return vm_.life.now() == condition::running; }
+  [[nodiscard]] bool runs() const { return vm_.incarnation.now() == condition::running; }
   [[nodiscard]] bool is_checking() const { return port_ || command_ || ping_.is_open(); }
   [[nodiscard]] pb::Health first_verdict() const;
   [[nodiscard]] std::optional<std::uint64_t> next_ms() const;

@@ -28,14 +28,14 @@ std::optional<std::uint64_t> soonest(
   return out;
 }
 
-vm_common::vm_common(vm_environment& around, std::uint64_t vm, std::string folder)
+vm_common::vm_common(vm_environment& around, std::uint64_t vm, std::string path)
     : environment(around),
       id(vm),
-      directory(std::move(folder)),
-      life(limits_of(around.options())) {}
+      directory(std::move(path)),
+      incarnation(limits_of(around.options())) {}
 
 bool vm_common::lives() const {
-  const auto now = life.now();
+  const auto now = incarnation.now();
   return is_up() || now == condition::starting || now == condition::stalled ||
          now == condition::stopping;
 }

@@ -25,26 +25,26 @@
 
 namespace blixard::vm {
 
-class vm_part;
+class vm_hook;
 
 /// Of deadlines; nothing: none of them is running.
 [[nodiscard]] std::optional<std::uint64_t> soonest(
     std::initializer_list<std::optional<std::uint64_t>> all) noexcept;
 
 struct vm_common {
-  vm_common(vm_environment& around, std::uint64_t vm, std::string folder);
+  vm_common(vm_environment& around, std::uint64_t vm, std::string path);
 
   [[nodiscard]] std::string path(const char* name) const { return directory + "/" + name; }
-  [[nodiscard]] std::string folder_of_disk(const std::string& disk) const {
+  [[nodiscard]] std::string directory_of_disk(const std::string& disk) const {
     return environment.options().data_dir + "/disks/" + disk;
   }
   [[nodiscard]] bool is_qemu() const { return plan.backend == backend_kind::qemu; }
   /// Whether the guest has the network cards of pb::Vm.nics.
   [[nodiscard]] bool has_links() const { return !plan.taps.empty() || plan.has_user_links; }
   /// Writes to its disks go to other nodes, too; then its guard may let the guest stand still.
-  [[nodiscard]] bool is_copying() const { return !plan.copied.folders.empty(); }
+  [[nodiscard]] bool is_copying() const { return !plan.copied.directories.empty(); }
   [[nodiscard]] bool is_up() const {
-    return life.now() == condition::running || life.now() == condition::paused;
+    return incarnation.now() == condition::running || incarnation.now() == condition::paused;
   }
   /// There is a process of it, or will be soon.
   [[nodiscard]] bool lives() const;
@@ -65,13 +65,13 @@ struct vm_common {
   const std::string directory;
   std::uint64_t now_ms = 0;  // of the input that is being handled
 
-  lifecycle life;  // every part tells it what it has seen
+  lifecycle incarnation;  // every part tells it what it has seen
 
   // What is wanted, written by the entry.
   std::shared_ptr<const pb::Vm> wanted;  // the last wish; null: none yet
-  copies::node_addresses where;          // of nodes that have copies of its disks
+  replication::node_addresses where;     // of nodes that have copies of its disks
   vm_files files;                        // of that VM
-  vm_facts facts;                        // about it, as kept on the disk
+  vm_info info;                          // about it, as kept on the disk
 
   // What there is.
   launch_plan plan;   // of the running or last attempt; who changes what runs writes it there
@@ -82,15 +82,15 @@ struct vm_common {
   bool is_leaving = false;   // with its memory: nothing else is done with its machine meanwhile
   bool is_arriving = false;  // the same, from another node; the lifecycle does not know of it yet
 
-  std::vector<vm_part*> parts;
+  std::vector<vm_hook*> parts;
 };
 
-class vm_part {
+class vm_hook {
  public:
-  explicit vm_part(vm_common& vm) : vm_(vm) { vm.parts.push_back(this); }
-  virtual ~vm_part() = default;
-  vm_part(const vm_part&) = delete;
-  vm_part& operator=(const vm_part&) = delete;
+  explicit vm_hook(vm_common& vm) : vm_(vm) { vm.parts.push_back(this); }
+  virtual ~vm_hook() = default;
+  vm_hook(const vm_hook&) = delete;
+  vm_hook& operator=(const vm_hook&) = delete;
 
   /// Its guard is about to be started: what was known of the last run counts no more.
   virtual void starts() {}

@@ -17,20 +17,20 @@ bool is_over(condition c) {
 
 }  // namespace
 
-bool vm_job::is_job() const { return vm_.wanted && vm_.wanted->has_lifetime(); }
+bool job_hook::is_job() const { return vm_.wanted && vm_.wanted->has_lifetime(); }
 
-void vm_job::is_started() {
+void job_hook::is_started() {
   has_run_ = false;
   of_run_.reset();
   of_command_.reset();
 }
 
-void vm_job::ended() {
+void job_hook::ended() {
   has_run_ = true;
   of_run_.reset();
 }
 
-void vm_job::read_end() {
+void job_hook::read_end() {
   if (of_run_ || !is_job()) return;
   of_run_.emplace();
   if (!has_run_) return;
@@ -38,24 +38,24 @@ void vm_job::read_end() {
                        read_own_lines(vm_.path(name_of::console), job_console_lines));
 }
 
-void vm_job::is_removed() {
+void job_hook::is_removed() {
   const bool was_over = of_run_.has_value();
   read_end();
   // It was stopped, or waited for its next try: that was not the end of the job.
   if (of_run_ && !was_over) of_run_->clear_exit_code();
 }
 
-void vm_job::settle() {
-  if (is_over(vm_.life.now())) read_end();
+void job_hook::settle() {
+  if (is_over(vm_.incarnation.now())) read_end();
   // Else it would delete the VM when somebody gives the flag again.
   if (vm_.wanted && !goes_on_exit(vm_.wanted->spec())) of_command_.reset();
 }
 
-void vm_job::tell(pb::VmReport_One& report) const {
+void job_hook::tell(pb::VmReport_One& report) const {
   if (!is_job()) return;
   if (of_command_)
     *report.mutable_end() = *of_command_;
-  else if (of_run_ && (is_over(vm_.life.now()) || vm_.life.now() == condition::gone))
+  else if (of_run_ && (is_over(vm_.incarnation.now()) || vm_.incarnation.now() == condition::gone))
     *report.mutable_end() = *of_run_;
 }
 

@@ -10,9 +10,9 @@
 
 namespace blixard::vm {
 
-class vm_job final : public vm_part {
+class job_hook final : public vm_hook {
  public:
-  explicit vm_job(vm_common& vm) : vm_part(vm) {}
+  explicit job_hook(vm_common& vm) : vm_hook(vm) {}
 
   /// A start is tried: the files are those of an earlier run.
   void is_started();

@@ -29,14 +29,14 @@ error memory_not_saved(const error& e) {
   return make_error(e.code, "its memory could not be saved: " + e.message, e.hint);
 }
 
-unique_fd new_file(const std::string& path) {
+unique_fd atomic_file(const std::string& path) {
   return unique_fd{::open(path.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
 }
 
 /// Waits. The state gets the format of a suspended guest's file, with its checksums.
-memory_snapshot::outcome write_memory(int from, const saved_memory& to, memory_header header) {
-  const auto ram = new_file(to.ram);
-  const auto rest = new_file(to.state);
+memory_snapshot_hook::outcome write_memory(int from, const saved_memory& to, memory_header header) {
+  const auto ram = atomic_file(to.ram);
+  const auto rest = atomic_file(to.state);
   if (!ram || !rest) return tl::unexpected(system_error("cannot make a file for it"));
   ::unlink(to.state.c_str());
   auto split = split_memory(from, ram.get(), rest.get(), memory_writer::usual_reserve_bytes);
@@ -49,27 +49,27 @@ memory_snapshot::outcome write_memory(int from, const saved_memory& to, memory_h
 
 }  // namespace
 
-memory_snapshot::~memory_snapshot() {
+memory_snapshot_hook::~memory_snapshot_hook() {
   on_going_ = nullptr;
-  memory_snapshot::ended();
+  memory_snapshot_hook::ended();
 }
 
-ask_agent memory_snapshot::asking() {
+ask_agent memory_snapshot_hook::asking() {
   return [this](agent_question question, agent_handler done) {
     agent_.ask(std::move(question), std::move(done));
   };
 }
 
-memory_snapshot::outcome memory_snapshot::check() const {
+memory_snapshot_hook::outcome memory_snapshot_hook::check() const {
   const auto no = [](errc code, const std::string& why, const std::string& hint) {
     return tl::unexpected(make_error(code, why, hint));
   };
   const std::string without = "leave out --memory to save its disks alone";
   const auto& name = vm_.files.name;
-  if (vm_.life.now() == condition::paused)
+  if (vm_.incarnation.now() == condition::paused)
     return no(errc::invalid_state, "is paused, and only a guest that runs has its memory saved",
               "`vm resume " + name + "` lets it go on");
-  if (vm_.life.now() != condition::running)
+  if (vm_.incarnation.now() != condition::running)
     return no(errc::invalid_state, "does not run, so it has no memory to save", without);
   const auto shape = decode_shape(vm_.plan.shape);
   if (!shape || !vm_.state.copies_memory)
@@ -90,27 +90,27 @@ memory_snapshot::outcome memory_snapshot::check() const {
 
 // ------------------------------------------------------------------ before the guest stands still
 
-void memory_snapshot::save(const std::string& target, std::function<void(outcome)> then) {
+void memory_snapshot_hook::save(const std::string& target, std::function<void(outcome)> then) {
   files_ = {target + "-ram", target + "-state", {}};
   on_still_ = std::move(then);
   releases_left_ = releases_max;
-  (void)new_file(vm_.path(release_owed));
+  (void)atomic_file(vm_.path(release_owed));
   has_rebooted_ = false;
   stage_ = stage::prepares;
   step_ = identity_step::prepare(asking(), vm_.identity(), vm_.now_ms);
 }
 
 /// A guest that is not prepared can still go on from its memory as itself.
-void memory_snapshot::prepared(const identity_step::outcome& guest) {
-  files_.facts.set_prepared(guest.has_value());
-  if (!guest) *files_.facts.mutable_unprepared() = guest.error();
+void memory_snapshot_hook::prepared(const identity_step::outcome& guest) {
+  files_.info.set_prepared(guest.has_value());
+  if (!guest) *files_.info.mutable_unprepared() = guest.error();
   stage_ = stage::describes;
   describe_machine(qemu_.executor(), vm_.plan, vm_.state, [this](const auto& shape) {
     if (stage_ == stage::describes) described(shape);
   });
 }
 
-void memory_snapshot::described(const tl::expected<machine_shape, error>& shape) {
+void memory_snapshot_hook::described(const tl::expected<machine_shape, error>& shape) {
   if (!shape) return let_go(tl::unexpected(shape.error()));
   header_ = {.machine = *shape, .qemu = {}, .placed = 0, .disks = {}};
   // As the snapshot has them, and by their names: those of a copy have other ids.
@@ -126,18 +126,18 @@ void memory_snapshot::described(const tl::expected<machine_shape, error>& shape)
     return let_go(tl::unexpected(
         make_error(errc::invalid_state, "its guest does not have all of its disks, and no others",
                    "`vm restart " + vm_.files.name + "` first")));
-  auto& facts = files_.facts;
-  facts.set_vcpus(vm_.plan.vcpus);
-  facts.set_memory_bytes(vm_.plan.memory_bytes);
-  facts.set_accelerator(vm_.plan.accelerator);
-  *facts.mutable_machine() = machine_in(vm_.plan.argv);
-  if (!shape->machine.empty()) facts.mutable_machine()->set_type(shape->machine);
-  facts.set_shape(encode(header_.machine));
+  auto& info = files_.info;
+  info.set_vcpus(vm_.plan.vcpus);
+  info.set_memory_bytes(vm_.plan.memory_bytes);
+  info.set_accelerator(vm_.plan.accelerator);
+  *info.mutable_machine() = machine_in(vm_.plan.argv);
+  if (!shape->machine.empty()) info.mutable_machine()->set_type(shape->machine);
+  info.set_shape(encode(header_.machine));
   // That of the QEMU which runs: the host may have got a newer one since.
   qemu_.execute("query-version", {}, [this](const qmp_client::answer& a) {
     if (stage_ != stage::describes) return;
     if (!a) return let_go(tl::unexpected(a.error()));
-    files_.facts.set_qemu(header_.qemu = qemu_version_in(*a));
+    files_.info.set_qemu(header_.qemu = qemu_version_in(*a));
     if (auto begun = begin_stream(); !begun) return let_go(std::move(begun));
     stage_ = stage::saves;
     look_ms_ = vm_.now_ms + stream_every_ms;
@@ -146,7 +146,7 @@ void memory_snapshot::described(const tl::expected<machine_shape, error>& shape)
 
 // ------------------------------------------------------------------ while it stands still
 
-memory_snapshot::outcome memory_snapshot::begin_stream() {
+memory_snapshot_hook::outcome memory_snapshot_hook::begin_stream() {
   std::array<int, 2> ends{};
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
     return tl::unexpected(system_error("cannot make a socket"));
@@ -162,7 +162,7 @@ memory_snapshot::outcome memory_snapshot::begin_stream() {
   return {};
 }
 
-void memory_snapshot::look_at_stream() {
+void memory_snapshot_hook::look_at_stream() {
   look_ms_ = vm_.now_ms + stream_every_ms;
   if (job_.wait_for(std::chrono::seconds{0}) != std::future_status::ready) return;
   if (auto written = job_.get(); !written) return let_go(std::move(written));
@@ -175,21 +175,21 @@ void memory_snapshot::look_at_stream() {
   std::exchange(on_still_, nullptr)({});
 }
 
-void memory_snapshot::go_on(saved_handler then) {
+void memory_snapshot_hook::go_on(saved_handler then) {
   if (stage_ != stage::waits)
     return then(tl::unexpected(make_error(errc::unavailable, "its guest has ended")));
   on_going_ = std::move(then);
   let_go({});
 }
 
-void memory_snapshot::give_up() {
+void memory_snapshot_hook::give_up() {
   if (stage_ == stage::waits)
     let_go(tl::unexpected(make_error(errc::cancelled, "it is of no use")));
 }
 
 // ------------------------------------------------------------------ afterwards
 
-void memory_snapshot::let_go(outcome how) {
+void memory_snapshot_hook::let_go(outcome how) {
   streamed_ = std::move(how);
   socket_.reset();
   stage_ = stage::goes_on;
@@ -197,7 +197,7 @@ void memory_snapshot::let_go(outcome how) {
 }
 
 /// QEMU takes the disks back when the guest goes on.
-void memory_snapshot::look_at_guest() {
+void memory_snapshot_hook::look_at_guest() {
   look_ms_ = vm_.now_ms + stream_every_ms;
   if (vm_.state.halted) return;
   stage_ = stage::asks;
@@ -211,14 +211,14 @@ void memory_snapshot::look_at_guest() {
   });
 }
 
-void memory_snapshot::release() {
+void memory_snapshot_hook::release() {
   stage_ = stage::releases;
   step_ = identity_step::release(asking(), vm_.now_ms);
 }
 
-void memory_snapshot::released(const identity_step::outcome& guest) {
+void memory_snapshot_hook::released(const identity_step::outcome& guest) {
   stage_ = stage::idle;
-  if (!guest) vm_.log("warn", words::say(guest.error()));
+  if (!guest) vm_.log("warn", describe::say(guest.error()));
   releases_left_ = guest ? 0 : std::max(releases_left_ - 1, 0);
   if (releases_left_ == 0) ::unlink(vm_.path(release_owed).c_str());
   auto files = std::exchange(files_, {});
@@ -228,24 +228,24 @@ void memory_snapshot::released(const identity_step::outcome& guest) {
     then(tl::unexpected(memory_not_saved(streamed_.error())));
 }
 
-void memory_snapshot::starts() {
+void memory_snapshot_hook::starts() {
   releases_left_ = 0;
   if (!vm_.plan.resumes) ::unlink(vm_.path(release_owed).c_str());
 }
 
-void memory_snapshot::connected() {
+void memory_snapshot_hook::connected() {
   if (stage_ == stage::idle && ::access(vm_.path(release_owed).c_str(), F_OK) == 0)
     releases_left_ = releases_max;
 }
 
-void memory_snapshot::settle() {
+void memory_snapshot_hook::settle() {
   vm_.holds_programs = releases_left_ > 0;
   if (releases_left_ > 0 && stage_ == stage::idle && agent_.guest_runs() && qemu_.is_ready() &&
       !vm_.state.halted)
     release();
 }
 
-void memory_snapshot::ended() {
+void memory_snapshot_hook::ended() {
   const auto was = std::exchange(stage_, stage::idle);
   step_.reset();
   releases_left_ = 0;
@@ -261,7 +261,7 @@ void memory_snapshot::ended() {
   if (const auto then = std::exchange(on_going_, nullptr)) then(gone);
 }
 
-void memory_snapshot::on_time() {
+void memory_snapshot_hook::on_time() {
   if (stage_ == stage::saves && vm_.now_ms >= look_ms_) look_at_stream();
   if (stage_ == stage::goes_on && vm_.now_ms >= look_ms_) look_at_guest();
   if (!step_) return;
@@ -272,7 +272,7 @@ void memory_snapshot::on_time() {
   stage_ == stage::prepares ? prepared(end) : released(end);
 }
 
-std::optional<std::uint64_t> memory_snapshot::deadline() const {
+std::optional<std::uint64_t> memory_snapshot_hook::deadline() const {
   if (step_) return step_->end() ? 0 : step_->deadline();
   return stage_ == stage::saves || stage_ == stage::goes_on ? std::optional{look_ms_}
                                                             : std::nullopt;

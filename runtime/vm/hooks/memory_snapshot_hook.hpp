@@ -21,14 +21,14 @@
 
 namespace blixard::vm {
 
-class memory_snapshot final : public vm_part {
+class memory_snapshot_hook final : public vm_hook {
  public:
   using outcome = tl::expected<void, error>;
   using saved_handler = std::function<void(tl::expected<saved_memory, error>)>;
 
-  memory_snapshot(vm_common& vm, guard_line& guard, qemu_line& qemu, agent_line& agent)
-      : vm_part(vm), guard_(guard), qemu_(qemu), agent_(agent) {}
-  ~memory_snapshot() override;
+  memory_snapshot_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu, agent_hook& agent)
+      : vm_hook(vm), guard_(guard), qemu_(qemu), agent_(agent) {}
+  ~memory_snapshot_hook() override;
 
   /// Whether the VM has a memory that can be saved. Messages have the VM as their subject.
   [[nodiscard]] outcome check() const;
@@ -76,9 +76,9 @@ class memory_snapshot final : public vm_part {
   void released(const identity_step::outcome& guest);
   [[nodiscard]] ask_agent asking();
 
-  guard_line& guard_;
-  qemu_line& qemu_;
-  agent_line& agent_;
+  guard_hook& guard_;
+  qemu_hook& qemu_;
+  agent_hook& agent_;
   stage stage_ = stage::idle;
   std::optional<identity_step> step_;
   std::function<void(outcome)> on_still_;

@@ -10,18 +10,18 @@
 
 namespace blixard::vm {
 
-void nat_ports::start_over() {
+void nat_ports_hook::start_over() {
   seen_.reset();
   is_unsure_ = true;
   retry_ms_.reset();
   failures_ = 0;
 }
 
-void nat_ports::heard(const guard_state& before) {
+void nat_ports_hook::heard(const guard_state& before) {
   if (before.frozen != vm_.state.frozen) start_over();
 }
 
-void nat_ports::settle() {
+void nat_ports_hook::settle() {
   if (retry_ms_ && vm_.now_ms >= *retry_ms_) {
     retry_ms_.reset();
     seen_.reset();
@@ -40,13 +40,13 @@ void nat_ports::settle() {
     if (std::ranges::count(open_now, forward) == 0) open(forward);
 }
 
-void nat_ports::close(const std::string& forward) {
+void nat_ports_hook::close(const std::string& forward) {
   qemu_.execute(human_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
   std::erase(vm_.plan.nat_ports, forward);
   vm_.keep_plan();
 }
 
-void nat_ports::open(const std::string& forward) {
+void nat_ports_hook::open(const std::string& forward) {
   ++under_way_;
   // QEMU may have it from a supervisor that ended before it could write that down.
   qemu_.execute(human_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
@@ -62,12 +62,12 @@ void nat_ports::open(const std::string& forward) {
   });
 }
 
-void nat_ports::describe(pb::VmReport_One& report) const {
+void nat_ports_hook::describe(pb::VmReport_One& report) const {
   if (failures_ < failures_to_report || report.has_why()) return;
-  *report.mutable_why() =
-      words::said("port " + std::to_string(forward_in(refused_).host) +
-                  " of 127.0.0.1 cannot be opened: another program uses it, or it requires root");
-  report.set_reason(words::say(report.why()));
+  *report.mutable_why() = describe::said(
+      "port " + std::to_string(forward_in(refused_).host) +
+      " of 127.0.0.1 cannot be opened: another program uses it, or it requires root");
+  report.set_reason(describe::say(report.why()));
 }
 
 }  // namespace blixard::vm

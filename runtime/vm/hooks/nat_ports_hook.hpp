@@ -15,9 +15,9 @@
 
 namespace blixard::vm {
 
-class nat_ports final : public vm_part {
+class nat_ports_hook final : public vm_hook {
  public:
-  nat_ports(vm_common& vm, qemu_line& qemu) : vm_part(vm), qemu_(qemu) {}
+  nat_ports_hook(vm_common& vm, qemu_hook& qemu) : vm_hook(vm), qemu_(qemu) {}
 
   void heard(const guard_state& before) override;
   void connected() override { start_over(); }
@@ -34,7 +34,7 @@ class nat_ports final : public vm_part {
   void close(const std::string& forward);
   void open(const std::string& forward);
 
-  qemu_line& qemu_;
+  qemu_hook& qemu_;
   std::shared_ptr<const pb::Vm> seen_;  // the desired state that was acted on last
   bool is_unsure_ = true;  // QEMU may lack ports that the plan lists: all are opened again
   int under_way_ = 0;      // commands that open a port

@@ -16,9 +16,9 @@
 
 namespace blixard::vm {
 
-class qemu_line final : public vm_part {
+class qemu_hook final : public vm_hook {
  public:
-  qemu_line(vm_common& vm, guard_line& guard) : vm_part(vm), guard_(guard) {}
+  qemu_hook(vm_common& vm, guard_hook& guard) : vm_hook(vm), guard_(guard) {}
 
   /// It answers, and takes commands.
   [[nodiscard]] bool is_ready() const { return qmp_ && qmp_->ready(); }
@@ -63,7 +63,7 @@ class qemu_line final : public vm_part {
   /// Its guard stops the guest and lets it go on, and keeps the causes apart.
   [[nodiscard]] bool is_held_by_guard() const { return vm_.is_copying() || vm_.state.pauses; }
 
-  guard_line& guard_;
+  guard_hook& guard_;
   std::optional<qmp_client> qmp_;
   std::optional<std::uint64_t> connect_ms_;
   std::optional<std::uint64_t> status_ms_;  // next question for its run state

@@ -41,7 +41,7 @@ std::string use_rest(const std::string& list, const spare_kind& of) {
 }  // namespace
 
 /// What the VM's spec says, as far as that is its QEMU's.
-machine_size live_size::wanted() const {
+machine_size resize_hook::wanted() const {
   const auto& spec = vm_.wanted->spec();
   machine_size out{.vcpus = spec.vcpus(), .memory_bytes = spec.memory_bytes(), .forwards = {}};
   if (vm_.is_qemu() && !vm_.has_links())  // else the node forwards them
@@ -51,11 +51,11 @@ machine_size live_size::wanted() const {
   return out;
 }
 
-machine_size live_size::present() const {
+machine_size resize_hook::present() const {
   return {vm_.plan.vcpus, vm_.plan.memory_bytes, vm_.plan.forwards};
 }
 
-void live_size::settle() {
+void resize_hook::settle() {
   if (!vm_.wanted || !vm_.is_up() || changing_ || vm_.is_leaving || vm_.wanted->outgrown() ||
       vm_.wanted->has_suspension() || vm_.wanted->set_index() <= vm_.plan.set_index)
     return;
@@ -69,7 +69,7 @@ void live_size::settle() {
   is_now(vm_.wanted->set_index(), size);
 }
 
-void live_size::change_machine() {
+void resize_hook::change_machine() {
   changing_ = true;
   const auto has = present();
   const auto wants = wanted();
@@ -88,7 +88,7 @@ void live_size::change_machine() {
          });
 }
 
-void live_size::is_now(std::uint64_t set_index, const machine_size& size) {
+void resize_hook::is_now(std::uint64_t set_index, const machine_size& size) {
   vm_.plan.set_index = set_index;
   vm_.plan.vcpus = size.vcpus;
   vm_.plan.memory_bytes = size.memory_bytes;
@@ -98,7 +98,7 @@ void live_size::is_now(std::uint64_t set_index, const machine_size& size) {
 }
 
 /// Where something of the spec that it has taken over waits for its next start.
-void live_size::describe(pb::VmReport_One& report) const {
+void resize_hook::describe(pb::VmReport_One& report) const {
   if (!vm_.wanted || vm_.wanted->outgrown() || vm_.plan.set_index < vm_.wanted->set_index()) return;
   if (vm_.plan.vcpus == 0) return;                       // its start is not planned yet
   if (vm_.is_qemu() && vm_.plan.vcpus_max == 0) return;  // started by an earlier version
@@ -122,7 +122,7 @@ void live_size::describe(pb::VmReport_One& report) const {
 }
 
 /// A guest may leave new processors and memory alone until somebody in it says otherwise.
-void live_size::on_time() {
+void resize_hook::on_time() {
   if (!use_all_ms_ || vm_.now_ms < *use_all_ms_) return;
   use_all_ms_.reset();
   if (agent_.channel().holds_guest())
@@ -131,7 +131,7 @@ void live_size::on_time() {
     for (std::size_t kind = 0; kind < spare_kinds.size(); ++kind) use_all(kind);
 }
 
-void live_size::use_all(std::size_t kind) {
+void resize_hook::use_all(std::size_t kind) {
   agent_.ask({.command = spare_kinds.at(kind).list}, [this, kind](const agent_answer& list) {
     const auto& of = spare_kinds.at(kind);
     if (const auto order = list ? use_rest(*list, of) : std::string{}; !order.empty())

@@ -13,10 +13,10 @@
 
 namespace blixard::vm {
 
-class live_size final : public vm_part {
+class resize_hook final : public vm_hook {
  public:
-  live_size(vm_common& vm, qemu_line& qemu, agent_line& agent)
-      : vm_part(vm), qemu_(qemu), agent_(agent) {}
+  resize_hook(vm_common& vm, qemu_hook& qemu, agent_hook& agent)
+      : vm_hook(vm), qemu_(qemu), agent_(agent) {}
 
   [[nodiscard]] bool is_under_way() const noexcept { return changing_; }
 
@@ -32,8 +32,8 @@ class live_size final : public vm_part {
   void is_now(std::uint64_t set_index, const machine_size& size);
   void use_all(std::size_t kind);
 
-  qemu_line& qemu_;
-  agent_line& agent_;
+  qemu_hook& qemu_;
+  agent_hook& agent_;
   bool changing_ = false;                    // QEMU is told what is new
   std::optional<std::uint64_t> use_all_ms_;  // then the guest is told to use what it got
 };

@@ -8,13 +8,13 @@
 
 namespace blixard::vm {
 
-vm_screen::vm_screen(vm_common& vm, qemu_line& qemu, screen_budget& budget)
-    : vm_part(vm),
+screen_hook::screen_hook(vm_common& vm, qemu_hook& qemu, screen_budget& budget)
+    : vm_hook(vm),
       qemu_(qemu),
       viewers_(budget, [this] { return connect(); }),
       pictures_(budget, vm.directory, qemu.executor()) {}
 
-void vm_screen::take(guest_request request) {
+void screen_hook::take(guest_request request) {
   const auto& call = request.query.screen();
   screen_answer done = [tell = std::move(request.done)](tl::expected<pb::ScreenPiece, error> got) {
     if (!got) return tell(tl::unexpected(std::move(got.error())));
@@ -32,7 +32,7 @@ void vm_screen::take(guest_request request) {
 }
 
 /// What counts is the machine that runs, which its spec may be ahead of.
-tl::expected<void, error> vm_screen::check_screen() const {
+tl::expected<void, error> screen_hook::check_screen() const {
   const auto& of = vm_.files;
   const auto named =
       of.name + (tenant_or_default(of.tenant) == default_tenant ? "" : " --tenant " + of.tenant);
@@ -54,17 +54,17 @@ tl::expected<void, error> vm_screen::check_screen() const {
   return no("has no screen", "`vm set " + named + " --screen on` gives it one at its next start");
 }
 
-tl::expected<unique_fd, error> vm_screen::connect() {
+tl::expected<unique_fd, error> screen_hook::connect() {
   auto socket = connect_unix(vm_.directory, name_of::screen);
   if (socket) vm_.environment.watch(vm_.id, fd_role::screen, socket->get());
   return socket;
 }
 
-void vm_screen::on_event(fd_role role) {
+void screen_hook::on_event(fd_role role) {
   if (role == fd_role::screen) viewers_.work(vm_.now_ms);
 }
 
-void vm_screen::ended() {
+void screen_hook::ended() {
   viewers_.end_all();
   pictures_.end_all();
 }

@@ -16,9 +16,9 @@
 
 namespace blixard::vm {
 
-class vm_screen final : public vm_part {
+class screen_hook final : public vm_hook {
  public:
-  vm_screen(vm_common& vm, qemu_line& qemu, screen_budget& budget);
+  screen_hook(vm_common& vm, qemu_hook& qemu, screen_budget& budget);
 
   /// @pre its query has `screen`
   void take(guest_request request);
@@ -35,9 +35,9 @@ class vm_screen final : public vm_part {
   [[nodiscard]] tl::expected<void, error> check_screen() const;
   [[nodiscard]] tl::expected<unique_fd, error> connect();
 
-  qemu_line& qemu_;
+  qemu_hook& qemu_;
   screen_viewers viewers_;
-  screen_pictures pictures_;
+  screenshots pictures_;
 };
 
 }  // namespace blixard::vm

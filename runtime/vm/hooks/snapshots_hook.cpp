@@ -15,7 +15,7 @@
 
 namespace blixard::vm {
 
-void vm_snapshots::take(snapshot_order order, const std::string& busy) {
+void snapshots_hook::take(snapshot_order order, const std::string& busy) {
   const auto no = [&](errc code, const std::string& why, std::string hint = {}) {
     order.done(tl::unexpected(make_error(code, vm_.label() + " " + why, std::move(hint))));
   };
@@ -36,39 +36,40 @@ void vm_snapshots::take(snapshot_order order, const std::string& busy) {
     if (const auto possible = memory_.check(); !possible) return fail(possible.error());
     return take_with_memory(std::move(order));
   }
-  snapshot_facts facts{.vm = vm_.id, .disks = disks_to_keep()};
+  snapshot_info info{.vm = vm_.id, .disks = disks_to_keep()};
   if (vm_.is_up()) {
-    snapshot_ = make(vm_.life.now() == condition::running);
-    return snapshot_->start(std::move(order), std::move(facts));
+    snapshot_ = make(vm_.incarnation.now() == condition::running);
+    return snapshot_->start(std::move(order), std::move(info));
   }
   if (auto unmade = vm_.environment.store().to_make(vm_.files); !unmade.empty()) {
     vm_.environment.make_disks(vm_.id, std::move(unmade));
     return no(errc::unavailable, "has a disk that is still being created from its image",
               "try again in a moment");
   }
-  auto locks = lock_disks(facts);
+  auto locks = lock_disks(info);
   if (!locks) return fail(locks.error());
   const auto stamps = check_stamps(*vm_.wanted, vm_.files, vm_.environment.options().data_dir,
                                    node_id{vm_.wanted->node()});
   if (!stamps) return fail(stamps.error());
-  facts.still = std::move(*locks);
-  copied_still_ = facts.still;
-  order.done(std::move(facts));
+  info.still = std::move(*locks);
+  copied_still_ = info.still;
+  order.done(std::move(info));
 }
 
-void vm_snapshots::take_with_memory(snapshot_order order) {
+void snapshots_hook::take_with_memory(snapshot_order order) {
   const auto target = order.target;
-  memory_.save(target, [this, order = std::move(order)](const memory_snapshot::outcome& ready) {
-    if (!ready) return order.done(tl::unexpected(ready.error()));
-    snapshot_ = make(false, true);
-    snapshot_->start(order, {.vm = vm_.id, .disks = disks_to_keep()});
-  });
+  memory_.save(target,
+               [this, order = std::move(order)](const memory_snapshot_hook::outcome& ready) {
+                 if (!ready) return order.done(tl::unexpected(ready.error()));
+                 snapshot_ = make(false, true);
+                 snapshot_->start(order, {.vm = vm_.id, .disks = disks_to_keep()});
+               });
 }
 
-std::vector<snapshot_disk> vm_snapshots::disks_to_keep() const {
+std::vector<snapshot_disk> snapshots_hook::disks_to_keep() const {
   std::vector<snapshot_disk> out;
   const auto add = [&](const std::string& name, const std::string& id, std::uint64_t bytes) {
-    auto file = vm_.folder_of_disk(id) + "/data";
+    auto file = vm_.directory_of_disk(id) + "/data";
     std::error_code unknown;
     const auto size = std::filesystem::file_size(file, unknown);
     // The file of a disk that has grown follows at the next start.
@@ -84,7 +85,7 @@ std::vector<snapshot_disk> vm_snapshots::disks_to_keep() const {
 }
 
 /// Of a VM that does not run. Nor may another node write here, where it could start meanwhile.
-tl::expected<std::shared_ptr<void>, error> vm_snapshots::lock_disks(snapshot_facts& of) const {
+tl::expected<std::shared_ptr<void>, error> snapshots_hook::lock_disks(snapshot_info& of) const {
   auto all = std::make_shared<std::vector<unique_fd>>();
   auto own = take_lock(vm_.path(name_of::lock));
   if (!own)
@@ -92,10 +93,10 @@ tl::expected<std::shared_ptr<void>, error> vm_snapshots::lock_disks(snapshot_fac
         make_error(errc::unavailable, "is starting or stopping", "try again in a moment"));
   all->push_back(std::move(*own));
   for (auto& disk : of.disks) {
-    const auto folder = disk.file.substr(0, disk.file.rfind('/'));
+    const auto directory = disk.file.substr(0, disk.file.rfind('/'));
     if (auto found = find_at_rest(disk); !found) return tl::unexpected(found.error());
-    if (!disk.file.starts_with(folder)) continue;  // only a start takes it
-    auto writer = take_lock(folder + "/lock");
+    if (!disk.file.starts_with(directory)) continue;  // only a start takes it
+    auto writer = take_lock(directory + "/lock");
     if (!writer)
       return tl::unexpected(
           make_error(errc::unavailable, "has its disk in use", "try again in a moment"));
@@ -105,7 +106,7 @@ tl::expected<std::shared_ptr<void>, error> vm_snapshots::lock_disks(snapshot_fac
 }
 
 /// One that no start has taken yet is where it was made of its image, or nowhere: then it is empty.
-tl::expected<void, error> vm_snapshots::find_at_rest(snapshot_disk& disk) const {
+tl::expected<void, error> snapshots_hook::find_at_rest(snapshot_disk& disk) const {
   std::error_code unknown;
   if (std::filesystem::exists(disk.file, unknown)) return {};
   const auto& files = vm_.files;
@@ -122,7 +123,7 @@ tl::expected<void, error> vm_snapshots::find_at_rest(snapshot_disk& disk) const 
 }
 
 /// `runs`: the guest may be told to stand still for a moment.
-std::unique_ptr<disk_snapshot> vm_snapshots::make(bool runs, bool with_memory) {
+std::unique_ptr<disk_snapshot> snapshots_hook::make(bool runs, bool with_memory) {
   const bool microvm = std::ranges::find(vm_.plan.argv, microvm_machine) != vm_.plan.argv.end();
   const auto shape = decode_shape(vm_.plan.shape);
   std::vector<disk_snapshot::place> places;
@@ -137,23 +138,23 @@ std::unique_ptr<disk_snapshot> vm_snapshots::make(bool runs, bool with_memory) {
     if (disk.name != firmware_disk_name) add(node_of_disk(disk.id));
   disk_snapshot::guest guest;
   guest.execute = qemu_.executor();
-  if (runs) guest.stand_still = [this](bool still) { qemu_.hold(still); };
+  if (runs) guest.pause_guest = [this](bool still) { qemu_.hold(still); };
   guest.now_ms = [this] { return vm_.now_ms; };
   guest.agent = &agent_.channel();
   if (with_memory) guest.save_memory = [this](auto then) { memory_.go_on(std::move(then)); };
   return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
 }
 
-void vm_snapshots::let_go() {
+void snapshots_hook::let_go() {
   if (snapshot_) snapshot_->let_go();
 }
 
 /// An earlier supervisor may have ended while it took a snapshot, or the connection did.
-void vm_snapshots::connected() {
-  clear_ = !vm_.is_arriving && (vm_.adopting || vm_.life.now() != condition::starting);
+void snapshots_hook::connected() {
+  clear_ = !vm_.is_arriving && (vm_.adopting || vm_.incarnation.now() != condition::starting);
 }
 
-void vm_snapshots::settle() {
+void snapshots_hook::settle() {
   if (!deadline()) memory_.give_up();  // where the snapshot has failed before it came to that
   if (!clear_ || !vm_.wanted || vm_.state.is_leaving || !qemu_.is_ready() || has_held_copy() ||
       memory_.is_under_way() || vm_.state.memory.is == memory_state::step::flowing ||
@@ -165,17 +166,17 @@ void vm_snapshots::settle() {
   snapshot_->clear();
 }
 
-bool vm_snapshots::has_held_copy() const {
+bool snapshots_hook::has_held_copy() const {
   if (vm_.state.wish.empty()) return false;
   const auto wish = decode_wish(vm_.state.wish);
-  return wish && wish->what == copies::change::out;
+  return wish && wish->what == replication::change::out;
 }
 
-void vm_snapshots::on_time() {
+void snapshots_hook::on_time() {
   if (snapshot_) snapshot_->tick(vm_.now_ms);
 }
 
-std::optional<std::uint64_t> vm_snapshots::deadline() const {
+std::optional<std::uint64_t> snapshots_hook::deadline() const {
   return snapshot_ ? snapshot_->deadline() : std::nullopt;
 }
 

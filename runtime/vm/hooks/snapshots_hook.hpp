@@ -14,10 +14,10 @@
 
 namespace blixard::vm {
 
-class vm_snapshots final : public vm_part {
+class snapshots_hook final : public vm_hook {
  public:
-  vm_snapshots(vm_common& vm, qemu_line& qemu, agent_line& agent, memory_snapshot& memory)
-      : vm_part(vm), qemu_(qemu), agent_(agent), memory_(memory) {}
+  snapshots_hook(vm_common& vm, qemu_hook& qemu, agent_hook& agent, memory_snapshot_hook& memory)
+      : vm_hook(vm), qemu_(qemu), agent_(agent), memory_(memory) {}
 
   /// Ends in order.done. `busy`: what else is done with its disks; empty: nothing.
   void take(snapshot_order order, const std::string& busy);
@@ -35,15 +35,15 @@ class vm_snapshots final : public vm_part {
 
  private:
   [[nodiscard]] std::vector<snapshot_disk> disks_to_keep() const;
-  [[nodiscard]] tl::expected<std::shared_ptr<void>, error> lock_disks(snapshot_facts& of) const;
+  [[nodiscard]] tl::expected<std::shared_ptr<void>, error> lock_disks(snapshot_info& of) const;
   [[nodiscard]] tl::expected<void, error> find_at_rest(snapshot_disk& disk) const;
   [[nodiscard]] std::unique_ptr<disk_snapshot> make(bool runs, bool with_memory = false);
   void take_with_memory(snapshot_order order);
   [[nodiscard]] bool has_held_copy() const;
 
-  qemu_line& qemu_;
-  agent_line& agent_;
-  memory_snapshot& memory_;
+  qemu_hook& qemu_;
+  agent_hook& agent_;
+  memory_snapshot_hook& memory_;
   std::unique_ptr<disk_snapshot> snapshot_;  // the last one
   bool clear_ = false;                       // it is not known whether there is one in QEMU
   std::weak_ptr<void> copied_still_;         // held while its disks are copied

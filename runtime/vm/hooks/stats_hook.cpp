@@ -21,12 +21,12 @@ std::string balloon_property(const char* name, const std::string& more = {}) {
 
 }  // namespace
 
-vm_figures::~vm_figures() {
+stats_hook::~stats_hook() {
   if (told_vm_) recorder_->forget(vm_id{vm_.id});
 }
 
-void vm_figures::settle() {
-  if (recorder_ == nullptr || !vm_.wanted || !vm_.life.has_desire()) return;
+void stats_hook::settle() {
+  if (recorder_ == nullptr || !vm_.wanted || !vm_.incarnation.has_desire()) return;
   track();
   if (!agent_.guest_runs())
     memory_ms_ = files_ms_ = std::nullopt;
@@ -34,7 +34,7 @@ void vm_figures::settle() {
     memory_ms_ = files_ms_ = vm_.now_ms;
 }
 
-void vm_figures::track() {
+void stats_hook::track() {
   const auto& state = vm_.state;
   const auto pid = vm_.lives() && state.phase != guard_phase::exited ? state.pid : 0;
   const auto& disks = state.plugs ? state.disks : vm_.plan.disks;
@@ -43,38 +43,38 @@ void vm_figures::track() {
   told_pid_ = pid;
   told_disks_ = disks;
   if (pid == 0) return recorder_->track(told_vm_, std::nullopt);
-  figures::source where{.pid = pid,
-                        .pid_start = state.pid_start,
-                        .ancestor = vm_.is_qemu() ? 0 : state.guard_pid,
-                        .links = vm_.plan.taps,
-                        .network_space = vm_.plan.network_space};
-  for (const auto& id : disks) where.disks.push_back(vm_.folder_of_disk(id) + "/data");
+  stats::source where{.pid = pid,
+                      .pid_start = state.pid_start,
+                      .ancestor = vm_.is_qemu() ? 0 : state.guard_pid,
+                      .links = vm_.plan.taps,
+                      .network_space = vm_.plan.network_space};
+  for (const auto& id : disks) where.disks.push_back(vm_.directory_of_disk(id) + "/data");
   if (const auto& image = told_vm_->spec().qemu().disk_image(); vm_.is_qemu() && !image.empty())
     where.disks.push_back(image);
   recorder_->track(told_vm_, std::move(where));
 }
 
-std::optional<std::uint64_t> vm_figures::deadline() const {
+std::optional<std::uint64_t> stats_hook::deadline() const {
   return soonest({memory_ms_, files_ms_});
 }
 
-void vm_figures::on_time() {
+void stats_hook::on_time() {
   if (memory_ms_ && *memory_ms_ <= vm_.now_ms) {
-    memory_ms_ = next_multiple(figures::guest_memory_every_ms, vm_.now_ms);
+    memory_ms_ = next_multiple(stats::guest_memory_every_ms, vm_.now_ms);
     ask_balloon();
   }
   if (files_ms_ && *files_ms_ <= vm_.now_ms) {
-    files_ms_ = next_multiple(figures::guest_files_every_ms, vm_.now_ms);
+    files_ms_ = next_multiple(stats::guest_files_every_ms, vm_.now_ms);
     ask_agent();
   }
 }
 
 /// QEMU asks the guest by itself, and keeps the last answer. One that an earlier release has
 /// started has no balloon, and refuses.
-void vm_figures::ask_balloon() {
+void stats_hook::ask_balloon() {
   if (!qemu_.is_ready() || has_balloon_ == false) return;
   if (!has_balloon_.has_value()) {
-    const auto seconds = std::to_string(figures::guest_memory_every_ms / 1000);
+    const auto seconds = std::to_string(stats::guest_memory_every_ms / 1000);
     qemu_.execute("qom-set",
                   balloon_property("guest-stats-polling-interval", R"(,"value":)" + seconds),
                   [this](const qmp_client::answer& a) {
@@ -84,13 +84,13 @@ void vm_figures::ask_balloon() {
   qemu_.execute("qom-get", balloon_property("guest-stats"), [this](const qmp_client::answer& a) {
     const auto said = a ? guest_memory_in(*a) : std::nullopt;
     if (said && std::exchange(memory_said_at_, said->said_at) != said->said_at)
-      recorder_->guest_uses(vm_id{vm_.id}, said->used_bytes, figures::this_moment());
+      recorder_->guest_uses(vm_id{vm_.id}, said->used_bytes, stats::this_moment());
   });
 }
 
-void vm_figures::ask_agent() {
+void stats_hook::ask_agent() {
   agent_.ask({.command = "guest-get-fsinfo"}, [this](const agent_answer& a) {
-    if (a) recorder_->guest_has(vm_id{vm_.id}, file_systems_in(*a), figures::this_moment());
+    if (a) recorder_->guest_has(vm_id{vm_.id}, file_systems_in(*a), stats::this_moment());
   });
 }
 

@@ -15,13 +15,13 @@
 
 namespace blixard::vm {
 
-class vm_figures final : public vm_part {
+class stats_hook final : public vm_hook {
  public:
-  vm_figures(vm_common& vm, qemu_line& qemu, agent_line& agent)
-      : vm_part(vm), qemu_(qemu), agent_(agent), recorder_(vm.environment.options().recorder) {}
-  ~vm_figures() override;
-  vm_figures(const vm_figures&) = delete;
-  vm_figures& operator=(const vm_figures&) = delete;
+  stats_hook(vm_common& vm, qemu_hook& qemu, agent_hook& agent)
+      : vm_hook(vm), qemu_(qemu), agent_(agent), recorder_(vm.environment.options().recorder) {}
+  ~stats_hook() override;
+  stats_hook(const stats_hook&) = delete;
+  stats_hook& operator=(const stats_hook&) = delete;
 
   void connected() override { has_balloon_.reset(); }
   void settle() override;
@@ -33,9 +33,9 @@ class vm_figures final : public vm_part {
   void ask_balloon();
   void ask_agent();
 
-  qemu_line& qemu_;
-  agent_line& agent_;
-  figures::recorder* const recorder_;  // null: nothing is done
+  qemu_hook& qemu_;
+  agent_hook& agent_;
+  stats::recorder* const recorder_;  // null: nothing is done
 
   // As the recorder was told last.
   std::shared_ptr<const pb::Vm> told_vm_;

@@ -13,7 +13,7 @@ namespace blixard::vm {
 // ------------------------------------------------------------------ the file
 
 /// Only while nothing of the VM has a guard.
-void vm_suspension::look() {
+void suspension_hook::look() {
   looked_at_ = vm_.wanted->generation();
   file_.reset();
   if (vm_.environment.store().is_taken(vm_.files)) return;
@@ -24,8 +24,8 @@ void vm_suspension::look() {
   else if (found.error().code != errc::not_found)
     file_ = tl::unexpected(found.error());
   const bool is_expected = vm_.wanted->has_suspension();
-  if (!file_ && is_expected && lost_.code() == words::reason::NOTHING)
-    lost_ = words::make_reason(words::reason::MEMORY_NOT_THERE, {vm_.wanted->node()});
+  if (!file_ && is_expected && lost_.code() == describe::reason::NOTHING)
+    lost_ = describe::make_reason(describe::reason::MEMORY_NOT_THERE, {vm_.wanted->node()});
   if (!file_ || is_expected) return;
   if (const auto why = why_unusable(); !why.empty() && discard(name_of::memory)) {
     vm_.log("info", "its saved memory is removed: " + why);
@@ -34,7 +34,7 @@ void vm_suspension::look() {
 }
 
 /// Of a file that is there; empty: as far as can be said without a QEMU, it can be used.
-std::string vm_suspension::why_unusable() const {
+std::string suspension_hook::why_unusable() const {
   if (!*file_) return file_->error().message;
   const memory_header& saved = **file_;
   if (saved.machine.uuid != guest_uuid(vm_.wanted->spec(), vm_.files.uuid))
@@ -44,23 +44,23 @@ std::string vm_suspension::why_unusable() const {
   return is_refused() ? refusal_ : std::string{};
 }
 
-bool vm_suspension::discard(const std::string& name) {
+bool suspension_hook::discard(const std::string& name) {
   const auto gone = vm_.environment.store().remove_file(vm_.path(name.c_str()));
   if (!gone) vm_.log("warn", gone.error().message);
   return gone.has_value();
 }
 
-void vm_suspension::refuse(std::string why) {
+void suspension_hook::refuse(std::string why) {
   if (!is_refused()) vm_.log("warn", "its saved memory cannot be used: " + why);
   refused_at_ = vm_.wanted->generation();
   refusal_ = std::move(why);
 }
 
-bool vm_suspension::is_refused() const { return refused_at_ == vm_.wanted->generation(); }
+bool suspension_hook::is_refused() const { return refused_at_ == vm_.wanted->generation(); }
 
 // ------------------------------------------------------------------ a start
 
-std::string vm_suspension::holds_start() {
+std::string suspension_hook::holds_start() {
   guarded_ = false;
   look();
   auto why = file_ ? why_unusable() : std::string{};
@@ -69,11 +69,11 @@ std::string vm_suspension::holds_start() {
   if (vm_.wanted->suspension().asked()) return why;
   if (!discard(name_of::memory)) return "the file of its memory cannot be removed";
   file_.reset();
-  lost_ = words::said(clean_line(why));
+  lost_ = describe::said(clean_line(why));
   return {};
 }
 
-tl::expected<launch_plan, error> vm_suspension::plan_to_resume(launch_context with) {
+tl::expected<launch_plan, error> suspension_hook::plan_to_resume(launch_context with) {
   with.incoming = &(*file_)->machine;
   // A disk that is to grow does so when the guest boots.
   auto& store = vm_.environment.store();
@@ -91,7 +91,7 @@ tl::expected<launch_plan, error> vm_suspension::plan_to_resume(launch_context wi
   return plan;
 }
 
-void vm_suspension::starts() {
+void suspension_hook::starts() {
   guarded_ = true;
   ordered_at_ = looked_at_ = 0;
   vm_.plan.suspends_with_host = suspends_with_host();
@@ -100,25 +100,25 @@ void vm_suspension::starts() {
 // ------------------------------------------------------------------ a run
 
 /// Not one that is ending anyway, is still on its way from another node, or is not itself yet.
-bool vm_suspension::suspends_with_host() const {
-  if (!vm_.life.has_desire() || vm_.plan.warm.is_held) return false;
-  const auto& wish = vm_.life.wish();
+bool suspension_hook::suspends_with_host() const {
+  if (!vm_.incarnation.has_desire() || vm_.plan.warm.is_held) return false;
+  const auto& wish = vm_.incarnation.wish();
   return vm_.is_qemu() && vm_.wanted->spec().on_host_stop() == pb::HOST_STOP_SUSPEND &&
          (wish.state == want::running || wish.state == want::paused) &&
-         vm_.life.now() != condition::stopping;
+         vm_.incarnation.now() != condition::stopping;
 }
 
-void vm_suspension::heard(const guard_state& before) {
+void suspension_hook::heard(const guard_state& before) {
   guarded_ = true;
   const auto& kept = vm_.state.kept;
   if (kept.is == kept_memory::step::loading && kept.bytes != before.kept.bytes)
-    vm_.life.prepares({}, vm_.now_ms);
+    vm_.incarnation.prepares({}, vm_.now_ms);
 }
 
-void vm_suspension::settle() {
-  if (!vm_.wanted || !vm_.life.has_desire()) return;
+void suspension_hook::settle() {
+  if (!vm_.wanted || !vm_.incarnation.has_desire()) return;
   const auto generation = vm_.wanted->generation();
-  if (vm_.life.now() == condition::gone) {  // deleted, or another node's
+  if (vm_.incarnation.now() == condition::gone) {  // deleted, or another node's
     if (!vm_.environment.store().is_taken(vm_.files)) (void)discard(name_of::memory);
     return file_.reset();
   }
@@ -127,19 +127,19 @@ void vm_suspension::settle() {
   if (const bool with_host = suspends_with_host();
       std::exchange(vm_.plan.suspends_with_host, with_host) != with_host)
     vm_.keep_plan();
-  if (!vm_.wanted->has_suspension() || vm_.life.wish().suspends) lost_.Clear();  // old news
+  if (!vm_.wanted->has_suspension() || vm_.incarnation.wish().suspends) lost_.Clear();  // old news
   if (ordered_at_ == generation || !guard_.is_there()) return;
   const bool saves = vm_.state.kept.is == kept_memory::step::saving;
-  if (vm_.life.wish().suspends && !is_busy_() && (saves || has_guest())) {
+  if (vm_.incarnation.wish().suspends && !is_busy_() && (saves || has_guest())) {
     ordered_at_ = generation;
     guard_.say("suspend " + std::to_string(generation));
-  } else if (!vm_.life.wish().suspends && saves && !vm_.state.stopping) {
+  } else if (!vm_.incarnation.wish().suspends && saves && !vm_.state.stopping) {
     ordered_at_ = generation;
     guard_.say("unsuspend");
   }
 }
 
-void vm_suspension::ended() {
+void suspension_hook::ended() {
   guarded_ = false;
   ordered_at_ = looked_at_ = 0;
   if (!vm_.wanted || !vm_.plan.resumes) return;
@@ -151,14 +151,14 @@ void vm_suspension::ended() {
 
 // ------------------------------------------------------------------ what the cluster hears
 
-void vm_suspension::tell_of_run(pb::MemoryReport& out) const {
+void suspension_hook::tell_of_run(pb::MemoryReport& out) const {
   using step = kept_memory::step;
   const auto& kept = vm_.state.kept;
-  const bool is_told = vm_.life.wish().suspends;
+  const bool is_told = vm_.incarnation.wish().suspends;
   const bool by_host = vm_.state.stopping && vm_.plan.suspends_with_host;
   const auto not_saved = [&](const std::string& why) {
     out.set_step(pb::MemoryReport::NOT_SAVED);
-    *out.mutable_why() = words::said(clean_line(why));
+    *out.mutable_why() = describe::said(clean_line(why));
   };
   if (vm_.plan.resumes && (vm_.state.phase == guard_phase::starting || kept.is == step::loading ||
                            kept.is == step::not_loaded)) {
@@ -180,20 +180,20 @@ void vm_suspension::tell_of_run(pb::MemoryReport& out) const {
   }
 }
 
-void vm_suspension::tell(pb::VmReport_One& report) const {
+void suspension_hook::tell(pb::VmReport_One& report) const {
   if (!vm_.wanted) return;
   pb::MemoryReport out;
   if (has_guard()) {
     if (vm_.plan.restarts == vm_.wanted->restarts()) tell_of_run(out);  // else it is to end
   } else if (file_ && is_refused() && vm_.wanted->suspension().asked() &&
-             !vm_.life.wish().suspends) {
+             !vm_.incarnation.wish().suspends) {
     out.set_step(pb::MemoryReport::NOT_LOADED);
-    *out.mutable_why() = words::said(clean_line(refusal_));
+    *out.mutable_why() = describe::said(clean_line(refusal_));
   } else if (file_) {
     out.set_step(pb::MemoryReport::SAVED);
     out.set_bytes(resumes() ? (*file_)->stream_bytes : vm_.wanted->suspension().bytes());
   }
-  if (out.step() == pb::MemoryReport::SAVING && vm_.life.now() != condition::starting)
+  if (out.step() == pb::MemoryReport::SAVING && vm_.incarnation.now() != condition::starting)
     report.set_phase(pb::PHASE_STOPPING);
   if (out.step() == pb::MemoryReport::NONE && vm_.wanted->has_suspension())
     *out.mutable_why() = lost_;

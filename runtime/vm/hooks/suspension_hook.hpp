@@ -22,11 +22,11 @@ class MemoryReport;
 
 namespace blixard::vm {
 
-class vm_suspension final : public vm_part {
+class suspension_hook final : public vm_hook {
  public:
   /// `is_busy`: another part is changing the machine, or holds its guest.
-  vm_suspension(vm_common& vm, guard_line& guard, std::function<bool()> is_busy)
-      : vm_part(vm), guard_(guard), is_busy_(std::move(is_busy)) {}
+  suspension_hook(vm_common& vm, guard_hook& guard, std::function<bool()> is_busy)
+      : vm_hook(vm), guard_(guard), is_busy_(std::move(is_busy)) {}
 
   /// First of all at a start. Why it cannot go ahead now; empty: it can.
   [[nodiscard]] std::string holds_start();
@@ -51,12 +51,12 @@ class vm_suspension final : public vm_part {
   [[nodiscard]] bool is_refused() const;
   [[nodiscard]] bool has_guard() const { return guarded_ && vm_.lives(); }
   [[nodiscard]] bool has_guest() const {
-    return vm_.is_up() || vm_.life.now() == condition::stalled;
+    return vm_.is_up() || vm_.incarnation.now() == condition::stalled;
   }
   [[nodiscard]] bool suspends_with_host() const;
   void tell_of_run(pb::MemoryReport& out) const;
 
-  guard_line& guard_;
+  guard_hook& guard_;
   const std::function<bool()> is_busy_;
   bool guarded_ = false;  // vm_.plan and vm_.state are of what lives now
   /// The header of the file, or why that cannot be read; nothing: there is no file.
@@ -65,8 +65,8 @@ class vm_suspension final : public vm_part {
   std::uint64_t looked_at_ = 0;
   std::uint64_t ordered_at_ = 0;  // the guard was told to save, or not to
   std::uint64_t refused_at_ = 0;
-  std::string refusal_;  // why the file could not be used
-  words::reason lost_;   // why this run, or the next one, does without
+  std::string refusal_;    // why the file could not be used
+  describe::reason lost_;  // why this run, or the next one, does without
 };
 
 }  // namespace blixard::vm

@@ -32,7 +32,7 @@ class vm_environment {
   /// `probe` and `screen` each change is told once, also that they have become writable.
   virtual void watch(std::uint64_t vm, fd_role role, int fd) = 0;
   virtual void report(const pb::VmReport_One& report) = 0;
-  virtual void wish(std::uint64_t vm, const copies::wish& w) = 0;
+  virtual void wish(std::uint64_t vm, const replication::wish& w) = 0;
   /// Ends in claimed(), for the last call.
   virtual void claim_disks(std::uint64_t vm, std::vector<std::string> disks) = 0;
   /// Ends in disks_are().

@@ -17,8 +17,8 @@
 namespace blixard::vm {
 namespace {
 
-words::reason cold_since(const std::string& text) {
-  auto why = words::make_reason(words::reason::WARM_SAID);
+describe::reason cold_since(const std::string& text) {
+  auto why = describe::make_reason(describe::reason::WARM_SAID);
   why.set_said(clean_line(text));
   return why;
 }
@@ -68,20 +68,20 @@ tl::expected<void, error> fit_to_copy(memory_header& saved, const qemu_request& 
 
 // ------------------------------------------------------------------ before the start
 
-std::uint64_t vm_warm::planned() const {
+std::uint64_t warm_hook::planned() const {
   const auto& warm = vm_.wanted->warm();
   return vm_.wanted->has_warm() && warm.step() == pb::WarmStart::PLANNED ? warm.planned_index() : 0;
 }
 
-bool vm_warm::has_new_disks() const {
+bool warm_hook::has_new_disks() const {
   return std::ranges::all_of(vm_.files.disks, [this](const std::string& disk) {
     std::error_code unknown;
     return std::ranges::count(vm_.files.bases, disk, &disk_base::disk) == 1 &&
-           !std::filesystem::exists(vm_.folder_of_disk(disk) + "/data", unknown) && !unknown;
+           !std::filesystem::exists(vm_.directory_of_disk(disk) + "/data", unknown) && !unknown;
   });
 }
 
-std::vector<disk_base> vm_warm::to_fetch() {
+std::vector<disk_base> warm_hook::to_fetch() {
   ordered_ = 0;
   if (planned() == 0 || fetched_ == planned() || !has_new_disks()) return {};
   ordered_ = planned();
@@ -90,15 +90,15 @@ std::vector<disk_base> vm_warm::to_fetch() {
           {vm_.files.own_disk, warm.devices(), memory_format, 0}};
 }
 
-void vm_warm::fetched(const words::reason& failure) {
+void warm_hook::fetched(const describe::reason& failure) {
   if (ordered_ == 0) return;
   fetched_ = ordered_;
-  if (failure.code() == words::reason::NOTHING) return;
+  if (failure.code() == describe::reason::NOTHING) return;
   given_up_ = ordered_;
   why_cold_ = failure;
 }
 
-tl::expected<launch_plan, error> vm_warm::plan(const launch_context& with) {
+tl::expected<launch_plan, error> warm_hook::plan(const launch_context& with) {
   const auto index = planned();
   if (index != 0 && given_up_ != index) {
     auto warm = plan_warm(with);
@@ -108,16 +108,16 @@ tl::expected<launch_plan, error> vm_warm::plan(const launch_context& with) {
   }
   auto cold = make_plan(*vm_.wanted, with);
   if (!cold || index == 0) return cold;
-  vm_.log("info", "boots instead of starting from a memory: " + words::say(why_cold_));
+  vm_.log("info", "boots instead of starting from a memory: " + describe::say(why_cold_));
   cold->warm.index = index;
   cold->warm.why_cold = hex_of(why_cold_.SerializeAsString());
   return cold;
 }
 
-tl::expected<launch_plan, words::reason> vm_warm::plan_warm(launch_context with) const {
-  using words::make_reason;
+tl::expected<launch_plan, describe::reason> warm_hook::plan_warm(launch_context with) const {
+  using describe::make_reason;
   const auto& vm = *vm_.wanted;
-  if (!has_new_disks()) return tl::unexpected(make_reason(words::reason::WARM_DISK_USED));
+  if (!has_new_disks()) return tl::unexpected(make_reason(describe::reason::WARM_DISK_USED));
   const auto images = with.data_dir + "/images/";
   warm_plan files{.index = planned(),
                   .ram = images + hex_of(vm.warm().ram()),
@@ -129,8 +129,8 @@ tl::expected<launch_plan, words::reason> vm_warm::plan_warm(launch_context with)
   auto& saved = state->header;
   const auto& host = detect_qemu();
   const auto differs = [&](const char* what, const std::string& then, const std::string& now) {
-    return tl::unexpected(
-        make_reason(words::reason::WARM_HOST_DIFFERS, {vm.node()}, {what, clean_line(then), now}));
+    return tl::unexpected(make_reason(describe::reason::WARM_HOST_DIFFERS, {vm.node()},
+                                      {what, clean_line(then), now}));
   };
   if (saved.qemu != host.version) return differs("QEMU", saved.qemu, host.version);
   if (saved.machine.accelerator != host.accelerator)
@@ -154,24 +154,25 @@ tl::expected<launch_plan, words::reason> vm_warm::plan_warm(launch_context with)
 // ------------------------------------------------------------------ until it is a machine of its
 // own
 
-void vm_warm::starts() {
+void warm_hook::starts() {
   step_.reset();
   is_untouched_ = true;
 }
 
-void vm_warm::heard(const guard_state& /*before*/) {
+void warm_hook::heard(const guard_state& /*before*/) {
   if (!vm_.plan.warm.is_held || vm_.state.kept.is != kept_memory::step::loading) return;
   is_untouched_ = true;
   // An agent that finds nobody there sleeps for a tenth of a second.
   if (vm_.state.memory.is != memory_state::step::none) agent_.channel().connect(vm_.now_ms);
 }
 
-bool vm_warm::is_due() const {
-  return vm_.plan.warm.is_held && !step_ && vm_.wanted && vm_.life.now() == condition::starting &&
-         guard_.is_there() && vm_.state.kept.is == kept_memory::step::warm && !vm_.state.halted;
+bool warm_hook::is_due() const {
+  return vm_.plan.warm.is_held && !step_ && vm_.wanted &&
+         vm_.incarnation.now() == condition::starting && guard_.is_there() &&
+         vm_.state.kept.is == kept_memory::step::warm && !vm_.state.halted;
 }
 
-void vm_warm::begin_step() {
+void warm_hook::begin_step() {
   // The cluster has heard that it runs: only the plan could not be written.
   if (planned() != vm_.plan.warm.index) return goes_on();
   // Its line takes it for a guest that does not run yet.
@@ -179,8 +180,8 @@ void vm_warm::begin_step() {
     agent_.channel().ask(std::move(question), std::move(done), vm_.now_ms);
   };
   // Parts hear of the time first: the lifecycle would take it for a boot that has failed.
-  vm_.life.boots(vm_.now_ms);
-  until_ms_ = vm_.life.deadline().value_or(UINT64_MAX);
+  vm_.incarnation.boots(vm_.now_ms);
+  until_ms_ = vm_.incarnation.deadline().value_or(UINT64_MAX);
   const auto& warm = vm_.wanted->warm();
   if (warm.itself() && !warm.memory().prepared()) return goes_on();
   if (warm.itself()) {
@@ -193,7 +194,7 @@ void vm_warm::begin_step() {
   }
 }
 
-void vm_warm::on_time() {
+void warm_hook::on_time() {
   if (is_due()) begin_step();
   if (!step_) return;
   step_->work(vm_.now_ms);
@@ -201,33 +202,33 @@ void vm_warm::on_time() {
   const auto end =
       step_->end().value_or(tl::unexpected(cold_since("its guest has not answered in time")));
   step_.reset();
-  if (!end) vm_.log("warn", words::say(end.error()));
+  if (!end) vm_.log("warn", describe::say(end.error()));
   // Programs that were not released go on by themselves.
   end || vm_.wanted->warm().itself() ? goes_on() : boot_instead(end.error());
 }
 
-std::optional<std::uint64_t> vm_warm::deadline() const {
+std::optional<std::uint64_t> warm_hook::deadline() const {
   if (is_due()) return 0;
   return step_ ? step_->deadline() : std::nullopt;
 }
 
-void vm_warm::goes_on() {
+void warm_hook::goes_on() {
   vm_.plan.warm.is_held = false;
   vm_.keep_plan();
   qemu_.look();
 }
 
-void vm_warm::give_up(words::reason why) {
+void warm_hook::give_up(describe::reason why) {
   if (std::exchange(given_up_, vm_.plan.warm.index) != vm_.plan.warm.index)
     why_cold_ = std::move(why);
 }
 
-void vm_warm::boot_instead(words::reason why) {
+void warm_hook::boot_instead(describe::reason why) {
   give_up(std::move(why));
-  vm_.life.replace(vm_.now_ms);
+  vm_.incarnation.replace(vm_.now_ms);
 }
 
-void vm_warm::ended() {
+void warm_hook::ended() {
   step_.reset();
   if (!vm_.plan.warm.is_held) return;
   const auto state = read_state(vm_.directory);
@@ -238,7 +239,7 @@ void vm_warm::ended() {
   give_up(cold_since(state->kept.why + (said.empty() ? "" : ": " + said)));
 }
 
-void vm_warm::describe(pb::VmReport_One& report) const {
+void warm_hook::describe(pb::VmReport_One& report) const {
   const auto& warm = vm_.plan.warm;
   if (warm.index == 0 || warm.is_held) return;
   auto& out = *report.mutable_warm();

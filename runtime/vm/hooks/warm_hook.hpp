@@ -22,15 +22,15 @@ namespace blixard::vm {
 /// Pure. Errors: errc::conflict, with what a guest would not bear.
 [[nodiscard]] tl::expected<void, error> fit_to_copy(memory_header& saved, const qemu_request& copy);
 
-class vm_warm final : public vm_part {
+class warm_hook final : public vm_hook {
  public:
-  vm_warm(vm_common& vm, const guard_line& guard, qemu_line& qemu, agent_line& agent)
-      : vm_part(vm), guard_(guard), qemu_(qemu), agent_(agent) {}
+  warm_hook(vm_common& vm, const guard_hook& guard, qemu_hook& qemu, agent_hook& agent)
+      : vm_hook(vm), guard_(guard), qemu_(qemu), agent_(agent) {}
 
   /// What has to be on this node before the start, beside its disks.
   [[nodiscard]] std::vector<disk_base> to_fetch();
   /// It is, or why not.
-  void fetched(const words::reason& failure);
+  void fetched(const describe::reason& failure);
   /// As make_plan(): from the memory where that can be.
   [[nodiscard]] tl::expected<launch_plan, error> plan(const launch_context& with);
 
@@ -46,21 +46,21 @@ class vm_warm final : public vm_part {
   /// pb::WarmStart.planned_index; 0: no such start is planned.
   [[nodiscard]] std::uint64_t planned() const;
   [[nodiscard]] bool has_new_disks() const;
-  [[nodiscard]] tl::expected<launch_plan, words::reason> plan_warm(launch_context with) const;
+  [[nodiscard]] tl::expected<launch_plan, describe::reason> plan_warm(launch_context with) const;
   [[nodiscard]] bool is_due() const;
   void begin_step();
   void goes_on();
-  void boot_instead(words::reason why);
-  void give_up(words::reason why);
+  void boot_instead(describe::reason why);
+  void give_up(describe::reason why);
 
-  const guard_line& guard_;
-  qemu_line& qemu_;
-  agent_line& agent_;
+  const guard_hook& guard_;
+  qemu_hook& qemu_;
+  agent_hook& agent_;
   // Values of planned():
   std::uint64_t ordered_ = 0;
   std::uint64_t fetched_ = 0;
   std::uint64_t given_up_ = 0;
-  words::reason why_cold_;     // of that one
+  describe::reason why_cold_;  // of that one
   bool is_untouched_ = false;  // nobody has begun to renew this run's guest
   std::optional<identity_step> step_;
   std::uint64_t until_ms_ = 0;  // of that

@@ -32,17 +32,17 @@ std::optional<std::int32_t> clock_offset_in(std::string_view rtc_time, std::int6
 }
 
 /// A run that is adopted gets no keys: its installer may be far on.
-void windows_guest::starts() {
+void windows_hook::starts() {
   ended();
   if (vm_.plan.presses_keys)
     keys_left_ = vm_.plan.accelerator == "kvm" ? keys_under_kvm : keys_emulated;
 }
 
-void windows_guest::connected() {
+void windows_hook::connected() {
   if (const auto shape = decode_shape(vm_.plan.shape)) machine_ = shape->windows;
 }
 
-void windows_guest::ended() {
+void windows_hook::ended() {
   machine_ = {};
   keys_left_ = 0;
   key_ms_ = look_ms_ = std::nullopt;
@@ -50,7 +50,7 @@ void windows_guest::ended() {
   has_driver_ = is_shutting_down_ = false;
 }
 
-void windows_guest::settle() {
+void windows_hook::settle() {
   if (!machine_.is || !agent_.guest_runs()) {
     key_ms_ = look_ms_ = std::nullopt;
   } else if (!look_ms_) {
@@ -59,11 +59,9 @@ void windows_guest::settle() {
   }
 }
 
-std::optional<std::uint64_t> windows_guest::deadline() const {
-  return soonest({key_ms_, look_ms_});
-}
+std::optional<std::uint64_t> windows_hook::deadline() const { return soonest({key_ms_, look_ms_}); }
 
-void windows_guest::on_time() {
+void windows_hook::on_time() {
   if (key_ms_ && *key_ms_ <= vm_.now_ms) {
     key_ms_ = --keys_left_ != 0 ? std::optional{vm_.now_ms + key_every_ms} : std::nullopt;
     qemu_.execute("send-key", R"({"keys": [{"type": "qcode", "data": "ret"}]})",
@@ -76,7 +74,7 @@ void windows_guest::on_time() {
   }
 }
 
-void windows_guest::look_at_clock() {
+void windows_hook::look_at_clock() {
   qemu_.execute(
       "qom-get", R"({"path": "/machine", "property": "rtc-time"})",
       [this](const qmp_client::answer& a) {
@@ -86,7 +84,7 @@ void windows_guest::look_at_clock() {
 }
 
 /// QEMU calls that command experimental. Without it the disk stays SATA until its owner says so.
-void windows_guest::look_at_probe() {
+void windows_hook::look_at_probe() {
   agent_.ask({.command = "guest-ping"}, [this](const agent_answer& pong) {
     if (!pong) return;
     qemu_.execute(
@@ -99,7 +97,7 @@ void windows_guest::look_at_probe() {
 }
 
 /// agent_line asks no guest that is being stopped. An agent that obeys does not answer.
-void windows_guest::shut_down() {
+void windows_hook::shut_down() {
   if (!machine_.is || is_shutting_down_) return;
   qemu_.execute("query-chardev", {}, [this](const qmp_client::answer& a) {
     if (!a || !agent_listens(*a) || std::exchange(is_shutting_down_, true)) return;
@@ -109,7 +107,7 @@ void windows_guest::shut_down() {
   });
 }
 
-void windows_guest::describe(pb::VmReport_One& report) const {
+void windows_hook::describe(pb::VmReport_One& report) const {
   if (!machine_.is) return;
   auto& out = *report.mutable_windows();
   if (clock_offset_seconds_) out.set_clock_offset_seconds(*clock_offset_seconds_);

@@ -21,15 +21,15 @@ namespace blixard::vm {
 [[nodiscard]] std::optional<std::int32_t> clock_offset_in(std::string_view rtc_time,
                                                           std::int64_t now_seconds);
 
-class windows_guest final : public vm_part {
+class windows_hook final : public vm_hook {
  public:
   static constexpr std::uint64_t look_every_ms = 10'000;
   static constexpr std::uint64_t key_every_ms = 1000;
   static constexpr std::uint32_t keys_under_kvm = 15;
   static constexpr std::uint32_t keys_emulated = 45;  // its firmware takes longer
 
-  windows_guest(vm_common& vm, qemu_line& qemu, agent_line& agent)
-      : vm_part(vm), qemu_(qemu), agent_(agent) {}
+  windows_hook(vm_common& vm, qemu_hook& qemu, agent_hook& agent)
+      : vm_hook(vm), qemu_(qemu), agent_(agent) {}
 
   /// Beside the power button. Does nothing to other guests.
   void shut_down();
@@ -46,8 +46,8 @@ class windows_guest final : public vm_part {
   void look_at_clock();
   void look_at_probe();
 
-  qemu_line& qemu_;
-  agent_line& agent_;
+  qemu_hook& qemu_;
+  agent_hook& agent_;
   windows_machine machine_;  // of this run, once its QEMU is there
   std::uint32_t keys_left_ = 0;
   std::optional<std::uint64_t> key_ms_;

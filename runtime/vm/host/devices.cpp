@@ -71,16 +71,16 @@ tl::expected<void, error> check_function(const std::string& name, const std::str
   const auto no = [&](errc code, const std::string& why, std::string hint) {
     return tl::unexpected(make_error(code, "device " + name + ": " + why, std::move(hint)));
   };
-  const fs::path folder = root + "/sys/bus/pci/devices/" + function;
+  const fs::path directory = root + "/sys/bus/pci/devices/" + function;
   std::error_code absent;
-  if (!fs::exists(folder, absent))
+  if (!fs::exists(directory, absent))
     return no(errc::not_found, "this host has no PCI device " + function, "see lspci -D");
-  const auto group = fs::read_symlink(folder / "iommu_group", absent).filename().string();
+  const auto group = fs::read_symlink(directory / "iommu_group", absent).filename().string();
   if (group.empty())
     return no(errc::unsupported, "this host has no IOMMU for " + function,
               "turn on VT-d or AMD-Vi in its firmware, and boot it with intel_iommu=on");
   // Some cards have a variant of that driver.
-  const auto driver = fs::read_symlink(folder / "driver", absent).filename().string();
+  const auto driver = fs::read_symlink(directory / "driver", absent).filename().string();
   if (driver.find("vfio") == std::string::npos)
     return no(errc::invalid_state,
               function + " has " + (driver.empty() ? "no driver" : "the driver " + driver) +

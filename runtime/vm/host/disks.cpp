@@ -87,12 +87,12 @@ bool is_foreign(const std::string& directory, const vm_files& files) {
 }
 
 /// A name in vms/: "ID", or "ID.UUID" of what was set aside.
-struct folder_name {
+struct directory_name {
   std::uint64_t vm = 0;  // 0: neither
   std::string uuid;
 };
-folder_name parse_name(const std::string& name) {
-  folder_name result;
+directory_name parse_name(const std::string& name) {
+  directory_name result;
   const char* const last = name.data() + name.size();
   const auto [end, failed] = std::from_chars(name.data(), last, result.vm);
   if (failed == std::errc{} && end != last && *end == '.') result.uuid = std::string{end + 1, last};
@@ -140,8 +140,8 @@ std::uint64_t disk_bytes_in(const std::string& directory) {
 }
 
 tl::expected<void, error> write_record(const std::string& directory, const vm_files& files,
-                                       const vm_facts& facts) {
-  const vm_record record{files.vm.value(), files.name, files.tenant, files.uuid, facts};
+                                       const vm_info& info) {
+  const vm_record record{files.vm.value(), files.name, files.tenant, files.uuid, info};
   if (read_record(directory) == record) return {};
   return write_file(directory + "/" + record_name, encode(record), true);
 }
@@ -153,7 +153,7 @@ bool same(const kept_files& a, const kept_files& b) {
 }
 
 tl::expected<void, error> make_disk_directory(const std::string& directory, const vm_files& files) {
-  if (auto made = make_folder(directory); !made) return made;
+  if (auto made = make_directory(directory); !made) return made;
   return write_record(directory, files, {});
 }
 
@@ -198,7 +198,7 @@ vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
       continue;
     }
     files.own_disk = files.disks.back();
-    if (written) files.written = is_process ? vm_files::place::folder : vm_files::place::disk;
+    if (written) files.written = is_process ? vm_files::place::directory : vm_files::place::disk;
   }
   // Before the cluster's level has risen a VM has no list of them. Later one without a disk may
   // have had this one, which is no VM's or another's now.
@@ -207,7 +207,7 @@ vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
     if (auto known = uuid_text(id); !known.empty()) files.given_up.push_back(std::move(known));
   files.goes_to_trash = vm.has_trashing();
   files.keeps_disks = vm.keep_disks() || files.goes_to_trash;
-  files.keeps_folder = vm.trashing().folder();
+  files.keeps_directory = vm.trashing().folder();
   return files;
 }
 
@@ -222,7 +222,7 @@ vm_store::~vm_store() { stop(); }
 
 tl::expected<void, error> vm_store::start() {
   for (const char* name : {"/vms", "/disks", "/trash"})
-    if (auto made = make_folder(data_dir_ + name); !made) return made;
+    if (auto made = make_directory(data_dir_ + name); !made) return made;
   // What an earlier life has moved there is removed from now on, whatever happens.
   if (auto synced = sync_path(data_dir_ + "/trash"); !synced) return synced;
   stopping_ = false;
@@ -337,14 +337,14 @@ void vm_store::remove_kept(std::vector<std::string> ids) {
 tl::expected<unique_fd, error> vm_store::open_directory(const vm_files& files) {
   const std::scoped_lock names{names_};
   const std::string directory = directory_of(files.vm);
-  if (files.written == vm_files::place::folder &&
+  if (files.written == vm_files::place::directory &&
       (!look_at(directory) || is_foreign(directory, files)))
     return tl::unexpected(is_lost(files, directory));
-  if (auto made = make_folder(directory); !made) return tl::unexpected(made.error());
+  if (auto made = make_directory(directory); !made) return tl::unexpected(made.error());
   auto lock = take_lock(directory + "/" + name_of::lock);
   if (lock && is_foreign(directory, files)) {
     if (auto moved = set_aside(directory); !moved) return tl::unexpected(moved.error());
-    if (auto made = make_folder(directory); !made) return tl::unexpected(made.error());
+    if (auto made = make_directory(directory); !made) return tl::unexpected(made.error());
     lock = take_lock(directory + "/" + name_of::lock);
   }
   if (!lock) return lock;
@@ -359,13 +359,13 @@ tl::expected<void, error> vm_store::adopt(const vm_files& files) {
   return take_over(files);
 }
 
-vm_facts vm_store::facts_of(const vm_files& files) const {
+vm_info vm_store::info_of(const vm_files& files) const {
   const auto record = read_record(directory_of(files.vm));
-  return record && record->uuid == files.uuid ? record->facts : vm_facts{};
+  return record && record->uuid == files.uuid ? record->info : vm_info{};
 }
 
-tl::expected<void, error> vm_store::keep(const vm_files& files, const vm_facts& facts) {
-  return write_record(directory_of(files.vm), files, facts);
+tl::expected<void, error> vm_store::keep(const vm_files& files, const vm_info& info) {
+  return write_record(directory_of(files.vm), files, info);
 }
 
 bool vm_store::is_taken(const vm_files& files) const {
@@ -501,7 +501,7 @@ tl::expected<void, error> vm_store::remove(const vm_files& files) {
   const std::scoped_lock names{names_};
   std::vector<std::string> paths;
   if (const auto directory = directory_of(files.vm);
-      !files.keeps_folder && !is_foreign(directory, files))
+      !files.keeps_directory && !is_foreign(directory, files))
     paths.push_back(directory);
   const auto stays = [&](const std::string& disk) {
     const auto named = std::ranges::find(files.attached, disk, &attached_disk::id);
@@ -536,7 +536,7 @@ tl::expected<void, error> vm_store::discard(const std::string& path) {
 
 // ------------------------------------------------------------------ what is kept
 
-std::optional<vm_store::folder> vm_store::look_at_work(const std::string& name) const {
+std::optional<vm_store::stored_directory> vm_store::look_at_work(const std::string& name) const {
   const auto parsed = parse_name(name);
   if (parsed.vm == 0) return std::nullopt;
   const std::string path = data_dir_ + "/vms/" + name;
@@ -548,20 +548,20 @@ std::optional<vm_store::folder> vm_store::look_at_work(const std::string& name) 
   const bool used = parsed.uuid.empty() && in_use(owner, old ? std::string{} : id);
   if (id.empty() && !used) return std::nullopt;  // made a moment ago, or never used
   const auto disk = look_at(path + "/" + old_disk_name);
-  return folder{path, id, std::move(owner), disk && disk->st_nlink == 1, used};
+  return stored_directory{path, id, std::move(owner), disk && disk->st_nlink == 1, used};
 }
 
-std::optional<vm_store::folder> vm_store::look_at_disk(const std::string& name) const {
+std::optional<vm_store::stored_directory> vm_store::look_at_disk(const std::string& name) const {
   if (uuid_of(name).empty()) return std::nullopt;
   const std::string path = data_dir_ + "/disks/" + name;
   auto owner = owner_of(path);
   if (owner.vm == 0 && !look_at(path + "/" + data_name)) return std::nullopt;  // being made
   const bool used = in_use(owner, name);
-  return folder{path, name, std::move(owner), true, used};
+  return stored_directory{path, name, std::move(owner), true, used};
 }
 
-std::vector<vm_store::folder> vm_store::look() const {
-  std::vector<folder> result;
+std::vector<vm_store::stored_directory> vm_store::look() const {
+  std::vector<stored_directory> result;
   for (const auto& name : names_in(data_dir_ + "/vms"))
     if (auto found = look_at_work(name)) result.push_back(std::move(*found));
   for (const auto& name : names_in(data_dir_ + "/disks"))
@@ -573,14 +573,14 @@ void vm_store::work() {
   background quiet;
   std::unique_lock lock{mutex_};
   while (!stopping_) {
-    const auto has_news = [this] { return changed_ || stopping_; };
-    if (!trash_.empty() && !woken_.wait_for(lock, trash_every, has_news)) {
+    const auto has_updates = [this] { return changed_ || stopping_; };
+    if (!trash_.empty() && !woken_.wait_for(lock, trash_every, has_updates)) {
       lock.unlock();
       look_at_trash_again();
       lock.lock();
       continue;
     }
-    woken_.wait(lock, has_news);
+    woken_.wait(lock, has_updates);
     changed_ = false;
     lock.unlock();
     carry_out_removals();
@@ -604,7 +604,7 @@ void vm_store::carry_out_removals() {
     deleted.swap(deleted_);
   }
   if (asked.empty() && deleted.empty()) return;
-  const auto is_meant = [&](const folder& one) {
+  const auto is_meant = [&](const stored_directory& one) {
     if (one.used) return false;
     const auto found = asked.find(one.id);
     // What has a newer stamp this node was given since, and has yet to hear of it.
@@ -623,7 +623,7 @@ void vm_store::carry_out_removals() {
   (void)sync_path(data_dir_ + "/trash");
 }
 
-void vm_store::discard_kept(const folder& one) {
+void vm_store::discard_kept(const stored_directory& one) {
   // A folder in which something still lives goes later.
   const std::string lock_path = one.path + "/" + name_of::lock;
   const auto lock = look_at(lock_path) ? take_lock(lock_path) : unique_fd{};
@@ -633,7 +633,7 @@ void vm_store::discard_kept(const folder& one) {
 }
 
 /// A disk is gone, and its space free, when its last name is.
-void vm_store::drop_names(const folder& disk) const {
+void vm_store::drop_names(const stored_directory& disk) const {
   const auto data = look_at(disk.path + "/" + data_name);
   if (!data) return;
   const std::string work = directory_of(vm_id{disk.owner.vm});

@@ -54,7 +54,7 @@ struct trashed_files {
   std::string key;
   vm_id vm;
   std::vector<std::string> disks;
-  std::string folder;  // the id of vms/ID; empty: that does not stay
+  std::string directory;  // the id of vms/ID; empty: that does not stay
   std::vector<std::string> needed;
   friend bool operator==(const trashed_files&, const trashed_files&) = default;
 };
@@ -106,13 +106,13 @@ struct vm_files {
   std::string uuid;                // of the machine, and of the work folder; in text
   std::vector<std::string> disks;  // of our own, in text, in the order in which QEMU has them
   /// Where the VM has a disk, and has written: what is missing there is lost, and never made anew.
-  enum class place : std::uint8_t { none, disk, folder } written = place::none;
+  enum class place : std::uint8_t { none, disk, directory } written = place::none;
   std::string own_disk;                 // the one of `disk_bytes`, or what it would be called
   std::vector<attached_disk> attached;  // the others
   std::vector<std::string> given_up;    // what its owner gave up, to go when it is deleted
   std::vector<disk_base> bases;         // of those that begin as images
   bool keeps_disks = false;             // they stay when it is deleted
-  bool keeps_folder = false;            // so does its work folder, without its secrets
+  bool keeps_directory = false;         // so does its work folder, without its secrets
   bool goes_to_trash = false;           // so does what its owner gave up
 };
 [[nodiscard]] vm_files files_of(const pb::Vm& vm, cluster_id cluster);
@@ -161,9 +161,9 @@ class vm_store {
   /// Of the disks that begin as images, those that are not here yet.
   [[nodiscard]] std::vector<disk_base> to_make(const vm_files& files) const;
   /// What was kept of the VM; nothing where it was never here.
-  [[nodiscard]] vm_facts facts_of(const vm_files& files) const;
+  [[nodiscard]] vm_info info_of(const vm_files& files) const;
   /// Durable on return; costs nothing where that was known. Errors: as system_error.
-  [[nodiscard]] tl::expected<void, error> keep(const vm_files& files, const vm_facts& facts);
+  [[nodiscard]] tl::expected<void, error> keep(const vm_files& files, const vm_info& info);
   /// The VM was deleted: nothing of it comes back. Errors: as system_error.
   [[nodiscard]] tl::expected<void, error> remove(const vm_files& files);
   /// The same of one file in its directory, if that is there.
@@ -175,7 +175,7 @@ class vm_store {
 
  private:
   /// A folder in vms/ or disks/.
-  struct folder {
+  struct stored_directory {
     std::string path;
     std::string id;  // in text
     vm_record owner;
@@ -194,13 +194,13 @@ class vm_store {
   [[nodiscard]] tl::expected<void, error> sync_disk(const std::string& directory) const;
   [[nodiscard]] tl::expected<void, error> discard(const std::string& path);
   [[nodiscard]] bool in_use(const vm_record& owner, const std::string& id) const;
-  [[nodiscard]] std::optional<folder> look_at_work(const std::string& name) const;
-  [[nodiscard]] std::optional<folder> look_at_disk(const std::string& name) const;
-  [[nodiscard]] std::vector<folder> look() const;
+  [[nodiscard]] std::optional<stored_directory> look_at_work(const std::string& name) const;
+  [[nodiscard]] std::optional<stored_directory> look_at_disk(const std::string& name) const;
+  [[nodiscard]] std::vector<stored_directory> look() const;
   void work();
   void carry_out_removals();
-  void discard_kept(const folder& one);
-  void drop_names(const folder& disk) const;
+  void discard_kept(const stored_directory& one);
+  void drop_names(const stored_directory& disk) const;
   void list();
   void look_at_trash(kept_files& into);
   void look_at_trash_again();

@@ -42,7 +42,7 @@ std::uint64_t space_of(const std::string& directory, const std::atomic<bool>& st
   return bytes;
 }
 
-bool is_folder_of(const std::string& directory, const std::string& uuid) {
+bool is_directory_of(const std::string& directory, const std::string& uuid) {
   const auto text = read_file(directory + "/vm.json");
   if (!text) return false;
   const auto record = decode_record(*text);
@@ -67,7 +67,7 @@ std::set<std::string> vm_store::copies() const {
   for (const auto& [id, disks] : copies_) ids.insert(disks.begin(), disks.end());
   for (const auto& files : trash_) {
     ids.insert(files.disks.begin(), files.disks.end());
-    ids.insert(files.folder);
+    ids.insert(files.directory);
   }
   return ids;
 }
@@ -79,7 +79,7 @@ void vm_store::look_at_trash(kept_files& into) {
   // False: something of it still lives, or it has been taken back.
   const auto drop_secrets = [this](const trashed_files& files, const std::string& work) {
     const std::scoped_lock names{names_};
-    if (in_use({.vm = files.vm.value()}, files.folder) || !take_lock(work + "/" + name_of::lock))
+    if (in_use({.vm = files.vm.value()}, files.directory) || !take_lock(work + "/" + name_of::lock))
       return false;
     for (const char* name : {name_of::spec, seed_name}) ::unlink((work + "/" + name).c_str());
     return true;
@@ -88,9 +88,9 @@ void vm_store::look_at_trash(kept_files& into) {
   into.trash.clear();
   for (const auto& files : all) {
     const auto work = directory_of(files.vm);
-    const bool has_folder = !files.folder.empty() && is_folder_of(work, files.folder);
+    const bool has_folder = !files.directory.empty() && is_directory_of(work, files.directory);
     const bool whole = std::ranges::all_of(files.needed, [&](const std::string& id) {
-      return id == files.folder
+      return id == files.directory
                  ? has_folder
                  : ::access((data_dir_ + "/disks/" + id + "/data").c_str(), F_OK) == 0;
     });

@@ -162,8 +162,8 @@ qemu_info find_qemu() {
   }
   // A node without it runs no guests until its next start: a host that has just booted, with cold
   // disks and much to do, gets time.
-  constexpr std::chrono::seconds patience{60};
-  const auto version = run_program({binary, "--version"}, {.limit = patience});
+  constexpr std::chrono::seconds timeout{60};
+  const auto version = run_program({binary, "--version"}, {.limit = timeout});
   constexpr std::string_view marker = "version ";
   const auto at = version.output.find(marker);
   if (version.exit_code != 0 || at == std::string::npos) {

@@ -58,7 +58,7 @@ struct qemu_info {
   std::string version;      // "7.2.22"
   std::string swtpm;        // its path; empty: it is not installed
   std::string accelerator;  // "kvm" where a KVM virtual machine really runs under QEMU, else "tcg"
-  qemu_offer offer;
+  qemu_capabilities offer;
   std::string why;  // why there is no QEMU, or why not KVM; for a person
 };
 

@@ -26,9 +26,9 @@ std::chrono::milliseconds time_to_stop(const std::filesystem::path& directory) {
 }
 
 /// A lock is held as long as anything of its VM lives, also of one that was just about to start.
-bool anything_lives_in(const std::string& folder) {
+bool anything_lives_in(const std::string& directory) {
   std::error_code failed;
-  for (std::filesystem::directory_iterator vm{folder, failed}, end; !failed && vm != end;
+  for (std::filesystem::directory_iterator vm{directory, failed}, end; !failed && vm != end;
        vm.increment(failed))
     if (!take_lock(vm->path() / name_of::lock)) return true;
   return static_cast<bool>(failed);
@@ -47,9 +47,9 @@ std::chrono::milliseconds longest_stop(const std::string& data_dir) {
   return longest;
 }
 
-stopping_vms::stopping_vms(const std::string& data_dir) : folder_(data_dir + "/vms") {
+stopping_vms::stopping_vms(const std::string& data_dir) : directory_(data_dir + "/vms") {
   std::error_code failed;
-  for (std::filesystem::directory_iterator vm{folder_, failed}, end; !failed && vm != end;
+  for (std::filesystem::directory_iterator vm{directory_, failed}, end; !failed && vm != end;
        vm.increment(failed)) {
     const auto state = decode_state(read_file(vm->path() / name_of::state).value_or(""));
     if (!state || state->phase == guard_phase::exited || state->guard_pid == 0) continue;
@@ -68,7 +68,7 @@ bool stopping_vms::wait() const {
     pollfd fd{guard.get(), POLLIN, 0};
     if (left > 0) ::poll(&fd, 1, static_cast<int>(left));
   }
-  return !anything_lives_in(folder_);
+  return !anything_lives_in(directory_);
 }
 
 }  // namespace blixard::vm

@@ -30,7 +30,7 @@ class stopping_vms {
   [[nodiscard]] bool wait() const;
 
  private:
-  std::string folder_;
+  std::string directory_;
   std::vector<unique_fd> guards_;  // pidfds
   std::chrono::milliseconds longest_{0};
 };

@@ -91,16 +91,16 @@ bool end_counts(const launch_plan& plan, const guard_state* state, const pb::Vm&
          phase == pb::PHASE_FAILED || phase == pb::PHASE_STOPPED;
 }
 
-void recall_disks(vm_facts& facts, const launch_plan& plan, const pb::Vm& vm) {
+void recall_disks(vm_info& info, const launch_plan& plan, const pb::Vm& vm) {
   const auto& image = vm.spec().qemu().disk_image();
-  facts.opened = std::ranges::find(plan.argv, "-blockdev") != plan.argv.end();
+  info.opened = std::ranges::find(plan.argv, "-blockdev") != plan.argv.end();
   if (image.empty()) return;
   const auto path = std::filesystem::absolute(image).lexically_normal().string();
   const auto format = format_in(plan, path);
   if (format.empty()) return;
-  facts.image = path;
-  facts.image_format = format;
-  facts.image_trusted = true;
+  info.image = path;
+  info.image_format = format;
+  info.image_trusted = true;
 }
 
 }  // namespace blixard::vm

@@ -29,6 +29,6 @@ namespace blixard::vm {
 
 /// The first release may have run it, and kept nothing but its last command line: an image is what
 /// it was there, and may go on naming what it names.
-void recall_disks(vm_facts& facts, const launch_plan& plan, const pb::Vm& vm);
+void recall_disks(vm_info& info, const launch_plan& plan, const pb::Vm& vm);
 
 }  // namespace blixard::vm

@@ -120,23 +120,23 @@ tl::expected<void, error> choose_kernel(launch_plan& plan, qemu_request& r,
 }
 
 /// Decides once what the disk image is: `known` is what the cluster says.
-tl::expected<void, error> choose_format(vm_facts& facts, const pb::VmSpec& spec,
+tl::expected<void, error> choose_format(vm_info& info, const pb::VmSpec& spec,
                                         const std::string& image, const std::string& known) {
-  if (facts.image != image) facts = {.image = image, .opened = facts.opened};
-  if (!known.empty()) facts.image_format = known;
-  if (facts.image_format.empty()) {
+  if (info.image != image) info = {.image = image, .opened = info.opened};
+  if (!known.empty()) info.image_format = known;
+  if (info.image_format.empty()) {
     auto found = find_image_format(image);
     if (!found) return tl::unexpected(found.error());
-    facts.image_format = std::move(*found);
+    info.image_format = std::move(*found);
   }
-  if (facts.image_format != "qcow2" || facts.image_trusted) return {};
+  if (info.image_format != "qcow2" || info.image_trusted) return {};
   std::vector<std::string> allowed;
   for (const auto& name : spec.qemu().backing_images()) allowed.push_back(absolute(name));
   return check_named_files(image, allowed);
 }
 
 /// A relative path counts from wherever the node was started; newer clusters refuse it.
-error with_folder(error e, const pb::VmSpec& spec) {
+error with_directory(error e, const pb::VmSpec& spec) {
   const auto& image = spec.qemu().disk_image();
   if (e.code == errc::not_found && !image.empty() && image.front() != '/')
     e.hint = "'" + image +
@@ -164,8 +164,8 @@ tl::expected<void, error> plan_disks(launch_plan& plan, qemu_request& r, const p
   plan.copied = context.copied;
   plan.copied.lag_seconds = vm.spec().copy_lag_seconds();
   for (const auto& disk : r.disks)
-    plan.copied.folders.push_back(disk.path.substr(0, disk.path.rfind('/')));
-  plan.copied.unstamped = unstamped_of(vm, plan.copied.folders);
+    plan.copied.directories.push_back(disk.path.substr(0, disk.path.rfind('/')));
+  plan.copied.unstamped = unstamped_of(vm, plan.copied.directories);
   return {};
 }
 
@@ -253,8 +253,8 @@ void plan_user_links(launch_plan& plan, qemu_request& r, const pb::Vm& vm, bool 
 /// What its guard and the next supervisor have to know of the machine.
 void note_machine(launch_plan& plan, const qemu_request& r) {
   for (const auto& disk : r.disks) {
-    const auto folder = disk.path.substr(0, disk.path.rfind('/'));
-    plan.disks.push_back(folder.substr(folder.rfind('/') + 1));
+    const auto directory = disk.path.substr(0, disk.path.rfind('/'));
+    plan.disks.push_back(directory.substr(directory.rfind('/') + 1));
     if (!disk.name.empty() && disk.name != firmware_disk_name && !is_microvm(r))
       plan.ports.push_back(disk.id);
   }
@@ -286,7 +286,7 @@ void note_run(launch_plan& plan, const machine_shape& shape) {
 
 /// The guest of a test looks for the cards and disks of the VM that the backup was taken of.
 void look_like_original(qemu_request& r, const pb::Vm& vm) {
-  for (const auto& mac : vm.test().macs()) r.loose_cards.push_back(hex_of(mac, ":"));
+  for (const auto& mac : vm.test().macs()) r.detached_cards.push_back(hex_of(mac, ":"));
   const auto added = "-" + vm.spec().name();
   for (auto& disk : r.disks)
     if (disk.name.ends_with(added)) disk.name.resize(disk.name.size() - added.size());
@@ -355,15 +355,15 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   }
   if (auto chosen = choose_kernel(plan, r, context); !chosen) return chosen;
   if (auto there = check_qemu_files(r); !there)
-    return tl::unexpected(with_folder(there.error(), spec));
-  vm_facts unknown;
-  auto& facts = context.facts == nullptr ? unknown : *context.facts;
+    return tl::unexpected(with_directory(there.error(), spec));
+  vm_info unknown;
+  auto& info = context.info == nullptr ? unknown : *context.info;
   if (!r.disk_image.empty()) {
     std::string known;
     for (const auto& disk : vm.disks())
       if (disk.image() == spec.qemu().disk_image()) known = disk.format();
-    if (auto chosen = choose_format(facts, spec, r.disk_image, known); !chosen) return chosen;
-    r.disk_format = facts.image_format;
+    if (auto chosen = choose_format(info, spec, r.disk_image, known); !chosen) return chosen;
+    r.disk_format = info.image_format;
     if (r.kernel.empty() && spec.firmware() == pb::FIRMWARE_UNKNOWN &&
         firmware_of(head_of_disk(r.disk_image, r.disk_format)) == pb::FIRMWARE_UEFI)
       return needs_uefi();
@@ -385,7 +385,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   if (auto same = take_incoming(r, context); !same) return same;
   auto argv = qemu_argv(r);
   if (!argv) return tl::unexpected(argv.error());
-  facts.opened = facts.opened || !r.disk_image.empty() || !r.disks.empty();
+  info.opened = info.opened || !r.disk_image.empty() || !r.disks.empty();
   plan.argv = std::move(*argv);
   note_machine(plan, r);
   if (context.incoming != nullptr) note_run(plan, *context.incoming);
@@ -423,13 +423,15 @@ tl::expected<void, error> plan_process(launch_plan& plan, const pb::VmSpec& spec
 
 }  // namespace
 
-std::vector<std::string> unstamped_of(const pb::Vm& vm, const std::vector<std::string>& folders) {
+std::vector<std::string> unstamped_of(const pb::Vm& vm,
+                                      const std::vector<std::string>& directories) {
   std::vector<std::string> out;
   for (const auto& disk : vm.disks())
-    for (const auto& folder : folders)
-      if (is_unstamped(disk) && folder.ends_with("/" + uuid_text(disk.id()))) out.push_back(folder);
+    for (const auto& directory : directories)
+      if (is_unstamped(disk) && directory.ends_with("/" + uuid_text(disk.id())))
+        out.push_back(directory);
   // Where nobody has said anything of any, a file may still say that it is a mixture.
-  if (out.size() == folders.size()) out.clear();
+  if (out.size() == directories.size()) out.clear();
   return out;
 }
 
@@ -466,9 +468,9 @@ bool is_stand_in(const pb::Vm& vm, const launch_context& context) {
          backend_of(vm, context) == backend_kind::process;
 }
 
-words::reason why_stand_in() {
+describe::reason why_stand_in() {
   const auto& qemu = detect_qemu();
-  auto out = words::make_reason(words::reason::IS_PROCESS);
+  auto out = describe::make_reason(describe::reason::IS_PROCESS);
   out.set_said(qemu.binary.empty() ? qemu.why : "this node does not offer QEMU");
   return out;
 }

@@ -30,7 +30,7 @@ struct launch_context {
   std::uint64_t open_files = 0;        // soft limit; 0: the guard's own
   std::string uuid;                    // of the VM's machine
   /// What an earlier start here has found out about the disk image; completed by make_plan().
-  vm_facts* facts = nullptr;
+  vm_info* info = nullptr;
   /// Makes the VM's own disk, or finds it; returns its path.
   std::function<tl::expected<std::string, error>(std::uint64_t bytes)> scratch_disk;
   /// The same of those that were attached to it.
@@ -59,7 +59,7 @@ struct launch_context {
 /// Whether what runs for it is a process that stands in for a virtual machine: none was to be had.
 [[nodiscard]] bool is_stand_in(const pb::Vm& vm, const launch_context& context);
 /// What its owner is told then, with the way to QEMU where there is none.
-[[nodiscard]] words::reason why_stand_in();
+[[nodiscard]] describe::reason why_stand_in();
 
 /// The format of the VM's disk image that a plan of the first release names; empty: none.
 [[nodiscard]] std::string format_in(const launch_plan& plan, const std::string& image);
@@ -73,6 +73,6 @@ struct launch_context {
 /// Of the folders of a VM's disks those of which is_unstamped (messages/domain/vm_replicas.hpp)
 /// holds.
 [[nodiscard]] std::vector<std::string> unstamped_of(const pb::Vm& vm,
-                                                    const std::vector<std::string>& folders);
+                                                    const std::vector<std::string>& directories);
 
 }  // namespace blixard::vm

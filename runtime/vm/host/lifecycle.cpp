@@ -7,9 +7,9 @@
 
 namespace blixard::vm {
 
-using words::because;
-using words::make_reason;
-using words::said;
+using describe::because;
+using describe::make_reason;
+using describe::said;
 
 namespace {
 
@@ -35,7 +35,7 @@ void lifecycle::desire(const desired_state& d, std::uint64_t now_ms) {
   const bool first = !desired_;
   desired_ = d;
   if (fresh) asked_ = false;
-  const bool idle = condition_ == condition::waiting || condition_ == condition::resting ||
+  const bool idle = condition_ == condition::waiting || condition_ == condition::detached ||
                     condition_ == condition::gave_up || condition_ == condition::failed ||
                     (condition_ == condition::finished && wants_up());
   if (fresh && !first && idle) {
@@ -124,7 +124,7 @@ void lifecycle::broken(const std::string& what, std::uint64_t now_ms) {
   begin_stop(action::kill, now_ms);
 }
 
-void lifecycle::unwell(words::reason why, std::uint64_t well_for_ms, std::uint64_t now_ms) {
+void lifecycle::unhealthy(describe::reason why, std::uint64_t well_for_ms, std::uint64_t now_ms) {
   if (condition_ != condition::running) return;
   failing_ = std::move(why);
   if (!desired_ || well_for_ms < desired_->policy.backoff_max_ms) up_since_ms_ = 0;
@@ -176,7 +176,7 @@ void lifecycle::ended(const exit_info& info, std::uint64_t now_ms) {
 }
 
 void lifecycle::rest(pb::Why why, std::uint64_t wait_ms, std::uint64_t now_ms) {
-  enter(condition::resting);
+  enter(condition::detached);
   deadline_ = now_ms + wait_ms;
   why_ = std::move(why);
   *why_.mutable_then() = make_reason(pb::Why::STARTS_AGAIN, {wait_ms});
@@ -232,7 +232,7 @@ bool lifecycle::step(std::uint64_t now_ms) {
     case condition::stopping:
       return step_stopping(now_ms);
     case condition::waiting:
-    case condition::resting:
+    case condition::detached:
       if (wants_up() && now_ms < *deadline_) return false;
       deadline_.reset();
       enter(condition::absent);

@@ -64,7 +64,7 @@ enum class condition : std::uint8_t {
   stalled,  // it stands still though it should run, and is told to go on every few seconds
   stopping,
   waiting,   // for the next try
-  resting,   // until it is started again, though it has not failed
+  detached,  // until it is started again, though it has not failed
   finished,  // by itself and in good order: nothing more to do
   failed,    // and nobody wants it tried again, here or elsewhere
   gave_up,
@@ -136,7 +136,7 @@ class lifecycle {
   void broken(const std::string& what, std::uint64_t now_ms);
   /// It runs and fails its health check: it is shut down, and that counts as a failure. Only the
   /// time for which it was well in this run can make up for earlier ones.
-  void unwell(words::reason why, std::uint64_t well_for_ms, std::uint64_t now_ms);
+  void unhealthy(describe::reason why, std::uint64_t well_for_ms, std::uint64_t now_ms);
   /// Something about a VM that is up: pause or resume did not work (it is not tried again before a
   /// new generation), QEMU does not answer. Empty: all is well again.
   void remark(const std::string& what, std::uint64_t now_ms);
@@ -155,9 +155,9 @@ class lifecycle {
   [[nodiscard]] condition now() const noexcept { return condition_; }
   [[nodiscard]] bool has_desire() const noexcept { return desired_.has_value(); }
   [[nodiscard]] const desired_state& wish() const { return *desired_; }
-  [[nodiscard]] const words::reason& why() const noexcept { return why_; }
+  [[nodiscard]] const describe::reason& why() const noexcept { return why_; }
   /// The same as a sentence.
-  [[nodiscard]] std::string reason() const { return words::say(why_); }
+  [[nodiscard]] std::string reason() const { return describe::say(why_); }
   [[nodiscard]] std::uint32_t failures() const noexcept { return failures_; }
   /// Value of `restarts` that the last start honoured.
   [[nodiscard]] std::uint64_t honoured_restarts() const noexcept { return honoured_; }
@@ -177,8 +177,8 @@ class lifecycle {
   void enter(condition c) { condition_ = c; }
   void act(action a) { actions_.push_back(a); }
   void ended(const exit_info& info, std::uint64_t now_ms);
-  void fail(words::reason why, bool hopeless, std::uint64_t now_ms);
-  void rest(words::reason why, std::uint64_t wait_ms, std::uint64_t now_ms);
+  void fail(describe::reason why, bool hopeless, std::uint64_t now_ms);
+  void rest(describe::reason why, std::uint64_t wait_ms, std::uint64_t now_ms);
   [[nodiscard]] bool is_up() const {
     return condition_ == condition::running || condition_ == condition::paused ||
            condition_ == condition::stalled;
@@ -204,9 +204,9 @@ class lifecycle {
   bool killed_ = false;           // while stopping: kill was sent
   bool overdue_ = false;          // the last stop became a kill because its time was up
   bool asked_ = false;            // pause or resume is under way, or was refused
-  words::reason failing_;         // while stopping: the failure that made us stop it
+  describe::reason failing_;      // while stopping: the failure that made us stop it
   std::uint64_t stop_by_ms_ = 0;  // while stopping: then it is killed
-  words::reason why_;
+  describe::reason why_;
   std::uint32_t failures_ = 0;  // in a row
   std::uint64_t honoured_ = 0;
   std::uint64_t up_since_ms_ = 0;

@@ -128,7 +128,7 @@ disk_snapshot::steps disk_snapshot::copies() const {
               {"node-name", name("target", i)},
               {"filename", file_of(order_.target, i)},
               {"cache",
-               {{"direct", can_be_direct(file_of(order_.target, i), facts_.disks[i].bytes)}}},
+               {{"direct", can_be_direct(file_of(order_.target, i), info_.disks[i].bytes)}}},
               {"discard", "unmap"},
               {"detect-zeroes", "unmap"}}
              .dump(),
@@ -179,14 +179,14 @@ void disk_snapshot::enter(stage s, std::uint64_t wait_ms) {
   look_ms_ = guest_.now_ms() + wait_ms;
 }
 
-void disk_snapshot::start(snapshot_order order, snapshot_facts facts) {
+void disk_snapshot::start(snapshot_order order, snapshot_info info) {
   order_ = std::move(order);
-  facts_ = std::move(facts);
+  info_ = std::move(info);
   enter(stage::steps, look_every_ms);
   for (std::size_t i = 0; i < places_.size(); ++i) {
-    facts_.disks[i].file = file_of(order_.target, i);
+    info_.disks[i].file = file_of(order_.target, i);
     for (const auto& prefix : {order_.saved, order_.target})
-      if (auto made = make_file(file_of(prefix, i), facts_.disks[i].bytes); !made) {
+      if (auto made = make_file(file_of(prefix, i), info_.disks[i].bytes); !made) {
         failure_ = made.error();
         tell();
         return enter(stage::ended, 0);
@@ -212,7 +212,7 @@ void disk_snapshot::find_agent(const std::function<void()>& then) {
 }
 
 void disk_snapshot::freeze() {
-  if (!guest_.stand_still) return settle();
+  if (!guest_.pause_guest) return settle();
   find_agent([this] {
     if (!agent_) return settle();
     agent_->freeze(guest_.now_ms());
@@ -221,9 +221,9 @@ void disk_snapshot::freeze() {
 }
 
 void disk_snapshot::settle() {
-  if (!guest_.stand_still || facts_.disks.size() < 2) return take();
+  if (!guest_.pause_guest || info_.disks.size() < 2) return take();
   holds_ = true;
-  guest_.stand_still(true);
+  guest_.pause_guest(true);
   hold_until_ms_ = guest_.now_ms() + settle_max_ms;
   enter(stage::settling, settle_ms);
 }
@@ -251,7 +251,7 @@ void disk_snapshot::take() {
     if (!guest_.save_memory) return copy();
     guest_.save_memory([this](tl::expected<saved_memory, error> saved) {
       if (!saved) return fail(saved.error());
-      facts_.memory = std::move(*saved);
+      info_.memory = std::move(*saved);
       copy();
     });
   });
@@ -262,8 +262,8 @@ void disk_snapshot::copy() {
 }
 
 tl::expected<void, error> disk_snapshot::copy_small_disks() {
-  for (std::size_t i = places_.size(); i < facts_.disks.size(); ++i) {
-    auto& disk = facts_.disks[i];
+  for (std::size_t i = places_.size(); i < info_.disks.size(); ++i) {
+    auto& disk = info_.disks[i];
     auto bytes = read_file(disk.file, disk.bytes);
     if (!bytes) return tl::unexpected(bytes.error());
     bytes->resize(bytes->find_last_not_of('\0') + 1);  // the rest is a hole
@@ -276,7 +276,7 @@ tl::expected<void, error> disk_snapshot::copy_small_disks() {
 }
 
 void disk_snapshot::let_go() {
-  if (std::exchange(holds_, false)) guest_.stand_still(false);
+  if (std::exchange(holds_, false)) guest_.pause_guest(false);
   if (agent_ && !std::exchange(thawed_, true)) agent_->thaw(guest_.now_ms());
 }
 
@@ -287,7 +287,7 @@ void disk_snapshot::tick(std::uint64_t now_ms) {
     case stage::freezing:
       look_ms_ = now_ms + guest_every_ms;
       if (const auto frozen = agent_->is_frozen()) {
-        facts_.frozen = *frozen;
+        info_.frozen = *frozen;
         settle();
       }
       return;
@@ -349,16 +349,16 @@ void disk_snapshot::tell() {
   const auto done = std::exchange(order_.done, nullptr);
   if (!done) return;
   const bool failed = failure_.code != errc::ok;
-  for (std::size_t i = 0; i < facts_.disks.size(); ++i) {
+  for (std::size_t i = 0; i < info_.disks.size(); ++i) {
     ::unlink(file_of(order_.saved, i).c_str());
     if (failed) ::unlink(file_of(order_.target, i).c_str());
   }
-  if (failed && facts_.memory)
-    for (const auto& path : {facts_.memory->ram, facts_.memory->state}) ::unlink(path.c_str());
+  if (failed && info_.memory)
+    for (const auto& path : {info_.memory->ram, info_.memory->state}) ::unlink(path.c_str());
   if (failed)
     done(tl::unexpected(failure_));
   else
-    done(std::move(facts_));
+    done(std::move(info_));
 }
 
 }  // namespace blixard::vm

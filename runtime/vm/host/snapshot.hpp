@@ -35,7 +35,7 @@ struct snapshot_disk {
 };
 
 /// What came of a snapshot.
-struct snapshot_facts {
+struct snapshot_info {
   std::uint64_t vm = 0;
   std::vector<snapshot_disk> disks;  // its own first
   bool frozen = false;               // the guest's agent held its file systems still
@@ -50,7 +50,7 @@ struct snapshot_order {
   std::string target;  // new files: this with "-0", "-1", ... behind it
   std::string saved;   // others, of use until it is done
   std::function<bool(std::uint64_t done, std::uint64_t total)> progress;  // false: give up
-  std::function<void(tl::expected<snapshot_facts, error>)> done;          // once, from any thread
+  std::function<void(tl::expected<snapshot_info, error>)> done;           // once, from any thread
   /// With the memory of its guest, or not at all: the error says why that cannot be.
   bool memory = false;
 };
@@ -68,7 +68,7 @@ class disk_snapshot {
   struct guest {
     std::function<void(const char* command, std::string arguments, qmp_client::answer_handler)>
         execute;
-    std::function<void(bool still)> stand_still;  // or go on; empty: it does not run
+    std::function<void(bool still)> pause_guest;  // or go on; empty: it does not run
     std::function<std::uint64_t()> now_ms;
     guest_agent* agent = nullptr;  // the channel to it, whether there is one or not
     /// Of a guest that stands still, since its memory was saved: lets it go on once the disks are
@@ -83,7 +83,7 @@ class disk_snapshot {
   disk_snapshot(const disk_snapshot&) = delete;
   disk_snapshot& operator=(const disk_snapshot&) = delete;
 
-  void start(snapshot_order order, snapshot_facts facts);
+  void start(snapshot_order order, snapshot_info info);
   /// Takes out what an earlier one has left.
   void clear();
   void tick(std::uint64_t now_ms);
@@ -123,7 +123,7 @@ class disk_snapshot {
   const std::vector<place> places_;
   const guest guest_;
   snapshot_order order_;
-  snapshot_facts facts_;
+  snapshot_info info_;
   error failure_{errc::ok, {}, {}, 0};
   stage stage_ = stage::ended;
   guest_agent* agent_ = nullptr;  // where one listens

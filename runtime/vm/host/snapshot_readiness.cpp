@@ -28,22 +28,22 @@ tl::expected<void, error> check_kind_of_disks(const pb::Vm& vm) {
 tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
                                        const std::string& data_dir, node_id here) {
   if (!is_copied(vm)) return {};
-  std::vector<std::string> folders;
+  std::vector<std::string> directories;
   for (std::size_t i = 0; i < files.disks.size(); ++i)
     if (!is_unstamped(vm.disks(static_cast<int>(i))))
-      folders.push_back(data_dir + "/disks/" + files.disks[i]);
-  const auto says = disks::read_stamps(folders);
+      directories.push_back(data_dir + "/disks/" + files.disks[i]);
+  const auto says = disks::read_stamps(directories);
   const auto no = [&](const std::string& why) {
     return tl::unexpected(make_error(errc::invalid_state,
                                      "has a disk on node " + to_string(here) + " that " + why,
                                      "its next start looks for a better copy"));
   };
-  if (says.is == copies::stamp::word::mixture)
+  if (says.is == replication::stamp::word::mixture)
     return no("was only partly resynchronized and is inconsistent");
   // Where there is no other copy at all, there is nothing better.
-  const auto all = copies::decision_of(vm, {}).copies;
-  const auto own = std::ranges::find(all, here, &copies::copy::node);
-  if (all.size() > 1 && own != all.end() && !copies::proves(says, *own))
+  const auto all = replication::decision_of(vm, {}).copies;
+  const auto own = std::ranges::find(all, here, &replication::copy::node);
+  if (all.size() > 1 && own != all.end() && !replication::proves(says, *own))
     return no("is older than expected: was it restored from a backup?");
   return {};
 }

@@ -29,7 +29,7 @@ class Vm;
 class VmReport_One;
 }  // namespace blixard::pb
 
-namespace blixard::figures {
+namespace blixard::stats {
 class recorder;
 }
 
@@ -92,11 +92,11 @@ struct supervisor_options {
   std::function<void(std::vector<disk_base>, std::function<void(disks_made)>)> make_disks;
   /// What a VM's guard wishes to have decided about the copies of its disks; again while it stands,
   /// every second or so. As on_report.
-  std::function<void(vm_id, const copies::wish&)> on_wish;
+  std::function<void(vm_id, const replication::wish&)> on_wish;
   /// Carries the memory of guests between the nodes, and outlives the supervisor; null: none moves.
   memory_channel* memory = nullptr;
   /// Hears which VMs there are to measure, and outlives the supervisor; null: nobody measures.
-  figures::recorder* recorder = nullptr;
+  stats::recorder* recorder = nullptr;
   /// A line for the log (level: "info" or "warn"). Called on the supervisor's thread; may be empty.
   std::function<void(const char* level, const std::string& line)> on_log;
 };

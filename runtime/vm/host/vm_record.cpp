@@ -11,10 +11,10 @@ std::string encode(const vm_record& r) {
                {"name", r.name},
                {"tenant", r.tenant},
                {"uuid", r.uuid},
-               {"image", r.facts.image},
-               {"image_format", r.facts.image_format},
-               {"image_trusted", r.facts.image_trusted},
-               {"opened", r.facts.opened}};
+               {"image", r.info.image},
+               {"image_format", r.info.image_format},
+               {"image_trusted", r.info.image_trusted},
+               {"opened", r.info.opened}};
   return j.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 

@@ -12,12 +12,12 @@
 namespace blixard::vm {
 
 /// What is known of a VM here, and stays over its starts.
-struct vm_facts {
+struct vm_info {
   std::string image;           // the user's disk image
   std::string image_format;    // of it: raw or qcow2, decided before its first start
   bool image_trusted = false;  // the first release ran it: it may go on opening what it names
   bool opened = false;         // QEMU was started with a disk of this VM
-  friend bool operator==(const vm_facts&, const vm_facts&) = default;
+  friend bool operator==(const vm_info&, const vm_info&) = default;
 };
 
 /// vm.json: whose the files are.
@@ -26,7 +26,7 @@ struct vm_record {
   std::string name;
   std::string tenant;
   std::string uuid;
-  vm_facts facts;
+  vm_info info;
   friend bool operator==(const vm_record&, const vm_record&) = default;
 };
 [[nodiscard]] std::string encode(const vm_record& r);

@@ -19,9 +19,9 @@ inline constexpr const char* memory_format = "memory";
 
 /// New files, which are the taker's as those of the disks are. Not synced.
 struct saved_memory {
-  std::string ram;        // snapshot_order::target + "-ram": raw and sparse
-  std::string state;      // ... + "-state": the devices, a MiB or so
-  pb::SavedMemory facts;  // what a node says of them
+  std::string ram;       // snapshot_order::target + "-ram": raw and sparse
+  std::string state;     // ... + "-state": the devices, a MiB or so
+  pb::SavedMemory info;  // what a node says of them
 };
 
 }  // namespace blixard::vm

@@ -7,23 +7,24 @@
 
 namespace blixard::vm {
 
-std::string encode(const move_question& q) {
-  return std::string{q.what == move_question::kind::offer ? "offer " : "digest "} +
+std::string encode(const migration_request& q) {
+  return std::string{q.what == migration_request::kind::offer ? "offer " : "digest "} +
          std::to_string(q.vm) + " " + std::to_string(q.generation) + " " + q.shape;
 }
 
-tl::expected<move_question, error> decode_question(std::string_view text) {
+tl::expected<migration_request, error> decode_question(std::string_view text) {
   std::istringstream in{std::string{text}};
   std::string word;
-  move_question q;
+  migration_request q;
   if (!(in >> word >> q.vm >> q.generation) || (word != "offer" && word != "digest"))
     return tl::unexpected(make_error(errc::invalid_argument, "that is no question about a move"));
-  q.what = word == "offer" ? move_question::kind::offer : move_question::kind::digest;
+  q.what = word == "offer" ? migration_request::kind::offer : migration_request::kind::digest;
   std::getline(in >> std::ws, q.shape);
   return q;
 }
 
-tl::expected<void, error> may_ask(node_id from, const move_question& q, const pb::Vm* expected) {
+tl::expected<void, error> may_ask(node_id from, const migration_request& q,
+                                  const pb::Vm* expected) {
   const auto no = [](errc code, const char* why) { return tl::unexpected(make_error(code, why)); };
   if (expected == nullptr || expected->generation() < q.generation)
     return no(errc::unavailable, "it has not heard of this move");

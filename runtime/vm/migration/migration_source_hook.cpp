@@ -21,22 +21,22 @@ constexpr std::uint64_t fetch_again_ms = 250;
 /// Of another node, or of QEMU.
 std::string as_one_line(const std::string& text) {
   constexpr std::size_t most_bytes = 400;
-  return words::bounded(clean_line(text), most_bytes);
+  return describe::bounded(clean_line(text), most_bytes);
 }
 
 }  // namespace
 
-words::reason why_run_stays(const launch_plan& plan, const guard_state& state) {
-  using words::make_reason;
+describe::reason why_run_stays(const launch_plan& plan, const guard_state& state) {
+  using describe::make_reason;
   if (plan.backend != backend_kind::qemu) return make_reason(pb::Why::RUN_IS_PROCESS);
   if (!state.moves || plan.shape.empty()) return make_reason(pb::Why::RUN_IS_OLD);
-  if (!state.disks.empty() && plan.copied.folders.empty())
+  if (!state.disks.empty() && plan.copied.directories.empty())
     return make_reason(pb::Why::RUN_NOT_COPIED);
   if (!plan.forwards.empty()) return make_reason(pb::Why::RUN_HAS_FORWARDS);
   return {};
 }
 
-void vm_departure::settle() {
+void migration_source_hook::settle() {
   follow_cluster();
   const bool is_due = vm_.now_ms >= due_ms_;
   if (step_ == step::waits && is_due && vm_.is_up() && qemu_.is_ready() && !vm_.state.halted &&
@@ -53,9 +53,9 @@ void vm_departure::settle() {
   vm_.is_leaving = has_begun || vm_.state.is_leaving;
 }
 
-void vm_departure::follow_cluster() {
+void migration_source_hook::follow_cluster() {
   const bool is_to_go =
-      vm_.wanted && vm_.life.has_desire() && vm_.lives() && moves_live(*vm_.wanted);
+      vm_.wanted && vm_.incarnation.has_desire() && vm_.lives() && moves_live(*vm_.wanted);
   if (try_ && (!vm_.wanted || vm_.wanted->generation() != *try_)) ended();
   if (!is_to_go && step_ != step::told) ended();
   if (!is_to_go) return;
@@ -69,7 +69,7 @@ void vm_departure::follow_cluster() {
   if (step_ == step::waits && vm_.state.move_try == *try_) step_ = step::told;
 }
 
-void vm_departure::ended() {
+void migration_source_hook::ended() {
   try_.reset();
   step_ = step::none;
   asks_digest_ = false;
@@ -78,23 +78,23 @@ void vm_departure::ended() {
   vm_.is_leaving = false;
 }
 
-std::optional<std::uint64_t> vm_departure::deadline() const {
+std::optional<std::uint64_t> migration_source_hook::deadline() const {
   if (step_ == step::waits) return due_ms_ + (due_ms_ > vm_.now_ms ? 0 : busy_for_ms);
   return step_ == step::offers_later ? std::optional{due_ms_} : std::nullopt;
 }
 
-void vm_departure::fail(pb::Why::Code code, const std::string& said) {
+void migration_source_hook::fail(pb::Why::Code code, const std::string& said) {
   step_ = step::over;
-  failure_ = words::make_reason(code, {to_.value()});
+  failure_ = describe::make_reason(code, {to_.value()});
   failure_.set_said(as_one_line(said));
-  vm_.log("warn", words::say(failure_));
+  vm_.log("warn", describe::say(failure_));
 }
 
 // ------------------------------------------------------------------ before the guard
 
-void vm_departure::describe_machine_now() {
+void migration_source_hook::describe_machine_now() {
   if (const auto why = why_run_stays(vm_.plan, vm_.state); why.code() != pb::Why::NOTHING)
-    return fail(pb::Why::MEMORY_NOT_SENT, words::say(why));
+    return fail(pb::Why::MEMORY_NOT_SENT, describe::say(why));
   step_ = step::describes;
   describe_machine(
       qemu_.executor(), vm_.plan, vm_.state,
@@ -109,8 +109,8 @@ void vm_departure::describe_machine_now() {
 }
 
 /// `then` is called on the supervisor's thread, unless the try is over by then.
-void vm_departure::ask(const move_question& question,
-                       std::function<void(memory_answer, unique_fd)> then) {
+void migration_source_hook::ask(const migration_request& question,
+                                std::function<void(memory_answer, unique_fd)> then) {
   auto* const channel = vm_.environment.options().memory;
   if (channel == nullptr)
     return then(tl::unexpected(make_error(errc::connection_lost, "this node sends none")), {});
@@ -119,7 +119,7 @@ void vm_departure::ask(const move_question& question,
                 .to = to_,
                 .address = address == vm_.where.end() ? std::string{} : address->second,
                 .text = encode(question),
-                .streams = question.what == move_question::kind::offer},
+                .streams = question.what == migration_request::kind::offer},
                [&loop = vm_.environment, id = vm_.id, alive = std::weak_ptr{try_},
                 tell = std::move(then)](memory_answer answer, unique_fd stream) {
                  loop.later(id, [alive, tell, said = std::move(answer),
@@ -129,13 +129,13 @@ void vm_departure::ask(const move_question& question,
                });
 }
 
-void vm_departure::offer() {
+void migration_source_hook::offer() {
   step_ = step::offers;
-  ask({.what = move_question::kind::offer, .vm = vm_.id, .generation = *try_, .shape = shape_},
+  ask({.what = migration_request::kind::offer, .vm = vm_.id, .generation = *try_, .shape = shape_},
       [this](const memory_answer& answer, unique_fd stream) { offered(answer, stream); });
 }
 
-void vm_departure::offered(const memory_answer& answer, const unique_fd& stream) {
+void migration_source_hook::offered(const memory_answer& answer, const unique_fd& stream) {
   if (answer) {
     step_ = step::told;
     shown_ms_ = vm_.now_ms;
@@ -160,8 +160,8 @@ void vm_departure::offered(const memory_answer& answer, const unique_fd& stream)
 
 // ------------------------------------------------------------------ while the guard is at it
 
-void vm_departure::ask_digest() {
-  ask({.what = move_question::kind::digest, .vm = vm_.id, .generation = *try_, .shape = {}},
+void migration_source_hook::ask_digest() {
+  ask({.what = migration_request::kind::digest, .vm = vm_.id, .generation = *try_, .shape = {}},
       [this](const memory_answer& answer, unique_fd /*none*/) {
         const auto of_try = std::to_string(*try_) + " ";
         const bool is_digest = answer && !answer->empty() && answer->size() <= digest_max_bytes &&
@@ -173,19 +173,20 @@ void vm_departure::ask_digest() {
       });
 }
 
-words::reason vm_departure::failure() const {
+describe::reason migration_source_hook::failure() const {
   const auto& state = vm_.state;
   if (state.move_try != *try_ || !state.move_failure) return failure_;
-  return copies::why_of({.generation = *try_,
-                         .why = static_cast<copies::move_failure::cause>(*state.move_failure),
-                         .to = to_,
-                         .said = as_one_line(state.move_said)});
+  return replication::why_of(
+      {.generation = *try_,
+       .why = static_cast<replication::move_failure::cause>(*state.move_failure),
+       .to = to_,
+       .said = as_one_line(state.move_said)});
 }
 
-void vm_departure::heard(const guard_state& before) {
+void migration_source_hook::heard(const guard_state& before) {
   const auto& state = vm_.state;
   if (try_ && state.move_failure && !before.move_failure)
-    vm_.log("warn", "its memory has not moved: " + words::say(failure()));
+    vm_.log("warn", "its memory has not moved: " + describe::say(failure()));
   if (!try_ || state.move_try != *try_ || !state.is_leaving) return;
   const bool is_whole = state.memory.is == memory_state::step::whole;
   if (!is_whole && vm_.now_ms < shown_ms_ + progress_every_ms) return;
@@ -193,7 +194,7 @@ void vm_departure::heard(const guard_state& before) {
   shown_ms_ = vm_.now_ms;
 }
 
-void vm_departure::describe(pb::VmReport_One& report) const {
+void migration_source_hook::describe(pb::VmReport_One& report) const {
   if (!vm_.is_up()) return;
   auto stays = why_run_stays(vm_.plan, vm_.state);
   report.set_live(stays.code() == pb::Why::NOTHING);

@@ -23,9 +23,9 @@
 namespace blixard::vm {
 
 /// Why that run cannot move with its memory; no code: it can. Pure.
-[[nodiscard]] words::reason why_run_stays(const launch_plan& plan, const guard_state& state);
+[[nodiscard]] describe::reason why_run_stays(const launch_plan& plan, const guard_state& state);
 
-class vm_departure final : public vm_part {
+class migration_source_hook final : public vm_hook {
  public:
   static constexpr std::uint64_t after_failure_ms = 2'000;  // for each one of this move
   static constexpr std::uint64_t busy_for_ms = 600'000;     // it waits so long for a snapshot
@@ -34,8 +34,9 @@ class vm_departure final : public vm_part {
   static constexpr std::uint64_t progress_every_ms = 1'000;
 
   /// `is_busy`: something else is done with the machine.
-  vm_departure(vm_common& vm, guard_line& guard, qemu_line& qemu, std::function<bool()> is_busy)
-      : vm_part(vm), guard_(guard), qemu_(qemu), is_busy_(std::move(is_busy)) {}
+  migration_source_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu,
+                        std::function<bool()> is_busy)
+      : vm_hook(vm), guard_(guard), qemu_(qemu), is_busy_(std::move(is_busy)) {}
 
   void heard(const guard_state& before) override;
   void settle() override;
@@ -51,13 +52,13 @@ class vm_departure final : public vm_part {
   void offer();
   void offered(const memory_answer& answer, const unique_fd& stream);
   void ask_digest();
-  void ask(const move_question& question, std::function<void(memory_answer, unique_fd)> then);
+  void ask(const migration_request& question, std::function<void(memory_answer, unique_fd)> then);
   /// Of this try, here or in its guard; no code: there is none.
-  [[nodiscard]] words::reason failure() const;
+  [[nodiscard]] describe::reason failure() const;
   void fail(pb::Why::Code code, const std::string& said);
 
-  guard_line& guard_;
-  qemu_line& qemu_;
+  guard_hook& guard_;
+  qemu_hook& qemu_;
   const std::function<bool()> is_busy_;
   /// The VM's generation. Answers that come for another one find it gone.
   std::shared_ptr<const std::uint64_t> try_;
@@ -68,7 +69,7 @@ class vm_departure final : public vm_part {
   std::uint64_t offer_until_ms_ = 0;
   std::string shape_;
   bool asks_digest_ = false;
-  words::reason failure_;
+  describe::reason failure_;
   memory_state shown_;  // to the cluster
   std::uint64_t shown_ms_ = 0;
 };

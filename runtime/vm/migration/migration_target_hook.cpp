@@ -15,11 +15,11 @@ namespace blixard::vm {
 
 // ------------------------------------------------------------------ before the memory
 
-void vm_arrival::take(const move_question& question, answerer answer) {
+void migration_target_hook::take(const migration_request& question, responder answer) {
   const auto no = [&answer](errc code, const std::string& why) {
     answer(tl::unexpected(make_error(code, why)), {});
   };
-  if (question.what == move_question::kind::digest) {
+  if (question.what == migration_request::kind::digest) {
     if (!vm_.is_arriving || vm_.plan.arrives_as != question.generation)
       return no(errc::not_found, "it has no such memory");
     if (digest_) digest_(tl::unexpected(make_error(errc::cancelled, "it was asked again")), {});
@@ -43,7 +43,7 @@ void vm_arrival::take(const move_question& question, answerer answer) {
   guard_.tell_decision();
 }
 
-tl::expected<void, error> vm_arrival::start(const move_question& offer) {
+tl::expected<void, error> migration_target_hook::start(const migration_request& offer) {
   if (!vm_.environment.lease_is_valid())
     return tl::unexpected(make_error(errc::unavailable, "it has no lease"));
   auto shape = decode_shape(offer.shape);
@@ -54,30 +54,30 @@ tl::expected<void, error> vm_arrival::start(const move_question& offer) {
   // Disks that are to grow do so at the next start, as where the guest comes from.
   auto as_they_are = vm_.files;
   for (auto& disk : as_they_are.attached) disk.bytes = 0;
-  auto facts = store.facts_of(vm_.files);
+  auto info = store.info_of(vm_.files);
   auto with = vm_.context();
-  with.facts = &facts;
+  with.info = &info;
   with.incoming = &*shape;
   with.scratch_disk = [&](std::uint64_t) { return store.open_disk(as_they_are, 0); };
   with.attached_disks = [&] { return store.open_attached(as_they_are); };
   auto plan = make_plan(*vm_.wanted, with);
   if (!plan) return tl::unexpected(plan.error());
-  if (!plan->incoming || (!plan->disks.empty() && plan->copied.folders.empty()))
+  if (!plan->incoming || (!plan->disks.empty() && plan->copied.directories.empty()))
     return tl::unexpected(make_error(errc::conflict, "it would not run the VM in the same way"));
-  vm_.facts = std::move(facts);
+  vm_.info = std::move(info);
   vm_.plan = std::move(*plan);
   vm_.plan.arrives_as = offer.generation;
   vm_.state = {};
   shape_ = std::make_shared<const machine_shape>(std::move(*shape));
   for (auto* part : vm_.parts) part->starts();
-  if (auto kept = store.keep(vm_.files, vm_.facts); !kept) return kept;
+  if (auto kept = store.keep(vm_.files, vm_.info); !kept) return kept;
   for (const char* old :
        {name_of::state, name_of::qmp, name_of::agent, name_of::screen, name_of::errors})
     ::unlink(vm_.path(old).c_str());
   return guard_.start(std::move(*lock), {});
 }
 
-void vm_arrival::check_processor() {
+void migration_target_hook::check_processor() {
   describe_machine(qemu_.executor(), vm_.plan, vm_.state,
                    [this, wanted = std::weak_ptr{shape_}](const auto& has) {
                      const auto shape = wanted.lock();
@@ -90,7 +90,7 @@ void vm_arrival::check_processor() {
                    });
 }
 
-void vm_arrival::accept() {
+void migration_target_hook::accept() {
   until_ms_.reset();
   const auto take_stream = [this](const unique_fd& stream) {
     if (!stream || !guard_.say("arrive", std::array{stream.get()}))
@@ -106,7 +106,7 @@ void vm_arrival::accept() {
 
 // ------------------------------------------------------------------ until it goes on
 
-void vm_arrival::follow(bool is_ours) {
+void migration_target_hook::follow(bool is_ours) {
   const auto& vm = *vm_.wanted;
   const bool was_ours = std::exchange(is_ours_, is_ours);
   if (!vm_.is_arriving) return;
@@ -129,12 +129,12 @@ void vm_arrival::follow(bool is_ours) {
   guard_.tell_decision();
 }
 
-void vm_arrival::doubt() {
+void migration_target_hook::doubt() {
   is_ours_ = false;
   until_ms_ = soonest({until_ms_, vm_.now_ms + doubt_ms});
 }
 
-void vm_arrival::give_up(const std::string& why) {
+void migration_target_hook::give_up(const std::string& why) {
   if (!vm_.is_arriving) return;
   if (!std::exchange(is_ending_, true)) vm_.log("info", "its memory does not go on here: " + why);
   refuse(why);
@@ -142,21 +142,21 @@ void vm_arrival::give_up(const std::string& why) {
   guard_.kill();
 }
 
-void vm_arrival::refuse(const std::string& why) {
+void migration_target_hook::refuse(const std::string& why) {
   for (auto* open : {&offer_, &digest_})
     if (*open) std::exchange(*open, {})(tl::unexpected(make_error(errc::conflict, why)), {});
 }
 
-void vm_arrival::on_time() {
+void migration_target_hook::on_time() {
   if (until_ms_ && *until_ms_ <= vm_.now_ms) give_up("it has waited too long");
 }
 
-void vm_arrival::heard(const guard_state& /*before*/) {
+void migration_target_hook::heard(const guard_state& /*before*/) {
   // Before QEMU's line takes it for a guest that runs, though it may be paused.
   if (vm_.is_arriving && is_ours_ && !is_ending_ && vm_.state.still_ms) go_on();
 }
 
-void vm_arrival::settle() {
+void migration_target_hook::settle() {
   if (!vm_.is_arriving) return;
   heard(vm_.state);  // what an earlier supervisor has not heard any more
   if (offer_ && qemu_.is_ready() && !std::exchange(is_checking_, true)) check_processor();
@@ -165,7 +165,7 @@ void vm_arrival::settle() {
   if (digest_ && !memory.reason.empty()) give_up(memory.reason);
 }
 
-void vm_arrival::go_on() {
+void migration_target_hook::go_on() {
   vm_.is_arriving = false;
   until_ms_.reset();
   shape_.reset();
@@ -175,11 +175,11 @@ void vm_arrival::go_on() {
       "info", vm_.label() + ": has come with its memory, process " + std::to_string(vm_.state.pid));
   const auto wish = desired_of(*vm_.wanted);
   const auto is = wish.state == want::paused ? condition::paused : condition::running;
-  vm_.life.adopt({is, vm_.plan.restarts, 0}, vm_.now_ms);
-  vm_.life.desire(wish, vm_.now_ms);
+  vm_.incarnation.adopt({is, vm_.plan.restarts, 0}, vm_.now_ms);
+  vm_.incarnation.desire(wish, vm_.now_ms);
 }
 
-void vm_arrival::ended() {
+void migration_target_hook::ended() {
   if (!std::exchange(vm_.is_arriving, false)) return;
   const auto end = how_it_ended(vm_.directory, backend_kind::qemu);
   const auto why = end.reason + (end.tail.empty() ? "" : ": " + end.tail);
@@ -189,16 +189,16 @@ void vm_arrival::ended() {
   until_ms_.reset();
   shape_.reset();
   vm_.state.still_ms.reset();
-  if (is_ours_) vm_.life.desire(desired_of(*vm_.wanted), vm_.now_ms);
+  if (is_ours_) vm_.incarnation.desire(desired_of(*vm_.wanted), vm_.now_ms);
 }
 
-void vm_arrival::describe(pb::VmReport_One& report) const {
+void migration_target_hook::describe(pb::VmReport_One& report) const {
   if (vm_.state.still_ms) report.mutable_move()->set_still_ms(*vm_.state.still_ms);
 }
 
 // ------------------------------------------------------------------ afterwards
 
-void move_aftermath::heard(const guard_state& before) {
+void post_migration_hook::heard(const guard_state& before) {
   if (!vm_.state.wants_locks) claim_ms_ = 0;
   // A copy gets the time with its identity.
   if (vm_.plan.warm.is_held && !(vm_.wanted && vm_.wanted->warm().itself())) return;
@@ -206,13 +206,13 @@ void move_aftermath::heard(const guard_state& before) {
                before.memory.is == memory_state::step::flowing;
 }
 
-void move_aftermath::settle() {
+void post_migration_hook::settle() {
   if (vm_.state.wants_locks && guard_.is_there() && !is_claiming_ && vm_.now_ms >= claim_ms_) {
     is_claiming_ = true;
     std::vector<std::string> disks;
-    disks.reserve(vm_.plan.copied.folders.size());
-    for (const auto& folder : vm_.plan.copied.folders)
-      disks.push_back(folder.substr(folder.rfind('/') + 1));
+    disks.reserve(vm_.plan.copied.directories.size());
+    for (const auto& directory : vm_.plan.copied.directories)
+      disks.push_back(directory.substr(directory.rfind('/') + 1));
     vm_.environment.claim_disks(vm_.id, std::move(disks));
   }
   if (!has_stood_ || vm_.state.halted || !agent_.guest_runs() || !qemu_.is_ready()) return;
@@ -221,7 +221,7 @@ void move_aftermath::settle() {
   set_clock();
 }
 
-void move_aftermath::claimed(const claimed_disks& locks) {
+void post_migration_hook::claimed(const claimed_disks& locks) {
   is_claiming_ = false;
   claim_ms_ = vm_.now_ms + claim_again_ms;
   if (!locks) return vm_.log("warn", locks.error().message);
@@ -232,18 +232,18 @@ void move_aftermath::claimed(const claimed_disks& locks) {
   if (guard_.say("locks", files)) claim_ms_ = UINT64_MAX;
 }
 
-void move_aftermath::ended() {
+void post_migration_hook::ended() {
   has_stood_ = false;
   claim_ms_ = 0;
 }
 
-std::optional<std::uint64_t> move_aftermath::deadline() const {
+std::optional<std::uint64_t> post_migration_hook::deadline() const {
   const bool waits = vm_.state.wants_locks && claim_ms_ > vm_.now_ms && claim_ms_ != UINT64_MAX;
   return waits ? std::optional{claim_ms_} : std::nullopt;
 }
 
 /// A guest's clock loses what it has stood still. One without an agent has to find that out itself.
-void move_aftermath::set_clock() {
+void post_migration_hook::set_clock() {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const auto ns = std::chrono::duration_cast<std::chrono::nanoseconds>(now).count();
   agent_.ask({.command = "guest-set-time",

@@ -25,17 +25,17 @@
 
 namespace blixard::vm {
 
-class vm_arrival final : public vm_part {
+class migration_target_hook final : public vm_hook {
  public:
   /// For the cluster's word about a guest that was found here, or after its state was replaced.
   static constexpr std::uint64_t doubt_ms = 10'000;
-  using answerer = std::function<void(memory_answer, stream_taker)>;
+  using responder = std::function<void(memory_answer, stream_taker)>;
 
-  vm_arrival(vm_common& vm, guard_line& guard, qemu_line& qemu)
-      : vm_part(vm), guard_(guard), qemu_(qemu) {}
+  migration_target_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu)
+      : vm_hook(vm), guard_(guard), qemu_(qemu) {}
 
   /// Precondition: `may_ask`, and vm_common::wanted is that VM. Ends in `answer`.
-  void take(const move_question& question, answerer answer);
+  void take(const migration_request& question, responder answer);
   /// vm_common::wanted is new. `is_ours`: the cluster has the VM on this node.
   void follow(bool is_ours);
   /// It ends, unless follow() comes soon.
@@ -53,17 +53,17 @@ class vm_arrival final : public vm_part {
   void describe(pb::VmReport_One& report) const override;
 
  private:
-  [[nodiscard]] tl::expected<void, error> start(const move_question& offer);
+  [[nodiscard]] tl::expected<void, error> start(const migration_request& offer);
   void check_processor();
   void accept();
   void go_on();
   void refuse(const std::string& why);
 
-  guard_line& guard_;
-  qemu_line& qemu_;
+  guard_hook& guard_;
+  qemu_hook& qemu_;
   std::shared_ptr<const machine_shape> shape_;  // until it ends; later answers find it gone
-  answerer offer_;                              // that is not answered yet
-  answerer digest_;
+  responder offer_;                             // that is not answered yet
+  responder digest_;
   bool is_checking_ = false;
   bool is_ours_ = false;
   bool is_ending_ = false;
@@ -73,12 +73,12 @@ class vm_arrival final : public vm_part {
 
 /// What a guest needs that goes on after its memory was on its way, whether it has come here or has
 /// stayed: the locks of its disks, and the time.
-class move_aftermath final : public vm_part {
+class post_migration_hook final : public vm_hook {
  public:
   static constexpr std::uint64_t claim_again_ms = 200;
 
-  move_aftermath(vm_common& vm, guard_line& guard, qemu_line& qemu, agent_line& agent)
-      : vm_part(vm), guard_(guard), qemu_(qemu), agent_(agent) {}
+  post_migration_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu, agent_hook& agent)
+      : vm_hook(vm), guard_(guard), qemu_(qemu), agent_(agent) {}
 
   /// It waits for claimed().
   [[nodiscard]] bool is_claiming() const noexcept { return is_claiming_; }
@@ -92,9 +92,9 @@ class move_aftermath final : public vm_part {
  private:
   void set_clock();
 
-  guard_line& guard_;
-  qemu_line& qemu_;
-  agent_line& agent_;
+  guard_hook& guard_;
+  qemu_hook& qemu_;
+  agent_hook& agent_;
   bool is_claiming_ = false;
   std::uint64_t claim_ms_ = 0;  // not before
   bool has_stood_ = false;      // and its clock is behind

@@ -49,7 +49,7 @@ std::optional<firmware_note> note_in(const std::string& sector) {
 
 /// What a start has to do.
 struct firmware_work {
-  bool begins_anew = false;
+  bool begins_again = false;
   bool renews_keys = false;
   bool changes_mode = false;
 };
@@ -60,7 +60,7 @@ firmware_work work_for(const firmware_wish& wish, const std::optional<firmware_n
   const auto is_due = [](std::uint64_t wanted, std::uint64_t done) {
     return wanted != 0 && wanted != done;
   };
-  return {.begins_anew = is_blank || is_due(wish.variables_index, had.variables_index),
+  return {.begins_again = is_blank || is_due(wish.variables_index, had.variables_index),
           .renews_keys = is_due(wish.keys_index, had.keys_index),
           .changes_mode = !note || had.secure != wish.secure};
 }
@@ -131,13 +131,13 @@ tl::expected<void, error> firmware_file::fit(const firmware_wish& wish,
   const auto store = read_at(0, uefi_store_bytes);
   if (!store) return tl::unexpected(store.error());
   const auto work = work_for(wish, *note, store->find_first_not_of('\0') == std::string::npos);
-  if (!work.begins_anew && !work.renews_keys && !work.changes_mode) return {};
+  if (!work.begins_again && !work.renews_keys && !work.changes_mode) return {};
 
   const auto unusable = [](const error& why) {
     return tl::unexpected(
         make_error(errc::invalid_state, "its UEFI variables cannot be changed: " + why.message));
   };
-  auto variables = work.begins_anew ? uefi_variables{} : uefi_variables::read(*store);
+  auto variables = work.begins_again ? uefi_variables{} : uefi_variables::read(*store);
   if (!variables) return unusable(variables.error());
   if (!wish.secure)
     variables->take_keys_of({});  // else the other OVMF checks signatures, too

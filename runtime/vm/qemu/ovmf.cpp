@@ -18,9 +18,9 @@ namespace blixard::vm {
 ovmf_files find_ovmf() {
   const char* named = ::getenv("BLIXARD_OVMF_DIR");  // NOLINT(concurrency-mt-unsafe): none is set
   const auto given = bare(named == nullptr ? "" : named);
-  const auto folder = std::filesystem::absolute(given.empty() ? "/usr/share/OVMF" : given);
+  const auto directory = std::filesystem::absolute(given.empty() ? "/usr/share/OVMF" : given);
   const auto found = [&](const char* name) {
-    const auto path = (folder / name).string();
+    const auto path = (directory / name).string();
     return ::access(path.c_str(), R_OK) == 0 ? path : std::string{};
   };
   return {found("OVMF_CODE_4M.fd"), found("OVMF_CODE_4M.secboot.fd"), found("OVMF_VARS_4M.ms.fd")};

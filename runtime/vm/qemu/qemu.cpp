@@ -185,7 +185,7 @@ void add_network(arguments& argv, const qemu_request& r, bool microvm) {
   for (const auto& port : r.ports) network += ",hostfwd=" + text_of_forward(port);
   argv.insert(argv.end(),
               {"-netdev", network, "-device",
-               card_of(r, r.links.size() + r.loose_cards.size(), microvm) + ",netdev=net0"});
+               card_of(r, r.links.size() + r.detached_cards.size(), microvm) + ",netdev=net0"});
 }
 
 void add_links(arguments& argv, const qemu_request& r, bool microvm) {
@@ -204,9 +204,9 @@ void add_links(arguments& argv, const qemu_request& r, bool microvm) {
 }
 
 /// The guest finds card, address and link, and nobody there.
-void add_loose_cards(arguments& argv, const qemu_request& r, bool microvm) {
+void add_detached_cards(arguments& argv, const qemu_request& r, bool microvm) {
   auto number = r.links.size();
-  for (const auto& address : r.loose_cards)
+  for (const auto& address : r.detached_cards)
     argv.insert(argv.end(), {"-device", card_of(r, number++, microvm) + ",mac=" + address});
 }
 
@@ -362,7 +362,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   add_uefi(argv, r);
   if (r.user_network || !r.ports.empty()) add_network(argv, r, microvm);
   add_links(argv, r, microvm);
-  add_loose_cards(argv, r, microvm);
+  add_detached_cards(argv, r, microvm);
   add_agent(argv, microvm);
   add_balloon(argv, microvm);
   add_devices(argv, r.devices);

@@ -65,12 +65,12 @@ struct qemu_request {
   windows_machine windows;
   std::int64_t clock_seconds = 0;  // of Windows: what its clock shows at the start, as unix time
   std::vector<qemu_port> ports;
-  bool screen = false;                   // a graphics card and a tablet; a microvm has none
-  std::vector<qemu_link> links;          // on the descriptors of tap.hpp
-  std::vector<std::string> user_links;   // or else, for each link, options of `-netdev user`
-  std::vector<std::string> loose_cards;  // hardware addresses, as text: they lead nowhere
-  std::string machine;                   // the type of a q35, with its version; empty: the newest
-  std::string cpu;  // the model, with its options; empty: all that the host has
+  bool screen = false;                      // a graphics card and a tablet; a microvm has none
+  std::vector<qemu_link> links;             // on the descriptors of tap.hpp
+  std::vector<std::string> user_links;      // or else, for each link, options of `-netdev user`
+  std::vector<std::string> detached_cards;  // hardware addresses, as text: they lead nowhere
+  std::string machine;  // the type of a q35, with its version; empty: the newest
+  std::string cpu;      // the model, with its options; empty: all that the host has
   /// Its guest does not boot, but goes on from a memory that comes later, on a machine that has got
   /// the following while it ran.
   bool incoming = false;

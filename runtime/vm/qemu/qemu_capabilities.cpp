@@ -85,7 +85,7 @@ std::string_view value_of_option(const std::vector<std::string>& argv, std::stri
 
 }  // namespace
 
-qemu_offer offer_in(std::string_view answers) {
+qemu_capabilities offer_in(std::string_view answers) {
   std::set<std::string, std::less<>> whole;
   std::map<std::pair<unsigned, unsigned>, std::string, std::greater<>> types;
   std::istringstream lines{std::string{answers}};
@@ -100,7 +100,7 @@ qemu_offer offer_in(std::string_view answers) {
       if (const auto version = q35_version(name)) types.emplace(*version, name);
     }
   }
-  qemu_offer out;
+  qemu_capabilities out;
   for (const auto model : cpu_ladder)
     if (whole.contains(model)) out.cpus.emplace_back(model);
   for (const auto& each : types)
@@ -108,7 +108,7 @@ qemu_offer offer_in(std::string_view answers) {
   return out;
 }
 
-qemu_offer ask_for_offer(const std::string& binary, const std::string& accelerator) {
+qemu_capabilities ask_for_offer(const std::string& binary, const std::string& accelerator) {
   std::string questions;
   for (const char* what : {"qmp_capabilities", "query-cpu-definitions", "query-machines", "quit"})
     questions += nlohmann::json{{"execute", what}}.dump() + "\n";
@@ -129,7 +129,7 @@ std::string vendor_in(std::string_view cpuinfo) {
   return vendor;
 }
 
-unsigned choose_machine(const pb::Vm& vm, const qemu_offer& offer, qemu_request& r) {
+unsigned choose_machine(const pb::Vm& vm, const qemu_capabilities& offer, qemu_request& r) {
   const auto& machine = vm.machine();
   if (!is_microvm(r) && is_offered(offer.types, machine.type())) r.machine = machine.type();
   const bool is_named = !machine.cpu().empty() && machine.cpu() == vm.spec().cpu();

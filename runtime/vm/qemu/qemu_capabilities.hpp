@@ -16,7 +16,7 @@ namespace blixard::vm {
 
 struct qemu_request;
 
-struct qemu_offer {
+struct qemu_capabilities {
   std::vector<std::string> cpus;   // of which the host lacks nothing, the best first
   std::vector<std::string> types;  // versions of q35, the newest first
   std::string vendor;              // of the host's processor, under KVM
@@ -25,16 +25,18 @@ struct qemu_offer {
 
 /// Asks a QEMU without a machine, which takes about 50 ms. Blocks. Where it does not answer,
 /// nothing is offered, and VMs get what the host has.
-[[nodiscard]] qemu_offer ask_for_offer(const std::string& binary, const std::string& accelerator);
+[[nodiscard]] qemu_capabilities ask_for_offer(const std::string& binary,
+                                              const std::string& accelerator);
 /// Of QEMU's answers to `query-cpu-definitions` and `query-machines`, one in each line. Pure.
-[[nodiscard]] qemu_offer offer_in(std::string_view answers);
+[[nodiscard]] qemu_capabilities offer_in(std::string_view answers);
 /// "AuthenticAMD", as /proc/cpuinfo says. Pure.
 [[nodiscard]] std::string vendor_in(std::string_view cpuinfo);
 
 /// Gives the request the processor and the machine type that the cluster has chosen for the VM.
 /// What is not offered any more is left to the host, unless the VM's owner has named it: QEMU says
 /// why. Returns how many address bits the guest has.
-[[nodiscard]] unsigned choose_machine(const pb::Vm& vm, const qemu_offer& offer, qemu_request& r);
+[[nodiscard]] unsigned choose_machine(const pb::Vm& vm, const qemu_capabilities& offer,
+                                      qemu_request& r);
 /// What a QEMU with that command line gives its guest.
 [[nodiscard]] pb::Machine machine_in(const std::vector<std::string>& argv);
 

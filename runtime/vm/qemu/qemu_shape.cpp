@@ -42,7 +42,7 @@ machine_shape shape_of(const qemu_request& r) {
   s.windows = r.windows;
   s.user_network = r.user_network || !r.ports.empty();
   s.links = r.links;
-  s.loose_cards = r.loose_cards;
+  s.detached_cards = r.detached_cards;
   for (const auto& disk : r.disks) {
     s.own_disk = s.own_disk || disk.name.empty();
     if (!disk.name.empty()) s.attached.push_back(disk.id);
@@ -56,7 +56,7 @@ tl::expected<void, error> take_shape(qemu_request& r, const machine_shape& shape
   if (here.accelerator != shape.accelerator)
     return differs(shape.accelerator == "kvm" ? "the guest runs under KVM, and this node emulates"
                                               : "the guest is emulated, and this node uses KVM");
-  if (here.links != shape.links || here.loose_cards != shape.loose_cards)
+  if (here.links != shape.links || here.detached_cards != shape.detached_cards)
     return differs("the guest's links (" + text_of_links(shape.links) +
                    ") are not those that it would get (" + text_of_links(here.links) + ")");
   if (here.kernel != shape.kernel || here.seed != shape.seed)

@@ -50,21 +50,21 @@ std::string whole_sectors(std::string text) {
 struct extent {
   std::uint32_t at = 0;
   std::uint32_t bytes = 0;
-  bool folder = false;
+  bool directory = false;
 };
 
 std::string record(std::string_view name, const extent& where) {
   static constexpr char date[] = {126, 1, 1, 0, 0, 0, 0};  // 2026-01-01: equal VMs, equal bytes
   std::string out(1, '\0');
   out += both(where.at, 4) + both(where.bytes, 4) + std::string{date, sizeof date};
-  out += std::string{where.folder ? '\2' : '\0', '\0', '\0'} + both(1, 2);
+  out += std::string{where.directory ? '\2' : '\0', '\0', '\0'} + both(1, 2);
   out += static_cast<char>(name.size());
   out += name;
   if (name.size() % 2 == 0) out += '\0';
   return static_cast<char>(out.size() + 1) + out;
 }
 
-std::string table_of_folders(std::string (*number)(std::uint32_t, int)) {
+std::string table_of_directories(std::string (*number)(std::uint32_t, int)) {
   return std::string{'\1', '\0'} + number(root_at, 4) + number(1, 2) + std::string(2, '\0');
 }
 
@@ -176,8 +176,8 @@ std::string make_iso(std::string_view volume, std::vector<iso_file> files) {
          whole_sectors({"\xFF"
                         "CD001\1",
                         7}) +
-         whole_sectors(table_of_folders(iso_little_endian)) + whole_sectors(table_of_folders(big)) +
-         whole_sectors(std::move(root)) + content;
+         whole_sectors(table_of_directories(iso_little_endian)) +
+         whole_sectors(table_of_directories(big)) + whole_sectors(std::move(root)) + content;
 }
 
 std::string make_seed(const pb::Vm& vm, const std::string& instance_id, bool has_links) {

@@ -47,11 +47,11 @@ double measure(const request& r, const std::string& image, const unique_fd& sock
   return seconds.empty() ? -1 : std::atof(seconds.c_str());
 }
 
-double measure_copied(const request& r, const std::string& folder_here, const folder& there) {
+double measure_copied(const request& r, const std::string& directory_here, const directory& there) {
   child node{{DISKS_TEST_NODE, there.path(), "0"}};
   small_cluster known{disk_bytes};
   known.add_copy(2, "127.0.0.1:" + node.await("\n"));
-  guarded_vm vm{known, folder_here, disk_bytes};
+  guarded_vm vm{known, directory_here, disk_bytes};
   vm.start();
   if (!vm.await_begin() || !known.is_in_sync(2)) return -1;
   const auto socket = vm.take_qemu_end();
@@ -71,8 +71,9 @@ void run(benchmark::State& state, const request& r) {
   const auto requests = std::atof(r.count);
   std::vector<double> to_plain, to_two_files;
   for (auto _ : state) {
-    const folder here, there, copied;
-    const auto fresh = [](const folder& in, const char* name) {  // not in memory, nor on the disk
+    const directory here, there, copied;
+    const auto fresh = [](const directory& in,
+                          const char* name) {  // not in memory, nor on the disk
       const auto path = in.path() + name;
       std::ofstream out{path};
       std::filesystem::resize_file(path, disk_bytes);

@@ -91,7 +91,7 @@ void place_a_turn(benchmark::State& state) {
     c.mutable_node_down()->set_incarnation(1);
     carry_out(sm, c);
   }
-  const auto due = consensus::place_requests{}.due(sm, 0, 1);
+  const auto due = consensus::placement_controller{}.due(sm, 0, 1);
   for (auto _ : state) benchmark::DoNotOptimize(consensus::place_commands(*sm.inventory(), due));
   state.counters["vms"] = static_cast<double>(due.size());
 }

@@ -72,7 +72,7 @@ void a_night(benchmark::State& state) {
   const auto nodes = static_cast<std::uint64_t>(state.range(0));
   const auto vms = static_cast<std::uint64_t>(state.range(1));
   auto sm = with_policy(nodes, vms);
-  consensus::policy_requests leader;
+  consensus::policy_controller leader;
   std::int64_t unix_ms = 1;
   std::uint64_t now_ns = 0;
   clock::duration longest{};

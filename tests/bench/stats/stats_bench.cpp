@@ -19,7 +19,7 @@
 #include "runtime/stats/exposition.hpp"
 #include "runtime/vm/guest/guest_stats.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 namespace {
 
 constexpr std::uint64_t scrape_every_ms = 15'000;
@@ -109,7 +109,7 @@ void two_minutes(benchmark::State& state) {
     }
   const auto spent_ms = static_cast<double>(time_of(CLOCK_THREAD_CPUTIME_ID) - began_ns) / 1e6;
   state.counters["percent"] = 100 * spent_ms / static_cast<double>(now.steady_ms);
-  CHECK(is_known(now_of(node.all(now).back().figures, pb::Figure::CPU)));
+  CHECK(is_known(now_of(node.all(now).back().stats, pb::Figure::CPU)));
 }
 BENCHMARK(two_minutes)
     ->ArgNames({"vms", "guests"})
@@ -117,4 +117,4 @@ BENCHMARK(two_minutes)
     ->Unit(benchmark::kMillisecond);
 
 }  // namespace
-}  // namespace blixard::figures
+}  // namespace blixard::stats

@@ -12,8 +12,8 @@
 namespace {
 
 bool is_on(const char* what) {
-  const char* folder = std::getenv("FAILING_DISK");
-  return folder != nullptr && access((std::string{folder} + "/" + what).c_str(), F_OK) == 0;
+  const char* directory = std::getenv("FAILING_DISK");
+  return directory != nullptr && access((std::string{directory} + "/" + what).c_str(), F_OK) == 0;
 }
 
 int fail(int error) {

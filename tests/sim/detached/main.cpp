@@ -8,7 +8,7 @@
 
 namespace {
 
-using namespace blixard::sim::resting;
+using namespace blixard::sim::detached;
 using blixard::sim::number;
 using blixard::sim::wrong;
 
@@ -46,10 +46,10 @@ int main(int argc, char** argv) {
       seeds = number(value, usage);
     else if (name == "--steps")
       first.steps = number(value, usage);
-    else if (name != "--mutant" || !plant_by_name(first, value))
+    else if (name != "--mutant" || !inject_by_name(first, value))
       wrong("unknown: " + std::string{name} + " " + value, usage);
   }
-  blixard::plant(first.decisions);
+  blixard::inject(first.decisions);
   if (hunts)
     return blixard::sim::hunt(first, seeds, [](const options& o) { return world(o, false).run(); });
   int code = 0;

@@ -8,10 +8,10 @@
 #include "tests/sim/detached/world.hpp"
 #include "tests/sim/failure.hpp"
 
-namespace blixard::sim::resting {
+namespace blixard::sim::detached {
 namespace {
 
-using word = copies::stamp::word;
+using word = replication::stamp::word;
 using change_kind = pb::CopiesChange;
 
 }  // namespace
@@ -66,8 +66,8 @@ bool world::start() {
 bool world::open(host& writer) {
   std::erase_if(under_way_, [&](const copying& c) { return c.from == writer.id; });
   const auto vm = f_.vm("db");
-  const auto known = copies::decision_of(vm, {});
-  const auto own = std::ranges::find(known.copies, node_id{writer.id}, &copies::copy::node);
+  const auto known = replication::decision_of(vm, {});
+  const auto own = std::ranges::find(known.copies, node_id{writer.id}, &replication::copy::node);
   const bool is_new = own == known.copies.end() || own->stamp == 0;
   if (!is_new && !proves(writer, own->stamp)) {
     (void)change(writer, change_kind::OUT, writer.id, {});
@@ -75,7 +75,7 @@ bool world::open(host& writer) {
   }
   for (const auto& c : known.copies) {
     auto& h = at(c.node.value());
-    if (h.id == writer.id || c.state != copies::copy_state::in_sync) continue;
+    if (h.id == writer.id || c.state != replication::copy_state::in_sync) continue;
     const bool is_equal = h.up && proves(h, c.stamp) && h.now.says == writer.now.says;
     if (!is_equal && !known.open) (void)change(writer, change_kind::OUT, h.id, {});
   }
@@ -175,4 +175,4 @@ void world::end(host& writer) {
   f_.observe("db", pb::PHASE_STOPPED);
 }
 
-}  // namespace blixard::sim::resting
+}  // namespace blixard::sim::detached

@@ -8,46 +8,46 @@
 #include "runtime/state/rules/data/detached_replicas.hpp"
 #include "tests/sim/failure.hpp"
 
-namespace blixard::sim::resting {
+namespace blixard::sim::detached {
 namespace {
 
 constexpr std::uint64_t host_count = 4;
-constexpr std::uint64_t patience =
-    40;                             // steps that a host may be away before others get its copies
-constexpr std::uint64_t lease = 8;  // ... before the cluster knows that it is
+constexpr std::uint64_t timeout = 40;  // steps that a host may be away before others get its copies
+constexpr std::uint64_t lease = 8;     // ... before the cluster knows that it is
 constexpr std::size_t story_lines = 80;
-using word = copies::stamp::word;
+using word = replication::stamp::word;
 
 constexpr std::array<std::string_view, 4> mutants{"none", "any_removal", "old_writer_stays",
                                                   "nobody_looks"};
-constexpr std::array<std::pair<std::string_view, copies_bug>, 2> bugs{
-    {{"resting_any_generation", copies_bug::resting_any_generation},
-     {"resting_unstamped", copies_bug::resting_unstamped}}};
+constexpr std::array<std::pair<std::string_view, replication_bug>, 2> bugs{
+    {{"resting_any_generation", replication_bug::detached_any_generation},
+     {"resting_unstamped", replication_bug::detached_unstamped}}};
 
 }  // namespace
 
 std::vector<std::string_view> plantable() {
   std::vector<std::string_view> all{mutants.begin() + 1, mutants.end()};
-  if (bugs_can_be_planted)
+  if (bugs_can_be_injected)
     for (const auto& [name, bug] : bugs) all.push_back(name);
   return all;
 }
 
-bool plant_by_name(options& o, std::string_view name) {
+bool inject_by_name(options& o, std::string_view name) {
   const auto around = std::ranges::find(mutants, name);
   const auto inside =
-      std::ranges::find(bugs, name, &std::pair<std::string_view, copies_bug>::first);
+      std::ranges::find(bugs, name, &std::pair<std::string_view, replication_bug>::first);
   if (around != mutants.end())
-    o.surroundings = static_cast<mutant>(around - mutants.begin());
-  else if (inside != bugs.end() && bugs_can_be_planted)
+    o.member_environment = static_cast<mutant>(around - mutants.begin());
+  else if (inside != bugs.end() && bugs_can_be_injected)
     o.decisions = inside->second;
   else
     return false;
   return true;
 }
 
-std::string_view planted_in(const options& o) noexcept {
-  if (o.surroundings != mutant::none) return mutants.at(static_cast<std::size_t>(o.surroundings));
+std::string_view injected_in(const options& o) noexcept {
+  if (o.member_environment != mutant::none)
+    return mutants.at(static_cast<std::size_t>(o.member_environment));
   for (const auto& [name, bug] : bugs)
     if (o.decisions == bug) return name;
   return {};
@@ -97,7 +97,7 @@ void world::step() {
   f_.clock_ms += 1000;
   auto& h = hosts_[chance_.below(hosts_.size())];
   if (chance_.one_in(12) && h.up) go_down(h, chance_.one_in(2));
-  if (!h.up && chance_.one_in(h.down_since + 2 * patience > step_ ? 20 : 3)) come_back(h);
+  if (!h.up && chance_.one_in(h.down_since + 2 * timeout > step_ ? 20 : 3)) come_back(h);
   if (chance_.one_in(30) && h.up) h.backup = h.now;
   if (chance_.one_in(15)) use();
   lead();
@@ -127,12 +127,12 @@ void world::some_comes_late() {
 void world::lead() {
   for (auto& h : hosts_)
     if (!h.up && step_ == h.down_since + lease) f_.node_down(h.id, h.incarnation);
-  const auto resting = disk();
-  if (!resting) return;
+  const auto detached = disk();
+  if (!detached) return;
   const auto wanted =
-      state::loose_copies_wanted(*f_.sm.inventory(), *resting, nullptr, [this](node_id node) {
+      state::detached_copies_wanted(*f_.sm.inventory(), *detached, nullptr, [this](node_id node) {
         const auto& h = at(node.value());
-        return !h.up && step_ > h.down_since + patience;
+        return !h.up && step_ > h.down_since + timeout;
       });
   if (!wanted) return;
   note("the leader asks for +" + std::to_string(wanted->add()) + " -" +
@@ -147,16 +147,16 @@ void world::lead() {
 void world::look_for_work() {
   for (auto& h : hosts_)
     if (h.up && h.looks) look_at_file(h);
-  const auto resting = disk();
-  if (!resting || resting->node() == 0 || !at(resting->node()).up) return;
-  auto& from = at(resting->node());
+  const auto detached = disk();
+  if (!detached || detached->node() == 0 || !at(detached->node()).up) return;
+  auto& from = at(detached->node());
   if (std::ranges::any_of(under_way_, [&](const copying& c) {
-        return c.from == from.id && c.generation == resting->generation();
+        return c.from == from.id && c.generation == detached->generation();
       }))
     return;
-  const auto& all = resting->disk().copies();
+  const auto& all = detached->disk().copies();
   const auto* own = copy_on(all, node_id{from.id});
-  const auto* why = copies::why_unfit(from.now.says, own == nullptr ? 0 : own->stamp());
+  const auto* why = replication::why_unfit(from.now.says, own == nullptr ? 0 : own->stamp());
   if ((why != nullptr || !from.now.there)) {
     const bool is_elsewhere =
         std::ranges::any_of(all, [&](const auto& c) { return is_good(c) && c.node() != from.id; });
@@ -166,13 +166,13 @@ void world::look_for_work() {
   for (const auto& c : all) {
     if (is_good(c) || !at(c.node()).up) continue;
     const auto made = std::ranges::find_if(made_, [&](const copying& m) {
-      return m.to == c.node() && m.from == from.id && m.generation == resting->generation() &&
+      return m.to == c.node() && m.from == from.id && m.generation == detached->generation() &&
              m.incarnation == from.incarnation;
     });
     if (made != made_.end()) return say_made(*made);
     under_way_.push_back({.from = from.id,
                           .to = c.node(),
-                          .generation = resting->generation(),
+                          .generation = detached->generation(),
                           .mark = from.now.says,
                           .incarnation = from.incarnation});
     return;
@@ -181,38 +181,38 @@ void world::look_for_work() {
 
 /// Once, when it has come back: maybe with another file than it had.
 void world::look_at_file(host& h) {
-  const auto resting = disk();
-  if (!resting || o_.surroundings == mutant::nobody_looks) return;
-  const auto* own = copy_on(resting->disk().copies(), node_id{h.id});
+  const auto detached = disk();
+  if (!detached || o_.member_environment == mutant::nobody_looks) return;
+  const auto* own = copy_on(detached->disk().copies(), node_id{h.id});
   h.looks = own != nullptr && is_good(*own) && own->stamp() != 0 && !proves(h, own->stamp());
   if (h.looks) give_up(h);
 }
 
 void world::give_up(const host& h) {
   note("host " + std::to_string(h.id) + " has not what it is taken for");
-  const auto resting = disk();
+  const auto detached = disk();
   pb::Command c;
   auto& out = *c.mutable_copies_change();
-  out.set_disk(resting->key());
+  out.set_disk(detached->key());
   out.set_node(h.id);
   out.set_copy(h.id);
-  out.set_generation(resting->generation());
+  out.set_generation(detached->generation());
   out.set_what(pb::CopiesChange::OUT);
   out.set_incarnation(h.incarnation);
   say(c);
 }
 
 void world::copy_some() {
-  const auto resting = disk();
+  const auto detached = disk();
   std::erase_if(under_way_, [&](copying& c) {
     auto& from = at(c.from);
     auto& to = at(c.to);
     if (!from.up || !to.up) return true;
     // It hears a little later that it is not wanted any more.
-    const bool is_wanted = resting && resting->generation() == c.generation;
+    const bool is_wanted = detached && detached->generation() == c.generation;
     if (!is_wanted && chance_.one_in(3)) return true;
     const bool is_first = !std::exchange(c.marked, true);
-    if (to.writer > c.generation && o_.surroundings != mutant::old_writer_stays) return true;
+    if (to.writer > c.generation && o_.member_environment != mutant::old_writer_stays) return true;
     to.writer = std::max(to.writer, c.generation);
     to.now.there = true;
     if (is_first) {
@@ -252,7 +252,7 @@ void world::remove_files() {
     if (!h.up || !chance_.one_in(4)) continue;
     // By what it knew a while ago.
     const auto is_newer = [&](const std::string& removal) {
-      return o_.surroundings != mutant::any_removal &&
+      return o_.member_environment != mutant::any_removal &&
              std::max(h.now.says.generation, h.now.writer) > newest_of_removal(removal);
     };
     for (const auto& removal : h.removals)
@@ -307,10 +307,10 @@ bool world::proves(const host& h, std::uint64_t stamp) const {
 }
 
 std::string world::situation() const {
-  const auto resting = disk();
-  std::string out = ": generation " + std::to_string(resting->generation()) + ", made by host " +
-                    std::to_string(resting->node()) + (resting->open() ? ", open" : "");
-  for (const auto& c : resting->disk().copies()) {
+  const auto detached = disk();
+  std::string out = ": generation " + std::to_string(detached->generation()) + ", made by host " +
+                    std::to_string(detached->node()) + (detached->open() ? ", open" : "");
+  for (const auto& c : detached->disk().copies()) {
     const auto& says = hosts_[c.node() - 1].now.says;
     out += "; " + std::to_string(c.node()) + " " + pb::Disk::CopyState_Name(c.state()) + " " +
            std::to_string(c.stamp()) + " says " + std::to_string(says.generation) + " " +
@@ -328,9 +328,9 @@ bool world::has_all(const host& h) const {
 /// Copies that the cluster has for good, and whose files prove it.
 std::vector<std::uint64_t> world::good() const {
   std::vector<std::uint64_t> out;
-  const auto resting = disk();
-  if (!resting) return out;
-  for (const auto& c : resting->disk().copies())
+  const auto detached = disk();
+  if (!detached) return out;
+  for (const auto& c : detached->disk().copies())
     if (is_good(c) && proves(hosts_[c.node() - 1], c.stamp())) out.push_back(c.node());
   return out;
 }
@@ -358,12 +358,12 @@ void world::heal() {
     check_good_ones();
   }
   if (may_wait()) return;  // no file is left that proves to be what it was: people decide
-  const auto resting = disk();
-  const auto wanted = std::max<std::size_t>(resting->copies(), 1);
+  const auto detached = disk();
+  const auto wanted = std::max<std::size_t>(detached->copies(), 1);
   if (good().size() < wanted)
     throw failure("copies come back", std::to_string(good().size()) + " good ones of " +
                                           std::to_string(wanted) + situation());
   use();
 }
 
-}  // namespace blixard::sim::resting
+}  // namespace blixard::sim::detached

@@ -18,7 +18,7 @@
 #include "tests/sim/dice.hpp"
 #include "tests/unit/state/helpers.hpp"
 
-namespace blixard::sim::resting {
+namespace blixard::sim::detached {
 
 /// Bugs of what surrounds the rules.
 enum class mutant : std::uint8_t {
@@ -31,12 +31,12 @@ enum class mutant : std::uint8_t {
 struct options {
   std::uint64_t seed = 1;
   std::uint64_t steps = 600;
-  mutant surroundings = mutant::none;
-  copies_bug decisions = copies_bug::none;
+  mutant member_environment = mutant::none;
+  replication_bug decisions = replication_bug::none;
 };
 [[nodiscard]] std::vector<std::string_view> plantable();
-[[nodiscard]] bool plant_by_name(options& o, std::string_view name);
-[[nodiscard]] std::string_view planted_in(const options& o) noexcept;
+[[nodiscard]] bool inject_by_name(options& o, std::string_view name);
+[[nodiscard]] std::string_view injected_in(const options& o) noexcept;
 
 struct outcome {
   bool failed = false;
@@ -54,7 +54,7 @@ using cells = std::array<std::uint32_t, 8>;
 struct file {
   bool there = false;
   cells data{};
-  copies::stamp says;        // nothing, where the file is not the one that it was written for
+  replication::stamp says;   // nothing, where the file is not the one that it was written for
   std::uint64_t writer = 0;  // disks::last_written()
 };
 
@@ -82,7 +82,7 @@ class world {
     std::uint64_t generation = 0;
     std::size_t next = 0;  // cell
     bool marked = false;   // as a mixture
-    copies::stamp mark;
+    replication::stamp mark;
     std::uint64_t incarnation = 0;  // of who makes it
   };
 
@@ -119,7 +119,7 @@ class world {
   [[nodiscard]] bool change(const host& writer, pb::CopiesChange::What what, std::uint64_t copy,
                             const std::vector<std::uint64_t>& stamped);
   [[nodiscard]] std::vector<std::uint64_t> good_in_state() const;
-  void stamp(host& h, std::uint64_t generation, copies::stamp::word is);
+  void stamp(host& h, std::uint64_t generation, replication::stamp::word is);
 
   // What has to be true
   [[nodiscard]] bool proves(const host& h, std::uint64_t stamp) const;
@@ -145,4 +145,4 @@ class world {
   outcome counts_;
 };
 
-}  // namespace blixard::sim::resting
+}  // namespace blixard::sim::detached

@@ -9,9 +9,9 @@ blixard_sim_test(disks_sim_verify 5 100 blixard-disks-sim --verify)
 blixard_sim_test(disks_sim_moves 5 100 blixard-disks-sim --moves)
 
 if(BLIXARD_PROFILE STREQUAL release)
-  blixard_with_planted_bugs(planted_disks_sim blixard_disks_sim)
+  blixard_with_injected_bugs(injected_disks_sim blixard_disks_sim)
   add_executable(blixard-disks-sim-mutants ${BLIXARD_EMPTY_SOURCE} ${sim_heap})
-  target_link_libraries(blixard-disks-sim-mutants PRIVATE planted_disks_sim planted_cluster)
+  target_link_libraries(blixard-disks-sim-mutants PRIVATE injected_disks_sim injected_cluster)
 
   # Each must be found in 4,000 seeds (README.md has how many it took).
   set(of_moves handed_over_early handed_over_open closed_while_it_may_run handed_to_old_copy
@@ -20,9 +20,9 @@ if(BLIXARD_PROFILE STREQUAL release)
   foreach(name ${of_moves}
       copy_is_original begins_undecided any_opener old_file_starts started_early open_keeps_copies
       old_writer_starts lost_is_out wished_is_decided in_sync_wish_is_void unsynced_forgotten
-      unanswered_forgotten word_believed compare_skipped no_standstill remembered_too_late
+      unanswered_forgotten word_believed compare_skipped no_pause remembered_too_late
       killed_is_closed old_writer_stays rewrite_undecided silence_ignored lease_outlived
-      started_anywhere not_stamped standstill_while_held never_slower any_generation
+      started_anywhere not_stamped pause_while_held never_slower any_generation
       first_is_newest stamps_compete late_without_end late_is_closed compared_in_cache
       place_keeps_generation rests_while_it_runs back_after_use
       verified_while_it_runs verify_repairs)

@@ -87,16 +87,16 @@ void cluster::propose(host& from, std::function<bool(view&)> change, std::uint64
   });
 }
 
-void cluster::propose(host& from, const copies::wish& wish) {
+void cluster::propose(host& from, const replication::wish& wish) {
   world_.check_found(wish);
-  if (wish.what == copies::change::hand_over) world_.contradict_hand_over();
+  if (wish.what == replication::change::hand_over) world_.contradict_hand_over();
   world_.tempt(wish.copy ? world_.at(wish.copy) : from);
   propose(
       from, [this, entry = change_of(wish, {}, from.id)](view& v) { return carry_out(v, entry); },
       // What a copy is taken for that is another one by then.
-      wish.what == copies::change::in_sync     ? 8
-      : wish.what == copies::change::hand_over ? 3
-                                               : 40);
+      wish.what == replication::change::in_sync     ? 8
+      : wish.what == replication::change::hand_over ? 3
+                                                    : 40);
 }
 
 bool cluster::hand_over(view& v, const pb::CopiesChange& change) {
@@ -127,7 +127,7 @@ bool cluster::carry_out(view& v, const pb::CopiesChange& change) {
   return true;
 }
 
-bool cluster::begin_anew() {
+bool cluster::begin_again() {
   const auto good = world_.good_copies();
   const auto from = world_.chance.below(views_.size());
   auto next = std::make_shared<view>(at(from));
@@ -204,7 +204,7 @@ void cluster::start_somewhere() {
   };
   if (world_.has_disk) {
     for (const auto& c : latest().vm.disks(0).copies())
-      if (is_good(c) || world_.o.surroundings == mutant::started_anywhere) offer(c.node());
+      if (is_good(c) || world_.o.member_environment == mutant::started_anywhere) offer(c.node());
   } else {
     for (const auto& h : world_.hosts) offer(h->id.value());
   }
@@ -224,7 +224,7 @@ bool cluster::give_back(const host& h, std::uint64_t stay) {
   const bool is_as_it_was = now.left_on == h.id.value() && now.left_as == stay &&
                             (!world_.has_disk || is_good_on(now.vm, h.id));
   if (now.vm.node() != 0 || is_stopped_ || !h.is_still() ||
-      (!is_as_it_was && world_.o.surroundings != mutant::back_after_use))
+      (!is_as_it_was && world_.o.member_environment != mutant::back_after_use))
     return false;
   world_.note("  cluster: host %d has the VM back", int(h.id.value()));
   lease_ends_[h.id.value() - 1] = world_.now() + lease + lease_margin;

@@ -50,7 +50,7 @@ class cluster {
   /// By way of the leader: may come late, twice or never.
   void propose(host& from, std::function<bool(view&)> change, std::uint64_t late_one_in = 40);
   /// A wish of the relay on that host.
-  void propose(host& from, const copies::wish& wish);
+  void propose(host& from, const replication::wish& wish);
 
   /// Null: nobody reaches a majority.
   [[nodiscard]] host* leader();
@@ -60,7 +60,7 @@ class cluster {
   [[nodiscard]] bool give_back(const host& h, std::uint64_t stay);
   /// Nobody is left who has the newest state: an older one is the beginning of another cluster.
   /// False: by no older one any host has a copy that is good now.
-  [[nodiscard]] bool begin_anew();
+  [[nodiscard]] bool begin_again();
   /// Whether the VM is to start again when it has ended.
   void stop(bool is_stopped) noexcept { is_stopped_ = is_stopped; }
 

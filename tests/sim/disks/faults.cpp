@@ -10,7 +10,7 @@
 
 namespace blixard::sim::disks {
 
-void world::trouble() {
+void world::problem() {
   // Often the next thing goes wrong before the last one is over.
   pass(chance.one_in(2) ? chance.between(1, 300) * ms : chance.between(300, 9'000) * ms);
   if (drawn_.empty()) return;
@@ -86,7 +86,7 @@ void world::strike(fault what, host& where) {
       where.lags_until = now_ + lasts;
       return;
     case fault::cluster_lost:
-      if (!state.begin_anew()) return;
+      if (!state.begin_again()) return;
       for (const auto& h : hosts) {
         h->kill_all();
         h->lease_until = 0;

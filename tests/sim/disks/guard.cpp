@@ -9,11 +9,11 @@
 namespace blixard::sim::disks {
 namespace {
 
-using kind = copies::action::kind;
+using kind = replication::action::kind;
 
 constexpr us dial_timeout = 2 * second;
 
-std::vector<record> read_on(const host& h, copies::stretch ranges) {
+std::vector<record> read_on(const host& h, replication::stretch ranges) {
   return h.file.read(ranges.first * cells_per_range, ranges.count * cells_per_range);
 }
 
@@ -24,7 +24,7 @@ std::uint64_t differences(const std::vector<record>& here, const std::vector<rec
   return differ;
 }
 
-bool cannot_read(const host& h, copies::stretch ranges) {
+bool cannot_read(const host& h, replication::stretch ranges) {
   return h.unreadable && *h.unreadable >= ranges.first && *h.unreadable < ranges.end();
 }
 
@@ -46,7 +46,7 @@ guard::guard(world& w, host& on, std::uint64_t assignment, std::uint64_t awaits)
   if (closing_) core_->rest(now_ms());
 }
 
-std::optional<copies::wish> guard::wanted() const {
+std::optional<replication::wish> guard::wanted() const {
   if (refit_) return refit_;
   return core_->wanted() ? core_->wanted() : source_.wanted();
 }
@@ -61,11 +61,11 @@ void guard::end_in_order() {
 }
 
 void guard::begin_relay() {
-  core_ = std::make_unique<copies::relay>(copies::relay::settings{
+  core_ = std::make_unique<replication::relay>(replication::relay::settings{
       .self = host_.id,
       .ranges = world_.cells / cells_per_range,
       .ops_max = 8,
-      .own = host_.file.says(world_.o.surroundings == mutant::copy_is_original),
+      .own = host_.file.says(world_.o.member_environment == mutant::copy_is_original),
       .opener = world_.chance.next() | 1,
       .lag_ms = world_.lag / ms});
   // The host knows this guard only when it is made.
@@ -93,7 +93,7 @@ void guard::look_at_refit() {
   }
   if (!core_->is_finished()) return refit_.reset();  // also where it hears late that it had begun
   if (!refit_) {
-    refit_ = {.what = copies::change::refit, .generation = core_->decided().generation};
+    refit_ = {.what = replication::change::refit, .generation = core_->decided().generation};
     refit_until_ = world_.now() + world_.chance.between(0, 1'500) * ms;
   }
   if (core_->decided().generation == refit_->generation && world_.now() < refit_until_) return;
@@ -128,7 +128,7 @@ void guard::tick() {
   act();
 }
 
-void guard::decide(const copies::decision& d) {
+void guard::decide(const replication::decision& d) {
   source_.decide(d.vm, now_ms());
   if (target_) target_->decide(d.vm, now_ms());
   if (world_.has_disk)
@@ -140,7 +140,7 @@ void guard::decide(const copies::decision& d) {
 
 // --- what the guest brings
 
-void guard::write(std::uint32_t op, copies::stretch ranges) {
+void guard::write(std::uint32_t op, replication::stretch ranges) {
   core_->write(op, ranges, now_ms());
   act();
 }
@@ -150,8 +150,8 @@ void guard::flush(std::uint32_t op) {
   act();
 }
 
-void guard::stood_still() {
-  core_->stood_still(now_ms());
+void guard::paused() {
+  core_->paused(now_ms());
   act();
 }
 
@@ -191,7 +191,7 @@ void guard::act() {
   if (world_.o.moves) move();
 }
 
-void guard::carry_out(const copies::action& a) {
+void guard::carry_out(const replication::action& a) {
   switch (a.what) {
     case kind::forward:
       return forward(a);
@@ -235,23 +235,24 @@ void guard::carry_out(const copies::action& a) {
             return true;
           },
           [this, job = a.job](bool) { core_->finished(job, 0, now_ms()); });
-    case kind::stand_still:
+    case kind::pause_guest:
       check_nobody_is_held();
       lets_run_ = false;
-      return tell_qemu([this] { guest_.stand_still(); });
+      return tell_qemu([this] { guest_.pause_guest(); });
     case kind::go_on:
       lets_run_ = true;
       return tell_qemu([this] { guest_.go_on(); });
     case kind::begin:
       lets_run_ = true;
-      return tell_qemu([this] { guest_.runs() || target_ ? guest_.go_on_anew() : guest_.begin(); });
+      return tell_qemu(
+          [this] { guest_.runs() || target_ ? guest_.go_on_again() : guest_.begin(); });
   }
 }
 
 /// QEMU would wait for a flush that waits for the cluster.
 void guard::check_nobody_is_held() const {
   for (const auto& s : core_->standings())
-    if (s.is == copies::standing::mode::held)
+    if (s.is == replication::standing::mode::held)
       throw failure("no standstill while writes wait",
                     "for host " + std::to_string(s.node.value()));
 }
@@ -276,7 +277,7 @@ void guard::dial(node_id to) {
   };
   links_[to] = c;
   const auto welcome = [this, &w = world_, c, &on = host_, number = number_, to] {
-    const auto told = c->to->file.says(w.o.surroundings == mutant::copy_is_original);
+    const auto told = c->to->file.says(w.o.member_environment == mutant::copy_is_original);
     send_back(w, c, [this, c, &on, number, to, told] {
       if (!on.lives(number) || !c->is_open) return;
       c->is_greeted = true;
@@ -346,9 +347,11 @@ us guard::sync_takes(const host& h) {
 
 // --- jobs
 
-std::vector<record> guard::read(copies::stretch ranges) const { return read_on(host_, ranges); }
+std::vector<record> guard::read(replication::stretch ranges) const {
+  return read_on(host_, ranges);
+}
 
-void guard::forward(const copies::action& a) {
+void guard::forward(const replication::action& a) {
   const auto& r = guest_.at(a.op);
   const auto back = [this, a, is_flush = r.is_flush](bool) {
     if (!a.late) return core_->answered(a.copy, a.op, now_ms());
@@ -385,7 +388,7 @@ void guard::send_late(node_id to) {
 }
 
 /// Here and there are not read at the same moment.
-void guard::compare(const copies::action& a) {
+void guard::compare(const replication::action& a) {
   const bool reads_first = world_.chance.one_in(2);
   ask(
       links_[a.copy], world_.takes(2 * ms),
@@ -397,7 +400,7 @@ void guard::compare(const copies::action& a) {
 }
 
 /// The same; the file here may take longer than any copy may be silent.
-void guard::verify(const copies::action& a) {
+void guard::verify(const replication::action& a) {
   guest_.copies_while_still(a.ranges.count);
   const bool reads_first = world_.chance.one_in(2);
   const bool is_slow = world_.reads_slowly && world_.chance.one_in(8);
@@ -423,7 +426,7 @@ void guard::verify(const copies::action& a) {
 }
 
 /// The guest may write while it is read: half of it is older than the other.
-void guard::copy(const copies::action& a) {
+void guard::copy(const replication::action& a) {
   guest_.copies_while_still(a.ranges.count);
   later(world_.takes(world_.guest_hurries ? 10 * ms : 500), [this, a, c = links_[a.copy],
                                                              before = read(a.ranges)] {
@@ -433,7 +436,7 @@ void guard::copy(const copies::action& a) {
     ask(
         c, world_.takes(1 * ms),
         [first = a.ranges.first * cells_per_range, data](host& h) {
-          if (h.file.stamp.is == copies::stamp::word::whole)
+          if (h.file.stamp.is == replication::stamp::word::whole)
             throw failure("a mixture says so", "on host " + std::to_string(h.id.value()));
           h.file.write(first, data);
           return true;
@@ -442,7 +445,7 @@ void guard::copy(const copies::action& a) {
   });
 }
 
-void guard::write_own_stamp(const copies::action& a) {
+void guard::write_own_stamp(const replication::action& a) {
   later(sync_takes(host_), [this, a] {
     if (host_.file.stamp.generation != a.mark.generation) host_.file.sync();
     host_.file.stamp = a.mark;

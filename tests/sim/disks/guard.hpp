@@ -26,12 +26,12 @@ class guard {
   [[nodiscard]] process number() const noexcept { return number_; }
   /// The stay that it is of (pb::Vm.placed_index); 0: the VM has not come yet.
   [[nodiscard]] std::uint64_t assignment() const noexcept { return assignment_; }
-  [[nodiscard]] std::optional<copies::wish> wanted() const;
+  [[nodiscard]] std::optional<replication::wish> wanted() const;
   [[nodiscard]] bool is_finished() const;
-  [[nodiscard]] const copies::relay& core() const { return *core_; }
+  [[nodiscard]] const replication::relay& core() const { return *core_; }
   [[nodiscard]] const guest& machine() const { return guest_; }
 
-  void decide(const copies::decision& d);
+  void decide(const replication::decision& d);
   void end_in_order();
   /// Its guest is to get other disks: as they come and go while it runs.
   void refit();
@@ -50,7 +50,7 @@ class guard {
   [[nodiscard]] bool is_arriving() const noexcept { return target_ && !target_->still_ms(); }
   [[nodiscard]] bool has_arrived() const noexcept { return target_ && target_->still_ms(); }
   [[nodiscard]] bool may_leave() const noexcept;
-  [[nodiscard]] const copies::move_source& source() const noexcept { return source_; }
+  [[nodiscard]] const replication::move_source& source() const noexcept { return source_; }
   [[nodiscard]] bool has_locks() const noexcept { return has_locks_; }
   [[nodiscard]] bool wants_locks() const noexcept { return wants_locks_; }
   /// The VM is this host's: that is the stay of a guest that comes.
@@ -61,9 +61,9 @@ class guard {
 
   // For the guest
   void later(us delay, task what);
-  void write(std::uint32_t op, copies::stretch ranges);
+  void write(std::uint32_t op, replication::stretch ranges);
   void flush(std::uint32_t op);
-  void stood_still();
+  void paused();
   void ended(bool clean);
 
  private:
@@ -86,17 +86,17 @@ class guard {
   void tick();
   /// Does what the relay wants.
   void act();
-  void carry_out(const copies::action& a);
+  void carry_out(const replication::action& a);
   void check_nobody_is_held() const;
   void tell_qemu(task what);
   void dial(node_id to);
   void link_lost(node_id to, const connection* which, const std::string& why);
-  void forward(const copies::action& a);
+  void forward(const replication::action& a);
   void send_late(node_id to);
-  void compare(const copies::action& a);
-  void verify(const copies::action& a);
-  void copy(const copies::action& a);
-  void write_own_stamp(const copies::action& a);
+  void compare(const replication::action& a);
+  void verify(const replication::action& a);
+  void copy(const replication::action& a);
+  void write_own_stamp(const replication::action& a);
   /// Has the receiver at the other end do something with its file that takes a while, and goes on
   /// here with what that returns. `at_once`: before anything that comes later.
   template <class There, class Back>
@@ -104,12 +104,12 @@ class guard {
   [[nodiscard]] us sync_takes(const host& h);
   /// Called at the other end, maybe when this is gone: as all of what ask() does there.
   void say_alive(world& w, const link& c, us until);
-  [[nodiscard]] std::vector<record> read(copies::stretch ranges) const;
+  [[nodiscard]] std::vector<record> read(replication::stretch ranges) const;
 
   // guard_migration.cpp
   /// Tells the movers what the relay says, and does what they want.
   void move();
-  void carry_out(copies::move_step step);
+  void carry_out(replication::move_step step);
   void let_go();
   void watch_stream();
   [[nodiscard]] bool is_broken(const stream& s) const;
@@ -120,20 +120,20 @@ class guard {
   host& host_;
   process number_;
   std::uint64_t assignment_;
-  std::unique_ptr<copies::relay> core_;
+  std::unique_ptr<replication::relay> core_;
   guest guest_;
   std::map<node_id, link> links_;
-  std::map<node_id, copies::send_order<task>> late_;
-  std::vector<copies::action> actions_;
+  std::map<node_id, replication::send_order<task>> late_;
+  std::vector<replication::action> actions_;
   us qemu_listens_ = 0;
   bool refitting_ = false;
-  std::optional<copies::wish> refit_;  // the disks are closed
+  std::optional<replication::wish> refit_;  // the disks are closed
   us refit_until_ = 0;
   std::optional<us> frozen_at_;
   us frozen_for_ = 0;  // all such times together
 
-  copies::move_source source_;
-  std::optional<copies::move_target> target_;
+  replication::move_source source_;
+  std::optional<replication::move_target> target_;
   std::uint64_t awaits_;
   std::shared_ptr<stream> out_;
   std::weak_ptr<stream> in_;

@@ -9,9 +9,9 @@
 namespace blixard::sim::disks {
 namespace {
 
-using copies::move_step;
+using replication::move_step;
 
-constexpr std::uint64_t memory_pieces = 8;
+constexpr std::uint64_t memory_chunks = 8;
 
 }  // namespace
 
@@ -26,7 +26,7 @@ void guard::learn_stay(const pb::Vm& vm) {
 void guard::leave_for(host& target, std::uint64_t generation) {
   // Some guests change their memory faster than it is sent.
   const auto needed =
-      world_.chance.one_in(6) ? UINT64_MAX : world_.chance.between(1, 2) * memory_pieces;
+      world_.chance.one_in(6) ? UINT64_MAX : world_.chance.between(1, 2) * memory_chunks;
   auto way = std::make_shared<stream>(stream{.to = &target,
                                              .target = target.vm->number(),
                                              .from_node = host_.daemon,
@@ -50,9 +50,9 @@ void guard::got_locks() {
 void guard::move() {
   if (is_dead_) return;
   if (world_.has_disk) {
-    const auto are = closing_ && core_->is_finished() ? copies::disks_are::closed
-                     : lets_run_ && !closing_         ? copies::disks_are::open
-                                                      : copies::disks_are::busy;
+    const auto are = closing_ && core_->is_finished() ? replication::disks_are::closed
+                     : lets_run_ && !closing_         ? replication::disks_are::open
+                                                      : replication::disks_are::busy;
     source_.disks(are, now_ms());
     if (target_) target_->disks(are, now_ms());
   }
@@ -133,9 +133,9 @@ void guard::send_memory() {
     if (s.is_loaded) return end_sending(true);
     send_memory();
     if (s.to->is_still()) return;
-    const bool is_last = s.sent >= (guest_.is_held() ? memory_pieces : s.converges_at);
+    const bool is_last = s.sent >= (guest_.is_held() ? memory_chunks : s.converges_at);
     if (!is_last) {
-      source_.sent(++s.sent, memory_pieces, now_ms());
+      source_.sent(++s.sent, memory_chunks, now_ms());
       return act();
     }
     guest_.switch_over(true);

@@ -73,7 +73,7 @@ bool guest::is_written(std::size_t first, std::size_t count) const {
   });
 }
 
-copies::stretch guest::ranges_of(const request& r) const {
+replication::stretch guest::ranges_of(const request& r) const {
   const auto first = r.first / cells_per_range;
   const auto end = (r.first + r.count - 1) / cells_per_range + 1;
   return {first, static_cast<std::uint32_t>(end - first)};
@@ -165,23 +165,23 @@ void guest::end_if_done(std::uint32_t op) {
 void guest::check_copies(const request& r) const {
   if (world_.lag != 0) return;  // but they are seen when it starts from them
   for (const auto* h : world_.good_copies()) {
-    const auto complain = [&](std::size_t cell, record there, record told) {
+    const auto report_error = [&](std::size_t cell, record there, record told) {
       throw failure("done means on all good copies", "host " + std::to_string(h->id.value()) +
                                                          " has write " + std::to_string(there) +
                                                          " in cell " + std::to_string(cell) +
                                                          ", done is " + std::to_string(told));
     };
     for (std::size_t i = 0; i < r.covers.size(); ++i)
-      if (h->file.durable[i] < r.covers[i]) complain(i, h->file.durable[i], r.covers[i]);
+      if (h->file.durable[i] < r.covers[i]) report_error(i, h->file.durable[i], r.covers[i]);
     for (auto i = r.first; i < r.first + r.count; ++i)
       if (h->file.cached[i] < r.what && h->power_lost < r.since)
-        complain(i, h->file.cached[i], r.what);
+        report_error(i, h->file.cached[i], r.what);
   }
 }
 
 // --- standing still, and the end
 
-void guest::stand_still() {
+void guest::pause_guest() {
   copied_ = 0;
   stands_ = true;
   last_flush_ = false;
@@ -198,7 +198,7 @@ void guest::change_relay() {
   last_flush_ = false;
 }
 
-void guest::go_on_anew() {
+void guest::go_on_again() {
   world_.told.goes_on();
   go_on();
   next();
@@ -235,7 +235,7 @@ void guest::come_to_rest() {
     return guard_.ended(true);
   }
   is_still_ = true;
-  guard_.stood_still();
+  guard_.paused();
 }
 
 void guest::die() {

@@ -35,11 +35,11 @@ class guest {
   guest(world& w, host& on, guard& g) : world_(w), host_(on), guard_(g) {}
 
   void begin();
-  void stand_still();
+  void pause_guest();
   void go_on();
   /// While it stands still. It goes on when the new one lets it.
   void change_relay();
-  void go_on_anew();
+  void go_on_again();
   void copies_while_still(std::uint64_t ranges);
   /// The relay has answered.
   void answered(std::uint32_t op);
@@ -73,7 +73,7 @@ class guest {
   /// Nothing is under way: syncs, then stands still or ends.
   void come_to_rest();
   [[nodiscard]] bool is_written(std::size_t first, std::size_t count) const;
-  [[nodiscard]] copies::stretch ranges_of(const request& r) const;
+  [[nodiscard]] replication::stretch ranges_of(const request& r) const;
 
   world& world_;
   host& host_;

@@ -94,7 +94,7 @@ bool host::is_still() const { return suspended || (vm && vm->is_frozen()); }
 
 void host::check_lease() {
   if (!vm || vm->is_frozen() || world_.now() < lease_until ||
-      world_.o.surroundings == mutant::lease_outlived)
+      world_.o.member_environment == mutant::lease_outlived)
     return;
   world_.note("host %d: no lease, the VM is frozen", int(id.value()));
   vm->freeze();
@@ -118,11 +118,11 @@ void host::remove_file(std::uint64_t since) {
   if (writer && std::exchange(writer->is_taken, false)) send_back(world_, writer, writer->lost);
   if (under_way != 0) return;  // not yet
   writer.reset();
-  file = copy_file(world_.cells);
+  file = replica_file(world_.cells);
 }
 
 void host::lose_directory() {
-  file = copy_file(world_.cells);
+  file = replica_file(world_.cells);
   applied = 0;
 }
 
@@ -139,7 +139,7 @@ void host::accept(const std::shared_ptr<connection>& c, task accepted) {
     return send_back(world_, c, c->lost);
   const auto former = std::exchange(writer, c);
   c->receiver = daemon;
-  if (world_.o.surroundings == mutant::old_writer_stays) return accepted();
+  if (world_.o.member_environment == mutant::old_writer_stays) return accepted();
   if (former && std::exchange(former->is_taken, false)) send_back(world_, former, former->lost);
   when_written(std::move(accepted));
 }
@@ -189,9 +189,9 @@ void host::look_without_guard(const view& v, bool is_sure) {
   if (is_mine && is_sure) report_without_guest(v.vm);
   const bool waits =
       v.leaving || is_leaving(v.vm) ||
-      (may_be_handed_over(v.vm) && world_.o.surroundings != mutant::started_while_moving);
+      (may_be_handed_over(v.vm) && world_.o.member_environment != mutant::started_while_moving);
   if (is_mine && !waits && world_.now() < lease_until &&
-      (is_sure || world_.o.surroundings == mutant::started_early))
+      (is_sure || world_.o.member_environment == mutant::started_early))
     return start_guard(v.vm.placed_index());
   if (is_mine && v.leaving && is_sure)
     world_.state.propose(*this, [of = v.vm.generation()](view& next) {
@@ -204,7 +204,7 @@ void host::look_without_guard(const view& v, bool is_sure) {
 }
 
 void host::look_after_guard(const view& v) {
-  vm->decide(copies::decision_of(v.vm));
+  vm->decide(replication::decision_of(v.vm));
   if (v.vm.node() == id.value() && (v.leaving || is_leaving(v.vm))) vm->end_in_order();
   if (vm->is_finished()) {
     world_.note("host %d: the VM has ended", int(id.value()));
@@ -231,7 +231,7 @@ void host::claim_disk(task then) {
     starting_ = false;
     then();
   };
-  if (world_.o.surroundings == mutant::old_writer_starts) return claimed();
+  if (world_.o.member_environment == mutant::old_writer_starts) return claimed();
   const auto former = std::exchange(writer, nullptr);
   if (former && std::exchange(former->is_taken, false)) send_back(world_, former, former->lost);
   when_written(claimed);
@@ -240,7 +240,8 @@ void host::claim_disk(task then) {
 void host::carry_wish() {
   const auto wish = vm->wanted();
   if (!wish) return carried_.reset();
-  if (carried_ == wish && (copies::is_progress(*wish) || world_.now() < carried_at_ + 300 * ms))
+  if (carried_ == wish &&
+      (replication::is_progress(*wish) || world_.now() < carried_at_ + 300 * ms))
     return;
   carried_ = wish;
   carried_at_ = world_.now();

@@ -32,7 +32,7 @@ class host {
   us slow_until = 0;                        // its syncs take seconds
   us lags_until = 0;                        // it applies nothing
   std::optional<std::uint64_t> unreadable;  // a range, for comparisons that somebody asks for
-  copy_file file;
+  replica_file file;
   std::shared_ptr<connection> writer;  // who may write to the file
   int under_way = 0;                   // requests of writers that are being carried out
   std::size_t applied = 0;
@@ -67,7 +67,7 @@ class host {
 
  private:
   struct backup {
-    copy_file file;
+    replica_file file;
     std::size_t applied;
   };
   struct waiting {
@@ -97,7 +97,7 @@ class host {
   std::vector<waiting> waiting_;
   std::optional<backup> backup_;
   bool starting_ = false;
-  std::optional<copies::wish> carried_;
+  std::optional<replication::wish> carried_;
   us carried_at_ = 0;
   us reported_at_ = 0;
   std::uint64_t dialled_for_ = 0;  // the try

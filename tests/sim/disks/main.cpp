@@ -53,7 +53,7 @@ arguments parse(int argc, char** argv) {
     } else if (name == "--without") {
       if (!leave_out(a.run, value)) wrong(std::string{"not a fault: "} + value, usage);
     } else if (name == "--mutant") {
-      if (!plant_by_name(a.run, value)) wrong(std::string{"not a mutant here: "} + value, usage);
+      if (!inject_by_name(a.run, value)) wrong(std::string{"not a mutant here: "} + value, usage);
     } else {
       wrong("unknown: " + std::string{name}, usage);
     }
@@ -74,7 +74,7 @@ void show(const options& o) {
 
 int main(int argc, char** argv) {
   const auto a = parse(argc, argv);
-  blixard::plant(a.run.decisions);
+  blixard::inject(a.run.decisions);
   if (a.hunt)
     return blixard::sim::hunt(a.run, a.seeds,
                               [](const options& o) { return world(o, false).run(); });

@@ -59,7 +59,7 @@ std::uint64_t memory::epoch_of(record r) const {
 
 /// A copy is as a disk after a loss of power, at a moment that is no longer ago than it may be
 /// behind: nothing is there that was written after a flush, unless all is that was written before.
-void memory::check_late(const copy_file& file) const {
+void memory::check_late(const replica_file& file) const {
   std::uint64_t newest = 0;
   for (const auto r : file.cached) newest = std::max(newest, epoch_of(r));
   for (std::size_t i = 0; i < cells_.size(); ++i) {
@@ -77,7 +77,7 @@ void memory::check_late(const copy_file& file) const {
   }
 }
 
-void memory::check(const copy_file& file, us power_lost, node_id on) const {
+void memory::check(const replica_file& file, us power_lost, node_id on) const {
   if (lag_ != 0 && on != ran_on_ && !closed_) return check_late(file);
   for (std::size_t i = 0; i < cells_.size(); ++i) {
     const auto& c = cells_[i];
@@ -94,7 +94,7 @@ void memory::check(const copy_file& file, us power_lost, node_id on) const {
   }
 }
 
-void memory::restart(const copy_file& file, us now, node_id on) {
+void memory::restart(const replica_file& file, us now, node_id on) {
   ran_on_ = on;
   closed_ = false;
   first_ = last_ + 1;

@@ -28,15 +28,15 @@ class memory {
   /// Fails if a VM that starts from this file would miss what a guest was told, or find what is
   /// none of its own. `power_lost`: when its host last was without, and may have lost what was not
   /// synced.
-  void check(const copy_file& file, us power_lost, node_id on) const;
+  void check(const replica_file& file, us power_lost, node_id on) const;
   /// Of a copy that may be behind, at any time.
-  void check_late(const copy_file& file) const;
+  void check_late(const replica_file& file) const;
   /// The guest has ended in order, and all copies have everything.
   void closed() noexcept { closed_ = true; }
   /// It had only been closed for a moment.
   void goes_on() noexcept { closed_ = false; }
   /// A guest begins with this file: what else there was is gone.
-  void restart(const copy_file& file, us now, node_id on);
+  void restart(const replica_file& file, us now, node_id on);
   [[nodiscard]] node_id ran_on() const noexcept { return ran_on_; }
   [[nodiscard]] record last() const noexcept { return last_; }
 

@@ -20,7 +20,7 @@ constexpr std::array<std::string_view, mutant_count> mutants{"none",
                                                              "back_after_use",
                                                              "started_while_moving"};
 
-constexpr std::array<std::string_view, copies_bug_count> bugs{
+constexpr std::array<std::string_view, replication_bug_count> bugs{
     "none",
     "lost_is_out",
     "wished_is_decided",
@@ -75,17 +75,17 @@ std::string_view to_string(fault f) noexcept { return faults[static_cast<std::si
 
 std::vector<std::string_view> plantable() {
   std::vector<std::string_view> all{mutants.begin() + 1, mutants.end()};
-  if (bugs_can_be_planted) all.insert(all.end(), bugs.begin() + 1, bugs.end());
+  if (bugs_can_be_injected) all.insert(all.end(), bugs.begin() + 1, bugs.end());
   return all;
 }
 
-bool plant_by_name(options& o, std::string_view name) {
+bool inject_by_name(options& o, std::string_view name) {
   const auto around = std::ranges::find(mutants, name);
   const auto inside = std::ranges::find(bugs, name);
   if (around != mutants.end())
-    o.surroundings = static_cast<mutant>(around - mutants.begin());
-  else if (inside != bugs.end() && bugs_can_be_planted)
-    o.decisions = static_cast<copies_bug>(inside - bugs.begin());
+    o.member_environment = static_cast<mutant>(around - mutants.begin());
+  else if (inside != bugs.end() && bugs_can_be_injected)
+    o.decisions = static_cast<replication_bug>(inside - bugs.begin());
   else
     return false;
   return true;
@@ -98,9 +98,10 @@ bool leave_out(options& o, std::string_view name) {
   return true;
 }
 
-std::string_view planted_in(const options& o) noexcept {
-  if (o.surroundings != mutant::none) return mutants[static_cast<std::size_t>(o.surroundings)];
-  if (o.decisions != copies_bug::none) return bugs[static_cast<std::size_t>(o.decisions)];
+std::string_view injected_in(const options& o) noexcept {
+  if (o.member_environment != mutant::none)
+    return mutants[static_cast<std::size_t>(o.member_environment)];
+  if (o.decisions != replication_bug::none) return bugs[static_cast<std::size_t>(o.decisions)];
   return {};
 }
 
@@ -111,7 +112,7 @@ std::string replay_command(const options& o) {
     if (o.without[i]) command += " --without " + std::string{faults[i]};
   if (o.verifies) command += " --verify";
   if (o.moves) command += " --moves";
-  if (const auto name = planted_in(o); !name.empty()) command += " --mutant " + std::string{name};
+  if (const auto name = injected_in(o); !name.empty()) command += " --mutant " + std::string{name};
   return command;
 }
 

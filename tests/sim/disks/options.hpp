@@ -57,17 +57,17 @@ struct options {
   std::array<bool, fault_count> without{};  // faults that the caller leaves out
   bool verifies = false;                    // copies are compared, and rot
   bool moves = false;  // the VM moves live; in a third of the seeds it has no disk
-  mutant surroundings = mutant::none;
-  copies_bug decisions = copies_bug::none;
+  mutant member_environment = mutant::none;
+  replication_bug decisions = replication_bug::none;
 };
 
 /// Names of all bugs that this program can plant.
 [[nodiscard]] std::vector<std::string_view> plantable();
 /// False: this program has no such bug, or fault.
-[[nodiscard]] bool plant_by_name(options& o, std::string_view name);
+[[nodiscard]] bool inject_by_name(options& o, std::string_view name);
 [[nodiscard]] bool leave_out(options& o, std::string_view name);
 /// Empty: none.
-[[nodiscard]] std::string_view planted_in(const options& o) noexcept;
+[[nodiscard]] std::string_view injected_in(const options& o) noexcept;
 [[nodiscard]] std::string replay_command(const options& o);
 
 }  // namespace blixard::sim::disks

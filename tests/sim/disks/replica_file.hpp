@@ -17,12 +17,12 @@ using record = std::uint64_t;
 inline constexpr std::uint64_t cells_per_range = 2;
 inline constexpr unsigned noise_shift = 40;  // above all numbers of writes
 
-struct copy_file {
-  explicit copy_file(std::size_t cells) : cached(cells), durable(cells) {}
+struct replica_file {
+  explicit replica_file(std::size_t cells) : cached(cells), durable(cells) {}
 
   std::vector<record> cached;
   std::vector<record> durable;
-  copies::stamp stamp;
+  replication::stamp stamp;
   bool is_original = true;  // the stamp was written for this very file
 
   /// Bytes that have rotted: a cell reads as something else for as long as it holds that write.
@@ -56,8 +56,8 @@ struct copy_file {
       if (cached[i] != durable[i] && chance.one_in(2)) cached[i] = durable[i];
     sync();
   }
-  [[nodiscard]] copies::stamp says(bool believes_copies) const {
-    return is_original || believes_copies ? stamp : copies::stamp{};
+  [[nodiscard]] replication::stamp says(bool believes_copies) const {
+    return is_original || believes_copies ? stamp : replication::stamp{};
   }
 };
 

@@ -14,7 +14,7 @@ namespace {
 constexpr const char* finds_all = "a comparison finds what has rotted";
 constexpr const char* only_reads = "a comparison changes nothing";
 
-std::uint64_t ranges_that_differ(const copy_file& a, const copy_file& b) {
+std::uint64_t ranges_that_differ(const replica_file& a, const replica_file& b) {
   std::uint64_t count = 0;
   for (std::size_t first = 0; first < a.cached.size(); first += cells_per_range)
     if (a.read(first, cells_per_range) != b.read(first, cells_per_range)) ++count;
@@ -42,7 +42,7 @@ void world::rot(host& where, bool unreadable) {
   if (unreadable) where.unreadable = chance.below(cells / cells_per_range);
 }
 
-void world::check_found(const copies::wish& w) const {
+void world::check_found(const replication::wish& w) const {
   for (const auto& f : w.found)
     if (f.differing > rotted_.size() || (f.differing != 0 && !rotted_.contains(f.first)))
       throw failure("no difference without rot", std::to_string(f.differing) + " ranges of host " +
@@ -81,7 +81,7 @@ void world::check_comparisons() {
     throw failure(finds_all, "a copy was left out: " + situation());
   for (const auto& c : found.copies()) {
     const auto differ = ranges_that_differ(writer.file, at(node_id{c.node()}).file);
-    if (c.more() ? c.differing() < copies::differences_max || c.differing() > differ
+    if (c.more() ? c.differing() < replication::differences_max || c.differing() > differ
                  : c.differing() != differ)
       throw failure(finds_all, std::to_string(c.differing()) + " of " + std::to_string(differ) +
                                    " ranges of host " + std::to_string(c.node()));

@@ -84,12 +84,12 @@ bool world::reach(const host& a, const host& b) const {
 
 std::vector<const host*> world::good_copies() const {
   std::vector<const host*> good;
-  for (const auto& c : copies::decision_of(state.latest().vm).copies) {
+  for (const auto& c : replication::decision_of(state.latest().vm).copies) {
     const auto& h = at(c.node);
     const auto says = h.file.says(false);
     const bool proves =
-        c.stamp == 0 || (says.is == copies::stamp::word::whole && says.generation >= c.stamp);
-    if (c.state == copies::copy_state::in_sync && proves) good.push_back(&h);
+        c.stamp == 0 || (says.is == replication::stamp::word::whole && says.generation >= c.stamp);
+    if (c.state == replication::copy_state::in_sync && proves) good.push_back(&h);
   }
   return good;
 }
@@ -131,7 +131,7 @@ outcome world::run() {
     state.begin(static_cast<std::uint32_t>(chance.between(2, 3)));
     for (const auto& h : hosts) h->start_daemon(0);
     pass(3 * second);
-    for (std::uint64_t n = 0; n < o.faults; ++n) trouble();
+    for (std::uint64_t n = 0; n < o.faults; ++n) problem();
     heal();
     check_end();
   } catch (const failure& f) {

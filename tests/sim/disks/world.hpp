@@ -84,7 +84,7 @@ class world {
   /// All copies that the cluster has for good, and whose files prove it.
   [[nodiscard]] std::vector<const host*> good_copies() const;
   /// What a comparison says differs has rotted.
-  void check_found(const copies::wish& w) const;
+  void check_found(const replication::wish& w) const;
 
   /// For a failure: what is known of the copies.
   [[nodiscard]] std::string situation() const;
@@ -105,7 +105,7 @@ class world {
   void until(const std::function<bool()>& is_true, us most, const char* claim);
 
   // What goes wrong
-  void trouble();
+  void problem();
   void strike(fault what, host& where);
   void cut(host& where);
   void replace(const host& where);

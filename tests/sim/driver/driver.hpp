@@ -29,10 +29,10 @@ namespace blixard::sim {
 
 using link_lanes = routing::lanes<wire>;
 
-class driver final : private consensus::surroundings,
+class driver final : private consensus::member_environment,
                      private consensus::disk_writer::listener,
                      private consensus::replica::listener,
-                     private consensus::duties::listener {
+                     private consensus::controllers::listener {
  public:
   /// Starts the process from what the site's disk holds.
   driver(site& where, host& world);
@@ -139,7 +139,7 @@ class driver final : private consensus::surroundings,
   // consensus::disk_writer::listener, driver_disk.cpp
   void written(const std::vector<consensus::persist_request>& what, persist_seq last,
                bool synced) override;
-  void space_is(const consensus::disk_space& now, const std::string& news) override;
+  void space_is(const consensus::disk_space& now, const std::string& updates) override;
   void file(consensus::snapshot_filing&& filing) override;
   void stored(snapshot&& s) override;
   void not_stored(log_index index, const storage::storage_error& why) override;
@@ -160,8 +160,7 @@ class driver final : private consensus::surroundings,
   void answer(const consensus::origin& to, const entry& e, pb::Answer& result) override;
   void new_state() override {}
   void new_inventory() override {}
-  void new_nodes(std::vector<state::leaseholder>&& holders,
-                 consensus::electorate&& voters) override;
+  void new_nodes(std::vector<state::leaseholder>&& holders, consensus::voter_set&& voters) override;
   void all_vms(consensus::vm_sync&& all) override;
   void some_vms(consensus::vm_update&& changed) override;
   void state_applied(log_index index) override;
@@ -232,7 +231,7 @@ class driver final : private consensus::surroundings,
   checker& checks_;
   std::unique_ptr<consensus::disk_writer> disk_;
   std::unique_ptr<consensus::replica> state_;
-  std::unique_ptr<consensus::duties> duties_;
+  std::unique_ptr<consensus::controllers> controllers_;
   std::unique_ptr<consensus::member> member_;
   std::map<std::uint64_t, log_index> needed_;  // by a read round, what anybody had committed
   raft::decoded_message sent_;                 // scratch
@@ -263,7 +262,7 @@ class driver final : private consensus::surroundings,
   };
   std::vector<std::unique_ptr<link>> links_;  // by id
 
-  consensus::own_lease lease_{{.usual_ns = lease_duration_ns, .renew_ns = lease_renew_ns}};
+  consensus::local_lease lease_{{.usual_ns = lease_duration_ns, .renew_ns = lease_renew_ns}};
   std::set<std::uint64_t> assigned_;   // VMs of this node
   std::set<std::uint64_t> strangers_;  // that live here, and may run elsewhere
   std::uint64_t strangers_end_ns_ = 0;

@@ -24,7 +24,7 @@ constexpr consensus::registration::pace registration_pace{.usual_lease_ns = leas
                                                           .register_ns = 200 * ms,
                                                           .report_ns = 100 * ms};
 
-constexpr std::int64_t copy_patience_ms = 2000;
+constexpr std::int64_t copy_timeout_ms = 2000;
 
 }  // namespace
 
@@ -74,11 +74,11 @@ void driver::recover() {
   consensus::replica::listener& told = *this;
   state_ =
       std::make_unique<consensus::replica>(told, std::move(machine), offered(), registration_pace);
-  consensus::duties::listener& asked = *this;
-  duties_ = std::make_unique<consensus::duties>(asked, *state_, copy_patience_ms);
+  consensus::controllers::listener& asked = *this;
+  controllers_ = std::make_unique<consensus::controllers>(asked, *state_, copy_timeout_ms);
   if (const auto ok = raft::check_start(config, disk, applied); !ok)
     throw failure("recovery", ok.error());
-  consensus::surroundings& here = *this;
+  consensus::member_environment& here = *this;
   member_ = std::make_unique<consensus::member>(here, member_options(found), config, disk, applied);
 }
 
@@ -87,8 +87,8 @@ consensus::options driver::member_options(storage::recovery& found) const {
           .witness = where_.witness,
           .tick_ns = tick_ns,
           .election_ticks = common_.core.election_max_ticks,
-          .voter_patience_ns = 1500 * ms,
-          .transfer_patience_ns = 300 * ms,
+          .voter_timeout_ns = 1500 * ms,
+          .transfer_timeout_ns = 300 * ms,
           .notice_every_ns = 100 * ms,
           .notice_span_ns = 600 * ms,
           .adaptive_window = common_.adaptive_window,

@@ -65,7 +65,7 @@ pb::Command new_roamer(dice& chance) {
 }
 
 /// What the guard of a running VM says next about its copies: one falls behind, and catches up.
-pb::Command news_of_copies(const pb::Vm& vm, dice& chance) {
+pb::Command updates_of_copies(const pb::Vm& vm, dice& chance) {
   pb::Command c;
   auto& change = *c.mutable_copies_change();
   change.set_vm(vm.id());
@@ -113,7 +113,7 @@ void driver::look_after_roamer(const pb::Vm& vm) {
   if (ends) where_.end_vm(vm.id());
   if (ends ? where_.runs(vm.id()) : !where_.running.contains(vm.id())) return;
   if (!is_deleted && (ends ? vm.disks_open() : vm.phase() == pb::PHASE_RUNNING)) {
-    if (const auto c = news_of_copies(vm, world_.chance()); c.op_case() != 0) tell(c);
+    if (const auto c = updates_of_copies(vm, world_.chance()); c.op_case() != 0) tell(c);
     return;
   }
   pb::Command c;

@@ -90,7 +90,7 @@ void driver::finish_load() {
   auto m = state_of(*std::exchange(loading_, std::nullopt)).first;
   world_.trace("install", where_.id, m.applied_index().value(), m.digest().low);
   if (!where_.witness) checks_.applied(where_.id, m.applied_index(), m.digest());
-  duties_->state_replaced();
+  controllers_->state_replaced();
   state_->loaded(m);
 }
 
@@ -108,10 +108,10 @@ void driver::answer(const consensus::origin& to, const entry&, pb::Answer& resul
   answer(to, reply_kind::answered, std::make_shared<const pb::Answer>(result));
 }
 
-void driver::new_nodes(std::vector<state::leaseholder>&& holders, consensus::electorate&& voters) {
+void driver::new_nodes(std::vector<state::leaseholder>&& holders, consensus::voter_set&& voters) {
   member_->leaseholders(holders);
   voters.wanted = common_.voters;
-  member_->electorate_is(std::move(voters));
+  member_->voter_set_is(std::move(voters));
   note_removals();
   world_.peers_are(where_, machine());
   world_.level_is(where_, machine().inventory()->level);
@@ -121,8 +121,8 @@ void driver::all_vms(consensus::vm_sync&& all) {
   where_.said_level = where_.level;
   assigned_.clear();
   for (const auto& vm : all.list) assigned_.insert(vm->id());
-  const bool same_life = lease_.incarnation() == all.incarnation && !lease_.has_strangers();
-  const bool still_runs = same_life || now_ns() < where_.lease_end;
+  const bool same_incarnation = lease_.incarnation() == all.incarnation && !lease_.has_strangers();
+  const bool still_runs = same_incarnation || now_ns() < where_.lease_end;
   lease_.usual_is(all.usual_lease_s * std::uint64_t{1000} * ms);
   lease_.begin(all.incarnation, still_runs);
   strangers_.clear();
@@ -145,7 +145,7 @@ void driver::find_strangers() {
 void driver::some_vms(consensus::vm_update&& changed) {
   for (const auto& one : changed.list)
     if (one.vm) world_.vm_is(where_, *one.vm);
-  duties_->changed(changed);
+  controllers_->changed(changed);
   if (changed.nodes) lease_.usual_is(changed.usual_lease_s * std::uint64_t{1000} * ms);
   if (!state_->registration().registered()) return;
   for (const auto& vm : changed.list)
@@ -221,7 +221,7 @@ consensus::registration::moment driver::moment() const {
           .disk_full = disk_full_,
           .guest_missing = {},
           .network_reason = {},
-          .network_troubles = {}};
+          .network_problems = {}};
 }
 
 void driver::do_duties() {
@@ -230,7 +230,7 @@ void driver::do_duties() {
   if (has(mutant::absent_know_all))
     for (const node_id id : core().configuration().voters)
       if (!world_.is_up(id)) vouched.push_back(id.value());
-  duties_->tick({core().lead(), is_leader(), where_.witness, vouched}, moment());
+  controllers_->tick({core().lead(), is_leader(), where_.witness, vouched}, moment());
 }
 
 void driver::propose(consensus::duty why, slice command) {
@@ -243,7 +243,7 @@ void driver::propose(consensus::duty why, slice command) {
 std::uint64_t driver::any_ready_node() {
   std::vector<std::uint64_t> ready;
   machine().inventory()->nodes.for_each([&](const state::node_usage& n) {
-    if (n.facts->state() == pb::NODE_READY) ready.push_back(n.id.value());
+    if (n.info->state() == pb::NODE_READY) ready.push_back(n.id.value());
   });
   return ready.empty() ? 0 : ready[world_.chance().below(ready.size())];
 }

@@ -1,4 +1,4 @@
-// Seeds with tasks: nodes do jobs and tell the cluster of them by the product's own_tasks, as
+// Seeds with tasks: nodes do jobs and tell the cluster of them by the product's local_tasks, as
 // runtime/images/jobs.cpp has it. Somebody at each node cancels what he sees, drains nodes,
 // and brings their VMs back.
 //
@@ -19,7 +19,7 @@ namespace {
 
 constexpr std::size_t jobs_at_once = 2;
 constexpr std::uint64_t job_steps = 8;
-constexpr images::own_tasks::timing task_timing{
+constexpr images::local_tasks::timing task_timing{
     .answer_ns = 100 * ms, .pause_ns = 100 * ms, .slow_ns = 500 * ms};
 
 pb::Who root_on(node_id node) {
@@ -29,10 +29,10 @@ pb::Who root_on(node_id node) {
   return who;
 }
 
-pb::TaskItems tasks_in(const state::machine& m, node_id asker) {
+pb::TaskItems tasks_in(const state::machine& m, node_id caller) {
   pb::Query q;
   q.mutable_task_list();
-  *q.mutable_who() = root_on(asker);
+  *q.mutable_who() = root_on(caller);
   return m.answer(q).tasks();
 }
 
@@ -122,11 +122,11 @@ struct driver::task_work {
     return c;
   }
 
-  images::own_tasks tasks;
+  images::local_tasks tasks;
   dice chance;
   std::map<std::uint64_t, job> jobs;  // by number
   /// The last thing that was said of each, and its bytes.
-  std::map<std::uint64_t, std::pair<images::own_tasks::word, std::string>> said;
+  std::map<std::uint64_t, std::pair<images::local_tasks::word, std::string>> said;
 };
 
 void driver::work_on_tasks() {

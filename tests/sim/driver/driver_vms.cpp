@@ -210,8 +210,8 @@ void driver::own_vms() {
 }
 
 bool driver::is_disk_there(const pb::Vm& vm) const {
-  const auto homes = state::homes_of(vm, *machine().inventory());
-  return vm.gave_up().empty() && std::ranges::any_of(homes, [this](std::uint64_t home) {
+  const auto locations = state::locations_of(vm, *machine().inventory());
+  return vm.gave_up().empty() && std::ranges::any_of(locations, [this](std::uint64_t home) {
            const auto node = machine().node(node_id{home});
            return node && node->state() == pb::NODE_READY;
          });

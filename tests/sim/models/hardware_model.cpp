@@ -86,8 +86,8 @@ void hardware_model::applied(const entry& e, const state::machine& after) {
   }
   for (const auto& deleted : after.trash_after({}, SIZE_MAX))
     check_firmware_disk(deleted->vm(), found);
-  for (const auto& loose : after.disks_after({}, SIZE_MAX))
-    if (is_firmware(loose->disk())) throw failure(firmware_check, "one has outlived its VM");
+  for (const auto& detached : after.disks_after({}, SIZE_MAX))
+    if (is_firmware(detached->disk())) throw failure(firmware_check, "one has outlived its VM");
   check_removals(e, after, found);
   disks_ = std::move(found);
 }

@@ -34,7 +34,7 @@ bool was_removed(const pb::Who& who, const state::machine& m) {
 }
 
 /// What is the same wherever and whenever it is said.
-std::string gist_of(const pb::Answer& answer) {
+std::string summary_of(const pb::Answer& answer) {
   auto out = "error " + std::to_string(answer.error()) + " at " + std::to_string(answer.index());
   for (const auto& t : answer.tokens().items()) out += ", host " + std::to_string(t.host());
   return out;
@@ -42,15 +42,16 @@ std::string gist_of(const pb::Answer& answer) {
 
 }  // namespace
 
-void rights_model::fail(const char* check, const std::string& what) const {
+void permissions_model::fail(const char* check, const std::string& what) const {
   throw failure(check, "at index " + to_string(read_) + ": " + what);
 }
 
-void rights_model::applied(const entry& e, const pb::Answer& answer, const state::machine& after) {
+void permissions_model::applied(const entry& e, const pb::Answer& answer,
+                                const state::machine& after) {
   if (e.index <= read_) {
     const auto first = answers_.find(e.index);
-    if (first != answers_.end() && first->second != gist_of(answer))
-      throw failure("equal answers", gist_of(answer) + ", another node has " + first->second);
+    if (first != answers_.end() && first->second != summary_of(answer))
+      throw failure("equal answers", summary_of(answer) + ", another node has " + first->second);
     return;
   }
   read_ = e.index;
@@ -73,30 +74,32 @@ void rights_model::applied(const entry& e, const pb::Answer& answer, const state
       fail("nodes may do all", "a node's own command was refused: " + answer.message());
     return;
   }
-  answers_[e.index] = gist_of(answer);
+  answers_[e.index] = summary_of(answer);
   compare_tables(after);
 }
 
-void rights_model::answered(const pb::Answer& answer) const {
+void permissions_model::answered(const pb::Answer& answer) const {
   const auto there = answers_.find(log_index{answer.index()});
-  if (there == answers_.end() || there->second != gist_of(answer))
-    throw failure("answers are in the log", "a client has heard " + gist_of(answer));
+  if (there == answers_.end() || there->second != summary_of(answer))
+    throw failure("answers are in the log", "a client has heard " + summary_of(answer));
 }
 
 // ---------------------------------------------------------------- rights
 
-rights_model::roles rights_model::roles_of(const std::string& name) const {
+permissions_model::roles permissions_model::roles_of(const std::string& name) const {
   if (rows_.contains(name)) return rows_.at(name);
   return rows_.contains("*") ? rows_.at("*") : roles{{"*", pb::ROLE_ADMIN}};
 }
 
-rights_model::roles rights_model::roles_of(const pb::Who& who, const state::machine& m) const {
+permissions_model::roles permissions_model::roles_of(const pb::Who& who,
+                                                     const state::machine& m) const {
   if (who.node() != 0) return was_removed(who, m) ? roles{} : roles{{"*", pb::ROLE_ADMIN}};
   if (!who.token().empty() && !tokens_.contains(who.token())) return {};
   return roles_of(who.name());
 }
 
-bool rights_model::speaks_for(const pb::Who& who, const roles& has, const std::string& name) const {
+bool permissions_model::speaks_for(const pb::Who& who, const roles& has,
+                                   const std::string& name) const {
   if (is_at_least(pb::ROLE_ADMIN, has, "*")) return true;
   if (name.empty()) return false;
   if (name == who.name()) return !has.empty();
@@ -104,7 +107,7 @@ bool rights_model::speaks_for(const pb::Who& who, const roles& has, const std::s
   return !its.empty() && is_admin_of_each(has, its);
 }
 
-bool rights_model::may(const pb::Command& c, const roles& has) const {
+bool permissions_model::may(const pb::Command& c, const roles& has) const {
   if (c.has_vm_action()) return is_at_least(pb::ROLE_OPERATOR, has, c.vm_action().tenant());
   if (c.has_node_drain() || c.has_node_cordon()) return is_at_least(pb::ROLE_OPERATOR, has, "*");
   if (c.has_token_create()) return speaks_for(c.who(), has, c.token_create().name());
@@ -116,23 +119,24 @@ bool rights_model::may(const pb::Command& c, const roles& has) const {
          (rows_.contains(set.name()) || is_admin_of_each(has, roles_of(set.name())));
 }
 
-bool rights_model::is_repeat(const pb::Command& c, const pb::Answer& answer) {
+bool permissions_model::is_repeat(const pb::Command& c, const pb::Answer& answer) {
   const auto name = c.has_who() ? std::optional{c.who().name()} : std::nullopt;
   const auto [at, is_new] =
-      operations_.try_emplace({c.client(), c.seq()}, first_time{name, gist_of(answer)});
+      operations_.try_emplace({c.client(), c.seq()}, first_time{name, summary_of(answer)});
   if (is_new) return false;
   const auto& first = at->second;
   if (name && first.name && name != first.name) {
     if (!says(errc::conflict, answer))
       fail("repeats", "'" + *name + "' repeats a command of '" + *first.name + "', and hears " +
-                          gist_of(answer));
-  } else if (gist_of(answer) != first.answer) {
-    fail("repeats", "a repeat hears " + gist_of(answer) + " instead of " + first.answer);
+                          summary_of(answer));
+  } else if (summary_of(answer) != first.answer) {
+    fail("repeats", "a repeat hears " + summary_of(answer) + " instead of " + first.answer);
   }
   return true;
 }
 
-void rights_model::judge(const pb::Command& c, const pb::Answer& answer, const state::machine& m) {
+void permissions_model::judge(const pb::Command& c, const pb::Answer& answer,
+                              const state::machine& m) {
   const auto has = roles_of(c.who(), m);
   const bool is_allowed = may(c, has);
   if (is_allowed == says(errc::permission_denied, answer))
@@ -142,7 +146,7 @@ void rights_model::judge(const pb::Command& c, const pb::Answer& answer, const s
   if (is_allowed) carry_out(c, has);
 }
 
-void rights_model::make_token(const pb::Command& c, const roles& has) {
+void permissions_model::make_token(const pb::Command& c, const roles& has) {
   const auto& wanted = c.token_create();
   const auto id = hex_of(wanted.hash().substr(0, 3));
   token made{wanted.name(), c.time_ms() + static_cast<std::int64_t>(wanted.lasts_seconds()) * 1000};
@@ -160,7 +164,7 @@ void rights_model::make_token(const pb::Command& c, const roles& has) {
 }
 
 /// Whether somebody else would get the role by a token that he has made.
-bool rights_model::gives_to_a_maker(const pb::Command& c) const {
+bool permissions_model::gives_to_a_maker(const pb::Command& c) const {
   const auto& set = c.access_set();
   const auto lacks_it = [&](const std::string& name) {
     return !is_at_least(set.role(), roles_of(name), set.tenant());
@@ -173,7 +177,7 @@ bool rights_model::gives_to_a_maker(const pb::Command& c) const {
          });
 }
 
-void rights_model::carry_out(const pb::Command& c, const roles& has) {
+void permissions_model::carry_out(const pb::Command& c, const roles& has) {
   if (c.has_token_create()) make_token(c, has);
   if (const auto t = tokens_.find(c.token_revoke());
       t != tokens_.end() && (speaks_for(c.who(), has, t->second.name) ||
@@ -193,7 +197,7 @@ void rights_model::carry_out(const pb::Command& c, const roles& has) {
     rows_[set.name()].erase(set.tenant());
 }
 
-void rights_model::compare_tables(const state::machine& m) const {
+void permissions_model::compare_tables(const state::machine& m) const {
   const auto known = m.for_doors();
   std::map<std::string, roles> rows;
   known.names.for_each([&](const auto& i) {
@@ -210,7 +214,8 @@ void rights_model::compare_tables(const state::machine& m) const {
 
 // ---------------------------------------------------------------- hosts
 
-void rights_model::claim(const pb::Command& c, const pb::Answer& answer, const state::machine& m) {
+void permissions_model::claim(const pb::Command& c, const pb::Answer& answer,
+                              const state::machine& m) {
   const auto& key = c.host_claim().key();
   const auto at = tokens_.find(c.host_claim().token());
   auto* const word = at != tokens_.end() && at->second.name.empty() ? &at->second : nullptr;
@@ -220,7 +225,7 @@ void rights_model::claim(const pb::Command& c, const pb::Answer& answer, const s
   else if (word != nullptr && c.time_ms() < word->ends_ms)
     expected = errc::ok;
   if (!says(expected, answer))
-    fail("one host per word", "a claim hears " + gist_of(answer) + " instead of error " +
+    fail("one host per word", "a claim hears " + summary_of(answer) + " instead of error " +
                                   std::to_string(static_cast<int>(expected)));
   if (expected != errc::ok) return;
   const auto id = answer.tokens().items(0).host();

@@ -22,7 +22,7 @@ namespace blixard::sim {
 /// How the operation ids of the commands begin that the model judges, beside claims.
 inline constexpr std::string_view official = "official ";
 
-class rights_model {
+class permissions_model {
  public:
   /// A node with data has applied that entry. Whoever is first does so in the order of the log.
   void applied(const entry& e, const pb::Answer& answer, const state::machine& after);

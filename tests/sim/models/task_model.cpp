@@ -26,7 +26,7 @@ std::string vm_due_to_move(const state::machine& m) {
     if (!here || !vm->disks().empty() || vm->has_suspension()) continue;
     bool is_due = false;
     m.inventory()->nodes.for_each([&](const state::node_usage& n) {
-      const auto& to = *n.facts;
+      const auto& to = *n.info;
       const bool is_home = to.returning() && std::ranges::count(to.drained(), vm->id()) != 0;
       is_due = is_due || (to.id() != vm->node() && to.state() == pb::NODE_READY &&
                           (here->draining() || is_home));
@@ -78,7 +78,7 @@ void task_model::take(const pb::Command& c, log_index index, const pb::Answer& a
 
 void task_model::check_drains(const state::machine& after) {
   after.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    const auto& node = *n.facts;
+    const auto& node = *n.info;
     const auto wrong = [&](const char* what) {
       return failure("drains end", "the drain of node " + to_string(n.id) + what);
     };
@@ -128,7 +128,7 @@ void task_model::compare(const state::machine& after) const {
   pb::Query q;
   q.mutable_task_list()->set_only_jobs(true);
   after.inventory()->nodes.for_each([&](const state::node_usage& n) {  // as root on a member
-    if (!n.facts->removed() && n.facts->state() != pb::NODE_LEFT)
+    if (!n.info->removed() && n.info->state() != pb::NODE_LEFT)
       q.mutable_who()->set_node(n.id.value());
   });
   const auto listed = after.answer(q);

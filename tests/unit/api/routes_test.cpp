@@ -26,7 +26,7 @@ std::string refusal_of_body(std::string_view path, std::string_view body) {
 
 TEST(routes, every_command_has_one_but_for_the_words_of_the_shell) {
   std::vector<std::string> without;
-  for (const auto& c : repl::command_table()) {
+  for (const auto& c : cli::command_table()) {
     auto path = "/v1/" + c.name();
     std::ranges::replace(path, ' ', '/');
     if (!find_route(path)) without.push_back(c.name());
@@ -38,8 +38,8 @@ TEST(routes, each_argument_and_flag_has_a_member_of_its_own) {
   const std::set<std::string_view> of_terminals{"--yes", "--wide", "--follow", "--once"};
   for (const auto& r : routes()) {
     if (r.is != route::kind::call) continue;
-    const auto file = std::ranges::find_if(r.spec->args, [](const repl::arg_spec& a) {
-      return a.kind == repl::completes::file && !a.name.ends_with("URL");
+    const auto file = std::ranges::find_if(r.spec->args, [](const cli::arg_spec& a) {
+      return a.kind == cli::completes::file && !a.name.ends_with("URL");
     });
     EXPECT_EQ(std::ranges::count(r.members, member::goes::argument, &member::to),
               file - r.spec->args.begin())
@@ -53,8 +53,8 @@ TEST(routes, each_argument_and_flag_has_a_member_of_its_own) {
 
 TEST(routes, nothing_that_is_asked_with_get_changes_anything) {
   for (const auto& r : routes()) {
-    const auto example = repl::parse_command(repl::split_words(r.spec->example).value()).value();
-    EXPECT_FALSE(r.reads && repl::build::changes_state(example)) << r.path;
+    const auto example = cli::parse_command(cli::split_words(r.spec->example).value()).value();
+    EXPECT_FALSE(r.reads && cli::build::changes_state(example)) << r.path;
   }
   // These change something by a question to one node.
   for (const auto* path : {"/v1/image/add", "/v1/snapshot/create", "/v1/cluster/rekey"})
@@ -68,7 +68,7 @@ TEST(routes, a_flag_that_names_a_file_carries_its_text_or_means_a_file_of_the_vm
   for (const auto& r : routes())
     for (const auto& f : r.spec->flags) {
       const bool names_a_file = f.value.find("FILE") != std::string_view::npos || f.value == "DIR";
-      EXPECT_TRUE(!names_a_file || f.kind == repl::completes::file || of_nodes.contains(f.name))
+      EXPECT_TRUE(!names_a_file || f.kind == cli::completes::file || of_nodes.contains(f.name))
           << r.path << " " << f.name;
     }
   const auto got = order_in_body(route_at("/v1/vm/create"),
@@ -101,8 +101,8 @@ TEST(routes, only_what_is_one_entry_of_the_log_has_an_operation_id_and_a_dry_run
 
 TEST(order, a_query_and_a_body_say_the_same_as_a_command_line) {
   const auto& stop = route_at("/v1/vm/stop");
-  const auto line = repl::parse_command(
-      repl::split_words("vm stop --force --timeout 2.5 --label a=1 -- --tenant=x B").value());
+  const auto line = cli::parse_command(
+      cli::split_words("vm stop --force --timeout 2.5 --label a=1 -- --tenant=x B").value());
   for (const auto& got :
        {order_in_query(stop, "name=--tenant%3Dx&force&name=B&timeout=2.5&label=a=1&fields=a,b"),
         order_in_body(stop, R"({"name":["--tenant=x","B"],"force":true,"timeout":2.5,

@@ -26,7 +26,7 @@ struct played_client final : client_end {
   [[nodiscard]] std::size_t unsent() const override { return out.size(); }
   [[nodiscard]] std::string& received() override { return in; }
   void wake_at(std::uint64_t /*mono_ms*/) override {}
-  [[nodiscard]] repl::task_clock now() const override { return {now_ms, 77}; }
+  [[nodiscard]] cli::task_clock now() const override { return {now_ms, 77}; }
 
   http_answer answered{.status = 0};
   std::string in;
@@ -320,16 +320,16 @@ TEST_F(copied, no_file_of_the_node_can_be_named) {
   }
 }
 
-TEST(kept_answers, the_oldest_go_beyond_their_number_and_their_bytes) {
-  kept_answers kept;
+TEST(idempotency_cache, the_oldest_go_beyond_their_number_and_their_bytes) {
+  idempotency_cache kept;
   const auto keep = [&](std::size_t key, std::size_t bytes) {
     ASSERT_FALSE(kept.begin(std::to_string(key), "r"));
     kept.end(std::to_string(key), http_answer{.body = std::string(bytes, 'x')});
   };
-  for (std::size_t key = 0; key <= kept_answers::answers_max; ++key) keep(key, 1);
+  for (std::size_t key = 0; key <= idempotency_cache::answers_max; ++key) keep(key, 1);
   EXPECT_EQ(kept.begin("1", "r").value().body, "x");
   EXPECT_FALSE(kept.begin("0", "r"));
-  keep(5000, kept_answers::bytes_max + 1);
+  keep(5000, idempotency_cache::bytes_max + 1);
   EXPECT_EQ(kept.begin("5000", "r").value().status, 200);
   EXPECT_FALSE(kept.begin("1024", "r"));
 }

@@ -9,18 +9,18 @@
 
 namespace blixard::test {
 
-class temporary_folder {
+class temporary_directory {
  public:
-  temporary_folder() {
+  temporary_directory() {
     path_ = (std::filesystem::temp_directory_path() / "blixard-test-XXXXXX").string();
     EXPECT_NE(::mkdtemp(path_.data()), nullptr);
   }
-  ~temporary_folder() {
+  ~temporary_directory() {
     std::error_code ignored;
     std::filesystem::remove_all(path_, ignored);
   }
-  temporary_folder(const temporary_folder&) = delete;
-  temporary_folder& operator=(const temporary_folder&) = delete;
+  temporary_directory(const temporary_directory&) = delete;
+  temporary_directory& operator=(const temporary_directory&) = delete;
   [[nodiscard]] const std::string& path() const { return path_; }
   [[nodiscard]] std::string operator/(const std::string& name) const { return path_ + "/" + name; }
 

@@ -8,7 +8,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/format.hpp"
 
-namespace blixard::repl::test {
+namespace blixard::cli::test {
 
 inline command_result result_from(const pb::Answer& a) {
   const auto bytes = a.SerializeAsString();
@@ -64,4 +64,4 @@ inline pb::Vm sample_vm() {
   return vm;
 }
 
-}  // namespace blixard::repl::test
+}  // namespace blixard::cli::test

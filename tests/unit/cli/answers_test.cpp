@@ -8,7 +8,7 @@
 #include "runtime/cli/core/resource.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using google::protobuf::FieldDescriptor;
@@ -41,7 +41,7 @@ void fill(google::protobuf::Message& m, int depth) {
 }
 
 /// All that a noun can print, as text.
-std::string printed_by(const noun& n) {
+std::string printed_by(const resource& n) {
   std::string out;
   for (const auto& shown : n.views)
     for (const auto& c : n.commands) {
@@ -76,14 +76,14 @@ std::multimap<std::string, std::string> documented() {
 
 TEST(answers, of_each_noun_are_documented_as_they_are_printed) {
   const auto all = documented();
-  for (const auto* n : nouns()) {
+  for (const auto* n : resources()) {
     const std::string group{n->commands.front().group};
     if (group.empty()) continue;  // what is made for people
     const auto [first, last] = all.equal_range(group);
     EXPECT_NE(first, last) << "apps/manual/reference/cli.md says nothing of what `" << group
                            << "` prints";
     std::string printed;
-    for (const auto* part : nouns())
+    for (const auto* part : resources())
       if (part->commands.front().group == group) printed += printed_by(*part);
     const std::regex name{R"re("(\w+)")re"};
     for (auto row = first; row != last; ++row)
@@ -109,4 +109,4 @@ TEST(answers, of_each_command_are_documented) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -22,7 +22,7 @@ void* operator new(std::size_t bytes) {
 [[gnu::noinline]] void operator delete(void* p) noexcept { std::free(p); }
 [[gnu::noinline]] void operator delete(void* p, std::size_t /*bytes*/) noexcept { std::free(p); }
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using kind = task::step::kind;
@@ -55,4 +55,4 @@ TEST(several_vms, cost_four_times_as_much_where_there_are_four_times_as_many) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -14,7 +14,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// A task and a node that answers it: `answers` makes the answer to each request.
 class procedure_test : public testing::Test {
@@ -23,7 +23,7 @@ class procedure_test : public testing::Test {
 
   /// Runs `line` to its end; a question is answered with `yes`, after `thinks_ms`.
   command_result run(const std::string& line, const answer_fn& answer, bool yes = true,
-                     asker who = asker::person) {
+                     caller who = caller::person) {
     using kind = task::step::kind;
     inv = *parse_command(*split_words(line));
     task t(inv, {}, 10'000, who);
@@ -59,4 +59,4 @@ class procedure_test : public testing::Test {
   std::uint64_t now_ms = 1000;
 };
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -5,7 +5,7 @@
 
 #include "runtime/describe/reasons.hpp"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 TEST(words, stand_beside_each_reason_of_a_vm) {
@@ -42,4 +42,4 @@ TEST(words, that_an_earlier_level_has_left_stay) {
 }
 
 }  // namespace
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -6,12 +6,12 @@
 #include <algorithm>
 #include <string>
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
-pb::Event event_of(const char* noun, const reason& why, std::uint32_t error = 0) {
+pb::Event event_of(const char* resource, const reason& why, std::uint32_t error = 0) {
   pb::Event event;
-  event.set_noun(noun);
+  event.set_noun(resource);
   event.set_name("x");
   event.set_error(error);
   *event.mutable_why() = why;
@@ -62,4 +62,4 @@ TEST(event_words, what_a_newer_program_has_brought_goes_by_its_number) {
 }
 
 }  // namespace
-}  // namespace blixard::words
+}  // namespace blixard::describe

@@ -10,7 +10,7 @@
 
 #include "messages/schema/cluster.pb.h"
 
-namespace blixard::words {
+namespace blixard::describe {
 namespace {
 
 using code = reason::Code;
@@ -517,4 +517,4 @@ TEST(words, of_a_fix_name_what_can_be_typed) {
 }
 
 }  // namespace
-}  // namespace blixard::words
+}  // namespace blixard::describe

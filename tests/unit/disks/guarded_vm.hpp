@@ -53,19 +53,19 @@ class small_cluster {
     }
     if (later) vm_.set_copies_generation(vm_.copies_generation() + 1);
   }
-  void carry_out(const copies::wish& w) {
+  void carry_out(const replication::wish& w) {
     const std::scoped_lock lock{mutex_};
     if (!has_majority_) return;
-    (void)state::change_copies(vm_, copies::change_of(w, vm_id{vm_.id()}, node_id{1}), 1);
+    (void)state::change_copies(vm_, replication::change_of(w, vm_id{vm_.id()}, node_id{1}), 1);
   }
-  [[nodiscard]] copies::decision decided() const {
+  [[nodiscard]] replication::decision decided() const {
     const std::scoped_lock lock{mutex_};
-    return copies::decision_of(vm_, addresses_);
+    return replication::decision_of(vm_, addresses_);
   }
   [[nodiscard]] bool is_in_sync(std::uint64_t node) const {
     const auto d = decided();
-    const auto c = std::ranges::find(d.copies, node_id{node}, &copies::copy::node);
-    return c != d.copies.end() && c->state == copies::copy_state::in_sync;
+    const auto c = std::ranges::find(d.copies, node_id{node}, &replication::copy::node);
+    return c != d.copies.end() && c->state == replication::copy_state::in_sync;
   }
   void set_majority(bool there) {
     const std::scoped_lock lock{mutex_};
@@ -75,7 +75,7 @@ class small_cluster {
  private:
   mutable std::mutex mutex_;
   pb::Vm vm_;
-  copies::node_addresses addresses_;
+  replication::node_addresses addresses_;
   bool has_majority_ = true;
 };
 
@@ -89,11 +89,11 @@ class guarded_vm {
     relay_thread::settings s{
         .disks = {}, .self = node_id{1}, .cluster = cluster, .tls = std::move(tls), .owner = "{}"};
     for (const auto& uuid : uuids) {
-      auto disk = copy_file::open(data_dir, uuid, bytes, "{}");
+      auto disk = replica_file::open(data_dir, uuid, bytes, "{}");
       auto pair = make_nbd_pair();
       CHECK(disk.has_value() && pair.has_value());
       qemu_.push_back(std::move(pair->second));
-      s.disks.push_back({disk->folder(), std::move(pair->first)});
+      s.disks.push_back({disk->directory(), std::move(pair->first)});
       disks_.push_back(std::move(*disk));
     }
     auto started = relay_thread::start(std::move(s));
@@ -118,13 +118,13 @@ class guarded_vm {
   guarded_vm& operator=(const guarded_vm&) = delete;
 
   [[nodiscard]] std::string path(std::size_t disk = 0) const {
-    return disks_[disk].folder() + "/data";
+    return disks_[disk].directory() + "/data";
   }
   [[nodiscard]] unique_fd take_qemu_end(std::size_t disk = 0) { return std::move(qemu_[disk]); }
   [[nodiscard]] relay_thread& relay() { return *relay_; }
 
   /// Waits until that holds of the news; false after 20 s.
-  bool await(const std::function<bool(const relay_thread::news&)>& holds) {
+  bool await(const std::function<bool(const relay_thread::updates&)>& holds) {
     std::unique_lock lock{mutex_};
     return changed_.wait_for(lock, std::chrono::seconds{20}, [&] { return holds(last_); });
   }
@@ -155,16 +155,16 @@ class guarded_vm {
     relay_->decide(told);
     auto was = relay_thread::guest::waits;
     for (;;) {
-      pollfd p{relay_->news_fd(), POLLIN, 0};
+      pollfd p{relay_->updates_fd(), POLLIN, 0};
       (void)::poll(&p, 1, 20);
-      auto now = relay_->take_news();
+      auto now = relay_->take_updates();
       if (now.wish) state_.carry_out(*now.wish);
       const auto decided = state_.decided();
       if (decided != told) relay_->decide(told = decided);
-      if (now.should == relay_thread::guest::stands_still && now.standstill != stood_still_) {
-        stood_still_ = now.standstill;
+      if (now.should == relay_thread::guest::is_paused && now.pause_request != paused_) {
+        paused_ = now.pause_request;
         stop_guest_();
-        relay_->stood_still(now.standstill);
+        relay_->paused(now.pause_request);
       } else if (now.should == relay_thread::guest::runs && was != now.should) {
         let_go_on_();
       }
@@ -179,14 +179,14 @@ class guarded_vm {
 
   small_cluster& state_;
   std::function<void()> stop_guest_, let_go_on_;
-  std::vector<copy_file> disks_;  // with their locks
+  std::vector<replica_file> disks_;  // with their locks
   std::vector<unique_fd> qemu_;
   std::unique_ptr<relay_thread> relay_;
-  std::uint32_t stood_still_ = 0;
+  std::uint32_t paused_ = 0;
 
   std::mutex mutex_;
   std::condition_variable changed_;
-  relay_thread::news last_;
+  relay_thread::updates last_;
   std::vector<std::string> notes_;
   bool stopping_ = false;
   std::thread thread_;

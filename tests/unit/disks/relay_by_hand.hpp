@@ -27,7 +27,7 @@ class relay_by_hand {
     auto pair = make_nbd_pair();
     relay_thread::settings s{
         .disks = {}, .self = node_id{1}, .cluster = cluster, .tls = {}, .owner = "{}"};
-    s.disks.push_back({disk_->folder(), std::move(pair->first)});
+    s.disks.push_back({disk_->directory(), std::move(pair->first)});
     auto shell = relay_shell::open(std::move(s), wake_.get());
     CHECK(shell.has_value());
     shell_ = std::move(*shell);
@@ -37,11 +37,11 @@ class relay_by_hand {
       client_.emplace(std::move(pair->second));
       met = true;
     }};
-    while (!met || shell_->news().should != relay_thread::guest::runs) {
+    while (!met || shell_->updates().should != relay_thread::guest::runs) {
       const std::uint64_t one = 1;
       CHECK_EQ(::write(wake_.get(), &one, sizeof one), static_cast<ssize_t>(sizeof one));
       turn();
-      if (shell_->news().wish) known_.carry_out(*shell_->news().wish);
+      if (shell_->updates().wish) known_.carry_out(*shell_->updates().wish);
       orders_.decided = known_.decided();
     }
     hello.join();
@@ -61,10 +61,11 @@ class relay_by_hand {
     shell_->turn(orders_);
   }
 
-  folder here_, there_;
+  directory here_, there_;
   child node_{{DISKS_TEST_NODE, there_.path(), "0"}};
   small_cluster known_{disk_bytes};
-  tl::expected<copy_file, error> disk_ = copy_file::open(here_.path(), disk_uuid, disk_bytes, "{}");
+  tl::expected<replica_file, error> disk_ =
+      replica_file::open(here_.path(), disk_uuid, disk_bytes, "{}");
   unique_fd wake_{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
   std::unique_ptr<relay_shell> shell_;
   relay_shell::orders orders_;

@@ -33,16 +33,16 @@ inline constexpr cluster_id cluster{77};
 inline constexpr const char* disk_uuid = "00112233-4455-6677-8899-aabbccddeeff";
 
 /// A folder that goes with the test.
-class folder {
+class directory {
  public:
-  folder() {
+  directory() {
     std::string name = (std::filesystem::temp_directory_path() / "blixard-disks.XXXXXX").string();
     CHECK(::mkdtemp(name.data()) != nullptr);
     path_ = name;
   }
-  ~folder() { std::filesystem::remove_all(path_); }
-  folder(const folder&) = delete;
-  folder& operator=(const folder&) = delete;
+  ~directory() { std::filesystem::remove_all(path_); }
+  directory(const directory&) = delete;
+  directory& operator=(const directory&) = delete;
   [[nodiscard]] const std::string& path() const { return path_; }
 
  private:
@@ -64,7 +64,7 @@ class small_disk {
   [[nodiscard]] const std::string& path() const { return at_.path(); }
 
  private:
-  folder at_;
+  directory at_;
   bool mounted_;
 };
 
@@ -76,8 +76,8 @@ inline std::string content(const std::string& path) {
   return all;
 }
 /// Of the disk in that data directory.
-inline std::string data_in(const folder& data_dir) {
-  return folder_of(data_dir.path(), disk_uuid) + "/data";
+inline std::string data_in(const directory& data_dir) {
+  return directory_of(data_dir.path(), disk_uuid) + "/data";
 }
 
 class far_node final : net::transport_handler {

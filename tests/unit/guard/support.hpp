@@ -22,13 +22,13 @@ namespace blixard::vm::test {
 using namespace std::chrono_literals;
 
 /// Far more than anything takes, also under a sanitizer on a busy machine.
-inline constexpr auto patience = 180s;
+inline constexpr auto timeout = 180s;
 
-using temp_dir = blixard::test::temporary_folder;
+using temp_dir = blixard::test::temporary_directory;
 
 /// Polls (the claim is about another process's files) until it holds or patience ends.
 inline bool eventually(const std::function<bool()>& claim) {
-  const auto deadline = std::chrono::steady_clock::now() + patience;
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
   while (!claim()) {
     if (std::chrono::steady_clock::now() > deadline) return false;
     ::poll(nullptr, 0, 5);
@@ -40,19 +40,19 @@ inline bool eventually(const std::function<bool()>& claim) {
 inline bool ends(const unique_fd& process) {
   pollfd p{process.get(), POLLIN, 0};
   return !process ||
-         ::poll(&p, 1, static_cast<int>(std::chrono::milliseconds(patience).count())) == 1;
+         ::poll(&p, 1, static_cast<int>(std::chrono::milliseconds(timeout).count())) == 1;
 }
 /// It lives and is stopped, or frozen with its control group. Or it is a shell that the stop has
 /// met in `vfork`: it waits in the kernel for a child that is stopped.
-inline bool stands_still(std::uint64_t pid) {
-  const auto folder = "/proc/" + std::to_string(pid);
-  const auto stat = read_file(folder + "/stat", 4096).value_or("");
+inline bool is_paused(std::uint64_t pid) {
+  const auto directory = "/proc/" + std::to_string(pid);
+  const auto stat = read_file(directory + "/stat", 4096).value_or("");
   if (stat.find(") T ") != std::string::npos) return true;
   if (stat.find(") D ") != std::string::npos &&
-      std::ranges::any_of(children_of(static_cast<pid_t>(pid)), stands_still))
+      std::ranges::any_of(children_of(static_cast<pid_t>(pid)), is_paused))
     return true;
   std::istringstream mounts{read_file("/proc/self/mountinfo").value_or("")};
-  std::istringstream groups{read_file(folder + "/cgroup").value_or("")};
+  std::istringstream groups{read_file(directory + "/cgroup").value_or("")};
   std::string group;
   while (std::getline(groups, group) && !group.starts_with("0::")) {
   }

@@ -26,7 +26,7 @@ std::string verdict_at(boot_watch& guest, std::uint64_t now_ms, const std::strin
   pb::Vm vm;
   EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(its_vm, &vm));
   const auto test = guest.verdict(vm, now_ms);
-  return test ? words::say(words::reason_of(*test)) : std::string{};
+  return test ? describe::say(describe::reason_of(*test)) : std::string{};
 }
 
 TEST(boot_watch, finds_the_longest_text_in_pieces_of_a_byte) {

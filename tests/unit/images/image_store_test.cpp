@@ -22,29 +22,29 @@ namespace {
 namespace fs = std::filesystem;
 
 struct one_node : ::testing::Test {
-  fs::path folder = fs::temp_directory_path() / ("blixard-images." + std::to_string(::getpid()));
-  std::optional<stock> it;
+  fs::path directory = fs::temp_directory_path() / ("blixard-images." + std::to_string(::getpid()));
+  std::optional<image_store> it;
 
-  void SetUp() override { fs::create_directories(folder / "images"); }
+  void SetUp() override { fs::create_directories(directory / "images"); }
   void TearDown() override {
     it.reset();
-    fs::remove_all(folder);
+    fs::remove_all(directory);
   }
   void start(std::chrono::seconds forget_after, cluster_id cluster = cluster_id{7}) {
-    it.emplace(stock::settings{
-        .data_dir = folder.string(), .self = node_id{1}, .forget_after = forget_after});
+    it.emplace(image_store::settings{
+        .data_dir = directory.string(), .self = node_id{1}, .forget_after = forget_after});
     ASSERT_TRUE(it->start(cluster));
   }
   /// A file of an image, by its hash.
   std::string put(const std::string& content) const {
-    const auto path = folder / "images" / "job-1";
+    const auto path = directory / "images" / "job-1";
     std::ofstream(path) << content;
     const auto hash = hash_file(path.string(), [](std::uint64_t) { return true; }).value();
-    fs::rename(path, folder / "images" / hex_of(hash));
+    fs::rename(path, directory / "images" / hex_of(hash));
     return hash;
   }
   [[nodiscard]] bool has(const std::string& hash) const {
-    return fs::exists(folder / "images" / hex_of(hash));
+    return fs::exists(directory / "images" / hex_of(hash));
   }
   void learn(const std::string& hash, bool is_current = true) {
     pb::Node self;
@@ -98,22 +98,22 @@ TEST_F(one_node, what_an_earlier_process_was_making_goes_with_the_next_start) {
                                          "raw-1-ab"};
   const std::vector<std::string> goes_on{upload, "fetch-ab", "disk-D", "backup-01"};
   for (const auto* all : {&useless, &goes_on})
-    for (const auto& name : *all) std::ofstream(folder / "images" / name) << "some of it";
+    for (const auto& name : *all) std::ofstream(directory / "images" / name) << "some of it";
   start(std::chrono::seconds{60});
-  for (const auto& name : useless) EXPECT_FALSE(fs::exists(folder / "images" / name)) << name;
-  for (const auto& name : goes_on) EXPECT_TRUE(fs::exists(folder / "images" / name)) << name;
+  for (const auto& name : useless) EXPECT_FALSE(fs::exists(directory / "images" / name)) << name;
+  for (const auto& name : goes_on) EXPECT_TRUE(fs::exists(directory / "images" / name)) << name;
 }
 
 /// A node whose cluster never answers: an image cannot be added.
 struct busy_node : one_node {
   void SetUp() override {
     one_node::SetUp();
-    it.emplace(stock::settings{.data_dir = folder.string(),
-                               .self = node_id{1},
-                               .propose = [](pb::Command, const auto&) {},
-                               .patience = std::chrono::milliseconds{300}});
+    it.emplace(image_store::settings{.data_dir = directory.string(),
+                                     .self = node_id{1},
+                                     .propose = [](pb::Command, const auto&) {},
+                                     .timeout = std::chrono::milliseconds{300}});
     ASSERT_TRUE(it->start(cluster_id{7}));
-    std::ofstream(folder / "disk.raw") << std::string(1 << 20, '\1');
+    std::ofstream(directory / "disk.raw") << std::string(1 << 20, '\1');
   }
   pb::Answer add(const std::string& path) {
     pb::Query q;
@@ -151,13 +151,13 @@ TEST_F(busy_node, an_upload_cannot_be_written_to_once_its_job_has_begun) {
 }
 
 TEST_F(busy_node, ends_what_nobody_asks_for_any_more) {
-  ASSERT_EQ(add((folder / "disk.raw").string()).error(), 0U);
+  ASSERT_EQ(add((directory / "disk.raw").string()).error(), 0U);
   std::this_thread::sleep_for(std::chrono::milliseconds{1500});
   EXPECT_EQ(end_of_job(std::chrono::milliseconds{10}), errc::cancelled);
 }
 
 TEST_F(busy_node, ends_what_was_given_up) {
-  ASSERT_EQ(add((folder / "disk.raw").string()).error(), 0U);
+  ASSERT_EQ(add((directory / "disk.raw").string()).error(), 0U);
   ASSERT_FALSE(job().ended());
   pb::Query q;
   q.set_job_end(5);
@@ -166,7 +166,7 @@ TEST_F(busy_node, ends_what_was_given_up) {
 }
 
 TEST_F(busy_node, refuses_by_its_size_what_no_disk_here_has_room_for) {
-  const auto large = folder / "large.raw";
+  const auto large = directory / "large.raw";
   std::ofstream(large) << std::string(1000, '\1');
   fs::resize_file(large, 1ULL << 43U);  // 8 TiB of nothing: to hash them takes hours
   ASSERT_EQ(add(large.string()).error(), 0U);
@@ -198,12 +198,12 @@ struct unplaced_vm : one_node {
       after_a_look();
       done(a);
     };
-    it.emplace(
-        stock::settings{.data_dir = folder.string(), .self = node_id{1}, .look_up = look_up});
+    it.emplace(image_store::settings{
+        .data_dir = directory.string(), .self = node_id{1}, .look_up = look_up});
     ASSERT_TRUE(it->start(cluster_id{7}));
   }
   [[nodiscard]] fs::path file() const {
-    return folder / "disks" / vm::files_of(vm, cluster_id{7}).own_disk / "data";
+    return directory / "disks" / vm::files_of(vm, cluster_id{7}).own_disk / "data";
   }
   pb::Job backed_up() {
     pb::Query q;
@@ -216,14 +216,14 @@ struct unplaced_vm : one_node {
     const auto job = backed_up();
     EXPECT_EQ(static_cast<errc>(job.error()), code);
     EXPECT_NE(job.message().find(words), std::string::npos) << job.message();
-    EXPECT_TRUE(fs::is_empty(folder / "images"));
+    EXPECT_TRUE(fs::is_empty(directory / "images"));
   }
 };
 
 TEST_F(unplaced_vm, is_copied_with_the_size_that_its_disk_has_by_now) {
   const auto job = backed_up();
   ASSERT_EQ(job.image().files_size(), 1) << job.message();
-  const auto copy = store{folder.string()}.path_of(job.image().files(0).hash());
+  const auto copy = store{directory.string()}.path_of(job.image().files(0).hash());
   EXPECT_EQ(fs::file_size(copy), 4096U);
   std::string begin(7, ' ');
   std::ifstream(copy).read(begin.data(), 7);
@@ -247,7 +247,7 @@ TEST_F(unplaced_vm, that_is_a_process_is_refused) {
 
 /// Node 2 has a copy, too, and the cluster knows both to have the stamp 4.
 struct copied_vm : unplaced_vm {
-  using word = copies::stamp::word;
+  using word = replication::stamp::word;
   void stamp(std::uint64_t generation, word is) {
     vm.mutable_disks(0)->add_copies()->set_node(2);
     for (auto& copy : *vm.mutable_disks(0)->mutable_copies()) copy.set_stamp(4);
@@ -282,9 +282,9 @@ TEST_F(unplaced_vm, whose_used_disk_is_missing_is_not_taken_for_empty) {
 TEST_F(one_node, the_cluster_is_told_what_is_here_and_what_is_not) {
   const auto here = put("here");
   start(std::chrono::seconds{60});
-  EXPECT_FALSE(it->news());
+  EXPECT_FALSE(it->updates());
   learn(here);
-  const auto told = it->news();
+  const auto told = it->updates();
   ASSERT_TRUE(told);
   EXPECT_EQ(told->image_files().incarnation(), 3U);
   ASSERT_EQ(told->image_files().here_size(), 1);
@@ -296,12 +296,12 @@ TEST_F(one_node, a_disk_is_made_of_an_image_with_its_own_size) {
   start(std::chrono::seconds{60});
   std::promise<error> made;
   it->make_disks({{.disk = "D", .hash = hash, .format = "raw", .bytes = 4096}},
-                 [&](const vm::disks_made& news) {
-                   if (news.ended) made.set_value(news.failure);
+                 [&](const vm::disks_made& updates) {
+                   if (updates.ended) made.set_value(updates.failure);
                  });
   const auto failure = made.get_future().get();
   EXPECT_EQ(failure.code, errc::ok) << failure.message;
-  const auto disk = vm::path_of_made_disk(folder.string(), "D");
+  const auto disk = vm::path_of_made_disk(directory.string(), "D");
   ASSERT_EQ(fs::file_size(disk), 4096U);
   std::string begin(6, ' ');
   std::ifstream(disk).read(begin.data(), 6);
@@ -309,60 +309,60 @@ TEST_F(one_node, a_disk_is_made_of_an_image_with_its_own_size) {
 }
 
 TEST_F(one_node, a_qcow2_image_is_unpacked_once_for_all_its_disks) {
-  const auto raw = (folder / "raw").string();
+  const auto raw = (directory / "raw").string();
   std::ofstream(raw) << std::string(70'000, 'x');
-  const auto packed = folder / "images" / "job-1";
+  const auto packed = directory / "images" / "job-1";
   const auto command = "qemu-img convert -c -O qcow2 " + raw + " " + packed.string();
   if (std::system(command.c_str()) != 0) GTEST_SKIP() << "there is no qemu-img";  // NOLINT
   const auto hash = hash_file(packed.string(), [](std::uint64_t) { return true; }).value();
-  const auto image = folder / "images" / hex_of(hash);
+  const auto image = directory / "images" / hex_of(hash);
   fs::rename(packed, image);
   start(std::chrono::seconds{60});
   for (const std::string id : {"first", "second"}) {
     std::promise<error> made;
     it->make_disks({{.disk = id, .hash = hash, .format = "qcow2", .bytes = 1 << 20}},
-                   [&](const vm::disks_made& news) {
-                     if (news.ended) made.set_value(news.failure);
+                   [&](const vm::disks_made& updates) {
+                     if (updates.ended) made.set_value(updates.failure);
                    });
     const auto failure = made.get_future().get();
     ASSERT_EQ(failure.code, errc::ok) << failure.message;
     std::string begin(70'000, ' ');
-    std::ifstream(vm::path_of_made_disk(folder.string(), id)).read(begin.data(), 70'000);
+    std::ifstream(vm::path_of_made_disk(directory.string(), id)).read(begin.data(), 70'000);
     EXPECT_EQ(begin, std::string(70'000, 'x'));
     std::ofstream(image) << "what the second one does not need";
   }
 }
 
 TEST_F(one_node, a_piece_is_read_with_where_its_data_begin) {
-  const auto path = folder / "images" / "job-1";
+  const auto path = directory / "images" / "job-1";
   std::ofstream(path).seekp(1 << 20) << "data behind a hole";
   const auto hash = hash_file(path.string(), [](std::uint64_t) { return true; }).value();
-  fs::rename(path, folder / "images" / hex_of(hash));
+  fs::rename(path, directory / "images" / hex_of(hash));
   start(std::chrono::seconds{60});
   pb::FileRead wanted;
   wanted.set_hash(hash);
   wanted.set_offset((1 << 20) + 5);
   wanted.set_bytes(6);
-  const auto answer = it->read(wanted, buffer::make(piece_head_max + 6));
+  const auto answer = it->read(wanted, buffer::make(chunk_head_max + 6));
   pb::Answer whole;
   ASSERT_TRUE(parse(whole, answer)) << "it is an ordinary one";
   EXPECT_EQ(whole.node(), 1U);
   EXPECT_EQ(whole.piece().data(), "behind");
-  const auto seen = piece_in(answer.bytes());
+  const auto seen = chunk_in(answer.bytes());
   ASSERT_TRUE(seen);
   EXPECT_EQ(seen->data, "behind");
   EXPECT_EQ(seen->offset, wanted.offset());
   EXPECT_EQ(seen->total, (1U << 20) + 18);
   wanted.set_offset(0);
-  EXPECT_GE(piece_in(it->read(wanted, buffer::make(200)).bytes())->offset, 6U) << "a hole";
+  EXPECT_GE(chunk_in(it->read(wanted, buffer::make(200)).bytes())->offset, 6U) << "a hole";
   wanted.set_hash(std::string(32, 'x'));
-  EXPECT_FALSE(piece_in(it->read(wanted, buffer::make(200)).bytes())) << "that is an error";
+  EXPECT_FALSE(chunk_in(it->read(wanted, buffer::make(200)).bytes())) << "that is an error";
 }
 
 TEST_F(one_node, whoever_reads_one_file_of_a_backup_still_needs_the_next) {
-  const auto next = folder / "images" / "backup-02";
+  const auto next = directory / "images" / "backup-02";
   const auto long_ago = fs::file_time_type::clock::now() - std::chrono::minutes{9};
-  for (const auto& file : {folder / "images" / "backup-01", next}) {
+  for (const auto& file : {directory / "images" / "backup-01", next}) {
     std::ofstream(file) << "a disk";
     fs::last_write_time(file, long_ago);
   }
@@ -370,13 +370,13 @@ TEST_F(one_node, whoever_reads_one_file_of_a_backup_still_needs_the_next) {
   pb::FileRead wanted;
   wanted.set_hash("\x01");
   wanted.set_bytes(3);
-  ASSERT_TRUE(piece_in(it->read(wanted, buffer::make(200)).bytes()));
+  ASSERT_TRUE(chunk_in(it->read(wanted, buffer::make(200)).bytes()));
   EXPECT_EQ(fs::last_write_time(next), long_ago) << "to read changes nothing";
   it->was_read(wanted);
   EXPECT_GT(fs::last_write_time(next), long_ago + std::chrono::minutes{8});
   wanted.set_offset(6);
   it->was_read(wanted);
-  EXPECT_FALSE(fs::exists(folder / "images" / "backup-01")) << "they have all of it";
+  EXPECT_FALSE(fs::exists(directory / "images" / "backup-01")) << "they have all of it";
   EXPECT_TRUE(fs::exists(next));
 }
 

@@ -13,22 +13,22 @@ namespace {
 namespace fs = std::filesystem;
 
 struct qcow2_image : ::testing::TestWithParam<const char*> {
-  fs::path folder = fs::temp_directory_path() / ("blixard-whole." + std::to_string(::getpid()));
-  fs::path image = folder / "image";
+  fs::path directory = fs::temp_directory_path() / ("blixard-whole." + std::to_string(::getpid()));
+  fs::path image = directory / "image";
 
   void SetUp() override {
-    fs::create_directories(folder);
-    const auto raw = (folder / "raw").string();
+    fs::create_directories(directory);
+    const auto raw = (directory / "raw").string();
     const auto made =
         "dd if=/dev/urandom of=" + raw + " bs=1M count=5 status=none && truncate -s 40M " + raw +
         " && qemu-img convert -f raw -O qcow2 " + GetParam() + " " + raw + " " + image.string();
     if (std::system(made.c_str()) != 0) GTEST_SKIP() << "there is no qemu-img";  // NOLINT
   }
-  void TearDown() override { fs::remove_all(folder); }
+  void TearDown() override { fs::remove_all(directory); }
   [[nodiscard]] bool is_whole() const {
-    const auto facts = examine(image.string(), "it");
-    EXPECT_TRUE(facts);
-    return facts && check_whole(image.string(), *facts, "it", [] { return true; }).has_value();
+    const auto info = examine(image.string(), "it");
+    EXPECT_TRUE(info);
+    return info && check_whole(image.string(), *info, "it", [] { return true; }).has_value();
   }
 };
 

@@ -18,14 +18,15 @@ namespace {
 namespace fs = std::filesystem;
 
 struct saved_memory : ::testing::Test {
-  fs::path folder = fs::temp_directory_path() / ("blixard-memory." + std::to_string(::getpid()));
-  std::optional<stock> it;
+  fs::path directory = fs::temp_directory_path() / ("blixard-memory." + std::to_string(::getpid()));
+  std::optional<image_store> it;
   pb::Image image;
 
   void SetUp() override {
-    fs::create_directories(folder / "images");
-    it.emplace(stock::settings{
-        .data_dir = folder.string(), .self = node_id{1}, .forget_after = std::chrono::seconds{0}});
+    fs::create_directories(directory / "images");
+    it.emplace(image_store::settings{.data_dir = directory.string(),
+                                     .self = node_id{1},
+                                     .forget_after = std::chrono::seconds{0}});
     ASSERT_TRUE(it->start(cluster_id{7}));
     image.set_name("base@warm");
     put(*image.add_files(), "disk");
@@ -34,17 +35,17 @@ struct saved_memory : ::testing::Test {
   }
   void TearDown() override {
     it.reset();
-    fs::remove_all(folder);
+    fs::remove_all(directory);
   }
   void put(pb::ImageFile& as, const std::string& content) const {
-    const auto path = folder / "images" / "job-1";
+    const auto path = directory / "images" / "job-1";
     std::ofstream(path) << content;
     as.set_hash(hash_file(path.string(), [](std::uint64_t) { return true; }).value());
     as.add_nodes(1);
     fs::rename(path, path_of(as));
   }
   [[nodiscard]] fs::path path_of(const pb::ImageFile& file) const {
-    return folder / "images" / hex_of(file.hash());
+    return directory / "images" / hex_of(file.hash());
   }
   void learn(const std::vector<pb::Image>& all) {
     pb::Node self;
@@ -60,14 +61,14 @@ struct saved_memory : ::testing::Test {
     it->make_disks({{disk, image.files(0).hash(), "raw", 4},
                     {disk, image.memory_files(0).hash(), vm::memory_format},
                     {disk, image.memory_files(1).hash(), vm::memory_format}},
-                   [came](const vm::disks_made& news) {
-                     if (news.ended) came->set_value(news);
+                   [came](const vm::disks_made& updates) {
+                     if (updates.ended) came->set_value(updates);
                    });
     while (made.wait_for(std::chrono::milliseconds{5}) != std::future_status::ready) learn({image});
-    const auto news = made.get();
-    EXPECT_EQ(news.failure.code, errc::ok) << news.failure.message;
-    EXPECT_EQ(size_of(vm::path_of_made_disk(folder.string(), disk)), 4U);
-    return news.memory_failure;
+    const auto updates = made.get();
+    EXPECT_EQ(updates.failure.code, errc::ok) << updates.failure.message;
+    EXPECT_EQ(size_of(vm::path_of_made_disk(directory.string(), disk)), 4U);
+    return updates.memory_failure;
   }
 };
 
@@ -76,7 +77,7 @@ TEST_F(saved_memory, that_was_changed_is_deleted_and_the_start_goes_on_without) 
   std::ofstream(path_of(image.memory_files(0)), std::ios::app) << "more";
   EXPECT_EQ(start("two").code(), pb::Why::WARM_FILE_DAMAGED);
   EXPECT_FALSE(fs::exists(path_of(image.memory_files(0))));
-  EXPECT_EQ(it->news().value().image_files().gone(0), image.memory_files(0).hash());
+  EXPECT_EQ(it->updates().value().image_files().gone(0), image.memory_files(0).hash());
   EXPECT_EQ(start("three").code(), pb::Why::WARM_FILE_DAMAGED);
 }
 

@@ -38,16 +38,16 @@ pb::TaskItems one_row(std::uint64_t id, bool cancelled) {
 }
 
 struct teller : ::testing::Test {
-  own_tasks all{node_id{1}, 7, {}};
+  local_tasks all{node_id{1}, 7, {}};
   std::uint64_t number = all.begin({}, {});
   std::uint64_t now = 100 * second_ns;
   std::uint64_t incarnation = 3;
 
   /// What it says a second later; nothing: a command without anything in it.
-  own_tasks::word next() {
+  local_tasks::word next() {
     const auto due = all.due(incarnation, now += second_ns);
     EXPECT_LE(due.size(), 1U);
-    return due.empty() ? own_tasks::word{} : due.front();
+    return due.empty() ? local_tasks::word{} : due.front();
   }
   void is_at(std::uint64_t done) {
     pb::Task::Progress p;
@@ -111,7 +111,7 @@ TEST_F(teller, stops_what_a_state_with_its_beginning_does_not_have) {
 }
 
 TEST_F(teller, has_no_more_open_than_its_limit) {
-  for (std::size_t i = 1; i < own_tasks::open_max; ++i) ASSERT_NE(all.begin({}, {}), 0U);
+  for (std::size_t i = 1; i < local_tasks::open_max; ++i) ASSERT_NE(all.begin({}, {}), 0U);
   EXPECT_EQ(all.begin({}, {}), 0U);
   all.answered(all.due(incarnation, now).front(), failed_with(errc::quota_exceeded), now);
   EXPECT_TRUE(all.standing_of(number).is_known) << "it goes on without a task";
@@ -120,15 +120,15 @@ TEST_F(teller, has_no_more_open_than_its_limit) {
 
 /// A node with the VM "web", whose snapshots take until the test ends them.
 struct working_node : ::testing::Test {
-  std::filesystem::path folder =
+  std::filesystem::path directory =
       std::filesystem::temp_directory_path() / ("blixard-tasks." + std::to_string(::getpid()));
-  std::optional<stock> it;
+  std::optional<image_store> it;
   std::mutex mutex;  // protects `order`
   std::optional<vm::snapshot_order> order;
   std::uint64_t now = 0;
 
-  void start(std::chrono::milliseconds patience = std::chrono::minutes{5}) {
-    std::filesystem::create_directories(folder / "images");
+  void start(std::chrono::milliseconds timeout = std::chrono::minutes{5}) {
+    std::filesystem::create_directories(directory / "images");
     const auto look_up = [](const pb::Query&, const auto& done) {
       pb::Answer a;
       a.mutable_vm()->set_node(1);
@@ -138,17 +138,17 @@ struct working_node : ::testing::Test {
       const std::scoped_lock lock{mutex};
       order = std::move(o);
     };
-    it.emplace(stock::settings{.data_dir = folder.string(),
-                               .self = node_id{1},
-                               .look_up = look_up,
-                               .snapshot = snapshot,
-                               .patience = patience});
+    it.emplace(image_store::settings{.data_dir = directory.string(),
+                                     .self = node_id{1},
+                                     .look_up = look_up,
+                                     .snapshot = snapshot,
+                                     .timeout = timeout});
     ASSERT_TRUE(it->start(cluster_id{7}));
     it->tasks().open();
   }
   void TearDown() override {
     it.reset();
-    std::filesystem::remove_all(folder);
+    std::filesystem::remove_all(directory);
   }
 
   template <class Holds>
@@ -159,7 +159,7 @@ struct working_node : ::testing::Test {
   }
   /// The cluster hears what is due, and calls it task 12. Returns the last word.
   pb::Command hear() {
-    return it->tasks().with([this](own_tasks& all) {
+    return it->tasks().with([this](local_tasks& all) {
       pb::Command last;
       for (const auto& word : all.due(3, now += 10 * second_ns)) {
         all.answered(word, begun_as(12), now);
@@ -169,7 +169,7 @@ struct working_node : ::testing::Test {
     });
   }
   void cancel() {
-    it->tasks().with([](own_tasks& all) { all.learn(log_index{20}, one_row(12, true)); });
+    it->tasks().with([](local_tasks& all) { all.learn(log_index{20}, one_row(12, true)); });
     it->tick();
   }
   pb::Job take(std::uint64_t id, const std::string& name, const std::string& who = "alice") {
@@ -206,29 +206,29 @@ struct working_node : ::testing::Test {
     (void)take(5, "");
     EXPECT_EQ(hear().task_begin().task().kind(), pb::Task::BACKUP);
     EXPECT_TRUE(comes_true([this] { return is_ordered(); }));
-    vm::snapshot_facts facts;
-    facts.disks.push_back({.bytes = 4096, .file = order->target + "-0"});
-    std::ofstream(facts.disks[0].file) << std::string(4096, 'x');
-    order->done(std::move(facts));
+    vm::snapshot_info info;
+    info.disks.push_back({.bytes = 4096, .file = order->target + "-0"});
+    std::ofstream(info.disks[0].file) << std::string(4096, 'x');
+    order->done(std::move(info));
     EXPECT_TRUE(comes_true([this] { return shown(5).ended(); }));
     pb::FileRead read;
     read.set_hash(shown(5).image().files(0).hash());
     return read;
   }
   [[nodiscard]] bool has_file(const std::string& begin) const {
-    for (const auto& file : std::filesystem::directory_iterator(folder / "images"))
+    for (const auto& file : std::filesystem::directory_iterator(directory / "images"))
       if (file.path().filename().string().starts_with(begin)) return true;
     return false;
   }
 };
 
 TEST_F(working_node, a_task_goes_on_without_its_client_and_the_same_command_finds_it) {
-  constexpr std::chrono::milliseconds patience{1500};
-  start(patience);
+  constexpr std::chrono::milliseconds timeout{1500};
+  start(timeout);
   (void)take(5, "before");
   ASSERT_EQ(hear().task_begin().task().kind(), pb::Task::SNAPSHOT);
   ASSERT_TRUE(comes_true([this] { return is_ordered(); }));
-  const auto gone = std::chrono::steady_clock::now() + patience;
+  const auto gone = std::chrono::steady_clock::now() + timeout;
   ASSERT_TRUE(comes_true([&] { return std::chrono::steady_clock::now() > gone; }));
   EXPECT_TRUE(order->progress(30, 100));
   EXPECT_EQ(hear().task_say().progress().total(), 100U);
@@ -319,7 +319,7 @@ TEST_F(working_node, a_backup_that_is_cancelled_goes_and_its_reader_hears_why) {
     return !has_file("backup-");
   }));
   pb::Answer a;
-  ASSERT_TRUE(parse(a, it->read(read, buffer::make(piece_head_max + 4096))));
+  ASSERT_TRUE(parse(a, it->read(read, buffer::make(chunk_head_max + 4096))));
   EXPECT_EQ(a.message(), "task 12 was cancelled");
   EXPECT_TRUE(hear().task_say().ended());
 }

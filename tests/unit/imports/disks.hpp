@@ -21,7 +21,7 @@ class with_disks : public ::testing::Test {
   }
 
   [[nodiscard]] std::string at(const std::string& name) const {
-    return folder_.path() + "/" + name;
+    return directory_.path() + "/" + name;
   }
   std::string put(const std::string& name, std::string_view bytes) const {
     std::filesystem::create_directories(std::filesystem::path{at(name)}.parent_path());
@@ -30,7 +30,7 @@ class with_disks : public ::testing::Test {
   }
   /// In the folder.
   void shell(const std::string& commands) const {
-    const auto done = run_program({"sh", "-ec", "cd \"$0\"; " + commands, folder_.path()}, {});
+    const auto done = run_program({"sh", "-ec", "cd \"$0\"; " + commands, directory_.path()}, {});
     ASSERT_EQ(done.exit_code, 0) << commands << ": " << done.last_line();
   }
   void patch(const std::string& name, std::uint64_t offset, std::string_view bytes) const {
@@ -38,7 +38,7 @@ class with_disks : public ::testing::Test {
   }
 
  private:
-  test::temporary_folder folder_;
+  test::temporary_directory directory_;
 };
 
 }  // namespace blixard::imports

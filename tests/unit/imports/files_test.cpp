@@ -24,8 +24,8 @@ struct import_files : with_disks {
 
   /// Empty: there is none.
   [[nodiscard]] std::string problem_of(const std::string& name,
-                                       const std::vector<std::string>& folders = {}) const {
-    const auto got = open_source(at(name), folders);
+                                       const std::vector<std::string>& directories = {}) const {
+    const auto got = open_source(at(name), directories);
     if (!got) return got.error().message;
     return got->vm.problems.empty() ? "" : got->vm.problems.front().message;
   }

@@ -25,7 +25,7 @@
 namespace blixard::net::test {
 
 inline constexpr std::uint64_t ms = 1'000'000;
-inline constexpr std::uint64_t patience_ns = 20'000 * ms;
+inline constexpr std::uint64_t timeout_ns = 20'000 * ms;
 
 /// Runs the loop on this thread until `done` holds; false if it does not within the patience.
 inline bool run_until(loop& l, const std::function<bool()>& done) {
@@ -42,7 +42,7 @@ inline bool run_until(loop& l, const std::function<bool()>& done) {
     const std::function<bool()>& done;
     bool met = false;
   } hook{l, done};
-  const auto late = l.after(patience_ns, [&l] { l.stop(); });
+  const auto late = l.after(timeout_ns, [&l] { l.stop(); });
   l.run();
   l.cancel(late);
   return hook.met;

@@ -131,19 +131,19 @@ class files {
   files() {
     std::string name = (std::filesystem::temp_directory_path() / "blixard-tls.XXXXXX").string();
     CHECK(::mkdtemp(name.data()) != nullptr);
-    folder_ = name;
+    directory_ = name;
   }
-  ~files() { std::filesystem::remove_all(folder_); }
+  ~files() { std::filesystem::remove_all(directory_); }
   files(const files&) = delete;
   files& operator=(const files&) = delete;
 
   /// Replaces a file as a whole, so that its inode is another one.
   std::string write(const std::string& name, const std::string& text) const {
-    std::ofstream{folder_ / "new", std::ios::binary} << text;
-    std::filesystem::rename(folder_ / "new", folder_ / name);
+    std::ofstream{directory_ / "new", std::ios::binary} << text;
+    std::filesystem::rename(directory_ / "new", directory_ / name);
     return path(name);
   }
-  [[nodiscard]] std::string path(const std::string& name) const { return folder_ / name; }
+  [[nodiscard]] std::string path(const std::string& name) const { return directory_ / name; }
   tls_files put(const test_authority& ca, const issued& own) const {
     return {.ca = write("ca.pem", ca.pem()),
             .cert = write("own.pem", own.certificate_pem()),
@@ -151,7 +151,7 @@ class files {
   }
 
  private:
-  std::filesystem::path folder_;
+  std::filesystem::path directory_;
 };
 
 /// Loaded from files that are gone by then.

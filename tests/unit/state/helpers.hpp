@@ -30,7 +30,7 @@ inline std::uint32_t tested_level() {
 
 /// What the tested level says, where levels 0 and 1 have other words.
 inline std::string worded(const char* today, const char* released) {
-  return tested_level() < words::codes_level ? released : today;
+  return tested_level() < describe::codes_level ? released : today;
 }
 
 inline constexpr std::uint64_t MiB = limits::MiB;
@@ -47,8 +47,8 @@ Message from_text(const std::string& text) {
 }
 
 /// A node says why, for members of all levels.
-inline void say(pb::VmReport::One& to, words::reason why) {
-  to.set_reason(words::say(why));
+inline void say(pb::VmReport::One& to, describe::reason why) {
+  to.set_reason(describe::say(why));
   *to.mutable_why() = std::move(why);
 }
 
@@ -220,7 +220,7 @@ class fixture {
   pb::Vm vm(const std::string& name) const {
     const auto v = sm.vm("default", name);
     pb::Vm out = v ? *v : pb::Vm{};
-    words::put_words(out);
+    describe::put_words(out);
     return out;
   }
 };

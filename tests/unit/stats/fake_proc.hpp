@@ -9,7 +9,7 @@
 
 #include "tests/unit/base/temporary_directory.hpp"
 
-namespace blixard::figures::test {
+namespace blixard::stats::test {
 
 struct made_up_process {
   int cpu_seconds = 0;
@@ -22,10 +22,10 @@ struct made_up_process {
 
 class made_up_proc {
  public:
-  [[nodiscard]] const std::string& path() const { return folder_.path(); }
+  [[nodiscard]] const std::string& path() const { return directory_.path(); }
 
   void put(const std::string& name, const std::string& text) const {
-    const std::filesystem::path file = folder_ / name;
+    const std::filesystem::path file = directory_ / name;
     std::filesystem::create_directories(file.parent_path());
     std::ofstream{file} << text;
   }
@@ -53,7 +53,7 @@ class made_up_proc {
   }
 
  private:
-  blixard::test::temporary_folder folder_;
+  blixard::test::temporary_directory directory_;
 };
 
-}  // namespace blixard::figures::test
+}  // namespace blixard::stats::test

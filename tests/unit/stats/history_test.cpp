@@ -5,7 +5,7 @@
 
 #include "runtime/stats/meter.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 namespace {
 
 using ::testing::ElementsAre;
@@ -87,4 +87,4 @@ TEST(history, of_a_week_the_last_day_and_hour_are_kept_in_less_than_8_kib) {
 }
 
 }  // namespace
-}  // namespace blixard::figures
+}  // namespace blixard::stats

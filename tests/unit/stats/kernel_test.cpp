@@ -6,7 +6,7 @@
 #include "runtime/base/os/process.hpp"
 #include "tests/unit/stats/fake_proc.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 namespace {
 
 using ::testing::Each;
@@ -85,4 +85,4 @@ TEST(real_counters, show_the_memory_that_this_process_touches) {
 }
 
 }  // namespace
-}  // namespace blixard::figures
+}  // namespace blixard::stats

@@ -8,7 +8,7 @@
 #include "runtime/stats/exposition.hpp"
 #include "tests/unit/stats/fake_proc.hpp"
 
-namespace blixard::figures {
+namespace blixard::stats {
 namespace {
 
 using ::testing::ElementsAre;
@@ -168,4 +168,4 @@ TEST_F(recorded, the_page_of_a_vm_with_every_figure_and_every_trouble_is_the_exa
 }
 
 }  // namespace
-}  // namespace blixard::figures
+}  // namespace blixard::stats

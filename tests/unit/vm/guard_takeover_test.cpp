@@ -81,7 +81,7 @@ TEST_F(vm_succession, without_a_daemon_the_vm_stands_still_when_the_lease_ends) 
   daemon_process daemon{dir_.path(), "700"};
   daemon.kill();
   ASSERT_TRUE(eventually([&] { return state_on_disk(1).frozen; }));
-  ASSERT_TRUE(eventually([&] { return stands_still(daemon.vm_pid()); }));
+  ASSERT_TRUE(eventually([&] { return is_paused(daemon.vm_pid()); }));
 }
 
 /// A daemon finds a VM that stands still for want of a lease, of the stay daemon_placed. Returns
@@ -89,7 +89,7 @@ TEST_F(vm_succession, without_a_daemon_the_vm_stands_still_when_the_lease_ends) 
 class vm_after_outage : public vm_succession {
  protected:
   std::uint64_t goes_on_as(std::uint64_t before, std::uint64_t placed) {
-    EXPECT_TRUE(eventually([&] { return stands_still(before); }));
+    EXPECT_TRUE(eventually([&] { return is_paused(before); }));
     auto how = options(true);
     // Over long before the lease comes: an outage does not count.
     if (placed == daemon_placed) how.start_deadline_ms = 1;
@@ -201,13 +201,13 @@ TEST_F(vm_succession, a_job_that_finished_while_nobody_looked_does_not_run_again
 TEST_F(vm_succession, a_vm_that_is_never_to_start_again_does_not_after_a_restart_of_its_node) {
   for (const auto seen : {pb::PHASE_RUNNING, pb::PHASE_FAILED}) {  // by the daemon before
     const auto id = static_cast<std::uint64_t>(seen);
-    const auto folder = dir_ / ("vms/" + std::to_string(id));
+    const auto directory = dir_ / ("vms/" + std::to_string(id));
     begin();
     auto vm = shell_vm(id, job);
     vm->mutable_spec()->mutable_restart()->set_when(pb::RESTART_NEVER);
     run(vm);
     if (seen == pb::PHASE_RUNNING) supervisor_.reset();
-    ASSERT_TRUE(write_file(folder + "/work/end", "3", false));
+    ASSERT_TRUE(write_file(directory + "/work/end", "3", false));
     ASSERT_TRUE(eventually([&] { return state_on_disk(id).phase == guard_phase::exited; }));
     if (seen == pb::PHASE_FAILED) reports_.wait_phase(seen);
     supervisor_.reset();
@@ -217,7 +217,7 @@ TEST_F(vm_succession, a_vm_that_is_never_to_start_again_does_not_after_a_restart
     supervisor_->set_desired(vm);
     EXPECT_EQ(reports_.at(reports_.wait_phase(pb::PHASE_FAILED, from)).reason(),
               "exited with code 3 (not started again: its restart policy is 'never')");
-    EXPECT_EQ(read_file(folder + "/work/runs").value_or(""), "run\n");
+    EXPECT_EQ(read_file(directory + "/work/runs").value_or(""), "run\n");
     supervisor_.reset();
   }
   begin();

@@ -7,6 +7,7 @@
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/qmp.hpp"
 #include "runtime/guard/shared/record.hpp"
+#include "runtime/vm/supervisor.hpp"
 #include "runtime/vm/vm_reports.hpp"
 #include "tests/unit/vm/support.hpp"
 
@@ -181,23 +182,23 @@ TEST_F(run_states, a_vm_that_is_started_while_its_disk_is_copied_waits_for_that)
   reach(pb::PHASE_RUNNING);
   wants(pb::DESIRED_STOPPED, 2);
   const auto stopped = reports_.wait_phase(pb::PHASE_STOPPED);
-  std::promise<tl::expected<snapshot_facts, error>> answer;
+  std::promise<tl::expected<snapshot_info, error>> answer;
   supervisor_->take_snapshot({.tenant = "",
                               .vm = "web",
                               .target = dir_ / "target",
                               .saved = dir_ / "saved",
                               .progress = nullptr,
                               .done = [&](auto r) { answer.set_value(std::move(r)); }});
-  auto facts = answer.get_future().get();
-  ASSERT_TRUE(facts) << facts.error().message;
-  ASSERT_TRUE(facts->still);
-  EXPECT_TRUE(std::filesystem::exists(facts->disks.at(0).file));
+  auto info = answer.get_future().get();
+  ASSERT_TRUE(info) << info.error().message;
+  ASSERT_TRUE(info->still);
+  EXPECT_TRUE(std::filesystem::exists(info->disks.at(0).file));
   wants(pb::DESIRED_RUNNING, 3);
   const auto waits = reports_.wait(
       [](const pb::VmReport_One& r) { return r.reason().find("is copied") != std::string::npos; },
       stopped);
   EXPECT_EQ(reports_.at(waits).phase(), pb::PHASE_STARTING);
-  facts->still.reset();
+  info->still.reset();
   const auto runs = reports_.wait_phase(pb::PHASE_RUNNING, waits);
   for (auto i = waits; i < runs; ++i) EXPECT_NE(reports_.at(i).phase(), pb::PHASE_FAILED);
 }

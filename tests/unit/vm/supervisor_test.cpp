@@ -135,11 +135,11 @@ TEST_F(vm_supervisor, pause_freezes_the_whole_group_and_resume_lets_it_go_on) {
   const auto paused = but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
   supervisor_->set_desired(paused);
   reports_.wait_phase(pb::PHASE_PAUSED);
-  EXPECT_TRUE(eventually([&] { return stands_still(pid); }));
+  EXPECT_TRUE(eventually([&] { return is_paused(pid); }));
   supervisor_->set_desired(but(paused, [](pb::Vm& v) { v.set_desired(pb::DESIRED_RUNNING); }));
   reports_.wait(
       [](const auto& r) { return r.phase() == pb::PHASE_RUNNING && r.generation() == 3; });
-  EXPECT_TRUE(eventually([&] { return !stands_still(pid); }));
+  EXPECT_TRUE(eventually([&] { return !is_paused(pid); }));
 }
 
 TEST_F(vm_supervisor, a_paused_vm_can_be_stopped) {
@@ -390,10 +390,10 @@ TEST_F(vm_supervisor, without_a_lease_a_vm_stands_still_and_with_the_next_one_it
   lease->extend(1, boottime_ns() + 2'000'000'000U);
   begin(options(true));
   const auto pid = run(shell_vm(1, forever));
-  ASSERT_TRUE(eventually([&] { return stands_still(pid); }));
+  ASSERT_TRUE(eventually([&] { return is_paused(pid); }));
   EXPECT_GE(boottime_ns(), lease->current().deadline_ns) << "stopped before the lease was over";
   lease->extend(1, boottime_ns() + 3600'000'000'000U);
-  ASSERT_TRUE(eventually([&] { return !stands_still(pid); }));
+  ASSERT_TRUE(eventually([&] { return !is_paused(pid); }));
   EXPECT_TRUE(is_alive(pid));
   EXPECT_EQ(supervisor_->stats().lease_kills, 0U);
   EXPECT_EQ(supervisor_->stats().crashes, 0U);

@@ -23,7 +23,7 @@ class recorder {
   std::size_t wait(const std::function<bool(const pb::VmReport_One&)>& claim,
                    std::size_t from = 0) {
     std::unique_lock hold{mutex_};
-    const auto deadline = std::chrono::steady_clock::now() + patience;
+    const auto deadline = std::chrono::steady_clock::now() + timeout;
     for (std::size_t at = from;;) {
       for (; at < reports_.size(); ++at)
         if (claim(reports_[at])) return at + 1;

@@ -12,7 +12,7 @@
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -70,14 +70,14 @@ result whoami(const invocation& i, const request_context& c) {
 }
 
 std::unique_ptr<procedure> make_access_change(const procedure_plan& plan) {
-  return std::make_unique<rights_procedure>(plan);
+  return std::make_unique<permissions_procedure>(plan);
 }
 
 /// Without a row "*" is admin. Only an admin of all tenants can tell that from a row that he does
 /// not see; he gets it listed as if it had one.
-class access_listing final : public rights_procedure {
+class access_listing final : public permissions_procedure {
  public:
-  using rights_procedure::rights_procedure;
+  using permissions_procedure::permissions_procedure;
 
  private:
   task::step take(command_result got, task_clock now) override {
@@ -182,39 +182,39 @@ checked check_name_or_star(std::string_view what, std::string_view text) {
   return refuse(std::string{what} + build::quoted(text) + " is not a name", label_hint(text));
 }
 
-task::step rights_procedure::start(task_clock now) {
-  constexpr std::uint32_t patience_ms = 1000;
+task::step permissions_procedure::start(task_clock now) {
+  constexpr std::uint32_t timeout_ms = 1000;
   until_ = deadline{now, timeout_ms_};
-  patience_ = deadline{now, std::min(patience_ms, timeout_ms_ / 2)};
+  timeout_ = deadline{now, std::min(timeout_ms, timeout_ms_ / 2)};
   return begin(now);
 }
 
-task::step rights_procedure::on_reply(const reply& r, task_clock now, std::size_t /*which*/) {
+task::step permissions_procedure::on_reply(const reply& r, task_clock now, std::size_t /*which*/) {
   constexpr std::uint32_t pause_ms = 100;
   auto next = take(result_of(r), now);
-  if (!next.result || next.result->failure.code != errc::unsupported || patience_.passed(now))
+  if (!next.result || next.result->failure.code != errc::unsupported || timeout_.passed(now))
     return next;
   return {.what = task::step::kind::wait, .wait_ms = pause_ms};
 }
 
-task::step rights_procedure::begin(task_clock now) {
+task::step permissions_procedure::begin(task_clock now) {
   return send_one(inv_.spec->build(inv_, context(now)));
 }
 
-task::step rights_procedure::take(command_result got, task_clock /*now*/) {
+task::step permissions_procedure::take(command_result got, task_clock /*now*/) {
   return finish_with(std::move(got));
 }
 
-request_context rights_procedure::context(task_clock now) const {
+request_context permissions_procedure::context(task_clock now) const {
   return {now.wall_ms, op_.client, op_.seq, until_.left_ms(now)};
 }
 
-task::step rights_procedure::ask_who(task_clock now) const {
+task::step permissions_procedure::ask_who(task_clock now) const {
   return send_one(whoami(inv_, context(now)));
 }
 
-const noun& access_noun() {
-  static const noun all{
+const resource& access_resource() {
+  static const resource all{
       .commands = {{"access", "grant", grant_args, grant_flags, "give a name a role in a tenant",
                     "access grant alice operator --tenant shop", action::request, set_access,
                     make_access_change},
@@ -241,4 +241,4 @@ const noun& access_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -8,10 +8,10 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// The cluster's level from which on it knows names, and tenants of images and networks.
-inline constexpr std::uint32_t rights_level = 2;
+inline constexpr std::uint32_t permissions_level = 2;
 /// As a name: whoever has no row. As a tenant: all of them.
 inline constexpr std::string_view star = "*";
 
@@ -20,9 +20,9 @@ inline constexpr std::string_view star = "*";
 
 /// A new cluster knows rights a moment after its start. So what ends as `unsupported` begins again,
 /// for a second. As it is, it sends the command's one request.
-class rights_procedure : public procedure {
+class permissions_procedure : public procedure {
  public:
-  explicit rights_procedure(const procedure_plan& plan)
+  explicit permissions_procedure(const procedure_plan& plan)
       : inv_(plan.inv), op_(plan.op), timeout_ms_(plan.timeout_ms) {}
 
   task::step start(task_clock now) override;
@@ -41,11 +41,11 @@ class rights_procedure : public procedure {
  private:
   const std::uint32_t timeout_ms_;
   deadline until_;
-  deadline patience_;
+  deadline timeout_;
 };
 
 /// `node invite` and `cluster rekey`, for the nouns that they stand with (token.cpp).
 [[nodiscard]] command_spec node_invite_command();
 [[nodiscard]] command_spec cluster_rekey_command();
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

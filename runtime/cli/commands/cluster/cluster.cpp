@@ -17,7 +17,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -337,8 +337,8 @@ json joined_json(const pb::JoinResult& joined) {
 
 }  // namespace
 
-const noun& cluster_noun() {
-  static const noun all{
+const resource& cluster_resource() {
+  static const resource all{
       .commands = {command_spec{"cluster", "status", no_args, status_flags,
                                 "show the leader, the members and the log", "cluster status",
                                 action::request, cluster_status},
@@ -399,4 +399,4 @@ const noun& cluster_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -16,7 +16,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -131,12 +131,12 @@ std::unique_ptr<procedure> make_cluster_plan(const procedure_plan& plan) {
 // ---------------------------------------------------------------- answers
 
 /// By pb::Fate::What.
-struct fate_words {
+struct outcome_words {
   const char* key;  // for programs
   const char* of_one;
   const char* of_many;
 };
-constexpr std::array<fate_words, pb::Fate::What_ARRAYSIZE> fates{
+constexpr std::array<outcome_words, pb::Fate::What_ARRAYSIZE> outcomes{
     {{"starts", "starts on another node", "start on other nodes"},
      {"moves", "moves", "move"},
      {"no_room", "finds no room", "find no room"},
@@ -147,9 +147,9 @@ constexpr std::array<fate_words, pb::Fate::What_ARRAYSIZE> fates{
 constexpr int first_without_node = pb::Fate::NO_ROOM;
 
 /// Of a newer program: one of those that get no node.
-const fate_words& outcome_labels(int what) {
-  static constexpr fate_words unknown{"unknown", "gets no node", "get no node"};
-  return pb::Fate::What_IsValid(what) ? fates[static_cast<std::size_t>(what)] : unknown;
+const outcome_words& outcome_labels(int what) {
+  static constexpr outcome_words unknown{"unknown", "gets no node", "get no node"};
+  return pb::Fate::What_IsValid(what) ? outcomes[static_cast<std::size_t>(what)] : unknown;
 }
 
 std::uint64_t without_node(const pb::Forecast& f) {
@@ -191,16 +191,17 @@ std::string some_named(const pb::Forecast& f) {
   return out + (std::cmp_less(named, without_node(f)) ? ", ...)" : ")");
 }
 
-std::string fate_text(const pb::Fate& fate, const pb::Forecast& f, const node_names& names) {
-  const bool is_new = std::ranges::find(f.added(), fate.to()) != f.added().end();
-  const auto to = (is_new ? "new node " : "node ") + names.of(fate.to());
-  if (fate.what() == pb::Fate::STARTS) return "starts on " + to;
-  if (fate.what() == pb::Fate::MOVES && fate.live()) return "moves live to " + to;
-  if (fate.what() == pb::Fate::MOVES)
-    return "moves to " + to + (fate.note().empty() ? "" : ", cold: " + printable(fate.note()));
-  if (fate.note().empty()) return outcome_labels(fate.what()).of_one;
-  const std::string before_note = fate.fixes().empty() ? ": " : "; fix: ";
-  return outcome_labels(fate.what()).of_one + before_note + printable(fate.note());
+std::string outcome_text(const pb::Fate& outcome, const pb::Forecast& f, const node_names& names) {
+  const bool is_new = std::ranges::find(f.added(), outcome.to()) != f.added().end();
+  const auto to = (is_new ? "new node " : "node ") + names.of(outcome.to());
+  if (outcome.what() == pb::Fate::STARTS) return "starts on " + to;
+  if (outcome.what() == pb::Fate::MOVES && outcome.live()) return "moves live to " + to;
+  if (outcome.what() == pb::Fate::MOVES)
+    return "moves to " + to +
+           (outcome.note().empty() ? "" : ", cold: " + printable(outcome.note()));
+  if (outcome.note().empty()) return outcome_labels(outcome.what()).of_one;
+  const std::string before_note = outcome.fixes().empty() ? ": " : "; fix: ";
+  return outcome_labels(outcome.what()).of_one + before_note + printable(outcome.note());
 }
 
 std::string majority_text(const pb::Forecast& f) {
@@ -214,7 +215,7 @@ std::string majority_text(const pb::Forecast& f) {
 /// "2 of no VM would be out of reach: data on node 2, shop/old on node 2"
 std::string lost_disks_text(const pb::Forecast& f, const node_names& names) {
   if (f.disk_count() == 0) return {};
-  some_names some;
+  name_list some;
   for (const auto& disk : f.disks())
     some.add(printable(shown_name(disk.tenant(), disk.name())) + " on node " +
              names.of(disk.from()));
@@ -231,10 +232,11 @@ std::string forecast_text(const command_result& r, const invocation& inv, std::s
   head.add("disks", lost_disks_text(f, inv.names()));
   if (f.vms().empty()) return head.str();
   text_table table({"VM", ">PRIORITY", ">NODE", "WHAT WOULD HAPPEN"});
-  for (const auto& fate : f.vms())
-    table.add({printable(shown_name(fate.tenant(), fate.name())), std::to_string(fate.priority()),
-               dash_if(fate.from() == 0, inv.names().of(fate.from())),
-               fate_text(fate, f, inv.names())});
+  for (const auto& outcome : f.vms())
+    table.add({printable(shown_name(outcome.tenant(), outcome.name())),
+               std::to_string(outcome.priority()),
+               dash_if(outcome.from() == 0, inv.names().of(outcome.from())),
+               outcome_text(outcome, f, inv.names())});
   return head.str() + "\n" + table.str() +
          (f.truncated() ? "... and more: those that get no node come first\n" : "");
 }
@@ -248,11 +250,11 @@ json forecast_json(const pb::Forecast& f) {
            {"voters", f.voters()},
            {"voters_left", f.voters_left()},
            {"counts", std::move(counts)}};
-  out.update(list_json("vms", f.vms(), [](const pb::Fate& fate) {
-    return json{{"name", fate.name()},         {"tenant", fate.tenant()},
-                {"priority", fate.priority()}, {"fate", outcome_labels(fate.what()).key},
-                {"from", fate.from()},         {"to", fate.to()},
-                {"live", fate.live()},         {"note", fate.note()}};
+  out.update(list_json("vms", f.vms(), [](const pb::Fate& outcome) {
+    return json{{"name", outcome.name()},         {"tenant", outcome.tenant()},
+                {"priority", outcome.priority()}, {"fate", outcome_labels(outcome.what()).key},
+                {"from", outcome.from()},         {"to", outcome.to()},
+                {"live", outcome.live()},         {"note", outcome.note()}};
   }));
   out["truncated"] = f.truncated();
   return out;
@@ -324,4 +326,4 @@ json reserve_json(const pb::ClusterStatus& status) {
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

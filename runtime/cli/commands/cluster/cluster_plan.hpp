@@ -7,7 +7,7 @@
 #include "runtime/cli/core/node_names.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 [[nodiscard]] command_spec cluster_plan_command();
 [[nodiscard]] view forecast_view();
@@ -17,4 +17,4 @@ namespace blixard::repl {
 /// Null: it is not known.
 [[nodiscard]] json reserve_json(const pb::ClusterStatus& status);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

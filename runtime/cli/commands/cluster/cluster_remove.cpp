@@ -17,7 +17,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using kind = task::step::kind;
@@ -25,17 +25,17 @@ using kind = task::step::kind;
 /// What is on a node.
 struct node_contents {
   pages vms{std::vector<std::string>{"vm", "list"}};
-  loose_disks loose;
-  some_names running;
-  some_names suspended;
-  some_names disks;
-  some_names deleted;  // in the trash, with their only good copy there
+  detached_disks detached;
+  name_list running;
+  name_list suspended;
+  name_list disks;
+  name_list deleted;  // in the trash, with their only good copy there
 
   [[nodiscard]] bool has_none_to_move() const { return running.empty() && disks.empty(); }
   /// To follow "node 2".
   [[nodiscard]] std::string text() const {
     std::string out;
-    const auto add = [&out](const std::string& what, const some_names& names, const char* end) {
+    const auto add = [&out](const std::string& what, const name_list& names, const char* end) {
       if (!names.empty()) out += (out.empty() ? " " : ", and ") + what + names.text() + end;
     };
     add("still runs ", running, "");
@@ -110,13 +110,13 @@ class removal final : public procedure {
       for (const auto& vm : there_->vms.page().answer->vms().vms()) look_at(vm);
     if (!done) return there_->vms.ask(now, looks_until_.left_ms(now));
     at_ = stage::disks;
-    return there_->loose.ask(inv_, now, looks_until_.left_ms(now));
+    return there_->detached.ask(inv_, now, looks_until_.left_ms(now));
   }
 
   task::step on_disks(const reply& r, task_clock now) {
-    const bool done = there_->loose.take(r);
-    there_->loose.add_bound(node_, there_->disks, there_->disks);
-    if (!done) return there_->loose.ask(inv_, now, looks_until_.left_ms(now));
+    const bool done = there_->detached.take(r);
+    there_->detached.add_bound(node_, there_->disks, there_->disks);
+    if (!done) return there_->detached.ask(inv_, now, looks_until_.left_ms(now));
     if (drain_) return decide(now);
     at_ = stage::members;
     pb::Query q;
@@ -162,7 +162,7 @@ class removal final : public procedure {
     task::step out{.what = kind::ask};
     out.question = drains_first() ? "Drain " + node + ", then remove it for good?"
                                   : "Remove " + node + " for good?";
-    if (inv_.has("--yes") || who_ == asker::program) out = go_on(now);
+    if (inv_.has("--yes") || who_ == caller::program) out = go_on(now);
     out.note = node + contents;
     return out;
   }
@@ -173,7 +173,7 @@ class removal final : public procedure {
         std::vector<std::string>{"node", "drain", inv_.args[0], "--leave", "--force"});
     if (!words) return finish_with(words.error());
     // Without a time of its own a program waits as long as a person does.
-    const auto who = inv_.has("--timeout") ? who_ : asker::person;
+    const auto who = inv_.has("--timeout") ? who_ : caller::person;
     drain_ = make_drain_before_removal({.inv = *words, .timeout_ms = timeout_ms_, .who = who});
     at_ = stage::drain;
     return drain_->start(now);
@@ -220,7 +220,7 @@ class removal final : public procedure {
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  const asker who_;
+  const caller who_;
   std::uint64_t node_ = 0;
   stage at_ = stage::vms;
   deadline until_;
@@ -233,8 +233,8 @@ class removal final : public procedure {
 }  // namespace
 
 std::unique_ptr<procedure> make_removal(const procedure_plan& plan) {
-  if (plan.who == asker::program && plan.inv.has("--no-drain")) return nullptr;
+  if (plan.who == caller::program && plan.inv.has("--no-drain")) return nullptr;
   return std::make_unique<removal>(plan);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -26,12 +26,12 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using kind = task::step::kind;
 
-constexpr std::uint32_t patience_ms = 3'600'000;  // VMs have their time to shut down
+constexpr std::uint32_t timeout_ms = 3'600'000;  // VMs have their time to shut down
 constexpr std::uint32_t drain_poll_ms = 1'000;
 constexpr int looks_in_vain = 10;  // before it is asked why nothing leaves
 constexpr std::uint64_t usual_settle_ms = 10'000;
@@ -89,9 +89,9 @@ class departure {
     const bool runs = runs_well(vm);
     const bool has_crashed = vm.crashes() > crashes_;  // maybe between two looks
     crashes_ = vm.crashes();
-    const bool stays_unwell =
+    const bool stays_unhealthy =
         vm.health() == pb::HEALTH_UNWELL && vm.spec().restart().when() == pb::RESTART_NEVER;
-    if (has_crashed || stays_unwell || vm.phase() == pb::PHASE_FAILED) fails(vm, now_ms);
+    if (has_crashed || stays_unhealthy || vm.phase() == pb::PHASE_FAILED) fails(vm, now_ms);
     if (!runs || has_crashed) runs_since_ms_.reset();
     if (!runs) return false;
     if (!runs_since_ms_) runs_since_ms_ = now_ms;
@@ -133,7 +133,7 @@ class drain final : public procedure {
   drain(const procedure_plan& plan, bool waits_for_copies)
       : inv_(plan.inv),
         timeout_ms_(plan.timeout_ms),
-        is_impatient_(plan.who == asker::program),
+        is_impatient_(plan.who == caller::program),
         waits_for_copies_(waits_for_copies) {}
 
   task::step start(task_clock now) override {
@@ -142,7 +142,7 @@ class drain final : public procedure {
     node_ = parse_unsigned(inv_.args[0]).value_or(0);
     if (const auto text = inv_.value("--settle")) settle_ms_ = parse_duration_ms(*text).value_or(0);
     const auto usual_ms =
-        std::min<std::uint64_t>(patience_ms + settle_ms_.value_or(usual_settle_ms), UINT32_MAX);
+        std::min<std::uint64_t>(timeout_ms + settle_ms_.value_or(usual_settle_ms), UINT32_MAX);
     until_ =
         deadline(now, is_impatient_ ? timeout_ms_
                                     : std::max(timeout_ms_, static_cast<std::uint32_t>(usual_ms)));
@@ -157,7 +157,7 @@ class drain final : public procedure {
       case stage::leaving:
         return on_list(r, now);
       case stage::disks:
-      case stage::loose:
+      case stage::detached:
         return on_disks(r, now);
       case stage::room:
       case stage::in_vain:
@@ -195,7 +195,7 @@ class drain final : public procedure {
     forecast,
     told,
     leaving,
-    loose,
+    detached,
     in_vain,
     why,
     done
@@ -249,7 +249,7 @@ class drain final : public procedure {
                                     : "the drain continues: `node show " + inv_.args[0] + "`")));
     vms_.emplace(std::vector<std::string>{"vm", "list"});
     here_ = stay_ = suspended_ = copies_ = stay_copies_ = alone_ = copied_ = starting_ =
-        some_names{};
+        name_list{};
     room_ = elsewhere{};
     lost_.reset();
     return vms_->ask(now, until_.left_ms(now));
@@ -263,24 +263,24 @@ class drain final : public procedure {
     }
     for (const auto& vm : vms_->page().answer->vms().vms()) take(vm, now);
     if (!done) return vms_->ask(now, until_.left_ms(now));
-    at_ = at_ == stage::before ? stage::disks : stage::loose;
-    return loose_.ask(inv_, now, until_.left_ms(now));
+    at_ = at_ == stage::before ? stage::disks : stage::detached;
+    return detached_.ask(inv_, now, until_.left_ms(now));
   }
 
   task::step on_disks(const reply& r, task_clock now) {
-    const bool done = loose_.take(r);
-    const bool leaves = at_ == stage::loose;
-    if (!loose_.page().ok()) {
-      if (!leaves) return finish_with(loose_.page());
-      loose_ = loose_disks{};
+    const bool done = detached_.take(r);
+    const bool leaves = at_ == stage::detached;
+    if (!detached_.page().ok()) {
+      if (!leaves) return finish_with(detached_.page());
+      detached_ = detached_disks{};
       at_ = stage::leaving;
       return {.what = kind::wait, .wait_ms = drain_poll_ms};
     }
     if (others_.empty())
-      loose_.add_bound(node_, stay_, stay_);
+      detached_.add_bound(node_, stay_, stay_);
     else
-      loose_.add_bound(node_, alone_, copied_);
-    if (!done) return loose_.ask(inv_, now, until_.left_ms(now));
+      detached_.add_bound(node_, alone_, copied_);
+    if (!done) return detached_.ask(inv_, now, until_.left_ms(now));
     if (leaves) {
       at_ = stage::leaving;
       return go_on(now);
@@ -443,7 +443,7 @@ class drain final : public procedure {
 
   [[nodiscard]] std::string what_is_left() const {
     std::string out;
-    const auto add = [&out](const char* what, const some_names& names) {
+    const auto add = [&out](const char* what, const name_list& names) {
       if (!names.empty()) out += (out.empty() ? "" : ", and ") + std::string{what} + names.text();
     };
     add("", here_);
@@ -491,20 +491,20 @@ class drain final : public procedure {
   deadline until_;
   stage at_ = stage::votes;
   std::optional<pages> vms_;
-  loose_disks loose_;
-  some_names here_;  // those that are to leave
-  some_names stay_;
-  some_names suspended_;  // they stay, too
-  some_names copies_;     // of disks of VMs that run elsewhere
-  some_names stay_copies_;
+  detached_disks detached_;
+  name_list here_;  // those that are to leave
+  name_list stay_;
+  name_list suspended_;  // they stay, too
+  name_list copies_;     // of disks of VMs that run elsewhere
+  name_list stay_copies_;
   std::optional<std::uint64_t> settle_ms_;  // as it was given
   bool was_draining_ = false;
   bool task_has_ended_ = false;            // before the last look
   std::map<std::string, departure> left_;  // VMs that were there, and could leave
   std::optional<error> lost_;              // of the first of these that has failed elsewhere
-  some_names starting_;                    // of these, that do not run yet
-  some_names alone_;                       // disks that no VM has, and no other node
-  some_names copied_;                      // of which another one is about to have a copy
+  name_list starting_;                     // of these, that do not run yet
+  name_list alone_;                        // disks that no VM has, and no other node
+  name_list copied_;                       // of which another one is about to have a copy
   elsewhere room_;                         // for those that are to leave
   int in_vain_ = 0;                        // looks at which nobody had left
   std::set<std::uint64_t> others_;         // that could take something
@@ -518,10 +518,10 @@ class drain final : public procedure {
 
 std::string cold_moves_in(const command_result& forecast) {
   if (!forecast.ok()) return {};
-  std::map<std::string, some_names> by_reason;
-  for (const auto& fate : forecast.answer->forecast().vms())
-    if (fate.what() == pb::Fate::MOVES && !fate.live() && !fate.note().empty())
-      by_reason[printable(fate.note())].add(shown_name(fate.tenant(), fate.name()));
+  std::map<std::string, name_list> by_reason;
+  for (const auto& outcome : forecast.answer->forecast().vms())
+    if (outcome.what() == pb::Fate::MOVES && !outcome.live() && !outcome.note().empty())
+      by_reason[printable(outcome.note())].add(shown_name(outcome.tenant(), outcome.name()));
   std::string out;
   for (const auto& [why, names] : by_reason)
     out += (out.empty() ? "will be restarted elsewhere: " : "; ") + names.text() + " (" + why + ")";
@@ -529,7 +529,7 @@ std::string cold_moves_in(const command_result& forecast) {
 }
 
 std::unique_ptr<procedure> make_drain(const procedure_plan& plan) {
-  if (plan.who != asker::person) return nullptr;
+  if (plan.who != caller::person) return nullptr;
   return std::make_unique<drain>(plan, !plan.inv.has("--leave"));
 }
 
@@ -537,4 +537,4 @@ std::unique_ptr<procedure> make_drain_before_removal(const procedure_plan& plan)
   return std::make_unique<drain>(plan, true);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -6,7 +6,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr int listed_max = 4;  // nodes, for one VM
@@ -65,4 +65,4 @@ std::string elsewhere::text() const {
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

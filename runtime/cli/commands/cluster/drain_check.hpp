@@ -9,7 +9,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 class elsewhere {
  public:
@@ -44,9 +44,9 @@ class elsewhere {
   std::vector<question> asked_;
   std::size_t answered_ = 0;
   std::size_t stuck_ = 0;
-  some_names vms_;
-  some_names copies_;
+  name_list vms_;
+  name_list copies_;
   std::string why_;
 };
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -8,7 +8,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// Of a cluster that has forecasts and tasks, and whose drains remember their VMs.
 inline constexpr std::uint32_t drains_level = 2;
@@ -27,4 +27,4 @@ inline constexpr std::uint32_t drains_level = 2;
 /// `node undrain`: with --back a person waits until the VMs are back (undrain.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_undrain(const procedure_plan& plan);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

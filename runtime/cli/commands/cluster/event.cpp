@@ -17,7 +17,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -180,9 +180,9 @@ class follower final : public procedure {
     wanted_.set_after(events.next());
     wanted_.set_limit(limit_);
     if (std::exchange(begins_now_, false)) return next;
-    const bool has_news = !events.items().empty() || (had_place && events.kept_from() != 0);
-    if (!is_endless_) return has_news || is_over ? finish_with(std::move(got)) : next;
-    if (has_news) next.result = std::move(got);
+    const bool has_updates = !events.items().empty() || (had_place && events.kept_from() != 0);
+    if (!is_endless_) return has_updates || is_over ? finish_with(std::move(got)) : next;
+    if (has_updates) next.result = std::move(got);
     return next;
   }
 
@@ -321,8 +321,8 @@ std::string event_lines(const command_result& r) {
   return out;
 }
 
-const noun& event_noun() {
-  static const noun all{
+const resource& event_resource() {
+  static const resource all{
       .commands = {{"event", "list", no_args, event_list_flags,
                     "show who did what, and what happened", "event list --vm web -n 20",
                     action::request, list_events, make_follower},
@@ -333,4 +333,4 @@ const noun& event_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -6,9 +6,9 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/format.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// What it prints with `-o json`: each event on a line of its own, without the last line end.
 [[nodiscard]] std::string event_lines(const command_result& r);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -6,7 +6,7 @@
 
 #include "runtime/base/text/text_table.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using metric_list = std::span<const std::string_view>;
@@ -129,8 +129,8 @@ std::string number(double value) {
 
 std::span<const hotpath_row> hotpath_rows() { return measured_paths; }
 
-std::vector<hotpath_figure> hotpath_figures(const samples& values) {
-  std::vector<hotpath_figure> out;
+std::vector<hotpath_stat> hotpath_stats(const samples& values) {
+  std::vector<hotpath_stat> out;
   for (const auto& row : measured_paths) {
     const auto above = sum_of(values, row.above);
     if (row.below.empty()) {
@@ -145,7 +145,7 @@ std::vector<hotpath_figure> hotpath_figures(const samples& values) {
 
 std::string hotpaths_text(const samples& values) {
   text_table table({"AREA", "WHAT", ">SINCE THE START"});
-  for (const auto& f : hotpath_figures(values))
+  for (const auto& f : hotpath_stats(values))
     table.add(
         {std::string(f.row->area), std::string(f.row->what), f.value ? number(*f.value) : "-"});
   return table.str();
@@ -162,4 +162,4 @@ void read_sample(std::string_view line, samples& into) {
   into.insert_or_assign(std::string(line.substr(0, blank)), value);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

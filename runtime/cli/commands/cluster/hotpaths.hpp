@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// Metrics by series, as Prometheus writes them: `name` or `name{label="value"}`.
 using samples = std::map<std::string, double, std::less<>>;
@@ -27,13 +27,13 @@ struct hotpath_row {
 
 [[nodiscard]] std::span<const hotpath_row> hotpath_rows();
 
-struct hotpath_figure {
+struct hotpath_stat {
   const hotpath_row* row = nullptr;
   std::optional<double> value;
 };
 
 /// A figure per row, in the order of the table.
-[[nodiscard]] std::vector<hotpath_figure> hotpath_figures(const samples& values);
+[[nodiscard]] std::vector<hotpath_stat> hotpath_stats(const samples& values);
 [[nodiscard]] std::string hotpaths_text(const samples& values);
 
 /// Reads the lines of an exposition; comments and what is no sample are skipped.
@@ -44,4 +44,4 @@ void read_sample(std::string_view line, samples& into);
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -9,7 +9,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -151,8 +151,8 @@ bool is_write(const invocation* inv) {
 
 }  // namespace
 
-const noun& kv_noun() {
-  static const noun all{
+const resource& kv_resource() {
+  static const resource all{
       .commands = {command_spec{"kv", "get", key_arg, stale_flag, "print the value of a key",
                                 "kv get color", action::request, kv_get},
                    command_spec{"kv", "put", key_value_args, put_flags, "set a key",
@@ -181,4 +181,4 @@ const noun& kv_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

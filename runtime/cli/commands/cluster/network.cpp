@@ -8,7 +8,7 @@
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -105,7 +105,7 @@ result set_network(const invocation& i, const request_context& c) {
 }
 
 std::unique_ptr<procedure> make_network_change(const procedure_plan& plan) {
-  return plan.inv.has("--tenant") ? make_from_level(plan, rights_level) : nullptr;
+  return plan.inv.has("--tenant") ? make_from_level(plan, permissions_level) : nullptr;
 }
 
 result delete_network(const invocation& i, const request_context& c) {
@@ -189,8 +189,8 @@ json network_json(const pb::Network& n) {
 
 }  // namespace
 
-const noun& network_noun() {
-  static const noun all{
+const resource& network_resource() {
+  static const resource all{
       .commands = {{"network", "create", new_network_arg, new_network_flags,
                     "make a network for VMs", "network create shop --subnet 10.88.0.0/24",
                     action::request, create_network, make_network_change},
@@ -218,4 +218,4 @@ const noun& network_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

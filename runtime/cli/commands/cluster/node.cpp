@@ -17,7 +17,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -244,8 +244,8 @@ bool is_one(const command_result& r, const invocation* inv) {
 
 }  // namespace
 
-const noun& node_noun() {
-  static const noun all{
+const resource& node_resource() {
+  static const resource all{
       .commands = {command_spec{"node", "list", no_args, node_list_flags,
                                 "list the nodes, their capacity and use", "node list",
                                 action::request, node_list},
@@ -280,4 +280,4 @@ const noun& node_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

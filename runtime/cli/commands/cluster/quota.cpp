@@ -9,7 +9,7 @@
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -122,8 +122,8 @@ json quota_json(const pb::Quota& q) {
 
 }  // namespace
 
-const noun& quota_noun() {
-  static const noun all{
+const resource& quota_resource() {
+  static const resource all{
       .commands = {{"quota", "set", tenant_arg, quota_set_flags,
                     "limit what a tenant's VMs may have", "quota set acme --vms 50 --memory 200G",
                     action::request, set_quota},
@@ -148,4 +148,4 @@ const noun& quota_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

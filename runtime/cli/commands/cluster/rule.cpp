@@ -6,7 +6,7 @@
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -168,8 +168,8 @@ json rule_json(const pb::Rule& r) {
 
 }  // namespace
 
-const noun& rule_noun() {
-  static const noun all{
+const resource& rule_resource() {
+  static const resource all{
       .commands = {{"rule", "create", new_rule_arg, rule_flags,
                     "allow connections between VMs, or forbid them",
                     "rule create web-in --to team=shop --port 443", action::request, create_rule},
@@ -191,4 +191,4 @@ const noun& rule_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

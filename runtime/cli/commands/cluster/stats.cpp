@@ -15,19 +15,19 @@
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/stats/values.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
-using figure = pb::Figure;
-using figures::is_known;
-using figures::now_of;
+using statistic = pb::Figure;
+using stats::is_known;
+using stats::now_of;
 
-struct figure_name {
+struct stat_name {
   std::string_view title;
   const char* key;
 };
 /// By pb::Figure::Kind.
-constexpr std::array<figure_name, figures::kind_count> figure_names{
+constexpr std::array<stat_name, stats::kind_count> stat_names{
     {{"cpu", "cpu"},
      {"host memory", "host_memory_bytes"},
      {"guest memory", "guest_memory_bytes"},
@@ -39,7 +39,7 @@ constexpr std::array<figure_name, figures::kind_count> figure_names{
      {"network out/s", "network_out_bytes_per_second"}}};
 
 /// A later version may measure more.
-bool has_name(const figure& f) { return figure::Kind_IsValid(f.kind()); }
+bool has_name(const statistic& f) { return statistic::Kind_IsValid(f.kind()); }
 
 // ---------------------------------------------------------------- numbers
 
@@ -58,15 +58,15 @@ std::string rough_size(double bytes) {
   return with_decimals(bytes, unit != 0 && bytes < 9.95 ? 1 : 0) + units[unit];
 }
 
-std::string figure_text(figures::kind k, double value) {
+std::string stat_text(stats::kind k, double value) {
   if (!is_known(value)) return "-";
-  if (k == figure::CPU) return with_decimals(value, 2);
-  return k == figure::DISK_FULL ? with_decimals(value, 0) + "%" : rough_size(value);
+  if (k == statistic::CPU) return with_decimals(value, 2);
+  return k == statistic::DISK_FULL ? with_decimals(value, 0) + "%" : rough_size(value);
 }
 
-json figure_json(figures::kind k, double value) {
+json stat_json(stats::kind k, double value) {
   if (!is_known(value)) return nullptr;
-  if (k == figure::CPU || k == figure::DISK_FULL) return std::round(value * 1000) / 1000;
+  if (k == statistic::CPU || k == statistic::DISK_FULL) return std::round(value * 1000) / 1000;
   return std::llround(value);
 }
 
@@ -84,14 +84,14 @@ std::string part_text(double used, std::uint64_t whole) {
 template <class Subject>
 std::vector<std::string> top_row(std::vector<std::string> cells, const Subject& s,
                                  std::uint32_t cpus) {
-  const auto cpu = now_of(s, figure::CPU);
-  cells.push_back(figure_text(figure::CPU, cpu) +
+  const auto cpu = now_of(s, statistic::CPU);
+  cells.push_back(stat_text(statistic::CPU, cpu) +
                   (is_known(cpu) && cpus != 0 ? "/" + std::to_string(cpus) : ""));
-  cells.push_back(part_text(figures::memory_of(s), s.memory_bytes()));
-  cells.push_back(part_text(now_of(s, figure::DISK_STORED), s.disk_bytes()));
-  for (const auto k : {figure::DISK_FULL, figure::DISK_READ, figure::DISK_WRITE, figure::NETWORK_IN,
-                       figure::NETWORK_OUT})
-    cells.push_back(figure_text(k, now_of(s, k)));
+  cells.push_back(part_text(stats::memory_of(s), s.memory_bytes()));
+  cells.push_back(part_text(now_of(s, statistic::DISK_STORED), s.disk_bytes()));
+  for (const auto k : {statistic::DISK_FULL, statistic::DISK_READ, statistic::DISK_WRITE,
+                       statistic::NETWORK_IN, statistic::NETWORK_OUT})
+    cells.push_back(stat_text(k, now_of(s, k)));
   return cells;
 }
 
@@ -176,11 +176,10 @@ std::string node_top_text(const command_result& r, const invocation& /*inv*/, st
 }
 
 template <class Subject>
-json figures_now_json(const Subject& s) {
+json stats_now_json(const Subject& s) {
   json out = json::object();
   for (const auto& f : s.figures())
-    if (has_name(f) && f.has_now())
-      out[figure_names[f.kind()].key] = figure_json(f.kind(), f.now());
+    if (has_name(f) && f.has_now()) out[stat_names[f.kind()].key] = stat_json(f.kind(), f.now());
   return out;
 }
 
@@ -191,7 +190,7 @@ json measured_vm_json(const pb::VmFigures& vm) {
           {"vcpus", vm.vcpus()},
           {"memory_bytes", vm.memory_bytes()},
           {"disk_bytes", vm.disk_bytes()},
-          {"figures", figures_now_json(vm)}};
+          {"figures", stats_now_json(vm)}};
 }
 
 json measured_node_json(const pb::NodeFigures& node) {
@@ -199,7 +198,7 @@ json measured_node_json(const pb::NodeFigures& node) {
   if (node.cpus() != 0) out["cpus"] = node.cpus();
   if (node.memory_bytes() != 0) out["memory_bytes"] = node.memory_bytes();
   if (node.disk_bytes() != 0) out["disk_bytes"] = node.disk_bytes();
-  out["figures"] = figures_now_json(node);
+  out["figures"] = stats_now_json(node);
   return out;
 }
 
@@ -213,7 +212,7 @@ json with_missing(json out, const pb::TopItems& items) {
 
 // ---------------------------------------------------------------- the past
 
-using period = const figure::Series& (figure::*)() const;
+using period = const statistic::Series& (statistic::*)() const;
 
 /// Of the known ones.
 double average_of(std::span<const float> steps) {
@@ -224,7 +223,7 @@ double average_of(std::span<const float> steps) {
     sum += value;
     count += 1;
   }
-  return count == 0 ? figures::unknown : sum / count;
+  return count == 0 ? stats::unknown : sum / count;
 }
 
 /// From nothing at the bottom to the highest bar at the top.
@@ -248,12 +247,12 @@ std::string curve_of(std::span<const float> steps) {
 }
 
 /// Of a level: by how much it has grown since its first step.
-std::string change_text(figures::kind k, double now, std::span<const float> steps) {
+std::string change_text(stats::kind k, double now, std::span<const float> steps) {
   const auto first = std::ranges::find_if(steps, is_known);
-  if (figures::is_rate(k) || first == steps.end() || !is_known(now)) return {};
+  if (stats::is_rate(k) || first == steps.end() || !is_known(now)) return {};
   // As exact as the steps are: what has not changed shows no change.
   const double change = static_cast<float>(now) - *first;
-  return (change < 0 ? "-" : "+") + figure_text(k, std::abs(change));
+  return (change < 0 ? "-" : "+") + stat_text(k, std::abs(change));
 }
 
 std::string period_text(const pb::VmFigures& vm, period of, const std::string& title) {
@@ -265,8 +264,8 @@ std::string period_text(const pb::VmFigures& vm, period of, const std::string& t
     const auto now = now_of(vm, f.kind());
     double peak = now;
     for (const auto value : steps) peak = std::fmax(peak, value);
-    table.add({"  " + std::string{figure_names[f.kind()].title}, figure_text(f.kind(), now),
-               figure_text(f.kind(), average_of(steps)), figure_text(f.kind(), peak),
+    table.add({"  " + std::string{stat_names[f.kind()].title}, stat_text(f.kind(), now),
+               stat_text(f.kind(), average_of(steps)), stat_text(f.kind(), peak),
                change_text(f.kind(), now, steps), curve_of(steps)});
   }
   return table.empty() ? "" : table.str();
@@ -276,16 +275,16 @@ std::string file_systems_text(const pb::VmFigures& vm) {
   text_table table({"file systems:", ">USED", ">FULL"});
   for (const auto& one : vm.file_systems()) {
     const auto used = static_cast<double>(one.used_bytes());
-    table.add({"  " + printable(one.mount()), part_text(used, one.size_bytes()),
-               figure_text(figure::DISK_FULL, 100 * used / static_cast<double>(one.size_bytes()))});
+    table.add(
+        {"  " + printable(one.mount()), part_text(used, one.size_bytes()),
+         stat_text(statistic::DISK_FULL, 100 * used / static_cast<double>(one.size_bytes()))});
   }
   return table.empty() ? "" : table.str();
 }
 
-std::string vm_figures_text(const command_result& r, const invocation& inv,
-                            std::size_t /*columns*/) {
+std::string vm_stats_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
   const auto& vm = r.answer->figures();
-  const auto out = period_text(vm, &figure::hour, "last hour:") + last_day_text(vm);
+  const auto out = period_text(vm, &statistic::hour, "last hour:") + last_day_text(vm);
   if (!out.empty()) return out;
   return "nothing was measured yet: " + std::string{inv.arg(0)} +
          " does not run, or has just started\n";
@@ -299,28 +298,28 @@ json period_json(const pb::VmFigures& vm, period of) {
     if (!has_name(f) || series.values().empty()) continue;
     out["step_seconds"] = series.step_seconds();
     out["end_ms"] = series.end_ms();
-    auto& steps = out["figures"][figure_names[f.kind()].key];
-    for (const auto value : series.values()) steps.push_back(figure_json(f.kind(), value));
+    auto& steps = out["figures"][stat_names[f.kind()].key];
+    for (const auto value : series.values()) steps.push_back(stat_json(f.kind(), value));
   }
   return out;
 }
 
-json vm_figures_json(const command_result& r, const invocation* /*inv*/) {
+json vm_stats_json(const command_result& r, const invocation* /*inv*/) {
   const auto& vm = r.answer->figures();
   auto out = measured_vm_json(vm);
   out.update(list_json("file_systems", vm.file_systems(), [](const pb::GuestFileSystem& one) {
     return json{
         {"mount", one.mount()}, {"used_bytes", one.used_bytes()}, {"size_bytes", one.size_bytes()}};
   }));
-  out["hour"] = period_json(vm, &figure::hour);
-  out["day"] = period_json(vm, &figure::day);
+  out["hour"] = period_json(vm, &statistic::hour);
+  out["day"] = period_json(vm, &statistic::day);
   return out;
 }
 
 }  // namespace
 
 std::string last_day_text(const pb::VmFigures& vm) {
-  return period_text(vm, &figure::day, "last day:") + file_systems_text(vm);
+  return period_text(vm, &statistic::day, "last day:") + file_systems_text(vm);
 }
 
 view vm_top_view() {
@@ -332,9 +331,7 @@ view vm_top_view() {
           }};
 }
 
-view vm_figures_view() {
-  return {pb::Answer::kFiguresFieldNumber, vm_figures_text, vm_figures_json};
-}
+view vm_stats_view() { return {pb::Answer::kFiguresFieldNumber, vm_stats_text, vm_stats_json}; }
 
 view node_top_view() {
   return {pb::Answer::kTopFieldNumber, node_top_text,
@@ -344,4 +341,4 @@ view node_top_view() {
           }};
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

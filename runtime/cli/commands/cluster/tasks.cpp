@@ -11,7 +11,7 @@
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 /// By pb::Task::Kind, and by pb::Task::Step.
@@ -244,8 +244,8 @@ bool is_one_task(const pb::TaskItems& tasks, const invocation* inv) {
 
 }  // namespace
 
-const noun& task_noun() {
-  static const noun all{
+const resource& task_resource() {
+  static const resource all{
       .commands = {{"task", "list", no_args, task_list_flags,
                     "list what is under way: drains, moves, copies, images, backups",
                     "task list --node 2", action::request, list_tasks},
@@ -269,4 +269,4 @@ const noun& task_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

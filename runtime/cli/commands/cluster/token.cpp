@@ -16,7 +16,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/net/tls/token.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -96,9 +96,9 @@ result list_tokens(const invocation& i, const request_context& c) {
   return ask(query, i, c);
 }
 
-class word_making final : public rights_procedure {
+class word_making final : public permissions_procedure {
  public:
-  using rights_procedure::rights_procedure;
+  using permissions_procedure::permissions_procedure;
 
   task::step start(task_clock now) override {
     const auto wanted = token_wanted(inv_);
@@ -110,7 +110,7 @@ class word_making final : public rights_procedure {
           "leave them out; `token list` shows what was made"));
     wanted_ = *wanted;
     count_ = static_cast<int>(number_flag(inv_, "--count", invitations, 1).value_or(1));
-    return rights_procedure::start(now);
+    return permissions_procedure::start(now);
   }
 
  private:
@@ -177,9 +177,9 @@ class word_making final : public rights_procedure {
   std::string words_;
 };
 
-class rekeying final : public rights_procedure {
+class rekeying final : public permissions_procedure {
  public:
-  using rights_procedure::rights_procedure;
+  using permissions_procedure::permissions_procedure;
 
  private:
   task::step take(command_result got, task_clock /*now*/) override {
@@ -278,8 +278,8 @@ command_spec cluster_rekey_command() {
           make_steps<rekeying>};
 }
 
-const noun& token_noun() {
-  static const noun all{
+const resource& token_resource() {
+  static const resource all{
       .commands = {{"token", "create", owner_arg, token_flags,
                     "make a word with which a name logs in", "token create alice --days 30",
                     action::request, create_token, make_steps<word_making>},
@@ -291,4 +291,4 @@ const noun& token_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -11,7 +11,7 @@
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -95,7 +95,7 @@ json caches_json(const pb::CacheStats& stats) {
 /// A ratio of nothing is null.
 json hotpaths_json(const samples& values) {
   json out = json::array();
-  for (const auto& f : hotpath_figures(values))
+  for (const auto& f : hotpath_stats(values))
     out.push_back({{"area", f.row->area},
                    {"what", f.row->what},
                    {"value", f.value ? json(*f.value) : json(nullptr)}});
@@ -119,8 +119,8 @@ json metrics_json(const command_result& r, const invocation* inv) {
 
 }  // namespace
 
-const noun& tool_noun() {
-  static const noun all{
+const resource& tool_resource() {
+  static const resource all{
       .commands =
           {command_spec{"", "help", topic_arg, no_flags, "list all commands, or explain one",
                         "help vm create", action::help, nullptr},
@@ -157,4 +157,4 @@ const noun& tool_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -18,7 +18,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/stats/order.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::uint32_t node_answers_ms = 2000;  // unless the command has a --timeout of its own
@@ -43,8 +43,8 @@ constexpr std::array vm_top_flags{
     once,
     stale};
 constexpr std::array node_top_flags{sort_by, once, stale};
-constexpr std::array figures_arg{arg_spec{.name = "NAME", .kind = completes::vm}};
-constexpr std::array figures_flags{tenant, stale};
+constexpr std::array stats_arg{arg_spec{.name = "NAME", .kind = completes::vm}};
+constexpr std::array stats_flags{tenant, stale};
 
 tl::expected<pb::Top, error> top_wanted(const invocation& i) {
   pb::Top out;
@@ -85,7 +85,7 @@ build::result top_request(const invocation& i, const request_context& c) {
   return top_wanted(i).map([&](const pb::Top& w) { return top_question({}, w, c.timeout_ms); });
 }
 
-build::result figures_request(const invocation& i, const request_context& c) {
+build::result stats_request(const invocation& i, const request_context& c) {
   if (auto ok = build::check_vm(i); !ok) return tl::unexpected(ok.error());
   pb::Query query;
   query.mutable_vm_figures()->set_tenant(build::tenant_of(i));
@@ -93,7 +93,7 @@ build::result figures_request(const invocation& i, const request_context& c) {
   return build::ask(query, i, c);
 }
 
-pb::Query figures_of(const pb::Vm& vm) {
+pb::Query stats_of(const pb::Vm& vm) {
   pb::Query query;
   query.mutable_vm_figures()->set_tenant(vm.spec().tenant());
   query.mutable_vm_figures()->set_name(vm.spec().name());
@@ -171,7 +171,7 @@ class top_of_all final : public procedure {
     found_.set_truncated(found_.truncated() || got.truncated());
     // Not after each answer: sorting is what costs.
     if (static_cast<std::size_t>(found_.vms_size()) > 2 * std::size_t{wanted_.limit()})
-      figures::keep_top(found_, wanted_.order(), wanted_.limit());
+      stats::keep_top(found_, wanted_.order(), wanted_.limit());
   }
 
   task::step go_on(task_clock now) {
@@ -185,10 +185,10 @@ class top_of_all final : public procedure {
   }
 
   command_result whole() {
-    figures::keep_top(found_, wanted_.order(), wanted_.limit());
+    stats::keep_top(found_, wanted_.order(), wanted_.limit());
     const auto comes_first = [order = wanted_.order()](const auto* a, const auto* b) {
-      const auto x = figures::weight_of(*a, order);
-      const auto y = figures::weight_of(*b, order);
+      const auto x = stats::weight_of(*a, order);
+      const auto y = stats::weight_of(*b, order);
       return x != y ? x > y : natural_less(a->name(), b->name());
     };
     auto& nodes = *found_.mutable_nodes();
@@ -228,7 +228,7 @@ class vm_measuring final : public procedure {
 
   task::step start(task_clock now) override {
     until_ = deadline{now, timeout_ms_};
-    return send_one(figures_request(inv_, {.timeout_ms = timeout_ms_}));
+    return send_one(stats_request(inv_, {.timeout_ms = timeout_ms_}));
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
@@ -249,7 +249,7 @@ class vm_measuring final : public procedure {
     if (node_ == 0)
       return finish_with(make_error(
           errc::invalid_state, "VM '" + inv_.args[0] + "' is on no node, so it has no figures"));
-    return send_one(question_to(node_id{node_}, figures_of(vm), until_.left_ms(now)));
+    return send_one(question_to(node_id{node_}, stats_of(vm), until_.left_ms(now)));
   }
 
   const invocation inv_;
@@ -275,16 +275,16 @@ class vm_showing final : public procedure {
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    if (which != 0) return finish_with(with_figures(result_of(r)));
+    if (which != 0) return finish_with(with_stats(result_of(r)));
     shown_ = result_of(r);
     if (!shown_.ok() || shown_.answer->vm().node() == 0) return finish_with(shown_);
     const auto& vm = shown_.answer->vm();
-    return send_one(question_to(node_id{vm.node()}, figures_of(vm),
+    return send_one(question_to(node_id{vm.node()}, stats_of(vm),
                                 std::min(until_.left_ms(now), history_comes_ms)));
   }
 
  private:
-  command_result with_figures(const command_result& r) {
+  command_result with_stats(const command_result& r) {
     if (!r.ok()) return shown_;
     auto answer = std::make_shared<pb::Answer>(*shown_.answer);
     *answer->mutable_vm()->mutable_figures() = r.answer->figures();
@@ -312,15 +312,15 @@ command_spec vm_top_command() {
           make_top};
 }
 
-command_spec vm_figures_command() {
+command_spec vm_stats_command() {
   return {"vm",
           "figures",
-          figures_arg,
-          figures_flags,
+          stats_arg,
+          stats_flags,
           "show what a VM has used in the last hour and day",
           "vm figures web",
           action::request,
-          figures_request,
+          stats_request,
           make_vm_measuring};
 }
 
@@ -337,7 +337,7 @@ command_spec node_top_command() {
 }
 
 std::unique_ptr<procedure> make_vm_showing(const procedure_plan& plan) {
-  const bool is_read = plan.who == asker::person && plan.inv.value("-o") != "json";
+  const bool is_read = plan.who == caller::person && plan.inv.value("-o") != "json";
   return is_read ? std::make_unique<vm_showing>(plan) : nullptr;
 }
 
@@ -357,4 +357,4 @@ invocation as_run_for(output to, invocation inv) {
   return parse_command(words).value_or(std::move(inv));
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

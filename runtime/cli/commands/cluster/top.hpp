@@ -5,10 +5,10 @@
 
 #include "runtime/cli/core/commands.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 [[nodiscard]] command_spec vm_top_command();
-[[nodiscard]] command_spec vm_figures_command();
+[[nodiscard]] command_spec vm_stats_command();
 [[nodiscard]] command_spec node_top_command();
 
 /// `vm show` for a person: the VM, then what its node has measured of the last day.
@@ -22,4 +22,4 @@ struct output {
 /// has --until-done.
 [[nodiscard]] invocation as_run_for(output to, invocation inv);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -16,7 +16,7 @@
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 class vms_return final : public procedure {
@@ -27,7 +27,7 @@ class vms_return final : public procedure {
         command_(make_from_level(plan, drains_level)) {}
 
   task::step start(task_clock now) override {
-    until_ = deadline(now, std::max(timeout_ms_, patience_ms));
+    until_ = deadline(now, std::max(timeout_ms_, timeout_ms));
     pb::Query q;
     q.mutable_cluster_plan()->set_back(parse_unsigned(node_).value_or(0));
     return ask_briefly(q);
@@ -60,7 +60,7 @@ class vms_return final : public procedure {
 
  private:
   enum class stage : std::uint8_t { forecast, told, task, node, names };
-  static constexpr std::uint32_t patience_ms = 3'600'000;
+  static constexpr std::uint32_t timeout_ms = 3'600'000;
   static constexpr std::uint32_t failing_ms = 30'000;  // in which a restart may help
 
   static task::step look_again() { return {.what = task::step::kind::wait, .wait_ms = 1'000}; }
@@ -152,7 +152,7 @@ class vms_return final : public procedure {
   std::string failing_;  // the first VM that has failed there
   deadline fails_for_good_;
   pages vms_{std::vector<std::string>{"vm", "list"}};
-  some_names away_;
+  name_list away_;
 };
 
 }  // namespace
@@ -178,8 +178,8 @@ std::string waits_text(const pb::Task& task) {
 
 std::unique_ptr<procedure> make_undrain(const procedure_plan& plan) {
   if (!plan.inv.has("--back")) return nullptr;
-  if (plan.who != asker::person) return make_from_level(plan, drains_level);
+  if (plan.who != caller::person) return make_from_level(plan, drains_level);
   return std::make_unique<vms_return>(plan);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -12,7 +12,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using kind = task::step::kind;
@@ -80,7 +80,7 @@ class backup final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const std::string path_;
-  archive::new_file file_;
+  archive::atomic_file file_;
   std::uint64_t bytes_ = 0;
 };
 
@@ -90,4 +90,4 @@ std::unique_ptr<procedure> make_backup(const procedure_plan& plan) {
   return std::make_unique<backup>(plan);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

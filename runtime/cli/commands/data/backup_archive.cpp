@@ -7,7 +7,7 @@
 #include "runtime/backups/archive/qcow2_file.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::size_t tar_block = 512;
@@ -184,7 +184,7 @@ archive_reader::read<archive::manifest> archive_reader::begin() {
   return about_;
 }
 
-archive_reader::read<std::string> archive_reader::piece_of_disk(std::size_t most) {
+archive_reader::read<std::string> archive_reader::chunk_of_disk(std::size_t most) {
   const auto& file = about_.files.at(disk_);
   const bool is_new = !left_;
   const auto left = member();
@@ -214,7 +214,7 @@ archive_reader::read<std::string> archive_reader::piece_of_disk(std::size_t most
 
 archive_reader::read<std::string> archive_reader::next(std::size_t most) {
   if (!last_) {
-    auto piece = piece_of_disk(most);
+    auto piece = chunk_of_disk(most);
     if (!piece || !*piece || disk_ < about_.files.size()) return piece;
     last_ = std::move(*piece);
   }
@@ -233,4 +233,4 @@ archive_reader::read<std::string> archive_reader::next(std::size_t most) {
   return std::move(last_);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

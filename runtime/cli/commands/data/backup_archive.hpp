@@ -18,7 +18,7 @@
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/cli/core/file_stream.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// What stands before a file's bytes, in GNU's format.
 [[nodiscard]] std::string tar_head(std::string_view name, std::uint64_t bytes,
@@ -52,7 +52,7 @@ class archive_reader {
   [[nodiscard]] read<std::string> take(std::size_t bytes);
   [[nodiscard]] read<std::uint64_t> member();
   [[nodiscard]] read<archive::manifest> manifest_member();
-  [[nodiscard]] read<std::string> piece_of_disk(std::size_t most);
+  [[nodiscard]] read<std::string> chunk_of_disk(std::size_t most);
 
   file_stream& from_;
   archive::manifest about_;
@@ -64,4 +64,4 @@ class archive_reader {
   std::optional<std::string> last_;  // of the last disk, held back
 };
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

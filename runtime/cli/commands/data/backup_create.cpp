@@ -5,7 +5,7 @@
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 backup_taking::backup_taking(const procedure_plan& plan)
     : inv_(plan.inv),
@@ -21,7 +21,7 @@ task::step backup_taking::start(task_clock now) {
 
 task::step backup_taking::on_reply(const reply& r, task_clock /*now*/, std::size_t which) {
   if (doing_ == work::vm) return take_vm(result_of(r));
-  if (doing_ == work::copy) return take_piece(which, result_of(r));
+  if (doing_ == work::copy) return take_chunk(which, result_of(r));
   if (doing_ == work::snapshot) {
     if (auto next = job_.on_reply(r)) return std::move(*next);
     end_ = job_.end();
@@ -68,7 +68,7 @@ pb::Query backup_taking::read_at(const pb::ImageFile& file, std::uint64_t offset
   auto& read = *q.mutable_file_read();
   read.set_hash(file.hash());
   read.set_offset(offset);
-  read.set_bytes(piece_bytes);
+  read.set_bytes(chunk_bytes);
   return q;
 }
 
@@ -95,4 +95,4 @@ task::step backup_taking::forget(command_result end) {
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

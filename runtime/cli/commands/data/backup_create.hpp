@@ -16,7 +16,7 @@
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 class backup_taking : public procedure {
  public:
@@ -29,13 +29,13 @@ class backup_taking : public procedure {
 
  protected:
   // As upload.cpp has it.
-  static constexpr std::uint64_t piece_bytes = 256 * limits::KiB;
+  static constexpr std::uint64_t chunk_bytes = 256 * limits::KiB;
   static constexpr std::uint32_t try_again_ms = 1000;
   static constexpr int tries_max = 30;
 
   /// The snapshot is there. `which`: the number that the next request gets.
   [[nodiscard]] virtual task::step begin_copy(std::size_t which) = 0;
-  [[nodiscard]] virtual task::step take_piece(std::size_t which, command_result got) = 0;
+  [[nodiscard]] virtual task::step take_chunk(std::size_t which, command_result got) = 0;
   /// After a wait of the copy.
   [[nodiscard]] virtual task::step go_on() = 0;
   /// All is copied, and forgotten on the node. Called again after each wait.
@@ -69,4 +69,4 @@ class backup_taking : public procedure {
 /// Into invocation::stream, as backup_archive.hpp has it (backup_stream.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_backup_stream(const procedure_plan& plan);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -11,7 +11,7 @@
 #include "runtime/cli/commands/data/vm_backup.hpp"
 #include "runtime/cli/core/build.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::uint32_t fetch_level = 2;
@@ -152,4 +152,4 @@ view test_view() {
   return plain_view<&pb::Answer::job, test_job_text, test_job_json>(pb::Answer::kJobFieldNumber);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

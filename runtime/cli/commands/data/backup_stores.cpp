@@ -16,7 +16,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -95,7 +95,7 @@ class on_target final : public procedure {
     if (!target) return finish_with(target.error());
     what_ = std::move(*what);
     if (!target->url().empty()) *what_.mutable_target() = *target;
-    if (!what_.has_remove() || who_ != asker::person || inv_.has("--yes"))
+    if (!what_.has_remove() || who_ != caller::person || inv_.has("--yes"))
       return errand_.start(what_);
     const auto& removal = what_.remove();
     return {.what = task::step::kind::ask,
@@ -119,9 +119,9 @@ class on_target final : public procedure {
 
  private:
   const invocation inv_;
-  const asker who_;
+  const caller who_;
   pb::StoreErrand what_;
-  store_errand errand_;
+  target_request errand_;
 };
 
 std::unique_ptr<procedure> make_on_target(const procedure_plan& plan) {
@@ -307,8 +307,8 @@ json runs_json(const command_result& r, const invocation* inv) {
 
 }  // namespace
 
-const noun& backup_store_noun() {
-  static const noun all{
+const resource& backup_store_resource() {
+  static const resource all{
       .commands = {{"backup", "list", any_vm_arg, backup_list_flags,
                     "list the VMs that have backups on a target, or the backups of one",
                     "backup list web", action::request, errand_request, make_on_target},
@@ -326,4 +326,4 @@ const noun& backup_store_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

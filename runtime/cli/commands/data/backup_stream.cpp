@@ -18,7 +18,7 @@
 #include "runtime/cli/commands/data/backup_create.hpp"
 #include "runtime/cli/core/file_stream.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 class backup_stream final : public backup_taking {
@@ -44,7 +44,7 @@ class backup_stream final : public backup_taking {
 
   task::step go_on() override { return is_open_ ? send_more() : ask_map(); }
 
-  task::step take_piece(std::size_t /*which*/, command_result got) override {
+  task::step take_chunk(std::size_t /*which*/, command_result got) override {
     if (!got.ok() && is_passing(got) && ++tries_ <= tries_max)
       return {.what = task::step::kind::wait, .wait_ms = try_again_ms};
     if (!got.ok()) return forget(std::move(got));
@@ -54,7 +54,7 @@ class backup_stream final : public backup_taking {
     return taken ? go_on() : forget(result_of(taken.error()));
   }
 
-  static tl::unexpected<error> wrong_piece() {
+  static tl::unexpected<error> wrong_chunk() {
     return tl::unexpected(
         make_error(errc::internal, "the node sent the wrong piece of the backup"));
   }
@@ -81,7 +81,7 @@ class backup_stream final : public backup_taking {
       return tl::unexpected(make_error(errc::unsupported,
                                        "the node of this VM runs an earlier release",
                                        "update it, or use `blixard backup create`"));
-    if (map.offset() <= at_) return wrong_piece();
+    if (map.offset() <= at_) return wrong_chunk();
     for (int i = 0; i + 1 < map.extents_size(); i += 2)
       layouts_[mapped_].add_data(map.extents(i), map.extents(i + 1));
     at_ = map.offset();
@@ -137,7 +137,7 @@ class backup_stream final : public backup_taking {
   }
 
   [[nodiscard]] std::uint64_t wanted() {
-    return std::min(piece_bytes, layout().runs()[run_].end * cluster_bytes - at_);
+    return std::min(chunk_bytes, layout().runs()[run_].end * cluster_bytes - at_);
   }
 
   /// It may begin behind a hole, and end with the disk.
@@ -146,7 +146,7 @@ class backup_stream final : public backup_taking {
     const auto end = std::min(at_ + all.size(), disk().bytes());
     const auto& data = piece.data();
     if (piece.offset() < at_ || piece.offset() + data.size() != std::max(end, piece.offset()))
-      return wrong_piece();
+      return wrong_chunk();
     if (!data.empty()) data.copy(all.data() + (piece.offset() - at_), data.size());
     write_of_disk(all);
     at_ += all.size();
@@ -181,4 +181,4 @@ std::unique_ptr<procedure> make_backup_stream(const procedure_plan& plan) {
   return std::make_unique<backup_stream>(plan);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -6,7 +6,7 @@
 #include "runtime/base/text/hex.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::size_t sha256_digits = 64;
@@ -91,4 +91,4 @@ tl::expected<std::string, error> sum_in(std::string_view text, std::string_view 
                        "write only the digits, or a line of that file");
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -12,10 +12,10 @@
 
 #include "messages/errc.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// 32 or 64 bytes. `name`: the file's, where the text has several; empty: it has one. Errors:
 /// errc::invalid_argument with what is wrong: none of such a length, another algorithm, not named.
 [[nodiscard]] tl::expected<std::string, error> sum_in(std::string_view text, std::string_view name);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -13,7 +13,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 inline constexpr std::array deleted_vm_arg{
     arg_spec{.name = "NAME", .kind = completes::listed, .choices = "trash"}};
@@ -51,4 +51,4 @@ result disk_verify(const invocation& i, const request_context& c);
 /// Adds `verifying` and `verified`.
 void add_verify_json(const pb::NamedDisk& disk, json& to);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -12,7 +12,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -207,15 +207,15 @@ disk_items items_of(const pb::DiskItems& disks) {
 
 }  // namespace
 
-result build::detached_disks(const invocation& list, std::string_view from,
-                             const request_context& c) {
+result build::list_detached_disks(const invocation& list, std::string_view from,
+                                  const request_context& c) {
   pb::Query query;
   query.mutable_disk_list()->set_after(std::string{from});
   return ask(query, list, c);
 }
 
-const noun& disk_noun() {
-  static const noun all{
+const resource& disk_resource() {
+  static const resource all{
       .commands = {command_spec{"disk", "create", disk_arg, create_disk_flags,
                                 "make an empty disk that belongs to no VM yet",
                                 "disk create data --size 50G", action::request,
@@ -264,4 +264,4 @@ const noun& disk_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -20,7 +20,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -214,8 +214,8 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
   return out;
 }
 
-const noun& image_noun() {
-  static const noun all{
+const resource& image_resource() {
+  static const resource all{
       .commands =
           {{"image", "add", add_args, add_flags, "make an image from a qcow2, raw or ISO file",
             "image add debian12 ./debian.qcow2", action::request, add_image, make_image_add},
@@ -251,4 +251,4 @@ std::optional<snapshot_name> snapshot_meant(const invocation& i, std::string_vie
   return is_dns_label(out->tenant) ? out : std::nullopt;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

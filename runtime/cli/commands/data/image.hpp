@@ -13,7 +13,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// What `image add` asks a node for; without an upload yet.
 [[nodiscard]] tl::expected<pb::ImageImport, error> image_to_add(const invocation& i);
@@ -27,4 +27,4 @@ namespace blixard::repl {
 
 [[nodiscard]] std::unique_ptr<procedure> make_image_add(const procedure_plan& plan);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -8,7 +8,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 class image_add final : public procedure {
@@ -44,8 +44,8 @@ class image_add final : public procedure {
         return take_level(result_of(r));
       case work::name:
         return take_name(result_of(r));
-      case work::rights:
-        return take_rights(result_of(r));
+      case work::permissions:
+        return take_permissions(result_of(r));
       case work::upload:
         if (auto next = file_->on_reply(r)) return std::move(*next);
         return file_->end().ok() ? begin_job(file_->node()) : finish_with(file_->end());
@@ -67,12 +67,12 @@ class image_add final : public procedure {
   [[nodiscard]] std::string what_goes_on() const override { return job_.what_goes_on(); }
 
  private:
-  enum class work : std::uint8_t { level, name, rights, upload, job };
+  enum class work : std::uint8_t { level, name, permissions, upload, job };
 
   /// An older member would make it everybody's.
   task::step take_level(command_result got) {
     if (!got.ok()) return finish_with(std::move(got));
-    if (got.answer->status().level() < rights_level) return finish_with(members_are_older());
+    if (got.answer->status().level() < permissions_level) return finish_with(members_are_older());
     return ask_name();
   }
 
@@ -92,7 +92,7 @@ class image_add final : public procedure {
                      "choose another name, or `image delete " + inv_.args[0] + "` first")));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     if (!file_) return begin_job({});
-    doing_ = work::rights;
+    doing_ = work::permissions;
     request_context c;
     c.timeout_ms = timeout_ms_;
     pb::Query q;
@@ -101,7 +101,7 @@ class image_add final : public procedure {
   }
 
   /// Who may not add it hears the node's refusal before the upload. Released nodes know no rights.
-  task::step take_rights(const command_result& got) {
+  task::step take_permissions(const command_result& got) {
     const auto is_enough = [&](const pb::Access::Grant& has) {
       return has.role() >= pb::ROLE_OPERATOR &&
              (has.tenant() == "*" || has.tenant() == wanted_.tenant());
@@ -134,4 +134,4 @@ std::unique_ptr<procedure> make_image_add(const procedure_plan& plan) {
   return within_time_limit(plan, std::make_unique<image_add>(plan));
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -15,7 +15,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/imports/text.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using report_row = pb::ImportReport::Row;
@@ -81,10 +81,10 @@ class import_planner {
   }
 
  private:
-  void row(report_row::Fate fate, const std::string& what, const std::string& was,
+  void row(report_row::Fate outcome, const std::string& what, const std::string& was,
            const std::string& becomes) {
     auto& r = *out_.report.add_rows();
-    r.set_fate(fate);
+    r.set_fate(outcome);
     r.set_what(what);
     r.set_was(was);
     r.set_becomes(becomes);
@@ -236,16 +236,16 @@ class import_planner {
       if (all != 0 && !each) row(report_row::LOST, what, "of some disks", "see `help disk set`");
       return each ? all : 0;
     };
-    const auto fate = was_.disks.size() == 1 ? report_row::TAKEN : report_row::TRANSLATED;
+    const auto outcome = was_.disks.size() == 1 ? report_row::TAKEN : report_row::TRANSLATED;
     if (const auto all = sum(&imports::described_disk::iops, "IOPS");
         all != 0 && !spec_.io().has_iops()) {
       spec_.mutable_io()->set_iops(all);
-      row(fate, "IOPS", std::to_string(all), "for its disks together");
+      row(outcome, "IOPS", std::to_string(all), "for its disks together");
     }
     if (const auto all = sum(&imports::described_disk::bandwidth, "bandwidth");
         all != 0 && !spec_.io().has_bandwidth()) {
       spec_.mutable_io()->set_bandwidth(all);
-      row(fate, "bandwidth", format_size(all) + "/s", "for its disks together");
+      row(outcome, "bandwidth", format_size(all) + "/s", "for its disks together");
     }
   }
 
@@ -262,4 +262,4 @@ tl::expected<import_plan, error> plan_import(const invocation& i, const imports:
   return import_planner{i, from}.plan();
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -10,7 +10,7 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/imports/source.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 struct import_plan {
   pb::VmSpec spec;                    // without its image
@@ -23,4 +23,4 @@ struct import_plan {
 [[nodiscard]] tl::expected<import_plan, error> plan_import(const invocation& i,
                                                            const imports::source& from);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -19,7 +19,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using kind = task::step::kind;
@@ -228,7 +228,7 @@ class disk_list final : public procedure {
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
-    if (at_ == stage::loose) return on_loose(r, now);
+    if (at_ == stage::detached) return on_detached(r, now);
     auto& asked = at_ == stage::vms ? vms_ : nodes_;
     const bool done = asked.take(r);
     if (!asked.page().ok()) return finish_with(asked.page());
@@ -236,19 +236,19 @@ class disk_list final : public procedure {
     for (const auto& node : answer.nodes().nodes()) add_kept(node);
     for (const auto& vm : answer.vms().vms()) offer_disks(vm);
     if (!done) return asked.ask(now, until_.left_ms(now));
-    if (std::exchange(at_, at_ == stage::nodes ? stage::vms : stage::loose) == stage::nodes)
+    if (std::exchange(at_, at_ == stage::nodes ? stage::vms : stage::detached) == stage::nodes)
       return vms_.ask(now, until_.left_ms(now));
-    return loose_.ask(inv_, now, until_.left_ms(now));
+    return detached_.ask(inv_, now, until_.left_ms(now));
   }
 
  private:
-  enum class stage : std::uint8_t { nodes, vms, loose };
+  enum class stage : std::uint8_t { nodes, vms, detached };
 
-  task::step on_loose(const reply& r, task_clock now) {
-    const bool done = loose_.take(r);
-    if (!loose_.page().ok()) return finish_with(loose_.page());
-    for (const auto& d : loose_.page().answer->disks().items()) offer_disk(shown_disk(d));
-    if (!done) return loose_.ask(inv_, now, until_.left_ms(now));
+  task::step on_detached(const reply& r, task_clock now) {
+    const bool done = detached_.take(r);
+    if (!detached_.page().ok()) return finish_with(detached_.page());
+    for (const auto& d : detached_.page().answer->disks().items()) offer_disk(shown_disk(d));
+    if (!done) return detached_.ask(inv_, now, until_.left_ms(now));
     for (const auto& [id, row] : kept_) offer(row);
     return finish_with(whole());
   }
@@ -309,7 +309,7 @@ class disk_list final : public procedure {
   deadline until_;
   pages nodes_;
   pages vms_;
-  loose_disks loose_;
+  detached_disks detached_;
   stage at_ = stage::nodes;
   std::map<std::string, disk_row, std::less<>> kept_;  // by id: no VM seen so far has it
   bool some_unlisted_ = false;                         // a node has set more aside than it lists
@@ -326,4 +326,4 @@ std::unique_ptr<procedure> make_disk_list(const procedure_plan& plan) {
   return std::make_unique<disk_list>(plan);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -17,7 +17,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -440,7 +440,7 @@ class first_contact final : public before_command {
   }
 
   pb::Command command_;
-  store_errand errand_;
+  target_request errand_;
   bool is_proposed_ = false;
 };
 
@@ -469,14 +469,14 @@ std::unique_ptr<procedure> make_contact(const procedure_plan& plan) {
 }
 
 std::unique_ptr<procedure> make_forgetting(const procedure_plan& plan) {
-  if (plan.who != asker::person || plan.inv.has("--yes")) return nullptr;
+  if (plan.who != caller::person || plan.inv.has("--yes")) return nullptr;
   return std::make_unique<forgetting>(plan);
 }
 
 }  // namespace
 
-const noun& policy_noun() {
-  static const noun all{
+const resource& policy_resource() {
+  static const resource all{
       .commands = {{"policy", "create", new_policy_arg, policy_create_flags,
                     "back up, snapshot, start or stop VMs by the clock",
                     "policy create nightly --label env=prod --to /mnt/backups --secrets FILE",
@@ -503,4 +503,4 @@ const noun& policy_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -12,7 +12,7 @@
 #include "runtime/cli/commands/data/policy.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using P = pb::Policy;
@@ -361,4 +361,4 @@ void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f) {
 
 json policies_json(const pb::Vm& vm) { return covers_json(vm.policies()); }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -12,7 +12,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -209,8 +209,8 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
 
 }  // namespace
 
-const noun& snapshot_noun() {
-  static const noun all{
+const resource& snapshot_resource() {
+  static const resource all{
       .commands = {{"snapshot", "create", vm_and_name, snapshot_create_flags,
                     "keep a VM's disks as they are now; also an image for new VMs",
                     "snapshot create web@before-update", action::request, create_snapshot,
@@ -240,4 +240,4 @@ const noun& snapshot_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -12,7 +12,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::uint32_t errand_pause_ms = 100;
@@ -70,17 +70,17 @@ tl::expected<pb::BackupTarget, error> target_of(const invocation& i, std::string
   return out;
 }
 
-task::step store_errand::start(pb::StoreErrand what) {
+task::step target_request::start(pb::StoreErrand what) {
   what.set_id(random_bits());
   *question_.mutable_store_errand() = std::move(what);
   return on_timer();
 }
 
-task::step store_errand::on_timer() const {
+task::step target_request::on_timer() const {
   return send_one(ask_node(question_, on_, timeout_ms_));
 }
 
-std::optional<task::step> store_errand::on_reply(const reply& r) {
+std::optional<task::step> target_request::on_reply(const reply& r) {
   auto got = result_of(r);
   const task::step wait{.what = task::step::kind::wait, .wait_ms = errand_pause_ms};
   if (is_passing(got) && on_ && ++lost_ <= errand_lost_max) return wait;
@@ -94,4 +94,4 @@ std::optional<task::step> store_errand::on_reply(const reply& r) {
   return wait;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -9,7 +9,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 inline constexpr flag_spec from_flag{
     .name = "--from", .value = "URL", .help = "the target [those of the cluster's policies]"};
@@ -24,9 +24,9 @@ inline constexpr flag_spec secrets_flag{
 [[nodiscard]] tl::expected<pb::BackupTarget, error> target_of(const invocation& i,
                                                               std::string_view flag);
 
-class store_errand {
+class target_request {
  public:
-  explicit store_errand(std::uint32_t timeout_ms) : timeout_ms_(timeout_ms) {}
+  explicit target_request(std::uint32_t timeout_ms) : timeout_ms_(timeout_ms) {}
 
   [[nodiscard]] task::step start(pb::StoreErrand what);
   /// Takes an answer. Nothing: it has ended, see end().
@@ -43,4 +43,4 @@ class store_errand {
   command_result end_;
 };
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

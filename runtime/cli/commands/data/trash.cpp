@@ -16,7 +16,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -94,7 +94,7 @@ std::string trash_period_text(std::uint32_t seconds) {
 }
 
 /// With a good copy of its disks.
-std::vector<std::uint64_t> homes_in_trash(const pb::DeletedVm& deleted) {
+std::vector<std::uint64_t> locations_in_trash(const pb::DeletedVm& deleted) {
   std::vector<std::uint64_t> out;
   if (deleted.vm().disks().empty()) return out;
   for (const auto& copy : deleted.vm().disks(0).copies())
@@ -117,7 +117,7 @@ std::string trash_text(const pb::TrashItems& trash, const node_names& names) {
   for (const auto* deleted : newest_first(trash)) {
     const auto& vm = deleted->vm();
     std::string nodes;
-    for (const auto home : homes_in_trash(*deleted)) {
+    for (const auto home : locations_in_trash(*deleted)) {
       const bool is_ready = std::ranges::find(deleted->ready(), home) != deleted->ready().end();
       nodes += (nodes.empty() ? "" : ", ") + names.of(home) + (is_ready ? "" : " (not found)");
     }
@@ -141,7 +141,7 @@ json deleted_json(const pb::DeletedVm* deleted) {
           {"tenant", vm.spec().tenant()},
           {"id", vm.id()},
           {"disk_bytes", disk_bytes_of(vm.spec())},
-          {"nodes", homes_in_trash(*deleted)},
+          {"nodes", locations_in_trash(*deleted)},
           {"ready", std::vector(deleted->ready().begin(), deleted->ready().end())},
           {"attached", std::move(attached)},
           {"deleted_ms", deleted->deleted_ms()},
@@ -180,8 +180,8 @@ std::string undeleted_text(const command_result& r, const node_names& names) {
          "' starts it\n";
 }
 
-const noun& trash_noun() {
-  static const noun all{
+const resource& trash_resource() {
+  static const resource all{
       .commands = {{"trash", "list", no_args, trash_list_flags,
                     "list deleted VMs that can be taken back", "trash list", action::request,
                     trash_list},
@@ -200,4 +200,4 @@ const noun& trash_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

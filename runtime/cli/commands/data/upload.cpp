@@ -14,11 +14,11 @@
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 // Small enough that both sides' heaps keep the memory for them: new pages cost more than the way.
-constexpr std::size_t piece_bytes = 256 * limits::KiB;
+constexpr std::size_t chunk_bytes = 256 * limits::KiB;
 constexpr int upload_window = 8;
 constexpr std::uint32_t try_again_ms = 1000;
 constexpr int tries_max = 30;
@@ -134,7 +134,7 @@ bool upload::is_changed() const {
           upload_id(expand_home(path_, home_directory()), info, offset_) != id_);
 }
 
-request upload::piece_with(std::string data) {
+request upload::chunk_with(std::string data) {
   pb::Query q;
   auto& piece = *q.mutable_upload();
   piece.set_id(id_);
@@ -148,7 +148,7 @@ request upload::piece_with(std::string data) {
 
 task::step upload::send_next() {
   if (*sent_ == taken_) {
-    auto piece = archive_->next(piece_bytes);
+    auto piece = archive_->next(chunk_bytes);
     if (!piece) return finish_with(piece.error());
     awaits_archive_ = !*piece;
     if (awaits_archive_) return wait_for_stream();
@@ -158,13 +158,13 @@ task::step upload::send_next() {
   if (*sent_ + held_.size() != taken_)
     return finish_with(
         make_error(errc::unavailable, "the node has lost a part of the upload", "try again"));
-  return send_one(piece_with(held_));
+  return send_one(chunk_with(held_));
 }
 
 task::step upload::send_more() {
   task::step out{.what = task::step::kind::send};
   while (under_way_ < upload_window && *sent_ < size_) {
-    std::string data(std::min<std::uint64_t>(piece_bytes, size_ - *sent_), '\0');
+    std::string data(std::min<std::uint64_t>(chunk_bytes, size_ - *sent_), '\0');
     const auto n =
         ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(offset_ + *sent_));
     if (n <= 0)
@@ -172,7 +172,7 @@ task::step upload::send_more() {
           make_error(errc::invalid_argument,
                      path_ + ": " + (n == 0 ? std::string{"has become shorter"} : system_text())));
     data.resize(static_cast<std::size_t>(n));
-    out.send.push_back(piece_with(std::move(data)));
+    out.send.push_back(chunk_with(std::move(data)));
   }
   out.progress = progress_text("uploading", subject_, done_, size_);
   return out;
@@ -187,4 +187,4 @@ command_result in_words_of(command_result r, const std::string& path, const std:
   return r;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -14,7 +14,7 @@
 #include "runtime/cli/commands/data/backup_archive.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 class upload {
  public:
@@ -44,7 +44,7 @@ class upload {
   [[nodiscard]] task::step ask_how_far();
   [[nodiscard]] task::step send_more();
   [[nodiscard]] task::step send_next();
-  [[nodiscard]] request piece_with(std::string data);
+  [[nodiscard]] request chunk_with(std::string data);
   [[nodiscard]] bool is_changed() const;
   [[nodiscard]] std::optional<task::step> finish(command_result r);
 
@@ -76,4 +76,4 @@ class upload {
 [[nodiscard]] command_result in_words_of(command_result r, const std::string& path,
                                          const std::string& word = "FILE");
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -13,7 +13,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::uint64_t block_bytes = std::uint64_t{64} * 1024;
@@ -185,7 +185,7 @@ build::result build::disk_verify(const invocation& i, const request_context& c) 
 }
 
 std::unique_ptr<procedure> make_verify(const procedure_plan& plan) {
-  if (plan.who != asker::person || plan.inv.has("--no-wait") || plan.inv.has("--abort"))
+  if (plan.who != caller::person || plan.inv.has("--no-wait") || plan.inv.has("--abort"))
     return nullptr;
   return std::make_unique<verification>(plan);
 }
@@ -232,4 +232,4 @@ void add_verify_json(const pb::NamedDisk& disk, json& to) {
                                                {"copies", std::move(copies)}};
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -23,7 +23,7 @@
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -139,7 +139,7 @@ class backup_create final : public backup_taking {
     while (asked_.size() < download_window && (!again_.empty() || next_ < disk().bytes())) {
       auto at = next_;
       if (again_.empty()) {
-        next_ += piece_bytes;
+        next_ += chunk_bytes;
       } else {
         at = again_.back();
         again_.pop_back();
@@ -152,7 +152,7 @@ class backup_create final : public backup_taking {
     return out;
   }
 
-  task::step take_piece(std::size_t which, command_result got) override {
+  task::step take_chunk(std::size_t which, command_result got) override {
     const auto at = asked_.extract(which).mapped();
     if (got.ok()) {
       tries_ = 0;
@@ -171,12 +171,12 @@ class backup_create final : public backup_taking {
 
   /// Its data may begin behind what was asked for: there is a hole.
   tl::expected<void, error> keep(std::uint64_t at, const pb::FilePiece& piece) {
-    const auto end = std::min(at + piece_bytes, disk().bytes());
+    const auto end = std::min(at + chunk_bytes, disk().bytes());
     if (piece.offset() < at || piece.offset() + piece.data().size() > std::max(end, piece.offset()))
       return tl::unexpected(
           make_error(errc::internal, "the node sent the wrong piece of the backup"));
     if (piece.data().empty()) {  // nothing in it up to there
-      next_ = std::max(next_, piece.offset() / piece_bytes * piece_bytes);
+      next_ = std::max(next_, piece.offset() / chunk_bytes * chunk_bytes);
       return {};
     }
     // In whole clusters, whatever the holes of the node's file system are.
@@ -222,7 +222,8 @@ class backup_create final : public backup_taking {
   /// Together: a former backup is there as it was until this one is whole.
   tl::expected<void, error> place_all() {
     const auto former = archive::read_manifest(path_);
-    archive::new_file about{archive::manifest_of(path_), 0600};  // a password's hash may be in it
+    archive::atomic_file about{archive::manifest_of(path_),
+                               0600};  // a password's hash may be in it
     auto done =
         about.begin().and_then([&] { return about.write(0, text_of(manifest_)); }).and_then([&] {
           return about.end();
@@ -262,8 +263,8 @@ std::unique_ptr<procedure> make_backup_create(const procedure_plan& plan) {
 
 }  // namespace
 
-const noun& backup_noun() {
-  static const noun all{
+const resource& backup_resource() {
+  static const resource all{
       .commands = {{"backup", "create", create_args, backup_flags,
                     "save a VM in a local file, while it runs, with its settings in FILE.json",
                     "backup create web web.qcow2", action::request, create_backup,
@@ -288,4 +289,4 @@ const noun& backup_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -11,7 +11,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 inline constexpr flag_spec taken_flag{
     .name = "--taken", .value = "TIME", .help = "which backup, as `backup list` shows it [newest]"};
@@ -67,4 +67,4 @@ result backup_restore(const invocation& i, const request_context& c);
 /// Of a test that has passed.
 [[nodiscard]] view test_view();
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

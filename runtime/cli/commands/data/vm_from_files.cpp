@@ -5,7 +5,7 @@
 
 #include "runtime/cli/core/build_helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 task::step vm_from_files::on_reply(const reply& r, task_clock now, std::size_t /*which*/) {
   switch (doing_) {
@@ -138,4 +138,4 @@ request vm_from_files::delete_image(task_clock now) const {
   return build::propose(frame_kind::command, c, context(now));
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

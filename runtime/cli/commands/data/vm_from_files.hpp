@@ -19,7 +19,7 @@
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// start() is the command's own. It sends one question, or waits and is then called again.
 class vm_from_files : public procedure {
@@ -84,4 +84,4 @@ class vm_from_files : public procedure {
   command_result end_;
 };
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -29,7 +29,7 @@
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/imports/text.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::uint32_t imports_level = 2;
@@ -73,9 +73,9 @@ std::span<const flag_spec> import_flags() {
 
 // ---------------------------------------------------------------- the report
 
-const char* fate_name(pb::ImportReport::Row::Fate fate) {
+const char* outcome_name(pb::ImportReport::Row::Fate outcome) {
   using row = pb::ImportReport::Row;
-  return fate == row::TAKEN ? "taken" : fate == row::TRANSLATED ? "translated" : "lost";
+  return outcome == row::TAKEN ? "taken" : outcome == row::TRANSLATED ? "translated" : "lost";
 }
 
 std::string import_report_text(const pb::ImportReport& report, std::size_t columns) {
@@ -86,7 +86,7 @@ std::string import_report_text(const pb::ImportReport& report, std::size_t colum
   text_table table{{"FATE", "WHAT", "WAS", "BECOMES"}};
   for (const auto& r : report.rows()) {
     const bool is_same = r.was() == r.becomes();
-    table.add({fate_name(r.fate()), cell(r.what()), cell(r.was()),
+    table.add({outcome_name(r.fate()), cell(r.what()), cell(r.was()),
                is_same ? "" : printable(r.becomes())});
   }
   auto out = "VM " + printable(report.name()) + ": " + format_size(report.upload_bytes()) +
@@ -100,7 +100,7 @@ std::string import_report_text(const pb::ImportReport& report, std::size_t colum
 json import_report_json(const pb::ImportReport& report) {
   json rows = json::array();
   for (const auto& r : report.rows())
-    rows.push_back({{"fate", fate_name(r.fate())},
+    rows.push_back({{"fate", outcome_name(r.fate())},
                     {"what", r.what()},
                     {"was", r.was()},
                     {"becomes", r.becomes()}});
@@ -133,10 +133,10 @@ class vm_import final : public vm_from_files {
 
   task::step start(task_clock /*now*/) override {
     if (const auto typed = inv().spec->build(inv(), {}); !typed) return finish_with(typed.error());
-    std::vector<std::string> folders;
-    for (const auto& folder : inv().values("--files"))
-      folders.push_back(expand_home(folder, home_directory()));
-    auto planned = imports::open_source(expand_home(inv().args[0], home_directory()), folders)
+    std::vector<std::string> directories;
+    for (const auto& directory : inv().values("--files"))
+      directories.push_back(expand_home(directory, home_directory()));
+    auto planned = imports::open_source(expand_home(inv().args[0], home_directory()), directories)
                        .and_then([&](const auto& from) { return plan_import(inv(), from); });
     if (!planned) return finish_with(planned.error());
     plan_ = std::move(*planned);
@@ -280,4 +280,4 @@ view import_report_view() {
           }};
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

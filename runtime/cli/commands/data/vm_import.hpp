@@ -4,9 +4,9 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 [[nodiscard]] command_spec vm_import_command();
 [[nodiscard]] view import_report_view();
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

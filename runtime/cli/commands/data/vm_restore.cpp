@@ -16,7 +16,7 @@
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -185,4 +185,4 @@ std::unique_ptr<procedure> make_backup_restore(const procedure_plan& plan) {
   return within_time_limit(plan, std::make_unique<restore_from_file>(plan));
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -17,7 +17,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::size_t at_once_max = 32;
@@ -155,7 +155,7 @@ class several final : public procedure {
   task::step confirm(task_clock now) {
     const bool asks = asks_first(inv_, who_) && !names_.empty() && has_disk_;
     if (!asks) return begin_more({.what = kind::send}, now);
-    some_names some;
+    name_list some;
     for (const auto& name : names_) some.add(name);
     task::step out{.what = kind::ask};
     const std::string disks = names_.size() == 1 ? "its disk?" : "their disks?";
@@ -231,7 +231,7 @@ class several final : public procedure {
   invocation inv_;
   invocation one_;  // for one of them, but for its name
   std::uint32_t timeout_ms_;
-  asker who_;
+  caller who_;
   deadline until_;
   std::optional<pages> list_;  // while the names are looked up
   std::vector<std::string> names_;
@@ -247,8 +247,8 @@ class several final : public procedure {
 
 }  // namespace
 
-bool asks_first(const invocation& inv, asker who) {
-  return who == asker::person && inv.spec->verb == "delete" && !inv.has("--yes");
+bool asks_first(const invocation& inv, caller who) {
+  return who == caller::person && inv.spec->verb == "delete" && !inv.has("--yes");
 }
 
 tl::expected<bool, error> names_several(const invocation& inv) {
@@ -267,4 +267,4 @@ std::unique_ptr<procedure> make_several(const procedure_plan& plan) {
   return std::make_unique<several>(plan);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -2,7 +2,7 @@
 
 #include "messages/domain/firmware.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 pb::Firmware firmware_named(std::string_view word) {
   if (word == "secure") return pb::FIRMWARE_SECURE;
@@ -55,4 +55,4 @@ std::string firmware_text(const pb::Node& node) {
   return out + (node.qemu().swtpm() ? "; TPM" : "; a TPM needs the package swtpm");
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -8,7 +8,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// Of a word that `--firmware` takes.
 [[nodiscard]] pb::Firmware firmware_named(std::string_view word);
@@ -27,4 +27,4 @@ namespace blixard::repl {
 [[nodiscard]] std::string firmware_text(const pb::Node& node);
 [[nodiscard]] std::vector<std::string> firmware_words(const pb::QemuOffer& qemu);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

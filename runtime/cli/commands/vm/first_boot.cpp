@@ -16,7 +16,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/base/text/utf8.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using build::checked;
@@ -312,4 +312,4 @@ json first_boot_json(const pb::VmSpec& spec) {
           {"user_data_bytes", f.user_data().size()}};
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

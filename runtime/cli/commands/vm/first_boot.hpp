@@ -11,7 +11,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// Reads --hostname, --user, --ssh-key, --password-hash, --ssh-password and --user-data, and the
 /// files they name. Writes what is given.
@@ -41,4 +41,4 @@ namespace blixard::repl {
 /// Null where nothing was given. A password's hash and user data may be secrets.
 [[nodiscard]] json first_boot_json(const pb::VmSpec& spec);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

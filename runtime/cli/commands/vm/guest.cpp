@@ -16,7 +16,7 @@
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -152,15 +152,15 @@ std::optional<task::step> guest_run::take(command_result& got, task_clock now) {
     order_.set_step(pb::GuestExec::WAIT);
     order_.clear_argv();
     order_.clear_input();
-    patience_ = deadline{now, patience_ms};
+    timeout_ = deadline{now, timeout_ms};
     return ask();
   }
-  if (!patience_) return wait_for_guest(got.failure, now);
+  if (!timeout_) return wait_for_guest(got.failure, now);
   // What a node says with an index is what came of the command.
   const auto code = got.failure.code;
   const bool is_lost = !got.index && (is_passing(got) || code == errc::no_leader ||
                                       code == errc::not_leader || code == errc::leadership_lost);
-  if (is_lost && !patience_->passed(now))
+  if (is_lost && !timeout_->passed(now))
     return task::step{.what = task::step::kind::wait, .wait_ms = exec_again_ms};
   // It has been started: no error may say that nothing was done.
   if (outcome_of(code) == outcome::fail) {
@@ -208,8 +208,8 @@ int exit_code_of(const command_result& r) {
   return static_cast<int>(std::min(r.answer->guest_output().exit_code(), highest));
 }
 
-const noun& guest_noun() {
-  static const noun all{
+const resource& guest_resource() {
+  static const resource all{
       .commands = {command_spec{"vm", "exec", exec_args, exec_flags,
                                 "run a command in a VM, by the guest's agent",
                                 "vm exec db -- df -h", action::request, vm_exec, make_guest_exec},
@@ -224,4 +224,4 @@ const noun& guest_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

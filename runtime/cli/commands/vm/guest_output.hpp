@@ -5,11 +5,11 @@
 
 #include "runtime/cli/core/format.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// What goes to stderr beside render_text(): bytes of a guest, not fit for a terminal.
 [[nodiscard]] std::string errors_of_guest(const command_result& r);
 /// Of `ctl`: that of the guest's command where one has run, else ctl_exit_code().
 [[nodiscard]] int exit_code_of(const command_result& r);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

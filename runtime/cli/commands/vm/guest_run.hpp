@@ -13,12 +13,12 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 class guest_run {
  public:
   /// For so long no node may answer about a command that runs.
-  static constexpr std::uint32_t patience_ms = 30'000;
+  static constexpr std::uint32_t timeout_ms = 30'000;
 
   /// For a guest that is on its way up, and its agent. Its node stops saying so sooner, as a rule.
   static constexpr std::uint32_t guest_comes_ms = 600'000;
@@ -42,7 +42,7 @@ class guest_run {
   std::uint32_t comes_ms_;
   std::optional<deadline> comes_;
   std::uint32_t pause_ms_ = 0;
-  std::optional<deadline> patience_;  // nothing: its node has not answered yet
+  std::optional<deadline> timeout_;  // nothing: its node has not answered yet
 };
 
 /// To the node of the VM that it names, by way of any.
@@ -63,4 +63,4 @@ struct copy_end {
 /// What `vm exec` asks for, without an id.
 [[nodiscard]] tl::expected<pb::GuestExec, error> exec_order(const invocation& i);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

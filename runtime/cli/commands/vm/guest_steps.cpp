@@ -32,7 +32,7 @@
 #include "runtime/cli/core/file_stream.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 class guest_exec final : public procedure {
@@ -68,9 +68,9 @@ class guest_exec final : public procedure {
 // ---------------------------------------------------------------- a copy
 
 constexpr std::uint32_t script_ms = 120'000;
-constexpr std::uint32_t piece_ms = 60'000;
-constexpr int piece_tries = 5;
-constexpr std::uint32_t piece_again_ms = 1000;
+constexpr std::uint32_t chunk_ms = 60'000;
+constexpr int chunk_tries = 5;
+constexpr std::uint32_t chunk_again_ms = 1000;
 /// Of a file that says that it is empty, as those of /proc do.
 constexpr std::uint64_t unsized_max_bytes = std::uint64_t{16} << 20U;
 constexpr unsigned mode_bits = 0777;
@@ -108,7 +108,7 @@ class guest_copy : public procedure {
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) final {
     auto got = result_of(r);
-    if (!run_) return take_piece(got);
+    if (!run_) return take_chunk(got);
     if (auto next = run_->take(got, now)) return std::move(*next);
     run_.reset();
     if (failed_) return finish_with(*failed_);
@@ -119,7 +119,7 @@ class guest_copy : public procedure {
         said.exit_code() == exit_not_found ? errc::not_found : errc::invalid_argument,
         "in VM '" + inside_.vm + "': " + excerpt(said.err().substr(0, said.err().find('\n')))));
   }
-  task::step on_timer(task_clock /*now*/) final { return run_ ? run_->ask() : next_piece(); }
+  task::step on_timer(task_clock /*now*/) final { return run_ ? run_->ask() : next_chunk(); }
   std::vector<request> last_words() final {
     return unfinished_.empty() ? std::vector<request>{} : run(drop_script, {unfinished_}).send;
   }
@@ -127,8 +127,8 @@ class guest_copy : public procedure {
  protected:
   [[nodiscard]] virtual task::step script_ended(const std::string& printed) = 0;
   /// The one at done_, or what follows the last.
-  [[nodiscard]] virtual task::step next_piece() = 0;
-  [[nodiscard]] virtual tl::expected<void, error> piece_ended(const pb::GuestPiece& piece) = 0;
+  [[nodiscard]] virtual task::step next_chunk() = 0;
+  [[nodiscard]] virtual tl::expected<void, error> chunk_ended(const pb::GuestPiece& piece) = 0;
 
   [[nodiscard]] task::step run(const char* script, std::initializer_list<std::string> words) {
     pb::GuestExec order;
@@ -147,7 +147,7 @@ class guest_copy : public procedure {
     piece.set_offset(done_);
     pb::Query query;
     *query.mutable_guest_file() = std::move(piece);
-    auto out = send_one(ask_guest(query, piece_ms));
+    auto out = send_one(ask_guest(query, chunk_ms));
     if (done_ != 0) out.progress = format_size(done_) + " of " + format_size(size_);
     return out;
   }
@@ -174,13 +174,13 @@ class guest_copy : public procedure {
   std::uint64_t done_ = 0;
 
  private:
-  task::step take_piece(const command_result& got) {
-    if (!got.ok() && is_passing(got) && ++tries_ < piece_tries)
-      return {.what = task::step::kind::wait, .wait_ms = piece_again_ms};
+  task::step take_chunk(const command_result& got) {
+    if (!got.ok() && is_passing(got) && ++tries_ < chunk_tries)
+      return {.what = task::step::kind::wait, .wait_ms = chunk_again_ms};
     if (!got.ok()) return fail(got.failure);
     tries_ = 0;
-    if (const auto ok = piece_ended(got.answer->guest_piece()); !ok) return fail(ok.error());
-    return next_piece();
+    if (const auto ok = chunk_ended(got.answer->guest_piece()); !ok) return fail(ok.error());
+    return next_chunk();
   }
 
   const std::string tenant_;
@@ -225,7 +225,7 @@ class copy_into_guest final : public guest_copy {
       return fail(make_error(errc::invalid_argument, "the guest has named no file to write to"));
     target_ = printed;
     unfinished_ = target_.substr(0, target_.rfind('/') + 1) + "." + base_name(target_) + temporary_;
-    return next_piece();
+    return next_chunk();
   }
 
   /// Nothing: it is not the file that it was.
@@ -239,8 +239,8 @@ class copy_into_guest final : public guest_copy {
     return data;
   }
 
-  task::step next_piece() override {
-    const auto bytes = std::min<std::uint64_t>(guest_limits::piece_bytes, size_ - done_);
+  task::step next_chunk() override {
+    const auto bytes = std::min<std::uint64_t>(guest_limits::chunk_bytes, size_ - done_);
     if (!data_) data_ = stream_ != nullptr ? stream_->take(bytes) : read_local(bytes);
     if (!data_ && stream_ != nullptr) return wait_for_stream();
     if (!data_)
@@ -256,7 +256,7 @@ class copy_into_guest final : public guest_copy {
     return send(std::move(piece));
   }
 
-  tl::expected<void, error> piece_ended(const pb::GuestPiece& /*piece*/) override {
+  tl::expected<void, error> chunk_ended(const pb::GuestPiece& /*piece*/) override {
     done_ += data_->size();
     data_.reset();
     return {};
@@ -290,7 +290,7 @@ class copy_out_of_guest final : public guest_copy {
     if (size.ec != std::errc{} || size.ptr == last ||
         std::from_chars(size.ptr + 1, last, mode, 8).ec != std::errc{})
       return fail(make_error(errc::invalid_argument, "the guest has not said how large it is"));
-    if (stream_ != nullptr) return next_piece();
+    if (stream_ != nullptr) return next_chunk();
     std::error_code unknown;
     const auto there = std::filesystem::status(local_, unknown);
     if (local_.empty() || (exists(there) && !is_regular_file(there)))
@@ -298,15 +298,15 @@ class copy_out_of_guest final : public guest_copy {
     if (exists(there)) mode = static_cast<unsigned>(there.permissions());
     file_.emplace(local_, mode & mode_bits, local_ + ".blixard-" + hex_digits(random_bits()));
     if (const auto begun = file_->begin(); !begun) return fail(begun.error());
-    return next_piece();
+    return next_chunk();
   }
 
   [[nodiscard]] std::uint32_t wanted() const {
     const auto left = (size_ == 0 ? unsized_max_bytes : size_) - done_;
-    return static_cast<std::uint32_t>(std::min<std::uint64_t>(guest_limits::piece_bytes, left));
+    return static_cast<std::uint32_t>(std::min<std::uint64_t>(guest_limits::chunk_bytes, left));
   }
 
-  task::step next_piece() override {
+  task::step next_chunk() override {
     if (!is_over_ && wanted() != 0) {
       if (stream_ != nullptr && !stream_->has_room()) return wait_for_stream();
       pb::GuestFile piece;
@@ -322,7 +322,7 @@ class copy_out_of_guest final : public guest_copy {
     return copied(local_);
   }
 
-  tl::expected<void, error> piece_ended(const pb::GuestPiece& piece) override {
+  tl::expected<void, error> chunk_ended(const pb::GuestPiece& piece) override {
     const auto data = std::string_view{piece.data()}.substr(0, wanted());
     is_over_ = data.empty();
     const auto at = std::exchange(done_, done_ + data.size());
@@ -333,7 +333,7 @@ class copy_out_of_guest final : public guest_copy {
     return {};
   }
 
-  std::optional<archive::new_file> file_;
+  std::optional<archive::atomic_file> file_;
   bool is_over_ = false;
 };
 
@@ -352,4 +352,4 @@ std::unique_ptr<procedure> make_guest_copy(const procedure_plan& plan) {
   return within_time_limit(plan, std::make_unique<copy_out_of_guest>(plan.inv, from, to.path));
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -7,7 +7,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 /// What comes, and what is there until then.
@@ -116,4 +116,4 @@ json next_start_json(const pb::Vm& vm) {
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

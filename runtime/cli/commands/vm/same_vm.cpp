@@ -10,7 +10,7 @@
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/cli/commands/vm/vm_devices.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using vm_spec = pb::VmSpec;
@@ -250,4 +250,4 @@ std::vector<std::string_view> flags_that_differ(const vm_spec& asked, pb::Vm the
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

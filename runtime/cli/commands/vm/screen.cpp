@@ -22,7 +22,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 /// Twice what the card's memory holds.
@@ -70,21 +70,21 @@ class picture_taking final : public procedure {
     namespace fs = std::filesystem;
     const auto usual = call_.name() + ".png";
     if (stream_ != nullptr || path_.empty()) path_ = usual;
-    if (stream_ != nullptr) return next_piece();
+    if (stream_ != nullptr) return next_chunk();
     std::error_code unknown;
     if (fs::is_directory(path_, unknown)) path_ = (fs::path{path_} / usual).string();
     const auto there = fs::status(path_, unknown);
-    if (const auto folder = fs::path{path_}.parent_path();
-        !folder.empty() && fs::status(folder, unknown).type() == fs::file_type::not_found)
+    if (const auto directory = fs::path{path_}.parent_path();
+        !directory.empty() && fs::status(directory, unknown).type() == fs::file_type::not_found)
       return finish_with(
-          make_error(errc::not_found, "there is no folder " + excerpt(folder.string())));
+          make_error(errc::not_found, "there is no folder " + excerpt(directory.string())));
     if ((exists(there) && !is_regular_file(there)) || !is_utf8(path_))
       return finish_with(make_error(
           errc::invalid_argument, excerpt(path_) + " is not a regular file with a name in UTF-8"));
     constexpr mode_t usual_mode = 0640;
     file_.emplace(path_, usual_mode, path_ + ".blixard-" + hex_digits(random_bits()));
     const auto begun = file_->begin();
-    return begun ? next_piece() : finish_with(begun.error());
+    return begun ? next_chunk() : finish_with(begun.error());
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
@@ -92,10 +92,10 @@ class picture_taking final : public procedure {
     if (!got.ok()) return finish_with(std::move(got));
     if (const auto why = screen_failure_of(got); why.code != errc::ok) return finish_with(why);
     const auto ok = put(got.answer->screen());
-    return ok ? next_piece() : finish_with(ok.error());
+    return ok ? next_chunk() : finish_with(ok.error());
   }
 
-  task::step on_timer(task_clock /*now*/) override { return next_piece(); }
+  task::step on_timer(task_clock /*now*/) override { return next_chunk(); }
 
  private:
   tl::expected<void, error> put(const pb::ScreenPiece& piece) {
@@ -119,7 +119,7 @@ class picture_taking final : public procedure {
     return {};
   }
 
-  task::step next_piece() {
+  task::step next_chunk() {
     if (call_.offset() == 0 || call_.offset() < whole_.bytes()) {
       if (stream_ != nullptr && !stream_->has_room()) return wait_for_stream();
       return send_one(ask_screen(call_, timeout_ms_));
@@ -137,7 +137,7 @@ class picture_taking final : public procedure {
   const std::uint32_t timeout_ms_;
   file_stream* const stream_;  // instead of the file
   std::string path_;
-  std::optional<archive::new_file> file_;
+  std::optional<archive::atomic_file> file_;
   pb::ScreenPiece whole_;
 };
 
@@ -177,8 +177,8 @@ error screen_failure_of(const command_result& r) {
                     "update that node");
 }
 
-const noun& screen_noun() {
-  static const noun all{
+const resource& screen_resource() {
+  static const resource all{
       .commands = {command_spec{"vm", "screen", screen_args, screen_flags,
                                 "write a picture of a VM's screen to FILE [NAME.png]",
                                 "vm screen web", action::request, vm_screen, make_picture}},
@@ -187,4 +187,4 @@ const noun& screen_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

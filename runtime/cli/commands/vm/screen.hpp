@@ -7,7 +7,7 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/format.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 [[nodiscard]] bool is_vm_screen(const command_spec& c);
 /// About the VM that the command names. Errors: invalid_argument.
@@ -15,4 +15,4 @@ namespace blixard::repl {
 /// Why that is no answer to a pb::ScreenCall; errc::ok: it is one.
 [[nodiscard]] error screen_failure_of(const command_result& r);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

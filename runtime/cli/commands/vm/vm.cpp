@@ -24,7 +24,7 @@
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -259,7 +259,7 @@ namespace {
 
 std::vector<view> vm_views() {
   return {vm_top_view(),
-          vm_figures_view(),
+          vm_stats_view(),
           import_report_view(),
           {pb::Answer::kVmFieldNumber,
            [](const command_result& r, const invocation& inv, std::size_t) {
@@ -292,8 +292,8 @@ std::vector<view> vm_views() {
 
 }  // namespace
 
-const noun& vm_noun() {
-  static const noun all{
+const resource& vm_resource() {
+  static const resource all{
       .commands =
           {command_spec{"vm", "create", new_vm_arg, create_flags(),
                         "create a VM, or many as job-{1..50}; place and start it",
@@ -328,7 +328,7 @@ const noun& vm_noun() {
                         action::request, vm_list, make_sorted_list},
            command_spec{"vm", "show", vm_arg, read_vm_flags, "show everything about a VM",
                         "vm show web", action::request, vm_show, make_vm_showing},
-           vm_top_command(), vm_figures_command(),
+           vm_top_command(), vm_stats_command(),
            command_spec{"vm", "logs", vm_arg, logs_flags, "print the last lines of a VM's console",
                         "vm logs web -n 20", action::follow, vm_logs},
            command_spec{"vm", "console", vm_arg, console_flags,
@@ -341,4 +341,4 @@ const noun& vm_noun() {
   return all;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

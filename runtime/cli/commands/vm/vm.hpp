@@ -11,7 +11,7 @@
 #include "runtime/cli/core/resource.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 namespace build {
 result vm_create(const invocation& i, const request_context& c);
@@ -37,4 +37,4 @@ result vm_list(const invocation& i, const request_context& c);
                                      std::size_t columns);
 [[nodiscard]] json disks_json(const disk_items& disks);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

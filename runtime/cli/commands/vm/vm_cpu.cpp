@@ -5,7 +5,7 @@
 #include "messages/machines.hpp"
 #include "runtime/cli/commands/vm/firmware.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 bool is_no_machine(const pb::Vm& vm) {
@@ -72,4 +72,4 @@ json qemu_json(const pb::Node& node) {
           {"machines", json(std::vector(has.types().begin(), has.types().end()))}};
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

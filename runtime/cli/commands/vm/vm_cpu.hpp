@@ -6,7 +6,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// "Haswell-v4, machine pc-q35-7.2", and whether that keeps it from moving live. Empty: a process.
 [[nodiscard]] std::string cpu_text(const pb::Vm& vm);
@@ -17,4 +17,4 @@ namespace blixard::repl {
 /// Null: the node has no QEMU, or does not say what that has.
 [[nodiscard]] json qemu_json(const pb::Node& node);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -21,7 +21,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -301,4 +301,4 @@ std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan) {
   return std::make_unique<vm_creation>(plan);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

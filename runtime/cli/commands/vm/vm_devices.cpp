@@ -7,7 +7,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::string_view empty_drive = "none";
@@ -27,16 +27,18 @@ constexpr std::array device_fields{
 
 bool has_limit_flags(const invocation& i) { return i.has("--iops") || i.has("--bandwidth"); }
 
-using name_list = google::protobuf::RepeatedPtrField<std::string>;
+using repeated_names = google::protobuf::RepeatedPtrField<std::string>;
 
-std::string names_text(const name_list& names) {
+std::string names_text(const repeated_names& names) {
   std::string out;
   for (const auto& name : names)
     out += (out.empty() ? "" : ", ") + (name.empty() ? std::string{empty_drive} : printable(name));
   return out;
 }
 
-json names_json(const name_list& names) { return json(std::vector(names.begin(), names.end())); }
+json names_json(const repeated_names& names) {
+  return json(std::vector(names.begin(), names.end()));
+}
 
 const char* first_boot_place(bool cdrom_first) { return cdrom_first ? "cdrom" : "disk"; }
 
@@ -161,7 +163,7 @@ std::string next_devices_text(const pb::Vm& vm) {
   if (!vm.next().has_devices()) return {};
   const auto& has = vm.spec();
   const auto& gets = vm.next().devices();
-  name_list out;
+  repeated_names out;
   const auto drives = gets.cdroms_size();
   if (drives != has.cdroms_size())
     out.Add(drives == 0 ? std::string{"no CD drive"}
@@ -186,7 +188,7 @@ void add_next_devices(const pb::Vm& vm, json& to) {
 }
 
 std::string devices_text(const pb::Node& node) {
-  name_list out;
+  repeated_names out;
   for (const auto& device : node.devices()) out.Add(device.name() + "=" + device.address());
   return names_text(out);
 }
@@ -220,4 +222,4 @@ json cd_json(const pb::Image& image) {
           {"disk_too", image.cd().is_disk_too()}};
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

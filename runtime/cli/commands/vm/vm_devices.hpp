@@ -13,7 +13,7 @@
 #include "runtime/cli/core/resource.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 namespace device_flag {
 
@@ -96,4 +96,4 @@ void add_next_devices(const pb::Vm& vm, json& to);
 /// Null: it is none.
 [[nodiscard]] json cd_json(const pb::Image& image);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -19,7 +19,7 @@
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/suspension.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -507,11 +507,11 @@ checked fill_requirements(const invocation& i, pb::Placement& placement) {
   constraints wanted;
   if (auto ok = add_constraints(i, "--require", wanted); !ok) return ok;
   auto& all = *placement.mutable_constraints();
-  const auto is_anew = [&](const pb::Constraint& old) {
+  const auto is_again = [&](const pb::Constraint& old) {
     return std::any_of(wanted.begin(), wanted.end(),
                        [&](const auto& c) { return c.key() == old.key(); });
   };
-  all.erase(std::remove_if(all.begin(), all.end(), is_anew), all.end());
+  all.erase(std::remove_if(all.begin(), all.end(), is_again), all.end());
   all.MergeFrom(wanted);
   return {};
 }
@@ -635,4 +635,4 @@ checked build::fill_spec(const invocation& i, pb::VmSpec& spec, spec_of what) {
       .and_then([&] { return fill_ports(i, spec, what); });
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

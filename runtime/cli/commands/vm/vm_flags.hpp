@@ -12,7 +12,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/commands.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 [[nodiscard]] std::span<const flag_spec> create_flags();
 [[nodiscard]] std::span<const flag_spec> set_flags();
@@ -27,4 +27,4 @@ enum class spec_of : bool { change, new_vm };
 [[nodiscard]] checked fill_spec(const invocation& i, pb::VmSpec& spec, spec_of what);
 
 }  // namespace build
-}  // namespace blixard::repl
+}  // namespace blixard::cli

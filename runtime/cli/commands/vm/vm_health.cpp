@@ -7,7 +7,7 @@
 #include "messages/domain/vm_health.hpp"
 #include "runtime/base/text/units.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 build::checked fill_check(std::string_view text, pb::HealthCheck& check) {
@@ -110,4 +110,4 @@ json health_json(const pb::Vm& vm) {
           {"boot_seconds", c.boot_seconds()}};
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -8,7 +8,7 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 inline constexpr flag_spec health_flag{
     .name = "--health",
@@ -39,4 +39,4 @@ namespace build {
 /// Null: it has no check.
 [[nodiscard]] json health_json(const pb::Vm& vm);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

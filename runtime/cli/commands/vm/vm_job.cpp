@@ -15,14 +15,14 @@
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::uint32_t first_pause_ms = 25;
 constexpr std::uint32_t longest_pause_ms = 500;
 constexpr std::uint32_t job_look_ms = 5'000;
 /// For so long no node may answer.
-constexpr std::uint32_t job_patience_ms = 60'000;
+constexpr std::uint32_t job_timeout_ms = 60'000;
 /// Refused commands, and notes of missing events, may stand behind the one that counts.
 constexpr std::uint32_t job_events = 100;
 
@@ -51,9 +51,9 @@ class job_wait final : public procedure {
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
-    if (!is_wait_vm() && may_look_for_job_again(got) && patience_ && !patience_->passed(now))
+    if (!is_wait_vm() && may_look_for_job_again(got) && timeout_ && !timeout_->passed(now))
       return pause();
-    patience_ = deadline{now, job_patience_ms};
+    timeout_ = deadline{now, job_timeout_ms};
     if (has_ended_) return finish_with(outcome(std::move(got)));
     if (got.failure.code == errc::not_found) {
       missing_ = std::move(got);
@@ -136,7 +136,7 @@ class job_wait final : public procedure {
   const invocation inv_;
   std::optional<command_result> missing_;  // the answer that there is no such VM
   bool has_ended_;                         // the events are asked
-  std::optional<deadline> patience_;       // nothing: no node has answered yet
+  std::optional<deadline> timeout_;        // nothing: no node has answered yet
   std::uint32_t pause_ms_ = 0;
 };
 
@@ -194,4 +194,4 @@ std::unique_ptr<procedure> make_job_search(const procedure_plan& plan, command_r
   return std::make_unique<job_wait>(plan, std::move(missing));
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

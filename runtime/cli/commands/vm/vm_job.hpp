@@ -11,7 +11,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 inline constexpr flag_spec ttl_flag{
     .name = "--ttl", .value = "TIME", .help = "delete it with its disk after 10m, 2h, 7d [never]"};
@@ -41,4 +41,4 @@ namespace build {
 /// `wait job`
 [[nodiscard]] std::unique_ptr<procedure> make_job_wait(const procedure_plan& plan);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

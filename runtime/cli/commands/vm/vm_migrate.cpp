@@ -14,7 +14,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::uint32_t live_moves_level = 2;
@@ -81,7 +81,7 @@ std::string step_text(const pb::Vm& vm, const node_names& names) {
   return out;
 }
 
-std::string standstill_text(const pb::Moved& moved) {
+std::string downtime_text(const pb::Moved& moved) {
   return "the guest stood still for " + std::to_string(moved.still_ms()) + " ms" +
          (moved.verified() ? ", and its memory was equal on both nodes" : "");
 }
@@ -199,7 +199,7 @@ class moving final : public procedure {
       return finish_with(make_error(
           errc::conflict, move_.name() + " has moved, but its memory was lost: it starts anew",
           "`" + about("vm show") + "` has its history"));
-    auto note = standstill_text(moved);
+    auto note = downtime_text(moved);
     auto step = finish_with(std::move(got));
     step.note = std::move(note);
     return step;
@@ -234,7 +234,7 @@ build::result build::vm_move(const invocation& i, const request_context& c) {
 /// terminal as_run_for() adds --until-done.
 std::unique_ptr<procedure> make_move(const procedure_plan& plan) {
   const auto& inv = plan.inv;
-  const bool is_read = plan.who == asker::person && inv.value("-o") != "json";
+  const bool is_read = plan.who == caller::person && inv.value("-o") != "json";
   if (!inv.has("--abort") && (inv.has("--until-done") || (is_read && inv.has("--no-wait"))))
     return std::make_unique<moving>(plan);
   return insists_on_live(inv) ? make_from_level(plan, live_moves_level) : nullptr;
@@ -262,7 +262,7 @@ std::string last_move_text(const pb::Vm& vm, const node_names& names) {
   if (moved.outcome() == pb::Moved::FAILED) return out + "failed: " + printable(moved.reason());
   if (moved.outcome() != pb::Moved::ARRIVED)
     return out + "its memory was lost, and it started anew";
-  return out + standstill_text(moved);
+  return out + downtime_text(moved);
 }
 
 json move_json(const pb::Vm& vm) {
@@ -300,4 +300,4 @@ json last_move_json(const pb::Vm& vm) {
           {"reason", moved.reason()}};
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

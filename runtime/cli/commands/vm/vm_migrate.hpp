@@ -13,7 +13,7 @@
 #include "runtime/cli/core/resource.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 inline constexpr std::array move_flags{
     flag_spec{.name = "--to",
@@ -44,4 +44,4 @@ namespace build {
 [[nodiscard]] json move_json(const pb::Vm& vm);
 [[nodiscard]] json last_move_json(const pb::Vm& vm);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

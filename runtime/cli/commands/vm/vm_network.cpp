@@ -7,7 +7,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -198,4 +198,4 @@ json published_json(const pb::VmSpec& spec) {
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

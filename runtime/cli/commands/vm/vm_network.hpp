@@ -7,7 +7,7 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 inline constexpr flag_spec on_network{
     .name = "--network",
@@ -61,4 +61,4 @@ namespace build {
 [[nodiscard]] json nics_json(const pb::Vm& vm);
 [[nodiscard]] json published_json(const pb::VmSpec& spec);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

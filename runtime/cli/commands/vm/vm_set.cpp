@@ -17,7 +17,7 @@
 #include "runtime/cli/commands/vm/vm_network.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace build;
@@ -280,4 +280,4 @@ std::unique_ptr<procedure> make_vm_setting(const procedure_plan& plan) {
   return std::make_unique<vm_setting>(plan);
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

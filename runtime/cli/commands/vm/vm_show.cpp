@@ -33,7 +33,7 @@
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 std::string backend_text(const pb::Vm& vm) {
@@ -508,4 +508,4 @@ json vm_json(const pb::Vm& vm) {
       {"disks_reason", vm.disks_reason()}};
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -8,7 +8,7 @@
 #include "messages/domain/vm_windows.hpp"
 #include "messages/limits.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 // The least with which Windows 11 installs itself. Windows Server takes less.
@@ -127,4 +127,4 @@ std::string too_small_for_windows_text(const pb::VmSpec& spec) {
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

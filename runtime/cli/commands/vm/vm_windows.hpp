@@ -9,7 +9,7 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 inline constexpr flag_spec os_flag{
     .name = "--os",
@@ -46,4 +46,4 @@ namespace build {
 /// What it has less of than Windows 11 asks for; empty: nothing.
 [[nodiscard]] std::string too_small_for_windows_text(const pb::VmSpec& spec);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

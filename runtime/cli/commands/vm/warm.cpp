@@ -9,7 +9,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 /// Those that have all of its files.
@@ -92,4 +92,4 @@ json warm_json(const pb::Vm& vm) {
           {"reason", start.reason()}};
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -7,7 +7,7 @@
 #include "runtime/cli/core/node_names.hpp"
 #include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 
 /// Lines about the memory of one snapshot; empty: it has none.
 [[nodiscard]] std::string memory_text(const pb::Image& image, const node_names& names);
@@ -22,4 +22,4 @@ namespace blixard::repl {
 [[nodiscard]] std::string warm_to_come(const pb::Vm& vm);
 [[nodiscard]] json warm_json(const pb::Vm& vm);
 
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -26,26 +26,26 @@ constexpr std::size_t token_id_bytes = 3;
 
 const access_table& rows(const machine::tables& t) { return std::get<access_table>(t.all); }
 
-rights of_name(const access_table::tree& names, std::string_view name) {
+permissions of_name(const access_table::tree& names, std::string_view name) {
   const auto* row = names.find(name);
   if (row == nullptr ||
-      (planted(rights_bug::empty_row_is_anybody) && row->message->grants().empty()))
+      (injected(access_bug::empty_row_is_anybody) && row->message->grants().empty()))
     row = names.find(anybody);
-  return row == nullptr ? rights{} : rights{row->message};
+  return row == nullptr ? permissions{} : permissions{row->message};
 }
 
-rights of_who(const inventory& nodes, const access_table::tree& names,
-              const token_table::tree& tokens, const pb::Who& who) {
-  if (who.outside()) return rights::none();
+permissions of_who(const inventory& nodes, const access_table::tree& names,
+                   const token_table::tree& tokens, const pb::Who& who) {
+  if (who.outside()) return permissions::none();
   if (who.node() != 0) {
     const auto* node = nodes.find(node_id{who.node()});
-    return node == nullptr || is_member(*node->facts) ? rights{} : rights::none();
+    return node == nullptr || is_member(*node->info) ? permissions{} : permissions::none();
   }
   // The door may not have heard that it was revoked.
-  if (!who.token().empty() && !planted(rights_bug::revoked_token_counts)) {
+  if (!who.token().empty() && !injected(access_bug::revoked_token_counts)) {
     const auto* token = tokens.find(std::string_view{who.token()});
     if (token == nullptr || who.name().empty() || token->message->name() != who.name())
-      return rights::none();
+      return permissions::none();
   }
   return of_name(names, who.name());
 }
@@ -128,13 +128,13 @@ void set_access(const at_work& w, const pb::AccessSet& wanted, pb::Answer& answe
   auto& shown = *answer.mutable_access()->add_items();
   shown.set_name(row.name());
   for (const auto& grant : row.grants())
-    if (w.tables.of_asker.in(grant.tenant()) == pb::ROLE_ADMIN) *shown.add_grants() = grant;
+    if (w.tables.of_caller.in(grant.tenant()) == pb::ROLE_ADMIN) *shown.add_grants() = grant;
   table.put(std::move(row));
 }
 
 /// An admin sees the roles in his tenants; everybody sees his own. Encoded; empty: nothing.
-std::string row_as_seen(const pb::Access& row, const std::string& asker, const rights& has) {
-  if (row.name() == asker || has.in(everywhere) == pb::ROLE_ADMIN) return row.SerializeAsString();
+std::string row_as_seen(const pb::Access& row, const std::string& caller, const permissions& has) {
+  if (row.name() == caller || has.in(everywhere) == pb::ROLE_ADMIN) return row.SerializeAsString();
   pb::Access shown;
   for (const auto& grant : row.grants())
     if (has.in(grant.tenant()) == pb::ROLE_ADMIN) *shown.add_grants() = grant;
@@ -147,8 +147,8 @@ std::unique_ptr<listing> list_access(const machine::tables& t, const pb::Query& 
   return std::make_unique<named_listing<access_table, pb::AccessItems>>(
       pb::Answer::kAccessFieldNumber, rows(t), query.access_list().limit(),
       query.access_list().after(),
-      [asker = query.who().name(), has = options.of_asker](const auto& i) {
-        return row_as_seen(*i.message, asker, has);
+      [caller = query.who().name(), has = options.of_caller](const auto& i) {
+        return row_as_seen(*i.message, caller, has);
       });
 }
 
@@ -156,7 +156,7 @@ void whoami(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
   const auto& who = query.who();
   auto& caller = *out.mutable_caller();
   *caller.mutable_who() = who;
-  *caller.mutable_grants() = t.rights_of(who).grants().grants();
+  *caller.mutable_grants() = t.permissions_of(who).grants().grants();
   caller.set_as_anybody(who.node() == 0 && rows(t).find(who.name()) == nullptr);
   if (const auto* token = std::get<token_table>(t.all).find(who.token()))
     caller.set_ends_ms(token->ends_ms());
@@ -167,15 +167,15 @@ void whoami(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
 
 std::string token_id(std::string_view hash) { return hex_of(hash.substr(0, token_id_bytes)); }
 
-rights machine::tables::rights_of(const pb::Who& asker) const {
+permissions machine::tables::permissions_of(const pb::Who& caller) const {
   return of_who(vms_and_nodes.inventory(), rows(*this).items(), std::get<token_table>(all).items(),
-                asker);
+                caller);
 }
 
-rights machine::rights_of(const pb::Who& who) const { return t_->rights_of(who); }
+permissions machine::permissions_of(const pb::Who& who) const { return t_->permissions_of(who); }
 
 std::optional<error> machine::refusal_of(const pb::Query& query, query_needs needs) const {
-  judge j{query.who(), t_->rights_of(query.who())};
+  judge j{query.who(), t_->permissions_of(query.who())};
   needs(*t_, query, j);
   return j.refusal();
 }
@@ -186,29 +186,31 @@ std::optional<error> machine::refusal_of(const pb::Query& query) const {
   return refusal_of(query, needs::any_role);  // completion, or what answer() refuses
 }
 
-rights_view machine::for_doors() const {
+permissions_view machine::for_doors() const {
   return {inventory(), rows(*t_).items(), std::get<token_table>(t_->all).items(),
           std::get<authority_table>(t_->all).items(), applied_index()};
 }
 
-hash128 machine::rights_stamp() const noexcept {
+hash128 machine::permissions_stamp() const noexcept {
   auto sum = rows(*t_).sum();
   sum += std::get<token_table>(t_->all).sum();
   sum += std::get<authority_table>(t_->all).sum();
   return sum;
 }
 
-rights rights_view::of(const pb::Who& who) const { return of_who(*nodes, names, tokens, who); }
+permissions permissions_view::of(const pb::Who& who) const {
+  return of_who(*nodes, names, tokens, who);
+}
 
-const pb::Token* rights_view::token(std::string_view hash) const {
+const pb::Token* permissions_view::token(std::string_view hash) const {
   const auto id = token_id(hash);
   const auto* found = tokens.find(std::string_view{id});
   return found != nullptr && found->message->hash() == hash ? found->message.get() : nullptr;
 }
 
-std::string rights_view::noted_key(node_id id) const {
+std::string permissions_view::noted_key(node_id id) const {
   const auto* node = nodes->find(id);
-  if (node != nullptr && is_member(*node->facts)) return node->facts->key();
+  if (node != nullptr && is_member(*node->info)) return node->info->key();
   const pb::Token* latest = nullptr;
   tokens.for_each([&](const token_table::item& i) {
     const auto& token = *i.message;
@@ -218,11 +220,11 @@ std::string rights_view::noted_key(node_id id) const {
   return latest == nullptr ? std::string{} : latest->key();
 }
 
-const noun& access_noun() {
+const rule_set& access_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun names_and_roles{
-      .commands = {{c::kAccessSetFieldNumber, rights_level, proposer::client, room::not_needed,
+  static const rule_set names_and_roles{
+      .commands = {{c::kAccessSetFieldNumber, permissions_level, proposer::client, room::not_needed,
                     may_set, run<&c::access_set, set_access>}},
       .queries = {
           {.field = q::kAccessListFieldNumber, .needs = needs::any_role, .list = list_access},

@@ -18,7 +18,7 @@ std::vector<node_id> members_behind(const inventory& in, std::uint32_t level,
                                     std::span<const std::uint64_t> vouched) {
   std::vector<node_id> out;
   in.nodes.for_each([&](const node_usage& n) {
-    const auto& node = *n.facts;
+    const auto& node = *n.info;
     if (node.state() == pb::NODE_LEFT || node.removed() || node.level() >= level) return;
     if (std::ranges::find(vouched, n.id.value()) == vouched.end()) out.push_back(n.id);
   });
@@ -76,7 +76,8 @@ void raise_level(const at_work& w, const pb::ClusterLevel& wanted, pb::Answer& a
     give_range(w, cluster);
   }
   all.set_level(wanted.level());
-  note(w, {"cluster"}, words::make_reason(words::reason::CLUSTER_HAS_LEVEL, {wanted.level()}));
+  note(w, {"cluster"},
+       describe::make_reason(describe::reason::CLUSTER_HAS_LEVEL, {wanted.level()}));
   if (now < give_back_level && wanted.level() >= give_back_level) number_all_stays(all);
 }
 
@@ -85,14 +86,14 @@ void show_status(const machine::tables& t, pb::Answer& out) {
   status->set_applied_index(t.applied.value());
   const auto& in = t.vms_and_nodes.inventory();
   in.nodes.for_each([&](const node_usage& n) {
-    if (n.facts->state() == pb::NODE_LEFT) return;
+    if (n.info->state() == pb::NODE_LEFT) return;
     auto* m = status->add_members();
     m->set_id(n.id.value());
-    m->set_address(n.facts->address());
-    m->set_state(std::string{to_string(condition_of(*n.facts, {}))});
-    m->set_version(n.facts->version());
-    m->set_name(n.facts->name());
-    m->set_certificate_ends(n.facts->certificate_ends());
+    m->set_address(n.info->address());
+    m->set_state(std::string{to_string(condition_of(*n.info, {}))});
+    m->set_version(n.info->version());
+    m->set_name(n.info->name());
+    m->set_certificate_ends(n.info->certificate_ends());
   });
   (void)summarize(in, node_id{}, *status->mutable_summary());
   status->set_level(in.level);
@@ -112,10 +113,10 @@ void digest_at(const machine::tables& t, const pb::DigestAt& q, pb::Answer& out)
 
 }  // namespace
 
-const noun& cluster_noun() {
+const rule_set& cluster_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun cluster{
+  static const rule_set cluster{
       .commands = {{c::kClusterLevelFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
                     run<&c::cluster_level, raise_level>}},
       .queries = {

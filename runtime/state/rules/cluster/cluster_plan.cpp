@@ -48,7 +48,7 @@ bool can_be_answered(const inventory& in, const pb::WhatIf& q, pb::Answer& answe
     return no(errc::invalid_argument, "a plan with --back is about nothing else");
   for (const auto* ids : {&q.drain(), &q.fail(), &std::as_const(back)})
     for (const auto id : *ids)
-      if (const auto* n = in.find(node_id{id}); n == nullptr || n->facts->state() == pb::NODE_LEFT)
+      if (const auto* n = in.find(node_id{id}); n == nullptr || n->info->state() == pb::NODE_LEFT)
         return no(errc::not_found, "there is no node " + std::to_string(id), "see `node list`");
   return true;
 }
@@ -57,7 +57,7 @@ class forecast_listing final : public listing {
  public:
   forecast_listing(const fleet& all, pb::WhatIf question, list_options options)
       : vms_(all.vms()),
-        disks_(all.loose_disks().items()),
+        disks_(all.detached_disks().items()),
         nodes_(all.inventory()),
         question_(std::move(question)),
         options_(std::move(options)) {
@@ -88,7 +88,7 @@ class forecast_listing final : public listing {
     if (question_.back() == 0 || vm.node() == 0 || vm.node() == question_.back() ||
         vm.desired() == pb::DESIRED_DELETED)
       return false;
-    const auto& had = nodes_.find(node_id{question_.back()})->facts->drained();
+    const auto& had = nodes_.find(node_id{question_.back()})->info->drained();
     return std::binary_search(had.begin(), had.end(), vm.id());
   }
 
@@ -115,11 +115,11 @@ class forecast_listing final : public listing {
         next_disk_ = i.message->key();
         return false;
       }
-      auto fate = forecast_->fate_of_disk(*i.message);
-      if (!fate) return true;
+      auto outcome = forecast_->outcome_of_disk(*i.message);
+      if (!outcome) return true;
       out.set_disk_count(out.disk_count() + 1);
-      if (options_.of_asker.sees(fate->tenant()) && out.disks_size() < disks_named_max)
-        *out.add_disks() = std::move(*fate);
+      if (options_.of_caller.sees(outcome->tenant()) && out.disks_size() < disks_named_max)
+        *out.add_disks() = std::move(*outcome);
       return true;
     });
     return seen > disks_per_step;
@@ -129,11 +129,11 @@ class forecast_listing final : public listing {
     out.mutable_counts()->Resize(pb::Fate::What_ARRAYSIZE, 0);
     std::size_t size = 0;
     for (auto& one : forecast_->take()) {
-      ++(*out.mutable_counts())[one.fate.what()];
-      if (!options_.of_asker.sees(one.fate.tenant())) continue;
-      size += one.fate.ByteSizeLong();
+      ++(*out.mutable_counts())[one.outcome.what()];
+      if (!options_.of_caller.sees(one.outcome.tenant())) continue;
+      size += one.outcome.ByteSizeLong();
       if (std::cmp_less(out.vms_size(), items_of(0)) && size <= limits::list_max_bytes)
-        *out.add_vms() = std::move(one.fate);
+        *out.add_vms() = std::move(one.outcome);
       else
         out.set_truncated(true);
     }

@@ -23,32 +23,32 @@ std::string_view tenant_or_none(std::string_view tenant) noexcept {
 }
 
 template <class Part>
-command_gist of_tenant(std::string_view word, const Part& part, std::uint64_t variant = 0) {
+command_summary of_tenant(std::string_view word, const Part& part, std::uint64_t variant = 0) {
   return {.about = {word, tenant_or_default(part.tenant()), part.name()}, .n = {0, variant}};
 }
 
-command_gist with_number(command_gist gist, std::uint64_t number) {
-  gist.n[gist.numbers++] = number;
-  return gist;
+command_summary with_number(command_summary summary, std::uint64_t number) {
+  summary.n[summary.numbers++] = number;
+  return summary;
 }
 
-command_gist with_detail(command_gist gist, std::string_view detail) {
-  gist.detail = detail;
-  return gist;
+command_summary with_detail(command_summary summary, std::string_view detail) {
+  summary.detail = detail;
+  return summary;
 }
 
-void add_setting(command_gist& gist, int field, std::uint64_t value) {
-  gist.n[gist.numbers++] = static_cast<std::uint64_t>(field);
-  gist.n[gist.numbers++] = value;
+void add_setting(command_summary& summary, int field, std::uint64_t value) {
+  summary.n[summary.numbers++] = static_cast<std::uint64_t>(field);
+  summary.n[summary.numbers++] = value;
 }
 
-command_gist of_quota(const pb::QuotaSet& set) {
+command_summary of_quota(const pb::QuotaSet& set) {
   using q = pb::Quota;
   const auto& quota = set.quota();
-  command_gist out{.about = {"quota", quota.tenant(), quota.tenant()}};
+  command_summary out{.about = {"quota", quota.tenant(), quota.tenant()}};
   const auto add = [&](int field, bool is_given, std::uint64_t value) {
     if (std::ranges::count(set.lift(), static_cast<std::uint32_t>(field)) != 0)
-      add_setting(out, field, words::no_limit);
+      add_setting(out, field, describe::no_limit);
     else if (is_given)
       add_setting(out, field, value);
   };
@@ -59,9 +59,9 @@ command_gist of_quota(const pb::QuotaSet& set) {
   return out;
 }
 
-command_gist of_settings(const pb::ClusterSettings& set) {
+command_summary of_settings(const pb::ClusterSettings& set) {
   using s = pb::ClusterSettings;
-  command_gist out{.about = {"cluster"}};
+  command_summary out{.about = {"cluster"}};
   if (set.has_voters()) add_setting(out, s::kVotersFieldNumber, set.voters());
   if (set.has_failover_after_seconds())
     add_setting(out, s::kFailoverAfterSecondsFieldNumber, set.failover_after_seconds());
@@ -76,10 +76,10 @@ command_gist of_settings(const pb::ClusterSettings& set) {
 }
 
 /// Of a list, how long it is.
-command_gist of_network(const pb::NetworkSet& set) {
+command_summary of_network(const pb::NetworkSet& set) {
   using n = pb::Network;
   const auto& network = set.network();
-  command_gist out{.about = {"network", {}, network.name()}};
+  command_summary out{.about = {"network", {}, network.name()}};
   const auto is_given = [&](int field) {
     return std::ranges::count(set.fields(), static_cast<std::uint32_t>(field)) != 0;
   };
@@ -92,7 +92,7 @@ command_gist of_network(const pb::NetworkSet& set) {
   return out;
 }
 
-command_gist of_access(const pb::AccessSet& set) {
+command_summary of_access(const pb::AccessSet& set) {
   const std::uint64_t variant = set.forget()                  ? 3
                                 : set.role() != pb::ROLE_NONE ? 0
                                 : set.tenant().empty()        ? 2
@@ -103,7 +103,7 @@ command_gist of_access(const pb::AccessSet& set) {
           .detail = set.tenant()};
 }
 
-command_gist of_token(const pb::TokenCreate& create) {
+command_summary of_token(const pb::TokenCreate& create) {
   const bool is_whole = create.hash().size() == sha256::bytes;
   return {.about = {"token", {}, {}, create.host()},
           .made_name = is_whole ? token_id(create.hash()) : std::string{},
@@ -111,7 +111,7 @@ command_gist of_token(const pb::TokenCreate& create) {
           .detail = create.name()};
 }
 
-command_gist of_image(const pb::Image& image, std::uint64_t node) {
+command_summary of_image(const pb::Image& image, std::uint64_t node) {
   const bool is_snapshot = image.has_source();
   return {.about = {is_snapshot ? "snapshot" : "image", tenant_or_none(tenant_of(image)),
                     image.name(), node},
@@ -120,31 +120,31 @@ command_gist of_image(const pb::Image& image, std::uint64_t node) {
 }
 
 // Who asks sees the event, so it does not say whose something is that is not there for him.
-command_gist of_image_named(const machine::tables& t, const std::string& name) {
+command_summary of_image_named(const machine::tables& t, const std::string& name) {
   const auto* image = std::get<image_table>(t.all).find(name);
-  if (image != nullptr && sees(t.of_asker, *image)) return of_image(*image, 0);
+  if (image != nullptr && sees(t.of_caller, *image)) return of_image(*image, 0);
   return {.about = {"image", {}, name}};
 }
 
-command_gist of_rule_named(const machine::tables& t, const std::string& name) {
+command_summary of_rule_named(const machine::tables& t, const std::string& name) {
   const auto* rule = std::get<rule_table>(t.all).find(name);
-  const bool is_seen = rule != nullptr && t.of_asker.sees(rule->to_tenant());
+  const bool is_seen = rule != nullptr && t.of_caller.sees(rule->to_tenant());
   return {.about = {"rule", is_seen ? rule->to_tenant() : std::string_view{}, name}};
 }
 
-command_gist of_policy_named(const machine::tables& t, const std::string& name,
-                             std::uint64_t variant = 0) {
+command_summary of_policy_named(const machine::tables& t, const std::string& name,
+                                std::uint64_t variant = 0) {
   const auto* policy = std::get<policy_table>(t.all).find(name);
-  const bool is_seen = policy != nullptr && t.of_asker.sees(policy->tenant());
+  const bool is_seen = policy != nullptr && t.of_caller.sees(policy->tenant());
   return {.about = {"policy", is_seen ? tenant_or_none(policy->tenant()) : "", name},
           .n = {0, variant}};
 }
 
-std::optional<command_gist> of_policy(const machine::tables& t, const cmd& c) {
+std::optional<command_summary> of_policy(const machine::tables& t, const cmd& c) {
   switch (c.op_case()) {
     case cmd::kPolicyCreate: {
       const auto& policy = c.policy_create().policy();
-      return command_gist{
+      return command_summary{
           .about = {"policy", tenant_or_none(tenant_or_default(policy.tenant())), policy.name()}};
     }
     case cmd::kPolicySet:
@@ -155,20 +155,21 @@ std::optional<command_gist> of_policy(const machine::tables& t, const cmd& c) {
     case cmd::kPolicyRun: {
       const auto& run = c.policy_run();
       if (run.vm().empty()) return of_policy_named(t, run.name());
-      return command_gist{.about = {"vm", tenant_or_default(run.tenant()), run.vm()}, .n = {0, 1}};
+      return command_summary{.about = {"vm", tenant_or_default(run.tenant()), run.vm()},
+                             .n = {0, 1}};
     }
     case cmd::kPolicyForget:
-      return command_gist{.about = {"cluster"}, .detail = c.policy_forget()};
+      return command_summary{.about = {"cluster"}, .detail = c.policy_forget()};
     default:
       return std::nullopt;
   }
 }
 
-command_gist by_its_fields(const cmd& c) {
+command_summary by_its_fields(const cmd& c) {
   using field = google::protobuf::FieldDescriptor;
   const auto* op = cmd::descriptor()->FindFieldByNumber(c.op_case());
   const std::string_view words{op->name()};
-  command_gist out{.about = {words.substr(0, words.find('_'))}};
+  command_summary out{.about = {words.substr(0, words.find('_'))}};
   const auto text = [](const google::protobuf::Message& m, const field* f) -> std::string_view {
     if (f == nullptr || f->is_repeated() || f->type() != field::TYPE_STRING) return {};
     return m.GetReflection()->GetStringReference(m, f, nullptr);
@@ -186,7 +187,7 @@ command_gist by_its_fields(const cmd& c) {
   return out;
 }
 
-std::optional<command_gist> of_vm_or_disk(const cmd& c) {
+std::optional<command_summary> of_vm_or_disk(const cmd& c) {
   switch (c.op_case()) {
     case cmd::kVmCreate:
       return of_tenant("vm", c.vm_create().spec());
@@ -207,8 +208,8 @@ std::optional<command_gist> of_vm_or_disk(const cmd& c) {
       return of_tenant("vm", c.trash_delete());
     case cmd::kSnapshotRestore: {
       const auto& back = c.snapshot_restore();
-      return command_gist{.about = {"vm", tenant_or_default(back.tenant()), back.vm()},
-                          .detail = back.image()};
+      return command_summary{.about = {"vm", tenant_or_default(back.tenant()), back.vm()},
+                             .detail = back.image()};
     }
     case cmd::kDiskCreate:
       return with_number(of_tenant("disk", c.disk_create()), c.disk_create().bytes());
@@ -225,17 +226,17 @@ std::optional<command_gist> of_vm_or_disk(const cmd& c) {
       return of_tenant("disk", c.disk_verify(), c.disk_verify().abort() ? 1 : 0);
     case cmd::kDiskRemove: {
       const auto& id = c.disk_remove().id();
-      return command_gist{.about = {"disk", {}, {}, c.disk_remove().node()},
-                          .made_name = id.size() == uuid_bytes ? uuid_text(id) : std::string{}};
+      return command_summary{.about = {"disk", {}, {}, c.disk_remove().node()},
+                             .made_name = id.size() == uuid_bytes ? uuid_text(id) : std::string{}};
     }
     default:
       return std::nullopt;
   }
 }
 
-command_gist of_any(const machine::tables& t, const cmd& c) {
-  if (auto gist = of_vm_or_disk(c)) return std::move(*gist);
-  if (auto gist = of_policy(t, c)) return std::move(*gist);
+command_summary of_any(const machine::tables& t, const cmd& c) {
+  if (auto summary = of_vm_or_disk(c)) return std::move(*summary);
+  if (auto summary = of_policy(t, c)) return std::move(*summary);
   switch (c.op_case()) {
     case cmd::kNodeCordon:
       return {.about = {"node", {}, {}, c.node_cordon().node()},
@@ -295,15 +296,16 @@ bool leaves_event(const pb::Command& c, bool was_denied) noexcept {
   }
 }
 
-command_gist gist_of(const machine::tables& t, const pb::Command& c) {
+command_summary summary_of(const machine::tables& t, const pb::Command& c) {
   auto out = of_any(t, c);
   out.n[0] = static_cast<std::uint64_t>(c.has_vm_check() ? cmd::kVmCreate : c.op_case());
   return out;
 }
 
 void note_deletion(const at_work& w) {
-  const auto gist = gist_of(w.tables, w.tables.scratch);
-  note(w, gist.about, words::make_reason(words::reason::COMMAND, {gist.n[0], gist.n[1]}));
+  const auto summary = summary_of(w.tables, w.tables.scratch);
+  note(w, summary.about,
+       describe::make_reason(describe::reason::COMMAND, {summary.n[0], summary.n[1]}));
 }
 
 }  // namespace blixard::state

@@ -15,7 +15,7 @@
 namespace blixard::state {
 
 /// A pb::Why of the code COMMAND, and its subject. It points into the command and the state.
-struct command_gist {
+struct command_summary {
   event_about about;
   std::string made_name = {};  // instead of about.name: an id as text
   /// The field of pb::Command; a variant (runtime/describe/events.cpp); then a size or a role, or
@@ -34,7 +34,7 @@ struct command_gist {
 [[nodiscard]] bool leaves_event(const pb::Command& c, bool was_denied) noexcept;
 
 /// Of a command that it does not know by name: by its fields `tenant`, `name` and `node`.
-[[nodiscard]] command_gist gist_of(const machine::tables& t, const pb::Command& c);
+[[nodiscard]] command_summary summary_of(const machine::tables& t, const pb::Command& c);
 
 /// For a rule that deletes what only its name stands for, before it does: afterwards nobody knows
 /// whose it was.

@@ -106,11 +106,11 @@ void undrain(const at_work& w, pb::Node& node, bool back) {
 void follow_drain(const at_work& w, const node_usage& n) {
   const auto is_on_its_way = [&](std::uint64_t id) {
     const auto vm = w.vms_and_nodes.vm(vm_id{id});
-    return vm && is_awaited(*n.facts, *vm) && !planted(bug::drain_ends_early);
+    return vm && is_awaited(*n.info, *vm) && !injected(bug::drain_ends_early);
   };
-  const bool is_done = is_empty(n) && std::ranges::none_of(n.facts->drained(), is_on_its_way);
-  if (!is_done && n.facts->draining()) return;
-  pb::Node node = *n.facts;
+  const bool is_done = is_empty(n) && std::ranges::none_of(n.info->drained(), is_on_its_way);
+  if (!is_done && n.info->draining()) return;
+  pb::Node node = *n.info;
   if (is_done)
     end_drain(w, node, reason::TASK_DONE);
   else if (node.state() == pb::NODE_LEFT)
@@ -186,7 +186,7 @@ void follow_return(const at_work& w, const pb::Node& before) {
 }  // namespace
 
 std::uint32_t moves_at_once(const pb::ClusterSettings& settings) noexcept {
-  if (planted(bug::drain_without_bound)) return moves_at_once_max;
+  if (injected(bug::drain_without_bound)) return moves_at_once_max;
   return settings.has_moves_at_once() ? settings.moves_at_once() : usual_moves_at_once;
 }
 
@@ -213,7 +213,7 @@ way_off way_of_drain(const inventory& in, const pb::Vm& vm) {
 }
 
 node_id way_of_evacuation(const inventory& in, const pb::Vm& vm) {
-  const auto& from = *in.find(node_id{vm.node()})->facts;
+  const auto& from = *in.find(node_id{vm.node()})->info;
   if (vm.spec().on_host_stop() != pb::HOST_STOP_MOVE || !can_ever_move_live(vm, from, in.level))
     return {};
   const auto to = way_of_drain(in, vm).to;
@@ -224,11 +224,11 @@ reason why_not_back(const inventory& in, const pb::Vm& vm, node_id home) {
   const auto cannot = [&](std::uint64_t how) {
     return make_reason(reason::CANNOT_RETURN, {home.value(), how});
   };
-  if (!what_binds(vm).empty() || !is_healthy(*in.find(node_id{vm.node()})->facts)) return cannot(1);
+  if (!what_binds(vm).empty() || !is_healthy(*in.find(node_id{vm.node()})->info)) return cannot(1);
   if (lacks_its_disk_on(vm, home)) return cannot(2);
   const std::array with_copy{home.value()};
   plan_options options;
-  if (is_good_on(vm, home)) options.homes = with_copy;
+  if (is_good_on(vm, home)) options.locations = with_copy;
   return fits(in, as_it_runs_here(vm).spec(), home, options) ? reason{} : cannot(0);
 }
 
@@ -340,8 +340,8 @@ void follow_drains(const at_work& w) {
   const auto& drains = w.vms_and_nodes.drains();
   for (const node_id id : std::vector(drains.begin(), drains.end())) {
     const node_usage n = *w.vms_and_nodes.inventory().find(id);
-    if (n.facts->returning())
-      follow_return(w, *n.facts);
+    if (n.info->returning())
+      follow_return(w, *n.info);
     else
       follow_drain(w, n);
   }

@@ -35,21 +35,21 @@ inline constexpr std::uint32_t shutdown_drain_max_seconds = 1200;
 
 /// Where a VM goes, or why it cannot.
 struct way_off {
-  node_id to;           // 0: nowhere
-  words::reason stays;  // of nowhere
-  pb::Decision plan;    // what the planner has said, if it was asked
+  node_id to;              // 0: nowhere
+  describe::reason stays;  // of nowhere
+  pb::Decision plan;       // what the planner has said, if it was asked
 };
 /// Of a VM on a node that drains.
 [[nodiscard]] way_off way_of_drain(const inventory& in, const pb::Vm& vm);
 /// Of a VM whose host shuts down. 0: it stays.
 [[nodiscard]] node_id way_of_evacuation(const inventory& in, const pb::Vm& vm);
 /// Why a VM that is on another node cannot come back to `home`; no reason: it can.
-[[nodiscard]] words::reason why_not_back(const inventory& in, const pb::Vm& vm, node_id home);
+[[nodiscard]] describe::reason why_not_back(const inventory& in, const pb::Vm& vm, node_id home);
 
 /// Whether the drain of that node, which has moved the VM, still waits for it to run.
 [[nodiscard]] bool is_awaited(const pb::Node& node, const pb::Vm& vm);
 /// The reason that says so.
-[[nodiscard]] words::reason not_up_yet(const pb::Vm& vm);
+[[nodiscard]] describe::reason not_up_yet(const pb::Vm& vm);
 
 /// Whether a VM of that node is on its way to another one, or could go there live.
 [[nodiscard]] bool can_evacuate(const machine& m, node_id node);

@@ -61,8 +61,8 @@ std::optional<error> why_not_there(const inventory& in, const pb::Token& invitat
         "an admin can: node invite --id " + data_of);
   std::optional<error> why;
   in.nodes.for_each([&](const node_usage& n) {
-    if (n.id.value() == invitation.host() || !is_member(*n.facts) || claim.address().empty() ||
-        n.facts->address() != claim.address())
+    if (n.id.value() == invitation.host() || !is_member(*n.info) || claim.address().empty() ||
+        n.info->address() != claim.address())
       return;
     why = make_error(
         errc::conflict, claim.address() + " is the address of node " + to_string(n.id),
@@ -81,11 +81,11 @@ std::optional<error> why_not(const inventory& in, const token_table::tree& token
                       invite_again);
   const auto& invitation = *found->message;
   if (invitation.key().empty()) {
-    if (now_ms >= invitation.ends_ms() && !planted(rights_bug::word_never_ends))
+    if (now_ms >= invitation.ends_ms() && !injected(access_bug::word_never_ends))
       return make_error(errc::unauthenticated,
                         "this invitation expired at " + format_utc(invitation.ends_ms()),
                         invite_again);
-  } else if ((invitation.key() != claim.key() && !planted(rights_bug::word_used_twice)) ||
+  } else if ((invitation.key() != claim.key() && !injected(access_bug::word_used_twice)) ||
              is_over(invitation, now_ms)) {
     return make_error(errc::conflict,
                       "this invitation was used at " + format_utc(invitation.used_ms()) +
@@ -106,7 +106,7 @@ pb::ClusterSettings cluster_settings(const at_work& w) {
 
 /// Beyond all that were ever used, and none that an invitation is for. 0: there is none.
 std::uint64_t unused_id(const at_work& w) {
-  auto highest = planted(rights_bug::id_given_again) ? 0 : cluster_settings(w).highest_host();
+  auto highest = injected(access_bug::id_given_again) ? 0 : cluster_settings(w).highest_host();
   w.vms_and_nodes.inventory().nodes.for_each(
       [&](const node_usage& n) { highest = std::max(highest, n.id.value()); });
   std::vector<std::uint64_t> promised;
@@ -141,7 +141,7 @@ void claim_id(const at_work& w, const pb::HostClaim& claim, pb::Answer& answer) 
     if (const auto node = w.vms_and_nodes.node(node_id{id}); node && is_member(*node))
       note_key(w, node_id{id}, claim.key());
   }
-  if (planted(rights_bug::claim_gives_new_id) && invitation.used_ms() != w.time_ms)
+  if (injected(access_bug::claim_gives_new_id) && invitation.used_ms() != w.time_ms)
     invitation.set_host(unused_id(w));
   invitation.clear_hash();
   *answer.mutable_tokens()->add_items() = std::move(invitation);
@@ -207,12 +207,12 @@ void set_authority(const at_work& w, const pb::AuthoritySet& wanted, pb::Answer&
 
 }  // namespace
 
-std::optional<error> why_not_claimed(const rights_view& known, const pb::HostClaim& claim,
+std::optional<error> why_not_claimed(const permissions_view& known, const pb::HostClaim& claim,
                                      std::int64_t now_ms) {
   return why_not(*known.nodes, known.tokens, claim, now_ms);
 }
 
-std::vector<std::string> ended_claims(const rights_view& known, std::int64_t now_ms) {
+std::vector<std::string> ended_claims(const permissions_view& known, std::int64_t now_ms) {
   return invitations(known.tokens,
                      [&](const pb::Token& t) { return !t.key().empty() && is_over(t, now_ms); });
 }
@@ -245,13 +245,13 @@ void forget_hosts(const at_work& w) {
   for (const node_id id : all) note_key(w, id, {});
 }
 
-const noun& host_noun() {
+const rule_set& host_rules() {
   using c = pb::Command;
-  static const noun hosts{
-      .commands = {{c::kHostClaimFieldNumber, rights_level, proposer::node, room::not_needed,
+  static const rule_set hosts{
+      .commands = {{c::kHostClaimFieldNumber, permissions_level, proposer::node, room::not_needed,
                     needs::a_node, run<&c::host_claim, claim_id>},
-                   {c::kAuthoritySetFieldNumber, rights_level, proposer::node, room::not_needed,
-                    needs::a_node, run<&c::authority_set, set_authority>}}};
+                   {c::kAuthoritySetFieldNumber, permissions_level, proposer::node,
+                    room::not_needed, needs::a_node, run<&c::authority_set, set_authority>}}};
   return hosts;
 }
 

@@ -30,10 +30,11 @@ inline constexpr std::int64_t claim_lasts_ms = 24 * 3'600'000;
 
 /// Why that claim would be refused at that time. Who would propose it asks first, so that refused
 /// claims do not reach the log.
-[[nodiscard]] std::optional<error> why_not_claimed(const rights_view& known,
+[[nodiscard]] std::optional<error> why_not_claimed(const permissions_view& known,
                                                    const pb::HostClaim& claim, std::int64_t now_ms);
 /// The invitations, by id, whose claims are over. The leader revokes them.
-[[nodiscard]] std::vector<std::string> ended_claims(const rights_view& known, std::int64_t now_ms);
+[[nodiscard]] std::vector<std::string> ended_claims(const permissions_view& known,
+                                                    std::int64_t now_ms);
 /// pb::Authority.name of the one that may be set next.
 [[nodiscard]] std::string next_authority(const authority_table::tree& all);
 

@@ -84,14 +84,14 @@ class recorder {
     const bool was_denied = error == static_cast<std::uint32_t>(errc::permission_denied);
     if (t_.is_judged && leaves_event(t_.scratch, was_denied)) add_command(error);
     for (const auto& event : t_.noted)
-      if (event.noun() == words::the_cluster) add(event);
+      if (event.noun() == describe::the_cluster) add(event);
     for (const auto& node : replaced_.nodes) add_node(node.before.get(), *node.after);
     // Of thousands of VMs each has its history, but what rules have said is nowhere else.
     room_ -= std::min(t_.noted.size(), room_ / 2);
     for (const auto& vm : replaced_.vms) add_vm(vm.before.get(), vm.after.get());
     room_ = events_of_an_entry_max - 1;
     for (const auto& event : t_.noted)
-      if (event.noun() != words::the_cluster) add(event);
+      if (event.noun() != describe::the_cluster) add(event);
     room_ = events_of_an_entry_max;
     if (more_ != 0) add({""}, make_reason(reason::MORE_EVENTS, {more_}));
     if (count_ != 0) table_.end_entry(t_.applied, t_.time_ms, count_);
@@ -119,7 +119,7 @@ class recorder {
                    std::uint32_t times = 0) {
     const bool is_asked_for = !t_.is_judged || t_.scratch.has_event_note() ||
                               why.code() == reason::COMMAND ||
-                              t_.of_asker.sees(what.tenant.empty() ? everywhere : what.tenant);
+                              t_.of_caller.sees(what.tenant.empty() ? everywhere : what.tenant);
     add(what, why, error, times, is_asked_for);
   }
 
@@ -135,7 +135,7 @@ class recorder {
     if (head_bytes_ == 0) write_head();
     event_.keep(has_who ? head_bytes_ : nameless_bytes_);
     if (!has_who) head_bytes_ = 0;  // what follows overwrites it
-    event_.text(pb::Event::kNounFieldNumber, what.noun);
+    event_.text(pb::Event::kNounFieldNumber, what.rule_set);
     event_.text(pb::Event::kTenantFieldNumber, what.tenant);
     event_.text(pb::Event::kNameFieldNumber, what.name);
     event_.number(pb::Event::kNodeFieldNumber, what.node);
@@ -151,28 +151,28 @@ class recorder {
     add_outcome({e.noun(), e.tenant(), e.name(), e.node()}, e.why(), e.error());
   }
 
-  [[nodiscard]] bool is_told_by_another(const command_gist& gist) const {
-    const auto& about = gist.about;
+  [[nodiscard]] bool is_told_by_another(const command_summary& summary) const {
+    const auto& about = summary.about;
     const auto is_its_vm = [&](const replacement<vm_ptr>& vm) {
       return vm.after && vm.after->spec().name() == about.name &&
              vm.after->spec().tenant() == about.tenant;
     };
     const auto is_about_it = [&](const pb::Event& e) {
       return e.why().code() == reason::COMMAND ||
-             (e.noun() == about.noun && e.name() == gist.name());
+             (e.noun() == about.rule_set && e.name() == summary.name());
     };
-    return (about.noun == words::a_vm && std::ranges::any_of(replaced_.vms, is_its_vm)) ||
+    return (about.rule_set == describe::a_vm && std::ranges::any_of(replaced_.vms, is_its_vm)) ||
            std::ranges::any_of(t_.noted, is_about_it);
   }
 
   void add_command(std::uint32_t error) {
-    const auto gist = gist_of(t_, t_.scratch);
-    if (error == 0 && is_told_by_another(gist)) return;
+    const auto summary = summary_of(t_, t_.scratch);
+    if (error == 0 && is_told_by_another(summary)) return;
     few_fields why;
     why.number(reason::kCodeFieldNumber, reason::COMMAND);
-    for (std::size_t i = 0; i < gist.numbers; ++i)
-      why.each_number(reason::kNFieldNumber, gist.n[i]);
-    why.text(reason::kNamesFieldNumber, gist.detail);
+    for (std::size_t i = 0; i < summary.numbers; ++i)
+      why.each_number(reason::kNFieldNumber, summary.n[i]);
+    why.text(reason::kNamesFieldNumber, summary.detail);
     if (error == static_cast<std::uint32_t>(errc::permission_denied) &&
         t_.lacked.takes != pb::ROLE_NONE) {
       few_fields lack;
@@ -182,7 +182,8 @@ class recorder {
       lack.text(reason::kNamesFieldNumber, t_.lacked.tenant);
       why.part(reason::kBecauseFieldNumber, lack.encoded());
     }
-    add({gist.about.noun, gist.about.tenant, gist.name(), gist.about.node}, why.encoded(), error);
+    add({summary.about.rule_set, summary.about.tenant, summary.name(), summary.about.node},
+        why.encoded(), error);
   }
 
   void add_node(const pb::Node* before, const pb::Node& now) {

@@ -48,12 +48,12 @@ bool is_of_kind(const std::string& kind, const std::string& wanted) {
 /// From behind `after` on. Without it, first back from the end to where the newest ones begin.
 class event_listing final : public pieces {
  public:
-  event_listing(const machine::tables& t, const pb::Query& query, rights asker)
+  event_listing(const machine::tables& t, const pb::Query& query, permissions caller)
       : pieces(pb::Answer::kEventsFieldNumber, items_of(query.event_list().limit())),
         all_(std::get<event_table>(t.all).frozen()),
         q_(query.event_list()),
-        asker_name_(query.who().name()),
-        asker_(std::move(asker)),
+        caller_name_(query.who().name()),
+        caller_(std::move(caller)),
         names_(names_of(t.vms_and_nodes.inventory())),
         next_(std::max(t.applied.value(), q_.after())),
         to_find_(q_.has_after() ? 0 : items_of(q_.limit())) {
@@ -124,7 +124,7 @@ class event_listing final : public pieces {
       return true;
     }
     if (!is_wanted(read(events_[at_++]))) return true;
-    const bool may_end = event_.index() != last_ || planted(rights_bug::page_ends_in_entry);
+    const bool may_end = event_.index() != last_ || injected(access_bug::page_ends_in_entry);
     if (may_end && !has_room(0)) {
       is_truncated_ = true;
       next_ = last_;
@@ -136,10 +136,10 @@ class event_listing final : public pieces {
   }
 
   [[nodiscard]] bool is_own(const pb::Event& e) const {
-    return !asker_name_.empty() && e.who().name() == asker_name_;
+    return !caller_name_.empty() && e.who().name() == caller_name_;
   }
   [[nodiscard]] pb::Role role_for(const pb::Event& e) const {
-    return asker_.in(e.tenant().empty() ? everywhere : std::string_view{e.tenant()});
+    return caller_.in(e.tenant().empty() ? everywhere : std::string_view{e.tenant()});
   }
 
   [[nodiscard]] bool is_wanted(const pb::Event& e) const {
@@ -153,13 +153,13 @@ class event_listing final : public pieces {
     const auto code = e.why().code();
     const bool has_left_it =
         (code == reason::MOVED || code == reason::MOVED_LIVE || code == reason::MOVED_WITHOUT) &&
-        words::number_of(e.why(), 0) == q_.node();
+        describe::number_of(e.why(), 0) == q_.node();
     if (!fits(q_.noun(), e.noun()) || !fits(q_.tenant(), e.tenant()) ||
         !fits(q_.name(), e.name()) || (q_.node() != 0 && e.node() != q_.node() && !has_left_it))
       return false;
     if (!is_own(e) && role_for(e) == pb::ROLE_NONE) return false;
     if (q_.kinds().empty()) return true;
-    const auto kind = words::kind_of(e);
+    const auto kind = describe::kind_of(e);
     return std::ranges::any_of(q_.kinds(), [&](const auto& one) { return is_of_kind(kind, one); });
   }
 
@@ -170,16 +170,16 @@ class event_listing final : public pieces {
       event_.mutable_who()->clear_token();
       if (role_for(event_) == pb::ROLE_NONE) event_.clear_who();
     }
-    words::put_words(event_, names_);
+    describe::put_words(event_, names_);
     const auto size = event_.ByteSizeLong();
     event_.SerializeWithCachedSizesToArray(add_item(size));
   }
 
   const event_table::copy all_;
   const pb::EventList q_;
-  const std::string asker_name_;
-  const rights asker_;
-  const words::namer names_;
+  const std::string caller_name_;
+  const permissions caller_;
+  const describe::namer names_;
   std::uint64_t next_;
   std::size_t to_find_;                        // on the way back
   std::pair<std::size_t, std::size_t> first_;  // page and place of the oldest that was found
@@ -195,7 +195,7 @@ class event_listing final : public pieces {
 
 /// A mistyped kind would match nothing, as if nothing of that kind had happened.
 void needs_to_list_events(const machine::tables& t, const pb::Query& q, judge& j) {
-  static const auto known = words::known_kinds();
+  static const auto known = describe::known_kinds();
   needs::any_role(t, q, j);
   for (const auto& kind : q.event_list().kinds()) {
     if (std::ranges::binary_search(known, kind)) continue;
@@ -209,27 +209,27 @@ void needs_to_list_events(const machine::tables& t, const pb::Query& q, judge& j
 
 std::unique_ptr<listing> list_events(const machine::tables& t, const pb::Query& query,
                                      const list_options& options) {
-  return std::make_unique<event_listing>(t, query, options.of_asker);
+  return std::make_unique<event_listing>(t, query, options.of_caller);
 }
 
 }  // namespace
 
-void note(const at_work& w, const event_about& what, words::reason why) {
+void note(const at_work& w, const event_about& what, describe::reason why) {
   if (w.level() < events_level) return;
   for (auto* part = &why; part != nullptr;
        part = part->has_because() ? part->mutable_because() : nullptr)
     part->set_said(bounded(part->said(), limits::vm_event_max_bytes));
   auto& event = w.tables.noted.emplace_back();
-  event.set_noun(std::string{what.noun});
+  event.set_noun(std::string{what.rule_set});
   event.set_tenant(std::string{what.tenant});
   event.set_name(std::string{what.name});
   event.set_node(what.node);
   *event.mutable_why() = std::move(why);
 }
 
-const noun& event_noun() {
+const rule_set& event_rules() {
   using c = pb::Command;
-  static const noun events{
+  static const rule_set events{
       .commands = {{c::kEventNoteFieldNumber, events_level, proposer::node, room::not_needed,
                     needs::a_node, run<&c::event_note, take_note>}},
       .queries = {{.field = pb::Query::kEventListFieldNumber,

@@ -27,7 +27,7 @@ inline constexpr std::uint32_t events_level = 2;
 
 /// What an event is about. Viewers of the tenant see it; without one, viewers of all tenants.
 struct event_about {
-  std::string_view noun;  // as commands call it: "disk", "image", "node", "cluster", "task"
+  std::string_view rule_set;  // as commands call it: "disk", "image", "node", "cluster", "task"
   std::string_view tenant = {};
   std::string_view name = {};
   std::uint64_t node = 0;
@@ -35,6 +35,6 @@ struct event_about {
 
 /// Leaves an event that is in no VM's history, also if the command is refused afterwards. Its text
 /// is "disk shop/data: " or "node 2: ", then the sentence of `why`. Below events_level: nothing.
-void note(const at_work& w, const event_about& what, words::reason why);
+void note(const at_work& w, const event_about& what, describe::reason why);
 
 }  // namespace blixard::state

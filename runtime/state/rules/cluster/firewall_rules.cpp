@@ -47,7 +47,7 @@ bool is_valid_rule(const at_work& w, const pb::Rule& r, pb::Answer& answer) {
     if (!is_dns_label(*name)) return no(quote(*name) + name_rule);
   auto network = bridge_itself(r.network());
   if (!network) network = network_of(w.tables, r.network());
-  if (!network || !as_seen(w.tables.of_asker, *network))
+  if (!network || !as_seen(w.tables.of_caller, *network))
     return no("there is no network " + quote(r.network()), "see `network list`");
   if (!network->bridge().empty())
     return no("network " + quote(r.network()) +
@@ -93,7 +93,7 @@ void create_rule(const at_work& w, const pb::Rule& wanted, pb::Answer& answer) {
 
 void remove_rule(const at_work& w, const std::string& name, pb::Answer& answer) {
   const auto* rule = rules_in(w.tables).find(name);
-  if (rule == nullptr || !w.tables.of_asker.sees(rule->to_tenant()))
+  if (rule == nullptr || !w.tables.of_caller.sees(rule->to_tenant()))
     return refuse(answer, errc::not_found, "there is no " + rule_label(name), "see `rule list`");
   note_deletion(w);
   std::get<rule_table>(w.tables.all).erase(name);
@@ -169,8 +169,8 @@ class reach {
   }
 
   void say_what_is_in_the_way(std::uint64_t node) {
-    const auto troubles = troubles_of(*t_.vms_and_nodes.node(node_id{node}));
-    if (!troubles.empty()) say("on node " + std::to_string(node) + ": " + joined(troubles));
+    const auto problems = problems_of(*t_.vms_and_nodes.node(node_id{node}));
+    if (!problems.empty()) say("on node " + std::to_string(node) + ": " + joined(problems));
   }
 
   bool are_connected(const pb::Vm& from, const pb::Vm& to) {
@@ -232,10 +232,10 @@ bool is_about(const pb::Rule& rule, std::string_view protocol, std::uint32_t por
          });
 }
 
-const noun& rule_noun() {
+const rule_set& firewall_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun all{
+  static const rule_set all{
       .commands = {{c::kRuleCreateFieldNumber, 1, proposer::client, room::asked,
                     needs::its_operator, run<&c::rule_create, create_rule>},
                    {c::kRuleDeleteFieldNumber, 1, proposer::client, room::not_needed,
@@ -249,8 +249,8 @@ const noun& rule_noun() {
                               const list_options& options) -> std::unique_ptr<listing> {
                      return std::make_unique<named_listing<rule_table, pb::RuleItems>>(
                          pb::Answer::kRulesFieldNumber, rules_in(t), query.rule_list().limit(),
-                         query.rule_list().after(), [asker = options.of_asker](const auto& i) {
-                           return asker.sees(i.message->to_tenant())
+                         query.rule_list().after(), [caller = options.of_caller](const auto& i) {
+                           return caller.sees(i.message->to_tenant())
                                       ? i.message->SerializeAsString()
                                       : std::string{};
                          });

@@ -30,7 +30,7 @@ node_id switched_off(const pb::WhatIf& q, int n) {
   return node_id{n < q.fail_size() ? q.fail(n) : q.drain(n - q.fail_size())};
 }
 
-pb::Fate fate_of(const pb::Vm& vm, pb::Fate::What what, std::uint64_t to = 0) {
+pb::Fate outcome_of(const pb::Vm& vm, pb::Fate::What what, std::uint64_t to = 0) {
   pb::Fate out;
   out.set_tenant(vm.spec().tenant());
   out.set_name(vm.spec().name());
@@ -41,19 +41,19 @@ pb::Fate fate_of(const pb::Vm& vm, pb::Fate::What what, std::uint64_t to = 0) {
   return out;
 }
 
-void say_what_helps(const pb::Decision& verdict, const words::namer& names, pb::Fate& out) {
+void say_what_helps(const pb::Decision& verdict, const describe::namer& names, pb::Fate& out) {
   *out.mutable_fixes() = verdict.fixes();
   // Its own sentence is that of a cluster that has never had a node.
   const bool has_no_other =
       verdict.fixes_size() == 1 && verdict.fixes(0).code() == pb::Why::ADD_NODE;
   out.set_note(has_no_other ? "add a node: no other one runs VMs"
-                            : words::say_fixes(verdict.fixes(), limits::level, names));
+                            : describe::say_fixes(verdict.fixes(), limits::level, names));
 }
 
 }  // namespace
 
-bool gets_a_node(const pb::Fate& fate) noexcept {
-  return fate.what() == pb::Fate::STARTS || fate.what() == pb::Fate::MOVES;
+bool gets_a_node(const pb::Fate& outcome) noexcept {
+  return outcome.what() == pb::Fate::STARTS || outcome.what() == pb::Fate::MOVES;
 }
 
 voters::voters(const inventory& in, const eyes& see) {
@@ -62,7 +62,7 @@ voters::voters(const inventory& in, const eyes& see) {
     const auto seen = see(n.id);
     if (!seen.votes) return;
     ++all_;
-    if (does_answer(*n.facts, seen) && !seen.recovering) answering_.push_back(n.id);
+    if (does_answer(*n.info, seen) && !seen.recovering) answering_.push_back(n.id);
   });
 }
 
@@ -168,11 +168,11 @@ void forecast::start(subject& vm) {
   if (vm.lost_its_node) options.leaves = node_id{vm.was->node()};  // its return is no advice
   const auto decision = plan_of_start(play_.nodes(), vm.now(), options);
   if (decision.node() == 0) {
-    vm.fate = without_node(vm, decision);
+    vm.outcome = without_node(vm, decision);
     return;
   }
-  vm.fate = fate_of(*vm.was, pb::Fate::STARTS, decision.node());
-  if (!planted(bug::room_given_twice)) play_.start(vm.to_change(), node_id{decision.node()});
+  vm.outcome = outcome_of(*vm.was, pb::Fate::STARTS, decision.node());
+  if (!injected(bug::room_given_twice)) play_.start(vm.to_change(), node_id{decision.node()});
 }
 
 pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) const {
@@ -180,14 +180,14 @@ pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) 
   const auto names = names_of(in);
   const auto is_away = [&](std::uint64_t node) {
     const auto* n = in.find(node_id{node});
-    return n == nullptr || !is_healthy(*n->facts);
+    return n == nullptr || !is_healthy(*n->info);
   };
-  const auto homes = homes_of(vm.now(), in);
-  auto out = fate_of(*vm.was, pb::Fate::NO_ROOM);
+  const auto locations = locations_of(vm.now(), in);
+  auto out = outcome_of(*vm.was, pb::Fate::NO_ROOM);
   if (const auto pinned = vm.now().spec().placement().node(); pinned != 0 && is_away(pinned)) {
     out.set_what(pb::Fate::PINNED);
     out.set_note("it runs only on node " + names(pinned));
-  } else if (!homes.empty() && std::ranges::all_of(homes, is_away)) {
+  } else if (!locations.empty() && std::ranges::all_of(locations, is_away)) {
     out.set_what(pb::Fate::WAITS_FOR_DISK);
     out.set_note("no node that is left has an up-to-date copy");
   } else {
@@ -202,14 +202,15 @@ void forecast::move(subject& vm) {
   if (!is_among(question_.drain(), now.node())) return;
   const auto& in = play_.nodes();
   const auto names = names_of(in);
-  vm.fate = fate_of(*vm.was, pb::Fate::STAYS);
+  vm.outcome = outcome_of(*vm.was, pb::Fate::STAYS);
   const auto way =
       now.move_to() != 0 ? way_off{node_id{now.move_to()}, {}, {}} : way_of_drain(in, now);
-  if (way.stays.code() == words::reason::IS_BOUND)
-    return vm.fate->set_note("it " + std::string{what_binds(now)} + " node " + names(now.node()));
-  if (way.stays.code() == words::reason::FITS_NOWHERE)
-    return say_what_helps(way.plan, names, *vm.fate);
-  if (!way.to) return vm.fate->set_note("it " + words::say(way.stays));
+  if (way.stays.code() == describe::reason::IS_BOUND)
+    return vm.outcome->set_note("it " + std::string{what_binds(now)} + " node " +
+                                names(now.node()));
+  if (way.stays.code() == describe::reason::FITS_NOWHERE)
+    return say_what_helps(way.plan, names, *vm.outcome);
+  if (!way.to) return vm.outcome->set_note("it " + describe::say(way.stays));
   move_to(vm, way.to);
 }
 
@@ -217,10 +218,10 @@ void forecast::move_back(subject& vm) {
   const node_id home{question_.back()};
   const auto& in = play_.nodes();
   const auto stays =
-      vm.now().move_to() == home.value() ? words::reason{} : why_not_back(in, vm.now(), home);
-  if (stays.code() == words::reason::NOTHING) return move_to(vm, home);
-  vm.fate = fate_of(*vm.was, pb::Fate::STAYS);
-  vm.fate->set_note("it " + words::say(stays, limits::level, names_of(in)));
+      vm.now().move_to() == home.value() ? describe::reason{} : why_not_back(in, vm.now(), home);
+  if (stays.code() == describe::reason::NOTHING) return move_to(vm, home);
+  vm.outcome = outcome_of(*vm.was, pb::Fate::STAYS);
+  vm.outcome->set_note("it " + describe::say(stays, limits::level, names_of(in)));
 }
 
 void forecast::move_to(subject& vm, node_id to) {
@@ -229,11 +230,11 @@ void forecast::move_to(subject& vm, node_id to) {
   const auto cold =
       now.move_to() == to.value() && now.has_moving() && !now.moving().live()
           ? now.moving().why()
-          : why_not_live(now, *in.find(node_id{now.node()})->facts, *in.find(to)->facts, in.level);
-  vm.fate = fate_of(*vm.was, pb::Fate::MOVES, to.value());
-  vm.fate->set_live(cold.code() == words::reason::NOTHING);
+          : why_not_live(now, *in.find(node_id{now.node()})->info, *in.find(to)->info, in.level);
+  vm.outcome = outcome_of(*vm.was, pb::Fate::MOVES, to.value());
+  vm.outcome->set_live(cold.code() == describe::reason::NOTHING);
   if (now.desired() != pb::DESIRED_STOPPED)
-    vm.fate->set_note(words::say(cold, limits::level, names_of(in)));
+    vm.outcome->set_note(describe::say(cold, limits::level, names_of(in)));
   play_.move(vm.to_change(), to);
 }
 
@@ -243,12 +244,12 @@ void forecast::move_copies(subject& vm) {
   const auto& now = vm.now();
   for (const auto& copy : now.disks(0).copies()) {
     if (copy.node() == now.node() || !is_among(question_.drain(), copy.node())) continue;
-    auto fate = fate_of(now, pb::Fate::COPY_STAYS);
-    fate.set_from(copy.node());
-    fate.set_note(copies_can_change(now, play_.nodes().level)
-                      ? "no other node can have a copy"
-                      : "a copy is made only while the VM runs");
-    copies_.push_back({std::move(fate), vm.was});
+    auto outcome = outcome_of(now, pb::Fate::COPY_STAYS);
+    outcome.set_from(copy.node());
+    outcome.set_note(copies_can_change(now, play_.nodes().level)
+                         ? "no other node can have a copy"
+                         : "a copy is made only while the VM runs");
+    copies_.push_back({std::move(outcome), vm.was});
   }
 }
 
@@ -258,10 +259,10 @@ void forecast::lose(subject& vm) {
   vm.lost_its_node = true;
 }
 
-std::optional<pb::Fate> forecast::fate_of_disk(const pb::NamedDisk& disk) const {
+std::optional<pb::Fate> forecast::outcome_of_disk(const pb::NamedDisk& disk) const {
   const auto is_left = [this](const pb::Disk::Copy& c) {
     const auto* n = play_.nodes().find(node_id{c.node()});
-    return is_good(c) && n != nullptr && is_healthy(*n->facts);
+    return is_good(c) && n != nullptr && is_healthy(*n->info);
   };
   const auto& copies = disk.disk().copies();
   const auto good_among = [&](const auto& nodes) {
@@ -282,13 +283,13 @@ std::optional<pb::Fate> forecast::fate_of_disk(const pb::NamedDisk& disk) const 
   return out;
 }
 
-std::vector<forecast::outcome> forecast::take() {
-  std::vector<outcome> out;
+std::vector<forecast::prediction> forecast::take() {
+  std::vector<prediction> out;
   for (auto& vm : vms_)
-    if (vm.fate) out.push_back({std::move(*vm.fate), vm.was});
+    if (vm.outcome) out.push_back({std::move(*vm.outcome), vm.was});
   std::ranges::move(copies_, std::back_inserter(out));
   std::stable_partition(out.begin(), out.end(),
-                        [](const outcome& o) { return !gets_a_node(o.fate); });
+                        [](const prediction& o) { return !gets_a_node(o.outcome); });
   return out;
 }
 

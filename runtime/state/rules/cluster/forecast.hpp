@@ -25,7 +25,7 @@ namespace blixard::state {
 inline constexpr int what_if_max_nodes = 1000;
 
 /// Whether the VM, or its copy, gets where it is to be.
-[[nodiscard]] bool gets_a_node(const pb::Fate& fate) noexcept;
+[[nodiscard]] bool gets_a_node(const pb::Fate& outcome) noexcept;
 
 /// The members that vote, and whether each one answers.
 class voters {
@@ -53,14 +53,14 @@ class forecast {
   /// One placement at most. False: that was all.
   [[nodiscard]] bool go_on();
 
-  struct outcome {
-    pb::Fate fate;
+  struct prediction {
+    pb::Fate outcome;
     vm_ptr vm;  // as the state has it
   };
   /// Once, at the end: those that get no node first, then the others, each by priority.
-  [[nodiscard]] std::vector<outcome> take();
+  [[nodiscard]] std::vector<prediction> take();
   /// At the end, of a disk that no VM has. Nothing: a node that is left has it, or gets it.
-  [[nodiscard]] std::optional<pb::Fate> fate_of_disk(const pb::NamedDisk& disk) const;
+  [[nodiscard]] std::optional<pb::Fate> outcome_of_disk(const pb::NamedDisk& disk) const;
   [[nodiscard]] std::span<const std::uint64_t> added() const noexcept { return added_; }
 
  private:
@@ -68,7 +68,7 @@ class forecast {
   struct subject {
     vm_ptr was;
     std::optional<pb::Vm> changed;
-    std::optional<pb::Fate> fate;
+    std::optional<pb::Fate> outcome;
     bool lost_its_node = false;
 
     [[nodiscard]] const pb::Vm& now() const { return changed ? *changed : *was; }
@@ -88,8 +88,8 @@ class forecast {
 
   rehearsal play_;
   const pb::WhatIf question_;
-  std::vector<subject> vms_;     // by priority
-  std::vector<outcome> copies_;  // that stay
+  std::vector<subject> vms_;        // by priority
+  std::vector<prediction> copies_;  // that stay
   std::vector<std::uint64_t> added_;
   stage stage_ = stage::back;
   std::size_t next_ = 0;  // step of the stage

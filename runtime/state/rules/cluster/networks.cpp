@@ -101,11 +101,11 @@ bool is_valid_network(const at_work& w, const pb::Network& n, pb::Answer& answer
     return false;
   };
   if (!is_dns_label(n.name())) return no(network_label(n.name()) + name_rule);
-  if (w.level() >= rights_level && n.tenants_size() > tenants_max)
+  if (w.level() >= permissions_level && n.tenants_size() > tenants_max)
     return no("a network is open to at most " + std::to_string(tenants_max) + " tenants by name",
               "--tenant '*' opens it to all");
   for (const auto& tenant : n.tenants())
-    if (w.level() >= rights_level && tenant != everywhere && !is_dns_label(tenant))
+    if (w.level() >= permissions_level && tenant != everywhere && !is_dns_label(tenant))
       return no("tenant " + quote(tenant) + name_rule);
   if (!n.subnet6().empty() && n.name() != default_network)
     return no("IPv6 addresses are those of the cluster's own range");
@@ -136,9 +136,9 @@ std::string node_within(const machine::tables& t, const pb::Network& n, const ip
   std::string out;
   if (const auto old = find(t, n.name()); old && old->subnet() == n.subnet()) return out;
   t.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& node) {
-    const auto where = parse_endpoint(node.facts->address());
+    const auto where = parse_endpoint(node.info->address());
     const auto address = where ? parse_ipv4(where->host) : std::nullopt;
-    if (out.empty() && node.facts->state() != pb::NODE_LEFT && address && subnet.has(*address))
+    if (out.empty() && node.info->state() != pb::NODE_LEFT && address && subnet.has(*address))
       out = "node " + std::to_string(node.id.value()) + " has " + where->host;
   });
   return out;
@@ -227,7 +227,7 @@ void set_network(const at_work& w, const pb::NetworkSet& change, pb::Answer& ans
         break;
       case pb::Network::kTenantsFieldNumber:
         *now.mutable_tenants() = wanted.tenants();
-        if (w.level() >= rights_level) break;
+        if (w.level() >= permissions_level) break;
         [[fallthrough]];
       default:
         return refuse(answer, errc::invalid_argument,
@@ -261,10 +261,10 @@ void delete_network(const at_work& w, const std::string& name, pb::Answer& answe
   answer.mutable_done();
 }
 
-void show_network(const machine::tables& t, const std::string& name, const rights& asker,
+void show_network(const machine::tables& t, const std::string& name, const permissions& caller,
                   pb::Answer& out) {
   auto network = find(t, name);
-  if (network) network = as_seen(asker, *network);
+  if (network) network = as_seen(caller, *network);
   if (!network) return refuse_unknown_network(name, out);
   *out.mutable_networks()->add_items() = network_with_usage(t.vms_and_nodes, *network);
 }
@@ -273,7 +273,7 @@ std::unique_ptr<listing> list(const machine::tables& t, const pb::Query& query,
                               const list_options& options) {
   network_table shown;
   all_networks(t).items().for_each([&](const network_table::item& i) {
-    if (const auto seen = as_seen(options.of_asker, *i.message))
+    if (const auto seen = as_seen(options.of_caller, *i.message))
       shown.put(network_with_usage(t.vms_and_nodes, *seen));
   });
   return std::make_unique<named_listing<network_table, pb::NetworkItems>>(
@@ -300,7 +300,7 @@ class nic_maker : at_work {
   }
   [[nodiscard]] std::string owner(vm_id id) const {
     const auto vm = vms_and_nodes.vm(id);
-    if (vm && !tables.of_asker.sees(vm->spec().tenant())) return "a VM of another tenant";
+    if (vm && !tables.of_caller.sees(vm->spec().tenant())) return "a VM of another tenant";
     return "VM " + quote(vm ? vm->spec().name() : std::string{});
   }
   /// On a network that it stays on a VM keeps what it has, unless it wants another address.
@@ -410,7 +410,7 @@ bool nic_maker::may_publish() {
     const auto end = ":" + std::to_string(port.host());
     bool is_ours = false;
     vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
-      is_ours = is_ours || (n.facts->state() != pb::NODE_LEFT && n.facts->address().ends_with(end));
+      is_ours = is_ours || (n.info->state() != pb::NODE_LEFT && n.info->address().ends_with(end));
     });
     if (is_ours) return no(errc::already_exists, "nodes listen on " + text, "choose another port");
   }
@@ -599,10 +599,10 @@ void adopt_addresses(const at_work& w, pb::Vm& vm) {
   if (!give_addresses(w, vm, ignored)) vm.clear_nics();
 }
 
-const noun& network_noun() {
+const rule_set& network_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun all{
+  static const rule_set all{
       .commands = {{c::kNetworkCreateFieldNumber, 1, proposer::client, room::asked,
                     needs::admin_of_all, run<&c::network_create, create_network>},
                    {c::kNetworkSetFieldNumber, 1, proposer::client, room::asked,

@@ -136,7 +136,7 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
     // Whoever starts on another disk cannot see what the former life still runs, and could start
     // it once more. The lease of that life ends; then it is declared down.
     if (may_run_vms(*old) && old->disk() != 0 && now.disk() != old->disk() &&
-        !planted(bug::other_disk_takes_over))
+        !injected(bug::other_disk_takes_over))
       return refuse(answer, errc::conflict,
                     "node " + to_string(id) +
                         " starts with another data directory, and VMs of the former one may run "
@@ -170,7 +170,7 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
   now.set_removed(old && old->removed());
   now.set_state(state_while_there(now));
   if (now.address().empty() && old) now.set_address(old->address());
-  if (level() >= rights_level) now.set_key(old ? old->key() : "");  // no node's own to say
+  if (level() >= permissions_level) now.set_key(old ? old->key() : "");  // no node's own to say
   if (level() != 0) {  // what it keeps and is to delete has nothing to do with a restart
     now.clear_kept();
     now.clear_removals();
@@ -206,7 +206,7 @@ pb::Vm node_commands::given_back(const pb::Vm& vm) const {
 /// The host may have less than before.
 bool node_commands::has_disk_and_room(const pb::Vm& vm, node_id node) const {
   const auto& n = *vms_and_nodes.inventory().find(node);
-  const bool is_counted = seat_of(vm) == node;
+  const bool is_counted = slot_of(vm) == node;
   const auto more = is_counted ? resources{} : needs_of(as_it_runs_here(vm).spec());
   return (vm.disks().empty() || is_good_on(vm, node)) &&
          n.allocated.vcpus + more.vcpus <= n.capacity.vcpus &&
@@ -215,7 +215,7 @@ bool node_commands::has_disk_and_room(const pb::Vm& vm, node_id node) const {
 
 void node_commands::give_back_vms(node_id node) {
   std::vector<vm_ptr> left;
-  for (const auto& next : vms_and_nodes.by<seat_index>().pending()) {
+  for (const auto& next : vms_and_nodes.by<slot_index>().pending()) {
     auto vm = vms_and_nodes.vm(next.id);
     const auto& was = vm->left_behind();
     const bool is_as_it_was = node_id{was.node()} == node && was.generation() == vm->generation();
@@ -235,7 +235,7 @@ void node_commands::forget_copies_on(node_id node) {
   for (const auto& vm : there)
     if (pb::Vm next = *vm; take_copy_out(next, node, time_ms))
       vms_and_nodes.put_vm(std::move(next));
-  forget_loose_copies(vms_and_nodes, node, time_ms);
+  forget_detached_copies(vms_and_nodes, node, time_ms);
 }
 
 /// Its disk is on the node that it had, and on those nodes is what `vm start --accept-loss` could
@@ -253,9 +253,9 @@ pb::Vm node_commands::without_node(const pb::Vm& vm, bool removed) const {
   pb::Vm out = vm;
   lose_memory(out, now(), gone);
   if (level() != 0) leave_files(out, false);
-  const auto homes = homes_of(out, level());
-  const bool bound = std::ranges::find(homes, vm.node()) != homes.end() &&
-                     std::ranges::none_of(homes, [&](std::uint64_t home) {
+  const auto locations = locations_of(out, level());
+  const bool bound = std::ranges::find(locations, vm.node()) != locations.end() &&
+                     std::ranges::none_of(locations, [&](std::uint64_t home) {
                        return home != vm.node() && vms_and_nodes.is_there(node_id{home});
                      });
   out.set_generation(vm.generation() + 1);
@@ -436,7 +436,7 @@ void node_commands::learn_address(const pb::ConfChange& change) {
 
 // ---------------------------------------------------------------- queries
 
-void query_node(const machine::tables& t, const pb::NodeRef& q, const rights& asker,
+void query_node(const machine::tables& t, const pb::NodeRef& q, const permissions& caller,
                 pb::Answer& out) {
   const auto* n = t.vms_and_nodes.inventory().find(node_id{q.id()});
   if (n == nullptr)
@@ -444,15 +444,15 @@ void query_node(const machine::tables& t, const pb::NodeRef& q, const rights& as
                   "see `node list`");
   auto& shown = *out.mutable_nodes()->add_nodes();
   write_node(*n, shown);
-  leave_out_files(asker, shown);
+  leave_out_files(caller, shown);
   // Copies are not set aside. The node leaves them out, once it knows.
   const auto is_copy = [&](const pb::KeptFiles& files) {
     const auto vm = t.vms_and_nodes.owner_of(files.id());
     if (vm) return copy_on(*vm, n->id) != nullptr;
-    const auto* loose = t.vms_and_nodes.loose_disk_of(files.id());
-    return loose != nullptr && std::ranges::any_of(loose->disk().copies(), [&](const auto& copy) {
-             return copy.node() == n->id.value();
-           });
+    const auto* detached = t.vms_and_nodes.detached_disk_of(files.id());
+    return detached != nullptr &&
+           std::ranges::any_of(detached->disk().copies(),
+                               [&](const auto& copy) { return copy.node() == n->id.value(); });
   };
   auto& kept = *shown.mutable_kept();
   kept.erase(std::remove_if(kept.begin(), kept.end(), is_copy), kept.end());
@@ -465,7 +465,7 @@ class node_listing final : public pieces {
         nodes_(nodes),
         q_(std::move(q)),
         see_(options.see),
-        asker_(options.of_asker),
+        caller_(options.of_caller),
         from_(q_.after() + (q_.after() != 0 ? 1 : 0)) {}
 
   bool go_on() override {
@@ -483,8 +483,8 @@ class node_listing final : public pieces {
 
  private:
   bool add(const node_usage& n) {
-    if (!satisfies(n.facts->labels(), q_.labels())) return true;
-    if (q_.names() && !is_own_node_name(n.id.value(), n.facts->name())) return true;
+    if (!satisfies(n.info->labels(), q_.labels())) return true;
+    if (q_.names() && !is_own_node_name(n.id.value(), n.info->name())) return true;
     show_node(n);
     const auto bytes = shown_.ByteSizeLong();
     if (!has_room(bytes)) {
@@ -500,20 +500,20 @@ class node_listing final : public pieces {
   void show_node(const node_usage& n) {
     if (q_.names()) {
       shown_.set_id(n.id.value());
-      shown_.set_name(n.facts->name());
+      shown_.set_name(n.info->name());
       return;
     }
     write_node(n, shown_);
-    leave_out_files(asker_, shown_);
-    name_troubles(shown_);
-    const auto what = condition_of(*n.facts, see_ ? see_(n.id) : node_sight{});
+    leave_out_files(caller_, shown_);
+    name_problems(shown_);
+    const auto what = condition_of(*n.info, see_ ? see_(n.id) : node_sight{});
     shown_.set_condition(std::string{to_string(what)});
   }
 
   const node_tree nodes_;
   const pb::NodeList q_;
   const eyes see_;
-  const rights asker_;
+  const permissions caller_;
   std::uint64_t from_;
   std::uint64_t last_ = 0;
   pb::Node shown_;  // scratch
@@ -546,7 +546,7 @@ class node_names final : public name_listing {
  private:
   void offer_named() {
     nodes_.for_each_from(node_id{0}, [&](const node_usage& n) {
-      const auto& name = n.facts->name();
+      const auto& name = n.info->name();
       return !is_own_node_name(n.id.value(), name) || !name.starts_with(prefix_) || offer(name);
     });
   }
@@ -568,7 +568,7 @@ class node_names final : public name_listing {
 }  // namespace
 
 void write_node(const node_usage& n, pb::Node& out) {
-  out = *n.facts;
+  out = *n.info;
   to_proto(n.allocated, *out.mutable_allocated());
 }
 
@@ -582,10 +582,10 @@ void cordon_node(const at_work& w, const pb::NodeCordon& cordon, pb::Answer& ans
   node_commands{w}.cordon(cordon, answer);
 }
 
-const noun& node_noun() {
+const rule_set& node_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun nodes{
+  static const rule_set nodes{
       .commands = {{c::kNodeRegisterFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
                     run<&c::node_register, &node_commands::enroll>},
                    {c::kNodeDownFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
@@ -611,7 +611,7 @@ const noun& node_noun() {
                    }}},
       .names = {{pb::Complete::NODES,
                  [](const machine::tables& t, const std::string& prefix,
-                    const rights&) -> std::unique_ptr<listing> {
+                    const permissions&) -> std::unique_ptr<listing> {
                    return std::make_unique<node_names>(t.vms_and_nodes.inventory().nodes, prefix);
                  }}}};
   return nodes;

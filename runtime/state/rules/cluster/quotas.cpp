@@ -97,10 +97,10 @@ pb::Quota quota_with_usage(const tenant_tree& tenants, const pb::Quota& quota) {
   return out;
 }
 
-void show_quota(const machine::tables& t, const std::string& tenant, const rights& asker,
+void show_quota(const machine::tables& t, const std::string& tenant, const permissions& caller,
                 pb::Answer& out) {
   const auto* quota = quotas(t).find(tenant);
-  if (quota == nullptr || !asker.sees(tenant))
+  if (quota == nullptr || !caller.sees(tenant))
     return refuse(out, errc::not_found, "tenant " + quote(tenant) + " has no quota",
                   "`quota set " + tenant + " --vms 50` gives it one");
   *out.mutable_quotas()->add_items() = quota_with_usage(t.vms_and_nodes.tenants(), *quota);
@@ -108,10 +108,10 @@ void show_quota(const machine::tables& t, const std::string& tenant, const right
 
 }  // namespace
 
-const noun& quota_noun() {
+const rule_set& quota_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun quotas_and_use{
+  static const rule_set quotas_and_use{
       .commands = {{c::kQuotaSetFieldNumber, 1, proposer::client, room::not_needed,
                     needs::admin_of_all, run<&c::quota_set, set_quota>},
                    {c::kQuotaDeleteFieldNumber, 1, proposer::client, room::not_needed,
@@ -127,8 +127,8 @@ const noun& quota_noun() {
                          pb::Answer::kQuotasFieldNumber, quotas(t), query.quota_list().limit(),
                          query.quota_list().after(),
                          [tenants = t.vms_and_nodes.tenants(),
-                          asker = options.of_asker](const auto& i) {
-                           if (!asker.sees(i.message->tenant())) return std::string{};
+                          caller = options.of_caller](const auto& i) {
+                           if (!caller.sees(i.message->tenant())) return std::string{};
                            return quota_with_usage(tenants, *i.message).SerializeAsString();
                          });
                    }}},

@@ -40,13 +40,13 @@ constexpr const char* ended_cluster = "ended cluster";  // the label, with the i
 
 class founder : at_work {
  public:
-  founder(const at_work& w, const founding& how) : at_work(w), how_(how) {}
+  founder(const at_work& w, const recovery& how) : at_work(w), how_(how) {}
 
   void run() {
     // Nobody with an older program is left. First, since it says what binds a VM to a lost node.
     if (level() < limits::level) vms_and_nodes.set_level(limits::level);
     for (const vm_id id : all_vms()) vms_and_nodes.put_vm(known_by_itself(*vms_and_nodes.vm(id)));
-    doubt_loose_disks();
+    doubt_detached_disks();
     hold_trash();
     if (!how_.keeps_directory) forget_hosts(*this);
     for (const node_id id : all_nodes()) {
@@ -93,7 +93,7 @@ class founder : at_work {
   /// Saved memory belongs to a stay. A VM that waited with it for its node looks for any.
   void forget_memory(pb::Vm& vm) const {
     const bool waited = is_suspended(vm) && !is_to_be_suspended(vm);
-    lose_memory(vm, now(), words::make_reason(reason::CLUSTER_IS_NEW));
+    lose_memory(vm, now(), describe::make_reason(reason::CLUSTER_IS_NEW));
     if (!waited) return;
     leave_files(vm, false);
     vm.set_node(0);
@@ -115,9 +115,9 @@ class founder : at_work {
   }
 
   /// So it is with disks that no VM has: the next one that gets them finds out.
-  void doubt_loose_disks() const {
+  void doubt_detached_disks() const {
     std::vector<pb::NamedDisk> all;
-    vms_and_nodes.loose_disks().items().for_each(
+    vms_and_nodes.detached_disks().items().for_each(
         [&](const disk_table::item& i) { all.push_back(*i.message); });
     for (auto& disk : all) {
       disk.set_open(true);
@@ -183,7 +183,7 @@ class founder : at_work {
 
   /// As by `cluster remove`: it has left once its lease has surely ended, and its VMs are free.
   void remove(node_id id) {
-    if (how_.others_are_off || planted(founding_bug::former_leases_forgotten)) {
+    if (how_.others_are_off || injected(recovery_bug::former_leases_forgotten)) {
       pb::Node down = *vms_and_nodes.node(id);
       down.set_state(pb::NODE_DOWN);
       vms_and_nodes.put_node(std::move(down));
@@ -195,24 +195,24 @@ class founder : at_work {
     learn_members(*this, change);
   }
 
-  const founding how_;
+  const recovery how_;
 };
 
 }  // namespace
 
-void machine::begin_cluster(const founding& how) {
+void machine::begin_cluster(const recovery& how) {
   auto& t = *t_;
   const auto begin = [&](std::uint64_t known) {
-    if (planted(founding_bug::numbers_by_state)) return known + founding_gap;
+    if (injected(recovery_bug::numbers_by_state)) return known + recovery_gap;
     return first_number(known, how.unix_ms);
   };
   const auto last = t.applied;
   t.applied = log_index{begin(t.applied.value())};
   t.applied_term = t.applied_term.next();
-  if (!planted(founding_bug::vm_numbers_again)) t.next_vm_id = begin(t.next_vm_id);
+  if (!injected(recovery_bug::vm_numbers_again)) t.next_vm_id = begin(t.next_vm_id);
   t.who.Clear();
   t.time_ms = how.unix_ms;
-  if (planted(rights_bug::events_not_in_backup)) std::get<event_table>(t.all) = {};
+  if (injected(access_bug::events_not_in_backup)) std::get<event_table>(t.all) = {};
   changes made;
   t.vms_and_nodes.begin(t.applied, &made);
   founder{at_work{t}, how}.run();
@@ -227,7 +227,7 @@ void machine::begin_cluster(const founding& how) {
   record_events(t, 0);
   pb::ClusterSettings others;
   others.set_name(former_nodes);
-  if (!how.others_are_off && !planted(founding_bug::unknown_leases_forgotten))
+  if (!how.others_are_off && !injected(recovery_bug::unknown_leases_forgotten))
     std::get<settings_table>(t.all).put(std::move(others));
 }
 
@@ -238,8 +238,8 @@ bool machine::former_nodes_may_run() const {
 std::vector<blixard::cluster_id> ended_clusters(const inventory& now) {
   std::vector<blixard::cluster_id> out;
   now.nodes.for_each([&](const node_usage& n) {
-    if (!n.facts->removed() && n.facts->state() != pb::NODE_LEFT) return;
-    for (const auto& l : n.facts->labels())
+    if (!n.info->removed() && n.info->state() != pb::NODE_LEFT) return;
+    for (const auto& l : n.info->labels())
       if (const cluster_id id{std::strtoull(l.value().c_str(), nullptr, 16)};
           l.key() == ended_cluster && std::ranges::find(out, id) == out.end())
         out.push_back(id);

@@ -35,11 +35,11 @@ inline constexpr std::uint64_t numbers_per_ms = 2'500;
 inline constexpr std::int64_t first_ms = 1'704'067'200'000;  // 2024-01-01
 inline constexpr std::int64_t longest_ms = 100LL * 366 * 24 * 3600 * 1000;
 /// What one gives out in months of full load.
-inline constexpr std::uint64_t founding_gap = 1'000'000'000'000;
+inline constexpr std::uint64_t recovery_gap = 1'000'000'000'000;
 /// Each cluster begins with the first number behind a multiple of this.
-inline constexpr std::uint64_t founding_step = 1 << 16;
+inline constexpr std::uint64_t recovery_step = 1 << 16;
 // Sums stay exact in JSON's numbers, for hundreds of wrong clocks.
-static_assert(longest_ms * numbers_per_ms + 500 * founding_gap < 1ULL << 53);
+static_assert(longest_ms * numbers_per_ms + 500 * recovery_gap < 1ULL << 53);
 
 /// The first number of a cluster that is made at `unix_ms` (0: not known) of a state whose highest
 /// is `known`.
@@ -47,8 +47,8 @@ static_assert(longest_ms * numbers_per_ms + 500 * founding_gap < 1ULL << 53);
                                                    std::int64_t unix_ms) noexcept {
   const auto since = std::clamp<std::int64_t>(unix_ms - first_ms, 0, longest_ms);
   const auto by_time = static_cast<std::uint64_t>(since) * numbers_per_ms;
-  const auto least = by_time > known ? by_time : known + founding_gap;
-  return (least / founding_step + 1) * founding_step + 1;
+  const auto least = by_time > known ? by_time : known + recovery_gap;
+  return (least / recovery_step + 1) * recovery_step + 1;
 }
 
 }  // namespace blixard::state

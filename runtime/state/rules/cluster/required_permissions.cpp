@@ -18,9 +18,9 @@ std::string_view tenant_of(const pb::Image& image) noexcept {
   return image.tenant().empty() ? everywhere : image.tenant();
 }
 
-bool sees(const rights& asker, const pb::Image& image) noexcept {
+bool sees(const permissions& caller, const pb::Image& image) noexcept {
   const auto tenant = tenant_of(image);
-  return tenant == everywhere ? asker.somewhere() != pb::ROLE_NONE : asker.sees(tenant);
+  return tenant == everywhere ? caller.somewhere() != pb::ROLE_NONE : caller.sees(tenant);
 }
 
 bool is_open_to(const pb::Network& network, std::string_view tenant) noexcept {
@@ -29,12 +29,12 @@ bool is_open_to(const pb::Network& network, std::string_view tenant) noexcept {
                              [&](const auto& one) { return one == tenant || one == everywhere; });
 }
 
-std::optional<pb::Network> as_seen(const rights& asker, pb::Network network) {
-  if (asker.sees(everywhere) || (network.tenants().empty() && network.name() == default_network))
+std::optional<pb::Network> as_seen(const permissions& caller, pb::Network network) {
+  if (caller.sees(everywhere) || (network.tenants().empty() && network.name() == default_network))
     return network;
   auto& tenants = *network.mutable_tenants();
   const auto is_hidden = [&](const std::string& one) {
-    return one != everywhere && !asker.sees(one);
+    return one != everywhere && !caller.sees(one);
   };
   tenants.erase(std::remove_if(tenants.begin(), tenants.end(), is_hidden), tenants.end());
   return tenants.empty() ? std::nullopt : std::optional{std::move(network)};
@@ -55,12 +55,12 @@ void leave_out_secrets(pb::Vm& vm) {
   spec.mutable_first_boot()->clear_password_hash();
 }
 
-void leave_out_files(const rights& asker, pb::Node& node) {
+void leave_out_files(const permissions& caller, pb::Node& node) {
   node.clear_trash();  // `trash list` has it
-  if (asker.sees(everywhere)) return;
+  if (caller.sees(everywhere)) return;
   auto& kept = *node.mutable_kept();
   const auto is_hidden = [&](const pb::KeptFiles& files) {
-    return !asker.sees(tenant_or_default(files.tenant()));
+    return !caller.sees(tenant_or_default(files.tenant()));
   };
   kept.erase(std::remove_if(kept.begin(), kept.end(), is_hidden), kept.end());
 }
@@ -384,7 +384,7 @@ void file_read(const tables& t, const pb::Query& q, judge& j) {
   if (!may) j.takes(pb::ROLE_OPERATOR, everywhere, "reading a file that no image of yours has");
 }
 
-void store_errand(const tables& /*t*/, const pb::Query& q, judge& j) {
+void target_request(const tables& /*t*/, const pb::Query& q, judge& j) {
   const auto& errand = q.store_errand();
   if (errand.has_target() || errand.has_contact())
     return j.takes(pb::ROLE_ADMIN, everywhere, "naming a target of backups");

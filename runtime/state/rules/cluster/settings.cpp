@@ -48,7 +48,7 @@ void lengthen_leases(const at_work& w) {
   const auto seconds = usual_lease_seconds(w.tables);
   std::vector<node_ptr> shorter;
   w.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
-    if (n.facts->lease_seconds() < seconds) shorter.push_back(n.facts);
+    if (n.info->lease_seconds() < seconds) shorter.push_back(n.info);
   });
   for (const auto& node : shorter) {
     pb::Node next = *node;
@@ -74,7 +74,7 @@ void set_settings(const at_work& w, const pb::ClusterSettings& wanted, pb::Answe
   pb::ClusterSettings now = old == nullptr ? pb::ClusterSettings{} : *old;
   const auto highest_host = now.highest_host();
   now.MergeFrom(wanted);
-  if (w.level() >= rights_level) now.set_highest_host(highest_host);
+  if (w.level() >= permissions_level) now.set_highest_host(highest_host);
   now.set_name(the_cluster.data(), the_cluster.size());
   table.put(std::move(now));
   if (wanted.has_failover_after_seconds()) lengthen_leases(w);
@@ -110,9 +110,9 @@ std::uint32_t machine::voters_wanted() const {
   return all != nullptr && all->has_voters() ? all->voters() : limits::voters_usual;
 }
 
-const noun& settings_noun() {
+const rule_set& settings_rules() {
   using c = pb::Command;
-  static const noun settings{
+  static const rule_set settings{
       .commands = {{c::kClusterSetFieldNumber, 1, proposer::client, room::not_needed,
                     needs::admin_of_all, run<&c::cluster_set, set_settings>}}};
   return settings;

@@ -25,10 +25,10 @@ void make_good(pb::Vm& vm, std::uint64_t node) {
 }  // namespace
 
 pb::Decision plan_of_start(const inventory& in, const pb::Vm& vm, plan_options options) {
-  const auto homes = homes_of(vm, in);
+  const auto locations = locations_of(vm, in);
   options.avoid = gave_up(vm);
-  options.homes = homes;
-  options.resident = seat_of(vm);
+  options.locations = locations;
+  options.resident = slot_of(vm);
   auto out = plan(in, vm.spec(), options);
   if (out.node() != 0 || !vm.outgrown()) return out;
   // One that has outgrown its node is better as it was than nowhere (vm_set.hpp).
@@ -44,10 +44,10 @@ void rehearsal::add(node_id id, const pb::WhatIf::NewNode& wanted) {
   node.add_backends(pb::BACKEND_QEMU);
   node.add_backends(pb::BACKEND_PROCESS);
   nodes().nodes.for_each([&](const node_usage& n) {  // it is like the newest node
-    if (!n.facts->has_qemu() || n.facts->removed()) return;
-    *node.mutable_qemu() = n.facts->qemu();
-    node.set_accelerator(n.facts->accelerator());
-    set_reach(node, reach_of(*n.facts));
+    if (!n.info->has_qemu() || n.info->removed()) return;
+    *node.mutable_qemu() = n.info->qemu();
+    node.set_accelerator(n.info->accelerator());
+    set_reach(node, reach_of(*n.info));
   });
   auto disk_bytes = wanted.disk_bytes();
   if (disk_bytes == 0)
@@ -100,9 +100,10 @@ void rehearsal::lose_node(pb::Vm& vm) {
 }
 
 /// As assign_as_it_fits (vm_set.cpp).
-void rehearsal::seat(pb::Vm& vm, node_id node) const {
-  const auto homes = homes_of(vm, nodes());
-  if (!vm.outgrown() || fits(nodes(), vm.spec(), node, {.homes = homes, .resident = seat_of(vm)})) {
+void rehearsal::slot(pb::Vm& vm, node_id node) const {
+  const auto locations = locations_of(vm, nodes());
+  if (!vm.outgrown() ||
+      fits(nodes(), vm.spec(), node, {.locations = locations, .resident = slot_of(vm)})) {
     vm.clear_runs_as();
     vm.clear_outgrown();
   }
@@ -114,7 +115,7 @@ void rehearsal::seat(pb::Vm& vm, node_id node) const {
 
 void rehearsal::start(pb::Vm& vm, node_id node) {
   const pb::Vm old = vm;
-  seat(vm, node);
+  slot(vm, node);
   vm.set_phase(pb::PHASE_SCHEDULED);
   add_copies(nodes(), vm, 0);
   if (vm.spec().placement().strategy() == pb::STRATEGY_ROUND_ROBIN) nodes_.note_round_robin(node);
@@ -126,7 +127,7 @@ void rehearsal::move(pb::Vm& vm, node_id node) {
   if (can_be_copied(vm) && copy_on(vm, node) == nullptr)
     for (auto& disk : *vm.mutable_disks()) disk.add_copies()->set_node(node.value());
   make_good(vm, node.value());
-  seat(vm, node);
+  slot(vm, node);
   nodes_.count_as(old, vm);
 }
 

@@ -44,7 +44,7 @@ class rehearsal {
   void settle_copies(pb::Vm& vm);
 
  private:
-  void seat(pb::Vm& vm, node_id node) const;
+  void slot(pb::Vm& vm, node_id node) const;
 
   fleet nodes_;
 };

@@ -10,9 +10,9 @@ namespace blixard::state {
 namespace {
 
 /// Its owner has asked for a VM that cannot run without its node.
-bool is_bound_on_purpose(const forecast::outcome& o) {
-  return o.fate.what() == pb::Fate::PINNED ||
-         (o.fate.what() == pb::Fate::WAITS_FOR_DISK && !is_copied(*o.vm));
+bool is_bound_on_purpose(const forecast::prediction& o) {
+  return o.outcome.what() == pb::Fate::PINNED ||
+         (o.outcome.what() == pb::Fate::WAITS_FOR_DISK && !is_copied(*o.vm));
 }
 
 }  // namespace
@@ -57,20 +57,20 @@ void survey::gather() {
 
 void survey::keep(of_node& to) {
   for (auto& one : forecast_->take()) {
-    ++to.counts[static_cast<std::size_t>(one.fate.what())];
-    if (gets_a_node(one.fate)) continue;
+    ++to.counts[static_cast<std::size_t>(one.outcome.what())];
+    if (gets_a_node(one.outcome)) continue;
     if (!is_bound_on_purpose(one)) ++without_reserve_;
     if (kept_ == kept_max) {
       to.truncated = true;
       continue;
     }
     ++kept_;
-    to.waiting.push_back(std::move(one.fate));
+    to.waiting.push_back(std::move(one.outcome));
   }
   forecast_.reset();
 }
 
-pb::Reserve survey::shown(const host_view& now, const eyes& see, const rights& asker) const {
+pb::Reserve survey::shown(const host_view& now, const eyes& see, const permissions& caller) const {
   static const of_node no_vms;
   const voters members{*now.nodes, see};
   pb::Reserve out;
@@ -79,7 +79,7 @@ pb::Reserve survey::shown(const host_view& now, const eyes& see, const rights& a
   out.set_vms_without_reserve(without_reserve_);
   int named = 0;
   now.nodes->nodes.for_each([&](const node_usage& n) {
-    if (!is_healthy(*n.facts) && !members.answers(n.id)) return;  // a witness counts, too
+    if (!is_healthy(*n.info) && !members.answers(n.id)) return;  // a witness counts, too
     const auto known = by_node_.find(n.id);
     const auto& found = known == by_node_.end() ? no_vms : known->second;
     auto& one = *out.add_nodes();
@@ -88,11 +88,11 @@ pb::Reserve survey::shown(const host_view& now, const eyes& see, const rights& a
     members.count(one);
     one.mutable_counts()->Add(found.counts.begin(), found.counts.end());
     one.set_truncated(found.truncated);
-    for (const auto& fate : found.waiting) {
-      if (!asker.sees(fate.tenant())) continue;
+    for (const auto& outcome : found.waiting) {
+      if (!caller.sees(outcome.tenant())) continue;
       if (one.vms_size() == named_max_per_node || named == named_max)
         return one.set_truncated(true);
-      *one.add_vms() = fate;
+      *one.add_vms() = outcome;
       ++named;
     }
   });

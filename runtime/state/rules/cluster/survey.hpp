@@ -38,7 +38,8 @@ class survey {
   /// As pb::Reserve's.
   [[nodiscard]] std::uint64_t vms_without_reserve() const noexcept { return without_reserve_; }
   /// Of a whole one: for each node that is up in `now`, with the voters as they are seen now.
-  [[nodiscard]] pb::Reserve shown(const host_view& now, const eyes& see, const rights& asker) const;
+  [[nodiscard]] pb::Reserve shown(const host_view& now, const eyes& see,
+                                  const permissions& caller) const;
 
  private:
   struct of_node {

@@ -59,9 +59,9 @@ bool has_guest(const pb::Vm& vm) {
 /// A drain, and what it waits for: first what somebody has to do something about.
 class drain_survey {
  public:
-  explicit drain_survey(const node_usage& node) : task_(drain_of(*node.facts)) {
+  explicit drain_survey(const node_usage& node) : task_(drain_of(*node.info)) {
     not_done_ = task_.back() ? 0 : seated_on(node);
-    vms_ = node.facts->drain().vms();
+    vms_ = node.info->drain().vms();
   }
 
   /// A VM that is on the node, or waits for it.
@@ -81,7 +81,7 @@ class drain_survey {
   }
   /// One of pb::Node.drained.
   void had(const inventory& in, const pb::Node& node, const pb::Vm& vm) {
-    const bool is_here = seat_of(vm) == node_id{node.id()};
+    const bool is_here = slot_of(vm) == node_id{node.id()};
     if (!task_.back() && is_here) return;  // has() names it
     const bool has_moved = !task_.back() || is_here || vm.node() == 0;
     if (has_moved && !is_awaited(node, vm)) return;
@@ -199,12 +199,12 @@ class task_listing final : public pieces {
   }
 
   void see_node(const node_usage& n) {
-    const bool is_task = n.facts->has_drain() || (n.facts->draining() && !is_empty(n));
-    if (!is_task || !is_wanted(drain_of(*n.facts))) return;
+    const bool is_task = n.info->has_drain() || (n.info->draining() && !is_empty(n));
+    if (!is_task || !is_wanted(drain_of(*n.info))) return;
     auto& drain = drains_.emplace(n.id, drain_survey{n}).first->second;
-    for (const auto id : n.facts->drained())
+    for (const auto id : n.info->drained())
       if (const auto* item = all_.vms.find(vm_id{id}))
-        drain.had(all_.inventory, *n.facts, *item->vm);
+        drain.had(all_.inventory, *n.info, *item->vm);
   }
 
   void see_drain(const drain_survey& drain) {
@@ -216,15 +216,15 @@ class task_listing final : public pieces {
 
   void see_vm(const vm_item& item) {
     const pb::Vm& vm = *item.vm;
-    const node_id seat = seat_of(vm);
-    if (auto* drain = drain_on(seat)) drain->has(all_.inventory, vm);
+    const node_id slot = slot_of(vm);
+    if (auto* drain = drain_on(slot)) drain->has(all_.inventory, vm);
     if (vm.move_to() != 0) see_move(vm);
     if (vm.has_verifying()) see_verify(vm);
     if (vm.has_suspension() && vm.suspension().step() != pb::Suspension::SAVED)
       offer(suspension_of(vm));
     if (vm.disks().empty()) return;
     for (const auto& copy : vm.disks(0).copies()) {
-      if (auto* drain = drain_on(node_id{copy.node()}); drain && node_id{copy.node()} != seat)
+      if (auto* drain = drain_on(node_id{copy.node()}); drain && node_id{copy.node()} != slot)
         drain->has_copy_of(vm);
       if (!is_good(copy) && copy.node() != vm.move_to() && vm.desired() != pb::DESIRED_DELETED)
         see_copy(vm, copy);
@@ -292,17 +292,17 @@ class task_listing final : public pieces {
   void wait_for_node(std::uint64_t id, pb::Task& task) const {
     const auto* n = all_.inventory.find(node_id{id});
     if (n == nullptr) return;
-    if (n->facts->state() == pb::NODE_LEFT)
+    if (n->info->state() == pb::NODE_LEFT)
       *task.add_waits() = make_reason(reason::NODE_REMOVED, {id});
-    else if (!is_healthy(*n->facts))
+    else if (!is_healthy(*n->info))
       *task.add_waits() = make_reason(reason::NODE_DOWN, {id});
-    else if (options_.see && !does_answer(*n->facts, options_.see(n->id)))
+    else if (options_.see && !does_answer(*n->info, options_.see(n->id)))
       *task.add_waits() = make_reason(reason::NODE_SILENT, {id});
   }
 
   [[nodiscard]] bool is_wanted(const pb::Task& task) const {
     const auto& kinds = q_.kinds();
-    return sees(options_.of_asker, task) && (id_ == 0 || task.id() == id_) &&
+    return sees(options_.of_caller, task) && (id_ == 0 || task.id() == id_) &&
            task.key() > q_.after() && (q_.tenant().empty() || task.tenant() == q_.tenant()) &&
            (q_.vm().empty() || task.vm() == q_.vm()) &&
            (q_.node() == 0 || task.node() == q_.node() || task.to() == q_.node()) &&
@@ -325,7 +325,7 @@ class task_listing final : public pieces {
       if (task.since_ms() != 0 && options_.now_ms != 0)
         task.set_age_ms(static_cast<std::uint64_t>(
             std::max<std::int64_t>(options_.now_ms - task.since_ms(), 0)));
-      words::put_words(task, names_);
+      describe::put_words(task, names_);
       const auto bytes = task.ByteSizeLong();
       if (!has_room(bytes)) {
         out().add_varint(pb::TaskItems::kTruncatedFieldNumber, 1);
@@ -340,7 +340,7 @@ class task_listing final : public pieces {
 
   const task_table::tree rows_;
   const fleet_copy all_;
-  const words::namer names_;
+  const describe::namer names_;
   const pb::TaskList q_;
   const std::uint64_t id_;
   const list_options options_;
@@ -400,8 +400,8 @@ pb::Task verify_of(const pb::Vm& vm) {
   return out;
 }
 
-bool sees(const rights& asker, const pb::Task& task) noexcept {
-  return asker.sees(task.tenant().empty() ? everywhere : task.tenant());
+bool sees(const permissions& caller, const pb::Task& task) noexcept {
+  return caller.sees(task.tenant().empty() ? everywhere : task.tenant());
 }
 
 std::unique_ptr<listing> list_tasks(const machine::tables& t, const pb::Query& query,

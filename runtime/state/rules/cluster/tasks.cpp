@@ -33,7 +33,7 @@ error no_such_task(std::uint64_t id) {
 }
 
 /// Empty: nobody says.
-std::string name_of_asker(const pb::Who& who) {
+std::string name_of_caller(const pb::Who& who) {
   return who.name().empty() && who.node() == 0 ? std::string{} : name_of(who);
 }
 
@@ -108,7 +108,7 @@ void begin_job_task(const at_work& w, const pb::TaskBegin& request, pb::Answer& 
   row.set_id(w.applied.value());
   row.set_key(task_key(row.id()));
   row.set_kind(wanted.kind());
-  row.set_by(name_of_asker(w.tables.who));
+  row.set_by(name_of_caller(w.tables.who));
   row.set_since_ms(w.time_ms);
   row.set_tenant(bounded(wanted.tenant(), task_name_max_bytes));
   row.set_name(bounded(wanted.name(), task_name_max_bytes));
@@ -123,22 +123,22 @@ void begin_job_task(const at_work& w, const pb::TaskBegin& request, pb::Answer& 
 }
 
 /// Of a task that has ended it is old news, and no failure of its node.
-void update_job_task(const at_work& w, const pb::TaskSay& news, pb::Answer& answer) {
+void update_job_task(const at_work& w, const pb::TaskSay& updates, pb::Answer& answer) {
   answer.mutable_done();
-  const auto* known = task_rows(w).find(task_key(news.id()));
+  const auto* known = task_rows(w).find(task_key(updates.id()));
   if (known == nullptr) return;
   pb::Task row = *known;
-  if (!news.ended()) {
-    set_progress(row, news.progress());
+  if (!updates.ended()) {
+    set_progress(row, updates.progress());
     task_rows(w).put(std::move(row));
-  } else if (news.error() == 0) {
+  } else if (updates.error() == 0) {
     end_job(w, row, reason::TASK_DONE);
   } else if (row.cancelled()) {
     end_job(w, row, reason::TASK_CANCELLED);
   } else {
-    const bool was_given_up = news.error() == static_cast<std::uint32_t>(errc::cancelled);
+    const bool was_given_up = updates.error() == static_cast<std::uint32_t>(errc::cancelled);
     end_job(w, row, was_given_up ? reason::TASK_CANCELLED : reason::TASK_FAILED,
-            said(bounded(news.message(), task_failure_max_bytes)));
+            said(bounded(updates.message(), task_failure_max_bytes)));
   }
 }
 
@@ -167,7 +167,7 @@ void cancel_task(const at_work& w, const pb::Command& command, applied_result& o
   pb::Answer& answer = *out.answer;
   const auto id = command.task_cancel();
   auto task = find_task(w.tables, id);
-  if (!task || !sees(w.tables.of_asker, *task)) {
+  if (!task || !sees(w.tables.of_caller, *task)) {
     const auto why = no_such_task(id);
     return refuse(answer, why.code, why.message, why.hint);
   }
@@ -210,14 +210,14 @@ reason why_gone(const fleet& all, std::uint64_t id, std::uint64_t incarnation) {
 
 void note_task(const at_work& w, const pb::Task& task, reason::Code what, const reason& cause) {
   const auto id = std::to_string(task.id());
-  note(w, {"task", task.tenant(), id, task.node()}, because(words::about(task, what), cause));
+  note(w, {"task", task.tenant(), id, task.node()}, because(describe::about(task, what), cause));
 }
 
 pb::Begun begun_now(const at_work& w) {
   pb::Begun out;
   out.set_index(w.applied.value());
   out.set_time_ms(w.time_ms);
-  out.set_by(name_of_asker(w.tables.who));
+  out.set_by(name_of_caller(w.tables.who));
   return out;
 }
 
@@ -267,10 +267,10 @@ void end_all_jobs(const at_work& w) {
   end_jobs(w, [](const pb::Task&) { return make_reason(reason::CLUSTER_IS_NEW); });
 }
 
-const noun& task_noun() {
+const rule_set& task_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun all{
+  static const rule_set all{
       .commands = {{c::kTaskBeginFieldNumber, tasks_level, proposer::node, room::not_needed,
                     needs_to_begin, run<&c::task_begin, begin_job_task>},
                    {c::kTaskSayFieldNumber, tasks_level, proposer::node, room::not_needed,

@@ -37,11 +37,12 @@ void join_drain(const pb::Node& from, pb::Vm& vm);
 /// The entry that is being applied has set `draining` or `returning`, for so many VMs.
 void begin_drain(const at_work& w, pb::Node& node, std::uint64_t vms);
 /// Leaves the event that the task has begun, or how it has ended.
-void note_task(const at_work& w, const pb::Task& task, words::reason::Code what,
-               const words::reason& cause = {});
+void note_task(const at_work& w, const pb::Task& task, describe::reason::Code what,
+               const describe::reason& cause = {});
 
 /// Why that life of the node does no work any more; no reason: it does.
-[[nodiscard]] words::reason why_gone(const fleet& all, std::uint64_t id, std::uint64_t incarnation);
+[[nodiscard]] describe::reason why_gone(const fleet& all, std::uint64_t id,
+                                        std::uint64_t incarnation);
 
 /// Whether what that job has made may still be kept; otherwise the answer says why not. Of no task
 /// (0) it may.
@@ -66,7 +67,7 @@ void end_all_jobs(const at_work& w);
 [[nodiscard]] pb::Task move_of(const pb::Vm& vm);
 [[nodiscard]] pb::Task verify_of(const pb::Vm& vm);
 /// Viewers of its tenant do; of a task without one, viewers of all tenants.
-[[nodiscard]] bool sees(const rights& asker, const pb::Task& task) noexcept;
+[[nodiscard]] bool sees(const permissions& caller, const pb::Task& task) noexcept;
 
 /// Of pb::Query.task_list, or task_show.
 [[nodiscard]] std::unique_ptr<listing> list_tasks(const machine::tables& t, const pb::Query& query,

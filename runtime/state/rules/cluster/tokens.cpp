@@ -54,7 +54,7 @@ void speaks_for(const machine::tables& t, const std::string& name, std::string_v
   if (name == j.who().name()) return j.takes_somewhere(pb::ROLE_VIEWER, what);
   pb::Who other;
   other.set_name(name);
-  const auto has = t.rights_of(other).grants();
+  const auto has = t.permissions_of(other).grants();
   const auto for_other = std::string{what} + " for " + quote(name);
   // One that has no role yet may be given any by others.
   if (has.grants().empty()) j.takes(pb::ROLE_ADMIN, everywhere, for_other + ", which has no role,");
@@ -63,7 +63,7 @@ void speaks_for(const machine::tables& t, const std::string& name, std::string_v
 }
 
 bool is_seen(const machine::tables& t, const pb::Token& token, const pb::Who& who,
-             const rights& has) {
+             const permissions& has) {
   if (has.in(everywhere) == pb::ROLE_ADMIN) return true;
   // Whoever else gives that name a role, its maker can take it back.
   if (!who.name().empty() && token.by() == who.name()) return true;
@@ -149,7 +149,7 @@ void create_token(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& a
   // Else no token would ever end for who has one.
   const auto* own = table.find(who.token());
   if (own != nullptr && own->name() == wanted.name() &&
-      w.tables.of_asker.in(everywhere) != pb::ROLE_ADMIN) {
+      w.tables.of_caller.in(everywhere) != pb::ROLE_ADMIN) {
     token.set_ends_ms(std::min(token.ends_ms(), own->ends_ms()));
     token.set_parent(own->id());
   }
@@ -161,7 +161,7 @@ void create_token(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& a
 void revoke_token(const at_work& w, const std::string& id, pb::Answer& answer) {
   auto& table = std::get<token_table>(w.tables.all);
   const auto* token = table.find(id);
-  if (token == nullptr || !is_seen(w.tables, *token, w.tables.who, w.tables.of_asker))
+  if (token == nullptr || !is_seen(w.tables, *token, w.tables.who, w.tables.of_caller))
     return refuse(answer, errc::not_found, "there is no token " + quote(id), "see `token list`");
   std::vector<std::string> gone;
   table.items().for_each([&](const token_table::item& i) {
@@ -175,11 +175,11 @@ void revoke_token(const at_work& w, const std::string& id, pb::Answer& answer) {
 
 std::unique_ptr<listing> list_tokens(const machine::tables& t, const pb::Query& query,
                                      const list_options& options) {
-  const bool sees_all = options.of_asker.in(everywhere) == pb::ROLE_ADMIN;
+  const bool sees_all = options.of_caller.in(everywhere) == pb::ROLE_ADMIN;
   token_table seen;
   if (!sees_all)
     tokens(t).items().for_each([&](const token_table::item& i) {
-      if (is_seen(t, *i.message, query.who(), options.of_asker)) seen.put(*i.message);
+      if (is_seen(t, *i.message, query.who(), options.of_caller)) seen.put(*i.message);
     });
   return std::make_unique<named_listing<token_table, pb::TokenItems>>(
       pb::Answer::kTokensFieldNumber, sees_all ? tokens(t) : seen, query.token_list().limit(),
@@ -194,7 +194,7 @@ std::optional<error> why_not_with_its_tokens(const machine::tables& t, const pb:
   const auto has_it = [&](std::string_view name) {
     pb::Who who;
     who.set_name(name == name_of({}) ? "" : std::string{name});
-    return t.rights_of(who).in(grant.tenant()) >= grant.role();
+    return t.permissions_of(who).in(grant.tenant()) >= grant.role();
   };
   if (has_it(grant.name())) return std::nullopt;
   std::optional<error> why;
@@ -212,14 +212,14 @@ std::optional<error> why_not_with_its_tokens(const machine::tables& t, const pb:
   return why;
 }
 
-const noun& token_noun() {
+const rule_set& token_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun secrets{
-      .commands = {{c::kTokenCreateFieldNumber, rights_level, proposer::client, room::not_needed,
-                    may_create, run<&c::token_create, create_token>},
-                   {c::kTokenRevokeFieldNumber, rights_level, proposer::client, room::not_needed,
-                    may_revoke, run<&c::token_revoke, revoke_token>}},
+  static const rule_set secrets{
+      .commands = {{c::kTokenCreateFieldNumber, permissions_level, proposer::client,
+                    room::not_needed, may_create, run<&c::token_create, create_token>},
+                   {c::kTokenRevokeFieldNumber, permissions_level, proposer::client,
+                    room::not_needed, may_revoke, run<&c::token_revoke, revoke_token>}},
       .queries = {
           {.field = q::kTokenListFieldNumber, .needs = needs::any_role, .list = list_tokens}}};
   return secrets;

@@ -44,14 +44,14 @@ constexpr std::array backup_families{
 
 backup_view backup_view::of(const policy_view& now) {
   const auto& all = now.tables().all;
-  return {std::get<policy_table>(all).frozen(), std::get<cover_table>(all).frozen()};
+  return {std::get<policy_table>(all).frozen(), std::get<coverage_table>(all).frozen()};
 }
 
 std::string backup_view::exposition() const {
   std::string out;
   for (const auto& family : backup_families) {
     std::string lines;
-    covers.items.for_each([&](const cover_table::rows::item& i) {
+    covers.items.for_each([&](const coverage_table::rows::item& i) {
       const pb::Cover& row = *i.message;
       const auto* policy = policies.items.find(std::string_view{row.policy()});
       const auto value = family.value(row);

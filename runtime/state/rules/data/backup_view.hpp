@@ -11,7 +11,7 @@ namespace blixard::state {
 
 struct backup_view {
   policy_table::copy policies;
-  cover_table::copy covers;
+  coverage_table::copy covers;
 
   /// O(1).
   [[nodiscard]] static backup_view of(const policy_view& now);

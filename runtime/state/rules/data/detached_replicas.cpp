@@ -35,7 +35,7 @@ std::uint64_t source_of(const inventory& in, const pb::NamedDisk& disk) {
   std::uint64_t best = 0;
   for (const auto& c : disk.disk().copies()) {
     const auto* n = in.find(node_id{c.node()});
-    if (!is_good(c) || n == nullptr || !is_healthy(*n->facts)) continue;
+    if (!is_good(c) || n == nullptr || !is_healthy(*n->info)) continue;
     if (best == 0 || c.node() == disk.node()) best = c.node();
   }
   return best;
@@ -46,7 +46,7 @@ bool has_work(const inventory& in, const pb::NamedDisk& disk) {
   const auto& all = disk.disk().copies();
   return std::any_of(all.begin(), all.end(), [&](const copy& c) {
     const auto* n = in.find(node_id{c.node()});
-    return !is_good(c) && n != nullptr && is_healthy(*n->facts);
+    return !is_good(c) && n != nullptr && is_healthy(*n->info);
   });
 }
 
@@ -63,7 +63,7 @@ const copy* spare_of(const inventory& in, const pb::NamedDisk& disk, std::uint32
                      const std::function<bool(node_id)>& stays_away) {
   const auto leaves = [&](const copy& c) {
     const auto* n = in.find(node_id{c.node()});
-    return n == nullptr || n->facts->draining() || stays_away(node_id{c.node()});
+    return n == nullptr || n->info->draining() || stays_away(node_id{c.node()});
   };
   std::uint32_t good = 0;
   const copy* spare = nullptr;
@@ -165,9 +165,9 @@ bool can_get_a_copy(const inventory& in, const pb::NamedDisk& disk) {
   return !disk.doubted() && node_for_copy(in, as_vm(disk));
 }
 
-std::optional<pb::CopyPlace> loose_copies_wanted(const inventory& in, const pb::NamedDisk& disk,
-                                                 const pb::Vm* vm,
-                                                 const std::function<bool(node_id)>& stays_away) {
+std::optional<pb::CopyPlace> detached_copies_wanted(
+    const inventory& in, const pb::NamedDisk& disk, const pb::Vm* vm,
+    const std::function<bool(node_id)>& stays_away) {
   const auto& all = disk.disk().copies();
   if (all.empty()) return std::nullopt;  // it is empty, wherever it is first used
   if (disk.doubted()) return std::nullopt;
@@ -183,7 +183,7 @@ std::optional<pb::CopyPlace> loose_copies_wanted(const inventory& in, const pb::
   }
   const auto staying = std::count_if(all.begin(), all.end(), [&](const copy& c) {
     const auto* n = in.find(node_id{c.node()});
-    return n != nullptr && !n->facts->draining() && !stays_away(node_id{c.node()});
+    return n != nullptr && !n->info->draining() && !stays_away(node_id{c.node()});
   });
   if (static_cast<std::uint32_t>(staying) >= wanted) return std::nullopt;
   const auto next = node_for_copy(in, as_vm(disk));
@@ -192,9 +192,9 @@ std::optional<pb::CopyPlace> loose_copies_wanted(const inventory& in, const pb::
   return request;
 }
 
-void place_loose_copy(const at_work& w, const pb::CopyPlace& request, pb::Answer& answer) {
+void place_detached_copy(const at_work& w, const pb::CopyPlace& request, pb::Answer& answer) {
   auto& fleet = w.vms_and_nodes;
-  const auto* old = fleet.loose_disks().find(request.disk());
+  const auto* old = fleet.detached_disks().find(request.disk());
   const auto no = [&](errc code, std::string why) { refuse(answer, code, std::move(why)); };
   if (old == nullptr) return no(errc::not_found, "no VM's disk " + quote(request.disk()));
   if (old->generation() != request.generation())
@@ -233,15 +233,15 @@ void place_loose_copy(const at_work& w, const pb::CopyPlace& request, pb::Answer
 }
 
 /// A copy has all of the one that it was made from, and says the same of itself.
-void change_loose_copy(const at_work& w, const pb::CopiesChange& change, pb::Answer& answer) {
+void change_detached_copy(const at_work& w, const pb::CopiesChange& change, pb::Answer& answer) {
   auto& fleet = w.vms_and_nodes;
-  const auto* old = fleet.loose_disks().find(change.disk());
+  const auto* old = fleet.detached_disks().find(change.disk());
   const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node();
   const auto node = fleet.node(node_id{change.node()});
   const bool is_current = old != nullptr && old->generation() == change.generation() && node &&
                           node->incarnation() == change.incarnation() &&
                           (old->node() == change.node() || gives_up);
-  if (old == nullptr || (!is_current && !planted(copies_bug::resting_any_generation)) ||
+  if (old == nullptr || (!is_current && !injected(replication_bug::detached_any_generation)) ||
       (change.what() != pb::CopiesChange::IN_SYNC && !gives_up))
     return refuse(answer, errc::conflict, "its copies have changed meanwhile");
   if (gives_up) return take_out_of_disk(w, *old, change.node(), answer);
@@ -254,7 +254,7 @@ void change_loose_copy(const at_work& w, const pb::CopiesChange& change, pb::Ans
     if (c.node() != change.copy()) continue;
     c.set_state(pb::Disk::COPY_IN_SYNC);
     c.set_since_ms(w.time_ms);
-    if (!planted(copies_bug::resting_unstamped)) c.set_stamp(from->stamp());
+    if (!injected(replication_bug::detached_unstamped)) c.set_stamp(from->stamp());
     c.clear_percent();
   }
   if (!has_work(fleet.inventory(), next)) next.set_node(0);

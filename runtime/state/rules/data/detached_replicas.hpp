@@ -22,12 +22,12 @@ namespace blixard::state {
 /// What the leader asks for. `vm`: the one that the disk waits for (NamedDisk.waits_for), where it
 /// needs a copy wherever that has good ones; null: none. `stays_away`: of nodes that have been away
 /// for so long that others get their copies. Nothing: it is as it should be, or no node is left.
-[[nodiscard]] std::optional<pb::CopyPlace> loose_copies_wanted(
+[[nodiscard]] std::optional<pb::CopyPlace> detached_copies_wanted(
     const inventory& in, const pb::NamedDisk& disk, const pb::Vm* vm,
     const std::function<bool(node_id)>& stays_away);
 
 /// pb::CopyPlace and pb::CopiesChange of such a disk.
-void place_loose_copy(const at_work& w, const pb::CopyPlace& request, pb::Answer& answer);
-void change_loose_copy(const at_work& w, const pb::CopiesChange& change, pb::Answer& answer);
+void place_detached_copy(const at_work& w, const pb::CopyPlace& request, pb::Answer& answer);
+void change_detached_copy(const at_work& w, const pb::CopiesChange& change, pb::Answer& answer);
 
 }  // namespace blixard::state

@@ -160,7 +160,7 @@ void refit(const at_work& w, pb::Vm& vm) {
   vm.clear_disks_reason();
   for (const auto& name : names) {
     const auto key = disk_key(vm.spec().tenant(), name);
-    const auto* disk = all.loose_disks().find(key);
+    const auto* disk = all.detached_disks().find(key);
     if (disk == nullptr || disk->waits_for() != vm.spec().name() || !may_join(vm, *disk) ||
         !join(vm, *disk, w.time_ms))
       continue;  // whoever leads offers it again
@@ -175,7 +175,7 @@ void refit(const at_work& w, pb::Vm& vm) {
 
 void release_waiting(fleet& all, const pb::Vm& vm) {
   for (const auto& name : vm.joining()) {
-    const auto* disk = all.loose_disks().find(disk_key(vm.spec().tenant(), name));
+    const auto* disk = all.detached_disks().find(disk_key(vm.spec().tenant(), name));
     if (disk == nullptr || disk->waits_for() != vm.spec().name()) continue;
     auto free = *disk;
     free.clear_waits_for();

@@ -28,7 +28,7 @@ namespace {
 
 using copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
 
-constexpr std::size_t loose_disks_max = 100'000;
+constexpr std::size_t detached_disks_max = 100'000;
 
 std::string disk_label(std::string_view name) { return "disk " + quote(name); }
 
@@ -124,10 +124,10 @@ void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
                   "copies is " + std::to_string(request.copies()) + ", at most " +
                       std::to_string(copies_max));
   if (!is_disk_name_free(vms_and_nodes, tenant, name, answer)) return;
-  if (vms_and_nodes.loose_disks().items().size() >= loose_disks_max)
+  if (vms_and_nodes.detached_disks().items().size() >= detached_disks_max)
     return refuse(
         answer, errc::quota_exceeded,
-        "there are " + std::to_string(loose_disks_max) + " disks that no VM has, the most");
+        "there are " + std::to_string(detached_disks_max) + " disks that no VM has, the most");
   pb::NamedDisk disk;
   disk.set_key(disk_key(tenant, name));
   disk.set_since_ms(time_ms);
@@ -145,7 +145,7 @@ void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
 void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = vms_and_nodes.vm(tenant, request.vm());
-  const auto* found = vms_and_nodes.loose_disks().find(disk_key(tenant, request.name()));
+  const auto* found = vms_and_nodes.detached_disks().find(disk_key(tenant, request.name()));
   if (found == nullptr) {
     const auto user = vms_and_nodes.vm_with_disk(tenant, request.name());
     if (!user) return refuse_unknown_disk(tenant, request.name(), answer);
@@ -263,9 +263,10 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = vms_and_nodes.vm_with_disk(tenant, request.name());
   if (!vm) {
-    const auto* loose = vms_and_nodes.loose_disks().find(disk_key(tenant, request.name()));
-    if (loose == nullptr) return refuse_unknown_disk(tenant, request.name(), answer);
-    return loose->waits_for().empty() ? show(*loose, answer) : stop_waiting(*loose, answer);
+    const auto* detached = vms_and_nodes.detached_disks().find(disk_key(tenant, request.name()));
+    if (detached == nullptr) return refuse_unknown_disk(tenant, request.name(), answer);
+    return detached->waits_for().empty() ? show(*detached, answer)
+                                         : stop_waiting(*detached, answer);
   }
   if (!is_sure(*vm, answer) || !has_real_disks(*vm, answer) || !has_no_saved_memory(*vm, answer))
     return;
@@ -317,7 +318,7 @@ void disk_commands::limit(const pb::DiskSet& request, pb::NamedDisk disk, const 
 
 void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   const std::string tenant{tenant_or_default(request.tenant())};
-  const auto* found = vms_and_nodes.loose_disks().find(disk_key(tenant, request.name()));
+  const auto* found = vms_and_nodes.detached_disks().find(disk_key(tenant, request.name()));
   const auto vm = found != nullptr ? nullptr : vms_and_nodes.vm_with_disk(tenant, request.name());
   if (found == nullptr && !vm) return refuse_unknown_disk(tenant, request.name(), answer);
   const int place = vm ? place_of(*vm, request.name()) : 0;
@@ -351,7 +352,7 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
 void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto key = disk_key(tenant, request.name());
-  const auto* found = vms_and_nodes.loose_disks().find(key);
+  const auto* found = vms_and_nodes.detached_disks().find(key);
   if (found == nullptr) {
     const auto user = vms_and_nodes.vm_with_disk(tenant, request.name());
     if (!user) return refuse_unknown_disk(tenant, request.name(), answer);
@@ -373,12 +374,12 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
 
 // ---------------------------------------------------------------- queries
 
-void show_disk(const machine::tables& t, const pb::DiskRef& q, const rights& asker,
+void show_disk(const machine::tables& t, const pb::DiskRef& q, const permissions& caller,
                pb::Answer& out) {
   const auto tenant = tenant_or_default(q.tenant());
-  if (!asker.sees(tenant)) return refuse_unknown_disk(tenant, q.name(), out);
-  if (const auto* loose = t.vms_and_nodes.loose_disks().find(disk_key(tenant, q.name()))) {
-    *out.mutable_disks()->add_items() = *loose;
+  if (!caller.sees(tenant)) return refuse_unknown_disk(tenant, q.name(), out);
+  if (const auto* detached = t.vms_and_nodes.detached_disks().find(disk_key(tenant, q.name()))) {
+    *out.mutable_disks()->add_items() = *detached;
     return;
   }
   const auto vm = t.vms_and_nodes.vm_with_disk(tenant, q.name());
@@ -416,7 +417,7 @@ bool has_real_disks(const pb::Vm& vm, pb::Answer& answer) {
 bool is_disk_name_free(const fleet& all, std::string_view tenant, std::string_view name,
                        pb::Answer& answer) {
   const auto user = all.vm_with_disk(tenant, name);
-  if (!user && all.loose_disks().find(disk_key(tenant, name)) == nullptr) return true;
+  if (!user && all.detached_disks().find(disk_key(tenant, name)) == nullptr) return true;
   refuse(answer, errc::already_exists, "there is a " + disk_label(name),
          user ? vm_label(*user) + " has it; choose another name"
               : "choose another name, or `disk delete " + std::string{name} + "`");
@@ -429,9 +430,9 @@ void keep_disks(fleet& all, const pb::Vm& vm, std::int64_t now_ms) {
     if (outlives(vm, vm.disks(i))) all.put_disk(take_out(rest, i, now_ms));
 }
 
-void forget_loose_copies(fleet& all, node_id node, std::int64_t now_ms) {
+void forget_detached_copies(fleet& all, node_id node, std::int64_t now_ms) {
   std::vector<pb::NamedDisk> there;
-  all.loose_disks().items().for_each([&](const disk_table::item& i) {
+  all.detached_disks().items().for_each([&](const disk_table::item& i) {
     const auto& known = i.message->disk().copies();
     const bool other = std::any_of(known.begin(), known.end(), [&](const auto& c) {
       return is_good(c) && c.node() != node.value();
@@ -450,10 +451,10 @@ void forget_loose_copies(fleet& all, node_id node, std::int64_t now_ms) {
   }
 }
 
-const noun& disk_noun() {
+const rule_set& disk_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun disks{
+  static const rule_set disks{
       .commands = {{c::kDiskCreateFieldNumber, 1, proposer::client, room::asked,
                     needs::its_operator, run<&c::disk_create, &disk_commands::create>},
                    {c::kDiskAttachFieldNumber, 1, proposer::client, room::not_needed,
@@ -472,11 +473,11 @@ const noun& disk_noun() {
                    .list = [](const machine::tables& t, const q& query,
                               const list_options& options) -> std::unique_ptr<listing> {
                      return std::make_unique<named_listing<disk_table, pb::DiskItems>>(
-                         pb::Answer::kDisksFieldNumber, t.vms_and_nodes.loose_disks(),
+                         pb::Answer::kDisksFieldNumber, t.vms_and_nodes.detached_disks(),
                          query.disk_list().limit(), query.disk_list().after(),
-                         [asker = options.of_asker](const auto& i) {
+                         [caller = options.of_caller](const auto& i) {
                            const std::string_view key = i.message->key();
-                           return asker.sees(key.substr(0, key.find('/')))
+                           return caller.sees(key.substr(0, key.find('/')))
                                       ? i.message->SerializeAsString()
                                       : std::string{};
                          });

@@ -32,7 +32,7 @@ inline constexpr int vm_disks_max = 16;
                                      std::string_view name, pb::Answer& answer);
 
 /// The node came back with another data directory: copies there that others have, too, are out.
-void forget_loose_copies(fleet& all, node_id node, std::int64_t now_ms);
+void forget_detached_copies(fleet& all, node_id node, std::int64_t now_ms);
 
 /// The VM was deleted, and its disks are no VM's from here on.
 void keep_disks(fleet& all, const pb::Vm& vm, std::int64_t now_ms);

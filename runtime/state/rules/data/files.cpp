@@ -88,10 +88,10 @@ void withdraw_removals(fleet& all, const pb::Vm& vm, node_id node) {
 }
 
 void list_given_up(fleet& all, const pb::Vm& before, const pb::Vm& after) {
-  const auto homes = homes_of(after, all.inventory().level);
-  for (const auto id : homes_of(before, all.inventory().level)) {
+  const auto locations = locations_of(after, all.inventory().level);
+  for (const auto id : locations_of(before, all.inventory().level)) {
     const auto old = all.node(node_id{id});
-    if (!old || std::ranges::find(homes, id) != homes.end()) continue;
+    if (!old || std::ranges::find(locations, id) != locations.end()) continue;
     pb::Node now = *old;
     const auto keep = [&](const std::string& file, std::uint64_t bytes, bool disk) {
       if (file.empty() || static_cast<std::size_t>(now.kept_size()) >= limits::kept_files_max)
@@ -164,12 +164,12 @@ vm_ptr file_commands::user_of(node_id node, const pb::KeptFiles& files) const {
     if (!vm || (!vm->uuid().empty() && vm->uuid() != files.id())) return nullptr;
   }
   // Its disks have ids of their own, but for a process, whose disk is the folder.
-  const bool is_bare_folder = vm->uuid() == files.id() && vm->backend() != pb::BACKEND_PROCESS;
-  if (is_bare_folder && level() >= left_folders_level)
+  const bool is_bare_directory = vm->uuid() == files.id() && vm->backend() != pb::BACKEND_PROCESS;
+  if (is_bare_directory && level() >= left_directories_level)
     return vm->node() == node.value() ? vm : nullptr;
-  const auto homes = homes_of(*vm, level());
+  const auto locations = locations_of(*vm, level());
   const bool used = vm->node() == node.value() || copy_on(*vm, node) != nullptr ||
-                    std::ranges::find(homes, node.value()) != homes.end();
+                    std::ranges::find(locations, node.value()) != locations.end();
   return used ? vm : nullptr;
 }
 
@@ -195,7 +195,7 @@ void file_commands::refuse_unknown(const pb::DiskRemove& request, pb::Answer& an
                   "see `disk list`");
   std::string full;
   vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
-    if (full.empty() && lists_some(*n.facts)) full = to_string(n.id);
+    if (full.empty() && lists_some(*n.info)) full = to_string(n.id);
   });
   if (full.empty())
     return refuse(answer, errc::not_found, "no node keeps files with the id " + id,
@@ -212,10 +212,10 @@ void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answe
   removal_lists lists;
   vm_ptr user;
   const auto look = [&](const node_usage& n) {
-    for (const auto& files : n.facts->kept()) {
+    for (const auto& files : n.info->kept()) {
       if (files.id() != request.id()) continue;
       auto& list = lists[n.id];
-      const auto& asked = n.facts->removals();
+      const auto& asked = n.info->removals();
       if (std::ranges::find(asked, request.id()) == asked.end()) list.push_back(request.id());
       if (!user) user = user_of(n.id, files);
     }
@@ -228,7 +228,7 @@ void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answe
   if (!user) add_unlisted(request, lists, user);
   if (!user && lists.empty()) user = vms_and_nodes.owner_of(request.id());
   const std::string id = uuid_text(request.id());
-  if (const auto* disk = vms_and_nodes.loose_disk_of(request.id()))
+  if (const auto* disk = vms_and_nodes.detached_disk_of(request.id()))
     return refuse(answer, errc::invalid_state, id + " is disk " + quote(disk->disk().name()),
                   "`disk delete " + disk->disk().name() + "` deletes it everywhere");
   if (const auto* deleted = deleted_with_files(tables, request.id())) {
@@ -238,7 +238,7 @@ void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answe
                   "`trash delete " + name + " --id " + std::to_string(deleted->vm().id()) +
                       "` deletes it everywhere");
   }
-  if (user && level() >= left_folders_level)
+  if (user && level() >= left_directories_level)
     return refuse(answer, errc::invalid_state,
                   id + " is in use: VM " + quote(user->spec().name()) + " has it",
                   "what was set aside can be deleted: see `disk list`");
@@ -254,9 +254,9 @@ void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answe
 
 }  // namespace
 
-const noun& file_noun() {
+const rule_set& file_rules() {
   using c = pb::Command;
-  static const noun files{
+  static const rule_set files{
       .commands = {{c::kNodeFilesFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
                     run<&c::node_files, &file_commands::node_files>},
                    {c::kDiskRemoveFieldNumber, 1, proposer::client, room::not_needed,

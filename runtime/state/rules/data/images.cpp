@@ -40,9 +40,9 @@ constexpr double nearly_as_good = 0.1;                  // of a node's free shar
 const image_table& images(const machine::tables& t) { return std::get<image_table>(t.all); }
 
 /// Null: there is none that who asks may see.
-const pb::Image* seen(const machine::tables& t, std::string_view name, const rights& asker) {
+const pb::Image* seen(const machine::tables& t, std::string_view name, const permissions& caller) {
   const auto* image = images(t).find(name);
-  return image != nullptr && sees(asker, *image) ? image : nullptr;
+  return image != nullptr && sees(caller, *image) ? image : nullptr;
 }
 
 std::string disk_of_clone(const pb::ImageFile& file, std::string_view vm) {
@@ -56,7 +56,7 @@ std::string disk_name(const at_work& w, const pb::Image& image, const pb::ImageF
   const auto tenant = tenant_or_default(vm.tenant());
   const bool is_taken =
       w.vms_and_nodes.vm_with_disk(tenant, file.disk()) ||
-      w.vms_and_nodes.loose_disks().find(disk_key(tenant, file.disk())) != nullptr;
+      w.vms_and_nodes.detached_disks().find(disk_key(tenant, file.disk())) != nullptr;
   return is_taken && !file.disk().ends_with("-" + vm.name()) ? clone : file.disk();
 }
 
@@ -110,11 +110,11 @@ std::set<vm_id> made_of(const fleet& all, const pb::Image& image) {
   return out;
 }
 
-pb::Image shown(const machine::tables& t, const pb::Image& image, const rights& asker) {
+pb::Image shown(const machine::tables& t, const pb::Image& image, const permissions& caller) {
   pb::Image out = image;
   for (const auto id : made_of(t.vms_and_nodes, image))
     if (const auto vm = t.vms_and_nodes.vm(id);
-        vm && asker.sees(vm->spec().tenant()) && out.used_by_size() < users_shown_max)
+        vm && caller.sees(vm->spec().tenant()) && out.used_by_size() < users_shown_max)
       out.add_used_by(vm->spec().tenant() + "/" + vm->spec().name());
   return out;
 }
@@ -155,7 +155,7 @@ bool image_commands::is_sound(const pb::Image& image, pb::Answer& answer) const 
     refuse(answer, errc::invalid_argument, "image " + quote(image.name()) + name_rule);
     return false;
   }
-  if (level() >= rights_level && !image.tenant().empty() && !is_dns_label(image.tenant())) {
+  if (level() >= permissions_level && !image.tenant().empty() && !is_dns_label(image.tenant())) {
     refuse(answer, errc::invalid_argument, "tenant " + quote(image.tenant()) + name_rule);
     return false;
   }
@@ -192,7 +192,7 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
     return a.hash() == b.hash() && a.disk() == b.disk();
   };
   const bool is_anothers =
-      old != nullptr && level() >= rights_level && tenant_of(*old) != tenant_of(image);
+      old != nullptr && level() >= permissions_level && tenant_of(*old) != tenant_of(image);
   const bool has_other_memory =
       old != nullptr && level() >= warm_level &&
       !std::ranges::equal(old->memory_files(), image.memory_files(), same);
@@ -287,7 +287,7 @@ pb::Image image_commands::without_shared_files(const pb::Image& image) const {
 }
 
 void image_commands::remove(const std::string& name, pb::Answer& answer) {
-  const auto* old = seen(tables, name, tables.of_asker);
+  const auto* old = seen(tables, name, tables.of_caller);
   if (old == nullptr) return refuse_unknown_image(name, answer);
   if (!is_in_no_drive(*this, *old, answer)) return;
   const bool own_copies = level() >= own_copies_level;
@@ -296,7 +296,7 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
       own_copies ? waiting_for(vms_and_nodes, going) : users_of(vms_and_nodes, going);
   if (!users.empty()) {
     const auto user = vms_and_nodes.vm(*users.begin());
-    if (!tables.of_asker.sees(user->spec().tenant()))
+    if (!tables.of_caller.sees(user->spec().tenant()))
       return refuse(answer, errc::invalid_state,
                     label(*old) + " is in use: a VM of another tenant has yet to start from it");
     const auto& first = user->spec().name();
@@ -327,11 +327,11 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
 /// One that is no VM's; empty: there is none.
 std::string image_commands::disk_to_begin_as(const pb::Image& image) const {
   std::string found;
-  vms_and_nodes.loose_disks().items().for_each([&](const auto& i) {
+  vms_and_nodes.detached_disks().items().for_each([&](const auto& i) {
     const auto& disk = i.message->disk();
     for (const auto& file : image.files())
       if (disk.format().empty() && disk.base() == file.hash())
-        found = tables.of_asker.sees(i.message->key().substr(0, i.message->key().find('/')))
+        found = tables.of_caller.sees(i.message->key().substr(0, i.message->key().find('/')))
                     ? disk.name()
                     : "(of another tenant)";
   });
@@ -392,7 +392,7 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
 /// Drawn, or made of the entry: there is one of that index. An id is all that a node knows a file
 /// by, so it is not for those to say who may not have every file.
 std::string image_commands::disk_id(const pb::SnapshotRestore& request, int place) const {
-  if (tables.of_asker.changes(everywhere) && place < request.disk_ids_size() &&
+  if (tables.of_caller.changes(everywhere) && place < request.disk_ids_size() &&
       request.disk_ids(place).size() == uuid_bytes &&
       !vms_and_nodes.owner_of(request.disk_ids(place)))
     return request.disk_ids(place);
@@ -405,7 +405,7 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = vms_and_nodes.vm(tenant, request.vm());
   if (!vm) return no_such_vm(answer, tenant, request.vm());
-  const auto* image = seen(tables, request.image(), tables.of_asker);
+  const auto* image = seen(tables, request.image(), tables.of_caller);
   if (image == nullptr && level() >= named_with_vm_level)
     image = table().find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
   if (image == nullptr) return refuse_unknown_image(request.image(), answer);
@@ -439,11 +439,11 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   ask_for_removals(vms_and_nodes, lists);
 }
 
-void show_image(const machine::tables& t, const std::string& name, const rights& asker,
+void show_image(const machine::tables& t, const std::string& name, const permissions& caller,
                 pb::Answer& out) {
-  const auto* image = seen(t, name, asker);
+  const auto* image = seen(t, name, caller);
   if (image == nullptr) return refuse_unknown_image(name, out);
-  *out.mutable_images()->add_items() = shown(t, *image, asker);
+  *out.mutable_images()->add_items() = shown(t, *image, caller);
 }
 
 }  // namespace
@@ -451,7 +451,7 @@ void show_image(const machine::tables& t, const std::string& name, const rights&
 bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, pb::Image& found,
                    pb::Answer& answer) {
   if (spec.image().empty()) return true;
-  const auto* image = coming != nullptr ? coming : seen(w.tables, spec.image(), w.tables.of_asker);
+  const auto* image = coming != nullptr ? coming : seen(w.tables, spec.image(), w.tables.of_caller);
   const auto no = [&](errc code, std::string why, std::string hint) {
     refuse(answer, code, std::move(why), std::move(hint));
     return false;
@@ -561,7 +561,7 @@ node_id with_image(const at_work& w, const pb::Vm& vm, const pb::Decision& decis
   const auto* image = images(w.tables).find(vm.spec().image());
   const bool is_new = std::ranges::any_of(
       vm.disks(), [](const pb::Disk& d) { return !d.base().empty() && d.format().empty(); });
-  if (image == nullptr || !is_new || !options.homes.empty() || decision.candidates().empty() ||
+  if (image == nullptr || !is_new || !options.locations.empty() || decision.candidates().empty() ||
       strategy == pb::STRATEGY_ROUND_ROBIN || strategy == pb::STRATEGY_MANUAL)
     return best;
   const auto enough = decision.candidates(0).score() - nearly_as_good;
@@ -573,10 +573,10 @@ node_id with_image(const at_work& w, const pb::Vm& vm, const pb::Decision& decis
   return best;
 }
 
-const noun& image_noun() {
+const rule_set& image_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun all{
+  static const rule_set all{
       .commands = {{c::kImageAddFieldNumber, 1, proposer::node, room::asked, needs::image_add,
                     run<&c::image_add, &image_commands::add>},
                    {c::kImageFilesFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
@@ -598,9 +598,9 @@ const noun& image_noun() {
                               const list_options& options) -> std::unique_ptr<listing> {
                      return std::make_unique<named_listing<image_table, pb::ImageItems>>(
                          pb::Answer::kImagesFieldNumber, images(t), query.image_list().limit(),
-                         query.image_list().after(), [asker = options.of_asker](const auto& i) {
-                           return sees(asker, *i.message) ? i.message->SerializeAsString()
-                                                          : std::string{};
+                         query.image_list().after(), [caller = options.of_caller](const auto& i) {
+                           return sees(caller, *i.message) ? i.message->SerializeAsString()
+                                                           : std::string{};
                          });
                    }}}};
   return all;

@@ -41,9 +41,9 @@ policy_table& policy_rows(const at_work& w) { return std::get<policy_table>(w.ta
 target_table& target_rows(const at_work& w) { return std::get<target_table>(w.tables.all); }
 
 /// Null: there is none that who asks may see.
-const P* seen_policy(const machine::tables& t, std::string_view name, const rights& asker) {
+const P* seen_policy(const machine::tables& t, std::string_view name, const permissions& caller) {
   const auto* policy = std::get<policy_table>(t.all).find(name);
-  return policy != nullptr && asker.sees(policy->tenant()) ? policy : nullptr;
+  return policy != nullptr && caller.sees(policy->tenant()) ? policy : nullptr;
 }
 
 void refuse_no_policy(pb::Answer& answer, std::string_view name) {
@@ -203,7 +203,7 @@ bool has_room_for_policy(const at_work& w, std::string_view tenant, pb::Answer& 
     return false;
   };
   if (all.size() >= policies_max) return no("the cluster", all.size(), " policies, its limit");
-  if (w.tables.of_asker.in(everywhere) >= pb::ROLE_ADMIN) return true;
+  if (w.tables.of_caller.in(everywhere) >= pb::ROLE_ADMIN) return true;
   std::size_t own = 0;
   all.for_each([&](const policy_table::item& i) { own += i.message->tenant() == tenant ? 1 : 0; });
   constexpr const char* by_admins = " policies; only an admin of all tenants can add more";
@@ -230,7 +230,7 @@ void create_policy(const at_work& w, const pb::PolicySet& request, pb::Answer& a
 }
 
 void set_policy(const at_work& w, const pb::PolicySet& change, pb::Answer& answer) {
-  const auto* old = seen_policy(w.tables, change.policy().name(), w.tables.of_asker);
+  const auto* old = seen_policy(w.tables, change.policy().name(), w.tables.of_caller);
   if (old == nullptr) return refuse_no_policy(answer, change.policy().name());
   P policy = *old;
   take_fields(policy, change.policy(), change.fields());
@@ -248,12 +248,12 @@ void set_policy(const at_work& w, const pb::PolicySet& change, pb::Answer& answe
 
 /// Its backups and snapshots stay, and so do the secrets that open them.
 void delete_policy(const at_work& w, const std::string& name, pb::Answer& answer) {
-  if (seen_policy(w.tables, name, w.tables.of_asker) == nullptr)
+  if (seen_policy(w.tables, name, w.tables.of_caller) == nullptr)
     return refuse_no_policy(answer, name);
-  auto& covers = std::get<cover_table>(w.tables.all);
+  auto& covers = std::get<coverage_table>(w.tables.all);
   std::vector<std::string> keys;
   const auto first = cover_key(name, 0);
-  covers.items().for_each_from(std::string_view{first}, [&](const cover_table::rows::item& i) {
+  covers.items().for_each_from(std::string_view{first}, [&](const coverage_table::rows::item& i) {
     if (i.message->policy() != name) return false;
     keys.push_back(i.message->key());
     return true;
@@ -310,14 +310,14 @@ void run_for_vm(const at_work& w, const pb::PolicyRun& request, pb::Answer& answ
     auto row = cover_of(w, *policy, vm.get());
     row.set_asked(w.applied.value());
     row.set_asked_by(name_of(w.tables.who));
-    std::get<cover_table>(w.tables.all).put(std::move(row));
+    std::get<coverage_table>(w.tables.all).put(std::move(row));
   }
   answer.mutable_done();
 }
 
 void run_policy(const at_work& w, const pb::PolicyRun& request, pb::Answer& answer) {
   if (!request.vm().empty()) return run_for_vm(w, request, answer);
-  const auto* old = seen_policy(w.tables, request.name(), w.tables.of_asker);
+  const auto* old = seen_policy(w.tables, request.name(), w.tables.of_caller);
   if (old == nullptr) return refuse_no_policy(answer, request.name());
   if (lacks_secrets(w, *old)) return refuse_without_secrets(answer, *old);
   P policy = *old;
@@ -354,10 +354,10 @@ error no_such_policy(std::string_view name) {
   return make_error(errc::not_found, "there is no policy " + quote(name), "see `policy list`");
 }
 
-const noun& policy_noun() {
+const rule_set& policy_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun all{
+  static const rule_set all{
       .commands = {{c::kPolicyCreateFieldNumber, policies_level, proposer::client, room::asked,
                     needs_to_create, run<&c::policy_create, create_policy>},
                    {c::kPolicySetFieldNumber, policies_level, proposer::client, room::asked,
@@ -375,17 +375,17 @@ const noun& policy_noun() {
   return all;
 }
 
-const noun& target_noun() {
+const rule_set& target_rules() {
   using c = pb::Command;
-  static const noun all{
+  static const rule_set all{
       .commands = {{c::kPolicyForgetFieldNumber, policies_level, proposer::client, room::not_needed,
                     needs::admin_of_all, run<&c::policy_forget, forget_target>}}};
   return all;
 }
 
-const noun& cover_noun() {
+const rule_set& coverage_rules() {
   using c = pb::Command;
-  static const noun all{
+  static const rule_set all{
       .commands = {{c::kPolicyDueFieldNumber, policies_level, proposer::node, room::not_needed,
                     needs::a_node, run<&c::policy_due, hear_due>},
                    {c::kPolicySweepFieldNumber, policies_level, proposer::node, room::not_needed,
@@ -393,9 +393,9 @@ const noun& cover_noun() {
   return all;
 }
 
-const noun& run_noun() {
+const rule_set& run_rules() {
   using c = pb::Command;
-  static const noun all{
+  static const rule_set all{
       .commands = {{c::kRunBeginFieldNumber, policies_level, proposer::node, room::not_needed,
                     needs::a_node, run<&c::run_begin, begin_run>},
                    {c::kRunEndFieldNumber, policies_level, proposer::node, room::not_needed,

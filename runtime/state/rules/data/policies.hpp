@@ -51,7 +51,7 @@ void end_all_runs(const at_work& w);
 void note_test(const at_work& w, std::string_view tenant, std::string_view vm,
                const pb::BackupTest& test);
 /// Fills in pb::Vm.policies.
-void show_covers(const machine::tables& t, const rights& asker, pb::Vm& vm);
+void show_covers(const machine::tables& t, const permissions& caller, pb::Vm& vm);
 
 // ---------------------------------------------------------------- for the leader, too
 
@@ -97,7 +97,7 @@ struct next_run {
 /// The policy's cover of that VM, or a new one; null: of the cluster's state.
 [[nodiscard]] pb::Cover cover_of(const at_work& w, const pb::Policy& policy, const pb::Vm* vm);
 /// Leaves an event about its VM, or about the cluster.
-void note_cover(const at_work& w, const pb::Cover& row, std::uint64_t node, words::reason why);
+void note_cover(const at_work& w, const pb::Cover& row, std::uint64_t node, describe::reason why);
 /// It goes through all VMs from the first one on. What a sweep under way was to do stays.
 pb::Policy::Sweep& begin_sweep(pb::Policy& policy);
 
@@ -105,10 +105,10 @@ void hear_due(const at_work& w, const pb::PolicyDue& due, pb::Answer& answer);
 void sweep_on(const at_work& w, const pb::PolicySweep& request, pb::Answer& answer);
 void follow_vms(const at_work& w);
 void begin_run(const at_work& w, const pb::RunBegin& request, pb::Answer& answer);
-void end_run(const at_work& w, const pb::RunEnd& news, pb::Answer& answer);
-void list_policies(const machine::tables& t, const pb::PolicyList& query, const rights& asker,
+void end_run(const at_work& w, const pb::RunEnd& updates, pb::Answer& answer);
+void list_policies(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                    pb::Answer& out);
-void show_policy(const machine::tables& t, const pb::PolicyList& query, const rights& asker,
+void show_policy(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                  pb::Answer& out);
 
 }  // namespace blixard::state

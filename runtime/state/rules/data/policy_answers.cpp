@@ -13,16 +13,16 @@
 namespace blixard::state {
 namespace {
 
-constexpr int troubles_of_a_list = 5;     // of each policy
+constexpr int problems_of_a_list = 5;     // of each policy
 constexpr std::uint32_t page_max = 1000;  // covers
 
 /// Covers and policies with what only answers have.
 class policy_teller {
  public:
-  policy_teller(const machine::tables& t, const rights& asker)
+  policy_teller(const machine::tables& t, const permissions& caller)
       : t_(t),
-        asker_(asker),
-        covers_(std::get<cover_table>(t.all)),
+        caller_(caller),
+        covers_(std::get<coverage_table>(t.all)),
         load_(t),
         names_(names_of(t.vms_and_nodes.inventory())) {
     std::get<run_table>(t.all).items().for_each([this](const run_table::item& i) {
@@ -34,7 +34,7 @@ class policy_teller {
     pb::Cover out = row;
     out.set_standing(standing_of(row));
     out.set_action(policy.action());
-    const bool sees_policy = asker_.sees(policy.tenant());
+    const bool sees_policy = caller_.sees(policy.tenant());
     if (sees_policy) out.set_url(policy.url());
     if (const auto run = runs_.find(row.key()); run != runs_.end()) {
       *out.mutable_running() = *run->second;
@@ -64,56 +64,56 @@ class policy_teller {
 
  private:
   [[nodiscard]] std::string say(const reason& why) const {
-    return words::say(why, limits::level, names_);
+    return describe::say(why, limits::level, names_);
   }
 
   const machine::tables& t_;
-  const rights& asker_;
-  const cover_table& covers_;
+  const permissions& caller_;
+  const coverage_table& covers_;
   const run_load load_;
-  const words::namer names_;
+  const describe::namer names_;
   std::map<std::string, const pb::Run*> runs_;  // by the key of their cover
 };
 
 }  // namespace
 
-void list_policies(const machine::tables& t, const pb::PolicyList& query, const rights& asker,
+void list_policies(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                    pb::Answer& out) {
-  const policy_teller teller{t, asker};
-  const auto& covers = std::get<cover_table>(t.all);
+  const policy_teller teller{t, caller};
+  const auto& covers = std::get<coverage_table>(t.all);
   auto& list = *out.mutable_policies();
   std::set<std::string_view> used;
   std::get<policy_table>(t.all).items().for_each([&](const policy_table::item& i) {
     const pb::Policy& policy = *i.message;
     used.insert(policy.url());
-    if (!asker.sees(policy.tenant())) return;
+    if (!caller.sees(policy.tenant())) return;
     if (!query.tenant().empty() && policy.tenant() != query.tenant()) return;
     auto& one = *list.add_items() = teller.shown(policy);
     for (const auto& key : covers.of(policy.name()).troubled) {
-      if (one.covers_size() == troubles_of_a_list) break;
+      if (one.covers_size() == problems_of_a_list) break;
       *one.add_covers() = teller.shown(policy, *covers.find(key));
     }
   });
-  if (asker.in(everywhere) < pb::ROLE_ADMIN) return;
+  if (caller.in(everywhere) < pb::ROLE_ADMIN) return;
   std::get<target_table>(t.all).items().for_each([&](const target_table::item& i) {
     if (!used.contains(i.message->url())) list.add_idle_targets(i.message->url());
   });
 }
 
-void show_policy(const machine::tables& t, const pb::PolicyList& query, const rights& asker,
+void show_policy(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                  pb::Answer& out) {
   const auto* policy = std::get<policy_table>(t.all).find(query.name());
-  if (policy == nullptr || !asker.sees(policy->tenant())) {
+  if (policy == nullptr || !caller.sees(policy->tenant())) {
     const auto why = no_such_policy(query.name());
     return refuse(out, why.code, why.message, why.hint);
   }
-  const policy_teller teller{t, asker};
+  const policy_teller teller{t, caller};
   auto& list = *out.mutable_policies();
   auto& one = *list.add_items() = teller.shown(*policy);
   const auto most = query.limit() == 0 ? page_max : std::min(query.limit(), page_max);
   const auto from = std::max(cover_key(policy->name(), 0), query.after()) + '\0';
-  std::get<cover_table>(t.all).items().for_each_from(
-      std::string_view{from}, [&](const cover_table::rows::item& i) {
+  std::get<coverage_table>(t.all).items().for_each_from(
+      std::string_view{from}, [&](const coverage_table::rows::item& i) {
         if (i.message->policy() != policy->name()) return false;
         list.set_truncated(static_cast<std::uint32_t>(one.covers_size()) == most);
         if (list.truncated())
@@ -124,13 +124,13 @@ void show_policy(const machine::tables& t, const pb::PolicyList& query, const ri
       });
 }
 
-void show_covers(const machine::tables& t, const rights& asker, pb::Vm& vm) {
+void show_covers(const machine::tables& t, const permissions& caller, pb::Vm& vm) {
   const auto& policies = std::get<policy_table>(t.all).items();
   if (policies.empty()) return;
-  const policy_teller teller{t, asker};
+  const policy_teller teller{t, caller};
   policies.for_each([&](const policy_table::item& i) {
     const pb::Policy& policy = *i.message;
-    if (const auto* row = std::get<cover_table>(t.all).find(cover_key(policy.name(), vm.id()))) {
+    if (const auto* row = std::get<coverage_table>(t.all).find(cover_key(policy.name(), vm.id()))) {
       *vm.add_policies() = teller.shown(policy, *row);
     } else if (is_switch(policy) && takes(policy, vm)) {
       auto& only_name = *vm.add_policies();
@@ -142,7 +142,7 @@ void show_covers(const machine::tables& t, const rights& asker, pb::Vm& vm) {
 
 backup_census count_backups(const machine::tables& t) {
   backup_census out;
-  const auto& covers = std::get<cover_table>(t.all);
+  const auto& covers = std::get<coverage_table>(t.all);
   std::get<policy_table>(t.all).items().for_each([&](const policy_table::item& i) {
     const pb::Policy& policy = *i.message;
     const auto& n = covers.of(policy.name()).counts;

@@ -32,7 +32,7 @@ constexpr std::uint64_t subsets = 30;
 constexpr std::size_t run_text_max_bytes = 400;
 constexpr std::size_t nodes_for_the_state = 8;
 
-cover_table& cover_rows(const at_work& w) { return std::get<cover_table>(w.tables.all); }
+coverage_table& cover_rows(const at_work& w) { return std::get<coverage_table>(w.tables.all); }
 run_table& run_rows(const at_work& w) { return std::get<run_table>(w.tables.all); }
 
 /// A time that is further ahead than any pause is that of a wrong clock.
@@ -45,7 +45,7 @@ std::uint64_t node_for_vm(const fleet& all, const pb::Vm& vm) {
   if (all.is_there(node_id{vm.node()})) return vm.node();
   if (vm.disks().empty()) return 0;
   for (const auto& copy : vm.disks(0).copies())
-    if ((is_good(copy) || planted(policy_bug::backup_of_old_copy)) &&
+    if ((is_good(copy) || injected(policy_bug::backup_of_old_copy)) &&
         all.is_there(node_id{copy.node()}))
       return copy.node();
   return 0;
@@ -107,7 +107,7 @@ class run_ending : at_work {
 
   /// `failure`: none where its node says that it went well. `was_lost`: its node says nothing,
   /// or its VM has gone to another one.
-  void end(const pb::RunEnd& news, reason failure, bool was_lost) {
+  void end(const pb::RunEnd& updates, reason failure, bool was_lost) {
     remove_run(*this, run_);
     if (was_cancelled_ && failure.code() != reason::NOTHING)
       failure = make_reason(reason::RUN_CANCELLED);
@@ -130,7 +130,7 @@ class run_ending : at_work {
       else if (snapshot != nullptr)
         keep_snapshot(*snapshot);
       else
-        keep_backup(news);
+        keep_backup(updates);
     }
     if (counts_) cover_rows(*this).put(std::move(row_));
   }
@@ -166,17 +166,18 @@ class run_ending : at_work {
     if (run_.id() > row_.due_index()) row_.clear_owed();
   }
 
-  void keep_backup(const pb::RunEnd& news) {
-    succeed(news.taken_ms());
-    row_.set_bytes(news.bytes());
-    row_.set_added_bytes(news.added_bytes());
-    row_.set_store(bounded(news.store(), run_text_max_bytes));
-    row_.set_warning(bounded(news.warning(), run_text_max_bytes));
-    if (news.pruned()) row_.set_pruned_ms(time_ms);
+  void keep_backup(const pb::RunEnd& updates) {
+    succeed(updates.taken_ms());
+    row_.set_bytes(updates.bytes());
+    row_.set_added_bytes(updates.added_bytes());
+    row_.set_store(bounded(updates.store(), run_text_max_bytes));
+    row_.set_warning(bounded(updates.warning(), run_text_max_bytes));
+    if (updates.pruned()) row_.set_pruned_ms(time_ms);
     const auto took_ms = std::max<std::int64_t>(time_ms - run_.since_ms(), 0);
-    auto why = make_reason(reason::BACKED_UP,
-                           {news.bytes(), news.added_bytes(), static_cast<std::uint64_t>(took_ms)},
-                           {run_.policy()});
+    auto why =
+        make_reason(reason::BACKED_UP,
+                    {updates.bytes(), updates.added_bytes(), static_cast<std::uint64_t>(took_ms)},
+                    {run_.policy()});
     why.set_said(row_.warning());
     note_cover(*this, row_, run_.node(), std::move(why));
   }
@@ -221,7 +222,7 @@ class run_ending : at_work {
       // One that has used up its time would do so again, while the node's other VMs wait.
       const bool goes_on = failed < pauses_ms.size() && !was_cancelled_ &&
                            cause.code() != reason::RUN_OVERDUE &&
-                           !(was_lost && planted(policy_bug::lost_run_is_done));
+                           !(was_lost && injected(policy_bug::lost_run_is_done));
       // Nothing is wrong with the VM or the target where its node was lost.
       if (goes_on) pause_ms = was_lost ? 1 : static_cast<std::uint64_t>(pauses_ms[failed]);
       row_.set_attempts(failed + 1);
@@ -254,7 +255,7 @@ run_load::run_load(const machine::tables& t) {
 bool run_load::has_room(std::uint64_t node, std::uint64_t vm, const std::string& url) const {
   const auto target = targets_.find(url);
   return !is_full() && !nodes_.contains(node) &&
-         (!vms_.contains(vm) || planted(policy_bug::two_runs_of_a_vm)) &&
+         (!vms_.contains(vm) || injected(policy_bug::two_runs_of_a_vm)) &&
          (target == targets_.end() || target->second < runs_of_a_target_max);
 }
 
@@ -331,30 +332,30 @@ void begin_run(const at_work& w, const pb::RunBegin& request, pb::Answer& answer
   answer.mutable_done();
 }
 
-void end_run(const at_work& w, const pb::RunEnd& news, pb::Answer& answer) {
-  const auto* run = run_rows(w).find(task_key(news.node()));
-  if (run == nullptr || (run->id() != news.id() && !planted(policy_bug::old_attempt_counts)))
-    return refuse(answer, errc::conflict, "run " + std::to_string(news.id()) + " is over");
+void end_run(const at_work& w, const pb::RunEnd& updates, pb::Answer& answer) {
+  const auto* run = run_rows(w).find(task_key(updates.node()));
+  if (run == nullptr || (run->id() != updates.id() && !injected(policy_bug::old_attempt_counts)))
+    return refuse(answer, errc::conflict, "run " + std::to_string(updates.id()) + " is over");
   reason failure;
-  if (news.error() != 0 && news.overdue()) {
+  if (updates.error() != 0 && updates.overdue()) {
     failure = make_reason(reason::RUN_OVERDUE, {run->limit_seconds()});
-  } else if (news.error() != 0) {
+  } else if (updates.error() != 0) {
     failure.set_code(reason::SAID);
-    failure.set_said(news.said().empty() ? "error " + std::to_string(news.error())
-                                         : bounded(news.said(), run_text_max_bytes));
+    failure.set_said(updates.said().empty() ? "error " + std::to_string(updates.error())
+                                            : bounded(updates.said(), run_text_max_bytes));
   }
   // A VM that has moved away from its run gives no snapshot there, and will on its new node.
   const auto vm = w.vms_and_nodes.vm(vm_id{run->vm_id()});
   const bool was_left = vm && vm->node() != run->node() &&
                         w.vms_and_nodes.is_there(node_id{vm->node()}) &&
                         !policy_view{w.tables}.is_cancelled(*run);
-  run_ending{w, *run}.end(news, std::move(failure), was_left);
+  run_ending{w, *run}.end(updates, std::move(failure), was_left);
   answer.mutable_done();
 }
 
 void follow_policies(const at_work& w) {
   if (!std::get<policy_table>(w.tables.all).items().empty()) follow_vms(w);
-  if (w.vms_and_nodes.replaced().nodes.empty() || planted(policy_bug::run_outlives_its_node))
+  if (w.vms_and_nodes.replaced().nodes.empty() || injected(policy_bug::run_outlives_its_node))
     return;
   const auto runs = run_rows(w).frozen();
   runs.items.for_each([&](const run_table::item& i) {

@@ -47,7 +47,7 @@ class sweeper : at_work {
  public:
   sweeper(const at_work& w, pb::Policy policy)
       : at_work(w),
-        covers_(std::get<cover_table>(w.tables.all)),
+        covers_(std::get<coverage_table>(w.tables.all)),
         policy_(std::move(policy)),
         sweep_(*policy_.mutable_sweep()),
         acts_(sweep_.is_due() || sweep_.asked() != 0) {}
@@ -166,7 +166,7 @@ class sweeper : at_work {
     return static_cast<std::uint64_t>(policy_.action());
   }
 
-  cover_table& covers_;
+  coverage_table& covers_;
   pb::Policy policy_;
   pb::Policy::Sweep& sweep_;  // of policy_, until end()
   const bool acts_;           // else it only finds out which VMs it takes
@@ -201,7 +201,7 @@ bool is_unused(const pb::Vm& vm) noexcept {
 
 pb::Cover cover_of(const at_work& w, const pb::Policy& policy, const pb::Vm* vm) {
   auto key = cover_key(policy.name(), vm != nullptr ? vm->id() : 0);
-  if (const auto* known = std::get<cover_table>(w.tables.all).find(key)) return *known;
+  if (const auto* known = std::get<coverage_table>(w.tables.all).find(key)) return *known;
   pb::Cover row;
   row.set_key(std::move(key));
   row.set_policy(policy.name());
@@ -213,7 +213,7 @@ pb::Cover cover_of(const at_work& w, const pb::Policy& policy, const pb::Vm* vm)
   return row;
 }
 
-void note_cover(const at_work& w, const pb::Cover& row, std::uint64_t node, words::reason why) {
+void note_cover(const at_work& w, const pb::Cover& row, std::uint64_t node, describe::reason why) {
   note(w, {row.vm_id() == 0 ? "cluster" : "vm", row.tenant(), row.vm(), node}, std::move(why));
 }
 
@@ -227,7 +227,7 @@ pb::Policy::Sweep& begin_sweep(pb::Policy& policy) {
 void hear_due(const at_work& w, const pb::PolicyDue& due, pb::Answer& answer) {
   auto& all = std::get<policy_table>(w.tables.all);
   const auto* old = all.find(due.name());
-  if (old == nullptr || (old->turn() != due.turn() && !planted(policy_bug::date_due_twice)))
+  if (old == nullptr || (old->turn() != due.turn() && !injected(policy_bug::date_due_twice)))
     return refuse(answer, errc::conflict, "the policy has changed since");
   pb::Policy policy = *old;
   policy.set_turn(w.applied.value());
@@ -261,10 +261,10 @@ void sweep_on(const at_work& w, const pb::PolicySweep& request, pb::Answer& answ
 }
 
 void follow_vms(const at_work& w) {
-  auto& covers = std::get<cover_table>(w.tables.all);
+  auto& covers = std::get<coverage_table>(w.tables.all);
   for (const auto& one : w.vms_and_nodes.replaced().vms) {
     if (one.before && one.after &&
-        (!may_differ(*one.before, *one.after) || planted(policy_bug::cover_outlives_label)))
+        (!may_differ(*one.before, *one.after) || injected(policy_bug::cover_outlives_label)))
       continue;
     const auto id = (one.after ? one.after : one.before)->id();
     std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& i) {

@@ -91,7 +91,7 @@ bool copy_commands::doubt_all(const pb::Vm& old, const pb::CopiesChange& change,
 }
 
 void copy_commands::change(const pb::CopiesChange& change, pb::Answer& answer) {
-  if (!change.disk().empty()) return change_loose_copy(*this, change, answer);
+  if (!change.disk().empty()) return change_detached_copy(*this, change, answer);
   const auto old = vms_and_nodes.vm(vm_id{change.vm()});
   if (!old) return refuse(answer, errc::not_found, "there is no VM " + std::to_string(change.vm()));
   if (change.what() == pb::CopiesChange::HAND_OVER && level() >= live_moves_level)
@@ -128,7 +128,7 @@ void copy_commands::drop_file(const pb::Vm& vm, node_id node) {
 }
 
 void copy_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
-  if (!request.disk().empty()) return place_loose_copy(*this, request, answer);
+  if (!request.disk().empty()) return place_detached_copy(*this, request, answer);
   const auto old = vms_and_nodes.vm(vm_id{request.vm()});
   if (!old)
     return refuse(answer, errc::not_found, "there is no VM " + std::to_string(request.vm()));
@@ -149,9 +149,9 @@ void copy_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
 
 }  // namespace
 
-const noun& copy_noun() {
+const rule_set& replica_rules() {
   using c = pb::Command;
-  static const noun copies{
+  static const rule_set copies{
       .commands = {{c::kCopiesChangeFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
                     run<&c::copies_change, &copy_commands::change>},
                    {c::kCopyPlaceFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,

@@ -197,16 +197,16 @@ void return_backup(const at_work& w, const pb::BackupReturn& request, pb::Answer
 }
 
 /// Of a task that has ended it is old news; one that was cancelled has no result.
-void hear_of_test(const at_work& w, const pb::BackupTested& news, pb::Answer& answer) {
+void hear_of_test(const at_work& w, const pb::BackupTested& updates, pb::Answer& answer) {
   answer.mutable_done();
-  const auto* row = task_row(w, news.task());
+  const auto* row = task_row(w, updates.task());
   if (row == nullptr || row->kind() != pb::Task::BACKUP_TEST) return;
-  if (!may_finish(w, news.task(), answer)) return;
+  if (!may_finish(w, updates.task(), answer)) return;
   const pb::Task task = *row;
-  pb::BackupTest test = news.test();
+  pb::BackupTest test = updates.test();
   test.set_time_ms(w.time_ms);
   test.clear_reason();
-  note(w, {"vm", task.tenant(), task.vm(), task.node()}, words::reason_of(test));
+  note(w, {"vm", task.tenant(), task.vm(), task.node()}, describe::reason_of(test));
   note_test(w, task.tenant(), task.vm(), test);
   finish_task(w, task.id());
 }

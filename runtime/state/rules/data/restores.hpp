@@ -23,7 +23,7 @@ inline constexpr std::uint32_t restores_level = 2;
 
 void needs_to_return(const machine::tables& t, const pb::Command& c, judge& j);
 void return_backup(const at_work& w, const pb::BackupReturn& request, pb::Answer& answer);
-void hear_of_test(const at_work& w, const pb::BackupTested& news, pb::Answer& answer);
+void hear_of_test(const at_work& w, const pb::BackupTested& updates, pb::Answer& answer);
 
 /// Whether that is the VM of a test that is under way; otherwise the answer says why not.
 [[nodiscard]] bool is_of_running_test(const at_work& w, const pb::VmCreate& create,

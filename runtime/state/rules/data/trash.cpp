@@ -98,7 +98,7 @@ pb::TrashedFiles trashed_files(const pb::DeletedVm& deleted) {
 void discard(const at_work& w, const std::string& key, reason why, bool for_good = true) {
   const pb::DeletedVm deleted = *trash_of(w).find(key);
   const auto& vm = deleted.vm();
-  if (!planted(bug::trash_outlives_files)) take_from_trash(w, deleted.key());
+  if (!injected(bug::trash_outlives_files)) take_from_trash(w, deleted.key());
   note(w, {"vm", vm.spec().tenant(), vm.spec().name()}, std::move(why));
   if (!for_good) return;
   auto ids = file_ids(vm);
@@ -154,8 +154,8 @@ std::unique_ptr<listing> list_deleted(const machine::tables& t, const pb::Query&
   return std::make_unique<named_listing<trash_table, pb::TrashItems>>(
       pb::Answer::kTrashFieldNumber, trash_of(t), query.trash_list().limit(),
       query.trash_list().after(),
-      [asker = options.of_asker, nodes = t.vms_and_nodes.publish()](const trash_table::item& i) {
-        if (!asker.sees(i.message->vm().spec().tenant())) return std::string{};
+      [caller = options.of_caller, nodes = t.vms_and_nodes.publish()](const trash_table::item& i) {
+        if (!caller.sees(i.message->vm().spec().tenant())) return std::string{};
         pb::DeletedVm shown = *i.message;
         shown.mutable_vm()->clear_events();
         for (const auto node : ready_nodes(*nodes, shown)) shown.add_ready(node);
@@ -211,11 +211,11 @@ void put_into_trash(const at_work& w, const pb::Vm& vm, node_id clean, removal_l
   }
   auto deleted = record_of(w, vm);
   const auto files = trashed_files(deleted);
-  const auto folder = file_ids(vm).front();
+  const auto directory = file_ids(vm).front();
   for (const auto node : nodes_with_files(vm, clean))
     if (!vm.trashing().folder() || copy_on(deleted.vm(), node) == nullptr)
-      removals[node].push_back(folder);
-  if (planted(bug::trash_keeps_nothing)) add_removals(vm, {}, removals);
+      removals[node].push_back(directory);
+  if (injected(bug::trash_keeps_nothing)) add_removals(vm, {}, removals);
   for (const auto node : nodes_with_copies(deleted.vm())) list_on(w, node, files);
   trash.put(std::move(deleted));
 }
@@ -289,11 +289,11 @@ void list_trash(const machine::tables& t, pb::Node& node) {
 }
 
 void note_trash(const pb::NodeFiles& told, pb::Node& node) {
-  std::map<std::string_view, const pb::TrashedFiles*> news;
-  for (const auto& one : told.trash()) news[one.key()] = &one;
+  std::map<std::string_view, const pb::TrashedFiles*> updates;
+  for (const auto& one : told.trash()) updates[one.key()] = &one;
   for (auto& files : *node.mutable_trash()) {
-    const auto it = news.find(files.key());
-    if (it == news.end() || !pb::TrashedFiles::Seen_IsValid(it->second->seen())) continue;
+    const auto it = updates.find(files.key());
+    if (it == updates.end() || !pb::TrashedFiles::Seen_IsValid(it->second->seen())) continue;
     files.set_seen(it->second->seen());
     files.set_bytes(std::min(it->second->bytes(), spec_limits::disk_max));
   }
@@ -301,14 +301,14 @@ void note_trash(const pb::NodeFiles& told, pb::Node& node) {
 
 pb::TrashedFiles::Seen seen_on(const inventory& in, const pb::DeletedVm& deleted, node_id node) {
   const auto* n = in.find(node);
-  if (n == nullptr || !is_healthy(*n->facts)) return pb::TrashedFiles::UNSEEN;
-  const auto& listed = n->facts->trash();
+  if (n == nullptr || !is_healthy(*n->info)) return pb::TrashedFiles::UNSEEN;
+  const auto& listed = n->info->trash();
   const auto it = std::ranges::find(listed, deleted.key(), &pb::TrashedFiles::key);
   return it == listed.end() ? pb::TrashedFiles::UNSEEN : it->seen();
 }
 
 std::vector<std::uint64_t> ready_nodes(const inventory& in, const pb::DeletedVm& deleted) {
-  auto out = homes_of(deleted.vm(), in.level);
+  auto out = locations_of(deleted.vm(), in.level);
   std::erase_if(out, [&](std::uint64_t home) {
     return seen_on(in, deleted, node_id{home}) != pb::TrashedFiles::THERE;
   });
@@ -325,9 +325,9 @@ std::vector<std::shared_ptr<const pb::DeletedVm>> machine::trash_after(const std
   return out;
 }
 
-const noun& trash_noun() {
+const rule_set& trash_rules() {
   using c = pb::Command;
-  static const noun trash{
+  static const rule_set trash{
       .commands = {{c::kVmUndeleteFieldNumber, trash_level, proposer::client, room::not_needed,
                     needs::vm_undelete, run<&c::vm_undelete, undelete_vm>},
                    {c::kTrashDeleteFieldNumber, trash_level, proposer::client, room::not_needed,

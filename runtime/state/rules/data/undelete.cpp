@@ -45,7 +45,7 @@ class undeletion : at_work {
       return;
     leave_out_circles(vms_and_nodes, *vm_.mutable_spec());
     const pb::VmSpec alone = spec();  // disks that no VM has are counted on their nodes
-    if (take_attached() && find_seat(alone)) store();
+    if (take_attached() && find_slot(alone)) store();
   }
 
  private:
@@ -63,7 +63,7 @@ class undeletion : at_work {
   /// found, any of them may be the last one.
   [[nodiscard]] bool keeps_data(const pb::Vm& with) const {
     const auto is_left = [&](std::uint64_t node) { return is_good_on(with, node_id{node}); };
-    return ready_.empty() ? std::ranges::all_of(homes_of(vm_, level()), is_left)
+    return ready_.empty() ? std::ranges::all_of(locations_of(vm_, level()), is_left)
                           : std::ranges::any_of(ready_, is_left);
   }
   bool no(errc code, std::string why, std::string hint) {
@@ -79,7 +79,7 @@ class undeletion : at_work {
   [[nodiscard]] bool take_addresses();
   [[nodiscard]] bool take_attached();
   [[nodiscard]] bool has_room_on(node_id node, const resources& needs);
-  [[nodiscard]] bool find_seat(const pb::VmSpec& alone);
+  [[nodiscard]] bool find_slot(const pb::VmSpec& alone);
   void store();
 
   const pb::VmUndelete& request_;
@@ -88,7 +88,7 @@ class undeletion : at_work {
   pb::Answer& answer_;
   std::vector<std::uint64_t> ready_;  // nodes that have shown its disks
   std::vector<std::string> joined_;   // keys of disks that no VM had
-  node_id seat_;                      // that is there, and gets it
+  node_id slot_;                      // that is there, and gets it
 };
 
 /// As a stopped VM that has lost its node. Nothing of its last run counts.
@@ -142,22 +142,22 @@ bool undeletion::take_name() {
 
 bool undeletion::find_data() {
   const auto& in = vms_and_nodes.inventory();
-  const auto homes = homes_of(vm_, level());
+  const auto locations = locations_of(vm_, level());
   ready_ = ready_nodes(in, deleted_);
-  if (homes.empty()) return true;  // it has written nowhere
+  if (locations.empty()) return true;  // it has written nowhere
   if (ready_.empty() && !request_.force()) {
     // A node that may still have it is the better news.
-    const auto unseen = std::ranges::find_if(homes, [&](std::uint64_t home) {
+    const auto unseen = std::ranges::find_if(locations, [&](std::uint64_t home) {
       return seen_on(in, deleted_, node_id{home}) == pb::TrashedFiles::UNSEEN;
     });
-    return refuse_without_data(node_id{unseen == homes.end() ? homes.front() : *unseen});
+    return refuse_without_data(node_id{unseen == locations.end() ? locations.front() : *unseen});
   }
-  for (const auto home : homes)
+  for (const auto home : locations)
     if (seen_on(in, deleted_, node_id{home}) == pb::TrashedFiles::MISSING)
       take_copy_out(vm_, node_id{home}, time_ms);  // but for the last one
   if (!ready_.empty()) return true;
   auto unseen = make_reason(reason::BACK_UNSEEN);
-  unseen.mutable_n()->Add(homes.begin(), homes.end());
+  unseen.mutable_n()->Add(locations.begin(), locations.end());
   note(vm_, now(), std::move(unseen));
   return true;
 }
@@ -220,7 +220,7 @@ bool undeletion::take_addresses() {
 /// The disks that outlived it, as they are by now.
 bool undeletion::take_attached() {
   for (const auto& was : deleted_.attached()) {
-    const auto* disk = vms_and_nodes.loose_disk_of(was.id());
+    const auto* disk = vms_and_nodes.detached_disk_of(was.id());
     const auto user = vms_and_nodes.owner_of(was.id());
     const bool is_free = disk != nullptr && disk->waits_for().empty() &&
                          (!disk->doubted() || is_unsure_of_copies(vm_) || vm_.disks().empty());
@@ -253,7 +253,7 @@ bool undeletion::has_room_on(node_id node, const resources& needs) {
   if (n.capacity.disk_bytes != 0 &&
       lacks(needs.disk_bytes, n.allocated.disk_bytes, n.capacity.disk_bytes))
     what = "disk space";
-  return what == nullptr || n.facts->state() == pb::NODE_LEFT ||
+  return what == nullptr || n.info->state() == pb::NODE_LEFT ||
          no(errc::unplaceable,
             "node " + to_string(node) + " has the disk of " + label() + ", and too little " + what +
                 " left for it",
@@ -261,23 +261,24 @@ bool undeletion::has_room_on(node_id node, const resources& needs) {
 }
 
 /// In every phase a VM has its share of a node with its disk.
-bool undeletion::find_seat(const pb::VmSpec& alone) {
-  auto homes = homes_of(vm_, level());
-  if (homes.empty()) return true;
-  const bool has_own_files = !homes_of(deleted_.vm(), level()).empty();
-  std::erase_if(homes, [&](std::uint64_t home) {
+bool undeletion::find_slot(const pb::VmSpec& alone) {
+  auto locations = locations_of(vm_, level());
+  if (locations.empty()) return true;
+  const bool has_own_files = !locations_of(deleted_.vm(), level()).empty();
+  std::erase_if(locations, [&](std::uint64_t home) {
     return has_own_files ? std::ranges::find(ready_, home) == ready_.end()
                          : !vms_and_nodes.is_there(node_id{home});
   });
-  if (!homes.empty() && !is_unsure_of_copies(vm_)) {
-    auto verdict = plan(vms_and_nodes.inventory(), alone,
-                        {.homes = homes, .listed_max = 1, .rejected_max = homes.size()});
-    seat_ = node_id{verdict.node()};
-    if (!seat_) {
+  if (!locations.empty() && !is_unsure_of_copies(vm_)) {
+    auto verdict =
+        plan(vms_and_nodes.inventory(), alone,
+             {.locations = locations, .listed_max = 1, .rejected_max = locations.size()});
+    slot_ = node_id{verdict.node()};
+    if (!slot_) {
       unplaceable(spec().name(), in_level(std::move(verdict), level()), level(), answer_);
       return false;
     }
-  } else if (!has_room_on(seat_of(vm_), needs_of(alone))) {
+  } else if (!has_room_on(slot_of(vm_), needs_of(alone))) {
     return false;
   }
   return std::ranges::all_of(vm_.disks(0).copies(), [&](const pb::Disk::Copy& c) {
@@ -288,8 +289,8 @@ bool undeletion::find_seat(const pb::VmSpec& alone) {
 void undeletion::store() {
   take_from_trash(*this, deleted_.key());
   for (const auto& key : joined_) vms_and_nodes.remove_disk(key);
-  if (seat_) {
-    assign(*this, vm_, seat_);
+  if (slot_) {
+    assign(*this, vm_, slot_);
     enter(vm_, now(), pb::PHASE_STOPPED);
   }
   *answer_.mutable_vm() = vm_;

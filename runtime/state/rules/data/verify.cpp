@@ -40,7 +40,7 @@ vm_ptr vm_to_verify(const at_work& w, const pb::DiskVerify& request, pb::Answer&
   auto vm = w.vms_and_nodes.vm(tenant, name);
   if (request.abort() && vm && vm->has_verifying()) return vm;  // as `task cancel` names it
   if (auto user = w.vms_and_nodes.vm_with_disk(tenant, name)) return user;
-  if (w.vms_and_nodes.loose_disks().find(disk_key(tenant, name)) != nullptr) {
+  if (w.vms_and_nodes.detached_disks().find(disk_key(tenant, name)) != nullptr) {
     refuse(answer, errc::invalid_state,
            "no VM has disk " + quote(name) + ", and copies are compared only while their VM runs",
            "attach it to a VM that runs: see `help disk attach`");
@@ -164,9 +164,9 @@ void note_verified(const at_work& w, pb::Vm& vm) {
 
 std::uint32_t machine::verify_every_seconds() const { return verify_every(*t_); }
 
-const noun& verify_noun() {
+const rule_set& verify_rules() {
   using c = pb::Command;
-  static const noun all{
+  static const rule_set all{
       .commands = {{c::kDiskVerifyFieldNumber, verify_level, proposer::client, room::not_needed,
                     needs::its_operator, run<&c::disk_verify, verify_by_hand>},
                    {c::kVerifyDueFieldNumber, verify_level, proposer::node, room::not_needed,

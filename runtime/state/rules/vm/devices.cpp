@@ -36,17 +36,17 @@ std::string typed_about(const pb::VmSpec& vm, std::string_view verb, std::string
 /// Null: there is none that who asks may see.
 const pb::Image* image_called(const at_work& w, const std::string& name) {
   const auto* image = std::get<image_table>(w.tables.all).find(name);
-  return image != nullptr && sees(w.tables.of_asker, *image) ? image : nullptr;
+  return image != nullptr && sees(w.tables.of_caller, *image) ? image : nullptr;
 }
 
 /// Why the node cannot give the VM that device; nothing: it can. `holder`: null, or the VM as it is
 /// counted.
 reason against_device(const inventory& in, const node_usage& n, const std::string& device,
                       const pb::Vm* holder) {
-  const auto& has = n.facts->devices();
+  const auto& has = n.info->devices();
   if (std::ranges::find(has, device, &pb::HostDevice::name) == has.end())
     return make_reason(reason::LACKS_DEVICE, {}, {device});
-  const bool is_its_own = holder != nullptr && seat_of(*holder) == n.id &&
+  const bool is_its_own = holder != nullptr && slot_of(*holder) == n.id &&
                           std::ranges::count(holder->spec().devices(), device) != 0;
   const bool is_free = in.group_count(device_name(device), n.id) <= (is_its_own ? 1U : 0U);
   return is_free ? reason{} : make_reason(reason::DEVICE_TAKEN, {}, {device});
@@ -59,14 +59,14 @@ reason against_devices(const inventory& in, const node_usage& n, const pb::VmSpe
   return {};
 }
 
-/// Of `homes`, or of all nodes where it is empty.
+/// Of `locations`, or of all nodes where it is empty.
 template <class Homes>
-bool some_node_has_devices(const inventory& in, const Homes& homes, const pb::VmSpec& spec,
+bool some_node_has_devices(const inventory& in, const Homes& locations, const pb::VmSpec& spec,
                            const pb::Vm* holder) {
   bool found = false;
   in.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
-    found = !n.facts->removed() &&
-            (homes.empty() || std::ranges::count(homes, n.id.value()) != 0) &&
+    found = !n.info->removed() &&
+            (locations.empty() || std::ranges::count(locations, n.id.value()) != 0) &&
             against_devices(in, n, spec, holder).code() == reason::NOTHING;
     return !found;
   });
@@ -80,17 +80,17 @@ bool follow_devices(const at_work& w, const pb::Vm& old, pb::Vm& next, pb::Answe
   const auto why = node == nullptr ? reason{} : against_devices(in, *node, next.spec(), &old);
   if (next.spec().devices().empty() || (node != nullptr && why.code() == reason::NOTHING))
     return true;
-  const auto homes = homes_of(next, in);
-  if (!some_node_has_devices(in, homes, next.spec(), &old)) {
+  const auto locations = locations_of(next, in);
+  if (!some_node_has_devices(in, locations, next.spec(), &old)) {
     refuse(answer, errc::unplaceable,
-           std::string{"no node"} + (homes.empty() ? "" : " with a copy of its disk") +
+           std::string{"no node"} + (locations.empty() ? "" : " with a copy of its disk") +
                " has the devices for VM " + quote(old.spec().name()) + " free",
-           homes.empty() ? "`node show NODE` lists those of a node"
-                         : "`node show NODE` lists those of a node; move the VM there first");
+           locations.empty() ? "`node show NODE` lists those of a node"
+                             : "`node show NODE` lists those of a node; move the VM there first");
     return false;
   }
   if (node != nullptr)
-    leave_outgrown_node(w, next, because(make_reason(reason::MAY_NOT_STAY, {old.node()}), why));
+    leave_oversized_node(w, next, because(make_reason(reason::MAY_NOT_STAY, {old.node()}), why));
   return true;
 }
 
@@ -241,7 +241,7 @@ bool is_in_no_drive(const at_work& w, const pb::Image& image, pb::Answer& answer
   const auto user = w.vms_and_nodes.vm(*users.begin());
   const auto in_use = "image " + quote(image.name()) + " is in use: ";
   const auto more = users.size() == 1 ? "" : " and " + std::to_string(users.size() - 1) + " more";
-  if (w.tables.of_asker.sees(user->spec().tenant()))
+  if (w.tables.of_caller.sees(user->spec().tenant()))
     refuse(answer, errc::invalid_state,
            in_use + "it is in a drive of VM " + quote(user->spec().name()) + more,
            typed_about(user->spec(), "set", "--eject") + " takes it out");
@@ -261,16 +261,16 @@ void change_limits(pb::IoLimits& to, const pb::IoLimits& given) {
 void change_devices(pb::VmSpec& to, const pb::VmSet& request) {
   using s = pb::VmSpec;
   const auto& from = request.spec();
-  const auto anew = [&](int field) {
+  const auto again = [&](int field) {
     return std::ranges::count(request.fields(), static_cast<std::uint32_t>(field)) != 0;
   };
   if (!request.without().cdroms().empty())  // whatever is in them
     for (auto& name : *to.mutable_cdroms()) name.clear();
-  if (anew(s::kCdromsFieldNumber)) *to.mutable_cdroms() = from.cdroms();
-  if (anew(s::kDevicesFieldNumber)) *to.mutable_devices() = from.devices();
-  if (anew(s::kWatchdogFieldNumber)) to.set_watchdog(from.watchdog());
-  if (anew(s::kCdromFirstFieldNumber)) to.set_cdrom_first(from.cdrom_first());
-  if (anew(s::kReturnsMemoryFieldNumber)) to.set_returns_memory(from.returns_memory());
+  if (again(s::kCdromsFieldNumber)) *to.mutable_cdroms() = from.cdroms();
+  if (again(s::kDevicesFieldNumber)) *to.mutable_devices() = from.devices();
+  if (again(s::kWatchdogFieldNumber)) to.set_watchdog(from.watchdog());
+  if (again(s::kCdromFirstFieldNumber)) to.set_cdrom_first(from.cdrom_first());
+  if (again(s::kReturnsMemoryFieldNumber)) to.set_returns_memory(from.returns_memory());
   if (from.has_io() && (to.has_io() || is_limited(from.io())))
     change_limits(*to.mutable_io(), from.io());
 }

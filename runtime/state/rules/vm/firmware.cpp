@@ -75,7 +75,7 @@ bool can_change_now(const at_work& w, const pb::Vm& old, const pb::Vm& next, pb:
   const bool is_secure = next.spec().firmware() == pb::FIRMWARE_SECURE;
   return no(answer, errc::unplaceable,
             "node " + std::to_string(node->id()) + " " +
-                words::say(make_reason(reason::LACKS_FIRMWARE, {is_secure ? 1U : 0U})),
+                describe::say(make_reason(reason::LACKS_FIRMWARE, {is_secure ? 1U : 0U})),
             "install the package ovmf there, and restart Blixard");
 }
 
@@ -85,7 +85,7 @@ bool can_get_tpm(const at_work& w, const pb::Vm& vm, pb::Answer& answer) {
   if (!node || node->qemu().swtpm()) return true;
   return no(
       answer, errc::unplaceable,
-      "node " + std::to_string(node->id()) + " " + words::say(make_reason(reason::LACKS_SWTPM)),
+      "node " + std::to_string(node->id()) + " " + describe::say(make_reason(reason::LACKS_SWTPM)),
       "install the package swtpm there, and restart Blixard");
 }
 

@@ -30,7 +30,7 @@ bool is_nobody_elses(const at_work& w, const pb::Vm& vm, vm_id owner, const std:
                      pb::Answer& answer) {
   if (!owner || owner.value() == vm.id()) return true;
   const auto other = w.vms_and_nodes.vm(owner);
-  const bool is_seen = w.tables.of_asker.sees(other->spec().tenant());
+  const bool is_seen = w.tables.of_caller.sees(other->spec().tenant());
   refuse(
       answer, errc::already_exists,
       (is_seen ? "VM " + quote(other->spec().name()) : "a VM of another tenant") + " has " + what,

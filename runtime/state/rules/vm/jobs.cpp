@@ -84,7 +84,7 @@ void expire_vm(const at_work& w, const pb::VmExpire& request, pb::Answer& answer
   if (!vm) return refuse(answer, errc::not_found, "there is no VM " + std::to_string(request.vm()));
   const bool is_its =
       request.since_index() != 0 && request.since_index() == vm->lifetime().since_index();
-  if (!is_its && !planted(bug::old_limit_counts))
+  if (!is_its && !injected(bug::old_limit_counts))
     return refuse(answer, errc::conflict, "it has been given another time to live");
   answer.mutable_done();
   if (vm->desired() == pb::DESIRED_DELETED) return;
@@ -168,9 +168,9 @@ void note_job_is_gone(const at_work& w, const pb::Vm& vm) {
   if (vm.has_lifetime() && !vm.lifetime().has_end()) tell_end(w, vm, ended_as(how_it_goes(vm)));
 }
 
-const noun& job_noun() {
+const rule_set& job_rules() {
   using c = pb::Command;
-  static const noun jobs{
+  static const rule_set jobs{
       .commands = {{c::kVmExpireFieldNumber, jobs_level, proposer::node, room::not_needed,
                     needs::a_node, run<&c::vm_expire, expire_vm>}}};
   return jobs;

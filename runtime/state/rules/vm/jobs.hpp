@@ -44,6 +44,6 @@ void note_job_is_gone(const at_work& w, const pb::Vm& vm);
 
 /// As `vm delete`, for that reason (vms.cpp).
 void remove_for(const at_work& w, const pb::Vm& vm, const pb::VmAction& how,
-                words::reason::Code why);
+                describe::reason::Code why);
 
 }  // namespace blixard::state

@@ -48,7 +48,7 @@ std::string way_out(const pb::Vm& vm) {
 bool can_take(const inventory& in, const pb::Vm& vm, node_id to) {
   const std::array home{to.value()};
   plan_options options;
-  if (is_good_on(vm, to)) options.homes = home;
+  if (is_good_on(vm, to)) options.locations = home;
   return fits(in, vm.spec(), to, options) ||
          (vm.outgrown() && fits(in, as_it_runs_here(vm).spec(), to, options));
 }
@@ -57,7 +57,7 @@ bool can_take(const inventory& in, const pb::Vm& vm, node_id to) {
 std::string what_stands_against(const inventory& in, const pb::Vm& vm, node_id to) {
   const std::array home{to.value()};
   plan_options options;
-  if (is_good_on(vm, to)) options.homes = home;
+  if (is_good_on(vm, to)) options.locations = home;
   const auto asks = make_request(in, vm.spec(), options);
   std::vector<objection> against;
   find_objections(asks, *in.find(to), &against);
@@ -65,7 +65,7 @@ std::string what_stands_against(const inventory& in, const pb::Vm& vm, node_id t
   describe(asks, *in.find(to), against, said);
   std::string out;
   for (const auto& why : said.why())
-    out += (out.empty() ? ": " : "; ") + words::say(why, in.level, names_of(in));
+    out += (out.empty() ? ": " : "; ") + describe::say(why, in.level, names_of(in));
   return out;
 }
 
@@ -98,7 +98,7 @@ class move_planner {
                 "move it without --verify");
     if (plan.live() || !(request_.only_live() || request_.verify())) return true;
     return no(
-        "cannot move live: " + words::say(plan.why(), limits::level, names_of(all_.inventory())),
+        "cannot move live: " + describe::say(plan.why(), limits::level, names_of(all_.inventory())),
         "with --cold it is shut down, and started there");
   }
 
@@ -256,11 +256,11 @@ void fail_try(const at_work& w, pb::Vm vm, const reason& why, bool for_good) {
 
 inventory without_room_for(const inventory& in, const pb::Vm& vm) {
   if (!vm.has_move()) return in;
-  fleet trial{in};
+  fleet dry_run{in};
   pb::Vm stays = vm;
   stays.clear_move_to();
-  trial.count_as(vm, stays);
-  return trial.inventory();
+  dry_run.count_as(vm, stays);
+  return dry_run.inventory();
 }
 
 void move_vm(const at_work& w, const pb::VmMove& request, pb::Answer& answer) {
@@ -305,7 +305,8 @@ void plan_move(const machine::tables& t, const pb::VmMove& request, pb::Answer& 
   const move_planner planner{t, *vm, request, answer};
   auto plan = planner.plan();
   if (!plan || !planner.is_as_asked(*plan)) return;
-  plan->set_reason(words::say(plan->why(), limits::level, names_of(t.vms_and_nodes.inventory())));
+  plan->set_reason(
+      describe::say(plan->why(), limits::level, names_of(t.vms_and_nodes.inventory())));
   *answer.mutable_move_plan() = std::move(*plan);
 }
 
@@ -346,17 +347,17 @@ void hear_of_arrival(const at_work& w, const pb::Vm& vm, const pb::VmReport::One
   w.vms_and_nodes.put_vm(std::move(next));
 }
 
-void hear_of_try(const at_work& w, const pb::Vm& vm, const pb::MoveProgress& news) {
-  if (!may_be_handed_over(vm) || news.generation() != vm.generation()) return;
-  if (news.has_failed()) return fail_try(w, vm, as_reported(news.failed()), false);
+void hear_of_try(const at_work& w, const pb::Vm& vm, const pb::MoveProgress& updates) {
+  if (!may_be_handed_over(vm) || updates.generation() != vm.generation()) return;
+  if (updates.has_failed()) return fail_try(w, vm, as_reported(updates.failed()), false);
   pb::Vm next = vm;
   auto& progress = *next.mutable_moving()->mutable_progress();
-  progress.set_generation(news.generation());
-  progress.set_sent_bytes(news.sent_bytes());
-  progress.set_left_bytes(news.left_bytes());
-  progress.set_total_bytes(news.total_bytes());
-  progress.set_rounds(news.rounds());
-  progress.set_throttle_percent(news.throttle_percent());
+  progress.set_generation(updates.generation());
+  progress.set_sent_bytes(updates.sent_bytes());
+  progress.set_left_bytes(updates.left_bytes());
+  progress.set_total_bytes(updates.total_bytes());
+  progress.set_rounds(updates.rounds());
+  progress.set_throttle_percent(updates.throttle_percent());
   w.vms_and_nodes.put_vm(std::move(next));
 }
 

@@ -32,6 +32,6 @@ void hand_vm_over(const at_work& w, const pb::Vm& vm, const pb::CopiesChange& ch
 /// The first one after a hand-over.
 void hear_of_arrival(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& one);
 /// How far a try is, or that it has failed.
-void hear_of_try(const at_work& w, const pb::Vm& vm, const pb::MoveProgress& news);
+void hear_of_try(const at_work& w, const pb::Vm& vm, const pb::MoveProgress& updates);
 
 }  // namespace blixard::state

@@ -17,7 +17,7 @@
 namespace blixard::state {
 namespace {
 
-using news = pb::MemoryReport;
+using updates = pb::MemoryReport;
 using saved = pb::Suspension;
 
 /// "`vm resume web`"
@@ -134,7 +134,7 @@ vm_ptr without_memory(const at_work& w, pb::Vm vm, pb::Desired desired) {
     vm.set_phase(pb::PHASE_STOPPING);
   vm.clear_suspension();
   vm.set_desired(desired);
-  if (!planted(bug::discard_keeps_memory)) vm.set_restarts(vm.restarts() + 1);
+  if (!injected(bug::discard_keeps_memory)) vm.set_restarts(vm.restarts() + 1);
   clear_why(vm);
   note(vm, w.now(), reason::MEMORY_DISCARDED);
   if (!w.vms_and_nodes.is_there(node_id{vm.node()})) {  // it was there for its memory alone
@@ -147,7 +147,7 @@ vm_ptr without_memory(const at_work& w, pb::Vm vm, pb::Desired desired) {
 // ---------------------------------------------------------------- what nodes say
 
 /// Bounded as the reason of a report.
-reason cause_in(const news& said_of_it, std::uint32_t level) {
+reason cause_in(const updates& said_of_it, std::uint32_t level) {
   pb::VmReport::One one;
   *one.mutable_why() = said_of_it.why();
   return reported(one, level);
@@ -174,10 +174,10 @@ void not_loaded(const at_work& w, pb::Vm& vm, reason cause) {
   note(vm, w.now(), why);
 }
 
-void has_memory(const at_work& w, pb::Vm& vm, const news& said_of_it) {
-  const bool is_whole = said_of_it.step() != news::SAVING;
+void has_memory(const at_work& w, pb::Vm& vm, const updates& said_of_it) {
+  const bool is_whole = said_of_it.step() != updates::SAVING;
   // One that is about to be started again is still being resumed.
-  const bool loads = said_of_it.step() == news::LOADING ||
+  const bool loads = said_of_it.step() == updates::LOADING ||
                      (is_whole && !is_to_be_suspended(vm) && vm.has_suspension() &&
                       vm.suspension().step() == saved::LOADING);
   enter_step(vm, !is_whole ? saved::SAVING : loads ? saved::LOADING : saved::SAVED);
@@ -192,7 +192,7 @@ void has_memory(const at_work& w, pb::Vm& vm, const news& said_of_it) {
 void has_none(const at_work& w, pb::Vm& vm, const pb::VmReport::One& one) {
   const auto cause = cause_in(one.memory(), w.level());
   const bool runs = one.phase() == pb::PHASE_RUNNING || one.phase() == pb::PHASE_PAUSED;
-  if (one.memory().step() == news::RESUMED)
+  if (one.memory().step() == updates::RESUMED)
     note(vm, w.now(), reason::RESUMED_FROM_MEMORY);
   else if (!runs || cause.code() != reason::NOTHING)  // otherwise it was told to go on in time
     lose_memory(vm, w.now(), cause);
@@ -231,7 +231,8 @@ vm_ptr act_on_memory(const at_work& w, const vm_ptr& vm, const pb::VmAction& act
 
 vm_ptr with_memory_report(const at_work& w, const vm_ptr& vm, const pb::VmReport::One& one) {
   const auto step = one.memory().step();
-  const bool has_file = step == news::SAVING || step == news::SAVED || step == news::LOADING;
+  const bool has_file =
+      step == updates::SAVING || step == updates::SAVED || step == updates::LOADING;
   const bool is_wanted =
       vm->desired() == pb::DESIRED_RUNNING || vm->desired() == pb::DESIRED_PAUSED;
   const bool host_has_saved = has_file && is_wanted && vm->move_to() == 0;
@@ -239,9 +240,9 @@ vm_ptr with_memory_report(const at_work& w, const vm_ptr& vm, const pb::VmReport
   pb::Vm out = *vm;
   if (out.why().code() == reason::WAITS_WITH_MEMORY) clear_why(out);
   const bool has_failed = one.gave_up() || one.phase() == pb::PHASE_FAILED;
-  if (step == news::NOT_SAVED)
+  if (step == updates::NOT_SAVED)
     not_saved(w, out, cause_in(one.memory(), w.level()));
-  else if (step == news::NOT_LOADED)
+  else if (step == updates::NOT_LOADED)
     not_loaded(w, out, cause_in(one.memory(), w.level()));
   else if (!has_file)
     has_none(w, out, one);

@@ -38,7 +38,7 @@ inline constexpr std::uint32_t suspension_level = 2;
 [[nodiscard]] pb::Vm waiting_with_memory(const at_work& w, pb::Vm vm);
 
 /// The VM is about to do without its saved memory, if it has any.
-void lose_memory(pb::Vm& vm, const moment& now, const words::reason& cause = {});
+void lose_memory(pb::Vm& vm, const moment& now, const describe::reason& cause = {});
 
 /// Whether its disks may be changed. Otherwise the answer says that its memory knows them as they
 /// are.

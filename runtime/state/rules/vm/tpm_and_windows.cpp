@@ -62,17 +62,17 @@ void take_tpm_and_windows(pb::VmSpec& spec, const pb::SnapshotSource& source) {
 
 void change_tpm_and_windows(pb::VmSpec& to, const pb::VmSet& request) {
   const auto& from = request.spec();
-  const auto anew = [&](std::uint32_t field) {
+  const auto again = [&](std::uint32_t field) {
     return std::ranges::find(request.fields(), field) != request.fields().end();
   };
-  if (anew(pb::VmSpec::kTpmFieldNumber)) {
+  if (again(pb::VmSpec::kTpmFieldNumber)) {
     to.set_tpm(from.tpm());
     to.clear_new_tpm();
   }
   if (from.new_tpm()) to.set_new_tpm(true);
-  if (anew(pb::VmSpec::kOsFieldNumber)) to.set_os(from.os());
+  if (again(pb::VmSpec::kOsFieldNumber)) to.set_os(from.os());
   if (to.os() != pb::OS_WINDOWS) to.clear_hardware();
-  if (anew(pb::VmSpec::kHardwareFieldNumber)) to.set_hardware(from.hardware());
+  if (again(pb::VmSpec::kHardwareFieldNumber)) to.set_hardware(from.hardware());
 }
 
 bool changes_tpm_or_os(const pb::VmSpec& before, const pb::VmSpec& next) {
@@ -83,7 +83,7 @@ bool changes_tpm_or_os(const pb::VmSpec& before, const pb::VmSpec& next) {
 void note_tpm_and_windows(pb::Vm& vm, const moment& now, const pb::VmReport::One& said) {
   if (said.tpm_kept() && vm.spec().tpm()) {
     if (const auto* disk = firmware_disk_of(vm)) vm.set_tpm_disk(disk->id());
-    if (vm.spec().new_tpm()) note(vm, now, words::reason::GOT_NEW_TPM);
+    if (vm.spec().new_tpm()) note(vm, now, describe::reason::GOT_NEW_TPM);
     vm.mutable_spec()->clear_new_tpm();
   }
   if (!said.has_windows() || vm.spec().os() != pb::OS_WINDOWS) return;
@@ -96,7 +96,7 @@ void note_tpm_and_windows(pb::Vm& vm, const moment& now, const pb::VmReport::One
   const bool was_emulated = starts_with_emulated_disk(vm);
   vm.mutable_windows()->set_virtio_disk(own_disk_id(vm));
   if (was_emulated && !starts_with_emulated_disk(vm))
-    note(vm, now, words::reason::HAS_VIRTIO_DRIVER);
+    note(vm, now, describe::reason::HAS_VIRTIO_DRIVER);
 }
 
 bool same_tpm_and_windows(const pb::Vm& a, const pb::Vm& b) {

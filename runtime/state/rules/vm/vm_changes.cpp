@@ -68,8 +68,8 @@ void drop(Items& from, const Items& items, Same same) {
   from.erase(std::remove_if(from.begin(), from.end(), goes), from.end());
 }
 
-void merge_restart(pb::RestartPolicy& to, const pb::RestartPolicy& from, bool anew) {
-  if (anew || from.when() != pb::RESTART_ON_FAILURE) to.set_when(from.when());
+void merge_restart(pb::RestartPolicy& to, const pb::RestartPolicy& from, bool again) {
+  if (again || from.when() != pb::RESTART_ON_FAILURE) to.set_when(from.when());
   if (from.has_max_restarts()) to.set_max_restarts(from.max_restarts());
   if (from.backoff_seconds() != 0) to.set_backoff_seconds(from.backoff_seconds());
   if (from.backoff_max_seconds() != 0) to.set_backoff_max_seconds(from.backoff_max_seconds());
@@ -134,12 +134,12 @@ void change_boot(spec& to, const pb::VmSet& request) {
     to.mutable_qemu()->clear_initrd();
   }
   if (to.has_qemu() && !gone.append().empty()) to.mutable_qemu()->clear_append();
-  const bool anew = has_field(request.fields(), spec::kQemuFieldNumber);
-  if (anew || !from.kernel().empty()) {
+  const bool again = has_field(request.fields(), spec::kQemuFieldNumber);
+  if (again || !from.kernel().empty()) {
     to.mutable_qemu()->set_kernel(from.kernel());
     to.mutable_qemu()->set_initrd(from.initrd());
   }
-  if (anew || !from.append().empty()) to.mutable_qemu()->set_append(from.append());
+  if (again || !from.append().empty()) to.mutable_qemu()->set_append(from.append());
 }
 
 void change_command(spec& to, const pb::VmSet& request) {
@@ -154,21 +154,21 @@ void change_command(spec& to, const pb::VmSet& request) {
 
 void change_the_rest(spec& to, const pb::VmSet& request) {
   const auto& from = request.spec();
-  const auto anew = [&](int field) { return has_field(request.fields(), field); };
-  if (anew(spec::kCopiesFieldNumber)) to.set_copies(from.copies());
-  if (anew(spec::kCopyLagSecondsFieldNumber)) to.set_copy_lag_seconds(from.copy_lag_seconds());
-  if (anew(spec::kFirmwareFieldNumber)) {
+  const auto again = [&](int field) { return has_field(request.fields(), field); };
+  if (again(spec::kCopiesFieldNumber)) to.set_copies(from.copies());
+  if (again(spec::kCopyLagSecondsFieldNumber)) to.set_copy_lag_seconds(from.copy_lag_seconds());
+  if (again(spec::kFirmwareFieldNumber)) {
     to.set_firmware(from.firmware());
     // The copies were those of its variables.
     if (disk_bytes_of(to) == 0 && !wants_firmware_disk(to) && from.copies() == 0) to.clear_copies();
   }
   // Nothing can be behind where there is one copy.
   if (to.copies() <= 1 && from.copy_lag_seconds() == 0) to.clear_copy_lag_seconds();
-  if (anew(spec::kCpuFieldNumber)) to.set_cpu(from.cpu());
-  if (anew(spec::kOnHostStopFieldNumber)) to.set_on_host_stop(from.on_host_stop());
-  if (anew(spec::kAfterFieldNumber)) *to.mutable_after() = from.after();
-  if (anew(spec::kNicsFieldNumber)) *to.mutable_nics() = from.nics();
-  if (anew(spec::kPublishFieldNumber)) to.clear_publish();
+  if (again(spec::kCpuFieldNumber)) to.set_cpu(from.cpu());
+  if (again(spec::kOnHostStopFieldNumber)) to.set_on_host_stop(from.on_host_stop());
+  if (again(spec::kAfterFieldNumber)) *to.mutable_after() = from.after();
+  if (again(spec::kNicsFieldNumber)) *to.mutable_nics() = from.nics();
+  if (again(spec::kPublishFieldNumber)) to.clear_publish();
   drop(*to.mutable_publish(), request.without().publish(), same_port);
   put(*to.mutable_publish(), from.publish(), same_port);
   if (from.has_screen()) to.set_screen(from.screen());
@@ -198,18 +198,18 @@ std::optional<std::uint32_t> fixed_field(const pb::VmSet& request, std::uint32_t
 
 spec changed(const spec& before, const pb::VmSet& request, std::uint32_t level) {
   const auto& from = request.spec();
-  const auto anew = [&](int field) { return has_field(request.fields(), field); };
+  const auto again = [&](int field) { return has_field(request.fields(), field); };
   spec to = before;
   if (from.vcpus() != 0) to.set_vcpus(from.vcpus());
   if (from.memory_bytes() != 0) to.set_memory_bytes(from.memory_bytes());
   if (from.has_priority()) to.set_priority(from.priority());
-  if (from.not_preemptible() || anew(spec::kNotPreemptibleFieldNumber))
+  if (from.not_preemptible() || again(spec::kNotPreemptibleFieldNumber))
     to.set_not_preemptible(from.not_preemptible());
   if (from.stop_timeout_seconds() != 0) to.set_stop_timeout_seconds(from.stop_timeout_seconds());
   if (from.has_restart())
-    merge_restart(*to.mutable_restart(), from.restart(), anew(spec::kRestartFieldNumber));
-  if (anew(spec::kLabelsFieldNumber)) to.clear_labels();
-  if (anew(spec::kPortsFieldNumber)) to.clear_ports();
+    merge_restart(*to.mutable_restart(), from.restart(), again(spec::kRestartFieldNumber));
+  if (again(spec::kLabelsFieldNumber)) to.clear_labels();
+  if (again(spec::kPortsFieldNumber)) to.clear_ports();
   if (level >= set_all_level) {
     drop(*to.mutable_labels(), request.without().labels(), same_key);
     drop(*to.mutable_ports(), request.without().ports(), same_host);
@@ -218,7 +218,7 @@ spec changed(const spec& before, const pb::VmSet& request, std::uint32_t level) 
   put(*to.mutable_ports(), from.ports(), same_host);
   if (level >= set_all_level) change_the_rest(to, request);
   if (level >= jobs_level) change_job(to, request);
-  if (level >= identity_level && anew(spec::kNicsFieldNumber)) carry_macs(before, to);
+  if (level >= identity_level && again(spec::kNicsFieldNumber)) carry_macs(before, to);
   return to;
 }
 

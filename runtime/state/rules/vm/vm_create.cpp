@@ -118,14 +118,14 @@ bool returning_vm::is_same_machine(std::string_view tenant) const {
   const auto& id = had_.uuid();
   if (id.size() != uuid_bytes || vms_and_nodes.by<disk_index>().with_machine(id) ||
       vms_and_nodes.by<address_book>().with_given_uuid(id) || vms_and_nodes.owner_of(id) ||
-      vms_and_nodes.loose_disk_of(id) != nullptr || deleted_with_files(tables, id) != nullptr)
+      vms_and_nodes.detached_disk_of(id) != nullptr || deleted_with_files(tables, id) != nullptr)
     return false;
   bool is_anothers = false;
   vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
-    for (const auto& files : n.facts->kept())
+    for (const auto& files : n.info->kept())
       is_anothers = is_anothers || (files.id() == id &&
                                     (files.disk() || (tenant_or_default(files.tenant()) != tenant &&
-                                                      !tables.of_asker.changes(everywhere))));
+                                                      !tables.of_caller.changes(everywhere))));
   });
   return !is_anothers;
 }
@@ -252,7 +252,7 @@ void check_vm(const at_work& w, const pb::VmCheck& request, pb::Answer& answer) 
 void unplaceable(const std::string& name, pb::Decision verdict, std::uint32_t level,
                  pb::Answer& answer) {
   std::string fix =
-      verdict.fixes().empty() ? verdict.fix() : words::say_fixes(verdict.fixes(), level);
+      verdict.fixes().empty() ? verdict.fix() : describe::say_fixes(verdict.fixes(), level);
   refuse(answer, errc::unplaceable, "no node can take VM " + quote(name), std::move(fix));
   *answer.mutable_decision() = std::move(verdict);
 }

@@ -51,7 +51,7 @@ class vm_listing final : public pieces {
         more = true;
         return false;
       }
-      return !options_.of_asker.sees(spec.tenant()) || add(vm);
+      return !options_.of_caller.sees(spec.tenant()) || add(vm);
     });
     return more;
   }
@@ -103,12 +103,12 @@ class vm_listing final : public pieces {
   /// or what is not for who asks.
   void encode(const pb::Vm& vm) {
     encoded_.clear();
-    const bool shows_less = has_secrets(vm) && !options_.of_asker.changes(vm.spec().tenant());
-    if (shows_less || words::has_reasons(vm)) {
+    const bool shows_less = has_secrets(vm) && !options_.of_caller.changes(vm.spec().tenant());
+    if (shows_less || describe::has_reasons(vm)) {
       worded_ = vm;
       if (shows_less) leave_out_secrets(worded_);
       worded_.clear_events();
-      words::put_words(worded_, nodes_);
+      describe::put_words(worded_, nodes_);
       worded_.AppendToString(&encoded_);
       return;
     }
@@ -129,7 +129,7 @@ class vm_listing final : public pieces {
   }
 
   const vm_name_tree names_;
-  const words::namer nodes_;
+  const describe::namer nodes_;
   const pb::VmList q_;
   const list_options options_;
   std::string tenant_, name_;  // where the next step begins
@@ -141,8 +141,8 @@ class vm_listing final : public pieces {
 /// Names of all tenants: in each, from the first that begins so to the last.
 class vm_names final : public name_listing {
  public:
-  vm_names(const vm_name_tree& names, const std::string& prefix, rights asker)
-      : name_listing(prefix), names_(names), asker_(std::move(asker)) {}
+  vm_names(const vm_name_tree& names, const std::string& prefix, permissions caller)
+      : name_listing(prefix), names_(names), caller_(std::move(caller)) {}
 
   bool go_on() override {
     begin_step();
@@ -152,7 +152,7 @@ class vm_names final : public name_listing {
         next = &vm->spec();
         if (!is_in_range(*next) || !may_look()) return false;
         next = nullptr;
-        return !asker_.sees(vm->spec().tenant()) || offer(vm->spec().name());
+        return !caller_.sees(vm->spec().tenant()) || offer(vm->spec().name());
       });
       if (next == nullptr) return false;
       const bool in_range = is_in_range(*next);
@@ -175,7 +175,7 @@ class vm_names final : public name_listing {
   }
 
   const vm_name_tree names_;
-  const rights asker_;
+  const permissions caller_;
   std::string tenant_, name_;  // where the search goes on
 };
 
@@ -187,8 +187,8 @@ std::unique_ptr<listing> list_vms(const machine::tables& t, const pb::Query& que
 }
 
 std::unique_ptr<listing> list_vm_names(const machine::tables& t, const std::string& prefix,
-                                       const rights& asker) {
-  return std::make_unique<vm_names>(t.vms_and_nodes.names(), prefix, asker);
+                                       const permissions& caller) {
+  return std::make_unique<vm_names>(t.vms_and_nodes.names(), prefix, caller);
 }
 
 void show_without_lease(pb::Vm& vm, std::int64_t since_ms) {
@@ -201,13 +201,13 @@ void show_without_lease(pb::Vm& vm, std::int64_t since_ms) {
     vm.set_pid(0);
     *vm.mutable_why() = make_reason(reason::NO_LEASE_HERE);
   }
-  vm.set_reason(words::say(vm.why()));
+  vm.set_reason(describe::say(vm.why()));
 }
 
-void show_silent(pb::Vm& vm, const words::namer& names) {
+void show_silent(pb::Vm& vm, const describe::namer& names) {
   if (!should_be_up(vm)) return;
   *vm.mutable_why() = make_reason(reason::NODE_SILENT, {vm.node()});
-  vm.set_reason(words::say(vm.why(), limits::level, names));
+  vm.set_reason(describe::say(vm.why(), limits::level, names));
 }
 
 }  // namespace blixard::state

@@ -14,6 +14,6 @@ namespace blixard::state {
                                                 const list_options& options);
 [[nodiscard]] std::unique_ptr<listing> list_vm_names(const machine::tables& t,
                                                      const std::string& prefix,
-                                                     const rights& asker);
+                                                     const permissions& caller);
 
 }  // namespace blixard::state

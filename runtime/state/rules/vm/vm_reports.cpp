@@ -174,7 +174,7 @@ pb::Vm report_taker::finished(const pb::Vm& vm, const pb::VmReport::One& one) co
     set_why(out, now(), why);
     note(out, now(), said(finished_text(out.reason())));
   }
-  if (out.outgrown()) leave_outgrown_node(*this, out);
+  if (out.outgrown()) leave_oversized_node(*this, out);
   return out;
 }
 
@@ -215,15 +215,15 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   set_why(out, now(), std::move(why));
   // In the order of cause and effect: it runs and is well; it is unwell and is stopped.
   if (phase != pb::PHASE_RUNNING) note_health(out, now(), one);
-  if (auto news = state::observed(vm, out);
-      news.code() != reason::NOTHING && (!is_saved || phase == pb::PHASE_FAILED))
-    note_seen(out, now(), std::move(news));
+  if (auto updates = state::observed(vm, out);
+      updates.code() != reason::NOTHING && (!is_saved || phase == pb::PHASE_FAILED))
+    note_seen(out, now(), std::move(updates));
   if (phase == pb::PHASE_RUNNING) note_health(out, now(), one);
   if (level() != 0) out.set_disks_reason(bounded(one.disks_reason(), limits::reason_max_bytes));
   const bool is_new_rest = !is_saved && phase == pb::PHASE_STOPPED && vm.phase() != phase &&
                            vm.desired() == pb::DESIRED_STOPPED;
   if (level() != 0 && is_new_rest) refit(*this, out);
-  if (is_new_rest && out.outgrown()) leave_outgrown_node(*this, out);
+  if (is_new_rest && out.outgrown()) leave_oversized_node(*this, out);
   return out;
 }
 
@@ -252,8 +252,8 @@ pb::Vm report_taker::moved(const pb::Vm& vm) const {
   out.set_generation(vm.generation() + 1);
   out.clear_move_to();
   plan_options options;
-  const auto homes = homes_of(vm, vms_and_nodes.inventory());
-  options.homes = homes;
+  const auto locations = locations_of(vm, vms_and_nodes.inventory());
+  options.locations = locations;
   const bool wanted = is_wanted(vm);
   const auto& in = vms_and_nodes.inventory();
   if (wanted && !fits(in, vm.spec(), to, options) &&
@@ -327,9 +327,9 @@ void report_taker::take(const pb::VmReport& report, pb::Answer& answer) {
 
 }  // namespace
 
-const noun& report_noun() {
+const rule_set& report_rules() {
   using c = pb::Command;
-  static const noun reports{
+  static const rule_set reports{
       .commands = {{c::kVmReportFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
                     run<&c::vm_report, &report_taker::take>}}};
   return reports;

@@ -234,25 +234,25 @@ reason vm_setter::keeps_off(const node_usage& node, const pb::Vm& old, const spe
 /// Of a VM at rest, which would not start: it may nowhere be where its disk is, or nowhere at all.
 bool vm_setter::can_start(const pb::Vm& next, pb::Answer& answer) const {
   const auto& in = vms_and_nodes.inventory();
-  const auto homes = homes_of(next, in);
-  const auto asks = make_request(in, next.spec(), {.homes = homes});
+  const auto locations = locations_of(next, in);
+  const auto asks = make_request(in, next.spec(), {.locations = locations});
   bool found = false;
   const auto look = [&](const node_usage& n) {
     std::vector<objection> against;
-    found = n.facts->state() != pb::NODE_LEFT &&
+    found = n.info->state() != pb::NODE_LEFT &&
             (find_objections(asks, n, &against) || std::ranges::none_of(against, is_of_placement));
     return !found;  // the search goes on
   };
-  if (homes.empty()) in.nodes.for_each_from(node_id{}, look);
-  for (const auto home : homes)
+  if (locations.empty()) in.nodes.for_each_from(node_id{}, look);
+  for (const auto home : locations)
     if (const auto* n = in.find(node_id{home}); n != nullptr && !found) look(*n);
   if (found) return true;
-  if (homes.empty())
+  if (locations.empty())
     refuse(answer, errc::unplaceable, "no node could run " + vm_label(next), "see `node list`");
   else
     refuse(answer, errc::unplaceable,
            vm_label(next) + " could not start: its disk is on " +
-               words::node_names({homes.begin(), homes.end()}),
+               describe::node_names({locations.begin(), locations.end()}),
            "`vm start " + next.spec().name() +
                "` first: its disk is copied to the new node while it runs");
   return false;
@@ -262,9 +262,9 @@ bool vm_setter::can_start(const pb::Vm& next, pb::Answer& answer) const {
 bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& answer) const {
   next.clear_outgrown();
   const auto& in = vms_and_nodes.inventory();
-  const bool is_placed_anew =
+  const bool is_placed_again =
       level() >= set_all_level && !same_bytes(old.spec().placement(), next.spec().placement());
-  if (is_placed_anew && (old.node() == 0 || is_at_rest(old)) && !can_start(next, answer))
+  if (is_placed_again && (old.node() == 0 || is_at_rest(old)) && !can_start(next, answer))
     return false;
   const auto* node = in.find(node_id{next.node()});
   if (node == nullptr) return true;  // it is placed when it starts
@@ -272,7 +272,7 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
   const auto off = keeps_off(*node, old, next.spec());
   const bool has_room = lack.code() == reason::NOTHING;
   if (has_room && off.code() == reason::NOTHING) return true;
-  if (old.outgrown() && !is_placed_anew &&
+  if (old.outgrown() && !is_placed_again &&
       same_bytes(started_with(next.spec()), started_with(old.spec()))) {
     next.set_outgrown(true);  // as before
     return true;
@@ -280,13 +280,13 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
   const auto why = has_room ? because(make_reason(reason::MAY_NOT_STAY, {old.node()}), off)
                             : because(make_reason(reason::WOULD_NEED, {old.node()}), lack);
   if (!is_up(old) && old.desired() == pb::DESIRED_STOPPED) {
-    leave_outgrown_node(*this, next, has_room ? why : reason{});
+    leave_oversized_node(*this, next, has_room ? why : reason{});
     return true;
   }
   if (!what_binds(next).empty() ||
       plan_of_move(without_room_for(in, old), next, {.listed_max = 1, .rejected_max = 0}).node() ==
           0) {
-    refuse(answer, errc::unplaceable, vm_label(old) + " " + words::say(why, level()),
+    refuse(answer, errc::unplaceable, vm_label(old) + " " + describe::say(why, level()),
            has_room ? "no other node can take it either: see `node list`"
                     : "no other node can take it: `vm explain " + old.spec().name() +
                           "` says what each lacks");
@@ -356,11 +356,11 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
       !may_start_after(vms_and_nodes, before, to, answer))
     return false;
   if (!take_devices(*this, old, before, is_at_rest(old), next, answer)) return false;
-  const bool is_connected_anew =
+  const bool is_connected_again =
       !are_same(before.nics(), to.nics()) || !are_same(before.publish(), to.publish());
   // Who takes a change back gets the address again with which the VM runs.
-  if (is_connected_anew) next.mutable_nics()->MergeFrom(old.nics());
-  if (is_connected_anew && !give_addresses(*this, next, answer)) return false;
+  if (is_connected_again) next.mutable_nics()->MergeFrom(old.nics());
+  if (is_connected_again && !give_addresses(*this, next, answer)) return false;
   if (!is_at_rest(old)) wait_for_start(old, next, applied);
   return true;
 }
@@ -375,7 +375,7 @@ bool vm_setter::choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& a
       node && !has_cpu(*node, next.spec().cpu())) {
     const auto id = std::to_string(node->id());
     refuse(answer, errc::unplaceable,
-           "node " + id + " " + words::say(lacks_cpu(*node, next.spec().cpu())),
+           "node " + id + " " + describe::say(lacks_cpu(*node, next.spec().cpu())),
            "`node show " + id + "` lists its models");
     return false;
   }
@@ -457,7 +457,7 @@ void note_runs_as(pb::Vm& vm, const pb::VmReport::One& said, bool is_down) {
     *vm.mutable_runs_as() = started_with(said.runs_as());
 }
 
-void leave_outgrown_node(const at_work& w, pb::Vm& vm, reason why) {
+void leave_oversized_node(const at_work& w, pb::Vm& vm, reason why) {
   note(vm, w.now(),
        why.code() == reason::NOTHING ? make_reason(reason::HAS_NO_ROOM, {vm.node()})
                                      : std::move(why));
@@ -476,10 +476,11 @@ void assign_as_it_fits(const at_work& w, pb::Vm& vm, node_id node, const plan_op
   vm.set_outgrown(true);
 }
 
-const noun& set_noun() {
+const rule_set& vm_set_rules() {
   using c = pb::Command;
-  static const noun setting{.commands = {{c::kVmSetFieldNumber, 1, proposer::client, room::asked,
-                                          needs::vm_set, run<&c::vm_set, &vm_setter::set>}}};
+  static const rule_set setting{
+      .commands = {{c::kVmSetFieldNumber, 1, proposer::client, room::asked, needs::vm_set,
+                    run<&c::vm_set, &vm_setter::set>}}};
   return setting;
 }
 

@@ -106,15 +106,15 @@ pb::Vm vm_commands::told(const pb::Vm& vm, reason::Code what) const {
 bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decision& verdict) {
   const auto& in = vms_and_nodes.inventory();
   const auto& spec = vm.spec();
-  const auto homes = homes_of(vm, vms_and_nodes.inventory());
+  const auto locations = locations_of(vm, vms_and_nodes.inventory());
   plan_options options;
   options.avoid = gave_up(vm);
-  options.homes = homes;
+  options.locations = locations;
   // What it takes so far is counted where it was before this command.
-  if (const auto before = vms_and_nodes.vm(vm_id{vm.id()})) options.resident = seat_of(*before);
+  if (const auto before = vms_and_nodes.vm(vm_id{vm.id()})) options.resident = slot_of(*before);
   options.listed_max = options.rejected_max = limits::reasons_max_nodes;
   // That the others do not have the disk is said once, by the reason.
-  if (!homes.empty()) options.rejected_max = homes.size();
+  if (!locations.empty()) options.rejected_max = locations.size();
   const bool alone = proposed.candidates_size() < 2;
   const bool holds = proposed.node() != 0 &&
                      (alone || proposed.inventory_version() == in.version.value()) &&
@@ -207,7 +207,7 @@ bool vm_commands::trust_copies(pb::Vm& vm) const {
 /// The nodes that are away, of copies of which any may be the newest.
 std::vector<std::uint64_t> vm_commands::unseen_copies(const pb::Vm& vm) const {
   if (!is_unsure_of_copies(vm)) return {};
-  auto out = homes_of(vm, vms_and_nodes.inventory());
+  auto out = locations_of(vm, vms_and_nodes.inventory());
   std::erase_if(out, [&](std::uint64_t home) {
     return vms_and_nodes.is_there(node_id{home}) && !vms_and_nodes.node(node_id{home})->removed();
   });
@@ -231,7 +231,7 @@ pb::Vm vm_commands::without_lost_disks(const pb::Vm& vm, node_id failed_on) cons
   pb::Vm out = vm;
   std::vector<std::uint64_t> lost;
   const auto tried = gave_up(vm);
-  for (const auto home : homes_of(vm, vms_and_nodes.inventory()))
+  for (const auto home : locations_of(vm, vms_and_nodes.inventory()))
     if (!vms_and_nodes.is_there(node_id{home}) || node_id{home} == failed_on ||
         std::ranges::find(tried, home) != tried.end())
       lost.push_back(home);
@@ -271,11 +271,12 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   // Its node has seen this VM asked to run before: only another count of restarts tells it again.
   if ((wanted && ended) || hangs || vm->phase() == pb::PHASE_FAILED)
     next.set_restarts(vm->restarts() + 1);
-  const auto homes = homes_of(*vm, vms_and_nodes.inventory());
+  const auto locations = locations_of(*vm, vms_and_nodes.inventory());
   const bool trusts = accept_loss && (skip_unseen_copies(next) || trust_copies(next));
-  const bool failed = vm->phase() == pb::PHASE_FAILED && !homes.empty() && !trusts;
+  const bool failed = vm->phase() == pb::PHASE_FAILED && !locations.empty() && !trusts;
   const node_id failed_on{accept_loss && failed ? vm->node() : 0};
-  const bool is_home = homes.empty() || std::ranges::find(homes, vm->node()) != homes.end();
+  const bool is_home =
+      locations.empty() || std::ranges::find(locations, vm->node()) != locations.end();
   if (level() != 0 && vm->node() != 0 &&
       (failed_on || !is_home || vm->outgrown() || !vms_and_nodes.is_there(node_id{vm->node()}))) {
     leave_files(next, false);
@@ -391,7 +392,7 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
 reason vm_commands::why_it_waits(const pb::Vm& vm, const pb::Decision& verdict) const {
   if (const auto unseen = unseen_copies(vm); !unseen.empty())
     return make_reason(reason::COPY_UNSEEN, {unseen.front()});
-  for (const auto home : homes_of(vm, vms_and_nodes.inventory()))
+  for (const auto home : locations_of(vm, vms_and_nodes.inventory()))
     for (const auto& node : verdict.rejected())
       if (node.node() == home && vms_and_nodes.is_there(node_id{home}) && !node.why().empty())
         return because(make_reason(reason::HOME_CANNOT, {home}), node.why(0));
@@ -421,13 +422,14 @@ void vm_commands::place(const pb::VmPlace& request, pb::Answer& answer) {
 
 // ---------------------------------------------------------------- queries
 
-void query_vm(const machine::tables& t, const pb::VmRef& q, const rights& asker, pb::Answer& out) {
+void query_vm(const machine::tables& t, const pb::VmRef& q, const permissions& caller,
+              pb::Answer& out) {
   const auto tenant = tenant_or_default(q.tenant());
   const auto vm = t.vms_and_nodes.vm(tenant, q.name());
   if (!vm) return no_such_vm(out, tenant, q.name());
   *out.mutable_vm() = *vm;
-  if (!asker.changes(tenant)) leave_out_secrets(*out.mutable_vm());
-  show_covers(t, asker, *out.mutable_vm());
+  if (!caller.changes(tenant)) leave_out_secrets(*out.mutable_vm());
+  show_covers(t, caller, *out.mutable_vm());
 }
 
 void explain_vm(const machine::tables& t, const pb::VmExplain& q, pb::Answer& out) {
@@ -442,11 +444,11 @@ void explain_vm(const machine::tables& t, const pb::VmExplain& q, pb::Answer& ou
     if (is_copied(*vm)) decision.set_copy(node_for_copy(in, *vm).value());
     return;
   }
-  const auto homes = homes_of(*vm, in);
+  const auto locations = locations_of(*vm, in);
   plan_options options;
   options.avoid = gave_up(*vm);
-  options.homes = homes;
-  options.resident = seat_of(*vm);
+  options.locations = locations;
+  options.resident = slot_of(*vm);
   decision = plan(in, vm->spec(), options);
   if (decision.node() == 0) fix_as_pinned(in, *vm, options.resident, decision);
   if (vm->node() != 0) decision.set_node(vm->node());
@@ -471,7 +473,7 @@ void assign(const at_work& w, pb::Vm& vm, node_id node) {
   adopt_addresses(w, vm);
   add_copies(w.vms_and_nodes.inventory(), vm, w.time_ms);
   withdraw_removals(w.vms_and_nodes, vm, node);
-  if (is_stand_in(vm.spec(), *w.vms_and_nodes.inventory().find(node)->facts))
+  if (is_stand_in(vm.spec(), *w.vms_and_nodes.inventory().find(node)->info))
     set_why(vm, w.now(), make_reason(reason::WILL_BE_PROCESS, {node.value()}));
 }
 
@@ -494,10 +496,10 @@ void no_such_vm(pb::Answer& answer, std::string_view tenant, std::string_view na
   refuse(answer, errc::not_found, std::move(what), "see `vm list`");
 }
 
-const noun& vm_noun() {
+const rule_set& vm_rules() {
   using c = pb::Command;
   using q = pb::Query;
-  static const noun vms{
+  static const rule_set vms{
       .commands = {{c::kVmCreateFieldNumber, 0, proposer::planned, room::asked, needs::vm_create,
                     run<&c::vm_create, &vm_commands::create>},
                    {c::kVmCheckFieldNumber, restored_level, proposer::client, room::not_needed,

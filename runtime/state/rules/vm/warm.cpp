@@ -148,11 +148,11 @@ reason not_copied(const pb::SavedMemory& memory) {
 }
 
 void refuse_copy(const at_work& w, const pb::Image& image, pb::Answer& answer) {
-  refuse(
-      answer, errc::unsupported,
-      "snapshot " + quote(image.name()) + ": " + words::say(not_copied(image.memory()), w.level()),
-      "--cold boots a clone of its disks; or start qemu-guest-agent in VM " + image.source().vm() +
-          ", and take the snapshot again");
+  refuse(answer, errc::unsupported,
+         "snapshot " + quote(image.name()) + ": " +
+             describe::say(not_copied(image.memory()), w.level()),
+         "--cold boots a clone of its disks; or start qemu-guest-agent in VM " +
+             image.source().vm() + ", and take the snapshot again");
 }
 
 /// No guest has written to them, as far as anybody can have heard. Files on another node may have
@@ -174,7 +174,7 @@ reason why_not_now(const at_work& w, const pb::Vm& vm, node_id node) {
       why.code() != reason::NOTHING)
     return why;
   if (!has_fresh_disks(vm, node)) return make_reason(reason::WARM_DISK_USED);
-  return why_not_on(*w.vms_and_nodes.inventory().find(node)->facts, start.memory());
+  return why_not_on(*w.vms_and_nodes.inventory().find(node)->info, start.memory());
 }
 
 }  // namespace
@@ -310,7 +310,7 @@ node_id with_memory(const at_work& w, const pb::Vm& vm, const pb::Decision& deci
                     const plan_options& options) {
   const auto strategy = vm.spec().placement().strategy();
   const auto* image = is_to_start_warm(vm) ? snapshot_called(w, vm.warm().image()) : nullptr;
-  if (image == nullptr || !options.homes.empty() || decision.candidates().empty() ||
+  if (image == nullptr || !options.locations.empty() || decision.candidates().empty() ||
       strategy == pb::STRATEGY_ROUND_ROBIN || strategy == pb::STRATEGY_MANUAL)
     return {};
   const auto& in = w.vms_and_nodes.inventory();
@@ -324,7 +324,7 @@ node_id with_memory(const at_work& w, const pb::Vm& vm, const pb::Decision& deci
     if (c.score() < wanted || (best != nullptr && c.score() < best->score() - worth_the_files))
       break;
     if (!fits(in, vm.spec(), node, options) ||
-        why_not_on(*in.find(node)->facts, vm.warm().memory()).code() != reason::NOTHING)
+        why_not_on(*in.find(node)->info, vm.warm().memory()).code() != reason::NOTHING)
       continue;
     if (std::ranges::find(holders, c.node()) != holders.end()) return node;
     if (best == nullptr) best = &c;

@@ -39,7 +39,7 @@ class runs : public testing::Test {
   runs() {
     // NOLINTBEGIN(concurrency-mt-unsafe): there is no other thread yet
     path_ = ::getenv("PATH");
-    ::setenv("PATH", (folder.path() + ":" + path_).c_str(), 1);
+    ::setenv("PATH", (directory.path() + ":" + path_).c_str(), 1);
     // NOLINTEND(concurrency-mt-unsafe)
     work.run.set_id(5);
     work.run.set_policy("nightly");
@@ -53,14 +53,14 @@ class runs : public testing::Test {
     work.save_state = [](const std::string& path, const auto&) {
       return write_file(path, "state", false);
     };
-    here.folder = folder / "work";
+    here.directory = directory / "work";
     restic("");
   }
   ~runs() override { ::setenv("PATH", path_.c_str(), 1); }  // NOLINT(concurrency-mt-unsafe)
 
   /// `cases`: of a shell, on "STORE WORDS". They come before those of a store that is in order.
   void restic(const std::string& cases) const {
-    const auto script = "#!/bin/sh\ncd " + folder.path() + R"(
+    const auto script = "#!/bin/sh\ncd " + directory.path() + R"(
 store=${3##*/}; store=${store#0000000000000000}; shift 5
 fail() { echo "Fatal: $1" >&2; exit ${2:-1}; }
 hang() { echo $$ >>pids; exec sleep 600; }
@@ -73,9 +73,9 @@ case "$store $*" in
 *" tag"*) echo "modified tags on 1 snapshots" ;;
 esac
 )";
-    ASSERT_TRUE(write_file(folder / "restic", script, false));
-    ::chmod((folder / "restic").c_str(), 0700);
-    std::filesystem::remove(folder / "calls");
+    ASSERT_TRUE(write_file(directory / "restic", script, false));
+    ::chmod((directory / "restic").c_str(), 0700);
+    std::filesystem::remove(directory / "calls");
   }
 
   void has_old_backups() const {
@@ -83,7 +83,7 @@ esac
       return std::string{R"({"id":")"} + id + R"(","tags":[)" + tags + "]}";
     };
     const std::string own = R"("good","policy=nightly",)";
-    ASSERT_TRUE(write_file(folder / "listed",
+    ASSERT_TRUE(write_file(directory / "listed",
                            "[" + one("a1", own + R"("taken=1","date=20261224")") + "," +
                                one("a2", own + R"("taken=2","date=20261225")") + "," +
                                one("b1", R"("policy=nightly","taken=3","date=20261225")") + "," +
@@ -96,8 +96,8 @@ esac
     return carry_out(
         work, here, [](auto...) { return true; }, [] { return true; });
   }
-  [[nodiscard]] std::string calls() const { return read_file(folder / "calls").value_or(""); }
-  [[nodiscard]] std::string pids() const { return read_file(folder / "pids").value_or(""); }
+  [[nodiscard]] std::string calls() const { return read_file(directory / "calls").value_or(""); }
+  [[nodiscard]] std::string pids() const { return read_file(directory / "pids").value_or(""); }
   [[nodiscard]] bool hangs() const {
     return pids().ends_with('\n') && process_start_time(std::stoi(pids())).has_value();
   }
@@ -105,7 +105,7 @@ esac
     return parse_target("/b", work.target.secrets()).value();
   }
 
-  test::temporary_folder folder;
+  test::temporary_directory directory;
   assignment work;
   workplace here;
 
@@ -124,7 +124,7 @@ TEST_F(runs, forget_by_id_what_their_own_rules_leave_and_what_was_never_checked)
                                          " tag --add good ee\n forget b1 a1\n prune\n"));
   EXPECT_TRUE(end.pruned());
   EXPECT_EQ(end.added_bytes(), 3U);
-  EXPECT_FALSE(std::filesystem::exists(here.folder));
+  EXPECT_FALSE(std::filesystem::exists(here.directory));
 }
 
 TEST_F(runs, that_were_asked_for_push_out_no_backup_that_was_due) {
@@ -197,7 +197,7 @@ TEST_F(runs, give_restic_its_secrets_in_no_argument_and_no_variable) {
   restic(R"(*) cat /proc/$$/cmdline /proc/$$/environ >seen; cat /dev/fd/3 /dev/fd/3; nice ;;)");
   const auto said = run_restic(target(), "s", {{"version"}}, {}).value();
   EXPECT_THAT(said, testing::MatchesRegex("hushhush1[0-9]\n"));
-  const auto seen = read_file(folder / "seen").value();
+  const auto seen = read_file(directory / "seen").value();
   EXPECT_THAT(seen, HasSubstr("GOMAXPROCS=1"));
   EXPECT_THAT(seen, Not(HasSubstr("hush")));
   EXPECT_THAT(seen, Not(HasSubstr("HOME=")));
@@ -205,14 +205,14 @@ TEST_F(runs, give_restic_its_secrets_in_no_argument_and_no_variable) {
 
 TEST_F(runs, never_start_restic_for_s3_without_keys) {
   const auto said = run_restic(check_target_url("s3://127.0.0.1/b").value(), "s", {{"init"}}, {});
-  EXPECT_EQ(said.error().cause, trouble::keys_refused);
+  EXPECT_EQ(said.error().cause, problem::keys_refused);
   EXPECT_EQ(calls(), "");
 }
 
 TEST_F(runs, end_a_restic_that_stands_still_or_tries_in_vain) {
   restic("*) hang ;;");
   EXPECT_EQ(run_restic(target(), "s", {{"check"}, std::chrono::seconds{0}}, {}).error().cause,
-            trouble::stalled);
+            problem::stalled);
   restic("*) echo 'retrying after 1s: read-only file system' >&2; hang ;;");
   EXPECT_EQ(run().said(), "the target /b is read-only");
 }
@@ -243,11 +243,11 @@ TEST_F(runs, lose_their_restic_with_the_lease_also_while_the_node_stands_still) 
 TEST_F(runs, keep_nothing_of_a_file_that_came_in_part_or_is_too_large) {
   const store from{target(), "s"};
   restic("*) echo half; fail 'ciphertext verification failed' ;;");
-  EXPECT_EQ(from.dump("a1", "disk.qcow2", folder / "disk").error().cause, trouble::damaged);
-  EXPECT_FALSE(std::filesystem::exists(folder / "disk"));
+  EXPECT_EQ(from.dump("a1", "disk.qcow2", directory / "disk").error().cause, problem::damaged);
+  EXPECT_FALSE(std::filesystem::exists(directory / "disk"));
   restic("*) echo four ;;");
-  EXPECT_TRUE(from.dump("a1", "disk.qcow2", folder / "disk", 5));
-  EXPECT_FALSE(from.dump("a1", "disk.qcow2", folder / "disk", 4));
+  EXPECT_TRUE(from.dump("a1", "disk.qcow2", directory / "disk", 5));
+  EXPECT_FALSE(from.dump("a1", "disk.qcow2", directory / "disk", 4));
 }
 
 TEST_F(runs, lose_neither_data_nor_their_store_when_its_only_backup_is_deleted) {
@@ -257,23 +257,23 @@ TEST_F(runs, lose_neither_data_nor_their_store_when_its_only_backup_is_deleted) 
   };
   restic(R"("catalog snapshots"*) cat catalog ;;)");
   ASSERT_TRUE(write_file(
-      folder / "catalog",
+      directory / "catalog",
       "[" + entry(R"("since=1","used")") + "," + entry(R"("since=2","emptied")") + "]", false));
-  ASSERT_TRUE(write_file(folder / "listed", R"([{"id":"a1","tags":["taken=3"]}])", false));
+  ASSERT_TRUE(write_file(directory / "listed", R"([{"id":"a1","tags":["taken=3"]}])", false));
   pb::StoreErrand errand;
   errand.mutable_remove()->set_vm("web");
   errand.mutable_remove()->set_all(true);
   std::size_t deleted = 0;
-  errand_facts facts;
-  facts.targets = {work.target};
-  facts.vm_id = 7;
-  facts.on_deleted = [&](const auto& gone) { deleted += gone.size(); };
-  ASSERT_TRUE(do_errand(errand, facts, {}));  // it is found, whatever the catalog says
+  errand_info info;
+  info.targets = {work.target};
+  info.vm_id = 7;
+  info.on_deleted = [&](const auto& gone) { deleted += gone.size(); };
+  ASSERT_TRUE(do_errand(errand, info, {}));  // it is found, whatever the catalog says
   EXPECT_EQ(deleted, 1U);
   EXPECT_THAT(calls(), testing::EndsWith(" forget a1\n"));
 
-  facts.vm_id = 0;  // no run will come
-  ASSERT_TRUE(do_errand(errand, facts, {}));
+  info.vm_id = 0;  // no run will come
+  ASSERT_TRUE(do_errand(errand, info, {}));
   EXPECT_THAT(calls(), testing::AllOf(HasSubstr(" prune\n"), testing::EndsWith("--tag emptied\n")));
 }
 
@@ -313,11 +313,11 @@ TEST_F(runs, of_errands_that_have_ended_are_forgotten_oldest_first) {
 constexpr std::size_t block = 65'536;
 
 TEST(fingerprint, is_of_the_bytes_and_their_places_and_not_of_the_holes) {
-  const test::temporary_folder folder;
+  const test::temporary_directory directory;
   const auto print = [&](const std::string& bytes, std::size_t size) {
-    EXPECT_TRUE(write_file(folder / "raw", bytes, false));
-    std::filesystem::resize_file(folder / "raw", size);
-    return fingerprint_of(folder / "raw", {}).value();
+    EXPECT_TRUE(write_file(directory / "raw", bytes, false));
+    std::filesystem::resize_file(directory / "raw", size);
+    return fingerprint_of(directory / "raw", {}).value();
   };
   const std::string zeroes(block, '\0');
   const auto size = 4 * block + 512;
@@ -326,7 +326,7 @@ TEST(fingerprint, is_of_the_bytes_and_their_places_and_not_of_the_holes) {
                      print("b", size),          print("a", size + 512),
                      print(zeroes + "a", size), print(std::string(size - 1, '\0') + "a", size)};
   EXPECT_EQ(all.size(), 6U);
-  EXPECT_EQ(fingerprint_of(folder / "raw", [] { return false; }).error().code, errc::cancelled);
+  EXPECT_EQ(fingerprint_of(directory / "raw", [] { return false; }).error().code, errc::cancelled);
 }
 
 /// Runs of a VM whose last good backup, a2, has the disk "same". Each `restic backup` notes what
@@ -336,21 +336,21 @@ class vm_runs : public runs {
   void SetUp() override {
     if (find_program("qemu-img").empty()) GTEST_SKIP() << "qemu-img is not installed";
     work.run.set_vm_id(7);
-    here.path_of = [this](const pb::ImageFile&) { return folder / "snapshot"; };
+    here.path_of = [this](const pb::ImageFile&) { return directory / "snapshot"; };
     here.has_room_for = [](const std::string&) { return checked{}; };
     here.do_job = [this](const auto&...) {
-      EXPECT_TRUE(write_file(folder / "snapshot", disk, false));
+      EXPECT_TRUE(write_file(directory / "snapshot", disk, false));
       pb::Image image;
       image.mutable_source()->set_vm_id(7);
       image.add_files();
       return image;
     };
-    ASSERT_TRUE(write_file(folder / "snapshot", disk, false));
-    has_disk = "disk=:" + hex_of(fingerprint_of(folder / "snapshot", {}).value()) + ":4096:2";
+    ASSERT_TRUE(write_file(directory / "snapshot", disk, false));
+    has_disk = "disk=:" + hex_of(fingerprint_of(directory / "snapshot", {}).value()) + ":4096:2";
     lists(R"("good","taken=3")");
   }
   void lists(const std::string& tags) const {
-    ASSERT_TRUE(write_file(folder / "listed",
+    ASSERT_TRUE(write_file(directory / "listed",
                            R"([{"id":"a2","tags":[")" + has_disk + "\"," + tags + "]}]", false));
   }
   /// `with_parent`: what `restic backup` does then. `more`: other cases.
@@ -362,13 +362,13 @@ class vm_runs : public runs {
            note + with_parent + R"( ;;
               *" --force "*) )" +
            note + summary("ee", 0) + ";;" + more);
-    std::filesystem::remove(folder / "stored");
+    std::filesystem::remove(directory / "stored");
   }
   static std::string summary(const std::string& id, int unread) {
     return R"(echo '{"message_type":"summary","snapshot_id":")" + id + R"(","files_unmodified":)" +
            std::to_string(unread) + "}'";
   }
-  [[nodiscard]] std::string stored() const { return read_file(folder / "stored").value_or(""); }
+  [[nodiscard]] std::string stored() const { return read_file(directory / "stored").value_or(""); }
 
   std::string disk = "same";
   std::string has_disk;  // its tag
@@ -400,7 +400,7 @@ TEST_F(vm_runs, need_room_for_a_second_copy_only_of_a_disk_that_has_changed) {
   EXPECT_EQ(run().said(), "");
   disk = "other";
   EXPECT_EQ(run().said(), "no space");
-  EXPECT_FALSE(std::filesystem::exists(here.folder));
+  EXPECT_FALSE(std::filesystem::exists(here.directory));
 }
 
 TEST_F(vm_runs, store_all_again_if_restic_may_have_read_a_stand_in) {

@@ -80,23 +80,23 @@ TEST(target, says_which_secret_is_missing_and_repeats_none) {
   }
 }
 
-TEST(trouble, is_what_kept_restic_from_a_store_and_not_its_guess) {
+TEST(problem, is_what_kept_restic_from_a_store_and_not_its_guess) {
   const std::string opens = "Fatal: unable to open config file: ";
   const std::string guess = "\nIs there a repository at the following location?\n/b\n";
-  for (const auto& [said, cause] : std::vector<std::pair<std::string, trouble>>{
-           {opens + "stat /b/config: no such file or directory" + guess, trouble::no_store},
-           {opens + "stat /b/config: permission denied" + guess, trouble::denied},
-           {opens + "stat /b/config: input/output error" + guess, trouble::other},
-           {opens + "Stat: Get \"x\": dial tcp: connection refused" + guess, trouble::unreachable},
+  for (const auto& [said, cause] : std::vector<std::pair<std::string, problem>>{
+           {opens + "stat /b/config: no such file or directory" + guess, problem::no_store},
+           {opens + "stat /b/config: permission denied" + guess, problem::denied},
+           {opens + "stat /b/config: input/output error" + guess, problem::other},
+           {opens + "Stat: Get \"x\": dial tcp: connection refused" + guess, problem::unreachable},
            {"Load(<data/1>): connection lost\nFatal: repository contains errors\n",
-            trouble::unreachable},
-           {"pack 12: does not exist\nFatal: repository contains errors\n", trouble::damaged},
-           {"write /tmp/restic-temp-pack-1: no space left on device", trouble::other},
-           {"", trouble::other}})
+            problem::unreachable},
+           {"pack 12: does not exist\nFatal: repository contains errors\n", problem::damaged},
+           {"write /tmp/restic-temp-pack-1: no space left on device", problem::other},
+           {"", problem::other}})
     EXPECT_EQ(diagnose(said).cause, cause) << said;
 }
 
-TEST(trouble, that_is_not_known_is_quoted_without_secrets_and_escapes) {
+TEST(problem, that_is_not_known_is_quoted_without_secrets_and_escapes) {
   const auto target = parse_target("/b", "RESTIC_PASSWORD=hush").value();
   EXPECT_EQ(
       failure_of(diagnose("a\nFatal: \x1b[2Jhush is odd\nsee the manual\n"), target, "s").message,
@@ -104,7 +104,7 @@ TEST(trouble, that_is_not_known_is_quoted_without_secrets_and_escapes) {
   EXPECT_LT(failure_of(diagnose(std::string(9000, 'x')), target, "s").message.size(), 300U);
 }
 
-TEST(trouble, blames_a_backup_only_for_what_is_damaged_or_missing) {
+TEST(problem, blames_a_backup_only_for_what_is_damaged_or_missing) {
   const auto target = parse_target("/b", "RESTIC_PASSWORD=hush").value();
   const auto blames = [&](std::string_view said) {
     return blames_backup(failure_of(diagnose(said), target, "s"));

@@ -30,7 +30,7 @@ struct lost_page {
   volatile char* memory;
 };
 
-TEST(steady_page, goes_on_in_memory_where_its_file_fails) {
+TEST(pinned_page, goes_on_in_memory_where_its_file_fails) {
   const lost_page p;
   survive_lost_page(const_cast<char*>(p.memory));
   EXPECT_FALSE(is_lost(const_cast<char*>(p.memory)));
@@ -42,7 +42,7 @@ TEST(steady_page, goes_on_in_memory_where_its_file_fails) {
   forget_page(const_cast<char*>(p.memory));
 }
 
-TEST(steady_page, is_told_from_what_is_lost_elsewhere) {
+TEST(pinned_page, is_told_from_what_is_lost_elsewhere) {
   const lost_page watched;
   const lost_page other;
   survive_lost_page(const_cast<char*>(watched.memory));

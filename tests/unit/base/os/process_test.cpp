@@ -86,7 +86,7 @@ TEST(program, may_say_only_what_went_wrong) {
 }
 
 TEST(program, is_told_to_end_and_may_tidy_up) {
-  const test::temporary_folder dir;
+  const test::temporary_directory dir;
   const auto ready = dir / "ready";
   const auto r =
       shell("trap 'echo told; exit 4' TERM; : >" + ready + "; while :; do sleep 0.05; done",

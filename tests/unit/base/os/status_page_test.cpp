@@ -73,14 +73,14 @@ int exit_code_of(pid_t pid) {
 }
 
 struct published_file : ::testing::Test {
-  std::string folder = [] {
+  std::string directory = [] {
     const char* base = std::getenv("TMPDIR");
     std::string pattern = std::string(base != nullptr ? base : "/tmp") + "/published.XXXXXX";
     EXPECT_NE(::mkdtemp(pattern.data()), nullptr);
     return pattern;
   }();
-  std::string path = folder + "/status";
-  ~published_file() override { std::filesystem::remove_all(folder); }
+  std::string path = directory + "/status";
+  ~published_file() override { std::filesystem::remove_all(directory); }
 };
 
 TEST(published, starts_with_nothing_known) {
@@ -274,7 +274,7 @@ TEST_F(published_file, what_is_no_page_is_refused) {
   EXPECT_EQ(published_reader::open(path).error().code, errc::invalid_argument);
   { std::ofstream(path) << std::string(4096, 'x'); }
   EXPECT_EQ(published_reader::open(path).error().code, errc::invalid_argument);
-  EXPECT_EQ(published_reader::open(folder).error().code, errc::invalid_argument);
+  EXPECT_EQ(published_reader::open(directory).error().code, errc::invalid_argument);
   // What stood in the file is no page: it is made anew.
   ASSERT_TRUE(published::create(path, node_id{1}, cluster_id{1}));
   EXPECT_TRUE(published_reader::open(path));
@@ -287,9 +287,9 @@ TEST_F(published_file, what_is_no_page_is_refused) {
 }
 
 TEST_F(published_file, a_folder_that_is_not_there_is_an_error_with_its_path) {
-  const auto page = published::create(folder + "/no/status", node_id{1}, cluster_id{1});
+  const auto page = published::create(directory + "/no/status", node_id{1}, cluster_id{1});
   ASSERT_FALSE(page);
-  EXPECT_NE(page.error().message.find(folder + "/no/status"), std::string::npos);
+  EXPECT_NE(page.error().message.find(directory + "/no/status"), std::string::npos);
 }
 
 }  // namespace

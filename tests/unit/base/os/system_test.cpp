@@ -25,7 +25,7 @@ TEST(system_error, tells_apart_what_others_act_upon) {
 }
 
 TEST(whole_file, is_replaced_and_leaves_nothing_beside_it) {
-  const test::temporary_folder dir;
+  const test::temporary_directory dir;
   for (const bool durable : {false, true}) {
     ASSERT_TRUE(write_file(dir / "f", "a longer text", durable));
     ASSERT_TRUE(write_file(dir / "f", "text", durable));
@@ -35,7 +35,7 @@ TEST(whole_file, is_replaced_and_leaves_nothing_beside_it) {
 }
 
 TEST(named_file, is_refused_where_it_is_no_text_but_a_disk) {
-  const test::temporary_folder dir;
+  const test::temporary_directory dir;
   ASSERT_TRUE(write_file(dir / "f", "a text", false));
   EXPECT_EQ(read_named_file(dir / "f").value_or("?"), "a text");
   std::filesystem::resize_file(dir / "f", 1ULL << 42U);  // 4 TiB that nobody reads
@@ -47,7 +47,7 @@ TEST(named_file, is_refused_where_it_is_no_text_but_a_disk) {
 }
 
 TEST(whole_file, is_read_as_far_as_one_wants) {
-  const test::temporary_folder dir;
+  const test::temporary_directory dir;
   const std::string text(100'000, 'x');
   ASSERT_TRUE(write_file(dir / "f", text, false));
   EXPECT_EQ(read_file(dir / "f").value_or("?"), text);
@@ -55,7 +55,7 @@ TEST(whole_file, is_read_as_far_as_one_wants) {
 }
 
 TEST(whole_file, that_cannot_be_had_says_why) {
-  const test::temporary_folder dir;
+  const test::temporary_directory dir;
   const auto missing = read_file(dir / "none");
   ASSERT_FALSE(missing);
   EXPECT_EQ(missing.error().code, errc::not_found);
@@ -67,22 +67,22 @@ TEST(whole_file, that_cannot_be_had_says_why) {
 }
 
 TEST(whole_file, that_is_written_over_keeps_nothing_of_a_longer_text) {
-  const test::temporary_folder dir;
+  const test::temporary_directory dir;
   ASSERT_TRUE(overwrite_file(dir / "f", "{\"a\":12345}", true));
   ASSERT_TRUE(overwrite_file(dir / "f", "{\"a\":1}", false));
   EXPECT_EQ(read_file(dir / "f").value_or("?"), "{\"a\":1}    ");
 }
 
-TEST(folder, is_made_once) {
-  const test::temporary_folder dir;
-  ASSERT_TRUE(make_folder(dir / "d"));
-  EXPECT_TRUE(make_folder(dir / "d")) << "it is there";
+TEST(directory, is_made_once) {
+  const test::temporary_directory dir;
+  ASSERT_TRUE(make_directory(dir / "d"));
+  EXPECT_TRUE(make_directory(dir / "d")) << "it is there";
   EXPECT_TRUE(sync_path(dir / "d"));
-  EXPECT_FALSE(make_folder(dir / "e/d"));
+  EXPECT_FALSE(make_directory(dir / "e/d"));
 }
 
 TEST(lock, is_held_by_one) {
-  const test::temporary_folder dir;
+  const test::temporary_directory dir;
   auto held = take_lock(dir / "lock");
   ASSERT_TRUE(held);
   const auto second = take_lock(dir / "lock");

@@ -3,7 +3,7 @@
 
 #include "messages/schema/cluster.pb.h"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 constexpr std::uint64_t MiB = 1 << 20;
@@ -383,4 +383,4 @@ TEST(build, keys_and_values_at_the_limit_pass) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

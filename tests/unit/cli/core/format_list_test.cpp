@@ -7,7 +7,7 @@
 #include "runtime/cli/core/format.hpp"
 #include "tests/unit/cli/answers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace test;
@@ -201,4 +201,4 @@ TEST(text, who_asked_for_more_lines_than_an_answer_has_room_for_is_told) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -7,7 +7,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "tests/unit/cli/answers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using namespace test;
@@ -624,4 +624,4 @@ TEST(json_event, a_fatal_exit_is_one_line_whatever_the_message) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

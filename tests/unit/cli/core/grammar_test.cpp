@@ -8,7 +8,7 @@
 #include "runtime/cli/core/complete.hpp"
 #include "runtime/cli/core/ctl_exit.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using strings = std::vector<std::string>;
@@ -386,4 +386,4 @@ TEST(exit_code, every_code_has_the_documented_one) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -12,7 +12,7 @@
 
 #include "runtime/cli/core/commands.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using strings = std::vector<std::string>;
@@ -80,14 +80,14 @@ class literals {
   std::size_t at_ = 0;
 };
 
-bool is_noun(const std::string& word) {
+bool is_resource(const std::string& word) {
   return std::ranges::any_of(command_table(), [&](const auto& c) { return c.group == word; });
 }
 
 /// What is wrong with a command that a text names; empty: nothing, or it is none.
 std::string fault_of(const std::string& quoted) {
   const auto words = split_words(quoted);
-  if (!words || words->size() < 2 || !is_noun((*words)[0])) return {};
+  if (!words || words->size() < 2 || !is_resource((*words)[0])) return {};
   const auto parsed = parse_command(*words);
   return parsed ? std::string{} : parsed.error().message;
 }
@@ -124,8 +124,8 @@ bool names_what_is_refused(const std::filesystem::path& file, const std::string&
 TEST(hints, name_commands_that_can_be_typed) {
   namespace fs = std::filesystem;
   int seen = 0;
-  for (const std::string folder : {"runtime", "actors", "apps"})
-    for (const auto& file : fs::recursive_directory_iterator(BLIXARD_SOURCES "/" + folder)) {
+  for (const std::string directory : {"runtime", "actors", "apps"})
+    for (const auto& file : fs::recursive_directory_iterator(BLIXARD_SOURCES "/" + directory)) {
       if (file.path().extension() != ".cpp") continue;
       std::ifstream in(file.path());
       const std::string code{std::istreambuf_iterator<char>(in), {}};
@@ -200,14 +200,15 @@ TEST(documents, name_commands_that_can_be_typed) {
   namespace fs = std::filesystem;
   const fs::path root{BLIXARD_SOURCES};
   std::vector<fs::path> pages{root / "README.md", root / "metrics/alerts/rules.yml"};
-  for (const std::string folder : {"actors", "apps", "metrics", "runtime", "scripts", "tests"})
-    for (const auto& file : fs::recursive_directory_iterator(root / folder))
+  for (const std::string directory : {"actors", "apps", "metrics", "runtime", "scripts", "tests"})
+    for (const auto& file : fs::recursive_directory_iterator(root / directory))
       if (file.path().extension() == ".md") pages.push_back(file.path());
   int commands = 0;
   for (const auto& page : pages)
     for (const auto& code : code_in(text_of_file(page))) {
       EXPECT_EQ(fault_in_document(code), "") << page << ": " << code;
-      commands += code.find(' ') != std::string::npos && is_noun(code.substr(0, code.find(' ')));
+      commands +=
+          code.find(' ') != std::string::npos && is_resource(code.substr(0, code.find(' ')));
     }
   EXPECT_GT(commands, 200);
   EXPECT_EQ(fault_in_document("blixard ctl vm fly"), "unknown command vm fly");
@@ -218,8 +219,8 @@ TEST(documents, name_commands_that_can_be_typed) {
 std::string program_texts() {
   namespace fs = std::filesystem;
   std::string out;
-  for (const std::string folder : {"messages", "runtime", "actors", "apps"})
-    for (const auto& file : fs::recursive_directory_iterator(BLIXARD_SOURCES "/" + folder))
+  for (const std::string directory : {"messages", "runtime", "actors", "apps"})
+    for (const auto& file : fs::recursive_directory_iterator(BLIXARD_SOURCES "/" + directory))
       if (file.path().extension() == ".cpp" || file.path().extension() == ".hpp")
         for (const auto& [text, line] : literals(text_of_file(file.path())).all())
           out += text + "\n";
@@ -253,4 +254,4 @@ TEST(documents, say_of_each_alert_what_to_do) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

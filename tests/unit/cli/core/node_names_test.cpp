@@ -5,7 +5,7 @@
 
 #include "tests/unit/cli/answers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using test::command;
@@ -96,4 +96,4 @@ TEST(node_names, are_what_people_read_and_programs_go_on_reading_numbers) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

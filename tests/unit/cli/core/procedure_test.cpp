@@ -10,7 +10,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "tests/unit/cli/procedure_fixture.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using ::testing::ContainsRegex;
@@ -131,7 +131,7 @@ TEST_F(procedure_test, several_vms_are_deleted_when_somebody_says_yes) {
   questions.clear();
   EXPECT_TRUE(run("vm delete a b --yes", obey, false).ok());
   EXPECT_TRUE(run("vm delete a", obey, false).ok()) << "one that was named";
-  EXPECT_TRUE(run("vm delete a b", obey, false, asker::program).ok());
+  EXPECT_TRUE(run("vm delete a b", obey, false, caller::program).ok());
   EXPECT_TRUE(questions.empty());
 }
 
@@ -165,7 +165,7 @@ TEST_F(procedure_test, a_person_is_asked_before_a_disk_is_deleted_with_its_vm) {
   EXPECT_EQ(r.answer->vm().spec().name(), "db");
   questions.clear();
   EXPECT_TRUE(run("vm delete db --yes", node, false).ok());
-  EXPECT_TRUE(run("vm delete db", node, false, asker::program).ok());
+  EXPECT_TRUE(run("vm delete db", node, false, caller::program).ok());
   EXPECT_TRUE(questions.empty());
 }
 
@@ -231,7 +231,7 @@ TEST_F(procedure_test, a_vm_is_paused_when_it_stands_still_and_a_program_hears_a
   EXPECT_EQ(r.index, log_index{7}) << "that of the command";
   EXPECT_EQ(looks, 3);
   looks = 0;
-  EXPECT_EQ(phase_of(run("vm pause web", node, true, asker::program)), "running");
+  EXPECT_EQ(phase_of(run("vm pause web", node, true, caller::program)), "running");
   EXPECT_EQ(looks, 0);
 }
 
@@ -655,7 +655,7 @@ TEST_F(procedure_test, before_a_node_is_removed_a_person_hears_who_runs_there) {
   EXPECT_THAT(notes, testing::ElementsAre("node 3 still runs here"));
   EXPECT_TRUE(run("cluster remove 3", node, true).ok());
   EXPECT_TRUE(run("cluster remove 3 --yes", node, false).ok());
-  EXPECT_TRUE(run("cluster remove 3", node, false, asker::program).ok());
+  EXPECT_TRUE(run("cluster remove 3", node, false, caller::program).ok());
   EXPECT_EQ(removed, 3);
 }
 
@@ -697,4 +697,4 @@ TEST_F(procedure_test, a_node_that_is_none_is_refused_whatever_its_bytes) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 pb::Vm web_after(pb::Why::Code what, pb::Desired desired) {
@@ -32,4 +32,4 @@ TEST(suspending, a_guest_that_boots_instead_of_going_on_is_no_failure_and_is_tol
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

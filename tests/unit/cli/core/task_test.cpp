@@ -5,7 +5,7 @@
 
 #include "messages/schema/cluster.pb.h"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using kind = task::step::kind;
@@ -331,4 +331,4 @@ TEST(new_lines, are_what_follows_the_longest_overlap) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -8,8 +8,8 @@
 namespace blixard::shell {
 namespace {
 
+using cli::task_clock;
 using nlohmann::json;
-using repl::task_clock;
 
 class jsonl_test : public testing::Test {
  protected:

@@ -68,7 +68,7 @@ TEST_F(way_to_screen, gives_up_when_nobody_answers_for_long) {
   node.fail(0, errc::timeout);
   wait_for_next_try(true);
   node.fail(0, errc::timeout);
-  way.go_on(now_ms + screen_link::patience_ms, true);
+  way.go_on(now_ms + screen_link::timeout_ms, true);
   ASSERT_TRUE(way.end());
   EXPECT_EQ(way.end()->code, errc::timeout);
 }

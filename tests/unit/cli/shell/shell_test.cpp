@@ -21,11 +21,11 @@
 namespace blixard::shell {
 namespace {
 
+using cli::parse_command;
+using cli::split_words;
+using cli::task;
 using client::reply;
 using client::request;
-using repl::parse_command;
-using repl::split_words;
-using repl::task;
 
 slice encoded(const pb::Answer& a) { return slice::copy_of(a.SerializeAsString()); }
 

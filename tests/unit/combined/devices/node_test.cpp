@@ -47,7 +47,7 @@ struct made_up_files : ::testing::Test {
     fs::create_directories((root / file).parent_path());
     std::ofstream{root / file} << text;
   }
-  [[nodiscard]] std::string trouble(const std::string& address) const {
+  [[nodiscard]] std::string problem(const std::string& address) const {
     const auto ok = check_host_device("x", address, root);
     return ok ? "" : ok.error().message;
   }
@@ -55,31 +55,31 @@ struct made_up_files : ::testing::Test {
 
 TEST_F(made_up_files, a_card_is_refused_with_the_next_thing_that_it_lacks) {
   const std::string card = "sys/bus/pci/devices/0000:03:00.0";
-  EXPECT_THAT(trouble("pci:03:00.0"), HasSubstr("has no PCI device 0000:03:00.0"));
+  EXPECT_THAT(problem("pci:03:00.0"), HasSubstr("has no PCI device 0000:03:00.0"));
   write(card + "/vendor", "");
-  EXPECT_THAT(trouble("pci:03:00.0"), HasSubstr("no IOMMU"));
+  EXPECT_THAT(problem("pci:03:00.0"), HasSubstr("no IOMMU"));
   fs::create_symlink("../../iommu_groups/14", root / card / "iommu_group");
   fs::create_symlink("../../drivers/nouveau", root / card / "driver");
-  EXPECT_THAT(trouble("pci:03:00.0"), HasSubstr("has the driver nouveau"));
+  EXPECT_THAT(problem("pci:03:00.0"), HasSubstr("has the driver nouveau"));
   fs::remove(root / card / "driver");
   fs::create_symlink("../../drivers/vfio-pci", root / card / "driver");
-  EXPECT_THAT(trouble("pci:03:00.0"), HasSubstr("/dev/vfio/14"));
+  EXPECT_THAT(problem("pci:03:00.0"), HasSubstr("/dev/vfio/14"));
   write("dev/vfio/14", "");
-  EXPECT_EQ(trouble("pci:03:00.0"), "");
-  EXPECT_THAT(trouble("pci:03:00.0+03:00.1"), HasSubstr("0000:03:00.1"));
+  EXPECT_EQ(problem("pci:03:00.0"), "");
+  EXPECT_THAT(problem("pci:03:00.0+03:00.1"), HasSubstr("0000:03:00.1"));
 }
 
 TEST_F(made_up_files, a_usb_device_may_be_absent_but_not_out_of_reach) {
-  EXPECT_EQ(trouble("usb:0529:0001"), "");
+  EXPECT_EQ(problem("usb:0529:0001"), "");
   for (const auto& [file, text] : {std::pair{"idVendor", "0529\n"},
                                    {"idProduct", "0001\n"},
                                    {"busnum", "1\n"},
                                    {"devnum", "12\n"}})
     write(std::string{"sys/bus/usb/devices/1-2/"} + file, text);
-  EXPECT_THAT(trouble("usb:0529:0001"), HasSubstr("/dev/bus/usb/001/012"));
-  EXPECT_THAT(trouble("usb:1-2"), HasSubstr("/dev/bus/usb/001/012"));
+  EXPECT_THAT(problem("usb:0529:0001"), HasSubstr("/dev/bus/usb/001/012"));
+  EXPECT_THAT(problem("usb:1-2"), HasSubstr("/dev/bus/usb/001/012"));
   write("dev/bus/usb/001/012", "");
-  EXPECT_EQ(trouble("usb:0529:0001"), "");
+  EXPECT_EQ(problem("usb:0529:0001"), "");
 }
 
 TEST_F(made_up_files, a_cd_says_what_starts_it) {

@@ -119,7 +119,7 @@ TEST_F(vm_devices, each_device_of_a_name_has_one_vm_also_while_that_is_stopped) 
   const auto first = create("pc", "devices: 'dongle'").vm().node();
   EXPECT_EQ(first + create("second", "devices: 'dongle'").vm().node(), 2U + 3U);
   f.observe("pc", pb::PHASE_RUNNING);
-  EXPECT_EQ(words::say(why_not_live(f.vm("pc"), f.node(first), f.node(1), limits::level)),
+  EXPECT_EQ(describe::say(why_not_live(f.vm("pc"), f.node(first), f.node(1), limits::level)),
             "it has device 'dongle' of its host");
   EXPECT_THAT(set("fields: 45").message(), HasSubstr("while it is stopped"));
   stop();
@@ -148,7 +148,7 @@ TEST_F(vm_devices, a_limit_changes_alone_and_a_disk_takes_its_own_along) {
   EXPECT_EQ(says("disk_set { name: 'logs' io { iops: 5 } }"), "");
   EXPECT_EQ(give("disk_attach { name: 'logs' vm: 'pc' }").vm().disks(0).io().iops(), 5U);
   give("disk_set { name: 'logs' io { bandwidth: 65536 } }");
-  EXPECT_EQ(words::say(f.vm("pc").events().rbegin()->why()),
+  EXPECT_EQ(describe::say(f.vm("pc").events().rbegin()->why()),
             "disk 'logs' is limited to 5 operations and 64 KiB a second");
 }
 

@@ -14,7 +14,7 @@
 #include "tests/unit/cli/answers.hpp"
 #include "tests/unit/state/helpers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using state::testing::from_text;
@@ -142,4 +142,4 @@ TEST(vm_exec, waits_for_a_guest_that_is_on_its_way_but_not_beyond_its_timeout) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -23,7 +23,7 @@ constexpr const char* exits_with_3 =
     "end { exit_code: 3 output: ['a', 'b'] }";
 
 struct jobs : testing::named_disks {
-  consensus::expiry_requests leader;
+  consensus::expiry_controller leader;
   std::uint64_t now_s = 1000;
   std::int64_t calendar_ahead_s = 0;  // the leader's, of that of the commands
 
@@ -52,8 +52,8 @@ struct jobs : testing::named_disks {
   std::vector<slice> due_after(std::uint64_t seconds) {
     now_s += seconds;
     f.clock_ms += static_cast<std::int64_t>(seconds) * 1000;
-    const consensus::expiry_requests::moment at{f.clock_ms + calendar_ahead_s * 1000,
-                                                now_s * 1'000'000'000};
+    const consensus::expiry_controller::moment at{f.clock_ms + calendar_ahead_s * 1000,
+                                                  now_s * 1'000'000'000};
     if (const auto vm = f.sm.vm("default", "job")) leader.changed(vm_id{vm->id()});
     leader.follow(f.sm, true, at);
     return leader.due(f.sm, at);

@@ -37,7 +37,7 @@ struct leader : ::testing::Test {
 };
 
 struct places : leader {
-  place_requests asked;
+  placement_controller asked;
 
   std::vector<std::string> due(std::int64_t wall_ms = 1234) {
     std::vector<std::string> out;
@@ -62,15 +62,15 @@ TEST_F(places, are_asked_for_once_until_something_changes) {
 TEST_F(places, of_many_vms_are_asked_for_in_turns) {
   auto big = fixture::node_of(1, 10'000, 10'000 * state::testing::GiB);
   ASSERT_EQ(code_of(f.register_node(big)), errc::ok);
-  const auto many = place_requests::per_tick + 10;
+  const auto many = placement_controller::per_tick + 10;
   for (std::size_t i = 0; i < many; ++i) create("vm" + std::to_string(i), 1);
   f.node_down(1);
-  EXPECT_EQ(due().size(), place_requests::per_tick);
+  EXPECT_EQ(due().size(), placement_controller::per_tick);
   EXPECT_EQ(due().size(), 10U);
 }
 
 struct drain : leader {
-  copy_requests asked{600'000};
+  replica_controller asked{600'000};
 
   void SetUp() override {
     come(1);

@@ -17,7 +17,7 @@ using ::testing::ElementsAre;
 using ::testing::IsEmpty;
 
 struct a_drained_node : live_cluster {
-  consensus::drain_requests leader;
+  consensus::drain_controller leader;
   std::uint64_t now_ns = 0;
 
   void SetUp() override {
@@ -134,8 +134,8 @@ TEST_F(a_drained_node, says_beforehand_how_its_vms_would_come_back) {
   give("node_cordon { node: 1 cordon: true }");
   std::vector<std::string> said;
   const auto plan = f.ask(from_text<pb::Query>("cluster_plan { back: 1 }"));
-  for (const auto& fate : plan.forecast().vms())
-    said.push_back(fate.name() + (fate.live() ? " live" : ": " + fate.note()));
+  for (const auto& outcome : plan.forecast().vms())
+    said.push_back(outcome.name() + (outcome.live() ? " live" : ": " + outcome.note()));
   EXPECT_THAT(said, ElementsAre("wide: it does not fit on node 1", "live live",
                                 "cold: it has the CPU of its host"));
   EXPECT_EQ(code_of(f.ask(from_text<pb::Query>("cluster_plan { back: 9 }"))), errc::not_found);
@@ -169,11 +169,11 @@ TEST_F(a_drained_node, sends_its_vms_where_and_how_the_plan_said) {
   ASSERT_EQ(plan.vms_size(), 7);
   drain();
   all_move();
-  for (const auto& fate : plan.vms()) {
-    const auto vm = f.vm(fate.name());
-    EXPECT_EQ(vm.node(), fate.to()) << fate.name();
-    EXPECT_EQ(vm.has_moved(), fate.live()) << fate.name();
-    EXPECT_EQ(fate.note(), vm.spec().cpu().empty() ? "" : "it has the CPU of its host");
+  for (const auto& outcome : plan.vms()) {
+    const auto vm = f.vm(outcome.name());
+    EXPECT_EQ(vm.node(), outcome.to()) << outcome.name();
+    EXPECT_EQ(vm.has_moved(), outcome.live()) << outcome.name();
+    EXPECT_EQ(outcome.note(), vm.spec().cpu().empty() ? "" : "it has the CPU of its host");
   }
 }
 

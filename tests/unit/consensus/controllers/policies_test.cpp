@@ -36,7 +36,7 @@ constexpr std::int64_t new_year = 1'798'761'600'000;  // Friday, 2027-01-01 00:0
 
 TEST(backup_view, is_the_page_that_the_alerts_are_tested_with) {
   state::policy_table rules;
-  state::cover_table covers;
+  state::coverage_table covers;
   rules.put(from_text<pb::Policy>("name: 'nightly'"));
   covers.put(from_text<pb::Cover>(
       "key: 'nightly/1' policy: 'nightly' vm_id: 1 tenant: 'shop' vm: 'db' good_id: 1 "
@@ -50,7 +50,7 @@ TEST(backup_view, is_the_page_that_the_alerts_are_tested_with) {
 
 struct policies : ::testing::Test {
   fixture f;
-  policy_requests leader;
+  policy_controller leader;
   std::uint64_t now_ns = 0;
 
   void SetUp() override {

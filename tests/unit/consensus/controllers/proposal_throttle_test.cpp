@@ -15,10 +15,10 @@
 namespace blixard::consensus {
 namespace {
 
+using describe::reason;
 using state::testing::code_of;
 using state::testing::fixture;
 using state::testing::GiB;
-using words::reason;
 
 constexpr std::uint64_t second = 1'000'000'000;
 constexpr std::uint64_t tick = second / 4;
@@ -29,48 +29,49 @@ pb::Command verdict(std::uint64_t vm) {
   return c;
 }
 
-TEST(entry_pace, what_is_wanted_for_ever_is_written_ever_less) {
-  entry_pace pace;
+TEST(proposal_throttle, what_is_wanted_for_ever_is_written_ever_less) {
+  proposal_throttle pace;
   const auto written = [&](const auto& what, std::uint64_t from, std::uint64_t seconds) {
     int out = 0;
     for (auto now = from; now < from + seconds * second; now += tick) out += pace.admits(what, now);
     return out;
   };
-  EXPECT_LE(written(verdict(1), 100 * second, 60), int{entry_pace::at_once} + 6);
+  EXPECT_LE(written(verdict(1), 100 * second, 60), int{proposal_throttle::at_once} + 6);
   EXPECT_LE(written(verdict(1), 160 * second, 3600), 61) << "one a minute";
   EXPECT_EQ(written(verdict(2), 3760 * second, 5), 20) << "of another VM";
   pb::VmReport::One crash;
   crash.set_vm(1);
-  EXPECT_LE(written(crash, 100 * second, 3600), int{entry_pace::at_once} + 363) << "one in 10 s";
+  EXPECT_LE(written(crash, 100 * second, 3600), int{proposal_throttle::at_once} + 363)
+      << "one in 10 s";
   crash.set_generation(2);
   EXPECT_EQ(written(crash, 3700 * second, 5), 20) << "somebody has done something with the VM";
 }
 
-TEST(entry_pace, forgets_what_nobody_has_wanted_for_a_while) {
-  entry_pace pace;
+TEST(proposal_throttle, forgets_what_nobody_has_wanted_for_a_while) {
+  proposal_throttle pace;
   auto now = 100 * second;
   while (pace.admits(verdict(1), now)) now += tick;
-  now += 3 * entry_pace::verdict_ns;
+  now += 3 * proposal_throttle::verdict_ns;
   EXPECT_TRUE(pace.admits(verdict(1), now));
   EXPECT_TRUE(pace.admits(verdict(1), now + 1));
 }
 
-TEST(entry_pace, what_was_not_written_does_not_count) {
-  entry_pace pace;
+TEST(proposal_throttle, what_was_not_written_does_not_count) {
+  proposal_throttle pace;
   for (int i = 0; i < 1000; ++i) {
     ASSERT_TRUE(pace.admits(verdict(1), 100 * second + i));
     pace.take_back(subject_of(verdict(1)));
   }
 }
 
-TEST(entry_pace, holds_for_any_number_of_subjects) {
-  entry_pace pace;
-  for (std::uint64_t vm = 1; vm <= entry_pace::subjects_max; ++vm)
+TEST(proposal_throttle, holds_for_any_number_of_subjects) {
+  proposal_throttle pace;
+  for (std::uint64_t vm = 1; vm <= proposal_throttle::subjects_max; ++vm)
     ASSERT_TRUE(pace.admits(verdict(vm), 100 * second));
   std::size_t more = 0;
   for (std::uint64_t vm = 1; vm <= 1000; ++vm)
-    more += pace.admits(verdict(entry_pace::subjects_max + vm), 100 * second) ? 1 : 0;
-  EXPECT_LE(more, entry_pace::at_once);
+    more += pace.admits(verdict(proposal_throttle::subjects_max + vm), 100 * second) ? 1 : 0;
+  EXPECT_LE(more, proposal_throttle::at_once);
 }
 
 // ---------------------------------------------------------------- a VM that waits
@@ -189,8 +190,8 @@ const std::vector<obstacle>& obstacles() {
 
 struct waiting {
   fixture f;
-  place_requests places;
-  entry_pace pace;
+  placement_controller places;
+  proposal_throttle pace;
   std::uint64_t now_ns = 1000 * second;
 
   explicit waiting(const obstacle& o) {
@@ -217,9 +218,9 @@ struct waiting {
       for (const auto& wanted : places.due(f.sm, f.clock_ms, now_ns)) {
         const auto in = f.sm.inventory();
         const auto& vm = *wanted.vm;
-        const auto homes = state::homes_of(vm, *in);
+        const auto locations = state::locations_of(vm, *in);
         const auto found =
-            state::plan(*in, vm.spec(), as_kept(state::gave_up(vm), homes, state::seat_of(vm)));
+            state::plan(*in, vm.spec(), as_kept(state::gave_up(vm), locations, state::slot_of(vm)));
         const auto command = place_command(*in, wanted, found);
         if (!command || !pace.admits(*command, now_ns)) continue;
         ++out;

@@ -11,21 +11,21 @@ constexpr std::uint64_t s = 1'000'000'000;
 constexpr node_id leader_id{2}, other{3};
 
 struct leaseholder {
-  own_lease lease{{.usual_ns = 6 * s, .renew_ns = s}};
+  local_lease lease{{.usual_ns = 6 * s, .renew_ns = s}};
 
   explicit leaseholder(bool still_runs = true) { lease.begin(7, still_runs); }
-  [[nodiscard]] std::optional<std::uint64_t> granted(const own_lease::grant& g) const {
+  [[nodiscard]] std::optional<std::uint64_t> granted(const local_lease::grant& g) const {
     return lease.granted(g, 11 * s);
   }
 };
 
-TEST(own_lease, counts_from_when_the_node_asked) {
+TEST(local_lease, counts_from_when_the_node_asked) {
   leaseholder n;
   ASSERT_TRUE(n.lease.asks(leader_id, 10 * s));
   EXPECT_EQ(n.granted({leader_id, 7, 10 * s, 6 * s}), 16 * s);
 }
 
-TEST(own_lease, is_granted_by_whom_the_node_asked_and_to_the_life_that_asked) {
+TEST(local_lease, is_granted_by_whom_the_node_asked_and_to_the_life_that_asked) {
   leaseholder n;
   ASSERT_TRUE(n.lease.asks(leader_id, 10 * s));
   EXPECT_FALSE(n.granted({other, 7, 10 * s, 6 * s}));
@@ -33,14 +33,14 @@ TEST(own_lease, is_granted_by_whom_the_node_asked_and_to_the_life_that_asked) {
   EXPECT_FALSE(n.granted({leader_id, 6, 10 * s, 6 * s}));
 }
 
-TEST(own_lease, is_not_asked_for_while_vms_run_that_others_may_have) {
+TEST(local_lease, is_not_asked_for_while_vms_run_that_others_may_have) {
   leaseholder n(false);
   EXPECT_FALSE(n.lease.asks(leader_id, 10 * s));
   n.lease.strangers_are_gone();
   EXPECT_TRUE(n.lease.asks(leader_id, 10 * s));
 }
 
-TEST(own_lease, is_a_longer_one_only_where_the_node_stops) {
+TEST(local_lease, is_a_longer_one_only_where_the_node_stops) {
   leaseholder n;
   ASSERT_TRUE(n.lease.asks(leader_id, 10 * s));
   EXPECT_EQ(n.granted({leader_id, 7, 10 * s, 60 * s}), 16 * s);

@@ -94,7 +94,7 @@ TEST(registration, what_is_in_the_way_is_told_in_the_words_of_the_oldest_member)
   node_1 n;
   n.join();
   n.at.network_reason = "by VXLAN";
-  n.at.network_troubles = {"a VPN has its addresses"};
+  n.at.network_problems = {"a VPN has its addresses"};
   const auto told = [&] {
     n.later(5);
     n.apply(n.self.register_node(n.machine, n.at));

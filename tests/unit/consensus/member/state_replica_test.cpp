@@ -22,7 +22,7 @@ struct ears final : replica::listener {
   void refuse(const origin&, const error&) override {}
   void new_state() override {}
   void new_inventory() override {}
-  void new_nodes(std::vector<state::leaseholder>&& all, electorate&&) override {
+  void new_nodes(std::vector<state::leaseholder>&& all, voter_set&&) override {
     ++nodes;
     holders = std::move(all);
   }

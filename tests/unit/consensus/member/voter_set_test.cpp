@@ -17,14 +17,14 @@ using ::testing::UnorderedElementsAre;
 
 /// A cluster whose leader is node 1: members by id, and where they are.
 struct cluster {
-  electorate who{.wanted = 5, .seats = {}};
+  voter_set who{.wanted = 5, .slots = {}};
   conf_state conf;
   std::map<node_id, peer_status> peers;
 
   void add(std::uint64_t id, bool votes, std::uint64_t zone = 0, std::uint64_t host = 0) {
     const node_id n{id};
     (votes ? conf.voters : conf.learners).push_back(n);
-    who.seats.push_back({n, zone, host});
+    who.slots.push_back({n, zone, host});
     peer_status p;
     p.id = n;
     p.state = raft::progress_state::replicate;
@@ -45,7 +45,7 @@ struct cluster {
   }
 };
 
-TEST(electorate, of_few_members_all_vote_once_they_have_caught_up) {
+TEST(voter_set, of_few_members_all_vote_once_they_have_caught_up) {
   cluster c;
   c.add(1, true);
   for (const std::uint64_t id : {2, 3, 4}) c.add(id, false);
@@ -56,7 +56,7 @@ TEST(electorate, of_few_members_all_vote_once_they_have_caught_up) {
   EXPECT_THAT(c.change(), IsEmpty());
 }
 
-TEST(electorate, of_many_members_so_many_vote_as_are_wanted) {
+TEST(voter_set, of_many_members_so_many_vote_as_are_wanted) {
   cluster c;
   c.add(1, true);
   for (std::uint64_t id = 2; id <= 9; ++id) c.add(id, false);
@@ -65,7 +65,7 @@ TEST(electorate, of_many_members_so_many_vote_as_are_wanted) {
   EXPECT_THAT(c.change(), UnorderedElementsAre("+2", "+3"));
 }
 
-TEST(electorate, too_many_voters_become_fewer_but_never_the_leader) {
+TEST(voter_set, too_many_voters_become_fewer_but_never_the_leader) {
   cluster c;
   for (std::uint64_t id = 1; id <= 7; ++id) c.add(id, true);
   c.at(3).recent_active = false;
@@ -74,7 +74,7 @@ TEST(electorate, too_many_voters_become_fewer_but_never_the_leader) {
   EXPECT_THAT(c.change(), UnorderedElementsAre("-2", "-3", "-4", "-5", "-6", "-7"));
 }
 
-TEST(electorate, a_voter_that_has_been_silent_for_long_is_replaced_if_somebody_is_ready) {
+TEST(voter_set, a_voter_that_has_been_silent_for_long_is_replaced_if_somebody_is_ready) {
   cluster c;
   for (std::uint64_t id = 1; id <= 5; ++id) c.add(id, true);
   c.at(4).recent_active = false;
@@ -83,7 +83,7 @@ TEST(electorate, a_voter_that_has_been_silent_for_long_is_replaced_if_somebody_i
   EXPECT_THAT(c.change(), UnorderedElementsAre("+6", "-4"));
 }
 
-TEST(electorate, is_spread_over_zones_and_then_over_hosts) {
+TEST(voter_set, is_spread_over_zones_and_then_over_hosts) {
   cluster c;
   c.who.wanted = 3;
   c.add(1, true, 1, 10);
@@ -105,7 +105,7 @@ TEST(electorate, is_spread_over_zones_and_then_over_hosts) {
   EXPECT_THAT(hosts.change(), UnorderedElementsAre("+5", "-2"));
 }
 
-TEST(electorate, a_witness_stays_a_voter) {
+TEST(voter_set, a_witness_stays_a_voter) {
   cluster c;
   c.who.wanted = 3;
   for (std::uint64_t id = 1; id <= 5; ++id) c.add(id, true);

@@ -14,7 +14,7 @@ namespace {
 
 using texts = std::vector<std::string>;
 using ids_of = std::initializer_list<std::uint64_t>;
-constexpr int patience = 10 * 19;  // ticks: ten of the cluster's longest election timeouts
+constexpr int timeout = 10 * 19;  // ticks: ten of the cluster's longest election timeouts
 
 /// Three voters have "a", and copies are made of their disks.
 struct story {
@@ -39,7 +39,7 @@ struct story {
   }
   /// Somebody leads soon, and everybody who is up is whole and has this and the next write.
   void expect_whole_again(texts log) {
-    c.tick_all(patience + 100);
+    c.tick_all(timeout + 100);
     ASSERT_TRUE(c.leader());
     write(*c.leader(), "next");
     log.emplace_back("next");
@@ -75,7 +75,7 @@ TEST(copies, one_does_not_help_a_leader_that_lacks_what_was_committed_with_its_h
   s.put_back({3});
   s.c.heal();
   s.start({3});
-  s.c.tick_all(3 * patience);
+  s.c.tick_all(3 * timeout);
   EXPECT_FALSE(s.c.leader());
   EXPECT_FALSE(s.c.at(3).beyond_repair()) << "node 1 may come back";
   s.start({1});
@@ -92,7 +92,7 @@ TEST(copies, one_that_does_not_know_loses_what_was_committed) {
   s.c.nodes.at(3).damaged = false;
   s.c.heal();
   s.start({3});
-  EXPECT_THROW(s.c.tick_all(patience), std::logic_error);
+  EXPECT_THROW(s.c.tick_all(timeout), std::logic_error);
 }
 
 TEST(copies, all_three_vote_anew_and_the_newest_of_them_leads) {
@@ -114,7 +114,7 @@ TEST(copies, a_learner_with_entries_of_the_lost_time_says_that_it_cannot_follow)
   s.put_back({1, 2, 3});
   s.c.forget_lost_time();
   s.start({1, 2, 3});
-  s.c.tick_all(patience + 100);
+  s.c.tick_all(timeout + 100);
   ASSERT_TRUE(s.c.leader());
   for (const char* what : {"x", "y", "z"}) s.write(*s.c.leader(), what);
   EXPECT_TRUE(s.c.at(4).is_left_over());
@@ -153,7 +153,7 @@ TEST(copies, two_of_three_wait_for_the_third) {
   story s;
   s.put_back({1, 2, 3});
   s.start({1, 2});
-  s.c.tick_all(3 * patience);
+  s.c.tick_all(3 * timeout);
   EXPECT_FALSE(s.c.leader());
   EXPECT_FALSE(s.c.at(1).beyond_repair() || s.c.at(2).beyond_repair());
   s.start({3});
@@ -165,7 +165,7 @@ TEST(copies, two_of_three_and_one_that_is_none_elect_nobody) {
   story s;
   s.put_back({1, 2});
   s.start({1, 2});
-  s.c.tick_all(3 * patience);
+  s.c.tick_all(3 * timeout);
   EXPECT_FALSE(s.c.leader());
   EXPECT_TRUE(s.c.at(1).beyond_repair() && s.c.at(2).beyond_repair());
   EXPECT_FALSE(s.c.at(3).recovering());
@@ -177,7 +177,7 @@ TEST(copies, one_with_a_damaged_log_among_them_elects_nobody) {
   s.c.damage(3, log_index{3});
   s.c.nodes.at(3).stored.hard.floor = {};
   s.start({1, 2, 3});
-  s.c.tick_all(3 * patience);
+  s.c.tick_all(3 * timeout);
   EXPECT_FALSE(s.c.leader());
   EXPECT_TRUE(s.c.at(1).beyond_repair() && s.c.at(3).beyond_repair());
 }
@@ -191,7 +191,7 @@ TEST(copies, wait_as_long_as_a_whole_candidate_has_a_newer_log) {
   s.write(1, "b");
   s.put_back({1, 2, 3});
   s.start({1, 2, 3});
-  s.c.tick_all(3 * patience);
+  s.c.tick_all(3 * timeout);
   EXPECT_FALSE(s.c.leader());
   s.c.nodes.erase(4);
   s.c.forget_lost_time();
@@ -208,7 +208,7 @@ TEST(copies, who_crash_on_their_way_back_find_a_leader_again) {
     s.put_back({1, 2, 3});
     s.start({1, 2, 3});
     for (const std::uint64_t id : {1, 2, 3}) {
-      s.c.tick(id, patience);
+      s.c.tick(id, timeout);
       s.c.drain(id);
     }
     s.c.network.clear();
@@ -250,7 +250,7 @@ class random_return {
     for (int i = 0; i < 3000; ++i) step();
     for (const auto& [id, n] : s_.c.nodes)
       if (!n.raft) s_.start({id});
-    s_.c.tick_all(2 * patience);
+    s_.c.tick_all(2 * timeout);
     const auto leader = s_.c.leader();
     ASSERT_TRUE(leader);
     s_.write(*leader, "last");

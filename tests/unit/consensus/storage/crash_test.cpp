@@ -230,11 +230,11 @@ class random_lives {
 
   std::string run(int lives) {
     state known;
-    for (int life = 0; life < lives; ++life) {
+    for (int incarnation = 0; incarnation < lives; ++incarnation) {
       auto opened = store::open(disk_, dir, options(4096));
       if (!opened) return "open: " + opened.error().message;
       const auto wrong = expected_.judge(opened->found);
-      if (!wrong.empty()) return "life " + std::to_string(life) + ": " + wrong;
+      if (!wrong.empty()) return "life " + std::to_string(incarnation) + ": " + wrong;
       known = {opened->found.snap.index, opened->found.snap.term, opened->found.entries,
                opened->found.hard};
       expected_ = model{known};

@@ -8,9 +8,9 @@
 namespace blixard::storage {
 namespace {
 
-using enum data_room;
+using enum free_space;
 
-TEST(data_room, between_its_bounds_nothing_changes) {
+TEST(free_space, between_its_bounds_nothing_changes) {
   EXPECT_EQ(room_with(full_below_bytes, enough), enough);
   EXPECT_EQ(room_with(full_below_bytes - 1, enough), full);
   EXPECT_EQ(room_with(full_below_bytes, full), full);
@@ -19,8 +19,8 @@ TEST(data_room, between_its_bounds_nothing_changes) {
   EXPECT_EQ(room_with(full_below_bytes, read_only), enough);
 }
 
-TEST(data_room, of_a_folder_is_what_its_file_system_has) {
-  const blixard::test::temporary_folder here;
+TEST(free_space, of_a_folder_is_what_its_file_system_has) {
+  const blixard::test::temporary_directory here;
   EXPECT_EQ(look_at_room(here.path(), full), enough);
   EXPECT_EQ(look_at_room(here / "nothing", enough), read_only);
 }

@@ -140,7 +140,7 @@ recovery torn_over_a_forged_record(std::uint64_t salt) {
   persist(*store, make_entries(1, 5, 1, 100));
   std::string value(2048, 'x');
   const record_header forged{.type = record_type::normal,
-                             .life = life_of(0, 1),
+                             .incarnation = incarnation_of(0, 1),
                              .index = log_index{9},
                              .term = term{9},
                              .durable = {1, 8000}};

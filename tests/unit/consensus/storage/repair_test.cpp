@@ -10,10 +10,10 @@ namespace {
 
 const hard_state voted = hard(5, 3, 200);
 
-std::vector<std::string> files_in(sim_disk& disk, const std::string& folder) {
+std::vector<std::string> files_in(sim_disk& disk, const std::string& directory) {
   std::vector<std::string> paths;
-  const auto names = disk.list(dir + folder.substr(0, folder.size() - 1));
-  for (const auto& name : *names) paths.push_back(dir + folder + name);
+  const auto names = disk.list(dir + directory.substr(0, directory.size() - 1));
+  for (const auto& name : *names) paths.push_back(dir + directory + name);
   return paths;
 }
 

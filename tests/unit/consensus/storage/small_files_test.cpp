@@ -53,9 +53,9 @@ class small_files : public testing::Test {
     EXPECT_TRUE(store->save_snapshot(noise(15)));
     persist(*store, {}, truth);
     EXPECT_TRUE(store->flush_hint());
-    const auto names = disk_.list(folder_);
-    older_ = folder_ + "/" + names->front();
-    newest_ = folder_ + "/" + names->back();
+    const auto names = disk_.list(directory_);
+    older_ = directory_ + "/" + names->front();
+    newest_ = directory_ + "/" + names->back();
   }
   /// Empty if term and vote are the truth, or their loss is reported.
   [[nodiscard]] static std::string judge_vote(file_system& fs) {
@@ -71,7 +71,7 @@ class small_files : public testing::Test {
   }
 
   const std::string meta_ = std::string{dir} + "/meta";
-  const std::string folder_ = std::string{dir} + "/snap";
+  const std::string directory_ = std::string{dir} + "/snap";
   std::string older_;
   std::string newest_;
   sim_disk disk_;

@@ -154,10 +154,10 @@ TEST_F(unreadable, one_bad_sector_of_term_and_vote_costs_a_copy) {
 }
 
 TEST_F(unreadable, a_bad_sector_of_the_newest_snapshot_falls_back_to_the_older) {
-  const std::string folder = std::string{dir} + "/snap";
-  const auto names = disk_.list(folder);
+  const std::string directory = std::string{dir} + "/snap";
+  const auto names = disk_.list(directory);
   ASSERT_EQ(names->size(), 2U);
-  const std::string newest = folder + "/" + names->back();
+  const std::string newest = directory + "/" + names->back();
   bad_disk bad{disk_};
   bad.spoil(newest, 0, disk_.content(newest).size());
   const auto found = store::examine(bad, dir);

@@ -34,7 +34,7 @@ TEST(wire, a_message_comes_back_as_it_was_and_damage_is_noticed) {
 
 /// In which of the writes of "w w F w F ..." a sync begins.
 std::string syncs(std::string_view story) {
-  flush_rhythm r;
+  flush_predictor r;
   std::string out;
   for (const char c : story) {
     if (c == 'F') r.flushed();
@@ -43,16 +43,16 @@ std::string syncs(std::string_view story) {
   return out;
 }
 
-TEST(flush_rhythm, a_guest_that_repeats_itself_is_believed) {
+TEST(flush_predictor, a_guest_that_repeats_itself_is_believed) {
   EXPECT_EQ(syncs("wFwFwFwFwF"), "wFwFwFwFSF");
   EXPECT_EQ(syncs("wwwFwFwwwFwFwwwFwF"), "wwwFwFwwwFwFwwSFSF");
 }
 
-TEST(flush_rhythm, one_that_does_not_is_waited_for) {
+TEST(flush_predictor, one_that_does_not_is_waited_for) {
   EXPECT_EQ(syncs("wFwwFwwwFwwwwFwwwwwF"), "wFwwFwwwFwwwwFwwwwwF");
   EXPECT_EQ(syncs("wwwwwwwwwwww"), "wwwwwwwwwwww");
   std::string many;
-  for (int i = 0; i < 5; ++i) many.append(flush_rhythm::writes_max + 1, 'w').push_back('F');
+  for (int i = 0; i < 5; ++i) many.append(flush_predictor::writes_max + 1, 'w').push_back('F');
   EXPECT_EQ(syncs(many), many);
 }
 
@@ -62,9 +62,9 @@ TEST(layout, disks_lie_end_to_end_and_each_begins_with_a_range) {
   l.add(range_bytes);
   l.add(5 * range_bytes);
   EXPECT_EQ(l.ranges(), 10U);
-  EXPECT_EQ(l.ranges_of({0, 0, 1}), (copies::stretch{0, 1}));
-  EXPECT_EQ(l.ranges_of({0, range_bytes - 1, 2}), (copies::stretch{0, 2}));
-  EXPECT_EQ(l.ranges_of({2, range_bytes, range_bytes}), (copies::stretch{6, 1}));
+  EXPECT_EQ(l.ranges_of({0, 0, 1}), (replication::stretch{0, 1}));
+  EXPECT_EQ(l.ranges_of({0, range_bytes - 1, 2}), (replication::stretch{0, 2}));
+  EXPECT_EQ(l.ranges_of({2, range_bytes, range_bytes}), (replication::stretch{6, 1}));
   std::vector<std::pair<place, std::uint32_t>> seen;
   l.for_each_place({2, 5},
                    [&](const place& p, std::uint32_t first) { seen.emplace_back(p, first); });

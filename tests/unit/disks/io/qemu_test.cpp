@@ -15,7 +15,7 @@ namespace {
 using namespace test;
 
 constexpr std::uint64_t qemu_disk_bytes = 32 * limits::MiB;
-constexpr std::uint64_t piece_bytes = 256 * limits::KiB;
+constexpr std::uint64_t chunk_bytes = 256 * limits::KiB;
 
 bool is_installed(const std::string& program) {
   return std::system(("command -v " + program + " >/dev/null").c_str()) == 0;
@@ -24,7 +24,7 @@ bool is_installed(const std::string& program) {
 /// The node with the copy, behind a cable.
 class other_node {
  public:
-  explicit other_node(const folder& data) : data_(data) { start(); }
+  explicit other_node(const directory& data) : data_(data) { start(); }
   void start() {
     process_.emplace(
         std::vector<std::string>{DISKS_TEST_NODE, data_.path(), std::to_string(port_)});
@@ -34,7 +34,7 @@ class other_node {
   [[nodiscard]] std::uint16_t port() const { return port_; }
 
  private:
-  const folder& data_;
+  const directory& data_;
   std::uint16_t port_ = 0;
   std::optional<child> process_;
 };
@@ -68,23 +68,23 @@ class qemu {
     process_.say("quit\n");
     process_.end();
   }
-  [[nodiscard]] const std::string& trouble() const { return trouble_; }
+  [[nodiscard]] const std::string& problem() const { return problem_; }
 
  private:
   static constexpr const char* prompt = "qemu-io> ";
 
   void tell(const std::string& command) {
     process_.say(command + "\n");
-    if (const auto said = process_.await(prompt); !said.empty()) trouble_ = said;
+    if (const auto said = process_.await(prompt); !said.empty()) problem_ = said;
   }
   void run() {
     for (std::uint32_t i = 1; !ending_; ++i) {
       const gate::pass running{gate_};
       for (std::uint32_t k = 0; k < 16; ++k) {
         const auto place =
-            (i * 16 + k) * 7 % (qemu_disk_bytes / piece_bytes);  // another one for each
+            (i * 16 + k) * 7 % (qemu_disk_bytes / chunk_bytes);  // another one for each
         tell("aio_write -q -P " + std::to_string((i + k) % 255 + 1) + " " +
-             std::to_string(place * piece_bytes) + (k % 4 == 0 ? " 256k" : " 4k"));
+             std::to_string(place * chunk_bytes) + (k % 4 == 0 ? " 256k" : " 4k"));
       }
       tell("aio_flush");
       tell("flush");
@@ -96,13 +96,13 @@ class qemu {
   gate gate_;
   std::atomic<bool> ending_{false};
   std::atomic<std::uint32_t> done_{0};
-  std::string trouble_;
+  std::string problem_;
   std::thread thread_;
 };
 
 TEST(qemu, writes_go_on_and_both_disks_are_equal_whatever_happens_to_the_other_node) {
   if (!is_installed("qemu-io")) GTEST_SKIP() << "no qemu-io (package qemu-utils)";
-  folder here, there;
+  directory here, there;
   other_node other{there};
   cable between{other.port()};
   small_cluster known{qemu_disk_bytes};
@@ -132,13 +132,13 @@ TEST(qemu, writes_go_on_and_both_disks_are_equal_whatever_happens_to_the_other_n
       "cut off", [&] { between.cut(); }, [&] { between.mend(); });
   EXPECT_TRUE(q.await_more());
   q.end();
-  EXPECT_EQ(q.trouble(), "");
+  EXPECT_EQ(q.problem(), "");
   EXPECT_TRUE(content(data_in(here)) == content(data_in(there)));
 }
 
 TEST(qemu, what_it_cannot_read_here_comes_from_the_copy_and_the_bad_disk_is_named) {
   if (!is_installed("qemu-io")) GTEST_SKIP() << "no qemu-io (package qemu-utils)";
-  folder here, there;
+  directory here, there;
   const other_node other{there};
   small_cluster known{qemu_disk_bytes};
   known.add_copy(2, "127.0.0.1:" + std::to_string(other.port()));

@@ -31,7 +31,7 @@ std::uint64_t held_bytes(const std::string& path) {
 
 /// A VM on node 1; its guest runs once begin() has returned.
 struct one_vm {
-  explicit one_vm(small_cluster& known, const folder& here, const tls_files& tls = {})
+  explicit one_vm(small_cluster& known, const directory& here, const tls_files& tls = {})
       : vm(known, here.path(), disk_bytes, tls), inside(vm.path(), vm.take_qemu_end()) {
     inside.stop();
     vm.start([this] { inside.stop(); }, [this] { inside.go_on(); });
@@ -47,7 +47,7 @@ struct two_nodes {
     known.add_copy(2, other->address());
     one = std::make_unique<one_vm>(known, here);  // its guard asks the cluster at once
   }
-  folder here, there;
+  directory here, there;
   std::optional<far_node> other{std::in_place, node_id{2}, there.path()};
   small_cluster known{disk_bytes};
   std::unique_ptr<one_vm> one;
@@ -108,7 +108,7 @@ TEST(relay, a_write_that_is_done_is_on_both_nodes) {
   EXPECT_TRUE(t.is_equal());
   EXPECT_EQ(g.other().write(0, std::string(512, 'd'), true), 0) << "and durable";
   EXPECT_EQ(content(data_in(t.there)).substr(0, 512), std::string(512, 'd'));
-  EXPECT_EQ(content(folder_of(t.there.path(), disk_uuid) + "/vm.json"), "{}");
+  EXPECT_EQ(content(directory_of(t.there.path(), disk_uuid) + "/vm.json"), "{}");
 }
 
 TEST(relay, zeroes_take_no_room_on_the_copy) {
@@ -158,8 +158,8 @@ TEST(relay, a_write_waits_until_the_cluster_knows_that_the_copy_is_old) {
   ASSERT_TRUE(w.await_more());
   t.known.set_majority(false);
   t.other.reset();
-  ASSERT_TRUE(
-      t.one->vm.await([](const auto& n) { return n.wish && n.wish->what == copies::change::out; }));
+  ASSERT_TRUE(t.one->vm.await(
+      [](const auto& n) { return n.wish && n.wish->what == replication::change::out; }));
   const auto before = w.done();
   std::this_thread::sleep_for(std::chrono::milliseconds{300});
   EXPECT_LE(w.done(), before + 1);
@@ -169,7 +169,7 @@ TEST(relay, a_write_waits_until_the_cluster_knows_that_the_copy_is_old) {
 }
 
 TEST(relay, a_node_that_is_given_a_copy_gets_all_of_it_and_the_holes) {
-  folder here, there;
+  directory here, there;
   small_cluster known{disk_bytes};
   one_vm one{known, here};
   ASSERT_TRUE(one.begin());
@@ -194,11 +194,11 @@ TEST(relay, after_a_clean_end_both_copies_are_good_and_prove_it) {
   ASSERT_TRUE(t.one->vm.await([](const auto& n) { return n.finished; }));
   EXPECT_FALSE(t.known.decided().open);
   EXPECT_TRUE(t.known.is_in_sync(2));
-  const auto there = read_stamp(folder_of(t.there.path(), disk_uuid));
-  const auto here = read_stamp(folder_of(t.here.path(), disk_uuid));
+  const auto there = read_stamp(directory_of(t.there.path(), disk_uuid));
+  const auto here = read_stamp(directory_of(t.here.path(), disk_uuid));
   EXPECT_EQ(there.generation, here.generation);
   EXPECT_EQ(there.is, here.is);
-  EXPECT_LT(there.basis, here.basis) << "who has written last is known";
+  EXPECT_LT(there.member_context, here.member_context) << "who has written last is known";
 
   t.one.reset();
   t.one = std::make_unique<one_vm>(t.known, t.here);
@@ -225,7 +225,7 @@ TEST(relay, after_a_guard_was_killed_the_copies_are_compared) {
 TEST(relay, all_disks_of_a_vm_go_the_same_way) {
   const std::vector<std::string> uuids{disk_uuid, "00112233-4455-6677-8899-aabbccddee01",
                                        "00112233-4455-6677-8899-aabbccddee02"};
-  folder here, there;
+  directory here, there;
   far_node other{node_id{2}, there.path()};
   small_cluster known{disk_bytes, uuids};
   guarded_vm vm{known, here.path(), disk_bytes, {}, uuids};
@@ -244,12 +244,12 @@ TEST(relay, all_disks_of_a_vm_go_the_same_way) {
   for (std::size_t i = 0; i < uuids.size(); ++i) {
     disks[i]->write(disk_bytes - 512, std::string(512, static_cast<char>('x' + i)));
     disks[i]->flush();
-    EXPECT_TRUE(same_content(vm.path(i), folder_of(there.path(), uuids[i]) + "/data")) << i;
+    EXPECT_TRUE(same_content(vm.path(i), directory_of(there.path(), uuids[i]) + "/data")) << i;
   }
 }
 
 TEST(relay, a_copy_without_room_is_out_and_says_why) {
-  const folder here;
+  const directory here;
   const small_disk there{limits::MiB};
   if (!there.is_mounted()) GTEST_SKIP() << "needs a file system of its own, as root";
   far_node other{node_id{2}, there.path()};
@@ -269,7 +269,7 @@ TEST(relay, with_certificates_it_is_the_same) {
   const net::test::test_authority ca;
   const net::test::files files;
   const auto ours = files.put(ca, ca.node(1));
-  folder here, there;
+  directory here, there;
   std::optional<far_node> other;
   other.emplace(node_id{2}, there.path(), 0, net::test::credentials_of(ca, ca.node(2)));
   small_cluster known{disk_bytes};
@@ -292,7 +292,7 @@ TEST(relay, with_certificates_it_is_the_same) {
 }
 
 TEST(relay, a_cut_network_is_noticed_and_the_old_connection_replaced) {
-  folder here, there;
+  directory here, there;
   far_node other{node_id{2}, there.path()};
   cable between{other.port()};
   small_cluster known{disk_bytes};

@@ -22,7 +22,7 @@ using namespace std::chrono_literals;
 constexpr std::uint64_t kept_disk_bytes = 4 * limits::MiB;
 
 /// The writer's end, one question at a time.
-class asker {
+class caller {
  public:
   struct heard {
     message head;
@@ -30,8 +30,8 @@ class asker {
     error failure{.code = errc::ok, .message = {}, .hint = {}};  // the connection is gone
   };
 
-  explicit asker(const far_node& to, std::uint64_t generation = 1,
-                 const std::string& uuid = disk_uuid, std::uint64_t bytes = kept_disk_bytes) {
+  explicit caller(const far_node& to, std::uint64_t generation = 1,
+                  const std::string& uuid = disk_uuid, std::uint64_t bytes = kept_disk_bytes) {
     who_.self = node_id{1};
     who_.cluster = cluster;
     who_.owner = R"({"vm":5})";
@@ -42,7 +42,7 @@ class asker {
   }
   /// Why it was not let in.
   [[nodiscard]] const std::optional<error>& failure() const { return failure_; }
-  [[nodiscard]] copies::stamp told() const { return link_.told(); }
+  [[nodiscard]] replication::stamp told() const { return link_.told(); }
 
   heard ask(message m, std::string_view body = {}) {
     m.op = ++op_;
@@ -68,7 +68,7 @@ class asker {
     return link_.turn();
   }
 
-  writer_facts who_;
+  writer_info who_;
   net::tls_scratch scratch_;
   link link_{who_, scratch_};
   std::optional<error> failure_;
@@ -108,22 +108,22 @@ unique_fd greeted(const far_node& to) {
 message write_at(std::uint64_t offset) { return {.what = verb::write, .offset = offset}; }
 
 TEST(keeper, makes_a_sparse_file_and_says_whose_it_is) {
-  const folder data;
+  const directory data;
   far_node node{node_id{2}, data.path()};
-  asker a{node};
+  caller a{node};
   ASSERT_FALSE(a.failure()) << a.failure()->message;
-  EXPECT_EQ(a.told(), copies::stamp{}) << "a new file proves nothing";
+  EXPECT_EQ(a.told(), replication::stamp{}) << "a new file proves nothing";
   struct stat info {};
   ASSERT_EQ(::stat(data_in(data).c_str(), &info), 0);
   EXPECT_EQ(info.st_size, static_cast<off_t>(kept_disk_bytes));
   EXPECT_EQ(info.st_blocks, 0);
-  EXPECT_EQ(content(folder_of(data.path(), disk_uuid) + "/vm.json"), R"({"vm":5})");
+  EXPECT_EQ(content(directory_of(data.path(), disk_uuid) + "/vm.json"), R"({"vm":5})");
 }
 
 TEST(keeper, writes_reads_and_compares) {
-  const folder data;
+  const directory data;
   far_node node{node_id{2}, data.path()};
-  asker a{node};
+  caller a{node};
   const std::string text(range_bytes, 'x');
   EXPECT_EQ(a.ask(write_at(range_bytes), text).head.result, errc::ok);
   EXPECT_EQ(a.ask({.what = verb::flush}).head.result, errc::ok);
@@ -140,50 +140,51 @@ TEST(keeper, writes_reads_and_compares) {
 }
 
 TEST(keeper, a_stamp_proves_the_file_that_it_was_written_for) {
-  const folder data;
+  const directory data;
   far_node node{node_id{2}, data.path()};
-  const copies::stamp whole{7, copies::stamp::word::whole};
-  EXPECT_EQ(asker{node}.ask({.what = verb::stamp, .offset = 7, .length = 1}).head.result, errc::ok);
-  EXPECT_EQ(asker{node}.told(), whole);
+  const replication::stamp whole{7, replication::stamp::word::whole};
+  EXPECT_EQ(caller{node}.ask({.what = verb::stamp, .offset = 7, .length = 1}).head.result,
+            errc::ok);
+  EXPECT_EQ(caller{node}.told(), whole);
   const auto path = data_in(data);
   std::filesystem::copy_file(path, path + ".backup");
   std::filesystem::rename(path + ".backup", path);
-  EXPECT_EQ(asker{node}.told(), (copies::stamp{7, copies::stamp::word::returned}));
+  EXPECT_EQ(caller{node}.told(), (replication::stamp{7, replication::stamp::word::returned}));
 }
 
 TEST(keeper, a_newer_connection_ends_the_older_one) {
-  const folder data;
+  const directory data;
   far_node node{node_id{2}, data.path()};
-  asker older{node, 3};
-  asker newer{node, 3};
+  caller older{node, 3};
+  caller newer{node, 3};
   ASSERT_FALSE(newer.failure()) << newer.failure()->message;
   EXPECT_EQ(older.ask(write_at(0), "x").failure.code, errc::unavailable);
   EXPECT_EQ(newer.ask(write_at(0), "y").head.result, errc::ok);
-  const asker too_old{node, 2};
+  const caller too_old{node, 2};
   ASSERT_TRUE(too_old.failure());
   EXPECT_EQ(too_old.failure()->code, errc::conflict);
   EXPECT_EQ(newer.ask(write_at(0), "z").head.result, errc::ok);
 }
 
 TEST(keeper, a_copy_that_is_released_has_no_writer_until_it_is_given_back) {
-  const folder data;
+  const directory data;
   far_node node{node_id{2}, data.path()};
-  asker writer{node};
+  caller writer{node};
   auto lock = node.copies().release(disk_uuid);
   ASSERT_TRUE(lock) << lock.error().message;
   EXPECT_EQ(writer.ask(write_at(0), "x").failure.code, errc::unavailable);
-  const asker refused{node, 99};
+  const caller refused{node, 99};
   ASSERT_TRUE(refused.failure());
   EXPECT_EQ(refused.failure()->code, errc::conflict);
   EXPECT_FALSE(node.copies().release(disk_uuid)) << "it is held";
   lock->reset();
-  EXPECT_FALSE(asker{node}.failure());
+  EXPECT_FALSE(caller{node}.failure());
 }
 
 TEST(keeper, the_connections_of_one_node_can_be_ended) {
-  const folder data;
+  const directory data;
   far_node node{node_id{2}, data.path()};
-  asker writer{node};
+  caller writer{node};
   node.copies().end_those_of(node_id{3});
   EXPECT_EQ(writer.ask(write_at(0), "x").failure.code, errc::ok);
   node.copies().end_those_of(node_id{1});
@@ -191,9 +192,9 @@ TEST(keeper, the_connections_of_one_node_can_be_ended) {
 }
 
 TEST(keeper, what_makes_no_sense_is_refused_and_the_rest_goes_on) {
-  const folder data;
+  const directory data;
   far_node node{node_id{2}, data.path()};
-  asker a{node};
+  caller a{node};
   const auto code = [&](const message& m, std::string_view body = {}) {
     return a.ask(m, body).head.result;
   };
@@ -210,35 +211,35 @@ TEST(keeper, what_makes_no_sense_is_refused_and_the_rest_goes_on) {
 }
 
 TEST(keeper, a_file_is_made_larger_and_never_smaller) {
-  const folder data;
+  const directory data;
   far_node node{node_id{2}, data.path()};
-  EXPECT_FALSE(asker(node, 1, disk_uuid, 2 * kept_disk_bytes).failure());
-  EXPECT_FALSE(asker(node, 1, disk_uuid, kept_disk_bytes).failure());
+  EXPECT_FALSE(caller(node, 1, disk_uuid, 2 * kept_disk_bytes).failure());
+  EXPECT_FALSE(caller(node, 1, disk_uuid, kept_disk_bytes).failure());
   EXPECT_EQ(std::filesystem::file_size(data_in(data)), 2 * kept_disk_bytes);
 }
 
 TEST(keeper, a_disk_that_has_no_room_says_so) {
-  const folder data;
+  const directory data;
   far_node node{node_id{2}, data.path()};
-  const asker a{node, 1, disk_uuid, std::uint64_t{1} << 62};
+  const caller a{node, 1, disk_uuid, std::uint64_t{1} << 62};
   ASSERT_TRUE(a.failure());
   EXPECT_NE(a.failure()->message.find("cannot size"), std::string::npos) << a.failure()->message;
 }
 
 TEST(receiver, connections_are_bounded_and_who_comes_later_is_told) {
-  const folder data;
+  const directory data;
   const receiver::settings one_only{.data_dir = data.path(), .connections_max = 1};
   far_node node{node_id{2}, one_only};
-  asker first{node};
+  caller first{node};
   ASSERT_FALSE(first.failure());
-  const asker second{node, 1, "00112233-4455-6677-8899-aabbccddeef0"};
+  const caller second{node, 1, "00112233-4455-6677-8899-aabbccddeef0"};
   ASSERT_TRUE(second.failure());
   EXPECT_EQ(second.failure()->code, errc::overloaded) << second.failure()->message;
   EXPECT_EQ(first.ask(write_at(0), "x").head.result, errc::ok);
 }
 
 TEST(receiver, who_says_half_of_something_or_nonsense_is_closed) {
-  const folder data;
+  const directory data;
   const receiver::settings impatient{.data_dir = data.path(),
                                      .each = {.open_within = 60s, .whole_within = 50ms}};
   far_node node{node_id{2}, impatient};
@@ -248,11 +249,11 @@ TEST(receiver, who_says_half_of_something_or_nonsense_is_closed) {
               static_cast<ssize_t>(size));
     EXPECT_TRUE(is_closed(socket)) << size;
   }
-  EXPECT_FALSE(asker{node}.failure()) << "others are served";
+  EXPECT_FALSE(caller{node}.failure()) << "others are served";
 }
 
 TEST(receiver, who_opens_no_disk_is_closed) {
-  const folder data;
+  const directory data;
   const receiver::settings impatient{.data_dir = data.path(), .each = {.open_within = 50ms}};
   far_node node{node_id{2}, impatient};
   EXPECT_TRUE(is_closed(greeted(node)));

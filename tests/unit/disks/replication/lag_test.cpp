@@ -2,7 +2,7 @@
 #include "runtime/disks/replication/send_order.hpp"
 #include "tests/unit/disks/replication/rig.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 using ::testing::ElementsAre;
@@ -124,4 +124,4 @@ TEST(send_order, nothing_behind_a_flush_leaves_before_that_is_answered) {
 }
 
 }  // namespace
-}  // namespace blixard::copies
+}  // namespace blixard::replication

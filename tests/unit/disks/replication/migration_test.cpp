@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 using ::testing::ElementsAre;
@@ -14,9 +14,9 @@ using cause = move_failure::cause;
 
 constexpr node_id source{1};
 constexpr node_id target{2};
-constexpr whereabouts in_try{.generation = 7, .node = source, .placed = 30, .to = target};
-constexpr whereabouts stayed{.generation = 8, .node = source, .placed = 30};
-constexpr whereabouts handed{.generation = 8, .node = target, .placed = 40, .came_with = 7};
+constexpr duplicate_check in_try{.generation = 7, .node = source, .placed = 30, .to = target};
+constexpr duplicate_check stayed{.generation = 8, .node = source, .placed = 30};
+constexpr duplicate_check handed{.generation = 8, .node = target, .placed = 40, .came_with = 7};
 
 move_source sending(disks_are disks = disks_are::open, bool verify = false) {
   move_source s{source, false};
@@ -92,11 +92,11 @@ TEST(move_source, that_is_told_to_stay_waits_for_the_last_word_of_qemu) {
 TEST(move_source, that_has_wished_for_the_hand_over_goes_on_only_after_another_entry) {
   auto s = handing_over();
   s.lost("it is gone", 150);
-  s.tick(10 * move_patience_ms);
+  s.tick(10 * move_timeout_ms);
   EXPECT_THAT(s.take(), IsEmpty());
   EXPECT_TRUE(s.failure());
   EXPECT_FALSE(s.wanted());
-  s.decide(stayed, 10 * move_patience_ms);
+  s.decide(stayed, 10 * move_timeout_ms);
   EXPECT_THAT(s.take(), ElementsAre(step::open_disks, step::let_go));
 }
 
@@ -119,7 +119,7 @@ TEST(move_source, gives_up_when_nothing_more_is_sent) {
   auto s = sending();
   s.sent(10, 100, 1'000);
   s.sent(10, 100, 2'000);
-  ASSERT_EQ(s.wake_ms(), 1'000 + move_patience_ms);
+  ASSERT_EQ(s.wake_ms(), 1'000 + move_timeout_ms);
   s.tick(*s.wake_ms() - 1);
   EXPECT_THAT(s.take(), IsEmpty());
   s.tick(*s.wake_ms());
@@ -158,7 +158,7 @@ TEST(move_target, goes_on_when_it_has_the_memory_the_vm_and_open_disks) {
 }
 
 TEST(move_target, ends_where_the_vm_stays_or_comes_by_another_entry) {
-  for (const auto& vm : {stayed, whereabouts{.generation = 9, .node = target, .placed = 41}}) {
+  for (const auto& vm : {stayed, duplicate_check{.generation = 9, .node = target, .placed = 41}}) {
     move_target t{target, 7, false};
     t.loaded(1);
     t.decide(vm, 2);
@@ -167,4 +167,4 @@ TEST(move_target, ends_where_the_vm_stays_or_comes_by_another_entry) {
 }
 
 }  // namespace
-}  // namespace blixard::copies
+}  // namespace blixard::replication

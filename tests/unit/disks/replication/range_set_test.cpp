@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <set>
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 std::uint64_t next(std::uint64_t& state) {
@@ -59,4 +59,4 @@ TEST(range_set, all_of_a_disk_ends_with_it) {
 }
 
 }  // namespace
-}  // namespace blixard::copies
+}  // namespace blixard::replication

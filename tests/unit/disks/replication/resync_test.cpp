@@ -1,7 +1,7 @@
 // What a copy has missed, and how it gets it while the guest writes.
 #include "tests/unit/disks/replication/rig.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 using ::testing::ElementsAre;
@@ -50,8 +50,8 @@ TEST(copies_catching_up, a_file_with_another_word_is_compared) {
   r.pass(60'000);
   r.look();
   r.connect(there, whole(4));
-  EXPECT_EQ(r.look(kind::stand_still).size(), 1U) << "earlier writes may still come into the file";
-  r->stood_still(r.now());
+  EXPECT_EQ(r.look(kind::pause_guest).size(), 1U) << "earlier writes may still come into the file";
+  r->paused(r.now());
   const auto done = r.work(0b101);
   EXPECT_EQ(done[0].what, kind::sync) << "what is compared has to be on its disk";
   EXPECT_EQ(rig::ranges_of(done, kind::compare), 1'000U);
@@ -69,11 +69,11 @@ TEST(copies_catching_up, files_that_say_nothing_are_not_alike) {
   r->lost(there, "gone", r.now());
   r.work();
   r.decide_state(there, copy_state::out);
-  for (int life = 0; life < 2; ++life) {
+  for (int incarnation = 0; incarnation < 2; ++incarnation) {
     r.pass(60'000);
     r.look();
     r.connect(there, {});
-    r->stood_still(r.now());
+    r->paused(r.now());
     EXPECT_EQ(rig::ranges_of(r.work(), kind::compare), 1'000U);
     r->lost(there, "gone", r.now());
   }
@@ -83,17 +83,17 @@ TEST(copies_catching_up, nothing_is_copied_before_the_cluster_knows_of_the_mixtu
   auto r = rig::behind(0b1);
   EXPECT_TRUE(r.wants(change::rewrite, there));
   EXPECT_EQ(r->wanted()->stamped, std::vector{here});
-  EXPECT_FALSE(r.saw(kind::stand_still));
+  EXPECT_FALSE(r.saw(kind::pause_guest));
   r.decide_state(there, copy_state::rewritten);
-  EXPECT_EQ(r.look(kind::stand_still).size(), 1U);
-  r->stood_still(r.now());
+  EXPECT_EQ(r.look(kind::pause_guest).size(), 1U);
+  r->paused(r.now());
   EXPECT_EQ(r.look(kind::copy_ranges).size(), 1U);
 }
 
 TEST(copies_catching_up, few_ranges_are_copied_while_the_guest_stands_still) {
   auto r = rig::behind(0b111);
   r.decide_state(there, copy_state::rewritten);
-  r->stood_still(r.now());
+  r->paused(r.now());
   r.work();
   EXPECT_TRUE(r.saw(kind::go_on));
   EXPECT_EQ(r.mode_of(there), mode::in_step);
@@ -107,7 +107,7 @@ TEST(copies_catching_up, what_is_written_in_a_round_belongs_to_the_next_one) {
   auto r = rig::behind(~0ULL);  // all ranges
   r.decide_state(there, copy_state::rewritten);
   r.look();
-  r->stood_still(r.now());
+  r->paused(r.now());
   const auto first = r.look();
   EXPECT_EQ(first[0].what, kind::go_on);
   r->write(0, {0, 1}, r.now());  // being copied right now
@@ -115,8 +115,8 @@ TEST(copies_catching_up, what_is_written_in_a_round_belongs_to_the_next_one) {
   for (const auto& a : first)
     if (a.job != 0) r->finished(a.job, 0, r.now());
   r.work();
-  EXPECT_TRUE(r.saw(kind::stand_still));
-  r->stood_still(r.now());
+  EXPECT_TRUE(r.saw(kind::pause_guest));
+  r->paused(r.now());
   const auto second = r.look(kind::copy_ranges);
   ASSERT_EQ(second.size(), 1U);
   EXPECT_EQ(second[0].ranges, (stretch{0, 1}));
@@ -125,7 +125,7 @@ TEST(copies_catching_up, what_is_written_in_a_round_belongs_to_the_next_one) {
 TEST(copies_catching_up, a_guest_that_writes_faster_than_is_copied_waits) {
   auto r = rig::behind(~0ULL);
   r.decide_state(there, copy_state::rewritten);
-  r->stood_still(r.now());
+  r->paused(r.now());
   const auto jobs = r.look(kind::copy_ranges);
   r->write(0, {0, 16}, r.now());
   r->write(1, {0, 16}, r.now());  // dirty already
@@ -147,7 +147,7 @@ TEST(copies_catching_up, no_standstill_while_writes_wait_for_the_cluster) {
   r.look();
   r.connect(there, whole(6));
   r.work();
-  EXPECT_FALSE(r.saw(kind::stand_still));
+  EXPECT_FALSE(r.saw(kind::pause_guest));
 }
 
 TEST(copies_catching_up, a_copy_that_came_while_the_guest_ran_is_compared_after_a_standstill) {
@@ -159,8 +159,8 @@ TEST(copies_catching_up, a_copy_that_came_while_the_guest_ran_is_compared_after_
   r.connect(third, {});
   auto next = r.look();
   ASSERT_EQ(next.size(), 1U);
-  EXPECT_EQ(next[0].what, kind::stand_still);
-  r->stood_still(r.now());
+  EXPECT_EQ(next[0].what, kind::pause_guest);
+  r->paused(r.now());
   EXPECT_EQ(rig::ranges_of(r.work(), kind::compare), 1'000U);
   EXPECT_TRUE(r.saw(kind::go_on));
 }
@@ -197,7 +197,7 @@ TEST(copies_catching_up, an_error_there_takes_it_out_with_a_reason_and_is_tried_
 TEST(copies_catching_up, says_how_far_it_is) {
   auto r = rig::behind(~0ULL, 640);
   r.decide_state(there, copy_state::rewritten);
-  r->stood_still(r.now());
+  r->paused(r.now());
   for (int n = 0; n < 4; ++n) {
     r.pass(500);
     for (const auto& a : r.look(kind::copy_ranges)) r->finished(a.job, 0, r.now());
@@ -208,4 +208,4 @@ TEST(copies_catching_up, says_how_far_it_is) {
 }
 
 }  // namespace
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -12,7 +12,7 @@
 
 #include "runtime/disks/replication/relay.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 
 using kind = action::kind;
 using mode = standing::mode;
@@ -22,8 +22,8 @@ inline constexpr node_id there{2};
 inline constexpr node_id third{3};
 inline constexpr std::uint64_t own_opener = 77;
 
-inline stamp whole(std::uint64_t generation, std::uint64_t basis = 0) {
-  return {generation, stamp::word::whole, basis};
+inline stamp whole(std::uint64_t generation, std::uint64_t member_context = 0) {
+  return {generation, stamp::word::whole, member_context};
 }
 inline stamp mixture(std::uint64_t generation) { return {generation, stamp::word::mixture}; }
 
@@ -86,8 +86,9 @@ class rig {
   void decide() {
     relay_->decide(known_, now_);
     for (const auto& a : look()) {
-      const bool notes = a.what == kind::write_stamp && a.copy == here && a.mark.basis % 2 == 1;
-      if (notes && a.mark.basis / 2 == known_.generation)
+      const bool notes =
+          a.what == kind::write_stamp && a.copy == here && a.mark.member_context % 2 == 1;
+      if (notes && a.mark.member_context / 2 == known_.generation)
         relay_->finished(a.job, 0, now_);
       else
         unseen_.push_back(a);
@@ -176,7 +177,7 @@ class rig {
       for (const auto& a : work())
         if (a.what == kind::copy_ranges) copied.push_back(a.ranges);
       if (wants(change::rewrite, there)) decide_state(there, copy_state::rewritten);
-      relay_->stood_still(now_);
+      relay_->paused(now_);
     }
     for (const auto& a : work())
       if (a.what == kind::copy_ranges) copied.push_back(a.ranges);
@@ -203,4 +204,4 @@ class rig {
   std::vector<action> rest_;
 };
 
-}  // namespace blixard::copies
+}  // namespace blixard::replication

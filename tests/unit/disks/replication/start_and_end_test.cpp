@@ -1,7 +1,7 @@
 // Who may start from which file, and what is left behind.
 #include "tests/unit/disks/replication/rig.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 using ::testing::ElementsAre;
@@ -125,8 +125,8 @@ TEST(copies_start, in_a_new_cluster_a_mixture_is_never_the_newest) {
 }
 
 /// As backups bring them back: a stamp that was written for another file.
-stamp returned(std::uint64_t generation, std::uint64_t basis) {
-  return {generation, stamp::word::returned, basis};
+stamp returned(std::uint64_t generation, std::uint64_t member_context) {
+  return {generation, stamp::word::returned, member_context};
 }
 
 TEST(copies_start, a_copy_that_was_put_back_gives_up_while_another_may_be_good) {
@@ -229,9 +229,9 @@ TEST(copies_rest, closes_the_disks_once_the_guest_stands_still) {
   r->write(0, {1, 1}, r.now());
   r->answered(there, 0, r.now());
   r->rest(r.now());
-  ASSERT_EQ(r.look(kind::stand_still).size(), 1U);
+  ASSERT_EQ(r.look(kind::pause_guest).size(), 1U);
   EXPECT_FALSE(r.wants(change::close));
-  r->stood_still(r.now());
+  r->paused(r.now());
   for (const auto& a : r.work())  // what the copy has is on its disk before it is said to be equal
     EXPECT_TRUE(a.what == kind::sync || a.mark.generation == 7U);
   ASSERT_TRUE(r.wants(change::close));
@@ -253,11 +253,11 @@ TEST(copies_rest, a_flush_without_a_guest_is_answered_at_once) {
   r->rest(r.now());
   r->flush(3, r.now());
   EXPECT_TRUE(r.answers().empty()) << "of one that may still write";
-  r->stood_still(r.now());
+  r->paused(r.now());
   EXPECT_EQ(r.answers(), std::vector<std::uint32_t>{3});
   r->flush(3, r.now());
   EXPECT_EQ(r.answers(), std::vector<std::uint32_t>{3});
 }
 
 }  // namespace
-}  // namespace blixard::copies
+}  // namespace blixard::replication

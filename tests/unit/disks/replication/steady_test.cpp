@@ -2,7 +2,7 @@
 #include "tests/bench/allocations.hpp"
 #include "tests/unit/disks/replication/rig.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 TEST(copies_write, allocates_nothing_while_all_are_in_step) {
@@ -25,4 +25,4 @@ TEST(copies_write, allocates_nothing_while_all_are_in_step) {
 }
 
 }  // namespace
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -4,7 +4,7 @@
 
 #include "tests/unit/disks/replication/rig.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 using eyes = std::function<sight(const action&, bool is_still)>;
@@ -22,7 +22,7 @@ bool has_result(rig& r) { return r->wanted() && !r->wanted()->found.empty(); }
 
 /// Until there is a result, or the copy is out of step. Returns how often the guest stood still.
 int verify_with(rig& r, const eyes& see) {
-  int standstills = 0;
+  int pauses = 0;
   bool is_still = false;
   for (int n = 0; n < 1'000 && !has_result(r) && r.mode_of(there) == mode::in_step; ++n) {
     const auto all = r.look();
@@ -30,13 +30,13 @@ int verify_with(rig& r, const eyes& see) {
     for (const auto& a : all) {
       if (a.what == kind::verify) r->looked(a.job, see(a, is_still), r.now());
       if (a.what == kind::go_on) is_still = false;
-      if (a.what != kind::stand_still) continue;
+      if (a.what != kind::pause_guest) continue;
       is_still = true;
-      ++standstills;
-      r->stood_still(r.now());
+      ++pauses;
+      r->paused(r.now());
     }
   }
-  return standstills;
+  return pauses;
 }
 
 std::uint64_t bit_of(const action& a, std::uint64_t range) {
@@ -75,13 +75,13 @@ TEST(copies_verify, stops_no_guest_whose_memory_moves) {
 
 TEST(copies_verify, a_standstill_waits_for_what_a_late_copy_lacks_but_not_for_long) {
   auto r = asked_to_verify({}, 5'000);
-  while (r.look(kind::stand_still).empty()) {
+  while (r.look(kind::pause_guest).empty()) {
     for (const auto& a : r.look(kind::verify)) r->looked(a.job, rotten(a, false), r.now());
     r.pass(100);
   }
   r->write(0, {700, 1}, r.now());
   const auto late = r.look(kind::forward).at(0).job;
-  r->stood_still(r.now());
+  r->paused(r.now());
   EXPECT_TRUE(r.look(kind::verify).empty());
   r->arrived(there, late, r.now());
   const auto sure = r.look(kind::verify).at(0);
@@ -134,4 +134,4 @@ TEST(copies_verify, nothing_is_repaired_from_another_node_or_from_a_file_that_ca
 }
 
 }  // namespace
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -1,7 +1,7 @@
 // A guest's writes and flushes, by what the other copies are.
 #include "tests/unit/disks/replication/rig.hpp"
 
-namespace blixard::copies {
+namespace blixard::replication {
 namespace {
 
 using ::testing::ElementsAre;
@@ -100,4 +100,4 @@ TEST(copies_write, a_copy_that_the_cluster_took_away_is_not_waited_for) {
 }
 
 }  // namespace
-}  // namespace blixard::copies
+}  // namespace blixard::replication

@@ -83,7 +83,7 @@ class guard_with_lease : public ::testing::Test {
 
   [[nodiscard]] std::string lease() const { return dir_ / "lease"; }
   void extend(std::uint64_t for_ns) { page_->extend(1, boottime_ns() + for_ns); }
-  [[nodiscard]] std::string folder() const {
+  [[nodiscard]] std::string directory() const {
     std::filesystem::create_directories(dir_ / "vm");
     return dir_ / "vm";
   }
@@ -92,8 +92,8 @@ class guard_with_lease : public ::testing::Test {
     out.lease = lease();
     return out;
   }
-  static std::uint64_t child_of(const std::string& folder) {
-    for (const auto& line : read_tail(folder + "/" + name_of::console, 100))
+  static std::uint64_t child_of(const std::string& directory) {
+    for (const auto& line : read_tail(directory + "/" + name_of::console, 100))
       if (line.starts_with("child ")) return std::stoull(line.substr(6));
     return 0;
   }
@@ -104,17 +104,17 @@ class guard_with_lease : public ::testing::Test {
 
 TEST_F(guard_with_lease, all_of_the_vm_stands_still_without_one_and_goes_on_with_the_next) {
   extend(1500 * ms);
-  const auto where = folder();
+  const auto where = directory();
   lone_guard guard{where, plan(family)};
   ASSERT_TRUE(guard.prints("up"));
   const auto vm = guard.state().pid;
   const auto child = child_of(where);
   EXPECT_FALSE(guard.state().frozen);
-  ASSERT_TRUE(eventually([&] { return stands_still(vm) && stands_still(child); }));
+  ASSERT_TRUE(eventually([&] { return is_paused(vm) && is_paused(child); }));
   EXPECT_TRUE(guard.state().frozen);
   EXPECT_TRUE(guard.prints("frozen: this host is cut off from the cluster"));
   extend(for_long);
-  ASSERT_TRUE(eventually([&] { return !stands_still(vm) && !stands_still(child); }));
+  ASSERT_TRUE(eventually([&] { return !is_paused(vm) && !is_paused(child); }));
   EXPECT_TRUE(eventually([&] { return !guard.state().frozen; }));
   guard.say("kill");
   EXPECT_EQ(guard.end().by, ended_by::command);
@@ -123,8 +123,8 @@ TEST_F(guard_with_lease, all_of_the_vm_stands_still_without_one_and_goes_on_with
 
 TEST_F(guard_with_lease, whom_a_person_has_paused_stays_so_and_a_stop_waits_for_the_lease) {
   extend(1500 * ms);
-  lone_guard guard{folder(), plan("trap 'echo bye; exit 0' TERM; echo up; "
-                                  "while :; do sleep 0.05; done")};
+  lone_guard guard{directory(), plan("trap 'echo bye; exit 0' TERM; echo up; "
+                                     "while :; do sleep 0.05; done")};
   ASSERT_TRUE(guard.prints("up"));
   const auto vm = guard.state().pid;
   guard.say("stop");
@@ -132,12 +132,12 @@ TEST_F(guard_with_lease, whom_a_person_has_paused_stays_so_and_a_stop_waits_for_
   ASSERT_TRUE(guard.prints("frozen: "));
   extend(1500 * ms);
   ASSERT_TRUE(eventually([&] { return !guard.state().frozen; }));
-  EXPECT_TRUE(stands_still(vm));
+  EXPECT_TRUE(is_paused(vm));
   ASSERT_TRUE(eventually([&] { return !page_->valid_at(boottime_ns()); }));
   guard.say("term");
   guard.say("cont");
   ASSERT_TRUE(eventually([&] { return guard.state().phase == guard_phase::running; }));
-  EXPECT_TRUE(stands_still(vm)) << "no word wakes it without a lease";
+  EXPECT_TRUE(is_paused(vm)) << "no word wakes it without a lease";
   extend(for_long);
   EXPECT_EQ(guard.end().exit_code, 0);
   EXPECT_TRUE(guard.prints("bye"));

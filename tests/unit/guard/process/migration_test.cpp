@@ -76,7 +76,7 @@ class moving_guard : public ::testing::Test {
     move_.emplace(plan, qemu_, *memory_, disks_, state_);
     (void)commands();
   }
-  void decide(const copies::whereabouts& vm) { move_->decide(vm, now_ms_); }
+  void decide(const replication::duplicate_check& vm) { move_->decide(vm, now_ms_); }
   void order(const std::string& line, bool with_stream = false) {
     std::vector<unique_fd> files;
     if (with_stream) {
@@ -115,7 +115,7 @@ class moving_guard : public ::testing::Test {
     const auto name = command.at("execute").get<std::string>();
     if (!name.starts_with("query-")) heard.push_back(name);
     arguments_[name] = command.value("arguments", nlohmann::json{});
-    say({{"id", command.at("id")}, {"return", {{"ram", figures_}, {"status", "postmigrate"}}}});
+    say({{"id", command.at("id")}, {"return", {{"ram", stats_}, {"status", "postmigrate"}}}});
   }
   void say(const nlohmann::json& message) {
     const auto line = message.dump() + "\n";
@@ -138,7 +138,7 @@ class moving_guard : public ::testing::Test {
   unique_fd far_end_;
   std::uint64_t now_ms_ = 1000;
   bool lives_ = true;
-  nlohmann::json figures_ = nlohmann::json::object();
+  nlohmann::json stats_ = nlohmann::json::object();
   std::map<std::string, nlohmann::json> arguments_;  // of the last command of each name
 };
 
@@ -159,7 +159,7 @@ TEST_F(moving_guard, nothing_but_the_cluster_lets_a_guest_go_on_whose_memory_has
   EXPECT_EQ(leave().front(), "migrate-set-capabilities") << "it runs meanwhile";
   qemu_.let_go(guard_monitor::cause::person);  // QEMU may be done by the time that it hears this
   EXPECT_THAT(qemu_says("completed"), IsEmpty());
-  EXPECT_EQ(decode_wish(state_.wish).value().what, copies::change::hand_over);
+  EXPECT_EQ(decode_wish(state_.wish).value().what, replication::change::hand_over);
   qemu_.hold(guard_monitor::cause::lease);
   qemu_.let_go(guard_monitor::cause::lease);
   move_->give_up("its host shuts down", now_ms_);
@@ -181,11 +181,11 @@ TEST_F(moving_guard, a_paused_guest_that_stays_is_left_in_a_state_from_which_it_
 TEST_F(moving_guard, a_guest_that_is_to_be_suspended_waits_for_the_end_of_its_move) {
   start("tcg");
   (void)leave();
-  memory_keeper keeper{qemu_, *memory_, state_, false};
+  memory_saver keeper{qemu_, *memory_, state_, false};
   keeper.save(0, now_ms_);
-  (void)keeper.tick(now_ms_ + memory_keeper::disks_wait_ms - 1, true);
+  (void)keeper.tick(now_ms_ + memory_saver::disks_wait_ms - 1, true);
   EXPECT_EQ(state_.kept.is, kept_memory::step::saving);
-  (void)keeper.tick(now_ms_ + memory_keeper::disks_wait_ms, true);
+  (void)keeper.tick(now_ms_ + memory_saver::disks_wait_ms, true);
   EXPECT_EQ(state_.kept.why, "its guest has waited for the end of its move for 30 s");
 }
 
@@ -195,10 +195,10 @@ TEST_F(moving_guard, a_busy_guest_may_stand_still_for_longer_and_is_stopped_in_t
   EXPECT_THAT(arguments_["migrate-set-capabilities"]["capabilities"],
               Contains(nlohmann::json{{"capability", "auto-converge"}, {"state", true}}));
   EXPECT_EQ(arguments_["migrate-set-parameters"]["downtime-limit"], 50);
-  figures_ = {{"transferred", 299U}, {"total", 100U}, {"dirty-sync-count", 5U}};
+  stats_ = {{"transferred", 299U}, {"total", 100U}, {"dirty-sync-count", 5U}};
   EXPECT_THAT(after(memory_stream::look_every_ms), ElementsAre("migrate-set-parameters"));
   EXPECT_EQ(arguments_["migrate-set-parameters"]["downtime-limit"], 300);
-  figures_["transferred"] = 100 * copies::sent_times_max;
+  stats_["transferred"] = 100 * replication::sent_times_max;
   EXPECT_THAT(after(memory_stream::look_every_ms), ElementsAre("stop"));
 }
 

@@ -24,14 +24,14 @@ class saved_memory : public ::testing::Test {
  public:
   static constexpr std::uint64_t stream_at = 256 * limits::KiB;
 
-  [[nodiscard]] std::string in_folder(const char* name) const {
-    return folder_.path() + "/" + name;
+  [[nodiscard]] std::string in_directory(const char* name) const {
+    return directory_.path() + "/" + name;
   }
   [[nodiscard]] tl::expected<void, error> take(memory_writer& writer, std::size_t bytes) {
     stream_.resize(bytes);
     for (std::size_t i = 0; i < bytes; ++i) stream_[i] = static_cast<char>(i % 251);
-    EXPECT_TRUE(write_file(in_folder("stream"), stream_, false));
-    const unique_fd from{::open(in_folder("stream").c_str(), O_RDONLY | O_CLOEXEC)};
+    EXPECT_TRUE(write_file(in_directory("stream"), stream_, false));
+    const unique_fd from{::open(in_directory("stream").c_str(), O_RDONLY | O_CLOEXEC)};
     return writer.take(from.get(), so_far_);
   }
   void save(std::size_t bytes) {
@@ -66,8 +66,8 @@ class saved_memory : public ::testing::Test {
     ASSERT_TRUE(write_file(path_, bytes, false));
   }
 
-  test::temp_dir folder_;
-  std::string path_ = in_folder("memory");
+  test::temp_dir directory_;
+  std::string path_ = in_directory("memory");
   std::string stream_;
   std::atomic<std::uint64_t> so_far_{0};
 };
@@ -119,7 +119,7 @@ TEST_F(saved_memory, leaves_the_reserve_free_and_nothing_behind) {
 }
 
 TEST_F(saved_memory, fits_only_disks_that_nobody_has_written_to) {
-  const auto disk = in_folder("disk");
+  const auto disk = in_directory("disk");
   ASSERT_TRUE(write_file(disk, "data", false));
   memory_header header;
   header.disks = {mark_of(disk).value()};

@@ -44,7 +44,7 @@ TEST(record, plan_and_state_survive_a_round_trip_with_every_field) {
                           "/c",
                           "none",
                           true,
-                          boot_trouble::no_loader,
+                          boot_problem::no_loader,
                           true,
                           by,
                           7,
@@ -58,7 +58,7 @@ TEST(record, plan_and_state_survive_a_round_trip_with_every_field) {
       EXPECT_EQ(t->phase, phase);
       EXPECT_EQ(t->by, by);
       EXPECT_TRUE(t->ready);
-      EXPECT_EQ(t->trouble, boot_trouble::no_loader);
+      EXPECT_EQ(t->problem, boot_problem::no_loader);
       EXPECT_EQ(t->reason, "why");
       EXPECT_TRUE(t->stopping && t->finished);
       EXPECT_EQ(t->shutdown, "guest-shutdown");

@@ -8,7 +8,7 @@
 namespace blixard::routing {
 namespace {
 
-using turns = asker_turns<char, int>;
+using turns = caller_queue<char, int>;
 
 /// What comes out when those in `with_room` take answers and there is time for `most`.
 std::vector<int> served(turns& t, const std::string& with_room, std::size_t most = 100) {
@@ -29,7 +29,7 @@ turns filled() {
   return t;
 }
 
-TEST(asker_turns, who_has_no_room_keeps_its_requests_and_nobody_waits_for_it) {
+TEST(caller_queue, who_has_no_room_keeps_its_requests_and_nobody_waits_for_it) {
   auto t = filled();
   EXPECT_EQ(served(t, "bc"), (std::vector<int>{4, 5, 6}));
   EXPECT_EQ(t.size(), 3u);
@@ -38,14 +38,14 @@ TEST(asker_turns, who_has_no_room_keeps_its_requests_and_nobody_waits_for_it) {
   EXPECT_TRUE(t.empty());
 }
 
-TEST(asker_turns, where_time_is_short_everybody_has_a_turn_before_anybody_has_two) {
+TEST(caller_queue, where_time_is_short_everybody_has_a_turn_before_anybody_has_two) {
   auto t = filled();
   std::vector<int> out;
   while (!t.empty()) out.push_back(served(t, "abc", 1).at(0));
   EXPECT_EQ(out, (std::vector<int>{1, 4, 6, 2, 5, 3}));
 }
 
-TEST(asker_turns, what_is_dropped_is_not_served) {
+TEST(caller_queue, what_is_dropped_is_not_served) {
   auto t = filled();
   t.drop_if([](int request) { return request % 2 == 0; });
   EXPECT_EQ(t.size(), 3u);

@@ -75,11 +75,11 @@ TEST(peer_keys, without_keys_a_node_that_has_long_had_no_leader_follows_a_remove
   for (const bool has_keys : {false, true}) {
     auto k = has_keys ? with_authority() : with_own_certificates();
     k.leader_is({}, 5);
-    k.leader_is({}, 4 + peer_keys::usual_patience_ns);
+    k.leader_is({}, 4 + peer_keys::usual_timeout_ns);
     EXPECT_FALSE(k.follows(n3, {}));
-    k.leader_is({}, 5 + peer_keys::usual_patience_ns);
+    k.leader_is({}, 5 + peer_keys::usual_timeout_ns);
     EXPECT_EQ(k.follows(n3, {}), !has_keys);
-    k.leader_is(n1, 6 + peer_keys::usual_patience_ns);
+    k.leader_is(n1, 6 + peer_keys::usual_timeout_ns);
     EXPECT_FALSE(k.follows(n3, n1));
   }
 }
@@ -179,7 +179,7 @@ class small_cluster {
   [[nodiscard]] bool counts(const host& at, node_id id) const {
     return at.keys.standing_of(id, log_.back().at(id).key) == member;
   }
-  static void keep(host& h, const peer_keys::news& changed) {
+  static void keep(host& h, const peer_keys::updates& changed) {
     if (changed.any) h.file = h.keys.encode(ours);
   }
   void start(host& h) {

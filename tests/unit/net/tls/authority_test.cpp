@@ -19,58 +19,58 @@ constexpr node_id two{2};
 
 class own_authority : public ::testing::Test {
  protected:
-  void SetUp() override { ASSERT_TRUE(folder.found(two)); }
+  void SetUp() override { ASSERT_TRUE(directory.found(two)); }
   void TearDown() override { std::filesystem::remove_all(dir); }
 
-  static std::string made_folder() {
+  static std::string made_directory() {
     auto path = (std::filesystem::temp_directory_path() / "blixard-authority.XXXXXX").string();
     return ::mkdtemp(path.data());
   }
   [[nodiscard]] std::string text_of(const std::string& name) const {
-    return read_file(folder.path() + "/" + name).value_or("");
+    return read_file(directory.path() + "/" + name).value_or("");
   }
   /// Whether who trusts only that accepts what this node shows.
   [[nodiscard]] bool is_accepted_by(const std::string& trusted) const {
-    auto files = folder.files();
+    auto files = directory.files();
     files.ca = dir + "/trusted.pem";
     return write_file(files.ca, trusted, false) && tls_credentials::load(files, two);
   }
 
-  const std::string dir = made_folder();
-  const tls_folder folder{dir};
+  const std::string dir = made_directory();
+  const tls_directory directory{dir};
 };
 
 TEST_F(own_authority, signs_a_certificate_without_an_end_for_the_key_of_its_node) {
-  const auto tls = tls_credentials::load(folder.files(), two);
+  const auto tls = tls_credentials::load(directory.files(), two);
   ASSERT_TRUE(tls) << tls.error().message;
   EXPECT_EQ((*tls)->not_after(), 253'402'300'799);  // 9999-12-31 23:59:59
-  EXPECT_EQ((*tls)->key(), hash_of_key(*folder.public_key()));
-  EXPECT_EQ(authorities_in(folder.trusted()), std::vector{(*tls)->authority()});
-  for (const auto& file : std::filesystem::directory_iterator{folder.path()})
+  EXPECT_EQ((*tls)->key(), hash_of_key(*directory.public_key()));
+  EXPECT_EQ(authorities_in(directory.trusted()), std::vector{(*tls)->authority()});
+  for (const auto& file : std::filesystem::directory_iterator{directory.path()})
     EXPECT_EQ(static_cast<unsigned>(file.status().permissions()), 0600U) << file.path();
 }
 
 TEST_F(own_authority, founding_again_changes_nothing) {
   const auto before = text_of("authority.pem") + text_of("node.key") + text_of("node.pem");
-  ASSERT_TRUE(folder.found(two));
+  ASSERT_TRUE(directory.found(two));
   EXPECT_EQ(text_of("authority.pem") + text_of("node.key") + text_of("node.pem"), before);
-  EXPECT_FALSE(folder.is_due(two));
+  EXPECT_FALSE(directory.is_due(two));
 }
 
 TEST_F(own_authority, a_certificate_that_is_missing_cut_or_of_another_node_is_signed_anew) {
-  const auto other = *folder.signer()->certify(node_id{3}, *folder.public_key());
+  const auto other = *directory.signer()->certify(node_id{3}, *directory.public_key());
   for (const auto& bad : {std::string{}, text_of("node.pem").substr(0, 700), other}) {
-    ASSERT_TRUE(write_file(folder.files().cert, bad, false));
-    EXPECT_TRUE(folder.is_due(two));
-    ASSERT_TRUE(folder.renew(two));
-    EXPECT_TRUE(tls_credentials::load(folder.files(), two));
+    ASSERT_TRUE(write_file(directory.files().cert, bad, false));
+    EXPECT_TRUE(directory.is_due(two));
+    ASSERT_TRUE(directory.renew(two));
+    EXPECT_TRUE(tls_credentials::load(directory.files(), two));
   }
 }
 
 TEST_F(own_authority, a_chain_of_32_fits_and_each_of_them_accepts_the_node) {
-  auto newest = *folder.signer();
+  auto newest = *directory.signer();
   for (int i = 1; i < 32; ++i) newest = *newest.next(new_key());
-  ASSERT_TRUE(folder.adopt(newest, two));
+  ASSERT_TRUE(directory.adopt(newest, two));
   EXPECT_LT(text_of("node.pem").size(), 32 * 1024);
   const auto all = certificates_in(newest.chain);
   ASSERT_EQ(all.size(), 32);
@@ -78,16 +78,16 @@ TEST_F(own_authority, a_chain_of_32_fits_and_each_of_them_accepts_the_node) {
 }
 
 TEST_F(own_authority, who_knows_only_the_next_one_accepts_nothing_of_the_former) {
-  const auto next = *folder.signer()->next(new_key());
+  const auto next = *directory.signer()->next(new_key());
   EXPECT_TRUE(is_accepted_by(next.chain));
   EXPECT_FALSE(is_accepted_by(certificates_in(next.chain).front()));
 }
 
 TEST_F(own_authority, what_is_no_public_key_gets_no_certificate) {
-  const auto good = *folder.public_key();
+  const auto good = *directory.public_key();
   for (const auto& bad : {std::string{}, good.substr(1), good + "x", new_key()})
-    EXPECT_FALSE(folder.signer()->certify(two, bad));
-  EXPECT_FALSE(authority::parse(new_key() + folder.trusted()));
+    EXPECT_FALSE(directory.signer()->certify(two, bad));
+  EXPECT_FALSE(authority::parse(new_key() + directory.trusted()));
 }
 
 }  // namespace

@@ -25,7 +25,7 @@ std::string firewall_table(const std::string& name, const std::vector<std::strin
 
 std::vector<std::string> said_of(const std::string& text) {
   const auto w = wall_in(text);
-  return w ? complaints_about(*w, {}) : std::vector<std::string>{};
+  return w ? error_reports_about(*w, {}) : std::vector<std::string>{};
 }
 
 const std::string input = "INPUT type filter hook input priority filter; policy ";
@@ -75,7 +75,7 @@ TEST(firewalls, one_that_sees_what_stays_on_a_bridge_is_opened_for_it) {
     return firewall_table("ip filter", chains);
   };
   const auto said = [&](const std::string& rules) {
-    return complaints_about(wall_in(of(rules)).value(), {}, {"br0"});
+    return error_reports_about(wall_in(of(rules)).value(), {}, {"br0"});
   };
   EXPECT_THAT(said(""), ElementsAre(HasSubstr("`nft insert rule ip filter FORWARD iifname \"br0\" "
                                               "oifname \"br0\" accept`")));
@@ -84,18 +84,18 @@ TEST(firewalls, one_that_sees_what_stays_on_a_bridge_is_opened_for_it) {
 }
 
 TEST(firewalls, what_only_counts_logs_or_is_about_others_is_no_end) {
-  const auto fate_of = [&](const std::string& rules) {
+  const auto outcome_of = [&](const std::string& rules) {
     return wall_in(firewall_table("ip mine", {forward + "accept;|" + rules,
                                               "logged log prefix \"a drop \" "
                                               "level info|counter packets 1 bytes 2 drop",
                                               "here fib daddr type local return|drop"}))
         .has_value();
   };
-  EXPECT_FALSE(fate_of("ip saddr 10.0.0.1 drop|counter packets 0 bytes 0"));
-  EXPECT_FALSE(fate_of("accept|drop"));
-  EXPECT_FALSE(fate_of("jump here"));
-  EXPECT_TRUE(fate_of("tcp dport 22 accept|counter packets 0 bytes 0 jump logged"));
-  EXPECT_TRUE(fate_of("log prefix \"end: \" drop"));
+  EXPECT_FALSE(outcome_of("ip saddr 10.0.0.1 drop|counter packets 0 bytes 0"));
+  EXPECT_FALSE(outcome_of("accept|drop"));
+  EXPECT_FALSE(outcome_of("jump here"));
+  EXPECT_TRUE(outcome_of("tcp dport 22 accept|counter packets 0 bytes 0 jump logged"));
+  EXPECT_TRUE(outcome_of("log prefix \"end: \" drop"));
   EXPECT_FALSE(wall_in("Error: No such file or directory\n"));
   EXPECT_FALSE(wall_in(""));
   EXPECT_FALSE(wall_in(firewall_table("ip loop", {forward + "accept;|jump a", "a jump a"})));

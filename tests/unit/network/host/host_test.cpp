@@ -52,14 +52,14 @@ std::string ip_checksum(const std::string& head) {
 class made_host : public ::testing::Test {
  protected:
   fixture f;
-  std::string complaints;
+  std::string error_reports;
   std::unique_ptr<host_network> kept;
 
   void SetUp() override {
     if (::geteuid() != 0 || ::unshare(CLONE_NEWNET) != 0)
       GTEST_SKIP() << "needs root, for a network namespace";
     tool("ip link set lo up");
-    auto taken = carrier::take();
+    auto taken = reconciler::take();
     if (!taken) GTEST_SKIP() << taken.error().message;
     auto n = fixture::node_of(1);
     n.set_level(1);
@@ -72,32 +72,32 @@ class made_host : public ::testing::Test {
     // Longer than any test: what is mended is mended because the kernel has told of it.
     begin(std::move(*taken), std::chrono::hours{1});
   }
-  void begin(carrier by, std::chrono::milliseconds look_every) {
+  void begin(reconciler by, std::chrono::milliseconds look_every) {
     kept = std::make_unique<host_network>(
         std::move(by), host{.self = node_id{1}},
         [this](const std::string& level, const std::string& line) {
-          if (level != "info") complaints += line;
+          if (level != "info") error_reports += line;
         },
         nullptr, look_every);
   }
   /// From here on is seen soon what the kernel does not tell of.
   void look_often() {
     kept.reset();
-    auto again = carrier::take();
+    auto again = reconciler::take();
     ASSERT_TRUE(again) << again.error().message;
     begin(std::move(*again), std::chrono::milliseconds{300});
   }
   void TearDown() override {
     kept.reset();
-    EXPECT_EQ(complaints, "");
+    EXPECT_EQ(error_reports, "");
   }
   /// A VM there, and the network, which the node has given up.
-  tl::expected<carrier, error> with_vm_on(const std::string& network) {
+  tl::expected<reconciler, error> with_vm_on(const std::string& network) {
     auto spec = fixture::spec_of("web");
     spec.add_nics()->set_network(network);
     f.create(spec, 1);
     kept.reset();
-    return carrier::take();
+    return reconciler::take();
   }
   static std::string tool(const std::string& line) {
     return run_tool({find_tool("sh"), "-c", line}).output;
@@ -205,8 +205,8 @@ TEST_F(made_host, forwards_packets_from_the_first_vm_on_and_not_when_the_node_ha
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   EXPECT_TRUE(forwards());
   kept.reset();  // and its next life has no network
-  EXPECT_FALSE(carrier::clear_away(node_id{2})) << "it is another node's";
-  EXPECT_TRUE(carrier::clear_away(node_id{1}));
+  EXPECT_FALSE(reconciler::clear_away(node_id{2})) << "it is another node's";
+  EXPECT_TRUE(reconciler::clear_away(node_id{1}));
   EXPECT_FALSE(forwards());
   EXPECT_THAT(tool("ip rule"), Not(HasSubstr("77")));
   EXPECT_THAT(tool("ip link; ip route show proto 77; nft list tables"),
@@ -221,12 +221,12 @@ TEST_F(made_host, a_route_of_others_is_left_alone_and_named) {
   eventually("ours are gone", [] {
     return tool("ip route show proto 77; ip address").find("10.77.") == std::string::npos;
   });
-  EXPECT_THAT(kept->troubles(), ::testing::Contains(HasSubstr("10.77.3.0/24 dev lo")));
+  EXPECT_THAT(kept->problems(), ::testing::Contains(HasSubstr("10.77.3.0/24 dev lo")));
   tool("ip route del 10.77.3.0/24 dev lo");
   eventually("and are back", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
-  EXPECT_THAT(kept->troubles(), ::testing::IsEmpty());
+  EXPECT_THAT(kept->problems(), ::testing::IsEmpty());
   kept.reset();
-  EXPECT_THAT(std::exchange(complaints, {}), HasSubstr("10.77.3.0/24 dev lo"));
+  EXPECT_THAT(std::exchange(error_reports, {}), HasSubstr("10.77.3.0/24 dev lo"));
 }
 
 TEST_F(made_host, a_wider_route_of_others_is_in_nobodys_way) {
@@ -240,7 +240,7 @@ TEST_F(made_host, a_wider_route_of_others_is_in_nobodys_way) {
     EXPECT_TRUE(is_there());
     ::poll(nullptr, 0, 50);
   }
-  EXPECT_THAT(kept->troubles(), ::testing::IsEmpty());
+  EXPECT_THAT(kept->problems(), ::testing::IsEmpty());
 }
 
 TEST_F(made_host, what_the_tools_say_is_for_the_log_alone) {
@@ -248,16 +248,16 @@ TEST_F(made_host, what_the_tools_say_is_for_the_log_alone) {
   tool("ip link add other type vxlan id 7700 dstport 4789");
   f.create("web", 1);
   tell();
-  eventually("the cluster is told", [this] { return !kept->troubles().empty(); });
+  eventually("the cluster is told", [this] { return !kept->problems().empty(); });
   EXPECT_THAT(
-      kept->troubles(),
+      kept->problems(),
       ::testing::ElementsAre("the host refuses part of the network setup: see the node's log"));
   ::poll(nullptr, 0, 2000);
-  EXPECT_THAT(kept->troubles(), ::testing::SizeIs(1)) << "nobody has taken anything away";
+  EXPECT_THAT(kept->problems(), ::testing::SizeIs(1)) << "nobody has taken anything away";
   tool("ip link del other");
-  eventually("it is right again", [this] { return kept->troubles().empty(); });
+  eventually("it is right again", [this] { return kept->problems().empty(); });
   kept.reset();
-  EXPECT_THAT(std::exchange(complaints, {}), HasSubstr("link bx0: "));
+  EXPECT_THAT(std::exchange(error_reports, {}), HasSubstr("link bx0: "));
 }
 
 TEST_F(made_host, nobody_else_opens_the_link_of_a_vm) {
@@ -458,7 +458,7 @@ TEST_F(made_host, each_table_is_watched_and_goes_when_nothing_needs_it) {
   }
   f.node_down(1);  // the VM goes while the daemon is away
   ours = tl::unexpected(make_error(errc::unsupported, ""));
-  ours = carrier::take();
+  ours = reconciler::take();
   ASSERT_TRUE(ours);
   ASSERT_EQ(plan_for(all(), here).bridge_filter, "");
   EXPECT_EQ(ours->carry_out(plan_for(all(), here), here), "");
@@ -474,7 +474,7 @@ TEST_F(made_host, whatever_somebody_takes_away_is_missed_and_made_again) {
   state::set_reach(second, {pb::Node::REACH_ALL, true});
   f.register_node(second);
   f.create("far", 2);
-  auto ours = carrier::take();
+  auto ours = reconciler::take();
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}, .address = "0.0.0.0", .has_ipv6 = true};
   const auto wanted = plan_for(all(), here);
@@ -523,25 +523,25 @@ TEST_F(made_host, who_takes_something_away_again_and_again_is_named) {
   const auto is_there = [] { return has_route("10.77.0.2 dev bxt0a4d0002"); };
   eventually("the VM has a route", is_there);
   for (int i = 0; i < undone::often; ++i) {
-    EXPECT_THAT(kept->troubles(), ::testing::IsEmpty()) << "time " << i;
+    EXPECT_THAT(kept->problems(), ::testing::IsEmpty()) << "time " << i;
     tool("nft flush ruleset");
     eventually("the table is back", [] {
       return tool("nft list table ip blixard").find("chain to_guest") != std::string::npos;
     });
   }
-  eventually("it is said", [this] { return !kept->troubles().empty(); });
-  EXPECT_THAT(kept->troubles(),
+  eventually("it is said", [this] { return !kept->problems().empty(); });
+  EXPECT_THAT(kept->problems(),
               ::testing::ElementsAre(::testing::AllOf(
                   HasSubstr("nft"), HasSubstr("keeps removing the node's nftables table"),
                   HasSubstr("`delete table`"))));
   kept.reset();
-  EXPECT_THAT(std::exchange(complaints, {}), HasSubstr("keeps removing"));
+  EXPECT_THAT(std::exchange(error_reports, {}), HasSubstr("keeps removing"));
 }
 
 TEST_F(made_host, without_walls_there_is_no_network) {
   kept.reset();
   f.create("web", 1);
-  auto ours = carrier::take();
+  auto ours = reconciler::take();
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}, .address = "0.0.0.0"};
   auto wanted = plan_for(all(), here);

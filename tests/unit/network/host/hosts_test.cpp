@@ -68,7 +68,7 @@ class hosts : public ::testing::Test {
   }
   static void start(std::uint64_t id, one& h, bool has_ipv6 = true) {
     h.where.in([&] {
-      auto taken = carrier::take();
+      auto taken = reconciler::take();
       ASSERT_TRUE(taken) << taken.error().message;
       h.kept =
           std::make_unique<host_network>(std::move(*taken),
@@ -460,16 +460,16 @@ TEST_F(hosts, one_that_has_no_ipv6_any_more_has_no_walls_for_it) {
   auto& host = all.at(1);
   create("web", 1);
   tell();
-  const auto has_walls = [&](const char* family) {
+  const auto has_firewall = [&](const char* family) {
     const auto all_tables = host.where.tool("nft list tables");
     return all_tables.find(std::string{"table "} + family + " blixard") != std::string::npos;
   };
-  eventually("it has both", [&] { return has_walls("ip") && has_walls("ip6"); });
+  eventually("it has both", [&] { return has_firewall("ip") && has_firewall("ip6"); });
   host.kept.reset();
   start(1, host, false);
   tell();
-  eventually("one is gone", [&] { return !has_walls("ip6"); });
-  EXPECT_TRUE(has_walls("ip"));
+  eventually("one is gone", [&] { return !has_firewall("ip6"); });
+  EXPECT_TRUE(has_firewall("ip"));
   host.kept.reset();  // before the link to the guest goes
 }
 
@@ -498,19 +498,19 @@ TEST_F(hosts, two_hundred_vms_are_there_soon_and_one_more_touches_none_of_them) 
   EXPECT_LT(open_files() - open_before, 40) << "sockets are for all links together";
   f.create("last", 2);
   const auto last = address("last");
-  std::string seen, walls;
+  std::string seen, firewall_policy;
   std::thread watch{[&] { seen = host.tool("timeout 3 ip monitor route | grep 'proto 77'"); }};
-  std::thread watch_walls{[&] { walls = host.tool("timeout 3 nft monitor"); }};
+  std::thread watch_firewall{[&] { firewall_policy = host.tool("timeout 3 nft monitor"); }};
   ::poll(nullptr, 0, 500);
   tell();
   watch.join();
-  watch_walls.join();
+  watch_firewall.join();
   EXPECT_THAT(seen, HasSubstr(last + " via"));
   EXPECT_THAT(seen, Not(HasSubstr("Deleted")));
   EXPECT_EQ(std::ranges::count(seen, '\n'), 2) << seen;  // and its IPv6 address
-  EXPECT_THAT(walls, ContainsRegex("add element ip blixard s[0-9a-f]+ . " + last + " "));
-  EXPECT_THAT(walls, Not(HasSubstr("delete")));
-  EXPECT_LE(std::ranges::count(walls, '\n'), 4) << walls;
+  EXPECT_THAT(firewall_policy, ContainsRegex("add element ip blixard s[0-9a-f]+ . " + last + " "));
+  EXPECT_THAT(firewall_policy, Not(HasSubstr("delete")));
+  EXPECT_LE(std::ranges::count(firewall_policy, '\n'), 4) << firewall_policy;
 }
 
 }  // namespace

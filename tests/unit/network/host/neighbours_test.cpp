@@ -45,7 +45,7 @@ class neighbours : public ::testing::Test {
   }
   void start() {
     at["host"].in([&] {
-      auto taken = carrier::take();
+      auto taken = reconciler::take();
       ASSERT_TRUE(taken) << taken.error().message;
       kept = std::make_unique<host_network>(std::move(*taken), here,
                                             [](const std::string& level, const std::string& line) {
@@ -202,8 +202,8 @@ TEST_F(neighbours, a_dhcp_server_of_the_host_and_the_node_each_get_their_own_pac
 /// A socket there, for port 53 of that address: a server's, or that of a client.
 unique_fd for_names(const place& where, int type, const char* address, bool serves) {
   auto fd = where.in([&] { return unique_fd{::socket(AF_INET, type | SOCK_CLOEXEC, 0)}; });
-  const timeval patience{30, 0};
-  ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+  const timeval timeout{30, 0};
+  ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
   sockaddr_in to{};
   to.sin_family = AF_INET;
   to.sin_port = htons(53);

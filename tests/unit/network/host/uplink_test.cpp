@@ -21,17 +21,18 @@ TEST(uplink, one_that_ends_at_once_is_tried_ever_less_often) {
   EXPECT_EQ(next_pause(pause, 3600s), 0s) << "one that has lived long is made again at once";
 }
 
-TEST(own_space, what_is_left_of_a_former_life_goes_though_its_namespace_has_gone) {
-  std::string folder = ::testing::TempDir() + "own-space-XXXXXX";
-  ASSERT_NE(::mkdtemp(folder.data()), nullptr);
-  const auto uplink = lasting_process::begin({find_tool("sleep"), "infinity"}, folder,
-                                             [](int ready) { return ::write(ready, "1", 1) == 1; });
+TEST(private_namespace, what_is_left_of_a_former_life_goes_though_its_namespace_has_gone) {
+  std::string directory = ::testing::TempDir() + "own-space-XXXXXX";
+  ASSERT_NE(::mkdtemp(directory.data()), nullptr);
+  const auto uplink =
+      persistent_process::begin({find_tool("sleep"), "infinity"}, directory,
+                                [](int ready) { return ::write(ready, "1", 1) == 1; });
   ASSERT_TRUE(uplink.lives());
-  uplink.keep(folder + "/network-uplink");
-  own_space::clear_away(folder);
+  uplink.keep(directory + "/network-uplink");
+  private_namespace::clear_away(directory);
   EXPECT_FALSE(uplink.lives()) << "it would keep its ports";
   uplink.end();
-  EXPECT_EQ(::rmdir(folder.c_str()), 0) << "nothing is left";
+  EXPECT_EQ(::rmdir(directory.c_str()), 0) << "nothing is left";
 }
 
 }  // namespace

@@ -263,10 +263,10 @@ TEST_F(host_plan, name_and_port_lead_to_a_vm_with_a_check_only_while_it_is_well)
     one.set_health(health);
     f.report(1, one);
     const directory names{all(), {.self = node_id{1}}};
-    auto asker = names.seats().begin()->second;
-    EXPECT_EQ(names.look_up(asker, "web.vm.internal")->size(), 1U) << "it finds itself";
-    asker.offered.hostname = "db";
-    EXPECT_EQ(names.look_up(asker, "web.vm.internal")->empty(), health != pb::HEALTH_WELL);
+    auto caller = names.slots().begin()->second;
+    EXPECT_EQ(names.look_up(caller, "web.vm.internal")->size(), 1U) << "it finds itself";
+    caller.offered.hostname = "db";
+    EXPECT_EQ(names.look_up(caller, "web.vm.internal")->empty(), health != pb::HEALTH_WELL);
     EXPECT_EQ(on(2).filter.find("tcp . 8080") == std::string::npos, health != pb::HEALTH_WELL);
   }
 }
@@ -563,8 +563,8 @@ TEST_F(host_plan, a_link_besides_the_first_leads_to_its_own_network) {
   const host here{.self = node_id{1}, .address = "10.99.0.1", .has_ipv6 = true};
   EXPECT_TRUE(plan_for(all(), here).steps.contains("4 " + vm.nics(1).address6()));
   const directory d{all(), here};
-  EXPECT_FALSE(d.seats().at(vm::tap_name(vm.nics(0).mac())).only6);
-  const auto only = d.seats().at(vm::tap_name(vm.nics(1).mac())).only6;
+  EXPECT_FALSE(d.slots().at(vm::tap_name(vm.nics(0).mac())).only6);
+  const auto only = d.slots().at(vm::tap_name(vm.nics(1).mac())).only6;
   ASSERT_TRUE(only);
   EXPECT_EQ(to_text(only->first) + "/" + std::to_string(only->bits), "fdc2:53d6:5d45::a58:0/120");
 }
@@ -601,7 +601,7 @@ TEST_F(host_plan, names_are_those_of_the_askers_tenant) {
   create("db", 2);
   create("db", 2, "shop");
   const directory d{all(), {.self = node_id{1}}};
-  const auto& web = d.seats().at("bxt0a4d0002");
+  const auto& web = d.slots().at("bxt0a4d0002");
   EXPECT_EQ(d.look_up(web, "db.vm.internal"), (std::vector<ipv4>{0x0a4d0003}));
   EXPECT_EQ(d.look_up(web, "db.shop.vm.internal"), (std::vector<ipv4>{0x0a4d0004}));
   EXPECT_EQ(d.look_up(web, "nobody.vm.internal"), std::vector<ipv4>{});

@@ -29,13 +29,13 @@ TEST(resolv_conf, is_read_as_the_host_reads_it) {
       "options attempts:9 use-vc trust-ad timeout:x\nnameserver 127.1\nnameserver 192.0.2.4\n");
   EXPECT_THAT(read.at, ElementsAre("192.0.2.53", "fe80::1%eth0", "127.1"))
       << "a keyword begins its line, and the fourth server is nobody's";
-  EXPECT_EQ(read.patience, 3s);
+  EXPECT_EQ(read.timeout, 3s);
   EXPECT_EQ(read.rounds, 5);
   EXPECT_TRUE(read.takes_turns);
   EXPECT_TRUE(read.by_tcp);
   const auto nothing = read_resolv_conf("");
   EXPECT_THAT(nothing.at, ElementsAre("127.0.0.1"));
-  EXPECT_EQ(nothing.patience, 2s);
+  EXPECT_EQ(nothing.timeout, 2s);
   EXPECT_FALSE(nothing.by_tcp);
 }
 
@@ -113,7 +113,7 @@ class name_server {
 
 class asking : public ::testing::Test {
  protected:
-  inquiries all{4};
+  dns_forwarder all{4};
   std::map<std::string, std::string> heard;  // by whose it was
 
   void SetUp() override {
@@ -125,7 +125,7 @@ class asking : public ::testing::Test {
            bool by_tcp = false) {
     name_servers at;
     at.at = std::move(servers);
-    at.patience = 1s;
+    at.timeout = 1s;
     all.ask(whose, question(number), at, by_tcp,
             [this, whose](std::string_view answer) { heard[whose] = answer; });
   }

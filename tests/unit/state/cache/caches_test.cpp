@@ -227,15 +227,15 @@ std::optional<pb::Summary> recount(const machine& sm, node_id node) {
   sm.inventory()->nodes.for_each([&](const state::node_usage& n) {
     if (node && n.id != node) return;
     known = true;
-    const auto facts = sm.node(n.id);
-    const bool is_leaving = !node && facts->removed() && facts->state() != pb::NODE_LEFT;
-    const bool is_there = facts->state() != pb::NODE_LEFT && !is_leaving;
-    const bool is_healthy = !is_leaving && facts->state() != pb::NODE_JOINING &&
-                            facts->state() != pb::NODE_DOWN && facts->state() != pb::NODE_LEFT;
+    const auto info = sm.node(n.id);
+    const bool is_leaving = !node && info->removed() && info->state() != pb::NODE_LEFT;
+    const bool is_there = info->state() != pb::NODE_LEFT && !is_leaving;
+    const bool is_healthy = !is_leaving && info->state() != pb::NODE_JOINING &&
+                            info->state() != pb::NODE_DOWN && info->state() != pb::NODE_LEFT;
     if (is_leaving) out.set_nodes_leaving(out.nodes_leaving() + 1);
     if (is_there || node) out.set_nodes_total(out.nodes_total() + 1);
     if (is_healthy) out.set_nodes_healthy(out.nodes_healthy() + 1);
-    if (is_healthy || node) capacity += state::from_proto(facts->capacity());
+    if (is_healthy || node) capacity += state::from_proto(info->capacity());
   });
   // What waits for a node that is away uses nothing of what is there.
   const auto counts = [&](node_id on) {
@@ -243,22 +243,22 @@ std::optional<pb::Summary> recount(const machine& sm, node_id node) {
     if (!where || (node && on != node)) return false;
     return node || (where->state() != pb::NODE_DOWN && where->state() != pb::NODE_LEFT);
   };
-  for (const auto& loose : sm.disks_after({}, 1000))
-    for (const auto& copy : loose->disk().copies())
-      if (counts(node_id{copy.node()})) used += {0, 0, loose->disk().bytes()};
+  for (const auto& detached : sm.disks_after({}, 1000))
+    for (const auto& copy : detached->disk().copies())
+      if (counts(node_id{copy.node()})) used += {0, 0, detached->disk().bytes()};
   for (std::uint64_t id = 1; id <= sm.applied_index().value(); ++id) {
     const auto vm = sm.vm(vm_id{id});
     if (!vm) continue;
-    const auto seat = state::seat_of(*vm);
+    const auto slot = state::slot_of(*vm);
     const auto disks = vm->spec().disk_bytes() + vm->spec().attached_bytes();
     if (!vm->disks().empty())
       for (const auto& copy : vm->disks(0).copies())
-        if (node_id{copy.node()} != seat && counts(node_id{copy.node()})) used += {0, 0, disks};
+        if (node_id{copy.node()} != slot && counts(node_id{copy.node()})) used += {0, 0, disks};
     if (vm->has_move() && counts(node_id{vm->move_to()}))
       used += {vm->spec().vcpus(), vm->spec().memory_bytes(), 0};
-    if (node && seat != node) continue;
+    if (node && slot != node) continue;
     ++phases[static_cast<std::size_t>(vm->phase())];
-    if (counts(seat)) used += {vm->spec().vcpus(), vm->spec().memory_bytes(), disks};
+    if (counts(slot)) used += {vm->spec().vcpus(), vm->spec().memory_bytes(), disks};
   }
   state::to_proto(capacity, *out.mutable_total());
   state::to_proto(used, *out.mutable_used());

@@ -13,7 +13,7 @@ using testing::code_of;
 using testing::fixture;
 using testing::GiB;
 
-struct facts {
+struct info {
   pb::NodeState state = pb::NODE_READY;
   bool cordoned = false;
   bool draining = false;
@@ -22,7 +22,7 @@ struct facts {
   bool removed = false;
 };
 
-pb::Node node_with(const facts& f) {
+pb::Node node_with(const info& f) {
   pb::Node out;
   out.set_id(2);
   out.set_state(f.state);
@@ -38,7 +38,7 @@ TEST(condition, is_made_of_the_state_and_of_what_is_seen) {
   const node_sight fine;
   const node_sight gone{.answers = false};
   const struct {
-    facts state;
+    info state;
     node_sight seen;
     std::string_view is;
   } table[] = {

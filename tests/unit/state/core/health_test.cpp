@@ -16,8 +16,9 @@ using testing::from_text;
 
 struct checked_vm : ::testing::Test {
   testing::fixture f;
-  const pb::Why unwell = words::because(words::make_reason(pb::Why::UNWELL, {3}),
-                                        words::make_reason(pb::Why::HTTP_STATUS, {80, 503}));
+  const pb::Why unhealthy =
+      describe::because(describe::make_reason(pb::Why::UNWELL, {3}),
+                        describe::make_reason(pb::Why::HTTP_STATUS, {80, 503}));
 
   void SetUp() override {
     for (const std::uint64_t id : {1, 2}) {
@@ -39,13 +40,13 @@ struct checked_vm : ::testing::Test {
   void says(pb::Phase phase, pb::Health health) {
     auto one = f.one_of("web", phase);
     one.set_health(health);
-    if (health == pb::HEALTH_UNWELL) *one.mutable_health_why() = unwell;
+    if (health == pb::HEALTH_UNWELL) *one.mutable_health_why() = unhealthy;
     f.report(vm().node(), one);
   }
   void gives_up() {
     auto one = f.one_of("web", pb::PHASE_FAILED);
     one.set_gave_up(true);
-    testing::say(one, unwell);
+    testing::say(one, unhealthy);
     f.report(vm().node(), one);
   }
   void is_placed_on(std::uint64_t node) { f.place(vm().id(), vm().generation(), node); }

@@ -36,18 +36,18 @@ TEST(reach, what_is_in_the_way_stands_by_itself_once_all_members_know_that) {
   set_troubles(n, "by VXLAN", {"a VPN is there", "so is a firewall"}, 1);
   EXPECT_EQ(n.network_reason(), "by VXLAN; but a VPN is there; so is a firewall");
   EXPECT_THAT(n.troubles(), IsEmpty()) << "the state is that of the members of level 1";
-  EXPECT_THAT(troubles_of(n), ElementsAre("a VPN is there; so is a firewall"));
+  EXPECT_THAT(problems_of(n), ElementsAre("a VPN is there; so is a firewall"));
 
   set_troubles(n, "by VXLAN", {"a VPN is there", "so is a firewall"}, 2);
   EXPECT_EQ(n.network_reason(), "by VXLAN");
-  EXPECT_THAT(troubles_of(n), ElementsAre("a VPN is there", "so is a firewall"));
-  name_troubles(n);
+  EXPECT_THAT(problems_of(n), ElementsAre("a VPN is there", "so is a firewall"));
+  name_problems(n);
   EXPECT_EQ(n.network_reason(), "by VXLAN; but a VPN is there; so is a firewall") << "in answers";
 
   set_troubles(n, "by VXLAN", {}, 2);
-  name_troubles(n);
+  name_problems(n);
   EXPECT_EQ(n.network_reason(), "by VXLAN");
-  EXPECT_THAT(troubles_of(n), IsEmpty());
+  EXPECT_THAT(problems_of(n), IsEmpty());
 }
 
 }  // namespace

@@ -76,7 +76,7 @@ struct copies : ::testing::Test {
     for (const auto& c : vm.disks(0).copies()) out.push_back(c.node());
     return out;
   }
-  std::vector<std::uint64_t> homes() { return homes_of(f.vm("db"), 1); }
+  std::vector<std::uint64_t> locations() { return locations_of(f.vm("db"), 1); }
   std::uint64_t other() { return nodes_with_copies().back(); }
   errc place() {
     const auto vm = f.vm("db");
@@ -108,7 +108,7 @@ TEST_F(copies, a_disk_gets_a_second_one_that_is_out_until_it_is_brought_up) {
   const auto vm = create(1);
   ASSERT_EQ(vm.disks(0).copies_size(), 2);
   EXPECT_EQ(vm.disks(0).copies(1).state(), pb::Disk::COPY_OUT);
-  EXPECT_THAT(homes(), ElementsAre(1));
+  EXPECT_THAT(locations(), ElementsAre(1));
 }
 
 TEST_F(copies, as_many_as_there_are_nodes_with_room) {
@@ -156,7 +156,7 @@ TEST_F(copies, an_older_generation_changes_nothing) {
   create(1);
   ASSERT_EQ(say(change::OPEN), errc::ok);
   EXPECT_EQ(say(change::IN_SYNC, other(), 1), errc::conflict);
-  EXPECT_THAT(homes(), ElementsAre(1));
+  EXPECT_THAT(locations(), ElementsAre(1));
 }
 
 TEST_F(copies, the_last_good_one_stays) {
@@ -175,7 +175,7 @@ TEST_F(copies, that_were_all_put_back_are_seen_before_the_newest_counts) {
   EXPECT_EQ(vm.node(), 0U);
   EXPECT_THAT(vm.reason(),
               HasSubstr(testing::worded("restored from backups?", "put back from backups?")));
-  EXPECT_EQ(homes().size(), 2U) << "any of them may be the newest";
+  EXPECT_EQ(locations().size(), 2U) << "any of them may be the newest";
   f.node_down(there);
   EXPECT_EQ(place(), errc::unplaceable);
   vm = f.vm("db");
@@ -186,21 +186,21 @@ TEST_F(copies, that_were_all_put_back_are_seen_before_the_newest_counts) {
   ASSERT_EQ(place(), errc::ok);
   const auto node = f.vm("db").node();
   ASSERT_EQ(say(change::OPEN), errc::ok);
-  EXPECT_THAT(homes(), ElementsAre(node)) << "it started there, and the other one is compared";
+  EXPECT_THAT(locations(), ElementsAre(node)) << "it started there, and the other one is compared";
 }
 
 TEST_F(copies, after_an_unclean_end_only_the_one_it_starts_from_is_good) {
   run_with_two();
-  ASSERT_EQ(homes().size(), 2u);
+  ASSERT_EQ(locations().size(), 2u);
   ASSERT_EQ(say(change::OPEN), errc::ok);  // a next start, and nobody has said "close"
-  EXPECT_THAT(homes(), ElementsAre(1));
+  EXPECT_THAT(locations(), ElementsAre(1));
 }
 
 TEST_F(copies, after_an_orderly_end_all_stay_good) {
   run_with_two();
   ASSERT_EQ(say(change::CLOSE), errc::ok);
   ASSERT_EQ(say(change::OPEN), errc::ok);
-  EXPECT_EQ(homes().size(), 2u);
+  EXPECT_EQ(locations().size(), 2u);
 }
 
 TEST_F(copies, a_vm_whose_node_is_down_goes_where_a_good_one_is) {
@@ -247,7 +247,7 @@ TEST_F(copies, are_out_on_a_node_that_comes_back_with_another_data_directory) {
   const auto there = other();
   f.node_down(there);
   come(there, 2, 4711);
-  EXPECT_THAT(homes(), ElementsAre(1));
+  EXPECT_THAT(locations(), ElementsAre(1));
 }
 
 TEST_F(copies, the_leader_asks_for_another_one_when_one_stays_away) {
@@ -373,7 +373,7 @@ TEST_F(copies, none_is_made_where_an_older_one_may_be_set_aside) {
 TEST_F(copies, need_the_default_guest_only_where_their_vm_boots_it) {
   auto vm = create(1, 1);
   for (const std::uint64_t id : {2, 3}) {
-    auto n = *f.sm.inventory()->find(node_id{id})->facts;
+    auto n = *f.sm.inventory()->find(node_id{id})->info;
     n.set_incarnation(2);
     n.set_guest_missing("/g");
     ASSERT_EQ(code_of(f.register_node(n)), errc::ok);

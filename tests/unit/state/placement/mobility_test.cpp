@@ -74,7 +74,7 @@ TEST_F(mixed_cluster, a_vm_of_an_earlier_release_keeps_its_cpu_until_somebody_sa
   comes_up("old");
   ASSERT_EQ(set_cpu("old", "").message(), "");
   EXPECT_EQ(machine("old"), "Skylake 46 pc-q35-9.2");
-  EXPECT_EQ(words::say(why_not_live(f.vm("old"), f.node(2), f.node(1), limits::level)),
+  EXPECT_EQ(describe::say(why_not_live(f.vm("old"), f.node(2), f.node(1), limits::level)),
             "it has the CPU of its host until its next start");
 }
 
@@ -142,13 +142,14 @@ TEST(why_not_live, names_the_node_and_the_reason) {
     auto vm = from_text<pb::Vm>(can);
     vm.MergeFrom(from_text<pb::Vm>(r.vm));
     const auto to = from_text<pb::Node>("id: 2 " + r.to);
-    EXPECT_EQ(words::say(why_not_live(vm, from, to, limits::level)), r.says);
+    EXPECT_EQ(describe::say(why_not_live(vm, from, to, limits::level)), r.says);
   }
   auto vm = from_text<pb::Vm>(can);
-  EXPECT_EQ(words::say(why_not_live(vm, from, from, 1)),
+  EXPECT_EQ(describe::say(why_not_live(vm, from, from, 1)),
             "a member of the cluster has an older program");
   vm.mutable_started_as()->clear_cpu();
-  EXPECT_EQ(words::say(why_not_live(vm, from, from, limits::level)), "it has the CPU of its host");
+  EXPECT_EQ(describe::say(why_not_live(vm, from, from, limits::level)),
+            "it has the CPU of its host");
 }
 
 }  // namespace

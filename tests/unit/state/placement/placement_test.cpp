@@ -31,15 +31,15 @@ struct world {
   inventory in;
 
   pb::Node& node(std::uint64_t id, used u = {}) {
-    auto facts = std::make_shared<pb::Node>(fixture::node_of(id));
-    facts->set_state(pb::NODE_READY);
+    auto info = std::make_shared<pb::Node>(fixture::node_of(id));
+    info->set_state(pb::NODE_READY);
     node_usage n;
     n.id = node_id{id};
-    n.capacity = from_proto(facts->capacity());
+    n.capacity = from_proto(info->capacity());
     n.allocated = {u.vcpus, u.memory, 0};
-    n.facts = facts;
+    n.info = info;
     in.nodes.put(n);
-    return *facts;
+    return *info;
   }
   void group(std::string name, std::uint64_t node, std::uint32_t vms) {
     in.groups.put({group_name("default", name), node_id{node}, vms});
@@ -211,11 +211,11 @@ TEST(plan, uses_ready_nodes_only) {
 
 TEST(plan, says_of_a_node_that_never_registered_only_that) {
   world w;
-  pb::Node facts;
-  facts.set_id(1);
+  pb::Node info;
+  info.set_id(1);
   node_usage n;
   n.id = node_id{1};
-  n.facts = std::make_shared<const pb::Node>(facts);
+  n.info = std::make_shared<const pb::Node>(info);
   w.in.nodes.put(n);
   EXPECT_EQ(reasons(planned(w.in, sized_spec()), 1), "is joining and has not registered yet");
 }
@@ -463,11 +463,11 @@ TEST(fix, of_a_vm_that_is_there_already_does_not_change_its_pin) {
   w.node(2).set_state(pb::NODE_CORDONED);
   pb::Vm vm;
   *vm.mutable_spec() = sized_spec();
-  EXPECT_EQ(words::say_fixes(fixes_where_pinned(w.in, vm, {}), w.in.level), "")
+  EXPECT_EQ(describe::say_fixes(fixes_where_pinned(w.in, vm, {}), w.in.level), "")
       << "it is not pinned";
   vm.mutable_spec()->mutable_placement()->set_node(2);
   vm.mutable_spec()->set_memory_bytes(1000 * GiB);
-  EXPECT_THAT(words::say_fixes(fixes_where_pinned(w.in, vm, {}), w.in.level),
+  EXPECT_THAT(describe::say_fixes(fixes_where_pinned(w.in, vm, {}), w.in.level),
               AllOf(HasSubstr("`node uncordon 2`"), HasSubstr("give node 2 at least 1000 GiB")));
 }
 
@@ -500,11 +500,12 @@ TEST(fix, of_a_vm_with_a_disk_is_never_another_node) {
   w.in.level = 1;
   w.node(1, {0, 6 * GiB});
   w.node(2);
-  const std::array<std::uint64_t, 1> homes{1};
-  EXPECT_EQ(planned(w.in, sized_spec(1, 4 * GiB), {.homes = homes}).fix(),
+  const std::array<std::uint64_t, 1> locations{1};
+  EXPECT_EQ(planned(w.in, sized_spec(1, 4 * GiB), {.locations = locations}).fix(),
             "free 2 GiB memory on node 1");
   w.node(1).set_state(pb::NODE_CORDONED);
-  EXPECT_EQ(planned(w.in, sized_spec(), {.homes = homes}).node(), 1) << "it is not new there";
+  EXPECT_EQ(planned(w.in, sized_spec(), {.locations = locations}).node(), 1)
+      << "it is not new there";
 }
 
 // ---------------------------------------------------------------- shapes

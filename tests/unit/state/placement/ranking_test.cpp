@@ -91,17 +91,17 @@ class fleet_of {
   }
   void change_node(std::uint64_t id) {
     remember(id);
-    auto facts = std::make_shared<pb::Node>(fixture::node_of(id, 4 + below(8)));
-    facts->set_state(below(4) != 0 ? pb::NODE_READY : static_cast<pb::NodeState>(below(7)));
-    facts->set_removed(below(50) == 0);
-    auto& zone = *facts->add_labels();
+    auto info = std::make_shared<pb::Node>(fixture::node_of(id, 4 + below(8)));
+    info->set_state(below(4) != 0 ? pb::NODE_READY : static_cast<pb::NodeState>(below(7)));
+    info->set_removed(below(50) == 0);
+    auto& zone = *info->add_labels();
     zone.set_key("zone");
     zone.set_value(std::to_string(below(3)));
     const auto* old = in_.find(node_id{id});
     node_usage n = old == nullptr ? node_usage{} : *old;
     n.id = node_id{id};
-    n.capacity = from_proto(facts->capacity());
-    n.facts = std::move(facts);
+    n.capacity = from_proto(info->capacity());
+    n.info = std::move(info);
     in_.nodes.put(std::move(n));
   }
 

@@ -92,22 +92,22 @@ void expect_inventory_adds_up(const machine& sm, const std::string& where) {
     const auto vm = sm.vm(vm_id{id});
     if (!vm) continue;
     ++phases[static_cast<std::size_t>(vm->phase())];
-    const auto seat = seat_of(*vm);
+    const auto slot = slot_of(*vm);
     const auto& s = vm->spec();
     if (!vm->disks().empty())
       for (const auto& copy : vm->disks(0).copies())
-        if (node_id{copy.node()} != seat)
+        if (node_id{copy.node()} != slot)
           allocated[node_id{copy.node()}].disk_bytes += disk_bytes_of(s);
-    if (!seat) continue;
+    if (!slot) continue;
     // Until its next start it has what it was started with, too.
     const auto& has = vm->runs_as();
     const auto& group = s.placement().anti_affinity_group();
     std::set<std::uint32_t> ports;
     for (const auto* all : {&s.ports(), &has.ports()})
       for (const auto& p : *all) ports.insert(p.host());
-    allocated[seat].disk_bytes += disk_bytes_of(s);
+    allocated[slot].disk_bytes += disk_bytes_of(s);
     // The node that it moves to keeps room for it.
-    for (const auto node : {seat, node_id{vm->has_move() ? vm->move_to() : 0}}) {
+    for (const auto node : {slot, node_id{vm->has_move() ? vm->move_to() : 0}}) {
       if (!node) continue;
       allocated[node] +=
           {std::max(s.vcpus(), has.vcpus()), std::max(s.memory_bytes(), has.memory_bytes()), 0};
@@ -115,9 +115,9 @@ void expect_inventory_adds_up(const machine& sm, const std::string& where) {
       for (const auto port : ports) ++groups[{port_name(port), node}];
     }
   }
-  pb::Query loose;
-  loose.mutable_disk_list();
-  const auto disks = sm.answer(loose);
+  pb::Query detached;
+  detached.mutable_disk_list();
+  const auto disks = sm.answer(detached);
   for (const auto& disk : disks.disks().items())
     for (const auto& copy : disk.disk().copies())
       allocated[node_id{copy.node()}].disk_bytes += disk.disk().bytes();
@@ -126,9 +126,9 @@ void expect_inventory_adds_up(const machine& sm, const std::string& where) {
   resources all;
   std::array<std::uint64_t, node_state_count> states{};
   in->nodes.for_each([&](const node_usage& n) {
-    ++states[static_cast<std::size_t>(n.facts->state())];
+    ++states[static_cast<std::size_t>(n.info->state())];
     EXPECT_EQ(n.allocated, allocated[n.id]) << where;
-    const auto state = n.facts->state();
+    const auto state = n.info->state();
     if (state != pb::NODE_DOWN && state != pb::NODE_LEFT) all += n.allocated;
     for (const char* group : {"default/g", "other/g", "/8080", "/8081"}) {
       const std::uint32_t counted = groups[{group, n.id}];
@@ -171,7 +171,7 @@ TEST(determinism, no_node_is_ever_allocated_beyond_its_capacity_by_a_placement) 
         if (was != nullptr && was->allocated.memory_bytes < now->allocated.memory_bytes) {
           EXPECT_LE(now->allocated.memory_bytes, now->capacity.memory_bytes) << "seed " << seed;
           EXPECT_LE(now->allocated.vcpus, now->capacity.vcpus) << "seed " << seed;
-          EXPECT_EQ(now->facts->state(), pb::NODE_READY) << "seed " << seed;
+          EXPECT_EQ(now->info->state(), pb::NODE_READY) << "seed " << seed;
         }
       }
     }
@@ -254,8 +254,9 @@ TEST(determinism, a_vm_with_a_disk_is_only_ever_where_that_is) {
       for (const auto id : r.changed.vms) {
         const auto vm = sm.vm(id);
         if (!vm || vm->node() == 0 || vm->disks().empty()) continue;
-        const auto homes = homes_of(*vm, 1);
-        ASSERT_TRUE(std::ranges::find(homes, vm->node()) != homes.end()) << seed << " entry " << i;
+        const auto locations = locations_of(*vm, 1);
+        ASSERT_TRUE(std::ranges::find(locations, vm->node()) != locations.end())
+            << seed << " entry " << i;
         ++bound;
       }
     }

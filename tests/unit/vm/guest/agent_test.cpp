@@ -251,13 +251,13 @@ struct agent_work : ::testing::Test {
     while (const auto at = command.deadline()) command.work(now_ms = std::max(now_ms, *at));
     return command.end().value();
   }
-  file_piece::outcome move(std::uint32_t read_bytes, const std::string& data) {
+  file_chunk::outcome move(std::uint32_t read_bytes, const std::string& data) {
     pb::GuestFile order;
     order.set_path("/f");
     order.set_offset(5);
     order.set_read_bytes(read_bytes);
     order.set_data(data);
-    file_piece piece{agent, order};
+    file_chunk piece{agent, order};
     while (piece.is_due()) piece.work();
     return piece.end().value();
   }

@@ -25,8 +25,8 @@ using nlohmann::json;
 using testing::ElementsAre;
 using testing::IsEmpty;
 
-keeper::order order_in(const std::string& bytes) {
-  keeper::order out;
+clone_tool::order order_in(const std::string& bytes) {
+  clone_tool::order out;
   EXPECT_EQ(bytes.size(), sizeof out);
   if (bytes.size() == sizeof out) std::memcpy(&out, bytes.data(), sizeof out);
   return out;
@@ -50,7 +50,7 @@ class identity : public testing::Test {
     }
     EXPECT_FALSE(step.deadline());
     const auto& end = step.end().value();
-    return end ? "" : words::say(end.error());
+    return end ? "" : describe::say(end.error());
   }
 
   std::string prepare() { return end_of(identity_step::prepare(agent(), who, now_ms)); }
@@ -76,14 +76,14 @@ class identity : public testing::Test {
 
   std::uint64_t appears_ms = 0;
   std::uint64_t keeper_answers_ms = 0;
-  std::string keeper_says = keeper::done;
+  std::string keeper_says = clone_tool::done;
   std::string unanswered;
   std::string disabled;
   std::map<std::string, error> refusals;
-  json status{{"exited", true}, {"exitcode", 0}, {"out-data", base64_of(keeper::done)}};
+  json status{{"exited", true}, {"exitcode", 0}, {"out-data", base64_of(clone_tool::done)}};
 
   std::vector<json> commands;
-  std::vector<keeper::order> orders;
+  std::vector<clone_tool::order> orders;
   std::map<int, std::string> open_files;
   int reads = 0;
 
@@ -103,17 +103,17 @@ class identity : public testing::Test {
     }
     const int handle = arguments.at("handle");
     if (command == "guest-file-read") {
-      EXPECT_EQ(open_files.at(handle), keeper::answer_path);
+      EXPECT_EQ(open_files.at(handle), clone_tool::answer_path);
       ++reads;
       const bool is_done = !orders.empty() && now_ms >= keeper_answers_ms;
       return json{{"buf-b64", base64_of(is_done ? keeper_says : "")}}.dump();
     }
     if (command == "guest-file-write") {
-      EXPECT_EQ(open_files.at(handle), keeper::orders_path);
+      EXPECT_EQ(open_files.at(handle), clone_tool::orders_path);
       unflushed_ = bytes_of_base64(arguments.at("buf-b64").get<std::string>()).value();
       return "{}";
     }
-    if (open_files.at(handle) == keeper::orders_path && !unflushed_.empty())
+    if (open_files.at(handle) == clone_tool::orders_path && !unflushed_.empty())
       orders.push_back(order_in(unflushed_));
     open_files.erase(handle);
     return "{}";
@@ -138,9 +138,9 @@ TEST_F(identity, a_guest_is_prepared_by_one_command_that_brings_the_keeper_and_n
   EXPECT_TRUE(program.starts_with("\177ELF"));
   EXPECT_LT(program.size(), 32U * 1024) << "an emulated agent takes its time to read it";
   const auto& words = commands[0].at("arg");
-  EXPECT_EQ(words.back(), std::string{keeper::script()});
+  EXPECT_EQ(words.back(), std::string{clone_tool::script()});
   const auto order = order_in(bytes_of_hex(words.at(words.size() - 2).get<std::string>()));
-  EXPECT_EQ(order.what, keeper::verb::hold);
+  EXPECT_EQ(order.what, clone_tool::verb::hold);
   EXPECT_EQ(order.hold_ms, identity_step::hold_ms);
   EXPECT_EQ(order.link_count, 2U);
   EXPECT_THAT(order.links[1].mac, ElementsAre(0x52, 0x54, 1, 2, 3, 4));
@@ -187,7 +187,7 @@ TEST_F(identity, a_copy_is_told_who_it_is_without_a_new_process_and_with_the_tim
   EXPECT_THAT(open_files, IsEmpty());
   ASSERT_EQ(orders.size(), 1U);
   const auto& order = orders[0];
-  EXPECT_EQ(order.what, keeper::verb::renew);
+  EXPECT_EQ(order.what, clone_tool::verb::renew);
   EXPECT_EQ(order.unix_ms, fresh.unix_ms + appears_ms);
   EXPECT_THAT(order.entropy, testing::Each('e'));
   EXPECT_STREQ(order.machine_id.data(), "1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d");
@@ -221,8 +221,8 @@ TEST_F(identity, a_copy_that_is_not_renewed_says_why_in_time_and_leaves_no_file_
 TEST_F(identity, a_release_is_harmless_where_nothing_is_held_and_waits_for_a_guest_that_stands) {
   EXPECT_EQ(release(), "");
   ASSERT_EQ(orders.size(), 1U);
-  EXPECT_EQ(orders[0].what, keeper::verb::release);
-  EXPECT_NE(orders[0].entropy, keeper::order{}.entropy);
+  EXPECT_EQ(orders[0].what, clone_tool::verb::release);
+  EXPECT_NE(orders[0].entropy, clone_tool::order{}.entropy);
   refuse("guest-file-open", errc::invalid_argument, "No such file or directory");
   EXPECT_EQ(release(), "");
   refuse("guest-file-open", errc::unavailable, "the guest does not run");

@@ -27,7 +27,7 @@ std::vector<std::string> mounts_in(const std::string& items) {
   return out;
 }
 
-TEST(guest_figures, memory_is_what_the_guest_could_not_free_and_nothing_where_it_has_not_said_it) {
+TEST(guest_stats, memory_is_what_the_guest_could_not_free_and_nothing_where_it_has_not_said_it) {
   const auto said = guest_memory_in(balloon_says("1000", "300"));
   ASSERT_TRUE(said);
   EXPECT_EQ(said->used_bytes, 700U);
@@ -39,7 +39,7 @@ TEST(guest_figures, memory_is_what_the_guest_could_not_free_and_nothing_where_it
     EXPECT_FALSE(guest_memory_in(text)) << text;
 }
 
-TEST(guest_figures, file_systems_are_those_that_can_fill_up_each_once_the_fullest_first) {
+TEST(guest_stats, file_systems_are_those_that_can_fill_up_each_once_the_fullest_first) {
   EXPECT_THAT(
       mounts_in(mounted("vda1", "/", "10") + mounted("vda1", "/bound", "10") +
                 mounted("vdb", "/var", "95") + mounted("vdc", "/var", "5") +
@@ -49,7 +49,7 @@ TEST(guest_figures, file_systems_are_those_that_can_fill_up_each_once_the_fulles
   for (const char* text : {"", "{}", "[[]]", "null"}) EXPECT_TRUE(file_systems_in(text).empty());
 }
 
-TEST(guest_figures, a_guest_decides_neither_how_much_is_kept_nor_what_a_terminal_does) {
+TEST(guest_stats, a_guest_decides_neither_how_much_is_kept_nor_what_a_terminal_does) {
   EXPECT_THAT(mounts_in(mounted("a", R"(/\u001b[2J\né)", "1")),
               ::testing::ElementsAre("/?[2J??? 1"));
   EXPECT_THAT(mounts_in(mounted("a", std::string(1000, 'x'), "1")),

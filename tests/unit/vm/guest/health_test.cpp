@@ -22,7 +22,7 @@ namespace {
 struct judged : ::testing::Test {
   std::uint64_t now_ms = 1000;
   health_judge judge{rules_of({}), pb::HEALTH_STARTING, now_ms};
-  const pb::Why refused = words::make_reason(pb::Why::PORT_REFUSES, {80});
+  const pb::Why refused = describe::make_reason(pb::Why::PORT_REFUSES, {80});
 
   /// The next check, when it is due.
   pb::Health check(bool passes) {
@@ -42,15 +42,15 @@ struct judged : ::testing::Test {
 
 TEST_F(judged, a_guest_that_boots_slowly_is_well_with_its_first_pass) {
   while (now_ms < 299'000) ASSERT_EQ(check(false), pb::HEALTH_STARTING);
-  EXPECT_EQ(words::say(judge.why()), "port 80 refuses the connection");
+  EXPECT_EQ(describe::say(judge.why()), "port 80 refuses the connection");
   EXPECT_EQ(check(true), pb::HEALTH_WELL);
-  EXPECT_EQ(words::say(judge.why()), "");
+  EXPECT_EQ(describe::say(judge.why()), "");
   EXPECT_EQ(judge.next_check_ms(), now_ms + 10'000);
 }
 
 TEST_F(judged, a_guest_that_never_passes_is_unwell_when_its_time_to_boot_is_over) {
   EXPECT_EQ(until(pb::HEALTH_UNWELL, false), 300'000U);
-  EXPECT_EQ(words::say(judge.why()),
+  EXPECT_EQ(describe::say(judge.why()),
             "not well within 300 s of its start: port 80 refuses the connection");
   EXPECT_EQ(judge.was_well_ms(), 0U);
 }
@@ -59,7 +59,7 @@ TEST_F(judged, only_failures_in_a_row_make_it_unwell) {
   for (const bool passes : {true, false, false, true, false, false})
     ASSERT_EQ(check(passes), pb::HEALTH_WELL);
   EXPECT_EQ(check(false), pb::HEALTH_UNWELL);
-  EXPECT_EQ(words::say(judge.why()),
+  EXPECT_EQ(describe::say(judge.why()),
             "unwell after 3 failed checks: port 80 refuses the connection");
   EXPECT_EQ(judge.was_well_ms(), 60'000U);
 }
@@ -70,7 +70,7 @@ TEST_F(judged, what_fails_while_guest_or_node_stand_still_does_not_count) {
     check(false);
     check(false);
     judge.asks();
-    judge.stood_still(now_ms += 60'000);
+    judge.paused(now_ms += 60'000);
     judge.failed(refused, now_ms);
   }
   for (int i = 0; i < 10; ++i) judge.was_void(now_ms += 10'000);
@@ -79,7 +79,7 @@ TEST_F(judged, what_fails_while_guest_or_node_stand_still_does_not_count) {
 
 TEST_F(judged, a_pause_takes_nothing_of_the_time_to_boot) {
   check(false);
-  judge.stood_still(now_ms += 3'600'000);
+  judge.paused(now_ms += 3'600'000);
   EXPECT_EQ(until(pb::HEALTH_UNWELL, false), 300'000U);
 }
 
@@ -93,9 +93,9 @@ TEST_F(judged, a_guest_that_reboots_gets_time_for_it_unless_it_does_nothing_else
 
 TEST_F(judged, a_guest_that_flaps_changes_twice_in_five_minutes_at_most) {
   check(true);
-  for (const std::uint64_t unwell_s : {30, 30, 40, 80, 160, 300, 300}) {
+  for (const std::uint64_t unhealthy_s : {30, 30, 40, 80, 160, 300, 300}) {
     until(pb::HEALTH_UNWELL, false);
-    EXPECT_EQ(until(pb::HEALTH_WELL, true), unwell_s * 1000);
+    EXPECT_EQ(until(pb::HEALTH_WELL, true), unhealthy_s * 1000);
   }
   for (int i = 0; i < 30; ++i) check(true);
   until(pb::HEALTH_UNWELL, false);
@@ -104,29 +104,29 @@ TEST_F(judged, a_guest_that_flaps_changes_twice_in_five_minutes_at_most) {
 
 TEST_F(judged, what_cannot_be_checked_is_never_unwell) {
   for (int i = 0; i < 100; ++i)
-    judge.is_impossible(words::make_reason(pb::Why::NO_GUEST), now_ms += 10'000);
+    judge.is_impossible(describe::make_reason(pb::Why::NO_GUEST), now_ms += 10'000);
   EXPECT_EQ(judge.health(), pb::HEALTH_UNCHECKED);
   EXPECT_EQ(check(false), pb::HEALTH_STARTING) << "now it can";
 }
 
 /// Runs of 400 s, which would clear the count of a VM without a check.
-TEST(an_unwell_vm, is_shut_down_and_given_up_unless_it_was_well_for_long_in_between) {
-  lifecycle life{{}};
+TEST(an_unhealthy_vm, is_shut_down_and_given_up_unless_it_was_well_for_long_in_between) {
+  lifecycle incarnation{{}};
   std::uint64_t now_ms = 1;
   const auto run = [&](std::uint64_t well_ms) {
-    life.desire({.generation = 1}, now_ms += 300'000);
-    life.started(now_ms);
-    (void)life.take_actions();
-    life.unwell(words::make_reason(pb::Why::UNWELL, {3}), well_ms, now_ms += 400'000);
-    EXPECT_EQ(life.take_actions(), std::vector{action::power_down});
-    life.exited({}, now_ms += 1000);
-    return life.reason();
+    incarnation.desire({.generation = 1}, now_ms += 300'000);
+    incarnation.started(now_ms);
+    (void)incarnation.take_actions();
+    incarnation.unhealthy(describe::make_reason(pb::Why::UNWELL, {3}), well_ms, now_ms += 400'000);
+    EXPECT_EQ(incarnation.take_actions(), std::vector{action::power_down});
+    incarnation.exited({}, now_ms += 1000);
+    return incarnation.reason();
   };
   EXPECT_EQ(run(0), "unwell after 3 failed checks (restart 1 of 3 in 5 s)");
   EXPECT_EQ(run(299'000), "unwell after 3 failed checks (restart 2 of 3 in 10 s)");
   EXPECT_EQ(run(300'000), "unwell after 3 failed checks (restart 1 of 3 in 5 s)");
   for (int i = 0; i < 3; ++i) run(0);
-  EXPECT_EQ(life.now(), condition::gave_up);
+  EXPECT_EQ(incarnation.now(), condition::gave_up);
 }
 
 // ---------------------------------------------------------------- ports
@@ -198,16 +198,16 @@ struct checked_port : ::testing::Test {
     ::send(client.get(), text.data(), text.size(), MSG_NOSIGNAL);
     client.reset();
     for (;; wait_for(check, POLLIN))
-      if (const auto why = check.result(0)) return words::say(*why);
+      if (const auto why = check.result(0)) return describe::say(*why);
   }
 };
 
 TEST_F(checked_port, passes_where_somebody_listens) {
-  EXPECT_EQ(words::say(begin(pb::HealthCheck::TCP).result(0).value()),
+  EXPECT_EQ(describe::say(begin(pb::HealthCheck::TCP).result(0).value()),
             "port 80 refuses the connection");
   ::listen(server.get(), 4);
-  EXPECT_EQ(words::say(begin(pb::HealthCheck::TCP).result(0).value()), "");
-  EXPECT_EQ(words::say(begin(pb::HealthCheck::HTTP).result(5000).value()),
+  EXPECT_EQ(describe::say(begin(pb::HealthCheck::TCP).result(0).value()), "");
+  EXPECT_EQ(describe::say(begin(pb::HealthCheck::HTTP).result(5000).value()),
             "port 80 does not answer within 5 s");
 }
 

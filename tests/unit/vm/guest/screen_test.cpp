@@ -48,7 +48,7 @@ struct answered : ::testing::Test {
       answers.push_back(got ? got->data() : "!" + std::string{to_string(got.error().code)});
     };
   }
-  std::vector<std::string> news() { return std::exchange(answers, {}); }
+  std::vector<std::string> updates() { return std::exchange(answers, {}); }
 };
 
 struct viewers : answered {
@@ -63,11 +63,11 @@ struct viewers : answered {
 
   std::vector<std::string> ask(const call& c) {
     all.take(c, keep(), now_ms);
-    return news();
+    return updates();
   }
   std::vector<std::string> after(std::uint64_t ms) {
     all.work(now_ms += ms);
-    return news();
+    return updates();
   }
   void qemu_says(const std::string& text) {
     ASSERT_EQ(::send(of_qemu[0].get(), text.data(), text.size(), 0), std::ssize(text));
@@ -143,12 +143,12 @@ TEST_F(viewers, of_other_vms_take_places_of_the_node) {
 }
 
 TEST_F(viewers, get_small_pieces_while_much_is_under_way_and_lose_no_byte) {
-  constexpr auto small = screen_budget::piece_min_bytes;
+  constexpr auto small = screen_budget::chunk_min_bytes;
   const std::string first(small, 'a');
   const std::string rest(3 * small, 'b');
   ask(call_of(call::OPEN, 7));
   qemu_says(first + rest);
-  while (budget.take(99, 0, screen_piece_bytes, now_ms) > small) {
+  while (budget.take(99, 0, screen_chunk_bytes, now_ms) > small) {
   }
   EXPECT_THAT(ask(call_of(call::READ, 7)), ElementsAre(first));
   after(screen_budget::under_way_ms);
@@ -158,9 +158,9 @@ TEST_F(viewers, get_small_pieces_while_much_is_under_way_and_lose_no_byte) {
 TEST_F(viewers, have_whole_pieces_when_they_are_alone) {
   ask(call_of(call::OPEN, 7));
   for (std::size_t i = 0; i < 3; ++i) {
-    qemu_says(std::string(screen_piece_bytes, 'x'));
-    ask(call_of(call::READ, 7, i * screen_piece_bytes));
-    ASSERT_EQ(last.data().size(), screen_piece_bytes);
+    qemu_says(std::string(screen_chunk_bytes, 'x'));
+    ask(call_of(call::READ, 7, i * screen_chunk_bytes));
+    ASSERT_EQ(last.data().size(), screen_chunk_bytes);
   }
 }
 
@@ -171,10 +171,10 @@ TEST(screen_budget, is_shared_equally_by_all_viewers_of_a_node) {
   for (int round = 0; round < 100; ++round)
     for (std::size_t id = 0; id < offsets.size(); ++id) {
       budget.has_arrived(id, offsets[id]);
-      pieces[id] = budget.take(id, offsets[id], screen_piece_bytes, 1);
+      pieces[id] = budget.take(id, offsets[id], screen_chunk_bytes, 1);
       offsets[id] += pieces[id];
       ASSERT_LE(std::reduce(pieces.begin(), pieces.end()),
-                screen_budget::bytes_max + pieces.size() * screen_budget::piece_min_bytes);
+                screen_budget::bytes_max + pieces.size() * screen_budget::chunk_min_bytes);
     }
   EXPECT_LE(std::reduce(pieces.begin(), pieces.end()), screen_budget::bytes_max);
   EXPECT_LT(std::ranges::max(pieces), 2 * std::ranges::min(pieces));
@@ -183,15 +183,15 @@ TEST(screen_budget, is_shared_equally_by_all_viewers_of_a_node) {
 struct pictures : answered {
   test::temp_dir dir;
   std::vector<std::function<void(tl::expected<std::string, error>)>> dumps;
-  screen_pictures all{budget, dir.path(), [this](const char*, const std::string&, auto done) {
-                        dumps.push_back(std::move(done));
-                      }};
+  screenshots all{budget, dir.path(), [this](const char*, const std::string&, auto done) {
+                    dumps.push_back(std::move(done));
+                  }};
 
   void ask(std::uint64_t id = 0, std::uint64_t offset = 0) {
     all.take(call_of(call::PICTURE, id, offset), keep(), now_ms);
   }
   void qemu_dumps(const std::string& bytes) {
-    ASSERT_TRUE(write_file(dir.path() + "/" + screen_pictures::file_name, bytes, false));
+    ASSERT_TRUE(write_file(dir.path() + "/" + screenshots::file_name, bytes, false));
     dumps.back()("{}");
     all.work(now_ms);
   }
@@ -199,66 +199,66 @@ struct pictures : answered {
 
 TEST_F(pictures, are_never_older_than_the_request_and_shared_by_who_waits) {
   ask();
-  for (std::size_t i = 0; i <= screen_pictures::waiting_max; ++i) ask();
-  EXPECT_THAT(news(), ElementsAre("!overloaded"));
+  for (std::size_t i = 0; i <= screenshots::waiting_max; ++i) ask();
+  EXPECT_THAT(updates(), ElementsAre("!overloaded"));
   qemu_dumps("first");
-  EXPECT_THAT(news(), ElementsAre("first"));
+  EXPECT_THAT(updates(), ElementsAre("first"));
   EXPECT_EQ(dumps.size(), 1U);
-  ASSERT_EQ(all.deadline(), now_ms + screen_pictures::pause_ms);
-  all.work(now_ms += screen_pictures::pause_ms);
+  ASSERT_EQ(all.deadline(), now_ms + screenshots::pause_ms);
+  all.work(now_ms += screenshots::pause_ms);
   qemu_dumps("second");
-  EXPECT_EQ(news(), std::vector<std::string>(screen_pictures::waiting_max, "second"));
+  EXPECT_EQ(updates(), std::vector<std::string>(screenshots::waiting_max, "second"));
   EXPECT_FALSE(all.deadline());
   EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
 }
 
 TEST_F(pictures, that_take_several_pieces_stay_the_same_for_a_while) {
   std::vector<std::uint64_t> ids;
-  for (std::size_t i = 0; i <= screen_pictures::kept_max; ++i) {
+  for (std::size_t i = 0; i <= screenshots::kept_max; ++i) {
     now_ms += screen_budget::under_way_ms;
     ask();
-    qemu_dumps(std::string(screen_piece_bytes, 'x') + std::to_string(i));
+    qemu_dumps(std::string(screen_chunk_bytes, 'x') + std::to_string(i));
     ids.push_back(last.id());
   }
-  news();
-  ask(ids[0], screen_piece_bytes);
-  ask(ids[1], screen_piece_bytes);
-  ask(ids[1], screen_piece_bytes + 1);
-  EXPECT_THAT(news(), ElementsAre("!conflict", "1", "!invalid_argument"));
-  all.work(now_ms + screen_pictures::kept_ms);
+  updates();
+  ask(ids[0], screen_chunk_bytes);
+  ask(ids[1], screen_chunk_bytes);
+  ask(ids[1], screen_chunk_bytes + 1);
+  EXPECT_THAT(updates(), ElementsAre("!conflict", "1", "!invalid_argument"));
+  all.work(now_ms + screenshots::kept_ms);
   EXPECT_FALSE(all.deadline());
 }
 
 TEST_F(pictures, are_refused_while_the_node_has_too_many_waiting_or_under_way) {
-  for (std::size_t i = 1; i < screen_budget::askers_max; ++i)
+  for (std::size_t i = 1; i < screen_budget::callers_max; ++i)
     ASSERT_EQ(budget.take(99, i, 1, now_ms), 1U);
   ask();
   ask();
-  EXPECT_THAT(news(), ElementsAre("!overloaded"));
+  EXPECT_THAT(updates(), ElementsAre("!overloaded"));
   qemu_dumps("first");
   ask();
-  EXPECT_THAT(news(), ElementsAre("first", "!overloaded"));
+  EXPECT_THAT(updates(), ElementsAre("first", "!overloaded"));
   now_ms += screen_budget::under_way_ms;
   ask();
   qemu_dumps("second");
-  EXPECT_THAT(news(), ElementsAre("second"));
+  EXPECT_THAT(updates(), ElementsAre("second"));
 }
 
 TEST_F(pictures, of_one_piece_come_in_several_while_much_is_under_way) {
-  const std::string first(screen_budget::piece_min_bytes, 'a');
-  while (budget.take(99, 0, screen_piece_bytes, now_ms) > first.size()) {
+  const std::string first(screen_budget::chunk_min_bytes, 'a');
+  while (budget.take(99, 0, screen_chunk_bytes, now_ms) > first.size()) {
   }
   ask();
   qemu_dumps(first + "rest");
   ask(last.id(), first.size());
-  EXPECT_THAT(news(), ElementsAre(first, "rest"));
+  EXPECT_THAT(updates(), ElementsAre(first, "rest"));
 }
 
 TEST_F(pictures, that_qemu_refuses_are_refused) {
   ask();
   dumps.back()(tl::unexpected(make_error(errc::invalid_argument, "no space left")));
   all.work(now_ms);
-  EXPECT_THAT(news(), ElementsAre("!invalid_state"));
+  EXPECT_THAT(updates(), ElementsAre("!invalid_state"));
 }
 
 TEST(screen, moves_no_other_device_and_goes_with_the_memory) {

@@ -30,7 +30,7 @@ class quiet_environment final : public vm_environment {
   }
   void watch(std::uint64_t /*vm*/, fd_role /*role*/, int /*fd*/) override {}
   void report(const pb::VmReport_One& report) override { reports.push_back(report); }
-  void wish(std::uint64_t /*vm*/, const copies::wish& w) override { wishes.push_back(w); }
+  void wish(std::uint64_t /*vm*/, const replication::wish& w) override { wishes.push_back(w); }
   void claim_disks(std::uint64_t /*vm*/, std::vector<std::string> disks) override {
     claims.push_back(std::move(disks));
   }
@@ -47,7 +47,7 @@ class quiet_environment final : public vm_environment {
 
   supervisor_options how;
   std::vector<pb::VmReport_One> reports;
-  std::vector<copies::wish> wishes;
+  std::vector<replication::wish> wishes;
   std::vector<std::vector<std::string>> claims;
   std::vector<disk_base> to_make;
   int counted = 0;
@@ -63,8 +63,8 @@ class parts : public ::testing::Test {
     std::filesystem::create_directory(vm_.directory);
     vm_.now_ms = 1'000'000;
     vm_.wanted = test::shell_vm(1, "x");
-    vm_.life.adopt({condition::running, 0, 0}, vm_.now_ms);
-    vm_.life.desire(desired_of(*vm_.wanted), vm_.now_ms);
+    vm_.incarnation.adopt({condition::running, 0, 0}, vm_.now_ms);
+    vm_.incarnation.desire(desired_of(*vm_.wanted), vm_.now_ms);
     const auto listener = listen_unix(vm_.directory, name_of::socket);
     guard_.adopt();
     heard_ = unique_fd{::accept(listener->get(), nullptr, nullptr)};
@@ -86,18 +86,18 @@ class parts : public ::testing::Test {
   temp_dir dir_;
   quiet_environment around_{dir_.path()};
   vm_common vm_{around_, 1, dir_ / "vm"};
-  guard_line guard_{vm_};
-  qemu_line qemu_{vm_, guard_};
-  agent_line agent_{vm_, qemu_};
-  memory_snapshot memory_{vm_, guard_, qemu_, agent_};
-  vm_snapshots snapshots_{vm_, qemu_, agent_, memory_};
-  vm_suspension suspension_{vm_, guard_, [] { return false; }};
+  guard_hook guard_{vm_};
+  qemu_hook qemu_{vm_, guard_};
+  agent_hook agent_{vm_, qemu_};
+  memory_snapshot_hook memory_{vm_, guard_, qemu_, agent_};
+  snapshots_hook snapshots_{vm_, qemu_, agent_, memory_};
+  suspension_hook suspension_{vm_, guard_, [] { return false; }};
   unique_fd heard_;
 };
 
 TEST_F(parts, a_part_hears_of_every_moment_once_it_is_made) {
-  struct counting final : vm_part {
-    using vm_part::vm_part;
+  struct counting final : vm_hook {
+    using vm_hook::vm_hook;
     void ended() override { ++ends; }
     [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return 7; }
     int ends = 0;
@@ -110,7 +110,7 @@ TEST_F(parts, a_part_hears_of_every_moment_once_it_is_made) {
 }
 
 TEST_F(parts, reports_are_of_changes_and_one_beyond_the_budget_waits_for_its_time) {
-  vm_job job{vm_};
+  job_hook job{vm_};
   vm_reports reports{vm_, suspension_, job};
   reports.settle();
   reports.settle();
@@ -119,7 +119,7 @@ TEST_F(parts, reports_are_of_changes_and_one_beyond_the_budget_waits_for_its_tim
   bool paused = false;
   const auto turn = [&] {
     paused = !paused;
-    paused ? vm_.life.paused(vm_.now_ms) : vm_.life.resumed(vm_.now_ms);
+    paused ? vm_.incarnation.paused(vm_.now_ms) : vm_.incarnation.resumed(vm_.now_ms);
     reports.settle();
   };
   while (!reports.deadline()) turn();
@@ -132,7 +132,7 @@ TEST_F(parts, reports_are_of_changes_and_one_beyond_the_budget_waits_for_its_tim
 }
 
 TEST_F(parts, a_try_to_move_waits_for_other_work_but_not_for_ever) {
-  vm_departure departure{vm_, guard_, qemu_, [] { return true; }};
+  migration_source_hook departure{vm_, guard_, qemu_, [] { return true; }};
   change().set_node(1);
   change().set_move_to(2);
   change().mutable_moving()->set_live(true);
@@ -144,8 +144,8 @@ TEST_F(parts, a_try_to_move_waits_for_other_work_but_not_for_ever) {
     return report.move().failed().code();
   };
   EXPECT_EQ(failure_after(0), pb::Why::NOTHING);
-  EXPECT_EQ(departure.deadline(), vm_.now_ms + vm_departure::busy_for_ms);
-  EXPECT_EQ(failure_after(vm_departure::busy_for_ms - 1), pb::Why::NOTHING);
+  EXPECT_EQ(departure.deadline(), vm_.now_ms + migration_source_hook::busy_for_ms);
+  EXPECT_EQ(failure_after(migration_source_hook::busy_for_ms - 1), pb::Why::NOTHING);
   EXPECT_EQ(failure_after(1), pb::Why::MEMORY_NOT_SENT);
   EXPECT_EQ(told(), "");
 }
@@ -154,7 +154,7 @@ TEST_F(parts, a_try_to_move_waits_for_other_work_but_not_for_ever) {
 class guest_parts : public parts {
  protected:
   guest_parts() { vm_.plan.backend = backend_kind::qemu; }
-  void pass(vm_part& part, std::uint64_t ms, std::uint64_t late_ms = 0) {
+  void pass(vm_hook& part, std::uint64_t ms, std::uint64_t late_ms = 0) {
     part.settle();
     for (const auto until = vm_.now_ms + ms; part.deadline().value_or(until) < until;) {
       vm_.now_ms = std::max(vm_.now_ms, *part.deadline()) + late_ms;
@@ -162,7 +162,7 @@ class guest_parts : public parts {
       part.settle();
     }
   }
-  static pb::Health verdict_of(const vm_part& part) {
+  static pb::Health verdict_of(const vm_hook& part) {
     pb::VmReport_One report;
     part.describe(report);
     return report.health();
@@ -180,24 +180,24 @@ TEST_F(guest_parts, a_guest_is_not_blamed_while_it_or_its_node_stands_still) {
   auto& check = *change().mutable_spec()->mutable_health();
   check.set_kind(pb::HealthCheck::EXEC);
   check.set_command("true");
-  vm_health health{vm_, ask_, agent_.channel()};
+  health_hook health{vm_, ask_, agent_.channel()};
   says_ = R"({"pid":1,"exited":true,"exitcode":0})";
   pass(health, 1000);
   ASSERT_EQ(verdict_of(health), pb::HEALTH_WELL);
   says_ = R"({"pid":1,"exited":true,"exitcode":1})";
-  pass(health, 600'000, vm_health::late_ms + 1);
+  pass(health, 600'000, health_hook::late_ms + 1);
   vm_.state.halted = true;
   pass(health, 600'000);
   vm_.state.halted = false;
-  vm_.life.paused(vm_.now_ms);
+  vm_.incarnation.paused(vm_.now_ms);
   health.settle();
   EXPECT_FALSE(health.deadline());
-  vm_.life.resumed(vm_.now_ms += 600'000);
+  vm_.incarnation.resumed(vm_.now_ms += 600'000);
   pass(health, 25'000);
   EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL) << "two failures count";
   pass(health, 25'000);
   EXPECT_EQ(verdict_of(health), pb::HEALTH_UNWELL);
-  EXPECT_EQ(vm_.life.now(), condition::stopping);
+  EXPECT_EQ(vm_.incarnation.now(), condition::stopping);
 }
 
 TEST_F(guest_parts, a_vm_that_is_found_well_gets_no_time_to_boot_and_another_run_does) {
@@ -205,7 +205,7 @@ TEST_F(guest_parts, a_vm_that_is_found_well_gets_no_time_to_boot_and_another_run
   vm.mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::AGENT);
   vm.set_health(pb::HEALTH_WELL);
   vm.set_pid(vm_.state.pid = 77);
-  vm_health health{vm_, ask_, agent_.channel()};
+  health_hook health{vm_, ask_, agent_.channel()};
   health.settle();
   EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL);
   health.ended();
@@ -215,8 +215,8 @@ TEST_F(guest_parts, a_vm_that_is_found_well_gets_no_time_to_boot_and_another_run
 }
 
 TEST_F(guest_parts, no_command_is_started_twice_and_only_so_many_run) {
-  vm_job job{vm_};
-  guest_errands errands{vm_, ask_, job};
+  job_hook job{vm_};
+  guest_hook errands{vm_, ask_, job};
   std::vector<errc> heard;
   const auto start = [&](std::uint64_t id) {
     pb::Query q;
@@ -227,11 +227,11 @@ TEST_F(guest_parts, no_command_is_started_twice_and_only_so_many_run) {
     pass(errands, 1);
     return heard.back();
   };
-  for (std::uint64_t id = 1; id <= guest_errands::commands_max; ++id) start(id);
+  for (std::uint64_t id = 1; id <= guest_hook::commands_max; ++id) start(id);
   EXPECT_EQ(start(1), errc::ok);
   EXPECT_EQ(start(99), errc::overloaded);
   says_ = R"({"exited":true,"exitcode":0})";
-  pass(errands, 2 * guest_errands::kept_ms);
+  pass(errands, 2 * guest_hook::kept_ms);
   EXPECT_FALSE(errands.deadline());
   EXPECT_EQ(start(1), errc::internal) << "its result is not kept any more";
   EXPECT_EQ(commands_, 16);
@@ -239,9 +239,9 @@ TEST_F(guest_parts, no_command_is_started_twice_and_only_so_many_run) {
 }
 
 TEST_F(parts, a_disk_that_leaves_is_let_go_of_by_the_guest_and_then_by_the_cluster) {
-  disk_changes disks{vm_, guard_, qemu_, snapshots_};
+  disks_hook disks{vm_, guard_, qemu_, snapshots_};
   vm_.plan.backend = backend_kind::qemu;
-  vm_.plan.copied.folders = {vm_.folder_of_disk("a")};
+  vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
   vm_.state.plugs = true;
   vm_.state.disks = {"a"};
   vm_.state.ports = {"a", ""};
@@ -261,17 +261,17 @@ TEST_F(parts, a_disk_that_leaves_is_let_go_of_by_the_guest_and_then_by_the_clust
   vm_.state.closed = true;
   disks.settle();
   ASSERT_EQ(around_.wishes.size(), 1U);
-  EXPECT_EQ(around_.wishes[0].what, copies::change::refit);
+  EXPECT_EQ(around_.wishes[0].what, replication::change::refit);
 }
 
 TEST_F(parts, a_disk_that_has_joined_is_claimed_and_its_lock_goes_to_the_guard) {
   ASSERT_TRUE(around_.store().start());
   around_.how.copied.node = 1;
-  disk_changes disks{vm_, guard_, qemu_, snapshots_};
+  disks_hook disks{vm_, guard_, qemu_, snapshots_};
   vm_.plan.vm = 1;
   vm_.plan.argv = {"qemu"};
   vm_.plan.backend = backend_kind::qemu;
-  vm_.plan.copied.folders = {vm_.folder_of_disk("a")};
+  vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
   vm_.state.plugs = vm_.state.closed = true;
   vm_.state.disks = {"a"};
   vm_.files.disks = {"a", "b"};
@@ -291,11 +291,11 @@ TEST_F(parts, a_disk_that_has_joined_is_claimed_and_its_lock_goes_to_the_guard) 
   EXPECT_TRUE(all->disks[1].lock);
   const auto kept = decode_plan(read_file(vm_.path(name_of::spec)).value_or(""));
   ASSERT_TRUE(kept);
-  EXPECT_EQ(kept->copied.folders.size(), 2U) << "for who adopts this VM";
+  EXPECT_EQ(kept->copied.directories.size(), 2U) << "for who adopts this VM";
 }
 
 TEST_F(parts, a_process_has_its_new_limits_at_once_and_never_less_memory) {
-  live_size size{vm_, qemu_, agent_};
+  resize_hook size{vm_, qemu_, agent_};
   vm_.plan.argv = {"x"};
   vm_.plan.vm = 1;
   vm_.plan.vcpus = 1;
@@ -324,20 +324,20 @@ TEST(memory_block, is_as_large_as_linux_makes_it_beside_much_memory) {
 }
 
 TEST_F(parts, a_memory_is_used_only_with_disks_that_no_start_has_taken) {
-  vm_warm warm{vm_, guard_, qemu_, agent_};
+  warm_hook warm{vm_, guard_, qemu_, agent_};
   change().mutable_warm()->set_planned_index(7);
   vm_.files.disks = {"a"};
   EXPECT_TRUE(warm.to_fetch().empty()) << "the cluster knows that it was written";
   vm_.files.bases = {{.disk = "a"}};
   EXPECT_EQ(warm.to_fetch().size(), 2U);
-  std::filesystem::create_directories(vm_.folder_of_disk("a"));
-  ASSERT_TRUE(write_file(vm_.folder_of_disk("a") + "/data", "", false));
+  std::filesystem::create_directories(vm_.directory_of_disk("a"));
+  ASSERT_TRUE(write_file(vm_.directory_of_disk("a") + "/data", "", false));
   EXPECT_TRUE(warm.to_fetch().empty());
 }
 
 TEST_F(parts, a_start_that_was_given_up_while_its_disks_are_made_does_not_go_on) {
-  live_devices devices{vm_, qemu_};
-  vm_warm warm{vm_, guard_, qemu_, agent_};
+  devices_hook devices{vm_, qemu_};
+  warm_hook warm{vm_, guard_, qemu_, agent_};
   vm_start start{vm_, guard_, snapshots_, suspension_, devices, warm};
   vm_.files.bases = {{.disk = "a"}};
   start.begin();

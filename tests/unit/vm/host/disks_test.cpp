@@ -58,9 +58,9 @@ class vm_disks : public ::testing::Test {
     return read_file(path, bytes).value_or("nothing").substr(0, bytes);
   }
   /// So much of it is written, and it may hold more.
-  static void write_disk(const fs::path& folder, std::size_t mib, const char* name = "data") {
-    fs::create_directories(folder);
-    std::ofstream{folder / name, std::ios::in | std::ios::out | std::ios::app}
+  static void write_disk(const fs::path& directory, std::size_t mib, const char* name = "data") {
+    fs::create_directories(directory);
+    std::ofstream{directory / name, std::ios::in | std::ios::out | std::ios::app}
         << std::string(mib * limits::MiB, 'x');
   }
   /// What an earlier release has left of a VM: its disk has one name, in vms/ID.
@@ -270,17 +270,17 @@ TEST_F(vm_disks, a_copy_that_was_given_back_meanwhile_is_not_the_one_that_is_to_
   const auto files = files_of(vm_with_disk(5, "db"), home);
   open(files);
   store_->let_go(vm_id{5});
-  const auto folder = dir_ / ("disks/" + files.disks[0]);
-  ASSERT_TRUE(disks::write_stamp(folder, {8, copies::stamp::word::whole}));
+  const auto directory = dir_ / ("disks/" + files.disks[0]);
+  ASSERT_TRUE(disks::write_stamp(directory, {8, replication::stamp::word::whole}));
   const auto id = uuid_of(files.disks[0]);
   const auto work = uuid_of(files.uuid);
   // "No copy here" was decided at 7; what is here is of a decision that this node has yet to apply.
   store_->remove_kept({removal_of_copy(id, 7), work});
   ASSERT_TRUE(eventually(
       [&] { return store_->kept() && store_->kept()->removed == std::vector<std::string>{work}; }));
-  EXPECT_TRUE(fs::exists(folder + "/data"));
+  EXPECT_TRUE(fs::exists(directory + "/data"));
   EXPECT_TRUE(removes({removal_of_copy(id, 8)}));
-  EXPECT_FALSE(fs::exists(folder));
+  EXPECT_FALSE(fs::exists(directory));
 }
 
 TEST_F(vm_disks, a_deleted_vm_leaves_nothing_and_what_another_one_left_stays) {

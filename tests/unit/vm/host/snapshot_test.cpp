@@ -92,7 +92,7 @@ struct snapshots : ::testing::Test {
   test::temp_dir dir;
   played_qemu qemu;
   std::uint64_t now_ms = 1000;
-  std::optional<tl::expected<snapshot_facts, error>> result;
+  std::optional<tl::expected<snapshot_info, error>> result;
   bool goes_on = true;
   guest_agent channel{dir.path(), [](int) {}};
 
@@ -113,15 +113,15 @@ struct snapshots : ::testing::Test {
             [this] { return now_ms; }, &channel});
   }
   void start(disk_snapshot& s) {
-    snapshot_facts facts{.vm = 1, .disks = {}, .frozen = false, .still = nullptr};
-    for (std::size_t i = 0; i < qemu.drives.size(); ++i) facts.disks.push_back({"", 4096, ""});
+    snapshot_info info{.vm = 1, .disks = {}, .frozen = false, .still = nullptr};
+    for (std::size_t i = 0; i < qemu.drives.size(); ++i) info.disks.push_back({"", 4096, ""});
     s.start({.tenant = "default",
              .vm = "web",
              .target = dir / "target",
              .saved = dir / "saved",
              .progress = [this](std::uint64_t, std::uint64_t) { return goes_on; },
              .done = [this](auto r) { result = std::move(r); }},
-            std::move(facts));
+            std::move(info));
   }
   /// Until it has ended, or for a minute of its time.
   void run(disk_snapshot& s, played_agent* agent = nullptr) {

@@ -106,7 +106,7 @@ TEST(live_move, only_the_node_that_runs_the_vm_asks_and_only_about_this_try) {
   vm.set_move_to(2);
   vm.mutable_moving()->set_live(true);
   const auto answer = [&](std::uint64_t from, std::uint64_t generation, const pb::Vm* known) {
-    const move_question asked{.vm = 5, .generation = generation, .shape = R"({"a": 1})"};
+    const migration_request asked{.vm = 5, .generation = generation, .shape = R"({"a": 1})"};
     EXPECT_EQ(decode_question(encode(asked)).value(), asked);
     const auto allowed = may_ask(node_id{from}, asked, known);
     return allowed ? errc::ok : allowed.error().code;
@@ -131,7 +131,7 @@ TEST(live_move, a_run_says_why_it_cannot) {
   EXPECT_EQ(why(), pb::Why::NOTHING);
   state.disks = {"aa"};
   EXPECT_EQ(why(), pb::Why::RUN_NOT_COPIED);
-  plan.copied.folders = {"disks/aa"};
+  plan.copied.directories = {"disks/aa"};
   plan.forwards = {text_of_forward({8080, 80})};
   EXPECT_EQ(why(), pb::Why::RUN_HAS_FORWARDS);
 }
@@ -143,10 +143,10 @@ class two_channels : public ::testing::Test {
 
   std::future<result> ask(std::string text, node_id to = node_id{2}) {
     const auto said = std::make_shared<std::promise<result>>();
-    asker_.ask({disks::test::cluster, to, node_.address(), std::move(text), true},
-               [said](memory_answer a, unique_fd fd) {
-                 said->set_value({std::move(a), std::move(fd)});
-               });
+    caller_.ask({disks::test::cluster, to, node_.address(), std::move(text), true},
+                [said](memory_answer a, unique_fd fd) {
+                  said->set_value({std::move(a), std::move(fd)});
+                });
     return said->get_future();
   }
   void answer(const memory_question& q) {
@@ -157,7 +157,7 @@ class two_channels : public ::testing::Test {
   }
 
   std::promise<unique_fd> far_end_;
-  memory_channel asker_{{.self = node_id{1}, .tls = {}, .on_question = {}}};
+  memory_channel caller_{{.self = node_id{1}, .tls = {}, .on_question = {}}};
   memory_channel asked_{{node_id{2}, {}, [this](const memory_question& q) { answer(q); }}};
   disks::test::far_node node_{
       node_id{2}, [this](node_id from, auto stream) { asked_.serve(from, std::move(stream)); }};
@@ -187,7 +187,7 @@ TEST_F(two_channels, connections_are_bounded_and_end_with_their_peer) {
   std::vector<std::future<result>> waiting(memory_channel::connections_max);
   for (auto& one : waiting) one = ask("wait");
   EXPECT_THAT(ask("yes").get().first.error().message, HasSubstr("too many VMs at once"));
-  asker_.end_those_of(node_id{2});
+  caller_.end_those_of(node_id{2});
   for (auto& one : waiting) EXPECT_EQ(one.get().first.error().code, errc::connection_lost);
 }
 

@@ -52,7 +52,7 @@ TEST(an_offer, gives_an_emulated_guest_a_source_of_entropy) {
 }
 
 TEST(an_offer, decides_what_a_vm_is_started_with_which_its_command_line_tells_again) {
-  const qemu_offer offer{{"Haswell-v4"}, {"pc-q35-7.2"}, "Intel", 46};
+  const qemu_capabilities offer{{"Haswell-v4"}, {"pc-q35-7.2"}, "Intel", 46};
   const auto started = [&](const std::string& cpu, const std::string& type) {
     pb::Vm vm;
     vm.mutable_machine()->set_cpu(cpu);

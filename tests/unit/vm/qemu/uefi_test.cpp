@@ -246,22 +246,22 @@ TEST(uefi_watch, tells_what_ovmf_has_said_in_whatever_pieces) {
   };
   const std::string nothing = "BdsDxe: No bootable option or device was found.\r\n";
   const auto starts = [](const std::string& what) { return "BdsDxe: starting " + what + "\r\n"; };
-  const std::pair<std::string, boot_trouble> rows[] = {
-      {failed(disk, "Not Found"), boot_trouble::none},
-      {failed(disk, "Not Found") + starts(shell), boot_trouble::no_loader},
-      {failed(disk, "Not Found") + "\r\n>>Start PXE over IPv4.\r\n", boot_trouble::no_loader},
-      {failed(shell, "Access Denied") + nothing, boot_trouble::no_loader},
-      {failed(disk, "Access Denied") + nothing, boot_trouble::loader_refused},
-      {failed(disk, "Security Violation"), boot_trouble::loader_refused},
-      {failed(disk, "Access Denied") + starts(disk), boot_trouble::none},
-      {std::string(5000, 'x') + "\n" + nothing, boot_trouble::no_loader},
-      {"$ grep 'BdsDxe: No bootable option' log\n", boot_trouble::none},
+  const std::pair<std::string, boot_problem> rows[] = {
+      {failed(disk, "Not Found"), boot_problem::none},
+      {failed(disk, "Not Found") + starts(shell), boot_problem::no_loader},
+      {failed(disk, "Not Found") + "\r\n>>Start PXE over IPv4.\r\n", boot_problem::no_loader},
+      {failed(shell, "Access Denied") + nothing, boot_problem::no_loader},
+      {failed(disk, "Access Denied") + nothing, boot_problem::loader_refused},
+      {failed(disk, "Security Violation"), boot_problem::loader_refused},
+      {failed(disk, "Access Denied") + starts(disk), boot_problem::none},
+      {std::string(5000, 'x') + "\n" + nothing, boot_problem::no_loader},
+      {"$ grep 'BdsDxe: No bootable option' log\n", boot_problem::none},
   };
-  for (const auto& [printed, trouble] : rows) {
-    EXPECT_EQ(uefi_watch{}.hear(printed), trouble) << printed;
+  for (const auto& [printed, problem] : rows) {
+    EXPECT_EQ(uefi_watch{}.hear(printed), problem) << printed;
     uefi_watch watch;
     for (const char c : printed) watch.hear({&c, 1});
-    EXPECT_EQ(watch.hear({}), trouble) << printed;
+    EXPECT_EQ(watch.hear({}), problem) << printed;
   }
 }
 

@@ -8,13 +8,13 @@
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/net/tls/token.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using ::testing::HasSubstr;
 
 /// A node that answers what is asked of it.
-struct rights_requests : ::testing::Test {
+struct permissions_requests : ::testing::Test {
   pb::Caller caller;
   pb::AccessItems rows;
   std::uint32_t level = 2;
@@ -25,7 +25,7 @@ struct rights_requests : ::testing::Test {
   invocation inv;
   std::string note;
 
-  rights_requests() {
+  permissions_requests() {
     caller.set_authority(std::string(16, 'a'));
     caller.set_own_authority(true);
     caller.add_addresses("10.0.0.1:7001");
@@ -77,7 +77,7 @@ struct rights_requests : ::testing::Test {
   std::string text_of(const std::string& line) { return render_text(run(line), inv); }
 };
 
-TEST_F(rights_requests, a_grant_and_the_three_ways_to_take_one_back) {
+TEST_F(permissions_requests, a_grant_and_the_three_ways_to_take_one_back) {
   const auto sent = [&](const std::string& line) {
     EXPECT_TRUE(run(line).ok()) << line;
     return commands.back().access_set().ShortDebugString();
@@ -89,7 +89,7 @@ TEST_F(rights_requests, a_grant_and_the_three_ways_to_take_one_back) {
   EXPECT_EQ(sent("access delete alice"), R"(name: "alice" forget: true)");
 }
 
-TEST_F(rights_requests, what_is_typed_wrongly_is_not_sent) {
+TEST_F(permissions_requests, what_is_typed_wrongly_is_not_sent) {
   for (const auto* line :
        {"access grant alice admin", "access revoke alice --tenant ''", "access delete a/b",
         "token create '*'", "token create alice --days 0", "token create alice --days 3651",
@@ -101,7 +101,7 @@ TEST_F(rights_requests, what_is_typed_wrongly_is_not_sent) {
   EXPECT_TRUE(commands.empty() && queries.empty());
 }
 
-TEST_F(rights_requests, a_new_cluster_gets_a_second_to_learn_of_rights) {
+TEST_F(permissions_requests, a_new_cluster_gets_a_second_to_learn_of_rights) {
   unsupported = 3;
   EXPECT_TRUE(run("access revoke '*'").ok());
   unsupported = 100;
@@ -109,7 +109,7 @@ TEST_F(rights_requests, a_new_cluster_gets_a_second_to_learn_of_rights) {
   EXPECT_EQ(unsupported, 89);
 }
 
-TEST_F(rights_requests, the_word_of_a_token_is_printed_alone_and_only_its_hash_is_sent) {
+TEST_F(permissions_requests, the_word_of_a_token_is_printed_alone_and_only_its_hash_is_sent) {
   const auto text = text_of("token create alice --days 0.5");
   const auto word = net::word::parse(text).value();
   EXPECT_EQ(text, word.text() + "\n");
@@ -122,7 +122,7 @@ TEST_F(rights_requests, the_word_of_a_token_is_printed_alone_and_only_its_hash_i
   EXPECT_THAT(note, HasSubstr("token id1 of alice"));
 }
 
-TEST_F(rights_requests, each_host_gets_a_word_of_its_own) {
+TEST_F(permissions_requests, each_host_gets_a_word_of_its_own) {
   const auto r = run("node invite --count 2");
   const auto made = nlohmann::json::parse(render_json(r, &inv))["result"]["invitations"];
   ASSERT_EQ(made.size(), 2U);
@@ -138,14 +138,14 @@ TEST_F(rights_requests, each_host_gets_a_word_of_its_own) {
   EXPECT_EQ(render_text(r, inv), lines);
 }
 
-TEST_F(rights_requests, with_the_users_own_certificates_only_a_removed_node_is_invited) {
+TEST_F(permissions_requests, with_the_users_own_certificates_only_a_removed_node_is_invited) {
   caller.set_own_authority(false);
   EXPECT_THAT(run("node invite").failure.hint, HasSubstr("`node invite --id N`"));
   EXPECT_TRUE(commands.empty());
   EXPECT_THAT(text_of("node invite --id 3"), testing::StartsWith("node 3 may join again"));
 }
 
-TEST_F(rights_requests, the_list_says_what_anybody_has_to_who_can_know_it) {
+TEST_F(permissions_requests, the_list_says_what_anybody_has_to_who_can_know_it) {
   rows.add_items()->set_name("bob");
   EXPECT_EQ(text_of("access list"),
             "NAME  ROLES\n"
@@ -157,7 +157,7 @@ TEST_F(rights_requests, the_list_says_what_anybody_has_to_who_can_know_it) {
   EXPECT_EQ(text_of("access list"), "NAME  ROLES\nbob   no role\n");
 }
 
-TEST_F(rights_requests, tenants_of_images_and_networks_wait_for_all_members) {
+TEST_F(permissions_requests, tenants_of_images_and_networks_wait_for_all_members) {
   const auto* image = "image add a --on-node /a --tenant shop";
   const auto* network = "network set lab --tenant shop --tenant '*'";
   level = 1;
@@ -173,16 +173,16 @@ TEST_F(rights_requests, tenants_of_images_and_networks_wait_for_all_members) {
               testing::ElementsAre(pb::Network::kTenantsFieldNumber));
 }
 
-TEST_F(rights_requests, a_hint_does_not_open_a_network_to_the_tenant_that_was_asked_about) {
+TEST_F(permissions_requests, a_hint_does_not_open_a_network_to_the_tenant_that_was_asked_about) {
   (void)run("vm show web --tenant shop");
   const auto e = make_error(errc::invalid_state, "", "`network set lab --nat on`, `vm stop web`");
   EXPECT_EQ(hint_of(e, &inv), "`network set lab --nat on`, `vm stop web --tenant shop`");
 }
 
-TEST_F(rights_requests, who_may_not_create_a_vm_does_not_compare_what_he_sees_of_it) {
+TEST_F(permissions_requests, who_may_not_create_a_vm_does_not_compare_what_he_sees_of_it) {
   refusal = errc::permission_denied;
   EXPECT_EQ(run("vm create web --if-missing").failure.code, errc::permission_denied);
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -8,7 +8,7 @@
 #include "messages/proto.hpp"
 #include "tests/unit/cli/answers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using ::testing::HasSubstr;
@@ -129,4 +129,4 @@ TEST(cluster_plan, names_disks_of_no_vm_that_would_be_out_of_reach) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

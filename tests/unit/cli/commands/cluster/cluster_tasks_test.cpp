@@ -11,7 +11,7 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/format.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 invocation task_command(const std::string& line) { return *parse_command(*split_words(line)); }
@@ -92,4 +92,4 @@ TEST(cluster_tasks, one_is_shown_with_all_that_it_waits_for) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -8,7 +8,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/task.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using ::testing::HasSubstr;
@@ -118,4 +118,4 @@ TEST(event_follow, prints_one_object_a_line_and_one_for_a_gap) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -7,11 +7,11 @@
 
 #include "metrics/catalogue.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 std::optional<double> value_of(const samples& s, std::string_view what) {
-  for (const auto& f : hotpath_figures(s))
+  for (const auto& f : hotpath_stats(s))
     if (f.row->what == what) return f.value;
   ADD_FAILURE() << "no row " << what;
   return std::nullopt;
@@ -63,4 +63,4 @@ TEST(hotpaths, every_row_is_made_of_metrics_of_the_catalogue) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -10,7 +10,7 @@
 #include "runtime/stats/values.hpp"
 #include "tests/unit/cli/answers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using ::testing::ElementsAre;
@@ -53,12 +53,12 @@ class top_test : public ::testing::Test {
     vm.set_node(node);
     vm.set_vcpus(2);
     vm.set_memory_bytes(512 << 20);
-    if (figures::is_known(cpu)) has_now(vm, pb::Figure::CPU, cpu);
+    if (stats::is_known(cpu)) has_now(vm, pb::Figure::CPU, cpu);
     return vm;
   }
 
   /// What was asked last is answered first.
-  command_result run(const std::string& line, asker who = asker::person) {
+  command_result run(const std::string& line, caller who = caller::person) {
     inv = test::command(line);
     asked.clear();
     task t(inv, {}, 10'000, who);
@@ -102,7 +102,7 @@ TEST_F(top_test, vms_of_all_nodes_are_one_list_and_what_is_not_known_is_a_dash_a
   has_now(web, pb::Figure::HOST_MEMORY, 600 << 20);
   has_now(web, pb::Figure::GUEST_MEMORY, 212 << 20);
   has_now(web, pb::Figure::NETWORK_IN, 1500);
-  add_vm(1, "new", figures::unknown);
+  add_vm(1, "new", stats::unknown);
   has_now(add_vm(2, "db", 1.5), pb::Figure::HOST_MEMORY, 3 << 20);
   EXPECT_EQ(text("vm top"),
             "NAME  NODE     CPU     MEMORY  DISK  FULL  READ/s  WRITE/s  IN/s  OUT/s\n"
@@ -179,14 +179,14 @@ TEST_F(top_test, a_person_sees_what_grew_in_vm_show_and_the_vm_also_if_its_node_
   EXPECT_EQ(asked[0].timeout_ms, 1000U);
 
   auto& stored = has_now(*says[2].mutable_figures(), pb::Figure::DISK_STORED, 7 << 20);
-  for (const double mebibytes : {figures::unknown, 1.0, 4.0, 7.0})
+  for (const double mebibytes : {stats::unknown, 1.0, 4.0, 7.0})
     stored.mutable_day()->add_values(static_cast<float>(mebibytes * (1 << 20)));
   stored.mutable_day()->set_step_seconds(600);
   EXPECT_THAT(text("vm show web"), HasSubstr("last day:       NOW  AVERAGE  PEAK  CHANGE  CURVE\n"
                                              "  disk stored  7.0M     4.0M  7.0M   +6.0M  ·▂▅█\n"));
   (void)run("vm show web -o json");
   EXPECT_TRUE(asked.empty());
-  (void)run("vm show web", asker::program);
+  (void)run("vm show web", caller::program);
   EXPECT_TRUE(asked.empty());
 
   const auto out = test::shown(says[2], "vm figures web")["result"];
@@ -210,7 +210,7 @@ TEST(top, refreshes_on_a_terminal_only_and_not_with_a_mistake_in_it) {
   EXPECT_THAT(runs("vm top", {.json = true, .terminal = true}), ElementsAre());
 }
 
-TEST(vm_figures, asks_the_vms_node_itself_where_an_earlier_release_is_in_the_way) {
+TEST(vm_stats, asks_the_vms_node_itself_where_an_earlier_release_is_in_the_way) {
   pb::Answer unknown;
   unknown.set_error(static_cast<std::uint32_t>(errc::unsupported));
   auto shown = test::good();
@@ -228,4 +228,4 @@ TEST(vm_figures, asks_the_vms_node_itself_where_an_earlier_release_is_in_the_way
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

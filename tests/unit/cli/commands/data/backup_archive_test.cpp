@@ -8,7 +8,7 @@
 
 #include "runtime/backups/archive/qcow2_file.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using ::testing::HasSubstr;
@@ -152,4 +152,4 @@ TEST_F(backup_archive, has_only_so_many_heads_before_a_file) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -12,7 +12,7 @@
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using kind = task::step::kind;
@@ -25,9 +25,9 @@ class backup_test : public testing::Test {
 
   backup_test() {
     std::string name = std::filesystem::temp_directory_path() / "blixard-backup.XXXXXX";
-    folder = ::mkdtemp(name.data());
+    directory = ::mkdtemp(name.data());
   }
-  ~backup_test() override { std::filesystem::remove_all(folder); }
+  ~backup_test() override { std::filesystem::remove_all(directory); }
   backup_test(const backup_test&) = delete;
   backup_test& operator=(const backup_test&) = delete;
 
@@ -43,12 +43,12 @@ class backup_test : public testing::Test {
   }
   [[nodiscard]] std::vector<std::string> files() const {
     std::vector<std::string> out;
-    for (const auto& e : std::filesystem::directory_iterator(folder))
+    for (const auto& e : std::filesystem::directory_iterator(directory))
       out.push_back(e.path().filename());
     return out;
   }
   [[nodiscard]] std::string content(const std::string& name) const {
-    std::ifstream in(folder + "/" + name);
+    std::ifstream in(directory + "/" + name);
     return {std::istreambuf_iterator<char>(in), {}};
   }
   static pb::Answer piece(std::uint64_t offset, std::string data, bool last) {
@@ -63,11 +63,11 @@ class backup_test : public testing::Test {
     return a;
   }
 
-  std::string folder;
+  std::string directory;
 };
 
 TEST_F(backup_test, asks_the_node_that_began_for_all_other_pieces) {
-  const auto r = run(folder + "/b", [&](const request& q, std::size_t which) {
+  const auto r = run(directory + "/b", [&](const request& q, std::size_t which) {
     pb::Query query;
     EXPECT_TRUE(query.ParseFromArray(q.body.data(), static_cast<int>(q.body.size())));
     EXPECT_EQ(query.backup().id(), which == 0 ? 0 : 9);
@@ -84,7 +84,7 @@ TEST_F(backup_test, asks_the_node_that_began_for_all_other_pieces) {
 
 TEST_F(backup_test, that_fails_leaves_nothing_behind_and_the_former_one_as_it_was) {
   const auto whole = [](const request&, std::size_t) { return piece(0, "former", true); };
-  ASSERT_TRUE(run(folder + "/b", whole).ok());
+  ASSERT_TRUE(run(directory + "/b", whole).ok());
   const auto ends = [](const request&, std::size_t which) {
     if (which == 0) return piece(0, "abc", false);
     pb::Answer a;
@@ -92,9 +92,9 @@ TEST_F(backup_test, that_fails_leaves_nothing_behind_and_the_former_one_as_it_wa
     a.set_message("this node does not have that backup any more");
     return a;
   };
-  EXPECT_EQ(run(folder + "/b", ends).failure.code, errc::not_found);
+  EXPECT_EQ(run(directory + "/b", ends).failure.code, errc::not_found);
   const auto gap = [](const request&, std::size_t which) { return piece(4 * which, "abc", false); };
-  EXPECT_THAT(run(folder + "/b", gap).failure.message, HasSubstr("piece"));
+  EXPECT_THAT(run(directory + "/b", gap).failure.message, HasSubstr("piece"));
   EXPECT_THAT(files(), testing::ElementsAre("b"));
   EXPECT_EQ(content("b"), "former");
 }
@@ -104,16 +104,17 @@ TEST_F(backup_test, that_cannot_be_written_asks_no_node) {
     ADD_FAILURE() << "asked";
     return {};
   };
-  EXPECT_EQ(run(folder + "/none/b", nobody).failure.code, errc::not_found);
-  EXPECT_THAT(run(folder, nobody).failure.message, HasSubstr("is a folder"));
+  EXPECT_EQ(run(directory + "/none/b", nobody).failure.code, errc::not_found);
+  EXPECT_THAT(run(directory, nobody).failure.message, HasSubstr("is a folder"));
   EXPECT_THAT(files(), IsEmpty());
-  ASSERT_EQ(::mkfifo((folder + "/device").c_str(), 0600), 0);
-  EXPECT_THAT(run(folder + "/device", nobody).failure.message, HasSubstr("is not a regular file"));
+  ASSERT_EQ(::mkfifo((directory + "/device").c_str(), 0600), 0);
+  EXPECT_THAT(run(directory + "/device", nobody).failure.message,
+              HasSubstr("is not a regular file"));
   EXPECT_THAT(files(), testing::ElementsAre("device"));
 }
 
 TEST_F(backup_test, under_a_leader_of_the_first_release_says_who_has_to_lead) {
-  const auto r = run(folder + "/b", [](const request&, std::size_t) {
+  const auto r = run(directory + "/b", [](const request&, std::size_t) {
     pb::Answer a;
     a.set_error(static_cast<std::uint32_t>(errc::unsupported));
     a.set_message("the replicated state cannot answer this query");
@@ -123,9 +124,9 @@ TEST_F(backup_test, under_a_leader_of_the_first_release_says_who_has_to_lead) {
 }
 
 TEST_F(backup_test, two_at_a_time_do_not_write_to_one_file) {
-  const auto r = run(folder + "/b", [&](const request&, std::size_t) {
+  const auto r = run(directory + "/b", [&](const request&, std::size_t) {
     const auto nobody = [](const request&, std::size_t) { return pb::Answer{}; };
-    EXPECT_EQ(run(folder + "/b", nobody).failure.code, errc::conflict);
+    EXPECT_EQ(run(directory + "/b", nobody).failure.code, errc::conflict);
     return piece(0, "whole", true);
   });
   ASSERT_TRUE(r.ok()) << r.failure.message;
@@ -196,7 +197,7 @@ command_result back_up(const std::string& file,
 TEST_F(backup_test, of_a_vm_is_whole_whatever_a_busy_node_refuses_first) {
   const disk_owner node{12};
   int refusals = 3;
-  const auto r = back_up(folder + "/b.qcow2", [&](const request& q) {
+  const auto r = back_up(directory + "/b.qcow2", [&](const request& q) {
     auto a = node(q);
     if (a.has_piece() && refusals-- > 0) {
       a.Clear();
@@ -211,7 +212,7 @@ TEST_F(backup_test, of_a_vm_is_whole_whatever_a_busy_node_refuses_first) {
 }
 
 TEST_F(backup_test, of_a_vm_that_fails_leaves_all_files_of_the_former_one) {
-  const auto file = folder + "/b.qcow2";
+  const auto file = directory + "/b.qcow2";
   ASSERT_TRUE(back_up(file, disk_owner{.pieces = 2, .has_second = true}).ok());
   const auto names = files();
   EXPECT_THAT(names, testing::UnorderedElementsAre("b.qcow2", testing::StartsWith("b.data."),
@@ -229,11 +230,11 @@ TEST_F(backup_test, of_a_vm_that_fails_leaves_all_files_of_the_former_one) {
 }
 
 TEST_F(backup_test, of_a_vm_never_takes_the_place_of_another_ones_disk) {
-  const auto with_disk = folder + "/web.qcow2";
+  const auto with_disk = directory + "/web.qcow2";
   ASSERT_TRUE(back_up(with_disk, disk_owner{.pieces = 2, .has_second = true}).ok());
   const auto before = archive::read_manifest(with_disk);
   ASSERT_TRUE(before);
-  ASSERT_TRUE(back_up(folder + "/web-data.qcow2", disk_owner{.pieces = 1}).ok());
+  ASSERT_TRUE(back_up(directory + "/web-data.qcow2", disk_owner{.pieces = 1}).ok());
   EXPECT_TRUE(archive::check_files(*before)) << "web has its disk 'data' still";
   const auto& data = before->files.at(1);
   EXPECT_EQ(data.disk, "data");
@@ -244,7 +245,7 @@ TEST_F(backup_test, of_a_vm_never_takes_the_place_of_another_ones_disk) {
 
 TEST_F(backup_test, of_a_vm_that_is_given_up_has_the_node_forget_it) {
   const disk_owner node{2};
-  task t(*parse_command(std::vector<std::string>{"backup", "create", "web", folder + "/b"}), {},
+  task t(*parse_command(std::vector<std::string>{"backup", "create", "web", directory + "/b"}), {},
          10'000);
   const auto answer = [&](const task::step& s, std::size_t which) {
     const auto bytes = node(s.send.at(0)).SerializeAsString();
@@ -267,9 +268,9 @@ TEST_F(backup_test, of_a_vm_that_is_given_up_has_the_node_forget_it) {
 TEST_F(backup_test, two_of_vms_do_not_write_to_one_file) {
   const disk_owner node{2};
   int others = 0;
-  const auto r = back_up(folder + "/b.qcow2", [&](const request& q) {
+  const auto r = back_up(directory + "/b.qcow2", [&](const request& q) {
     if (others++ == 0) {
-      EXPECT_EQ(back_up(folder + "/b.qcow2", node).failure.code, errc::conflict);
+      EXPECT_EQ(back_up(directory + "/b.qcow2", node).failure.code, errc::conflict);
     }
     return node(q);
   });
@@ -278,4 +279,4 @@ TEST_F(backup_test, two_of_vms_do_not_write_to_one_file) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

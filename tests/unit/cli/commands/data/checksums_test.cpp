@@ -5,7 +5,7 @@
 
 #include "runtime/base/text/hex.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using ::testing::HasSubstr;
@@ -49,4 +49,4 @@ TEST(sums, that_are_none_are_refused_with_what_they_are) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -6,7 +6,7 @@
 #include "runtime/cli/core/task.hpp"
 #include "tests/unit/cli/answers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using ::testing::HasSubstr;
@@ -18,7 +18,7 @@ TEST(trash_delete, asks_a_person_who_has_not_said_yes) {
     EXPECT_EQ(asked.on_choice(is_wanted, {}).send.size(), is_wanted ? 1U : 0U);
   }
   EXPECT_EQ(task(test::command("trash delete db --yes"), {}, 1000).start({}).send.size(), 1U);
-  EXPECT_EQ(task(test::command("trash delete db"), {}, 1000, asker::program).start({}).send.size(),
+  EXPECT_EQ(task(test::command("trash delete db"), {}, 1000, caller::program).start({}).send.size(),
             1U);
 }
 
@@ -35,4 +35,4 @@ TEST(disk_verify, says_when_a_difference_was_found_that_it_has_not_seen_again) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

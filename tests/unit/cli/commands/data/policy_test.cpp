@@ -7,7 +7,7 @@
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/format.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using ::testing::HasSubstr;
@@ -125,4 +125,4 @@ TEST(policy, a_vm_shows_its_last_good_backup_and_its_last_test) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -14,7 +14,7 @@
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using kind = task::step::kind;
@@ -52,10 +52,10 @@ class restore_test : public testing::Test {
  protected:
   restore_test() {
     std::string name = std::filesystem::temp_directory_path() / "blixard-restore.XXXXXX";
-    folder = ::mkdtemp(name.data());
-    file = folder + "/web.qcow2";
+    directory = ::mkdtemp(name.data());
+    file = directory + "/web.qcow2";
   }
-  ~restore_test() override { std::filesystem::remove_all(folder); }
+  ~restore_test() override { std::filesystem::remove_all(directory); }
   restore_test(const restore_test&) = delete;
   restore_test& operator=(const restore_test&) = delete;
 
@@ -145,7 +145,7 @@ class restore_test : public testing::Test {
     return a;
   }
 
-  std::string folder;
+  std::string directory;
   std::string file;
   std::vector<std::string> asked;  // each word once in a row
   request last;
@@ -218,20 +218,20 @@ TEST_F(restore_test, gives_up_at_a_timeout_of_its_own_and_tells_the_node) {
 
 TEST_F(restore_test, in_a_folder_the_backups_of_two_tenants_have_two_names) {
   const auto backup = [&](const std::string& tenant) {
-    return task(*parse_command(
-                    std::vector<std::string>{"backup", "create", "db", folder, "--tenant", tenant}),
+    return task(*parse_command(std::vector<std::string>{"backup", "create", "db", directory,
+                                                        "--tenant", tenant}),
                 {}, 10'000);
   };
-  std::ofstream(folder + "/db-19700101-000001Z.qcow2") << "this name is taken";
+  std::ofstream(directory + "/db-19700101-000001Z.qcow2") << "this name is taken";
   EXPECT_EQ(backup("default").start({1, 1000}).what, kind::finish);
   EXPECT_EQ(backup("acme").start({1, 1000}).what, kind::send);
 }
 
 TEST_F(restore_test, a_backup_clears_a_folder_of_its_own_unfinished_files_only) {
-  const auto half = folder + "/db-20261222-180632Z.acme.qcow2.tmp";
-  const auto notes = folder + "/db-notes.tmp";
+  const auto half = directory + "/db-20261222-180632Z.acme.qcow2.tmp";
+  const auto notes = directory + "/db-notes.tmp";
   for (const auto& path : {half, notes}) std::ofstream(path) << "some of it";
-  task t(*parse_command(std::vector<std::string>{"backup", "create", "db", folder}), {}, 10'000);
+  task t(*parse_command(std::vector<std::string>{"backup", "create", "db", directory}), {}, 10'000);
   EXPECT_EQ(t.start({1, 1000}).what, kind::send);
   EXPECT_FALSE(std::filesystem::exists(half));
   EXPECT_TRUE(std::filesystem::exists(notes));
@@ -260,7 +260,7 @@ TEST_F(restore_test, knows_a_file_that_is_not_whole_or_no_backup) {
 
 TEST_F(restore_test, takes_backups_of_the_first_releases) {
   const auto m = back_up();
-  const auto old = folder + "/web-data.qcow2";
+  const auto old = directory + "/web-data.qcow2";
   for (const auto& [from, to] :
        {std::pair{m.files[0].path, file}, std::pair{m.files[1].path, old}}) {
     archive::qcow2_file again{to};
@@ -348,4 +348,4 @@ TEST_F(restore_test, that_is_given_up_leaves_nothing_on_the_node) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

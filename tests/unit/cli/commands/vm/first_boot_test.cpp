@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using ::testing::ElementsAre;
@@ -57,4 +57,4 @@ TEST(first_boot, user_data_that_a_guest_would_leave_out_is_refused) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

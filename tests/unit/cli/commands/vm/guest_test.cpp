@@ -9,7 +9,7 @@
 #include "runtime/cli/core/task.hpp"
 #include "tests/unit/cli/answers.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 template <class Message>
@@ -134,4 +134,4 @@ TEST(vm_copy, takes_away_what_it_has_begun_where_a_piece_fails) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -9,7 +9,7 @@
 #include "runtime/cli/commands/cluster/top.hpp"
 #include "runtime/cli/core/task.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using ::testing::HasSubstr;
@@ -132,4 +132,4 @@ TEST_F(vm_move, refuses_flags_that_contradict_each_other) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -7,7 +7,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/procedure.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using kind = task::step::kind;
@@ -276,4 +276,4 @@ TEST_F(vm_requests, hints_are_about_the_tenant_that_was_asked_about) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -7,7 +7,7 @@
 #include "runtime/cli/core/braces.hpp"
 #include "tests/unit/cli/procedure_fixture.hpp"
 
-namespace blixard::repl {
+namespace blixard::cli {
 namespace {
 
 using testing::ElementsAre;
@@ -121,4 +121,4 @@ TEST_F(warm_commands, who_takes_a_memory_hears_what_it_must_not_contain) {
 }
 
 }  // namespace
-}  // namespace blixard::repl
+}  // namespace blixard::cli

@@ -22,7 +22,7 @@ class hosts : public ::testing::Test, public testing::fixture {
     clock_ms = 1'800'000'000'000;  // 2027-01-15 08:00:00Z
     ASSERT_EQ(enroll(1).message(), "");
     pb::Command raise;
-    raise.mutable_cluster_level()->set_level(rights_level);
+    raise.mutable_cluster_level()->set_level(permissions_level);
     ASSERT_EQ(run(raise).message(), "");
     auto first = authority("first");
     first.mutable_authority_set()->set_node(1);
@@ -105,7 +105,7 @@ TEST_F(hosts, the_first_authority_notes_its_node_and_leaves_strangers_nothing) {
   EXPECT_EQ(noted(1), key('1'));
   pb::Who stranger;
   stranger.set_name("mallory");
-  EXPECT_EQ(sm.rights_of(stranger).somewhere(), pb::ROLE_NONE);
+  EXPECT_EQ(sm.permissions_of(stranger).somewhere(), pb::ROLE_NONE);
 }
 
 TEST_F(hosts, the_same_word_with_the_same_key_gives_the_same_id_also_after_its_hour) {

@@ -70,7 +70,7 @@ struct events : ::testing::Test {
     return f.ask(q).events();
   }
   /// Since the last call.
-  lines news() {
+  lines updates() {
     const auto got = list("after: " + std::to_string(seen));
     seen = got.next();
     return told(got);
@@ -81,7 +81,7 @@ struct events : ::testing::Test {
     does("root", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }");
     does("root", "access_set { name: 'carol' tenant: 'crm' role: ROLE_ADMIN }");
     does("alice", "vm_create { spec { name: 'web' tenant: 'shop' } decision { node: 1 } }");
-    (void)news();
+    (void)updates();
   }
   void flood(int commands, const std::string& text) {
     auto c = from_text<pb::Command>(text);
@@ -112,7 +112,7 @@ TEST_F(events, of_a_vm_are_its_history_with_who_asked_and_outlive_it) {
   auto gone = f.one_of("web", pb::PHASE_STOPPED);
   gone.set_gone(true);
   f.report(2, gone);
-  EXPECT_THAT(news(),
+  EXPECT_THAT(updates(),
               ElementsAre("alice vm.create web: created",
                           StartsWith("alice vm.placed web: placed on node 2"),
                           "vm.running web: runs on node 2 as process 4711, qemu",
@@ -123,8 +123,9 @@ TEST_F(events, of_a_vm_are_its_history_with_who_asked_and_outlive_it) {
 TEST_F(events, say_who_deleted_a_vm_that_was_gone_at_once) {
   does("", "vm_create { spec { name: 'web' desired: DESIRED_STOPPED } }");
   does("bob", "vm_action { name: 'web' action: VM_DELETE now: true }");
-  EXPECT_THAT(news(), ElementsAre("vm.create web: created", "bob vm.delete web: told to be deleted",
-                                  "bob vm.deleted web: deleted"));
+  EXPECT_THAT(updates(),
+              ElementsAre("vm.create web: created", "bob vm.delete web: told to be deleted",
+                          "bob vm.deleted web: deleted"));
 }
 
 TEST_F(events, of_commands_say_what_was_done) {
@@ -159,7 +160,7 @@ TEST_F(events, of_commands_say_what_was_done) {
       {"access_set { name: 'bob' }", "access.revoke access bob: lost all its roles"}};
   for (const auto& [command, event] : rows) {
     EXPECT_EQ(does("alice", command).message(), "") << command;
-    EXPECT_THAT(news(), ElementsAre("alice " + event));
+    EXPECT_THAT(updates(), ElementsAre("alice " + event));
   }
   EXPECT_THAT(told(list("tenant: 'shop' kinds: 'image.delete' kinds: 'rule.delete'")),
               ::testing::SizeIs(2))
@@ -173,7 +174,7 @@ TEST(events_of_commands, each_has_a_sentence) {
     const auto* rule = rule_of_command(static_cast<std::uint32_t>(field->number()));
     const bool is_of_keys = field->name().starts_with("kv_");
     if (rule == nullptr || rule->from == proposer::node || is_of_keys) continue;
-    EXPECT_TRUE(words::has_sentence(field->number()) || field->name() == "vm_check")
+    EXPECT_TRUE(describe::has_sentence(field->number()) || field->name() == "vm_check")
         << field->name() << " needs a row in runtime/describe/events.cpp";
   }
 }
@@ -187,7 +188,7 @@ TEST_F(events, of_refused_and_failed_commands_say_why) {
   does("alice", "vm_create { spec { tenant: 'shop' name: 'k' qemu { kernel: '/k' } } }");
   EXPECT_EQ(list("failed: true").items(0).error(), std::uint32_t{13});
   EXPECT_THAT(
-      news(),
+      updates(),
       ElementsAre("bob vm.delete shop/web: refused to delete it: bob is viewer in shop, and "
                   "that takes an operator",
                   "alice vm.create shop/web: could not create it: the name is taken",
@@ -211,10 +212,10 @@ TEST_F(events, of_vm_set_say_what_has_changed_and_no_secret) {
        "vm_create { spec { name: 'web' backend: BACKEND_PROCESS vcpus: 1 memory_bytes: 1073741824 "
        "process { argv: 'true' } } decision { node: 1 } }");
   f.observe("web", pb::PHASE_RUNNING);
-  (void)news();
+  (void)updates();
   const auto set = [&](const std::string& text) {
     EXPECT_EQ(does("alice", "vm_set { name: 'web' " + text + " }").message(), "");
-    return news();
+    return updates();
   };
   EXPECT_THAT(
       set("fields: [5, 4] spec { vcpus: 2 memory_bytes: 2147483648 }"),
@@ -231,14 +232,14 @@ TEST_F(events, keys_have_none) {
   f.put("k", "v");
   f.cas("k", "v", "w");
   f.del("k");
-  EXPECT_THAT(news(), IsEmpty());
+  EXPECT_THAT(updates(), IsEmpty());
   EXPECT_EQ(seen, f.sm.applied_index().value()) << "`next` moves on all the same";
 }
 
 TEST_F(events, a_command_that_is_repeated_has_one) {
   for (int i = 0; i < 2; ++i)
     does("bob", "client: 'c' seq: 1 node_cordon { node: 1 cordon: true }");
-  EXPECT_THAT(news(), ElementsAre("bob node.cordon node 1: cordoned"));
+  EXPECT_THAT(updates(), ElementsAre("bob node.cordon node 1: cordoned"));
 }
 
 TEST_F(events, what_a_node_sees_again_comes_the_1st_2nd_4th_and_8th_time) {
@@ -265,7 +266,7 @@ TEST_F(events, of_nodes_say_who_added_and_removed_them_and_when) {
   change_members("changes { op: CONF_REMOVE node: 3 }", "who { name: 'bob' } time_ms: 9000");
   EXPECT_EQ(list("limit: 1").items(0).time_ms(), 9000);
   EXPECT_THAT(
-      news(),
+      updates(),
       ElementsAre("alice node.join node 3: added to the cluster, at 127.0.0.1:7003",
                   "node.voter node 3: votes", "node.up node 3: is up, with version 0.1",
                   "node.restarted node 3: was started again, with version 0.1",
@@ -281,7 +282,7 @@ TEST_F(events, a_note_of_a_node_says_who_has_read_what) {
        "names: '/bin/df' } }");
   does("bob", "event_note { noun: 'cluster' error: 13 why { code: READ_BACKUP } }");
   EXPECT_THAT(
-      news(),
+      updates(),
       ElementsAre("alice vm.exec shop/db: asked to run '/bin/df'",
                   "bob cluster.backup cluster: refused to read it as a backup: not allowed"));
 }
@@ -373,7 +374,7 @@ TEST_F(events, come_in_pages_that_end_with_an_entry_and_leave_nothing_out) {
 TEST_F(events, are_in_the_order_of_the_log_whatever_clocks_say) {
   does("alice", "time_ms: 9000 node_cordon { node: 1 }");
   does("bob", "time_ms: 2000 node_cordon { node: 1 }");
-  EXPECT_THAT(news(), ElementsAre(StartsWith("alice"), StartsWith("bob")));
+  EXPECT_THAT(updates(), ElementsAre(StartsWith("alice"), StartsWith("bob")));
 }
 
 TEST_F(events, are_the_same_after_a_snapshot_and_go_on_the_same) {
@@ -422,7 +423,7 @@ TEST_F(events, of_a_host_with_3000_vms_that_dies_are_1000_and_say_how_many_more)
   seen = f.sm.applied_index().value();
   const auto from = "after: " + std::to_string(seen);
   f.node_down(2);
-  const auto all = news();
+  const auto all = updates();
   ASSERT_EQ(all.size(), 1000U);
   EXPECT_EQ(all[0], "node.down node 2: is down");
   EXPECT_EQ(all[1], "vm.lost_node vm0: node 2 is down: waits for another node");

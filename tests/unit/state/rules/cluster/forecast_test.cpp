@@ -81,7 +81,7 @@ struct led_cluster : fixture {
   }
   /// Each turn is planned as a whole before any of it is applied.
   void lead() {
-    consensus::place_requests asked;
+    consensus::placement_controller asked;
     for (int tick = 0; tick < 4; ++tick) {
       const auto due = asked.due(sm, clock_ms, 1);
       for (const auto& c : consensus::place_commands(*sm.inventory(), due)) apply(c);
@@ -90,11 +90,11 @@ struct led_cluster : fixture {
   [[nodiscard]] pb::Answer what_if(const std::string& question) const {
     return ask(from_text<pb::Query>("cluster_plan { " + question + " }"));
   }
-  [[nodiscard]] pb::Reserve reserve(const eyes& see = {}, const rights& asker = {}) const {
+  [[nodiscard]] pb::Reserve reserve(const eyes& see = {}, const permissions& caller = {}) const {
     survey all{sm.for_hosts(), sm.applied_index()};
     while (all.go_on()) {
     }
-    return all.shown(sm.for_hosts(), see, asker);
+    return all.shown(sm.for_hosts(), see, caller);
   }
 };
 
@@ -175,7 +175,7 @@ TEST(a_failure, does_not_have_vms_stand_in_each_others_way_where_their_disks_beg
 }
 
 TEST(a_failure, of_more_vms_than_one_turn_has_is_by_priority_too) {
-  constexpr auto many = consensus::place_requests::per_tick + 10;
+  constexpr auto many = consensus::placement_controller::per_tick + 10;
   led_cluster c{{1000, 5}};
   for (std::size_t i = 0; i < many; ++i)
     c.has("vm" + std::to_string(i), "priority: " + std::to_string(i), 1);
@@ -222,12 +222,12 @@ TEST(a_failure, goes_exactly_as_the_status_and_the_plan_have_said) {
       for (const auto& vm : c.sm.vms_after({}, 100))
         if (vm->desired() == pb::DESIRED_RUNNING) places[vm->spec().name()] = vm->node();
       const auto plan = c.what_if("fail: " + std::to_string(node));
-      for (const auto& fate : plan.forecast().vms())
-        if (fate.to() != 0) places[fate.name()] = fate.to();
+      for (const auto& outcome : plan.forecast().vms())
+        if (outcome.to() != 0) places[outcome.name()] = outcome.to();
       started += plan.forecast().counts(pb::Fate::STARTS);
       const auto reserve = c.reserve();
       const auto& said = *std::ranges::find(reserve.nodes(), node, &pb::Forecast::node);
-      for (const auto& fate : said.vms()) places[fate.name()] = 0;
+      for (const auto& outcome : said.vms()) places[outcome.name()] = 0;
       waited += static_cast<std::size_t>(said.vms_size());
       c.node_down(node);
       c.lead();
@@ -335,7 +335,7 @@ TEST(the_survey, and_a_plan_count_all_vms_and_name_those_of_who_asks) {
   c.has("leads", "tenant: 'crm'");
   ASSERT_EQ(c.does("access_set { name: 'ann' tenant: 'shop' role: ROLE_VIEWER }").message(), "");
   const auto query = from_text<pb::Query>("cluster_plan { fail: 1 } who { name: 'ann' }");
-  for (const auto& seen : {c.reserve({}, c.sm.rights_of(query.who())).nodes(0),
+  for (const auto& seen : {c.reserve({}, c.sm.permissions_of(query.who())).nodes(0),
                            pb::Forecast{c.ask(query).forecast()}}) {
     EXPECT_THAT(forecast_lines(seen), ElementsAre("till NO_ROOM"));
     EXPECT_EQ(seen.counts(pb::Fate::NO_ROOM), 2U);
@@ -495,7 +495,7 @@ struct the_order_of_starts : ::testing::Test {
   }
   std::string at_the_beginning() { return order.begin(c.sm).at(0)->waits_for(); }
   /// What the supervisor hears of `web` when that VM has changed; "-": nothing.
-  std::string on_news_of(std::uint64_t id) {
+  std::string on_updates_of(std::uint64_t id) {
     std::vector<vm_id> changed;
     if (id != 0) changed.emplace_back(id);
     order.follow(c.sm, changed);
@@ -505,7 +505,7 @@ struct the_order_of_starts : ::testing::Test {
   }
   std::string when_db_is(pb::Phase phase) {
     c.observe("db", phase);
-    return on_news_of(c.vm("db").id());
+    return on_updates_of(c.vm("db").id());
   }
 };
 
@@ -523,25 +523,25 @@ TEST_F(the_order_of_starts, lets_it_go_when_the_other_finds_no_node_or_is_gone) 
   c.node_down(2);
   EXPECT_EQ(at_the_beginning(), "db");
   c.lead();
-  EXPECT_EQ(on_news_of(db), "");
+  EXPECT_EQ(on_updates_of(db), "");
   c.join(2, 8, {}, 2);
   c.lead();
-  EXPECT_EQ(on_news_of(db), "db");
+  EXPECT_EQ(on_updates_of(db), "db");
   c.node_down(2, 2);
   c.act("db", pb::VM_DELETE);
-  EXPECT_EQ(on_news_of(db), "");
+  EXPECT_EQ(on_updates_of(db), "");
 }
 
 TEST_F(the_order_of_starts, lets_it_go_when_the_other_is_stopped) {
   EXPECT_EQ(at_the_beginning(), "db");
   c.act("db", pb::VM_STOP);
-  EXPECT_EQ(on_news_of(c.vm("db").id()), "");
+  EXPECT_EQ(on_updates_of(c.vm("db").id()), "");
 }
 
 TEST_F(the_order_of_starts, after_a_power_cut_waits_for_news_that_the_other_runs) {
   for (const auto* name : {"db", "web"}) c.runs(name);
   EXPECT_EQ(at_the_beginning(), "db");
-  EXPECT_EQ(on_news_of(c.vm("db").id()), "-") << "that came with the registration";
+  EXPECT_EQ(on_updates_of(c.vm("db").id()), "-") << "that came with the registration";
   EXPECT_EQ(when_db_is(pb::PHASE_STARTING), "-");
   EXPECT_EQ(when_db_is(pb::PHASE_RUNNING), "");
 }
@@ -552,7 +552,7 @@ TEST_F(the_order_of_starts, believes_the_state_when_a_dead_node_would_be_down_by
   std::uint64_t ticks = 1;
   while (!order.tick()) ASSERT_LT(++ticks, 1000U);
   EXPECT_EQ(ticks, (8 + 4) * consensus::start_order::ticks_per_second);
-  EXPECT_EQ(on_news_of(0), "");
+  EXPECT_EQ(on_updates_of(0), "");
 }
 
 TEST_F(the_order_of_starts, tells_a_host_that_boots_of_the_highest_priority_first) {

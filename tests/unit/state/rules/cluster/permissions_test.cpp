@@ -256,7 +256,7 @@ TEST_F(locked, backups_are_listed_by_viewers_deleted_by_admins_and_sought_elsewh
   const auto may_ask = [this](const std::string& name, const std::string& errand) {
     auto q = from_text<pb::Query>("store_errand { " + errand + " }");
     *q.mutable_who() = called(name);
-    return !f.sm.refusal_of(q, needs::store_errand);
+    return !f.sm.refusal_of(q, needs::target_request);
   };
   EXPECT_TRUE(may_ask("viewer-shop", "list {}"));
   EXPECT_FALSE(may_ask("stranger", "list {}"));

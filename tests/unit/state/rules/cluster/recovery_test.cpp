@@ -17,7 +17,7 @@ using testing::GiB;
 constexpr cluster_id former{0xABCD};
 
 /// Three nodes, and keys, a quota and answers to find again.
-struct founding_test : ::testing::Test {
+struct recovery_test : ::testing::Test {
   fixture f;
   void SetUp() override {
     for (const std::uint64_t id : {1, 2, 3}) come(id, 1);
@@ -55,7 +55,7 @@ struct founding_test : ::testing::Test {
   }
 };
 
-TEST_F(founding_test, keys_quotas_and_remembered_answers_stay) {
+TEST_F(recovery_test, keys_quotas_and_remembered_answers_stay) {
   raise();
   auto put = fixture::put_command("k", "v");
   put.set_client("c");
@@ -73,7 +73,7 @@ TEST_F(founding_test, keys_quotas_and_remembered_answers_stay) {
   EXPECT_EQ(f.ask(q).quotas().items(0).vms(), 3);
 }
 
-TEST_F(founding_test, no_index_version_or_vm_number_of_the_former_cluster_comes_again) {
+TEST_F(recovery_test, no_index_version_or_vm_number_of_the_former_cluster_comes_again) {
   create("old", 1);
   const auto before = f.sm.applied_index();
   const auto term_before = f.sm.applied_term();
@@ -104,7 +104,7 @@ TEST(first_number, goes_on_far_behind_what_is_known_where_the_clock_is_wrong) {
   EXPECT_LT(first_number(known, INT64_MAX / 2), 1ULL << 53) << "exact in JSON";
 }
 
-TEST_F(founding_test, nobody_knows_what_the_others_run_before_their_leases_are_over) {
+TEST_F(recovery_test, nobody_knows_what_the_others_run_before_their_leases_are_over) {
   EXPECT_FALSE(f.sm.former_nodes_may_run());
   survive(1);
   EXPECT_TRUE(f.sm.former_nodes_may_run());
@@ -117,7 +117,7 @@ TEST_F(founding_test, nobody_knows_what_the_others_run_before_their_leases_are_o
   EXPECT_EQ(code_of(*f.node_down(0).answer), errc::not_found);
 }
 
-TEST_F(founding_test, the_others_have_left_once_their_leases_are_over_and_their_vms_are_free) {
+TEST_F(recovery_test, the_others_have_left_once_their_leases_are_over_and_their_vms_are_free) {
   raise();
   create("web", 2);
   create("db", 3, GiB);
@@ -135,7 +135,7 @@ TEST_F(founding_test, the_others_have_left_once_their_leases_are_over_and_their_
   EXPECT_EQ(f.vm("here").generation(), generation) << "a run that the node saw end has ended";
 }
 
-TEST_F(founding_test, a_node_that_had_left_may_be_the_one_that_goes_on) {
+TEST_F(recovery_test, a_node_that_had_left_may_be_the_one_that_goes_on) {
   raise();
   pb::ConfChange change;
   auto& one = *change.add_changes();
@@ -151,7 +151,7 @@ TEST_F(founding_test, a_node_that_had_left_may_be_the_one_that_goes_on) {
   EXPECT_EQ(f.vm("web").node(), 3);
 }
 
-TEST_F(founding_test, a_vm_that_ran_elsewhere_has_no_generation_that_may_be_known_there) {
+TEST_F(recovery_test, a_vm_that_ran_elsewhere_has_no_generation_that_may_be_known_there) {
   create("web", 2);
   create("here", 1);
   const auto web = f.vm("web").generation();
@@ -162,7 +162,7 @@ TEST_F(founding_test, a_vm_that_ran_elsewhere_has_no_generation_that_may_be_know
 }
 
 // Its ids are made from the cluster's id, which is another one from here on.
-TEST_F(founding_test, a_vm_of_the_first_release_finds_the_disk_that_it_had) {
+TEST_F(recovery_test, a_vm_of_the_first_release_finds_the_disk_that_it_had) {
   create("db", 1, GiB);
   ASSERT_TRUE(f.vm("db").uuid().empty());
   const auto vm = f.vm("db");
@@ -175,7 +175,7 @@ TEST_F(founding_test, a_vm_of_the_first_release_finds_the_disk_that_it_had) {
   EXPECT_EQ(f.vm("db").disks(0).copies(0).node(), 1) << "it binds, as from level 1 on";
 }
 
-TEST_F(founding_test, recovered_clusters_are_known_to_have_ended_and_those_of_a_backup_are_not) {
+TEST_F(recovery_test, recovered_clusters_are_known_to_have_ended_and_those_of_a_backup_are_not) {
   const auto ended = [&] { return ended_clusters(*f.sm.inventory()); };
   EXPECT_TRUE(ended().empty());
   survive(1);
@@ -187,7 +187,7 @@ TEST_F(founding_test, recovered_clusters_are_known_to_have_ended_and_those_of_a_
   EXPECT_TRUE(ended().empty());
 }
 
-TEST_F(founding_test, a_disk_with_copies_is_started_from_when_all_of_them_can_be_compared) {
+TEST_F(recovery_test, a_disk_with_copies_is_started_from_when_all_of_them_can_be_compared) {
   raise();
   create("db", 1, GiB);
   ASSERT_EQ(f.vm("db").disks(0).copies_size(), 2);
@@ -209,7 +209,7 @@ TEST_F(founding_test, a_disk_with_copies_is_started_from_when_all_of_them_can_be
   EXPECT_EQ(copy_on(f.vm("db"), node_id{other}), nullptr);
 }
 
-TEST_F(founding_test, what_comes_of_it_is_a_state_like_any_other) {
+TEST_F(recovery_test, what_comes_of_it_is_a_state_like_any_other) {
   create("web", 2);
   create("db", 3, GiB);
   f.put("k", "v");

@@ -62,7 +62,7 @@ struct tasks : testing::named_disks {
     const auto a = look("event_list { noun: 'task' }");
     std::vector<std::string> out;
     for (const auto& e : a.events().items())
-      if (e.why().code() != pb::Why::COMMAND) out.push_back(words::say(e.why()));
+      if (e.why().code() != pb::Why::COMMAND) out.push_back(describe::say(e.why()));
     return out;
   }
   std::string last_told() {

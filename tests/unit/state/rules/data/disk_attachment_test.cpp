@@ -23,11 +23,11 @@ using testing::GiB;
 using ::testing::IsEmpty;
 using change = pb::CopiesChange;
 
-constexpr std::int64_t patience_ms = 600'000;
+constexpr std::int64_t timeout_ms = 600'000;
 constexpr std::uint64_t second_ns = 1'000'000'000;
 
 struct fitting : testing::named_disks {
-  consensus::disk_requests leader{patience_ms};
+  consensus::disk_controller leader{timeout_ms};
   std::uint64_t now_ns = second_ns;
 
   void SetUp() override {
@@ -60,19 +60,19 @@ struct fitting : testing::named_disks {
     return out;
   }
   errc copied(const std::string& name, std::uint64_t to) {
-    return say_of_loose(name, change::IN_SYNC, to);
+    return say_of_detached(name, change::IN_SYNC, to);
   }
-  errc say_of_loose(const std::string& name, change::What what, std::uint64_t copy) {
-    return say_of_loose(*f.sm.disk(disk_key("default", name)), what, copy);
+  errc say_of_detached(const std::string& name, change::What what, std::uint64_t copy) {
+    return say_of_detached(*f.sm.disk(disk_key("default", name)), what, copy);
   }
-  errc say_of_loose(const pb::NamedDisk& loose, change::What what, std::uint64_t copy) {
+  errc say_of_detached(const pb::NamedDisk& detached, change::What what, std::uint64_t copy) {
     pb::Command c;
     auto& said = *c.mutable_copies_change();
-    said.set_disk(loose.key());
-    if (const auto node = f.sm.node(node_id{loose.node()}))
+    said.set_disk(detached.key());
+    if (const auto node = f.sm.node(node_id{detached.node()}))
       said.set_incarnation(node->incarnation());
-    said.set_node(loose.node());
-    said.set_generation(loose.generation());
+    said.set_node(detached.node());
+    said.set_generation(detached.generation());
     said.set_what(what);
     said.set_copy(copy);
     return code_of(f.run(c));
@@ -81,8 +81,8 @@ struct fitting : testing::named_disks {
   void bring(const std::string& name, const std::string& vm) {
     for (int turn = 0; turn < 20 && f.vm(vm).joining().empty(); ++turn) {
       (void)lead();
-      const auto loose = f.sm.disk(disk_key("default", name));
-      for (const auto& c : loose->disk().copies())
+      const auto detached = f.sm.disk(disk_key("default", name));
+      for (const auto& c : detached->disk().copies())
         if (c.state() != pb::Disk::COPY_IN_SYNC) {
           EXPECT_EQ(copied(name, c.node()), errc::ok);
         }
@@ -144,7 +144,7 @@ TEST_F(fitting, one_leaves_once_the_guest_has_let_go_and_may_stay_until_then) {
   ASSERT_EQ(code_of(detach("data")), errc::ok);
   EXPECT_TRUE(f.vm("db").disks(1).leaving());
   EXPECT_GT(f.vm("db").copies_generation(), before) << "its node may have asked for less";
-  if (testing::tested_level() >= words::codes_level) {
+  if (testing::tested_level() >= describe::codes_level) {
     EXPECT_THAT(attach("data", "other").hint(), ::testing::HasSubstr("it is being detached"));
   }
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
@@ -221,13 +221,13 @@ TEST_F(fitting, whoever_waits_for_a_vm_that_is_deleted_waits_no_more) {
 }
 
 TEST_F(fitting, an_old_disk_is_copied_to_where_the_vm_is_before_it_comes) {
-  const auto homes = good_on(f.vm("db").disks(0));
+  const auto locations = good_on(f.vm("db").disks(0));
   leave_disk("old");
   // Its copies are to be on one of these nodes alone.
   const auto there = good_on(disk("old"));
   const auto lacks = [&] {
     std::vector<std::uint64_t> out;
-    std::ranges::set_difference(homes, good_on(disk("old")), std::back_inserter(out));
+    std::ranges::set_difference(locations, good_on(disk("old")), std::back_inserter(out));
     return out;
   };
   if (lacks().empty()) {
@@ -251,7 +251,7 @@ TEST_F(fitting, an_old_disk_is_copied_to_where_the_vm_is_before_it_comes) {
   ASSERT_EQ(lead().size(), 1u);
   ASSERT_THAT(f.vm("db").joining(), ElementsAre("old"));
   ASSERT_EQ(refit("db"), errc::ok);
-  EXPECT_EQ(good_on(f.vm("db").disks(0)), homes) << "none was lost for a moment";
+  EXPECT_EQ(good_on(f.vm("db").disks(0)), locations) << "none was lost for a moment";
   EXPECT_THAT(lead(), IsEmpty());
 }
 
@@ -262,7 +262,7 @@ TEST_F(fitting, a_disk_without_a_vm_gets_another_copy_when_a_node_stays_away) {
   EXPECT_THAT(lead(), IsEmpty());
   f.node_down(there[1], there[1] * 100);
   EXPECT_THAT(lead(), IsEmpty()) << "it may come back";
-  const auto asked = lead(patience_ms * 1'000'000);
+  const auto asked = lead(timeout_ms * 1'000'000);
   ASSERT_EQ(asked.size(), 1u);
   const auto fresh = asked[0].copy_place().add();
   EXPECT_EQ(fresh, 6 - there[0] - there[1]);
@@ -284,7 +284,7 @@ TEST_F(fitting, a_copy_that_was_made_of_a_former_state_does_not_count) {
   place("old", fresh, 0);
   const auto late = *f.sm.disk("default/old");
   place("old", 0, fresh);
-  EXPECT_EQ(say_of_loose(late, change::IN_SYNC, fresh), errc::conflict);
+  EXPECT_EQ(say_of_detached(late, change::IN_SYNC, fresh), errc::conflict);
 }
 
 TEST_F(fitting, a_copy_that_is_older_than_it_was_taken_for_is_made_anew_of_another_one) {
@@ -294,11 +294,12 @@ TEST_F(fitting, a_copy_that_is_older_than_it_was_taken_for_is_made_anew_of_anoth
   place("old", fresh, 0);
   const auto source = f.sm.disk("default/old")->node();
   const auto other = there[0] + there[1] - source;
-  EXPECT_EQ(say_of_loose("old", change::OUT, other), errc::conflict) << "each speaks for itself";
-  ASSERT_EQ(say_of_loose("old", change::OUT, source), errc::ok);
+  EXPECT_EQ(say_of_detached("old", change::OUT, other), errc::conflict) << "each speaks for itself";
+  ASSERT_EQ(say_of_detached("old", change::OUT, source), errc::ok);
   EXPECT_EQ(f.sm.disk("default/old")->node(), other);
   EXPECT_THAT(good_on(disk("old")), ElementsAre(other));
-  EXPECT_EQ(say_of_loose("old", change::OUT, other), errc::invalid_state) << "there is no better";
+  EXPECT_EQ(say_of_detached("old", change::OUT, other), errc::invalid_state)
+      << "there is no better";
   ASSERT_EQ(copied("old", source), errc::ok);
   ASSERT_EQ(copied("old", fresh), errc::ok);
   EXPECT_EQ(good_on(disk("old")).size(), 3u);
@@ -306,7 +307,7 @@ TEST_F(fitting, a_copy_that_is_older_than_it_was_taken_for_is_made_anew_of_anoth
 }
 
 TEST_F(fitting, a_disk_of_a_vm_that_was_killed_comes_to_one_that_runs) {
-  const auto homes = good_on(f.vm("db").disks(0));
+  const auto locations = good_on(f.vm("db").disks(0));
   ASSERT_EQ(code_of(create_vm("old", GiB, 'e')), errc::ok);
   run_well("old");
   ASSERT_EQ(code_of(act("old", pb::VM_DELETE, true)), errc::ok);
@@ -320,27 +321,28 @@ TEST_F(fitting, a_disk_of_a_vm_that_was_killed_comes_to_one_that_runs) {
   bring("old", "db");
   ASSERT_EQ(refit("db"), errc::ok);
   EXPECT_THAT(disks_of("db"), ElementsAre("", "old"));
-  EXPECT_EQ(good_on(f.vm("db").disks(0)), homes);
+  EXPECT_EQ(good_on(f.vm("db").disks(0)), locations);
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
 TEST_F(fitting, a_disk_with_all_its_copies_elsewhere_comes_too) {
   for (const std::uint64_t id : {4, 5}) come(id, id * 100);
-  const auto homes = good_on(f.vm("db").disks(0));
+  const auto locations = good_on(f.vm("db").disks(0));
   leave_disk("old");
   for (const std::uint64_t id : {1, 2, 3, 4, 5}) {
     const auto there = good_on(disk("old"));
-    if (std::ranges::find(homes, id) != homes.end() || std::ranges::find(there, id) != there.end())
+    if (std::ranges::find(locations, id) != locations.end() ||
+        std::ranges::find(there, id) != there.end())
       continue;
     place("old", id, 0);
     ASSERT_EQ(copied("old", id), errc::ok);
   }
-  for (const auto id : homes) place("old", 0, id);
+  for (const auto id : locations) place("old", 0, id);
   ASSERT_EQ(good_on(disk("old")).size(), copies_max);
   ASSERT_EQ(code_of(attach("old", "db")), errc::ok);
   bring("old", "db");
   ASSERT_EQ(refit("db"), errc::ok);
-  EXPECT_EQ(good_on(f.vm("db").disks(0)), homes);
+  EXPECT_EQ(good_on(f.vm("db").disks(0)), locations);
 }
 
 }  // namespace

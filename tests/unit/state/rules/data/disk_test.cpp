@@ -38,7 +38,7 @@ TEST_F(named_disks, one_outlives_its_vm_and_goes_to_the_next_one) {
   EXPECT_EQ(good_on(disk("data")), nodes);
   ASSERT_EQ(code_of(create_vm("web", 0, 'e')), errc::ok);
   ASSERT_EQ(code_of(attach("data", "web")), errc::ok);
-  EXPECT_EQ(homes_of(f.vm("web"), 1), nodes) << "it starts where the disk is";
+  EXPECT_EQ(locations_of(f.vm("web"), 1), nodes) << "it starts where the disk is";
 }
 
 TEST_F(named_disks, a_new_one_is_empty_on_all_nodes_of_its_vm) {
@@ -169,7 +169,7 @@ TEST_F(named_disks, a_deleted_vm_leaves_its_disk_where_that_is_wanted) {
   EXPECT_THAT(refused.message(), HasSubstr("there is a disk 'db'"));
   EXPECT_EQ(code_of(create_vm("db", 0, 'e')), errc::ok) << "a VM of that name may have it";
   ASSERT_EQ(code_of(attach("db", "db")), errc::ok);
-  EXPECT_EQ(homes_of(f.vm("db"), 1), nodes);
+  EXPECT_EQ(locations_of(f.vm("db"), 1), nodes);
 }
 
 TEST_F(named_disks, a_process_has_none_to_keep) {

@@ -20,7 +20,7 @@ using ::testing::IsEmpty;
 
 struct trash : testing::named_disks {
   static constexpr std::int64_t day_ms = 86'400'000;
-  consensus::upkeep_requests leader;
+  consensus::maintenance_controller leader;
   std::uint64_t now_ns = 0;
 
   void SetUp() override {

@@ -16,7 +16,7 @@ using ::testing::HasSubstr;
 
 struct verifying : testing::named_disks {
   static constexpr std::int64_t day_ms = 86'400'000;
-  consensus::upkeep_requests leader;
+  consensus::maintenance_controller leader;
   std::uint64_t now_ns = 0;
 
   void SetUp() override {

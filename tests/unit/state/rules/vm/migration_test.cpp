@@ -261,7 +261,7 @@ TEST_F(live_move, is_planned_without_a_change_and_refused_where_it_would_be_cold
   EXPECT_EQ(plan().ShortDebugString(), "from: 1 to: 3 live: true");
   auto one = f.one_of("web", pb::PHASE_RUNNING);
   *one.mutable_started_as() = web().started_as();
-  *one.mutable_not_live() = words::said("it is old");
+  *one.mutable_not_live() = describe::said("it is old");
   f.report(1, one);
   EXPECT_FALSE(plan().live());
   EXPECT_EQ(plan().reason(), "it is old");

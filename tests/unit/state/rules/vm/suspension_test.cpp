@@ -36,7 +36,7 @@ struct suspension : testing::named_disks {
     auto one = f.one_of("db", phase);
     one.mutable_memory()->set_step(step);
     one.mutable_memory()->set_bytes(90 * MiB);
-    *one.mutable_memory()->mutable_why() = words::said(why);
+    *one.mutable_memory()->mutable_why() = describe::said(why);
     ASSERT_EQ(f.report(home, one).lines().lines_size(), 0);
   }
   void suspend() {

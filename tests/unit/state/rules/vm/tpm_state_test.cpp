@@ -35,7 +35,7 @@ struct tpm_cluster : live_cluster {
   std::string history() const {
     std::string out;
     const auto pc = f.vm("pc");
-    for (const auto& event : pc.events()) out += words::say(event.why()) + "\n";
+    for (const auto& event : pc.events()) out += describe::say(event.why()) + "\n";
     return out;
   }
 };

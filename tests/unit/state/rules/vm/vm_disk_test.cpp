@@ -131,12 +131,12 @@ TEST_F(disks, planner_explain_and_cache_see_where_the_disk_is) {
   create(with_disk("db"), 2);
   const auto in = f.sm.inventory();
   const auto vm = f.vm("db");
-  const auto homes = homes_of(vm, in->level);
-  EXPECT_THAT(homes, ElementsAre(2));
-  const auto bound = plan(*in, vm.spec(), {.homes = homes});
+  const auto locations = locations_of(vm, in->level);
+  EXPECT_THAT(locations, ElementsAre(2));
+  const auto bound = plan(*in, vm.spec(), {.locations = locations});
   ASSERT_EQ(bound.candidates_size(), 1);
   EXPECT_EQ(bound.node(), 2U);
-  EXPECT_NE(shape_of(vm.spec(), {.homes = homes}), shape_of(vm.spec(), {}));
+  EXPECT_NE(shape_of(vm.spec(), {.locations = locations}), shape_of(vm.spec(), {}));
   pb::Query q;
   q.mutable_vm_explain()->set_name("db");
   const auto told = f.ask(q).decision();
@@ -155,7 +155,7 @@ TEST_F(disks, its_owner_may_start_a_vm_without_the_disk_that_is_away) {
   EXPECT_EQ(vm.disks(0).id().size(), uuid_bytes);
   EXPECT_NE(vm.disks(0).id(), id('d')) << "the old disk must never be taken for the new one";
   EXPECT_EQ(vm.disks(0).format(), "");
-  EXPECT_THAT(homes_of(vm, 1), ElementsAre(vm.node()));
+  EXPECT_THAT(locations_of(vm, 1), ElementsAre(vm.node()));
   EXPECT_THAT(vm.traces(), ::testing::Contains(1));
   const auto said = std::ranges::any_of(vm.events(), [](const pb::VmEvent& e) {
     return e.text() == "its owner gave up its disk, which stays on node 1";
@@ -206,9 +206,9 @@ TEST_F(disks, that_were_never_opened_bind_nobody) {
   spec.mutable_qemu()->set_disk_image("/images/only-on-node-2");
   create(spec, 1);
   give_up("imported", true);
-  EXPECT_THAT(homes_of(f.vm("imported"), 1), IsEmpty());
+  EXPECT_THAT(locations_of(f.vm("imported"), 1), IsEmpty());
   EXPECT_EQ(place("imported", 2).vm().node(), 2U);
-  EXPECT_THAT(homes_of(f.vm("imported"), 1), ElementsAre(2));
+  EXPECT_THAT(locations_of(f.vm("imported"), 1), ElementsAre(2));
 }
 
 TEST_F(disks, of_processes_are_their_folders_and_always_bind) {
@@ -220,7 +220,7 @@ TEST_F(disks, of_processes_are_their_folders_and_always_bind) {
   one.set_gave_up(true);
   one.set_untouched(true);  // it ended before anybody saw it run
   f.report(1, one);
-  EXPECT_THAT(homes_of(f.vm("job"), 1), ElementsAre(1));
+  EXPECT_THAT(locations_of(f.vm("job"), 1), ElementsAre(1));
 }
 
 TEST_F(disks, a_pinned_vm_with_a_disk_is_tried_again_one_without_stays_failed) {
@@ -348,7 +348,7 @@ TEST_F(old_disks, move_as_they_did_and_bind_once_the_level_is_raised) {
   const auto stays = create(with_disk("stays"), 1);
   raise();
   f.node_down(1, 2);
-  EXPECT_THAT(homes_of(f.vm("stays"), 1), ElementsAre(1));
+  EXPECT_THAT(locations_of(f.vm("stays"), 1), ElementsAre(1));
   EXPECT_EQ(f.vm("stays").disks(0).format(), "") << "it never came up";
   EXPECT_EQ(code_of(place("stays", 2)), errc::unplaceable);
   f.delete_now("stays");
@@ -404,7 +404,7 @@ TEST_F(disks, a_vm_that_is_being_deleted_on_a_lost_node_leaves_a_removal) {
   create(with_disk("db"), 1);
   f.delete_now("db");
   EXPECT_EQ(f.vm("db").phase(), pb::PHASE_DELETING);
-  EXPECT_EQ(f.create("db").hint(), testing::tested_level() < words::codes_level
+  EXPECT_EQ(f.create("db").hint(), testing::tested_level() < describe::codes_level
                                        ? "wait until it is gone"
                                        : "`wait vm db --for deleted` waits until it is gone");
   f.node_down(1);
@@ -490,7 +490,7 @@ TEST_F(disks, are_removed_by_command_but_not_from_under_a_vm) {
   files(2, {kept(id('w'), "web")}, {}, 2);
   const auto refused = remove(id('d'));
   EXPECT_EQ(code_of(refused), errc::invalid_state);
-  EXPECT_THAT(refused.message(), HasSubstr(testing::tested_level() < left_folders_level
+  EXPECT_THAT(refused.message(), HasSubstr(testing::tested_level() < left_directories_level
                                                ? "belongs to VM 'db', which has its disk there"
                                                : "is in use: VM 'db' has it"));
   EXPECT_EQ(code_of(remove(id('u'))), errc::invalid_state) << "the work folder of the same VM";
@@ -512,7 +512,7 @@ TEST_F(disks, the_folder_that_a_vm_has_left_can_go_also_where_its_disk_is) {
   EXPECT_EQ(code_of(remove(id('u'))), errc::invalid_state) << "it runs there";
   f.node_down(1);
   ASSERT_EQ(f.vm("db").node(), 0U);
-  const bool can_go = testing::tested_level() >= left_folders_level;
+  const bool can_go = testing::tested_level() >= left_directories_level;
   EXPECT_EQ(code_of(remove(id('u'))), can_go ? errc::ok : errc::invalid_state);
   EXPECT_EQ(removals(1).size(), can_go ? 1U : 0U);
   EXPECT_EQ(code_of(remove(id('d'))), errc::invalid_state) << "the disk itself is the VM's";

@@ -272,7 +272,7 @@ struct vm_set_all : vm_set {
   void TearDown() override { EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch()); }
 
   /// Its node has started it anew, with all that it had been told by then.
-  void begins_anew() {
+  void begins_again() {
     auto one = f.one_of("db", pb::PHASE_RUNNING);
     one.set_set_index(vm().set_index());
     one.set_started_index(vm().set_index());
@@ -350,7 +350,7 @@ TEST_F(vm_set_all, another_address_waits_for_the_next_start_and_is_kept_for_it) 
   EXPECT_EQ(code_of(f.create(other)), errc::already_exists);
   becomes(pb::PHASE_RUNNING, vm().set_index());
   EXPECT_TRUE(vm().has_next()) << "its node has seen it, and cannot change it while it runs";
-  begins_anew();
+  begins_again();
   EXPECT_FALSE(vm().has_next());
   EXPECT_EQ(vm().nics(0).address(), "10.77.3.3");
   EXPECT_NE(vm().nics(0).mac(), before.mac());

@@ -219,7 +219,7 @@ TEST_F(templates, a_memory_is_only_for_its_tenant) {
   take();
   const auto theirs = copy("job", "tenant: 'acme'").vm();
   EXPECT_EQ(theirs.warm().step(), pb::WarmStart::COLD);
-  EXPECT_THAT(words::say(theirs.warm().why()), HasSubstr("only for VMs of the same tenant"));
+  EXPECT_THAT(describe::say(theirs.warm().why()), HasSubstr("only for VMs of the same tenant"));
   EXPECT_EQ(theirs.warm().ram(), "");
 }
 
