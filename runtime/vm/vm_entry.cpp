@@ -49,7 +49,8 @@ void vm_entry::adopt(std::uint64_t now_ms) {
   vm_.adopting = true;
   vm_.environment.count(vm_environment::happening::adopted);
   // Not taken for running before its guard (and QEMU) have said so themselves.
-  vm_.incarnation.adopt({condition::starting, vm_.plan.restarts, vm_.plan.failures}, vm_.now_ms);
+  vm_.lifecycle_state.adopt({condition::starting, vm_.plan.restarts, vm_.plan.failures},
+                            vm_.now_ms);
   guard_.adopt();
   clock_.run(!vm_.state.frozen, real_ms_);
 }
@@ -67,17 +68,18 @@ void vm_entry::set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_a
   const auto end = is_new ? meet(*vm_.wanted) : std::nullopt;
   // It has been handed over, and is back.
   if (vm_.state.is_leaving && vm_.plan.placed != vm_.wanted->placed_index())
-    vm_.incarnation.replace(vm_.now_ms);
+    vm_.lifecycle_state.replace(vm_.now_ms);
   learn_place();
   guard_.tell_decision();
   ask_for_lease();
   // What follows from an end that nobody saw is what would have followed then.
   if (end)
-    vm_.incarnation.adopt({condition::running, vm_.plan.restarts, vm_.plan.failures}, vm_.now_ms);
-  vm_.incarnation.desire(desired_of(*vm_.wanted), vm_.now_ms);
+    vm_.lifecycle_state.adopt({condition::running, vm_.plan.restarts, vm_.plan.failures},
+                              vm_.now_ms);
+  vm_.lifecycle_state.desire(desired_of(*vm_.wanted), vm_.now_ms);
   if (end) {
-    (void)vm_.incarnation.take_actions();
-    vm_.incarnation.exited(*end, vm_.now_ms);
+    (void)vm_.lifecycle_state.take_actions();
+    vm_.lifecycle_state.exited(*end, vm_.now_ms);
   }
   pump();
 }
@@ -137,8 +139,8 @@ void vm_entry::judge(std::uint64_t placed, std::uint64_t now_ms) {
   vm_.log(
       "warn",
       "it was assigned to another node in the meantime: stopping what remains of it on this node");
-  if (vm_.incarnation.now() == condition::stopping) guard_.kill();
-  vm_.incarnation.replace(vm_.now_ms);
+  if (vm_.lifecycle_state.now() == condition::stopping) guard_.kill();
+  vm_.lifecycle_state.replace(vm_.now_ms);
   pump();
 }
 
@@ -148,12 +150,12 @@ std::optional<exit_info> vm_entry::meet(const pb::Vm& vm) {
   auto& store = vm_.environment.store();
   if (store.is_taken(vm_.files)) {
     // A restored cluster counts again: this number was another VM's.
-    vm_.incarnation.replace(vm_.now_ms);
+    vm_.lifecycle_state.replace(vm_.now_ms);
     return std::nullopt;
   }
   if (auto adopted = store.adopt(vm_.files); !adopted) vm_.log("warn", adopted.error().message);
   vm_.info = store.info_of(vm_.files);
-  const bool lives = vm_.incarnation.now() != condition::absent;  // then its plan is known
+  const bool lives = vm_.lifecycle_state.now() != condition::absent;  // then its plan is known
   if (!lives) {
     auto plan = read_plan(vm_.directory);
     if (!plan) return std::nullopt;
@@ -211,11 +213,11 @@ void vm_entry::forget(std::uint64_t now_ms) {
     return arrival_.give_up("it is not to come here any more");
   }
   desired_state d;
-  if (vm_.incarnation.has_desire()) d = vm_.incarnation.wish();
+  if (vm_.lifecycle_state.has_desire()) d = vm_.lifecycle_state.wish();
   d.state = want::elsewhere;
   d.force = true;
   stranger_ = true;
-  vm_.incarnation.desire(d, vm_.now_ms);
+  vm_.lifecycle_state.desire(d, vm_.now_ms);
   pump();
 }
 
@@ -237,12 +239,12 @@ void vm_entry::on_event(fd_role role, std::uint64_t now_ms) {
 void vm_entry::on_time(std::uint64_t now_ms) {
   begin(now_ms);
   for (auto* part : vm_.parts) part->on_time();
-  vm_.incarnation.tick(vm_.now_ms);
+  vm_.lifecycle_state.tick(vm_.now_ms);
   pump();
 }
 
 std::optional<std::uint64_t> vm_entry::deadline() const {
-  auto result = vm_.incarnation.has_desire() ? vm_.incarnation.deadline() : std::nullopt;
+  auto result = vm_.lifecycle_state.has_desire() ? vm_.lifecycle_state.deadline() : std::nullopt;
   for (const auto* part : vm_.parts) result = soonest({result, part->deadline()});
   return clock_.when(result);
 }
@@ -251,17 +253,17 @@ std::optional<std::uint64_t> vm_entry::deadline() const {
 
 void vm_entry::ask_for_lease() {
   if (vm_.environment.options().use_lease)
-    vm_.incarnation.lease(vm_.environment.lease_is_valid(), vm_.now_ms);
+    vm_.lifecycle_state.lease(vm_.environment.lease_is_valid(), vm_.now_ms);
 }
 
 void vm_entry::pump() {
   ask_for_lease();
-  for (auto actions = vm_.incarnation.take_actions(); !actions.empty();
-       actions = vm_.incarnation.take_actions())
+  for (auto actions = vm_.lifecycle_state.take_actions(); !actions.empty();
+       actions = vm_.lifecycle_state.take_actions())
     for (const action a : actions) carry_out(a);
-  for (; crashes_seen_ < vm_.incarnation.crashes(); ++crashes_seen_) {
+  for (; crashes_seen_ < vm_.lifecycle_state.crashes(); ++crashes_seen_) {
     vm_.environment.count(vm_environment::happening::crash);
-    vm_.log("warn", vm_.incarnation.reason());
+    vm_.log("warn", vm_.lifecycle_state.reason());
   }
   for (auto* part : vm_.parts) part->settle();
   stranger_ = stranger_ && (vm_.lives() || vm_.is_arriving);
@@ -302,19 +304,19 @@ void vm_entry::carry_out(action a) {
 void vm_entry::power_down() {
   // The guard presses the button by its own monitor. One of the first release has none, and pulls
   // the power cord: QEMU saves what it can.
-  if (!vm_.is_qemu() || !qemu_.is_ready()) return guard_.say("term");
+  if (!vm_.is_qemu() || !qemu_.is_ready()) return guard_.send(guard_commands::terminate{});
   qemu_.press_power_button();
   windows_.shut_down();
 }
 
 void vm_entry::pause_or_resume(bool pause) {
-  if (!vm_.is_qemu()) return guard_.say(pause ? "stop" : "cont");
+  if (!vm_.is_qemu()) return guard_.set_paused(pause);
   pause ? qemu_.pause() : qemu_.resume();
 }
 
 void vm_entry::kill() {
   if (!start_.cancel()) return guard_.kill();
-  vm_.incarnation.exited({ended_by::command, {}, {}, false}, vm_.now_ms);
+  vm_.lifecycle_state.exited({ended_by::command, {}, {}, false}, vm_.now_ms);
 }
 
 void vm_entry::remove() {

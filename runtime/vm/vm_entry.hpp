@@ -58,7 +58,7 @@ class vm_entry {
   void doubt(std::uint64_t now_ms);
   /// Nothing of it has run here: the entry is new, or its guest is on its way.
   [[nodiscard]] bool is_only_expected() const {
-    return !vm_.incarnation.has_desire() && !vm_.lives();
+    return !vm_.lifecycle_state.has_desire() && !vm_.lives();
   }
   /// Its guest cannot run before the cluster gives the VM to this node.
   [[nodiscard]] bool is_on_its_way() const {
@@ -91,10 +91,10 @@ class vm_entry {
 
   /// When on_time() is needed at the latest.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
-  [[nodiscard]] bool waits_for_lease() const { return vm_.incarnation.waits_for_lease(); }
+  [[nodiscard]] bool waits_for_lease() const { return vm_.lifecycle_state.waits_for_lease(); }
   /// Nothing is left of it, and that is reported.
   [[nodiscard]] bool is_gone() const {
-    return vm_.incarnation.now() == condition::gone ||
+    return vm_.lifecycle_state.now() == condition::gone ||
            (is_only_expected() && arrival_.has_come_to_nothing());
   }
 

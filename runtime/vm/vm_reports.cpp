@@ -64,13 +64,13 @@ bool report_budget::take(std::uint64_t now_ms) {
 }
 
 void vm_reports::settle() {
-  const condition now = vm_.incarnation.now();
+  const condition now = vm_.lifecycle_state.now();
   if (vm_.adopting && now != condition::starting) {
     vm_.adopting = false;
     if (vm_.is_up()) vm_.log("info", "adopted, process " + std::to_string(vm_.state.pid));
   }
   // For the cluster it runs all the while: "starting" would be news that is none.
-  if (!vm_.incarnation.has_desire() || vm_.adopting) return;
+  if (!vm_.lifecycle_state.has_desire() || vm_.adopting) return;
   const auto report = all();
   std::string encoded = report.SerializeAsString();
   next_ms_.reset();
@@ -89,12 +89,12 @@ void vm_reports::settle() {
 }
 
 pb::VmReport_One vm_reports::all() const {
-  const condition now = vm_.incarnation.now();
-  const want wish = vm_.incarnation.wish().state;
+  const condition now = vm_.lifecycle_state.now();
+  const want wish = vm_.lifecycle_state.wish().state;
   const bool wants_up = wish == want::running || wish == want::paused;
   pb::VmReport_One r;
   r.set_vm(vm_.id);
-  r.set_generation(vm_.incarnation.wish().generation);
+  r.set_generation(vm_.lifecycle_state.wish().generation);
   // Its guard was told to end, and stops it: nobody has asked the lifecycle for that.
   const bool host_stops = vm_.state.stopping && vm_.lives() && now != condition::stopping;
   r.set_phase(host_stops ? pb::PHASE_STOPPING : phase_of(now, wants_up, wish == want::deleted));
@@ -130,9 +130,9 @@ pb::VmReport_One vm_reports::all() const {
 }
 
 describe::reason vm_reports::why_it_is_so(bool host_stops) const {
-  auto why = host_stops ? describe::said(vm_.state.reason) : vm_.incarnation.why();
+  auto why = host_stops ? describe::said(vm_.state.reason) : vm_.lifecycle_state.why();
   if (!host_stops && vm_.state.problem != boot_problem::none &&
-      (vm_.incarnation.now() == condition::starting ||
+      (vm_.lifecycle_state.now() == condition::starting ||
        (vm_.is_up() && why.code() == describe::reason::NOTHING)))
     why = describe::make_reason(vm_.state.problem == boot_problem::loader_refused
                                     ? describe::reason::LOADER_REFUSED

@@ -16,7 +16,7 @@ constexpr std::uint64_t look_again_ms = 100;
 
 void vm_start::begin() {
   waits_for_ = step::nothing;
-  if (vm_.incarnation.wish().suspends)
+  if (vm_.lifecycle_state.wish().suspends)
     return keeps_memory();  // so it was told while it waited here
   auto holds = suspension_.holds_start();
   if (may_be_handed_over(*vm_.wanted)) holds = "waits until its live move has ended";
@@ -26,7 +26,7 @@ void vm_start::begin() {
   if (!holds.empty()) {
     waits_for_ = step::others;
     look_ms_ = vm_.now_ms + look_again_ms;
-    return vm_.incarnation.prepares(holds, vm_.now_ms);
+    return vm_.lifecycle_state.prepares(holds, vm_.now_ms);
   }
   auto disks = vm_.environment.store().to_make(vm_.files);
   for (auto& file : warm_.to_fetch()) disks.push_back(std::move(file));
@@ -49,7 +49,7 @@ bool vm_start::cancel() noexcept {
 
 void vm_start::disks_are(const disks_made& updates) {
   if (waits_for_ != step::made) return;  // told to end meanwhile
-  if (!updates.ended) return vm_.incarnation.prepares(updates.how_far, vm_.now_ms);
+  if (!updates.ended) return vm_.lifecycle_state.prepares(updates.how_far, vm_.now_ms);
   waits_for_ = step::nothing;
   if (updates.failure.code != errc::ok) return fail(updates.failure, false);
   warm_.fetched(updates.memory_failure);
@@ -101,13 +101,13 @@ bool vm_start::make_plan_of_it() {
   }
   vm_.info = std::move(info);
   vm_.plan = std::move(*plan);
-  vm_.plan.failures = vm_.incarnation.failures();
+  vm_.plan.failures = vm_.lifecycle_state.failures();
   vm_.state = guard_state{};
   return true;
 }
 
 void vm_start::fail(const error& e, bool hopeless) {
-  vm_.incarnation.exited(
+  vm_.lifecycle_state.exited(
       {ended_by::start, e.message + (e.hint.empty() ? "" : "; " + e.hint), {}, hopeless},
       vm_.now_ms);
 }
@@ -117,7 +117,7 @@ void vm_start::keeps_memory() {
   exit_info how;
   how.by = ended_by::start;
   how.has_memory = true;
-  vm_.incarnation.exited(how, vm_.now_ms);
+  vm_.lifecycle_state.exited(how, vm_.now_ms);
 }
 
 void vm_start::on_time() {

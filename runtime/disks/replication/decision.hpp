@@ -23,14 +23,14 @@ struct copy {
 };
 
 /// Where the VM is, and where it is to go with its memory: what the movers go by (migration.hpp).
-struct duplicate_check {
+struct vm_location {
   std::uint64_t generation = 0;  // of the VM: names a try
   node_id node;
   std::uint64_t placed = 0;  // pb::Vm.placed_index: another number is another stay
   node_id to;                // none: no try is to be under way
   bool verify = false;
   std::uint64_t came_with = 0;  // the try whose memory may go on at `node`; 0: none
-  friend bool operator==(const duplicate_check&, const duplicate_check&) = default;
+  friend bool operator==(const vm_location&, const vm_location&) = default;
 };
 
 /// As applied on this node.
@@ -41,7 +41,7 @@ struct decision {
   std::vector<copy> copies;      // the writer's own among them
   std::uint64_t verify = 0;      // pb::Verifying.id of the comparison that is asked for; 0: none
   node_id repair_from;           // pb::Verifying.repair_from
-  duplicate_check vm = {};
+  vm_location vm = {};
   friend bool operator==(const decision&, const decision&) = default;
 };
 

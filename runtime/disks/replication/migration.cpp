@@ -8,7 +8,7 @@ namespace blixard::replication {
 
 // ---------------------------------------------------------------- the source
 
-void move_source::decide(const duplicate_check& vm, std::uint64_t now_ms) {
+void move_source::decide(const vm_location& vm, std::uint64_t now_ms) {
   if (vm.generation < vm_.generation) return;
   vm_ = vm;
   if (failure_ && failure_->generation < vm.generation) failure_.reset();
@@ -162,7 +162,7 @@ void move_source::stay() {
 
 // ---------------------------------------------------------------- the target
 
-void move_target::decide(const duplicate_check& vm, std::uint64_t now_ms) {
+void move_target::decide(const vm_location& vm, std::uint64_t now_ms) {
   if (vm.generation < vm_.generation) return;
   vm_ = vm;
   settle(now_ms);

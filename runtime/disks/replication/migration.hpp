@@ -71,7 +71,7 @@ class move_source {
   move_source(node_id self, bool stops_first) noexcept : self_(self), stops_first_(stops_first) {}
 
   /// As applied on this node. Older generations than the last are ignored.
-  void decide(const duplicate_check& vm, std::uint64_t now_ms);
+  void decide(const vm_location& vm, std::uint64_t now_ms);
   void disks(disks_are now, std::uint64_t now_ms);
 
   /// There is a stream to a QEMU that waits for the memory of that try. False, and nothing happens:
@@ -117,8 +117,8 @@ class move_source {
 
   node_id self_;
   bool stops_first_;
-  duplicate_check vm_;
-  duplicate_check try_;  // as the last one began
+  vm_location vm_;
+  vm_location try_;  // as the last one began
   disks_are disks_ = disks_are::none;
   stage at_ = stage::idle;
   bool holds_ = false;
@@ -138,7 +138,7 @@ class move_target {
   move_target(node_id self, std::uint64_t generation, bool has_disks) noexcept
       : self_(self), generation_(generation), has_disks_(has_disks) {}
 
-  void decide(const duplicate_check& vm, std::uint64_t now_ms);
+  void decide(const vm_location& vm, std::uint64_t now_ms);
   void disks(disks_are now, std::uint64_t now_ms);
   /// QEMU has all of the memory.
   void loaded(std::uint64_t now_ms);
@@ -156,7 +156,7 @@ class move_target {
   node_id self_;
   std::uint64_t generation_;
   bool has_disks_;
-  duplicate_check vm_;
+  vm_location vm_;
   disks_are disks_ = disks_are::closed;
   bool opens_ = false;
   bool is_over_ = false;

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "runtime/base/os/system.hpp"
-#include "runtime/base/text/units.hpp"
 #include "runtime/guard/process/guard_impl.hpp"
+#include "runtime/guard/shared/commands.hpp"
 #include "runtime/guard/shared/disk_replicas.hpp"
 #include "runtime/guard/shared/files.hpp"
 
@@ -22,6 +22,19 @@ namespace {
 constexpr std::size_t controls_max = 8;
 constexpr std::size_t command_max_bytes = 16 * limits::KiB;  // what was decided about copies
 constexpr std::uint64_t disks_close_ms = 5000;               // for that to be decided
+
+/// Empties `files`. Returns an invalid descriptor unless there was exactly one.
+unique_fd take_only(std::vector<unique_fd>& files) {
+  auto all = std::exchange(files, {});
+  return all.size() == 1 ? std::move(all.front()) : unique_fd{};
+}
+
+template <class... Handlers>
+struct overloaded : Handlers... {
+  using Handlers::operator()...;
+};
+template <class... Handlers>
+overloaded(Handlers...) -> overloaded<Handlers...>;
 
 }  // namespace
 
@@ -45,7 +58,7 @@ void guard::on_control(int fd) {
   if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
   if (n > 0) input.append(block.data(), static_cast<std::size_t>(n));
   for (auto end = input.find('\n'); end != std::string::npos; end = input.find('\n')) {
-    obey(std::string_view{input}.substr(0, end), files);
+    execute(std::string_view{input}.substr(0, end), files);
     input.erase(0, end + 1);
   }
   if (n <= 0 || input.size() > command_max_bytes) controls_.erase(found);
@@ -102,45 +115,64 @@ void guard::pause_process(bool pause) {
   publish(false);
 }
 
-void guard::obey(std::string_view command, std::vector<unique_fd>& files) {
-  constexpr std::string_view decided = "decide ";
-  constexpr std::string_view fit = "disks ";
-  constexpr std::string_view unplug = "unplug ";
-  constexpr std::string_view suspend = "suspend ";
-  if (command.starts_with(decided)) {
-    decide(command.substr(decided.size()));
-  } else if (child_ended_) {
-    return;  // its pid may be another process's by now
-  } else if (command.starts_with(fit)) {
-    auto fitted = hotplug_ ? hotplug_->fit(command.substr(fit.size()), std::exchange(files, {}))
-                           : tl::unexpected(make_error(errc::unsupported, "there is no QEMU"));
-    if (!fitted) report_error(fitted.error().message);
-  } else if (command.starts_with(unplug)) {
-    if (hotplug_) hotplug_->unplug(command.substr(unplug.size()), guest_ms());
-  } else if (command.starts_with(suspend)) {
-    if (keeper_)
-      keeper_->save(parse_unsigned(command.substr(suspend.size())).value_or(0), guest_ms());
-  } else if (command == "unsuspend") {
-    if (keeper_) keeper_->cancel();
-  } else if (command == "copy-memory") {
-    copy_memory(std::exchange(files, {}));
-  } else if (command == "close") {
-    if (disks_) disks_->close();
-  } else if (command == "kill") {
-    kill_vm(ended_by::command, state_.is_leaving ? "it has left this node" : "");
-  } else if (command == "term") {
-    ask_to_stop();
-  } else if (command == "stop" || command == "cont") {
-    const bool pause = command == "stop";
-    // By one monitor, so that nobody lets the guest run while something else holds it.
-    if (monitor_)
-      pause ? monitor_->hold(guard_monitor::cause::person)
+void guard::pause(bool is_paused) {
+  if (!monitor_) return pause_process(is_paused);
+  // All pauses go through one monitor, so that the guest runs only when nothing else holds it.
+  is_paused ? monitor_->hold(guard_monitor::cause::person)
             : monitor_->let_go(guard_monitor::cause::person);
-    else
-      pause_process(pause);
-  } else if (!move_ || !move_->obey(command, files, guest_ms())) {
-    report_error("unknown command");
-  }
+}
+
+void guard::set_disks(std::string_view json, std::vector<unique_fd> locks) {
+  if (!hotplug_) return report_error("there is no QEMU");
+  if (auto done = hotplug_->fit(json, std::move(locks)); !done) report_error(done.error().message);
+}
+
+void guard::execute(std::string_view line, std::vector<unique_fd>& files) {
+  namespace to = guard_commands;
+  const auto command = to::decode(line);
+  if (!command) return report_error("unknown command");
+  // The pid of a child that has ended may belong to another process.
+  if (child_ended_ && !std::holds_alternative<to::decide>(*command)) return;
+  std::visit(
+      overloaded{[&](to::terminate) { ask_to_stop(); },
+                 [&](to::kill) {
+                   kill_vm(ended_by::command, state_.is_leaving ? "it has left this node" : "");
+                 },
+                 [&](to::pause) { pause(true); }, [&](to::resume) { pause(false); },
+                 [&](const to::decide& c) { decide(c.text); },
+                 [&](const to::set_disks& c) { set_disks(c.text, std::exchange(files, {})); },
+                 [&](const to::unplug& c) {
+                   if (hotplug_) hotplug_->unplug(c.text, guest_ms());
+                 },
+                 [&](to::close_disks) {
+                   if (disks_) disks_->close();
+                 },
+                 [&](to::suspend c) {
+                   if (keeper_) keeper_->save(c.generation, guest_ms());
+                 },
+                 [&](to::cancel_suspend) {
+                   if (keeper_) keeper_->cancel();
+                 },
+                 [&](to::copy_memory) { copy_memory(std::exchange(files, {})); },
+                 [&](to::send_memory c) {
+                   if (move_) move_->leave(c.generation, take_only(files), guest_ms());
+                 },
+                 [&](const to::target_digest& c) {
+                   if (move_) move_->set_target_digest(c.generation, c.text);
+                 },
+                 [&](const to::fail_migration& c) {
+                   if (move_) move_->fail(c.generation, c.text, guest_ms());
+                 },
+                 [&](to::receive_memory) {
+                   if (move_) move_->arrive(take_only(files));
+                 },
+                 [&](to::make_digest) {
+                   if (move_) move_->make_digest();
+                 },
+                 [&](to::take_locks) {
+                   if (move_) move_->take_locks(std::exchange(files, {}));
+                 }},
+      *command);
 }
 
 void guard::publish(bool durable) {

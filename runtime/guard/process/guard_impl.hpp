@@ -78,7 +78,9 @@ class guard {
   void on_disks();
   [[nodiscard]] bool is_halted() const;
   void close_disks();
-  void obey(std::string_view command, std::vector<unique_fd>& files);
+  void execute(std::string_view line, std::vector<unique_fd>& files);
+  void pause(bool is_paused);
+  void set_disks(std::string_view json, std::vector<unique_fd> locks);
   void accept_control();
   void drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes);
   void look_for_ready(std::string_view console);

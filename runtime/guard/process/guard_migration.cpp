@@ -1,7 +1,6 @@
 #include "runtime/guard/process/guard_migration.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <iterator>
 #include <utility>
 
@@ -13,25 +12,6 @@ namespace {
 
 using replication::disks_are;
 using replication::move_step;
-
-/// Up to the next blank, which goes with it.
-std::string_view take_word(std::string_view& text) {
-  const auto word = text.substr(0, text.find(' '));
-  text.remove_prefix(std::min(text.size(), word.size() + 1));
-  return word;
-}
-
-std::uint64_t take_number(std::string_view& text) {
-  const auto word = take_word(text);
-  std::uint64_t out = 0;
-  std::from_chars(word.data(), word.data() + word.size(), out);
-  return out;
-}
-
-unique_fd only_one(std::vector<unique_fd>& files) {
-  auto all = std::exchange(files, {});
-  return all.size() == 1 ? std::move(all.front()) : unique_fd{};
-}
 
 }  // namespace
 
@@ -51,26 +31,19 @@ guard_move::guard_move(const launch_plan& plan, guard_monitor& qemu, memory_stre
 
 // ------------------------------------------------------------------ inputs
 
-bool guard_move::obey(std::string_view order, std::vector<unique_fd>& files, std::uint64_t now_ms) {
-  const auto word = take_word(order);
-  if (word == "leave") {
-    leave(take_number(order), only_one(files), now_ms);
-  } else if (word == "arrive") {
-    auto stream = only_one(files);
-    if (target_) memory_.receive(std::move(stream), true);
-  } else if (word == "locks") {
-    take_locks(std::exchange(files, {}));
-  } else if (word == "digest") {
-    compares_ = compares_ || target_.has_value();
-  } else if (word == "theirs") {
-    if (take_number(order) == state_.move_try) their_digest_ = order;
-  } else if (word == "lost") {
-    if (take_number(order) == state_.move_try) source_.lost(std::string{order}, now_ms);
-  } else {
-    return false;
-  }
-  return true;
+void guard_move::set_target_digest(std::uint64_t generation, std::string digest) {
+  if (generation == state_.move_try) their_digest_ = std::move(digest);
 }
+
+void guard_move::fail(std::uint64_t generation, std::string reason, std::uint64_t now_ms) {
+  if (generation == state_.move_try) source_.lost(std::move(reason), now_ms);
+}
+
+void guard_move::arrive(unique_fd stream) {
+  if (target_) memory_.receive(std::move(stream), true);
+}
+
+void guard_move::make_digest() { compares_ = compares_ || target_.has_value(); }
 
 void guard_move::leave(std::uint64_t generation, unique_fd stream, std::uint64_t now_ms) {
   if (generation <= state_.move_try || source_.is_under_way()) return;
@@ -91,7 +64,7 @@ void guard_move::take_locks(std::vector<unique_fd> locks) {
   disks_->open_again(std::move(locks));
 }
 
-void guard_move::decide(const replication::duplicate_check& vm, std::uint64_t now_ms) {
+void guard_move::decide(const replication::vm_location& vm, std::uint64_t now_ms) {
   refused_ = refused_ && vm.generation <= state_.move_try;
   source_.decide(vm, now_ms);
   if (target_) target_->decide(vm, now_ms);

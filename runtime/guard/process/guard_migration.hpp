@@ -26,10 +26,14 @@ class guard_move {
   guard_move(const launch_plan& plan, guard_monitor& qemu, memory_stream& memory,
              const std::unique_ptr<guard_disks>& disks, guard_state& state);
 
-  /// False: that order is about something else. It takes the descriptors that are its own.
-  [[nodiscard]] bool obey(std::string_view order, std::vector<unique_fd>& files,
-                          std::uint64_t now_ms);
-  void decide(const replication::duplicate_check& vm, std::uint64_t now_ms);
+  // The supervisor's commands (runtime/guard/shared/commands.hpp). A stream may be invalid.
+  void leave(std::uint64_t generation, unique_fd stream, std::uint64_t now_ms);
+  void set_target_digest(std::uint64_t generation, std::string digest);
+  void fail(std::uint64_t generation, std::string reason, std::uint64_t now_ms);
+  void arrive(unique_fd stream);
+  void make_digest();
+  void take_locks(std::vector<unique_fd> locks);
+  void decide(const replication::vm_location& vm, std::uint64_t now_ms);
   void hear(const std::vector<qmp_message>& events, std::uint64_t now_ms);
   /// The guest is to stay, if it still can.
   void give_up(std::string why, std::uint64_t now_ms) { source_.lost(std::move(why), now_ms); }
@@ -43,8 +47,6 @@ class guard_move {
   [[nodiscard]] bool is_idle() const noexcept;
 
  private:
-  void leave(std::uint64_t generation, unique_fd stream, std::uint64_t now_ms);
-  void take_locks(std::vector<unique_fd> locks);
   void look(std::uint64_t now_ms);
   void compare(std::uint64_t now_ms);
   void carry_out(replication::move_step step, std::uint64_t now_ms);

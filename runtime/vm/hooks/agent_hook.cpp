@@ -10,7 +10,7 @@ agent_hook::agent_hook(vm_common& vm, qemu_hook& qemu)
       agent_(vm.directory, [this](int fd) { vm_.environment.watch(vm_.id, fd_role::agent, fd); }) {}
 
 bool agent_hook::guest_runs() const {
-  return vm_.is_qemu() && vm_.incarnation.now() == condition::running && !vm_.state.frozen;
+  return vm_.is_qemu() && vm_.lifecycle_state.now() == condition::running && !vm_.state.frozen;
 }
 
 void agent_hook::ask(agent_question question, agent_handler done) {

@@ -58,7 +58,7 @@ void devices_hook::settle() {
     seen_.reset();
   }
   if (!vm_.wanted || seen_ == vm_.wanted || under_way_ != 0) return;
-  if (!vm_.incarnation.has_desire()) {  // it is to come from another node
+  if (!vm_.lifecycle_state.has_desire()) {  // it is to come from another node
     seen_ = vm_.is_arriving ? nullptr : vm_.wanted;
     if (seen_ && !fetch().empty()) look_ms_ = vm_.now_ms + look_every_ms;
     return;

@@ -58,8 +58,8 @@ void disks_hook::settle() {
 
 bool disks_hook::is_possible() {
   // Who stands still for that does not hear that it is to stop.
-  const bool is_halfway =
-      vm_.incarnation.now() == condition::stopping && (vm_.state.closed || step_ == step::close);
+  const bool is_halfway = vm_.lifecycle_state.now() == condition::stopping &&
+                          (vm_.state.closed || step_ == step::close);
   if (!vm_.wanted || !guard_.is_there() || !vm_.is_qemu() || !(vm_.is_up() || is_halfway))
     return false;
   if (vm_.is_leaving || vm_.state.is_leaving) return false;  // that closes them, too
@@ -91,7 +91,7 @@ bool disks_hook::let_go() {
       continue;
     }
     reason_ = vm_.state.disks_reason;
-    if (is_due(step::unplug, ask_guest_every_ms)) guard_.say("unplug " + disk.id);
+    if (is_due(step::unplug, ask_guest_every_ms)) guard_.send(guard_commands::unplug{disk.id});
   }
   return all_gone;
 }
@@ -106,7 +106,7 @@ void disks_hook::change() {
   }
   reason_.clear();
   if (vm_.is_copying() && !vm_.state.closed) {
-    if (is_due(step::close, close_again_ms)) guard_.say("close");
+    if (is_due(step::close, close_again_ms)) guard_.send(guard_commands::close_disks{});
     return;
   }
   if (is_due(step::change, soon_ms))
@@ -121,7 +121,7 @@ void disks_hook::claim() {
   if (vm_.is_copying() && !vm_.state.closed) {  // it could not take them the last time
     if (!is_due(step::close, tell_again_ms)) return;
     in_vain_ = std::min(in_vain_ + 1, in_vain_max);
-    guard_.say("close");
+    guard_.send(guard_commands::close_disks{});
     return;
   }
   // It takes as long as another node's last write.
@@ -160,7 +160,7 @@ void disks_hook::tell(const std::vector<unique_fd>& locks) {
   std::vector<int> files;
   files.reserve(locks.size());
   for (const auto& lock : locks) files.push_back(lock.get());
-  if (!guard_.say("disks " + encode(all), files)) return;
+  if (!guard_.send(guard_commands::set_disks{encode(all)}, files)) return;
   // Each time the guest stands still for a moment.
   (void)is_due(step::tell, tell_again_ms << in_vain_);
   vm_.plan.copied = std::move(all.copied);

@@ -88,13 +88,13 @@ void guard_hook::watch_control(unique_fd control) {
 
 // ------------------------------------------------------------------ what it is told
 
-void guard_hook::say(const std::string& word) {
-  const std::string line = word + "\n";
+void guard_hook::send(const guard_commands::any& command) {
+  const std::string line = guard_commands::encode(command) + "\n";
   if (control_) ::send(control_.get(), line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-bool guard_hook::say(const std::string& word, std::span<const int> files) {
-  return send_with_files(control_.get(), word + "\n", files);
+bool guard_hook::send(const guard_commands::any& command, std::span<const int> files) {
+  return send_with_files(control_.get(), guard_commands::encode(command) + "\n", files);
 }
 
 void guard_hook::tell_decision() {
@@ -102,7 +102,7 @@ void guard_hook::tell_decision() {
   auto decision = encode(replication::decision_of(*vm_.wanted, vm_.where));
   if (decision == told_decision_) return;
   told_decision_ = std::move(decision);
-  say("decide " + told_decision_);
+  send(guard_commands::decide{told_decision_});
 }
 
 void guard_hook::tell_decision_again() {
@@ -113,7 +113,7 @@ void guard_hook::tell_decision_again() {
 void guard_hook::kill() {
   ++kills_;
   vm_.state.frozen = false;  // its end takes no lease, and has its time
-  say("kill");
+  send(guard_commands::kill{});
   if (control_ && kills_ == 1) return;
   // The guard does not do it (or cannot be reached): the VM dies with its guard.
   kill_process(process_);
@@ -160,8 +160,8 @@ void guard_hook::take_state(const guard_state& state) {
   for (auto* part : vm_.parts) part->heard(before);
   const bool runs = state.phase == guard_phase::running && !vm_.is_qemu();  // QEMU says it itself
   if (!runs && state.phase != guard_phase::paused) return;
-  vm_.incarnation.started(vm_.now_ms);
-  runs ? vm_.incarnation.resumed(vm_.now_ms) : vm_.incarnation.paused(vm_.now_ms);
+  vm_.lifecycle_state.started(vm_.now_ms);
+  runs ? vm_.lifecycle_state.resumed(vm_.now_ms) : vm_.lifecycle_state.paused(vm_.now_ms);
 }
 
 /// Again and again, since a command may be lost, until the guard wishes for something else.
@@ -215,7 +215,7 @@ void guard_hook::conclude() {
   vm_.state.wish.clear();
   vm_.state.copies.clear();
   vm_.state.is_leaving = vm_.state.wants_locks = false;
-  if (has_run) vm_.incarnation.exited(info, vm_.now_ms);
+  if (has_run) vm_.lifecycle_state.exited(info, vm_.now_ms);
 }
 
 void guard_hook::clear_stragglers() {

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime/guard/shared/commands.hpp"
 #include "runtime/vm/hooks/hook.hpp"
 
 namespace blixard::vm {
@@ -24,10 +25,13 @@ class guard_hook final : public vm_hook {
   [[nodiscard]] tl::expected<void, error> start(unique_fd lock,
                                                 const std::vector<unique_fd>& disk_locks);
   [[nodiscard]] bool is_there() const noexcept { return static_cast<bool>(control_); }
-  /// A word of its protocol (runtime/guard/README.md). It may be lost.
-  void say(const std::string& word);
-  /// With descriptors, all or nothing. False: it does not take it now.
-  [[nodiscard]] bool say(const std::string& word, std::span<const int> files);
+  /// Sends a command, which may be lost.
+  void send(const guard_commands::any& command);
+  /// Sends a command with descriptors, all or nothing. Returns false if the socket is full.
+  [[nodiscard]] bool send(const guard_commands::any& command, std::span<const int> files);
+  void set_paused(bool is_paused) {
+    is_paused ? send(guard_commands::pause{}) : send(guard_commands::resume{});
+  }
   /// What the cluster has decided about the VM and the copies of its disks; once to each guard.
   void tell_decision();
   /// The same to a guard that has got other disks.

@@ -67,16 +67,16 @@ void guest_hook::take(guest_request request) {
 
 tl::expected<void, error> guest_hook::check_guest() const {
   const auto& name = vm_.files.name;
-  if (vm_.incarnation.now() == condition::paused)
+  if (vm_.lifecycle_state.now() == condition::paused)
     return errand_refused(errc::invalid_state, called() + " is paused",
                           "`vm resume " + name + "` lets it go on");
-  const auto now = vm_.incarnation.now();
+  const auto now = vm_.lifecycle_state.now();
   const bool is_wanted =
-      !vm_.incarnation.has_desire() || vm_.incarnation.wish().state == want::running;
+      !vm_.lifecycle_state.has_desire() || vm_.lifecycle_state.wish().state == want::running;
   if (is_wanted && (now == condition::absent || now == condition::starting))
     return not_yet(make_error(errc::invalid_state, called() + " does not run yet",
                               "`vm show " + name + "` says why"));
-  if (vm_.incarnation.now() != condition::running || vm_.state.frozen)
+  if (vm_.lifecycle_state.now() != condition::running || vm_.state.frozen)
     return errand_refused(errc::invalid_state, called() + " does not run",
                           "`vm show " + name + "` says why");
   if (!vm_.is_qemu())

@@ -150,8 +150,8 @@ void health_hook::conclude(const pb::Why& failure) {
   if (failure.code() == pb::Why::NOTHING) return judge_->passed(vm_.now_ms);
   judge_->failed(failure, vm_.now_ms);
   if (judge_->health() == pb::HEALTH_UNWELL &&
-      vm_.incarnation.wish().policy.when != restart_when::never)
-    vm_.incarnation.unhealthy(judge_->why(), judge_->was_well_ms(), vm_.now_ms);
+      vm_.lifecycle_state.wish().policy.when != restart_when::never)
+    vm_.lifecycle_state.unhealthy(judge_->why(), judge_->was_well_ms(), vm_.now_ms);
 }
 
 void health_hook::drop_check() {

@@ -29,7 +29,7 @@ class health_hook final : public vm_hook {
   void describe(pb::VmReport_One& report) const override;
 
  private:
-  [[nodiscard]] bool runs() const { return vm_.incarnation.now() == condition::running; }
+  [[nodiscard]] bool runs() const { return vm_.lifecycle_state.now() == condition::running; }
   [[nodiscard]] bool is_checking() const { return port_ || command_ || ping_.is_open(); }
   [[nodiscard]] pb::Health first_verdict() const;
   [[nodiscard]] std::optional<std::uint64_t> next_ms() const;

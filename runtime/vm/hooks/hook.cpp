@@ -32,10 +32,10 @@ vm_common::vm_common(vm_environment& around, std::uint64_t vm, std::string path)
     : environment(around),
       id(vm),
       directory(std::move(path)),
-      incarnation(limits_of(around.options())) {}
+      lifecycle_state(limits_of(around.options())) {}
 
 bool vm_common::lives() const {
-  const auto now = incarnation.now();
+  const auto now = lifecycle_state.now();
   return is_up() || now == condition::starting || now == condition::stalled ||
          now == condition::stopping;
 }

@@ -44,7 +44,8 @@ struct vm_common {
   /// Writes to its disks go to other nodes, too; then its guard may let the guest stand still.
   [[nodiscard]] bool is_copying() const { return !plan.copied.directories.empty(); }
   [[nodiscard]] bool is_up() const {
-    return incarnation.now() == condition::running || incarnation.now() == condition::paused;
+    return lifecycle_state.now() == condition::running ||
+           lifecycle_state.now() == condition::paused;
   }
   /// There is a process of it, or will be soon.
   [[nodiscard]] bool lives() const;
@@ -65,7 +66,7 @@ struct vm_common {
   const std::string directory;
   std::uint64_t now_ms = 0;  // of the input that is being handled
 
-  lifecycle incarnation;  // every part tells it what it has seen
+  lifecycle lifecycle_state;  // every part tells it what it has seen
 
   // What is wanted, written by the entry.
   std::shared_ptr<const pb::Vm> wanted;  // the last wish; null: none yet

@@ -46,7 +46,7 @@ void job_hook::is_removed() {
 }
 
 void job_hook::settle() {
-  if (is_over(vm_.incarnation.now())) read_end();
+  if (is_over(vm_.lifecycle_state.now())) read_end();
   // Else it would delete the VM when somebody gives the flag again.
   if (vm_.wanted && !goes_on_exit(vm_.wanted->spec())) of_command_.reset();
 }
@@ -55,7 +55,8 @@ void job_hook::tell(pb::VmReport_One& report) const {
   if (!is_job()) return;
   if (of_command_)
     *report.mutable_end() = *of_command_;
-  else if (of_run_ && (is_over(vm_.incarnation.now()) || vm_.incarnation.now() == condition::gone))
+  else if (of_run_ &&
+           (is_over(vm_.lifecycle_state.now()) || vm_.lifecycle_state.now() == condition::gone))
     *report.mutable_end() = *of_run_;
 }
 

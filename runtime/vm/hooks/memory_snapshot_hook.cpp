@@ -66,10 +66,10 @@ memory_snapshot_hook::outcome memory_snapshot_hook::check() const {
   };
   const std::string without = "leave out --memory to save its disks alone";
   const auto& name = vm_.files.name;
-  if (vm_.incarnation.now() == condition::paused)
+  if (vm_.lifecycle_state.now() == condition::paused)
     return no(errc::invalid_state, "is paused, and only a guest that runs has its memory saved",
               "`vm resume " + name + "` lets it go on");
-  if (vm_.incarnation.now() != condition::running)
+  if (vm_.lifecycle_state.now() != condition::running)
     return no(errc::invalid_state, "does not run, so it has no memory to save", without);
   const auto shape = decode_shape(vm_.plan.shape);
   if (!shape || !vm_.state.copies_memory)
@@ -152,7 +152,7 @@ memory_snapshot_hook::outcome memory_snapshot_hook::begin_stream() {
     return tl::unexpected(system_error("cannot make a socket"));
   socket_ = unique_fd{ends[0]};
   const unique_fd theirs{ends[1]};
-  if (!guard_.say("copy-memory", {&ends[1], 1}))
+  if (!guard_.send(guard_commands::copy_memory{}, {&ends[1], 1}))
     return tl::unexpected(make_error(errc::unavailable, "its guard does not answer"));
   job_ = std::async(std::launch::async, [from = socket_.get(), to = files_, header = header_] {
     auto written = write_memory(from, to, header);

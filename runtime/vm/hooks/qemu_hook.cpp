@@ -31,7 +31,7 @@ void qemu_hook::connect() {
                                      [this](const qmp_message& m) { on_qmp_event(m); }},
                                     vm_.now_ms);
   if (!client) {
-    const bool starting = vm_.incarnation.now() == condition::starting;
+    const bool starting = vm_.lifecycle_state.now() == condition::starting;
     connect_ms_ = vm_.now_ms + (vm_.is_arriving ? connect_soon_ms
                                 : starting      ? connect_again_ms
                                                 : reconnect_ms);
@@ -89,7 +89,7 @@ void qemu_hook::on_time() {
   if (qmp_ && !qmp_->tick(vm_.now_ms)) {
     vm_.environment.count(vm_environment::happening::qmp_timeout);
     vm_.log("warn", "QEMU does not answer its control socket");
-    vm_.incarnation.remark("QEMU does not answer its control socket", vm_.now_ms);
+    vm_.lifecycle_state.remark("QEMU does not answer its control socket", vm_.now_ms);
     lost();
   }
   if (connect_ms_ && *connect_ms_ <= vm_.now_ms) connect();
@@ -140,27 +140,28 @@ void qemu_hook::on_answer(const std::string& status) {
 
 void qemu_hook::on_status(const std::string& status) {
   // A guest that has suspended itself takes no order to stand still, and does already.
-  if (status == "suspended" && is_told_to_pause_) return vm_.incarnation.paused(vm_.now_ms);
+  if (status == "suspended" && is_told_to_pause_) return vm_.lifecycle_state.paused(vm_.now_ms);
   const auto [state, remark] = meaning_of(status);
   switch (state) {
     case run_state::running:
-      vm_.incarnation.resumed(vm_.now_ms);
-      vm_.incarnation.remark(remark, vm_.now_ms);
+      vm_.lifecycle_state.resumed(vm_.now_ms);
+      vm_.lifecycle_state.remark(remark, vm_.now_ms);
       return;
     case run_state::paused:
-      vm_.incarnation.paused(vm_.now_ms);
-      vm_.incarnation.remark(remark, vm_.now_ms);
+      vm_.lifecycle_state.paused(vm_.now_ms);
+      vm_.lifecycle_state.remark(remark, vm_.now_ms);
       return;
     case run_state::stalled:
       explain_stall(remark);
       return;
     case run_state::broken:
-      vm_.incarnation.broken(remark, vm_.now_ms);
+      vm_.lifecycle_state.broken(remark, vm_.now_ms);
       return;
     case run_state::busy:
       // A guest that has shut down takes its QEMU with it, as a rule before the next question.
       if (status == "shutdown" && std::exchange(was_ending_, true))
-        vm_.incarnation.broken("QEMU does not exit, though its guest has shut down", vm_.now_ms);
+        vm_.lifecycle_state.broken("QEMU does not exit, though its guest has shut down",
+                                   vm_.now_ms);
       else
         status_ms_ = vm_.now_ms + status_again_ms;
       return;
@@ -170,14 +171,14 @@ void qemu_hook::on_status(const std::string& status) {
 /// Why the disk stopped the guest: an event has said it, or, where the guest was found like this,
 /// its devices do.
 void qemu_hook::explain_stall(const std::string& otherwise) {
-  vm_.incarnation.stalled(disk_error_.empty() ? otherwise : disk_error_, vm_.now_ms);
+  vm_.lifecycle_state.stalled(disk_error_.empty() ? otherwise : disk_error_, vm_.now_ms);
   if (!disk_error_.empty()) return;
   qmp_->execute(
       "query-block",
       [this](const qmp_client::answer& a) {
         if (!a || a->find("\"nospace\"") == std::string::npos) return;
         disk_error_ = disk_full_text;
-        vm_.incarnation.stalled(disk_error_, vm_.now_ms);
+        vm_.lifecycle_state.stalled(disk_error_, vm_.now_ms);
       },
       vm_.now_ms);
 }
@@ -189,17 +190,17 @@ void qemu_hook::on_disk_error(const std::string& event) {
   if (json_text(event, "action") == "stop")
     disk_error_ = json_flag(event, "nospace") ? disk_full_text : "disk error: " + what;
   else
-    vm_.incarnation.remark("the guest was told of a disk error: " + what, vm_.now_ms);
+    vm_.lifecycle_state.remark("the guest was told of a disk error: " + what, vm_.now_ms);
 }
 
 /// The machine is; its guest, where it is one that says so, may still boot, or hang in that.
 void qemu_hook::is_up() {
-  if (vm_.plan.warm.is_held) return vm_.incarnation.boots(vm_.now_ms);
+  if (vm_.plan.warm.is_held) return vm_.lifecycle_state.boots(vm_.now_ms);
   if (qmp_ && !std::exchange(announced_, true)) announce();
   if (vm_.plan.ready_text.empty() || vm_.state.ready)
-    vm_.incarnation.started(vm_.now_ms);
+    vm_.lifecycle_state.started(vm_.now_ms);
   else
-    vm_.incarnation.boots(vm_.now_ms);
+    vm_.lifecycle_state.boots(vm_.now_ms);
 }
 
 void qemu_hook::on_qmp_event(const qmp_message& m) {
@@ -210,7 +211,7 @@ void qemu_hook::on_qmp_event(const qmp_message& m) {
   // That its guard lets it stand still for a moment is said by the guard.
   if (m.name == "STOP" && is_held_by_guard()) status_ms_ = vm_.now_ms + pause_ms;
   if (m.name == "RESUME")
-    status_ms_ = vm_.now_ms + (vm_.incarnation.now() == condition::stalled ? settle_ms : 0);
+    status_ms_ = vm_.now_ms + (vm_.lifecycle_state.now() == condition::stalled ? settle_ms : 0);
   if (m.name == "WATCHDOG") vm_.watchdog_ms = std::max(vm_.now_ms, vm_.watchdog_ms + 1);
   if (m.name == "RESET")
     for (auto* part : vm_.parts) part->reboots();
@@ -252,14 +253,14 @@ void qemu_hook::wake() {
 void qemu_hook::pause() {
   if (!is_held_by_guard()) return tell(wish::pause);
   is_told_to_pause_ = true;
-  guard_.say("stop");  // it stops the guest, too, and keeps the order
+  guard_.send(guard_commands::pause{});  // it stops the guest, too, and keeps the order
   status_ms_ = vm_.now_ms + status_after_word_ms;
 }
 
 void qemu_hook::resume() {
   is_told_to_pause_ = false;
   if (is_held_by_guard()) {
-    guard_.say("cont");
+    guard_.send(guard_commands::resume{});
     status_ms_ = vm_.now_ms + status_after_word_ms;
   } else {
     tell(wish::resume);
@@ -269,9 +270,8 @@ void qemu_hook::resume() {
 
 void qemu_hook::hold(bool still) {
   holds_ = still;
-  const char* word = still ? "stop" : "cont";
-  if (is_held_by_guard()) return guard_.say(word);
-  if (qmp_) qmp_->execute(word, ignore, vm_.now_ms);
+  if (is_held_by_guard()) return guard_.set_paused(still);
+  if (qmp_) qmp_->execute(still ? "stop" : "cont", ignore, vm_.now_ms);
 }
 
 void qemu_hook::tell(wish what) {
@@ -283,20 +283,20 @@ void qemu_hook::tell(wish what) {
       {{"system_powerdown", "power-down"}, {"stop", "pause"}, {"cont", "resume"}}};
   const auto [command, name] = rows[static_cast<std::size_t>(what)];
   const std::string failed = std::string{name} + " failed: ";
-  if (!qmp_) return vm_.incarnation.remark(failed + "no connection to QEMU", vm_.now_ms);
+  if (!qmp_) return vm_.lifecycle_state.remark(failed + "no connection to QEMU", vm_.now_ms);
   qmp_->execute(
       command,
       [this, what, failed](const qmp_client::answer& a) {
         if (a) {
-          if (what == wish::pause) vm_.incarnation.paused(vm_.now_ms);
-          if (what == wish::resume && vm_.incarnation.now() != condition::stalled)
-            vm_.incarnation.resumed(vm_.now_ms);
+          if (what == wish::pause) vm_.lifecycle_state.paused(vm_.now_ms);
+          if (what == wish::resume && vm_.lifecycle_state.now() != condition::stalled)
+            vm_.lifecycle_state.resumed(vm_.now_ms);
           return;
         }
         if (a.error().code == errc::timeout)
           vm_.environment.count(vm_environment::happening::qmp_timeout);
         if (a.error().code != errc::connection_lost)
-          vm_.incarnation.remark(failed + a.error().message, vm_.now_ms);
+          vm_.lifecycle_state.remark(failed + a.error().message, vm_.now_ms);
       },
       vm_.now_ms);
 }

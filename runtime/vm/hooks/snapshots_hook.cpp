@@ -38,7 +38,7 @@ void snapshots_hook::take(snapshot_order order, const std::string& busy) {
   }
   snapshot_info info{.vm = vm_.id, .disks = disks_to_keep()};
   if (vm_.is_up()) {
-    snapshot_ = make(vm_.incarnation.now() == condition::running);
+    snapshot_ = make(vm_.lifecycle_state.now() == condition::running);
     return snapshot_->start(std::move(order), std::move(info));
   }
   if (auto unmade = vm_.environment.store().to_make(vm_.files); !unmade.empty()) {
@@ -151,7 +151,7 @@ void snapshots_hook::let_go() {
 
 /// An earlier supervisor may have ended while it took a snapshot, or the connection did.
 void snapshots_hook::connected() {
-  clear_ = !vm_.is_arriving && (vm_.adopting || vm_.incarnation.now() != condition::starting);
+  clear_ = !vm_.is_arriving && (vm_.adopting || vm_.lifecycle_state.now() != condition::starting);
 }
 
 void snapshots_hook::settle() {

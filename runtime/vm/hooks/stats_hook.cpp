@@ -26,7 +26,7 @@ stats_hook::~stats_hook() {
 }
 
 void stats_hook::settle() {
-  if (recorder_ == nullptr || !vm_.wanted || !vm_.incarnation.has_desire()) return;
+  if (recorder_ == nullptr || !vm_.wanted || !vm_.lifecycle_state.has_desire()) return;
   track();
   if (!agent_.guest_runs())
     memory_ms_ = files_ms_ = std::nullopt;

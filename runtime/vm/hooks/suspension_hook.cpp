@@ -101,24 +101,24 @@ void suspension_hook::starts() {
 
 /// Not one that is ending anyway, is still on its way from another node, or is not itself yet.
 bool suspension_hook::suspends_with_host() const {
-  if (!vm_.incarnation.has_desire() || vm_.plan.warm.is_held) return false;
-  const auto& wish = vm_.incarnation.wish();
+  if (!vm_.lifecycle_state.has_desire() || vm_.plan.warm.is_held) return false;
+  const auto& wish = vm_.lifecycle_state.wish();
   return vm_.is_qemu() && vm_.wanted->spec().on_host_stop() == pb::HOST_STOP_SUSPEND &&
          (wish.state == want::running || wish.state == want::paused) &&
-         vm_.incarnation.now() != condition::stopping;
+         vm_.lifecycle_state.now() != condition::stopping;
 }
 
 void suspension_hook::heard(const guard_state& before) {
   guarded_ = true;
   const auto& kept = vm_.state.kept;
   if (kept.is == kept_memory::step::loading && kept.bytes != before.kept.bytes)
-    vm_.incarnation.prepares({}, vm_.now_ms);
+    vm_.lifecycle_state.prepares({}, vm_.now_ms);
 }
 
 void suspension_hook::settle() {
-  if (!vm_.wanted || !vm_.incarnation.has_desire()) return;
+  if (!vm_.wanted || !vm_.lifecycle_state.has_desire()) return;
   const auto generation = vm_.wanted->generation();
-  if (vm_.incarnation.now() == condition::gone) {  // deleted, or another node's
+  if (vm_.lifecycle_state.now() == condition::gone) {  // deleted, or another node's
     if (!vm_.environment.store().is_taken(vm_.files)) (void)discard(name_of::memory);
     return file_.reset();
   }
@@ -127,15 +127,16 @@ void suspension_hook::settle() {
   if (const bool with_host = suspends_with_host();
       std::exchange(vm_.plan.suspends_with_host, with_host) != with_host)
     vm_.keep_plan();
-  if (!vm_.wanted->has_suspension() || vm_.incarnation.wish().suspends) lost_.Clear();  // old news
+  if (!vm_.wanted->has_suspension() || vm_.lifecycle_state.wish().suspends)
+    lost_.Clear();  // old news
   if (ordered_at_ == generation || !guard_.is_there()) return;
   const bool saves = vm_.state.kept.is == kept_memory::step::saving;
-  if (vm_.incarnation.wish().suspends && !is_busy_() && (saves || has_guest())) {
+  if (vm_.lifecycle_state.wish().suspends && !is_busy_() && (saves || has_guest())) {
     ordered_at_ = generation;
-    guard_.say("suspend " + std::to_string(generation));
-  } else if (!vm_.incarnation.wish().suspends && saves && !vm_.state.stopping) {
+    guard_.send(guard_commands::suspend{generation});
+  } else if (!vm_.lifecycle_state.wish().suspends && saves && !vm_.state.stopping) {
     ordered_at_ = generation;
-    guard_.say("unsuspend");
+    guard_.send(guard_commands::cancel_suspend{});
   }
 }
 
@@ -154,7 +155,7 @@ void suspension_hook::ended() {
 void suspension_hook::tell_of_run(pb::MemoryReport& out) const {
   using step = kept_memory::step;
   const auto& kept = vm_.state.kept;
-  const bool is_told = vm_.incarnation.wish().suspends;
+  const bool is_told = vm_.lifecycle_state.wish().suspends;
   const bool by_host = vm_.state.stopping && vm_.plan.suspends_with_host;
   const auto not_saved = [&](const std::string& why) {
     out.set_step(pb::MemoryReport::NOT_SAVED);
@@ -186,14 +187,14 @@ void suspension_hook::tell(pb::VmReport_One& report) const {
   if (has_guard()) {
     if (vm_.plan.restarts == vm_.wanted->restarts()) tell_of_run(out);  // else it is to end
   } else if (file_ && is_refused() && vm_.wanted->suspension().asked() &&
-             !vm_.incarnation.wish().suspends) {
+             !vm_.lifecycle_state.wish().suspends) {
     out.set_step(pb::MemoryReport::NOT_LOADED);
     *out.mutable_why() = describe::said(clean_line(refusal_));
   } else if (file_) {
     out.set_step(pb::MemoryReport::SAVED);
     out.set_bytes(resumes() ? (*file_)->stream_bytes : vm_.wanted->suspension().bytes());
   }
-  if (out.step() == pb::MemoryReport::SAVING && vm_.incarnation.now() != condition::starting)
+  if (out.step() == pb::MemoryReport::SAVING && vm_.lifecycle_state.now() != condition::starting)
     report.set_phase(pb::PHASE_STOPPING);
   if (out.step() == pb::MemoryReport::NONE && vm_.wanted->has_suspension())
     *out.mutable_why() = lost_;

@@ -51,7 +51,7 @@ class suspension_hook final : public vm_hook {
   [[nodiscard]] bool is_refused() const;
   [[nodiscard]] bool has_guard() const { return guarded_ && vm_.lives(); }
   [[nodiscard]] bool has_guest() const {
-    return vm_.is_up() || vm_.incarnation.now() == condition::stalled;
+    return vm_.is_up() || vm_.lifecycle_state.now() == condition::stalled;
   }
   [[nodiscard]] bool suspends_with_host() const;
   void tell_of_run(pb::MemoryReport& out) const;

@@ -168,7 +168,7 @@ void warm_hook::heard(const guard_state& /*before*/) {
 
 bool warm_hook::is_due() const {
   return vm_.plan.warm.is_held && !step_ && vm_.wanted &&
-         vm_.incarnation.now() == condition::starting && guard_.is_there() &&
+         vm_.lifecycle_state.now() == condition::starting && guard_.is_there() &&
          vm_.state.kept.is == kept_memory::step::warm && !vm_.state.halted;
 }
 
@@ -180,8 +180,8 @@ void warm_hook::begin_step() {
     agent_.channel().ask(std::move(question), std::move(done), vm_.now_ms);
   };
   // Parts hear of the time first: the lifecycle would take it for a boot that has failed.
-  vm_.incarnation.boots(vm_.now_ms);
-  until_ms_ = vm_.incarnation.deadline().value_or(UINT64_MAX);
+  vm_.lifecycle_state.boots(vm_.now_ms);
+  until_ms_ = vm_.lifecycle_state.deadline().value_or(UINT64_MAX);
   const auto& warm = vm_.wanted->warm();
   if (warm.itself() && !warm.memory().prepared()) return goes_on();
   if (warm.itself()) {
@@ -225,7 +225,7 @@ void warm_hook::give_up(describe::reason why) {
 
 void warm_hook::boot_instead(describe::reason why) {
   give_up(std::move(why));
-  vm_.incarnation.replace(vm_.now_ms);
+  vm_.lifecycle_state.replace(vm_.now_ms);
 }
 
 void warm_hook::ended() {

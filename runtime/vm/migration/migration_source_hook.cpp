@@ -55,7 +55,7 @@ void migration_source_hook::settle() {
 
 void migration_source_hook::follow_cluster() {
   const bool is_to_go =
-      vm_.wanted && vm_.incarnation.has_desire() && vm_.lives() && moves_live(*vm_.wanted);
+      vm_.wanted && vm_.lifecycle_state.has_desire() && vm_.lives() && moves_live(*vm_.wanted);
   if (try_ && (!vm_.wanted || vm_.wanted->generation() != *try_)) ended();
   if (!is_to_go && step_ != step::told) ended();
   if (!is_to_go) return;
@@ -139,7 +139,7 @@ void migration_source_hook::offered(const memory_answer& answer, const unique_fd
   if (answer) {
     step_ = step::told;
     shown_ms_ = vm_.now_ms;
-    if (!guard_.say("leave " + std::to_string(*try_), std::array{stream.get()}))
+    if (!guard_.send(guard_commands::send_memory{*try_}, std::array{stream.get()}))
       fail(pb::Why::MEMORY_NOT_SENT, "its guard does not listen");
     return;
   }
@@ -163,13 +163,12 @@ void migration_source_hook::offered(const memory_answer& answer, const unique_fd
 void migration_source_hook::ask_digest() {
   ask({.what = migration_request::kind::digest, .vm = vm_.id, .generation = *try_, .shape = {}},
       [this](const memory_answer& answer, unique_fd /*none*/) {
-        const auto of_try = std::to_string(*try_) + " ";
         const bool is_digest = answer && !answer->empty() && answer->size() <= digest_max_bytes &&
                                answer->find_first_not_of("0123456789abcdef") == std::string::npos;
-        guard_.say(is_digest
-                       ? "theirs " + of_try + *answer
-                       : "lost " + of_try + "its memory there could not be compared: " +
-                             (answer ? "that is no digest" : as_one_line(answer.error().message)));
+        if (is_digest) return guard_.send(guard_commands::target_digest{*try_, *answer});
+        const auto cause = answer ? "invalid digest" : as_one_line(answer.error().message);
+        guard_.send(guard_commands::fail_migration{
+            *try_, "the memory on the target could not be compared: " + cause});
       });
 }
 

@@ -24,7 +24,7 @@ void migration_target_hook::take(const migration_request& question, responder an
       return no(errc::not_found, "it has no such memory");
     if (digest_) digest_(tl::unexpected(make_error(errc::cancelled, "it was asked again")), {});
     digest_ = std::move(answer);
-    return guard_.say("digest");
+    return guard_.send(guard_commands::make_digest{});
   }
   if (vm_.is_arriving) {  // for a stream that has not come, or has broken
     if (vm_.state.memory.is == memory_state::step::none) give_up("it was offered again");
@@ -39,7 +39,7 @@ void migration_target_hook::take(const migration_request& question, responder an
   vm_.is_arriving = true;
   offer_ = std::move(answer);
   until_ms_ = vm_.now_ms + vm_.environment.options().start_deadline_ms;
-  if (vm_.wanted->desired() == pb::DESIRED_PAUSED) guard_.say("stop");
+  if (vm_.wanted->desired() == pb::DESIRED_PAUSED) guard_.send(guard_commands::pause{});
   guard_.tell_decision();
 }
 
@@ -93,7 +93,7 @@ void migration_target_hook::check_processor() {
 void migration_target_hook::accept() {
   until_ms_.reset();
   const auto take_stream = [this](const unique_fd& stream) {
-    if (!stream || !guard_.say("arrive", std::array{stream.get()}))
+    if (!stream || !guard_.send(guard_commands::receive_memory{}, std::array{stream.get()}))
       give_up("the connection for its memory was lost");
   };
   std::exchange(offer_, {})(std::string{}, [&loop = vm_.environment, id = vm_.id, take_stream,
@@ -175,8 +175,8 @@ void migration_target_hook::go_on() {
       "info", vm_.label() + ": has come with its memory, process " + std::to_string(vm_.state.pid));
   const auto wish = desired_of(*vm_.wanted);
   const auto is = wish.state == want::paused ? condition::paused : condition::running;
-  vm_.incarnation.adopt({is, vm_.plan.restarts, 0}, vm_.now_ms);
-  vm_.incarnation.desire(wish, vm_.now_ms);
+  vm_.lifecycle_state.adopt({is, vm_.plan.restarts, 0}, vm_.now_ms);
+  vm_.lifecycle_state.desire(wish, vm_.now_ms);
 }
 
 void migration_target_hook::ended() {
@@ -189,7 +189,7 @@ void migration_target_hook::ended() {
   until_ms_.reset();
   shape_.reset();
   vm_.state.still_ms.reset();
-  if (is_ours_) vm_.incarnation.desire(desired_of(*vm_.wanted), vm_.now_ms);
+  if (is_ours_) vm_.lifecycle_state.desire(desired_of(*vm_.wanted), vm_.now_ms);
 }
 
 void migration_target_hook::describe(pb::VmReport_One& report) const {
@@ -229,7 +229,7 @@ void post_migration_hook::claimed(const claimed_disks& locks) {
   files.reserve(locks->size());
   for (const auto& lock : *locks) files.push_back(lock.get());
   // They are on their way until the guard says that it wants none.
-  if (guard_.say("locks", files)) claim_ms_ = UINT64_MAX;
+  if (guard_.send(guard_commands::take_locks{}, files)) claim_ms_ = UINT64_MAX;
 }
 
 void post_migration_hook::ended() {

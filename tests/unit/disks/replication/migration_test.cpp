@@ -14,9 +14,9 @@ using cause = move_failure::cause;
 
 constexpr node_id source{1};
 constexpr node_id target{2};
-constexpr duplicate_check in_try{.generation = 7, .node = source, .placed = 30, .to = target};
-constexpr duplicate_check stayed{.generation = 8, .node = source, .placed = 30};
-constexpr duplicate_check handed{.generation = 8, .node = target, .placed = 40, .came_with = 7};
+constexpr vm_location in_try{.generation = 7, .node = source, .placed = 30, .to = target};
+constexpr vm_location stayed{.generation = 8, .node = source, .placed = 30};
+constexpr vm_location handed{.generation = 8, .node = target, .placed = 40, .came_with = 7};
 
 move_source sending(disks_are disks = disks_are::open, bool verify = false) {
   move_source s{source, false};
@@ -158,7 +158,7 @@ TEST(move_target, goes_on_when_it_has_the_memory_the_vm_and_open_disks) {
 }
 
 TEST(move_target, ends_where_the_vm_stays_or_comes_by_another_entry) {
-  for (const auto& vm : {stayed, duplicate_check{.generation = 9, .node = target, .placed = 41}}) {
+  for (const auto& vm : {stayed, vm_location{.generation = 9, .node = target, .placed = 41}}) {
     move_target t{target, 7, false};
     t.loaded(1);
     t.decide(vm, 2);

@@ -76,20 +76,16 @@ class moving_guard : public ::testing::Test {
     move_.emplace(plan, qemu_, *memory_, disks_, state_);
     (void)commands();
   }
-  void decide(const replication::duplicate_check& vm) { move_->decide(vm, now_ms_); }
-  void order(const std::string& line, bool with_stream = false) {
-    std::vector<unique_fd> files;
-    if (with_stream) {
-      std::array<int, 2> ends{};
-      ASSERT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()), 0);
-      far_end_ = unique_fd{ends[0]};
-      files.emplace_back(ends[1]);
-    }
-    EXPECT_TRUE(move_->obey(line, files, now_ms_));
+  void decide(const replication::vm_location& vm) { move_->decide(vm, now_ms_); }
+  unique_fd new_stream() {
+    std::array<int, 2> ends{};
+    EXPECT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()), 0);
+    far_end_ = unique_fd{ends[0]};
+    return unique_fd{ends[1]};
   }
   std::vector<std::string> leave(bool verify = false) {
     decide({.generation = the_try, .node = node_id{1}, .to = node_id{2}, .verify = verify});
-    order("leave 7", true);
+    move_->leave(the_try, new_stream(), now_ms_);
     return commands();
   }
   std::vector<std::string> qemu_says(const std::string& status) {
@@ -221,7 +217,7 @@ TEST_F(moving_guard, a_guest_whose_memory_differs_there_stays) {
   std::string memory(2 * memory_digest::page_bytes, 'm');
   state_.memory.digest = digest_of(dump_of(memory));
   memory.back() = 'x';
-  order("theirs 7 " + digest_of(dump_of(memory)));
+  move_->set_target_digest(the_try, digest_of(dump_of(memory)));
   EXPECT_THAT(commands(), ElementsAre("cont"));
   EXPECT_EQ(state_.move_said, "at least 1 page");
   EXPECT_EQ(state_.wish, "");
@@ -229,7 +225,7 @@ TEST_F(moving_guard, a_guest_whose_memory_differs_there_stays) {
 
 TEST_F(moving_guard, a_guest_that_has_come_goes_on_by_its_own_hand_over) {
   start("tcg", the_try);
-  order("arrive", true);
+  move_->arrive(new_stream());
   EXPECT_THAT(commands(), Contains("migrate-incoming"));
   qemu_.let_go(guard_monitor::cause::person);
   EXPECT_THAT(qemu_says("completed"), IsEmpty());
@@ -242,7 +238,7 @@ TEST_F(moving_guard, a_guest_that_has_come_goes_on_by_its_own_hand_over) {
 
 TEST_F(moving_guard, a_guest_that_has_come_ends_if_its_vm_came_in_another_way) {
   start("tcg", the_try);
-  order("arrive", true);
+  move_->arrive(new_stream());
   (void)commands();
   (void)qemu_says("completed");
   decide({.generation = the_try + 2, .node = node_id{1}, .to = {}});

@@ -111,22 +111,23 @@ TEST_F(judged, what_cannot_be_checked_is_never_unwell) {
 
 /// Runs of 400 s, which would clear the count of a VM without a check.
 TEST(an_unhealthy_vm, is_shut_down_and_given_up_unless_it_was_well_for_long_in_between) {
-  lifecycle incarnation{{}};
+  lifecycle lifecycle_state{{}};
   std::uint64_t now_ms = 1;
   const auto run = [&](std::uint64_t well_ms) {
-    incarnation.desire({.generation = 1}, now_ms += 300'000);
-    incarnation.started(now_ms);
-    (void)incarnation.take_actions();
-    incarnation.unhealthy(describe::make_reason(pb::Why::UNWELL, {3}), well_ms, now_ms += 400'000);
-    EXPECT_EQ(incarnation.take_actions(), std::vector{action::power_down});
-    incarnation.exited({}, now_ms += 1000);
-    return incarnation.reason();
+    lifecycle_state.desire({.generation = 1}, now_ms += 300'000);
+    lifecycle_state.started(now_ms);
+    (void)lifecycle_state.take_actions();
+    lifecycle_state.unhealthy(describe::make_reason(pb::Why::UNWELL, {3}), well_ms,
+                              now_ms += 400'000);
+    EXPECT_EQ(lifecycle_state.take_actions(), std::vector{action::power_down});
+    lifecycle_state.exited({}, now_ms += 1000);
+    return lifecycle_state.reason();
   };
   EXPECT_EQ(run(0), "unwell after 3 failed checks (restart 1 of 3 in 5 s)");
   EXPECT_EQ(run(299'000), "unwell after 3 failed checks (restart 2 of 3 in 10 s)");
   EXPECT_EQ(run(300'000), "unwell after 3 failed checks (restart 1 of 3 in 5 s)");
   for (int i = 0; i < 3; ++i) run(0);
-  EXPECT_EQ(incarnation.now(), condition::gave_up);
+  EXPECT_EQ(lifecycle_state.now(), condition::gave_up);
 }
 
 // ---------------------------------------------------------------- ports

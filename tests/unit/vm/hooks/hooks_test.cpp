@@ -63,8 +63,8 @@ class parts : public ::testing::Test {
     std::filesystem::create_directory(vm_.directory);
     vm_.now_ms = 1'000'000;
     vm_.wanted = test::shell_vm(1, "x");
-    vm_.incarnation.adopt({condition::running, 0, 0}, vm_.now_ms);
-    vm_.incarnation.desire(desired_of(*vm_.wanted), vm_.now_ms);
+    vm_.lifecycle_state.adopt({condition::running, 0, 0}, vm_.now_ms);
+    vm_.lifecycle_state.desire(desired_of(*vm_.wanted), vm_.now_ms);
     const auto listener = listen_unix(vm_.directory, name_of::socket);
     guard_.adopt();
     heard_ = unique_fd{::accept(listener->get(), nullptr, nullptr)};
@@ -119,7 +119,7 @@ TEST_F(parts, reports_are_of_changes_and_one_beyond_the_budget_waits_for_its_tim
   bool paused = false;
   const auto turn = [&] {
     paused = !paused;
-    paused ? vm_.incarnation.paused(vm_.now_ms) : vm_.incarnation.resumed(vm_.now_ms);
+    paused ? vm_.lifecycle_state.paused(vm_.now_ms) : vm_.lifecycle_state.resumed(vm_.now_ms);
     reports.settle();
   };
   while (!reports.deadline()) turn();
@@ -189,15 +189,15 @@ TEST_F(guest_parts, a_guest_is_not_blamed_while_it_or_its_node_stands_still) {
   vm_.state.halted = true;
   pass(health, 600'000);
   vm_.state.halted = false;
-  vm_.incarnation.paused(vm_.now_ms);
+  vm_.lifecycle_state.paused(vm_.now_ms);
   health.settle();
   EXPECT_FALSE(health.deadline());
-  vm_.incarnation.resumed(vm_.now_ms += 600'000);
+  vm_.lifecycle_state.resumed(vm_.now_ms += 600'000);
   pass(health, 25'000);
   EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL) << "two failures count";
   pass(health, 25'000);
   EXPECT_EQ(verdict_of(health), pb::HEALTH_UNWELL);
-  EXPECT_EQ(vm_.incarnation.now(), condition::stopping);
+  EXPECT_EQ(vm_.lifecycle_state.now(), condition::stopping);
 }
 
 TEST_F(guest_parts, a_vm_that_is_found_well_gets_no_time_to_boot_and_another_run_does) {

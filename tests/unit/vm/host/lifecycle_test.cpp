@@ -21,255 +21,255 @@ class vm_lifecycle : public ::testing::Test {
   }
   /// A VM that is up at time 100.
   void bring_up() {
-    incarnation_.desire(wish(want::running), 0);
-    ASSERT_EQ(incarnation_.take_actions(), actions{action::start});
-    incarnation_.started(100);
-    ASSERT_EQ(incarnation_.now(), condition::running);
+    lifecycle_.desire(wish(want::running), 0);
+    ASSERT_EQ(lifecycle_.take_actions(), actions{action::start});
+    lifecycle_.started(100);
+    ASSERT_EQ(lifecycle_.now(), condition::running);
   }
-  void drop() { static_cast<void>(incarnation_.take_actions()); }
+  void drop() { static_cast<void>(lifecycle_.take_actions()); }
 
-  lifecycle incarnation_{lifecycle_limits{30'000, 20'000, 5'000}};
+  lifecycle lifecycle_{lifecycle_limits{30'000, 20'000, 5'000}};
   desired_state wish_;
   const exit_info crash_{ended_by::itself, "boom", "", false};
   const exit_info finished_{ended_by::itself, "exited with code 0", "", false, true};
 };
 
 TEST_F(vm_lifecycle, nothing_happens_before_a_wish) {
-  incarnation_.tick(1'000'000);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  EXPECT_EQ(incarnation_.now(), condition::absent);
+  lifecycle_.tick(1'000'000);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  EXPECT_EQ(lifecycle_.now(), condition::absent);
 }
 
 TEST_F(vm_lifecycle, a_vm_that_is_suspended_is_left_to_its_guard_and_has_not_failed) {
   bring_up();
   auto suspended = wish(want::stopped);
   suspended.suspends = true;
-  incarnation_.desire(suspended, 200);
-  incarnation_.tick(1'000'000);
-  EXPECT_TRUE(incarnation_.take_actions().empty()) << "no power button, and no stop timeout";
-  incarnation_.desire(wish(want::running), 1'000'001);  // too late to go on
+  lifecycle_.desire(suspended, 200);
+  lifecycle_.tick(1'000'000);
+  EXPECT_TRUE(lifecycle_.take_actions().empty()) << "no power button, and no stop timeout";
+  lifecycle_.desire(wish(want::running), 1'000'001);  // too late to go on
   exit_info saved;
   saved.has_memory = true;
-  incarnation_.exited(saved, 1'000'002);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
-  EXPECT_EQ(incarnation_.crashes(), 0U);
+  lifecycle_.exited(saved, 1'000'002);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
+  EXPECT_EQ(lifecycle_.crashes(), 0U);
 }
 
 TEST_F(vm_lifecycle, a_vm_that_is_to_be_suspended_while_it_resumes_is_not_killed) {
-  incarnation_.desire(wish(want::running), 0);
+  lifecycle_.desire(wish(want::running), 0);
   drop();
   auto suspended = wish(want::stopped);
   suspended.suspends = true;
-  incarnation_.desire(suspended, 10);
-  incarnation_.started(20);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
+  lifecycle_.desire(suspended, 10);
+  lifecycle_.started(20);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
 }
 
 TEST_F(vm_lifecycle, a_start_waits_for_the_vm_that_comes_before_it) {
   auto wanted = wish(want::running);
   wanted.waits_for = "db";
-  incarnation_.desire(wanted, 0);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  EXPECT_EQ(incarnation_.reason(), "waiting until VM 'db' runs");
+  lifecycle_.desire(wanted, 0);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  EXPECT_EQ(lifecycle_.reason(), "waiting until VM 'db' runs");
   wanted.waits_for.clear();
-  incarnation_.desire(wanted, 50);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
-  EXPECT_EQ(incarnation_.reason(), "");
-  incarnation_.started(100);
+  lifecycle_.desire(wanted, 50);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
+  EXPECT_EQ(lifecycle_.reason(), "");
+  lifecycle_.started(100);
   wanted.waits_for = "db";
-  incarnation_.desire(wanted, 200);
-  EXPECT_EQ(incarnation_.now(), condition::running) << "only starts wait";
+  lifecycle_.desire(wanted, 200);
+  EXPECT_EQ(lifecycle_.now(), condition::running) << "only starts wait";
 }
 
 TEST_F(vm_lifecycle, a_start_waits_five_minutes_at_most_and_anew_after_a_stop) {
   wish_.waits_for = "db";
-  incarnation_.desire(wish(want::running), 0);
-  incarnation_.desire(wish(want::stopped), 500);
-  EXPECT_EQ(incarnation_.deadline(), std::nullopt);
-  incarnation_.desire(wish(want::running), 1000);
-  incarnation_.lease(false, 2000);
-  EXPECT_EQ(incarnation_.deadline(), std::nullopt);
-  incarnation_.lease(true, 3000);
-  EXPECT_EQ(incarnation_.deadline(), 301'000U);
-  incarnation_.tick(300'999);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  incarnation_.tick(301'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
+  lifecycle_.desire(wish(want::running), 0);
+  lifecycle_.desire(wish(want::stopped), 500);
+  EXPECT_EQ(lifecycle_.deadline(), std::nullopt);
+  lifecycle_.desire(wish(want::running), 1000);
+  lifecycle_.lease(false, 2000);
+  EXPECT_EQ(lifecycle_.deadline(), std::nullopt);
+  lifecycle_.lease(true, 3000);
+  EXPECT_EQ(lifecycle_.deadline(), 301'000U);
+  lifecycle_.tick(300'999);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  lifecycle_.tick(301'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
 }
 
 TEST_F(vm_lifecycle, running_starts_once_and_has_a_deadline) {
-  incarnation_.desire(wish(want::running), 1000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
-  EXPECT_EQ(incarnation_.deadline(), 31'000U);
-  incarnation_.tick(30'999);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
+  lifecycle_.desire(wish(want::running), 1000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
+  EXPECT_EQ(lifecycle_.deadline(), 31'000U);
+  lifecycle_.tick(30'999);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
 }
 
 TEST_F(vm_lifecycle, a_start_that_takes_too_long_is_killed_and_counts_as_a_failure) {
-  incarnation_.desire(wish(want::running), 0);
+  lifecycle_.desire(wish(want::running), 0);
   drop();
-  incarnation_.tick(30'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::kill});
-  EXPECT_EQ(incarnation_.now(), condition::stopping);
-  incarnation_.exited({ended_by::command, "killed", "last console line", false}, 30'010);
-  EXPECT_EQ(incarnation_.now(), condition::waiting);
-  EXPECT_EQ(incarnation_.reason(),
+  lifecycle_.tick(30'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
+  EXPECT_EQ(lifecycle_.now(), condition::stopping);
+  lifecycle_.exited({ended_by::command, "killed", "last console line", false}, 30'010);
+  EXPECT_EQ(lifecycle_.now(), condition::waiting);
+  EXPECT_EQ(lifecycle_.reason(),
             "did not come up within 30 s: last console line (restart 1 of 3 in 5 s)");
 }
 
 TEST_F(vm_lifecycle, a_guest_that_hangs_in_its_boot_is_killed_and_counts_as_a_failure) {
-  incarnation_.desire(wish(want::running), 0);
+  lifecycle_.desire(wish(want::running), 0);
   drop();
-  incarnation_.boots(1'000);
-  incarnation_.boots(50'000);  // it is told once more: the time goes on
-  EXPECT_EQ(incarnation_.now(), condition::starting);
-  EXPECT_EQ(incarnation_.deadline(), 121'000U);
-  incarnation_.tick(120'999);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  incarnation_.tick(121'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::kill});
-  incarnation_.exited({ended_by::command, "killed", "last console line", false}, 121'010);
-  EXPECT_EQ(incarnation_.reason(),
+  lifecycle_.boots(1'000);
+  lifecycle_.boots(50'000);  // it is told once more: the time goes on
+  EXPECT_EQ(lifecycle_.now(), condition::starting);
+  EXPECT_EQ(lifecycle_.deadline(), 121'000U);
+  lifecycle_.tick(120'999);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  lifecycle_.tick(121'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
+  lifecycle_.exited({ended_by::command, "killed", "last console line", false}, 121'010);
+  EXPECT_EQ(lifecycle_.reason(),
             "the guest did not come up within 120 s: last console line (restart 1 of 3 in 5 s)");
-  incarnation_.tick(126'010);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
-  EXPECT_EQ(incarnation_.deadline(), 156'010U) << "QEMU has its own time again";
-  incarnation_.boots(127'000);
-  incarnation_.started(130'000);
-  EXPECT_EQ(incarnation_.now(), condition::running);
+  lifecycle_.tick(126'010);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
+  EXPECT_EQ(lifecycle_.deadline(), 156'010U) << "QEMU has its own time again";
+  lifecycle_.boots(127'000);
+  lifecycle_.started(130'000);
+  EXPECT_EQ(lifecycle_.now(), condition::running);
 }
 
 TEST_F(vm_lifecycle, a_vm_that_is_not_wanted_any_more_is_not_waited_for_while_it_boots) {
-  incarnation_.desire(wish(want::running), 0);
+  lifecycle_.desire(wish(want::running), 0);
   drop();
-  incarnation_.boots(1'000);
-  incarnation_.desire(wish(want::stopped), 2'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::kill});
+  lifecycle_.boots(1'000);
+  lifecycle_.desire(wish(want::stopped), 2'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
 }
 
 TEST_F(vm_lifecycle, back_off_doubles_up_to_its_maximum_and_then_it_gives_up) {
   wish_.policy = {5, 5'000, 15'000};
-  incarnation_.desire(wish(want::running), 0);
+  lifecycle_.desire(wish(want::running), 0);
   std::uint64_t now = 0;
   for (const std::uint64_t wait : {5'000U, 10'000U, 15'000U, 15'000U, 15'000U}) {
-    ASSERT_EQ(incarnation_.take_actions(), actions{action::start});
-    incarnation_.exited(crash_, now);
-    ASSERT_EQ(incarnation_.now(), condition::waiting);
-    EXPECT_EQ(incarnation_.deadline(), now + wait);
-    incarnation_.tick(now + wait - 1);
-    ASSERT_TRUE(incarnation_.take_actions().empty());
+    ASSERT_EQ(lifecycle_.take_actions(), actions{action::start});
+    lifecycle_.exited(crash_, now);
+    ASSERT_EQ(lifecycle_.now(), condition::waiting);
+    EXPECT_EQ(lifecycle_.deadline(), now + wait);
+    lifecycle_.tick(now + wait - 1);
+    ASSERT_TRUE(lifecycle_.take_actions().empty());
     now += wait;
-    incarnation_.tick(now);
+    lifecycle_.tick(now);
   }
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
-  incarnation_.exited(crash_, now);
-  EXPECT_EQ(incarnation_.now(), condition::gave_up);
-  EXPECT_EQ(incarnation_.reason(), "boom (gave up after 5 restarts)");
-  EXPECT_EQ(incarnation_.crashes(), 6U);
-  incarnation_.tick(now + 1'000'000);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
+  lifecycle_.exited(crash_, now);
+  EXPECT_EQ(lifecycle_.now(), condition::gave_up);
+  EXPECT_EQ(lifecycle_.reason(), "boom (gave up after 5 restarts)");
+  EXPECT_EQ(lifecycle_.crashes(), 6U);
+  lifecycle_.tick(now + 1'000'000);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
 }
 
 TEST_F(vm_lifecycle, a_new_generation_begins_anew_after_giving_up) {
-  incarnation_.desire(wish(want::running), 0);
-  incarnation_.exited({ended_by::start, "no kernel", "", true}, 0);
-  ASSERT_EQ(incarnation_.now(), condition::gave_up);
-  EXPECT_EQ(incarnation_.reason(), "no kernel") << "hopeless: not tried again";
+  lifecycle_.desire(wish(want::running), 0);
+  lifecycle_.exited({ended_by::start, "no kernel", "", true}, 0);
+  ASSERT_EQ(lifecycle_.now(), condition::gave_up);
+  EXPECT_EQ(lifecycle_.reason(), "no kernel") << "hopeless: not tried again";
   drop();
-  incarnation_.desire(wish(want::running), 10);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
-  EXPECT_EQ(incarnation_.failures(), 0U);
+  lifecycle_.desire(wish(want::running), 10);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
+  EXPECT_EQ(lifecycle_.failures(), 0U);
 }
 
 TEST_F(vm_lifecycle, a_long_healthy_run_forgives_earlier_failures) {
   bring_up();
-  incarnation_.exited(crash_, 200);
-  incarnation_.tick(5'200);
+  lifecycle_.exited(crash_, 200);
+  lifecycle_.tick(5'200);
   drop();
-  incarnation_.started(6'000);
-  incarnation_.exited(crash_, 6'000 + 299'999);
-  EXPECT_EQ(incarnation_.failures(), 2U);
-  incarnation_.tick(1'000'000);
+  lifecycle_.started(6'000);
+  lifecycle_.exited(crash_, 6'000 + 299'999);
+  EXPECT_EQ(lifecycle_.failures(), 2U);
+  lifecycle_.tick(1'000'000);
   drop();
-  incarnation_.started(1'000'000);
-  incarnation_.exited(crash_, 1'300'000);
-  EXPECT_EQ(incarnation_.failures(), 1U);
+  lifecycle_.started(1'000'000);
+  lifecycle_.exited(crash_, 1'300'000);
+  EXPECT_EQ(lifecycle_.failures(), 1U);
 }
 
 TEST_F(vm_lifecycle, what_has_finished_is_not_started_again_before_somebody_asks) {
   bring_up();
-  incarnation_.exited(finished_, 200);
-  EXPECT_EQ(incarnation_.now(), condition::finished);
-  EXPECT_EQ(incarnation_.reason(), "finished: exited with code 0");
-  EXPECT_EQ(incarnation_.crashes(), 0U);
-  EXPECT_EQ(incarnation_.deadline(), std::nullopt);
-  incarnation_.desire(wish(want::stopped), 300);
-  EXPECT_EQ(incarnation_.now(), condition::finished) << "as the cluster has it then";
-  EXPECT_EQ(incarnation_.reason(), "finished: exited with code 0");
-  incarnation_.desire(wish(want::running), 400);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
+  lifecycle_.exited(finished_, 200);
+  EXPECT_EQ(lifecycle_.now(), condition::finished);
+  EXPECT_EQ(lifecycle_.reason(), "finished: exited with code 0");
+  EXPECT_EQ(lifecycle_.crashes(), 0U);
+  EXPECT_EQ(lifecycle_.deadline(), std::nullopt);
+  lifecycle_.desire(wish(want::stopped), 300);
+  EXPECT_EQ(lifecycle_.now(), condition::finished) << "as the cluster has it then";
+  EXPECT_EQ(lifecycle_.reason(), "finished: exited with code 0");
+  lifecycle_.desire(wish(want::running), 400);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
 }
 
 TEST_F(vm_lifecycle, the_restart_policy_says_after_which_ends_it_starts_again) {
   wish_.policy = {3, 5'000, 15'000, restart_when::always};
   bring_up();
   for (std::uint64_t now = 1'000; now < 100'000; now += 10'000) {
-    incarnation_.exited(finished_, now);
-    EXPECT_EQ(incarnation_.now(), condition::detached);
-    EXPECT_EQ(incarnation_.reason(), "finished: exited with code 0 (starts again in 5 s)");
-    incarnation_.tick(now + 5'000);
-    EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
-    incarnation_.started(now + 5'001);
+    lifecycle_.exited(finished_, now);
+    EXPECT_EQ(lifecycle_.now(), condition::detached);
+    EXPECT_EQ(lifecycle_.reason(), "finished: exited with code 0 (starts again in 5 s)");
+    lifecycle_.tick(now + 5'000);
+    EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
+    lifecycle_.started(now + 5'001);
   }
   wish_.policy.when = restart_when::never;
-  incarnation_.desire(wish(want::running), 200'000);
-  incarnation_.exited(crash_, 200'001);
-  EXPECT_EQ(incarnation_.now(), condition::failed);
-  incarnation_.tick(900'000);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  incarnation_.desire(wish(want::running), 900'001);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start}) << "asked again";
+  lifecycle_.desire(wish(want::running), 200'000);
+  lifecycle_.exited(crash_, 200'001);
+  EXPECT_EQ(lifecycle_.now(), condition::failed);
+  lifecycle_.tick(900'000);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  lifecycle_.desire(wish(want::running), 900'001);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start}) << "asked again";
 }
 
 TEST_F(vm_lifecycle, a_vm_whose_guard_was_told_to_end_has_not_failed_and_starts_again_soon) {
   bring_up();
   exit_info info{ended_by::command, "stopped, since its guard got signal 15", "", false};
   info.host_stops = true;
-  incarnation_.exited(info, 1'000);
-  EXPECT_EQ(incarnation_.crashes(), 0U);
-  incarnation_.tick(10'999);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  incarnation_.tick(11'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
+  lifecycle_.exited(info, 1'000);
+  EXPECT_EQ(lifecycle_.crashes(), 0U);
+  lifecycle_.tick(10'999);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  lifecycle_.tick(11'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
 }
 
 TEST_F(vm_lifecycle, a_guest_that_stands_still_is_told_to_go_on_every_few_seconds) {
   bring_up();
-  incarnation_.stalled("host disk full", 1'000);
-  EXPECT_EQ(incarnation_.now(), condition::stalled);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  incarnation_.tick(6'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::resume});
-  incarnation_.stalled("host disk full", 6'001);
-  incarnation_.tick(10'999);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  incarnation_.tick(11'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::resume});
-  incarnation_.resumed(12'000);
-  EXPECT_EQ(incarnation_.reason(), "");
-  incarnation_.stalled("host disk full", 13'000);
-  incarnation_.desire(wish(want::paused), 14'000);
-  EXPECT_EQ(incarnation_.now(), condition::paused);
-  incarnation_.desire(wish(want::stopped), 15'000);
-  EXPECT_EQ(incarnation_.take_actions(), (actions{action::resume, action::power_down}));
+  lifecycle_.stalled("host disk full", 1'000);
+  EXPECT_EQ(lifecycle_.now(), condition::stalled);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  lifecycle_.tick(6'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::resume});
+  lifecycle_.stalled("host disk full", 6'001);
+  lifecycle_.tick(10'999);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  lifecycle_.tick(11'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::resume});
+  lifecycle_.resumed(12'000);
+  EXPECT_EQ(lifecycle_.reason(), "");
+  lifecycle_.stalled("host disk full", 13'000);
+  lifecycle_.desire(wish(want::paused), 14'000);
+  EXPECT_EQ(lifecycle_.now(), condition::paused);
+  lifecycle_.desire(wish(want::stopped), 15'000);
+  EXPECT_EQ(lifecycle_.take_actions(), (actions{action::resume, action::power_down}));
 }
 
 TEST_F(vm_lifecycle, a_guest_that_never_goes_on_is_killed_and_counts_as_a_failure) {
   bring_up();
-  incarnation_.broken("QEMU cannot go on", 1'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::kill});
-  incarnation_.exited({ended_by::command, "killed", "", false}, 1'010);
-  EXPECT_EQ(incarnation_.reason(), "QEMU cannot go on (restart 1 of 3 in 5 s)");
+  lifecycle_.broken("QEMU cannot go on", 1'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
+  lifecycle_.exited({ended_by::command, "killed", "", false}, 1'010);
+  EXPECT_EQ(lifecycle_.reason(), "QEMU cannot go on (restart 1 of 3 in 5 s)");
 }
 
 TEST_F(vm_lifecycle, stop_asks_again_and_again_for_as_long_as_the_vm_may_take) {
@@ -277,44 +277,44 @@ TEST_F(vm_lifecycle, stop_asks_again_and_again_for_as_long_as_the_vm_may_take) {
   bring_up();
   d = wish(want::stopped);
   d.stop_timeout_ms = 12'000;
-  incarnation_.desire(d, 1'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::power_down});
-  EXPECT_EQ(incarnation_.reason(), "asked to shut down; it has 12 s, then it is killed");
+  lifecycle_.desire(d, 1'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
+  EXPECT_EQ(lifecycle_.reason(), "asked to shut down; it has 12 s, then it is killed");
   for (const std::uint64_t at : {6'000U, 11'000U}) {
-    incarnation_.tick(at - 1);
-    EXPECT_TRUE(incarnation_.take_actions().empty());
-    incarnation_.tick(at);
-    EXPECT_EQ(incarnation_.take_actions(), actions{action::ask_again});
+    lifecycle_.tick(at - 1);
+    EXPECT_TRUE(lifecycle_.take_actions().empty());
+    lifecycle_.tick(at);
+    EXPECT_EQ(lifecycle_.take_actions(), actions{action::ask_again});
   }
-  incarnation_.tick(12'999);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  incarnation_.tick(13'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::kill});
-  incarnation_.exited({ended_by::command, "killed", "", false}, 13'001);
-  EXPECT_EQ(incarnation_.reason(), "did not shut down within 12 s and was killed");
+  lifecycle_.tick(12'999);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  lifecycle_.tick(13'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
+  lifecycle_.exited({ended_by::command, "killed", "", false}, 13'001);
+  EXPECT_EQ(lifecycle_.reason(), "did not shut down within 12 s and was killed");
 }
 
 TEST_F(vm_lifecycle, stop_asks_then_kills_then_kills_again) {
   bring_up();
-  incarnation_.desire(wish(want::stopped), 1000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::power_down});
-  incarnation_.tick(20'999);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::ask_again});
-  incarnation_.tick(21'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::kill});
-  incarnation_.tick(26'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::kill});
-  EXPECT_EQ(incarnation_.reason(), "does not die though it was killed; trying again");
-  incarnation_.exited({ended_by::command, "killed", "", false}, 26'001);
-  EXPECT_EQ(incarnation_.now(), condition::absent);
-  EXPECT_EQ(incarnation_.reason(), "did not shut down within 20 s and was killed");
-  EXPECT_EQ(incarnation_.deadline(), std::nullopt);
-  incarnation_.tick(30'000);
-  EXPECT_EQ(incarnation_.reason(), "did not shut down within 20 s and was killed")
+  lifecycle_.desire(wish(want::stopped), 1000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
+  lifecycle_.tick(20'999);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::ask_again});
+  lifecycle_.tick(21'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
+  lifecycle_.tick(26'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
+  EXPECT_EQ(lifecycle_.reason(), "does not die though it was killed; trying again");
+  lifecycle_.exited({ended_by::command, "killed", "", false}, 26'001);
+  EXPECT_EQ(lifecycle_.now(), condition::absent);
+  EXPECT_EQ(lifecycle_.reason(), "did not shut down within 20 s and was killed");
+  EXPECT_EQ(lifecycle_.deadline(), std::nullopt);
+  lifecycle_.tick(30'000);
+  EXPECT_EQ(lifecycle_.reason(), "did not shut down within 20 s and was killed")
       << "for who looks later";
-  incarnation_.desire(wish(want::running), 40'000);
-  incarnation_.started(41'000);
-  EXPECT_EQ(incarnation_.reason(), "");
+  lifecycle_.desire(wish(want::running), 40'000);
+  lifecycle_.started(41'000);
+  EXPECT_EQ(lifecycle_.reason(), "");
 }
 
 TEST_F(vm_lifecycle, a_stop_that_was_forced_or_in_time_leaves_no_reason) {
@@ -323,21 +323,21 @@ TEST_F(vm_lifecycle, a_stop_that_was_forced_or_in_time_leaves_no_reason) {
     bring_up();
     auto d = wish(want::stopped);
     d.force = force;
-    incarnation_.desire(d, 1000);
-    incarnation_.exited({ended_by::command, "exited", "", false}, 1001);
-    EXPECT_EQ(incarnation_.reason(), "");
+    lifecycle_.desire(d, 1000);
+    lifecycle_.exited({ended_by::command, "exited", "", false}, 1001);
+    EXPECT_EQ(lifecycle_.reason(), "");
     drop();
   }
 }
 
 TEST_F(vm_lifecycle, force_while_stopping_kills_at_once) {
   bring_up();
-  incarnation_.desire(wish(want::stopped), 1000);
+  lifecycle_.desire(wish(want::stopped), 1000);
   drop();
   auto d = wish(want::stopped);
   d.force = true;
-  incarnation_.desire(d, 1001);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::kill});
+  lifecycle_.desire(d, 1001);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
 }
 
 TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
@@ -349,133 +349,133 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
   };
   const std::vector<row> rows{
       {"absent",
-       [](auto& t) { t.incarnation_.desire(t.wish(want::stopped), 0); },
+       [](auto& t) { t.lifecycle_.desire(t.wish(want::stopped), 0); },
        {action::remove},
        false},
       {"starting",
-       [](auto& t) { t.incarnation_.desire(t.wish(want::running), 0); },
+       [](auto& t) { t.lifecycle_.desire(t.wish(want::running), 0); },
        {action::kill},
        true},
       {"running", [](auto& t) { t.bring_up(); }, {action::kill}, true},
       {"paused",
        [](auto& t) {
          t.bring_up();
-         t.incarnation_.desire(t.wish(want::paused), 150);
-         t.incarnation_.paused(160);
+         t.lifecycle_.desire(t.wish(want::paused), 150);
+         t.lifecycle_.paused(160);
        },
        {action::kill},
        true},
       {"stopping",
        [](auto& t) {
          t.bring_up();
-         t.incarnation_.desire(t.wish(want::stopped), 150);
+         t.lifecycle_.desire(t.wish(want::stopped), 150);
        },
        {action::kill},
        true},
       {"waiting",
        [](auto& t) {
          t.bring_up();
-         t.incarnation_.exited(t.crash_, 150);
+         t.lifecycle_.exited(t.crash_, 150);
        },
        {action::remove},
        false},
       {"gave up",
        [](auto& t) {
-         t.incarnation_.desire(t.wish(want::running), 0);
-         t.incarnation_.exited({ended_by::start, "no", "", true}, 0);
+         t.lifecycle_.desire(t.wish(want::running), 0);
+         t.lifecycle_.exited({ended_by::start, "no", "", true}, 0);
        },
        {action::remove},
        false},
   };
   for (const auto& r : rows) {
     SCOPED_TRACE(r.name);
-    incarnation_ = lifecycle{lifecycle_limits{}};
+    lifecycle_ = lifecycle{lifecycle_limits{}};
     r.reach(*this);
     drop();
-    incarnation_.desire(wish(want::deleted), 200);
-    EXPECT_EQ(incarnation_.take_actions(), r.expected);
+    lifecycle_.desire(wish(want::deleted), 200);
+    EXPECT_EQ(lifecycle_.take_actions(), r.expected);
     if (r.runs) {
-      EXPECT_EQ(incarnation_.now(), condition::stopping);
-      incarnation_.exited({ended_by::command, "", "", false}, 210);
-      EXPECT_EQ(incarnation_.take_actions(), actions{action::remove});
+      EXPECT_EQ(lifecycle_.now(), condition::stopping);
+      lifecycle_.exited({ended_by::command, "", "", false}, 210);
+      EXPECT_EQ(lifecycle_.take_actions(), actions{action::remove});
     }
-    EXPECT_EQ(incarnation_.now(), condition::gone);
+    EXPECT_EQ(lifecycle_.now(), condition::gone);
   }
 }
 
 TEST_F(vm_lifecycle, a_vm_that_is_elsewhere_ends_at_once_and_keeps_its_files) {
   bring_up();
-  incarnation_.desire(wish(want::elsewhere), 200);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::kill});
-  incarnation_.exited({ended_by::command, "", "", false}, 210);
-  EXPECT_TRUE(incarnation_.take_actions().empty()) << "nothing is removed";
-  EXPECT_EQ(incarnation_.now(), condition::gone);
+  lifecycle_.desire(wish(want::elsewhere), 200);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
+  lifecycle_.exited({ended_by::command, "", "", false}, 210);
+  EXPECT_TRUE(lifecycle_.take_actions().empty()) << "nothing is removed";
+  EXPECT_EQ(lifecycle_.now(), condition::gone);
 }
 
 TEST_F(vm_lifecycle, pause_and_resume_ask_once_and_wait_for_the_answer) {
   bring_up();
-  incarnation_.desire(wish(want::paused), 200);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::pause});
-  incarnation_.tick(300);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  incarnation_.paused(310);
-  EXPECT_EQ(incarnation_.now(), condition::paused);
-  incarnation_.desire(wish(want::running), 400);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::resume});
-  incarnation_.resumed(410);
-  EXPECT_EQ(incarnation_.now(), condition::running);
+  lifecycle_.desire(wish(want::paused), 200);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::pause});
+  lifecycle_.tick(300);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  lifecycle_.paused(310);
+  EXPECT_EQ(lifecycle_.now(), condition::paused);
+  lifecycle_.desire(wish(want::running), 400);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::resume});
+  lifecycle_.resumed(410);
+  EXPECT_EQ(lifecycle_.now(), condition::running);
 }
 
 TEST_F(vm_lifecycle, a_pause_that_fails_leaves_it_running_with_the_reason) {
   bring_up();
-  incarnation_.desire(wish(want::paused), 200);
+  lifecycle_.desire(wish(want::paused), 200);
   drop();
-  incarnation_.remark("pause failed: QEMU did not answer in time", 5'200);
-  EXPECT_EQ(incarnation_.now(), condition::running);
-  EXPECT_EQ(incarnation_.reason(), "pause failed: QEMU did not answer in time");
-  EXPECT_TRUE(incarnation_.take_actions().empty()) << "not tried again before a new generation";
-  incarnation_.desire(wish(want::paused), 6'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::pause});
+  lifecycle_.remark("pause failed: QEMU did not answer in time", 5'200);
+  EXPECT_EQ(lifecycle_.now(), condition::running);
+  EXPECT_EQ(lifecycle_.reason(), "pause failed: QEMU did not answer in time");
+  EXPECT_TRUE(lifecycle_.take_actions().empty()) << "not tried again before a new generation";
+  lifecycle_.desire(wish(want::paused), 6'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::pause});
 }
 
 TEST_F(vm_lifecycle, a_vm_wanted_paused_is_started_first) {
-  incarnation_.desire(wish(want::paused), 0);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
-  incarnation_.started(100);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::pause});
+  lifecycle_.desire(wish(want::paused), 0);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
+  lifecycle_.started(100);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::pause});
 }
 
 TEST_F(vm_lifecycle, stopping_a_paused_guest_wakes_it_so_that_it_hears) {
   bring_up();
-  incarnation_.desire(wish(want::paused), 200);
-  incarnation_.paused(210);
+  lifecycle_.desire(wish(want::paused), 200);
+  lifecycle_.paused(210);
   drop();
-  incarnation_.desire(wish(want::stopped), 300);
-  EXPECT_EQ(incarnation_.take_actions(), (actions{action::resume, action::power_down}));
+  lifecycle_.desire(wish(want::stopped), 300);
+  EXPECT_EQ(lifecycle_.take_actions(), (actions{action::resume, action::power_down}));
 }
 
 TEST_F(vm_lifecycle, restart_stops_and_starts_exactly_once) {
   bring_up();
   wish_.restarts = 1;
   const auto d = wish(want::running);
-  incarnation_.desire(d, 200);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::power_down});
-  incarnation_.exited({ended_by::command, "", "", false}, 300);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
-  EXPECT_EQ(incarnation_.honoured_restarts(), 1U);
-  incarnation_.started(400);
-  incarnation_.desire(d, 500);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
+  lifecycle_.desire(d, 200);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
+  lifecycle_.exited({ended_by::command, "", "", false}, 300);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
+  EXPECT_EQ(lifecycle_.honoured_restarts(), 1U);
+  lifecycle_.started(400);
+  lifecycle_.desire(d, 500);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
 }
 
 TEST_F(vm_lifecycle, start_while_stopping_starts_after_the_stop) {
   bring_up();
-  incarnation_.desire(wish(want::stopped), 200);
+  lifecycle_.desire(wish(want::stopped), 200);
   drop();
-  incarnation_.desire(wish(want::running), 300);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  incarnation_.exited({ended_by::command, "", "", false}, 400);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
+  lifecycle_.desire(wish(want::running), 300);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  lifecycle_.exited({ended_by::command, "", "", false}, 400);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
 }
 
 TEST_F(vm_lifecycle, an_older_generation_is_ignored) {
@@ -483,67 +483,66 @@ TEST_F(vm_lifecycle, an_older_generation_is_ignored) {
   desired_state old;
   old.generation = 0;
   old.state = want::stopped;
-  incarnation_.desire(old, 200);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  EXPECT_EQ(incarnation_.wish().state, want::running);
+  lifecycle_.desire(old, 200);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  EXPECT_EQ(lifecycle_.wish().state, want::running);
 }
 
 TEST_F(vm_lifecycle, no_lease_no_start) {
-  incarnation_.lease(false, 0);
-  incarnation_.desire(wish(want::running), 0);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  EXPECT_TRUE(incarnation_.waits_for_lease());
-  incarnation_.lease(true, 100);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
-  EXPECT_FALSE(incarnation_.waits_for_lease());
+  lifecycle_.lease(false, 0);
+  lifecycle_.desire(wish(want::running), 0);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  EXPECT_TRUE(lifecycle_.waits_for_lease());
+  lifecycle_.lease(true, 100);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
+  EXPECT_FALSE(lifecycle_.waits_for_lease());
 }
 
 TEST_F(vm_lifecycle, the_end_of_the_lease_is_no_failure_and_waits_for_the_next) {
   bring_up();
-  incarnation_.lease(false, 200);
-  incarnation_.exited({ended_by::lease, "the node's lease expired", "", false}, 210);
-  EXPECT_EQ(incarnation_.failures(), 0U);
-  EXPECT_TRUE(incarnation_.waits_for_lease());
-  EXPECT_THAT(incarnation_.reason(),
-              ::testing::HasSubstr("its node's lease expired and no leader"));
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  incarnation_.lease(true, 300);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::start});
+  lifecycle_.lease(false, 200);
+  lifecycle_.exited({ended_by::lease, "the node's lease expired", "", false}, 210);
+  EXPECT_EQ(lifecycle_.failures(), 0U);
+  EXPECT_TRUE(lifecycle_.waits_for_lease());
+  EXPECT_THAT(lifecycle_.reason(), ::testing::HasSubstr("its node's lease expired and no leader"));
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  lifecycle_.lease(true, 300);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
 }
 
 TEST_F(vm_lifecycle, a_lost_lease_does_not_touch_a_running_vm_that_is_the_guards_work) {
   bring_up();
-  incarnation_.lease(false, 200);
-  EXPECT_EQ(incarnation_.now(), condition::running);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
+  lifecycle_.lease(false, 200);
+  EXPECT_EQ(lifecycle_.now(), condition::running);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
 }
 
 TEST_F(vm_lifecycle, an_adopted_vm_that_is_to_stop_is_asked_once_it_can_be_reached) {
-  incarnation_.adopt({condition::starting, 0, 0}, 0);
-  incarnation_.desire(wish(want::stopped), 10);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
-  incarnation_.started(20);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::power_down});
-  incarnation_ = lifecycle{lifecycle_limits{}};
-  incarnation_.adopt({condition::starting, 0, 0}, 0);
-  incarnation_.desire(wish(want::stopped), 10);
-  incarnation_.tick(30'000);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::kill}) << "it cannot";
-  incarnation_ = lifecycle{lifecycle_limits{}};
-  incarnation_.adopt({condition::starting, 0, 0}, 0);
-  incarnation_.desire(wish(want::elsewhere), 10);
-  EXPECT_EQ(incarnation_.take_actions(), actions{action::kill});
+  lifecycle_.adopt({condition::starting, 0, 0}, 0);
+  lifecycle_.desire(wish(want::stopped), 10);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+  lifecycle_.started(20);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
+  lifecycle_ = lifecycle{lifecycle_limits{}};
+  lifecycle_.adopt({condition::starting, 0, 0}, 0);
+  lifecycle_.desire(wish(want::stopped), 10);
+  lifecycle_.tick(30'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill}) << "it cannot";
+  lifecycle_ = lifecycle{lifecycle_limits{}};
+  lifecycle_.adopt({condition::starting, 0, 0}, 0);
+  lifecycle_.desire(wish(want::elsewhere), 10);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
 }
 
 TEST_F(vm_lifecycle, an_adopted_vm_waits_for_a_wish_and_keeps_its_history) {
-  incarnation_.adopt({condition::starting, 4, 2}, 0);
-  incarnation_.started(10);
-  EXPECT_TRUE(incarnation_.take_actions().empty());
+  lifecycle_.adopt({condition::starting, 4, 2}, 0);
+  lifecycle_.started(10);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
   wish_.restarts = 4;
-  incarnation_.desire(wish(want::running), 20);
-  EXPECT_TRUE(incarnation_.take_actions().empty()) << "that restart was already honoured";
-  incarnation_.exited(crash_, 30);
-  EXPECT_EQ(incarnation_.failures(), 3U);
+  lifecycle_.desire(wish(want::running), 20);
+  EXPECT_TRUE(lifecycle_.take_actions().empty()) << "that restart was already honoured";
+  lifecycle_.exited(crash_, 30);
+  EXPECT_EQ(lifecycle_.failures(), 3U);
 }
 
 }  // namespace
