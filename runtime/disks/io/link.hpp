@@ -18,11 +18,7 @@
 #include "messages/ids.hpp"
 #include "runtime/disks/io/message_stream.hpp"
 #include "runtime/disks/replication/relay.hpp"
-#include "runtime/net/tls/tls_stream.hpp"
-
-namespace blixard::net {
-class tls_credentials;
-}
+#include "runtime/net/transport/peer_dial.hpp"
 
 namespace blixard::disks {
 
@@ -75,7 +71,6 @@ class link {
   [[nodiscard]] tl::expected<void, error> flush() { return stream_->flush(); }
 
  private:
-  void greet();
   [[nodiscard]] tl::expected<void, error> hear_hello();
   void open_disks();
   [[nodiscard]] tl::expected<void, error> hear_opened();
@@ -83,9 +78,8 @@ class link {
   const writer_info& who_;
   net::tls_scratch& scratch_;
   state state_ = state::closed;
-  node_id to_;
+  std::optional<net::peer_dial> dial_;
   std::uint64_t generation_ = 0;
-  std::shared_ptr<net::tls_outcome> tls_;
   std::unique_ptr<message_stream> stream_;
   std::size_t opened_ = 0;
   std::optional<replication::stamp> told_;  // by those that are to prove something

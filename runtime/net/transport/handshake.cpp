@@ -147,4 +147,25 @@ std::optional<error> judge_certificate(const hello& theirs, const certified& by)
       "every node needs a certificate of its own: URI:blixard://node/ID");
 }
 
+error unknown_key_error(node_id self, node_id peer) {
+  return make_error(
+      errc::unauthenticated,
+      "node " + to_string(self) + " does not know node " + to_string(peer) + " by this key",
+      "if it has just joined, it gets in as soon as a member confirms the key");
+}
+
+std::optional<listener_rejection> verify_listener(const hello& theirs, const local_identity& us,
+                                                  node_id meant, const certified* certificate,
+                                                  peer_standing status) {
+  auto wrong = judge_listener(theirs, us, meant);
+  auto forged = certificate != nullptr ? judge_certificate(theirs, *certificate) : std::nullopt;
+  if (!forged && status == peer_standing::stranger) forged = unknown_key_error(us.self, meant);
+  // A conflict shuts this node down, so it counts only from a member with the right certificate.
+  if (wrong && wrong->code == errc::conflict && status == peer_standing::removed)
+    wrong->code = errc::permission_denied;
+  if (wrong && !(forged && wrong->code == errc::conflict)) return listener_rejection{*wrong};
+  if (forged) return listener_rejection{*forged, true};
+  return std::nullopt;
+}
+
 }  // namespace blixard::net

@@ -11,10 +11,13 @@
 #include "messages/errc.hpp"
 #include "messages/frame.hpp"
 #include "messages/ids.hpp"
+#include "runtime/net/routing/peer_keys.hpp"
 #include "runtime/net/tls/tls_identity.hpp"
 #include "runtime/net/transport/transport_types.hpp"
 
 namespace blixard::net {
+
+using routing::peer_standing;
 
 inline constexpr std::size_t hello_max_bytes = 4 * limits::KiB;
 
@@ -77,5 +80,19 @@ struct local_identity {
 /// asks for admission before it is a member, and `blixard ctl` on its host needs no other files).
 /// permission_denied.
 [[nodiscard]] std::optional<error> judge_certificate(const hello& theirs, const certified& by);
+
+/// The error for a peer whose key this node does not know. Both nodes may read it.
+[[nodiscard]] error unknown_key_error(node_id self, node_id peer);
+
+struct listener_rejection {
+  error why;
+  bool is_wrong_identity = false;  // the certificate is the cause, not the hello
+};
+
+/// All checks that a dialler makes on the answer to its hello, on every channel. `certificate` is
+/// null without TLS. `status` is what this node knows about the listener's key.
+[[nodiscard]] std::optional<listener_rejection> verify_listener(
+    const hello& theirs, const local_identity& us, node_id meant, const certified* certificate,
+    peer_standing status = peer_standing::member);
 
 }  // namespace blixard::net

@@ -10,8 +10,6 @@
 namespace blixard::net {
 namespace {
 
-using routing::peer_standing;
-
 constexpr std::uint64_t ping_key = 1;  // a newer ping or its answer replaces a waiting one
 constexpr std::uint64_t half_closed_max_ns = 30'000 * ns_per_ms;
 
@@ -81,14 +79,6 @@ std::shared_ptr<const proof> shown_by(const tls_outcome& tls, const hello& their
   const bool by_word = theirs.role == peer_role::client && !theirs.token.empty();
   return std::make_shared<const proof>(
       proof{tls.other, tls.key, tls.certificate_ends, by_word ? hash_of_secret(theirs.token) : ""});
-}
-
-// Both of the two may read it.
-error not_noted(node_id self, node_id peer) {
-  return make_error(
-      errc::unauthenticated,
-      "node " + to_string(self) + " does not know node " + to_string(peer) + " by this key",
-      "if it has just joined, it gets in as soon as a member confirms the key");
 }
 
 // A ping is an empty hello on an open connection; the request id carries the sender's clock and
@@ -240,7 +230,7 @@ void session::greet_dialler(const hello& theirs) {
     owner_.on_missed(*this, theirs.cluster);
   if (const auto wrong = judge_dialler(theirs, configured_identity(config_))) return refuse(*wrong);
   if (is == peer_standing::stranger) {
-    const auto why = not_noted(config_.self, theirs.node);
+    const auto why = unknown_key_error(config_.self, theirs.node);
     note_tls_failure(tls_failure::wrong_identity, why);
     return refuse(why);
   }
@@ -276,19 +266,13 @@ void session::hand_over() {
 }
 
 void session::greet_listener(const hello& theirs) {
-  auto wrong = judge_listener(theirs, configured_identity(config_), info_.node);
-  auto forged = tls_ ? judge_certificate(theirs, *tls_->other) : std::nullopt;
-  const auto is = standing_of(info_.node);
-  if (!forged && is == peer_standing::stranger) forged = not_noted(config_.self, info_.node);
-  // Whose word would end this node has to be who it says, and a member.
-  if (wrong && wrong->code == errc::conflict && is == peer_standing::removed)
-    wrong->code = errc::permission_denied;
-  if (wrong && !(forged && wrong->code == errc::conflict)) {
-    owner_.on_refused(*this, *wrong);
-    return conn_.close(close_reason::refused);
-  }
-  if (forged) {
-    note_tls_failure(tls_failure::wrong_identity, *forged);
+  if (const auto rejected =
+          verify_listener(theirs, configured_identity(config_), info_.node,
+                          tls_ ? &*tls_->other : nullptr, standing_of(info_.node))) {
+    if (rejected->is_wrong_identity)
+      note_tls_failure(tls_failure::wrong_identity, rejected->why);
+    else
+      owner_.on_refused(*this, rejected->why);
     return conn_.close(close_reason::refused);
   }
   if (tls_) info_.shown = shown_by(*tls_, theirs);

@@ -1,7 +1,5 @@
 #include "runtime/vm/migration/memory_channel.hpp"
 
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/eventfd.h>
 #include <sys/prctl.h>
@@ -18,15 +16,11 @@
 #include <utility>
 #include <vector>
 
-#include "messages/frame.hpp"
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/files.hpp"
-#include "runtime/net/io/address.hpp"
 #include "runtime/net/io/socket.hpp"
-#include "runtime/net/tls/tls_credentials.hpp"
-#include "runtime/net/tls/tls_stream.hpp"
-#include "runtime/net/transport/handshake.hpp"
+#include "runtime/net/transport/peer_dial.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -36,14 +30,9 @@ using outcome = tl::expected<void, error>;
 
 constexpr std::size_t block_bytes = 256 * limits::KiB;
 constexpr std::size_t text_head_bytes = 4;  // of a text: its length in three, and an errc
-constexpr std::uint32_t unacked_timeout_ms = 10'000;
 
 tl::unexpected<error> lost(std::string why) {
   return tl::unexpected(make_error(errc::connection_lost, std::move(why)));
-}
-
-std::span<const std::byte> bytes_of(std::string_view text) {
-  return std::as_bytes(std::span{text});
 }
 
 /// One connection, for a thread that waits for it.
@@ -71,8 +60,7 @@ class wire {
   void carry(const stream_taker& give);
 
  private:
-  [[nodiscard]] outcome greet(const memory_channel::settings& as,
-                              const memory_channel::asking& what);
+  [[nodiscard]] outcome read_more();
   [[nodiscard]] outcome write(std::string_view bytes);
   [[nodiscard]] tl::expected<std::string, error> read(std::size_t count);
   [[nodiscard]] tl::expected<bool, error> put(std::string_view& bytes);
@@ -145,14 +133,16 @@ outcome wire::write(std::string_view bytes) {
   }
 }
 
+outcome wire::read_more() {
+  return write({})
+      .and_then([this] { return wait(POLLIN); })
+      .and_then([this] { return get(); })
+      .map([this](std::string_view received) { unread_ += received; });
+}
+
 tl::expected<std::string, error> wire::read(std::size_t count) {
-  while (unread_.size() < count) {
-    if (auto ready = write({}).and_then([this] { return wait(POLLIN); }); !ready)
-      return tl::unexpected(ready.error());
-    const auto came = get();
-    if (!came) return tl::unexpected(came.error());
-    unread_ += *came;
-  }
+  while (unread_.size() < count)
+    if (auto received = read_more(); !received) return tl::unexpected(received.error());
   auto out = unread_.substr(0, count);
   unread_.erase(0, count);
   return out;
@@ -182,51 +172,25 @@ memory_answer wire::hear() {
 }
 
 outcome wire::dial(const memory_channel::settings& as, const memory_channel::asking& what) {
-  const auto address = net::address::parse(what.address);
-  if (!address) return lost("its address is not known");
-  auto fd = net::start_connect(*address);
-  if (!fd) return lost(what.address + ": " + system_text(fd.error()));
-  net::tune_stream_socket(fd->get(), unacked_timeout_ms);
-  const int no_low_water = -1;  // nothing here overtakes anything
-  ::setsockopt(fd->get(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &no_low_water, sizeof no_low_water);
+  net::peer_dial dial{{what.cluster, as.self, what.to, net::channel::memory}};
   is_tls_ = as.tls != nullptr;
-  if (is_tls_) {
-    scratch_.make();
-    tls_ = std::make_shared<net::tls_outcome>();
-    const net::tls_stream_options options{.dials = true, .meant = what.to, .plain_answer = {}};
-    stream_ = std::make_unique<net::tls_stream>(
-        std::move(*fd), options, as.tls->context(monotonic_ns()).get(), scratch_, tls_);
-  } else {
-    stream_ = net::make_socket_stream(std::move(*fd));
-  }
+  if (is_tls_) scratch_.make();
+  auto stream = dial.connect(what.address, as.tls.get(), scratch_);
+  if (!stream) return lost(stream.error().message);
+  stream_ = std::move(*stream);
+  tls_ = dial.tls();
   allow(memory_channel::greeting_ms);
   if (auto ready = wait(POLLOUT); !ready) return ready;
   if (const int code = net::connect_result(stream_->fd()); code != 0)
     return lost(what.address + ": " + system_text(code));
-  return greet(as, what);
-}
-
-outcome wire::greet(const memory_channel::settings& as, const memory_channel::asking& what) {
-  net::hello h;
-  h.role = net::peer_role::peer;
-  h.chan = net::channel::memory;
-  h.cluster = what.cluster;
-  h.node = as.self;
-  h.expected_node = what.to;
-  h.level = limits::level;
-  if (auto said = write(net::bytes_of_hello(h)); !said) return said;
-  const auto head = read(frame_header_bytes);
-  if (!head) return tl::unexpected(head.error());
-  const auto header = decode_header(bytes_of(*head));
-  if (!header || header->kind != frame_kind::hello || header->length > net::hello_max_bytes)
-    return lost("it does not speak Blixard's protocol");
-  const auto body = read(header->length);
-  if (!body) return tl::unexpected(body.error());
-  const auto theirs = net::decode_hello(bytes_of(*body));
-  if (!theirs) return lost("it does not speak Blixard's protocol");
-  auto wrong = net::judge_listener(*theirs, {as.self, what.cluster, 0}, what.to);
-  if (!wrong && tls_) wrong = net::judge_certificate(*theirs, *tls_->other);
-  return wrong ? lost(wrong->message) : outcome{};
+  if (auto sent = write(dial.hello_bytes()); !sent) return sent;
+  for (;;) {
+    const auto length = dial.verify(std::as_bytes(std::span{unread_}));
+    if (!length) return lost(length.error().message);
+    unread_.erase(0, *length);
+    if (*length != 0) return {};
+    if (auto received = read_more(); !received) return received;
+  }
 }
 
 void wire::carry(const stream_taker& give) {
