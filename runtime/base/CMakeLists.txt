@@ -1,10 +1,11 @@
-# Time zones, which g++ 12 does not have. Apart, so that only those who need them load the library.
+# Time zone support, which g++ 12 lacks. It is a separate target so that only the programs that need it load the date
+# library.
 find_package(date REQUIRED)
 blixard_library(calendar SOURCES calendar.cpp)
 target_link_libraries(blixard_calendar PRIVATE date::date-tz)
 
-# What every part may use: units, addresses, the nearest spelling, the node's configuration.
+# Utilities for all other libraries: units, addresses, spelling suggestions and the node's configuration.
 blixard_library(base HOT fault.cpp status_page.cpp LINK blixard_messages OpenSSL::Crypto)
-# The Debian package holds toml++ compiled.
+# Debian ships toml++ as a compiled shared library.
 target_compile_definitions(blixard_base PRIVATE TOML_HEADER_ONLY=0 TOML_SHARED_LIB=1)
 target_link_libraries(blixard_base PRIVATE tomlplusplus)

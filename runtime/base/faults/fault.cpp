@@ -18,7 +18,7 @@
 namespace blixard::fault {
 namespace {
 
-constexpr int crash_status = 137;  // as if by SIGKILL
+constexpr int crash_status = 137;  // the status of a process killed by SIGKILL
 
 enum class action : std::uint8_t { crash, raise, error, sleep, shorten };
 
@@ -26,25 +26,25 @@ struct rule {
   std::string point;
   action what = action::crash;
   std::uint64_t argument = 0;  // errno, milliseconds or bytes
-  std::uint64_t nth = 0;       // 0: not by count
+  std::uint64_t nth = 0;       // 0 means that `percent` applies instead
   std::uint32_t percent = 100;
   std::uint64_t passed = 0;
 };
 
-// The only global of the product, and only in builds with fault points: a point is named from
-// anywhere, and a test arms it from outside the process.
+// This is the program's only global state, and only builds with fault points use it. It has to be
+// global because fault points can be anywhere, and tests arm them from outside the process.
 struct armed_rules {
   std::mutex guard;
   std::vector<rule> rules;
   std::uint64_t random = 0;
-  std::atomic<bool> has_rules{false};  // without any, a point takes no lock
+  std::atomic<bool> has_rules{false};  // lets hit() skip the lock if no rule is armed
 };
 armed_rules& armed() {
   static armed_rules all;
   return all;
 }
 
-/// splitmix64
+/// Returns the next number from the splitmix64 generator.
 std::uint64_t next(std::uint64_t& state) {
   std::uint64_t z = (state += 0x9E3779B97F4A7C15ULL);
   z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9ULL;
@@ -127,7 +127,7 @@ std::optional<rule> parse_rule(std::string_view item) {
   return r;
 }
 
-/// Whether this passage is one that the rule is for.
+/// Counts a hit, and returns true if the rule fires for it.
 bool fires(rule& r, std::uint64_t& random) {
   ++r.passed;
   if (r.nth != 0) return r.passed == r.nth;

@@ -1,14 +1,16 @@
-// Fault points: places where a test build can be told to crash, fail, wait or write short.
+// Fault points: places in the code where a test can inject a crash, an error, a delay or a short
+// write.
 //
-// A point is one line where it matters, and nothing at all in a build without BLIXARD_FAULT_POINTS:
+// A fault point is a single line, and compiles to nothing without BLIXARD_FAULT_POINTS:
 //
 //   if (const auto fault = BLIXARD_FAULT("wal.sync"); fault.error != 0) return sync_failed(...);
 //
-// What happens is said by BLIXARD_FAULTS, a comma-separated list of
+// The environment variable BLIXARD_FAULTS arms fault points with a comma-separated list of rules:
 //   POINT=ACTION[@nth | %probability]
 //   ACTION = crash | throw | error:E | sleep:MS | short:N
-// "@nth" fires once, at the nth passage (from 1); "%p" fires with p percent at every passage, from
-// a seeded generator; neither fires always. `crash` is _exit(137): nothing is flushed.
+// With "@nth", the rule fires once, the nth time the point is reached (counting from 1). With "%p",
+// it fires with a probability of p percent each time, using a seeded generator. Without a suffix,
+// it fires every time. `crash` calls _exit(137), so nothing is flushed.
 #pragma once
 
 #include <cstddef>
@@ -19,25 +21,26 @@
 
 namespace blixard::fault {
 
-/// What the place that was hit has to do itself; crash and sleep have already happened.
+/// The fault that the calling code has to simulate. hit() performs crashes and sleeps itself.
 struct effect {
-  int error = 0;                              // errno to fail with; 0: go on
-  std::size_t short_bytes = ~std::size_t{0};  // write at most so many bytes, then fail or stop
+  int error = 0;                              // errno to fail with; 0 means no error
+  std::size_t short_bytes = ~std::size_t{0};  // Write at most this many bytes, then fail or stop.
 };
 
-/// Whether this build has fault points (the ready line says so).
+/// True if this build has fault points. The node reports this in its `ready` log line.
 #ifdef BLIXARD_FAULT_POINTS
 inline constexpr bool compiled_in = true;
 #else
 inline constexpr bool compiled_in = false;
 #endif
 
-/// Reads a BLIXARD_FAULTS value and replaces what was armed before. Empty: nothing is armed. The
-/// error names the item that is wrong. Call before threads start. `seed` feeds "%p".
+/// Parses a BLIXARD_FAULTS value and replaces all armed rules; an empty value disarms them. The
+/// error names the invalid rule. `seed` seeds the generator for "%p". Call it before starting
+/// threads.
 [[nodiscard]] tl::expected<void, std::string> arm(std::string_view spec, std::uint64_t seed);
-/// Arms from the environment variable BLIXARD_FAULTS; does nothing where it is not set.
+/// Arms the rules in the environment variable BLIXARD_FAULTS. Does nothing if it is not set.
 [[nodiscard]] tl::expected<void, std::string> arm_from_environment(std::uint64_t seed);
-/// Counts one passage through `point` and does what is armed there. Any thread.
+/// Records that `point` was reached, and runs the rules armed for it. Thread-safe.
 effect hit(std::string_view point);
 
 }  // namespace blixard::fault

@@ -1,5 +1,5 @@
-// Planted bugs in who may do what, in the record of who did what, and in how hosts get their ids:
-// as injected_bugs.hpp, with a list of their own.
+// Injected bugs in permissions, in the event log, and in how joining nodes get their ids.
+// injected_bugs.hpp explains the mechanism.
 #pragma once
 
 #include <cstdint>
@@ -10,20 +10,37 @@ namespace blixard {
 
 enum class access_bug : std::uint8_t {
   none,
-  revoked_token_counts,        // the state believes the door that a token is still there
-  empty_row_is_anybody,        // a name whose roles were all revoked has those of "*"
-  permissions_of_last_caller,  // a name's rights are kept from its last command
-  judged_before_repeat,        // who has lost his rights is refused what was carried out
-  who_in_fingerprint,          // a repeat by way of another node is another command
-  repeat_by_any_name,          // another name gets the first answer
-  caller_not_in_snapshot,      // a snapshot does not say whose an answer is
-  event_for_repeat,            // a command that is repeated leaves its event again
-  events_not_in_backup,        // a cluster that is made of another one has none of its events
-  page_ends_in_entry,          // a list of events ends at its limit, inside an entry
-  word_used_twice,             // a second host gets in with an invitation
-  word_never_ends,             // an invitation counts after its end
-  claim_gives_new_id,          // a repeated claim gives another id
-  id_given_again,              // an id is free again when its invitation is gone
+  /// The state machine trusts the authenticator and does not check whether a token has been
+  /// revoked.
+  revoked_token_counts,
+  /// A user whose roles have all been revoked gets the roles of "*".
+  empty_row_is_anybody,
+  /// A user's permissions are cached from the previous command instead of being looked up again.
+  permissions_of_last_caller,
+  /// Permissions are checked before duplicates, so the retry of an applied command is rejected if
+  /// the user has since lost all permissions.
+  judged_before_repeat,
+  /// The caller is part of a command's fingerprint, so a retry through another node looks like a
+  /// different command.
+  who_in_fingerprint,
+  /// A retry by a different user receives the original caller's response.
+  repeat_by_any_name,
+  /// Raft snapshots omit the caller to whom each stored response belongs.
+  caller_not_in_snapshot,
+  /// A retried command records its event a second time.
+  event_for_repeat,
+  /// A recovered cluster loses the events of the original cluster.
+  events_not_in_backup,
+  /// A page of events ends at its limit even in the middle of one log entry's events.
+  page_ends_in_entry,
+  /// A second node can join with a join token that has already been used.
+  word_used_twice,
+  /// A join token is accepted after it has expired.
+  word_never_ends,
+  /// Retrying the claim of a join token assigns a different node id.
+  claim_gives_new_id,
+  /// A node id is reused after its invitation has been deleted.
+  id_given_again,
 };
 inline constexpr int access_bug_count = static_cast<int>(access_bug::id_given_again) + 1;
 

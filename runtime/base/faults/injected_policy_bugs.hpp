@@ -1,4 +1,5 @@
-// Planted bugs in what policies do, and when: as injected_bugs.hpp, with a list of their own.
+// Injected bugs in the scheduling and execution of policies. injected_bugs.hpp explains the
+// mechanism.
 #pragma once
 
 #include <cstdint>
@@ -9,13 +10,20 @@ namespace blixard {
 
 enum class policy_bug : std::uint8_t {
   none,
-  two_runs_of_a_vm,       // a run begins while another node is at the same VM
-  old_attempt_counts,     // what a node says of an earlier attempt ends the present one
-  run_outlives_its_node,  // a run stays when its node is declared down, or started again
-  date_due_twice,         // a date that the leader has proposed twice is due twice
-  lost_run_is_done,       // no further attempt follows one whose node was lost
-  cover_outlives_label,   // a VM that has lost its label is still backed up
-  backup_of_old_copy,     // a node whose copy of the disk misses writes does the run
+  /// A run starts while another node is already working on the same VM.
+  two_runs_of_a_vm,
+  /// A node's report about an earlier attempt ends the current attempt.
+  old_attempt_counts,
+  /// A run stays active after its node is declared down or restarts.
+  run_outlives_its_node,
+  /// A scheduled date that the leader proposes twice triggers the policy twice.
+  date_due_twice,
+  /// A run is not retried after its node has failed.
+  lost_run_is_done,
+  /// A VM is still backed up after the label that the policy selects has been removed.
+  cover_outlives_label,
+  /// A backup runs on a node whose replica of the disk is out of date.
+  backup_of_old_copy,
 };
 inline constexpr int policy_bug_count = static_cast<int>(policy_bug::backup_of_old_copy) + 1;
 

@@ -1,5 +1,5 @@
-// Planted bugs in what makes a cluster of another one, in how moved nodes are found, and in what a
-// start and a finished write are taken for: as injected_bugs.hpp, with a list of their own.
+// Injected bugs in cluster recovery, in finding peers whose address has changed, in restarts, and
+// in the acknowledgement of writes. injected_bugs.hpp explains the mechanism.
 #pragma once
 
 #include <cstdint>
@@ -10,18 +10,32 @@ namespace blixard {
 
 enum class recovery_bug : std::uint8_t {
   none,
-  strangers_let_in,          // a node talks to members of another cluster
-  new_cluster_keeps_id,      // a cluster that is made of another one, or of its backup, has its id
-  former_leases_forgotten,   // it takes the VMs of the former one's members at once
-  unknown_leases_forgotten,  // ... and starts what its state does not know to run elsewhere
-  vm_numbers_again,          // it goes on with the next number of a VM
-  numbers_by_state,    // what it gives out begins behind what its state knows, whatever came since
-  witness_beside_one,  // a witness joins one voter that has nobody else
-  recovers_committed_only,  // it lacks what nobody has told the survivor to be committed
-  moved_peer_unheard,       // where a peer says that it is counts for nothing
-  ack_newest_sequence,      // a finished sync acknowledges a write that came after it, too
-  restart_forgets_vote,     // a restart takes the term from the disk and forgets the vote
-  restart_loses_tail,       // a restart ignores the last two entries of the log
+  /// A node accepts connections from members of another cluster.
+  strangers_let_in,
+  /// A cluster that is recovered from a surviving node or a backup keeps the old cluster's id.
+  new_cluster_keeps_id,
+  /// A recovered cluster takes over the former members' VMs without waiting for their leases to
+  /// expire.
+  former_leases_forgotten,
+  /// A recovered cluster starts VMs without waiting for leases that its state has no record of.
+  unknown_leases_forgotten,
+  /// A recovered cluster continues with the next VM id instead of skipping ahead.
+  vm_numbers_again,
+  /// A recovered cluster skips a fixed gap after the ids and indexes in its state, although the old
+  /// cluster may have used more since then.
+  numbers_by_state,
+  /// A witness may join a cluster that has only one voter.
+  witness_beside_one,
+  /// Recovery drops the entries that the surviving node does not have marked as committed.
+  recovers_committed_only,
+  /// A node ignores the new address that a peer advertises.
+  moved_peer_unheard,
+  /// A completed sync also acknowledges a write that was issued after it.
+  ack_newest_sequence,
+  /// A restart loads the term from disk but forgets the vote.
+  restart_forgets_vote,
+  /// A restart ignores the last two log entries.
+  restart_loses_tail,
 };
 inline constexpr int recovery_bug_count = static_cast<int>(recovery_bug::restart_loses_tail) + 1;
 

@@ -1,6 +1,5 @@
-// Planted bugs in what decides about the copies of disks (runtime/disks/replication,
-// runtime/state/core/replicas.hpp), for tests/sim/disks: as injected_bugs.hpp, with a list of their
-// own.
+// Injected bugs in disk replication (runtime/disks/replication and runtime/state/core/replicas.hpp)
+// and live migration, used by tests/sim/disks. injected_bugs.hpp explains the mechanism.
 #pragma once
 
 #include <cstdint>
@@ -11,58 +10,113 @@ namespace blixard {
 
 enum class replication_bug : std::uint8_t {
   none,
-  // A copy is lost
-  lost_is_out,           // writes go on before anything is decided
-  wished_is_decided,     // they go on when "out" is wished for
-  in_sync_wish_is_void,  // ... when it was about to be in sync, and nobody knows whether it is
-  unsynced_forgotten,    // what it had acknowledged and not synced counts as there
-  unanswered_forgotten,  // what it had not acknowledged counts as there
-  sync_covers_all,       // a sync counts for writes that were under way when it began
-  silence_ignored,       // who says nothing is waited for
-  late_out_of_order,     // what a copy gets late does not wait for the flush before it
-  late_without_end,      // the guest goes on however late a copy is
-  late_is_closed,        // an end counts as orderly before a late copy has everything
-  // Catching up
-  word_believed,        // a copy whose file says something else than ours is caught up as ours
-  compare_skipped,      // a new guard takes a copy that was out for equal
-  compared_in_cache,    // what a copy has not on its disk counts as equal
-  compared_at_once,     // a new copy, while earlier writes are on their way into the file here
-  rewrite_undecided,    // ranges are copied before the cluster knows that it is a mixture
-  no_pause,             // a round begins while the guest's writes are under way
-  remembered_too_late,  // what is written in a round is forgotten with it
-  pause_while_held,     // the guest is to stand still while its writes wait
-  never_slower,         // the guest may write faster than is copied
-  // Starts and ends
-  begins_undecided,     // a guest begins before the cluster knows that it writes
-  any_opener,           // ... when it knows that another one did
-  old_file_starts,      // what the own file says about its age does not matter
-  first_is_newest,      // after its cluster was made anew a VM starts from any copy
-  killed_is_closed,     // an end counts as orderly, whatever it was
-  not_stamped,          // changes are decided without new stamps
-  rests_while_it_runs,  // disks are closed for others to be added while the guest writes
-  // Comparing copies
-  verified_while_it_runs,  // what differs while the guest writes is a difference
-  verified_while_late,     // ... while a late copy has yet to get it
-  verify_repairs,          // differences are overwritten though nobody asked for it
-  // The cluster
-  any_generation,          // a change is accepted whatever it was about
-  open_keeps_copies,       // a start after an unclean end leaves the other copies in sync
-  stamps_compete,          // what was never decided makes a file look as new as what was
-  place_keeps_generation,  // a new copy inherits what was said about the one before
-  // Live moves
-  handed_over_early,        // before QEMU has said that all of the memory is there
-  handed_over_open,         // before the disks are closed
-  closed_while_it_may_run,  // the disks are closed while QEMU may go on by itself
-  handed_to_old_copy,       // to a node whose copy is out
-  handed_over_late,         // a hand-over is accepted whatever try it was of
-  source_goes_on_early,     // before it knows that its hand-over cannot be applied any more
-  source_of_another_stay,   // though the VM has been elsewhere meanwhile
-  source_keeps_locks,       // the target cannot write to the copy that the VM has left
-  goes_on_unopened,         // a guest that has come goes on before its disks are open
-  any_memory_goes_on,       // though the VM has come by another entry
-  // Disks that no VM has (tests/sim/detached)
-  detached_any_generation,  // a copy counts as made, whatever has become of the disk since
-  detached_unstamped,       // nobody knows what a new copy's file has to prove
+
+  // --- Losing a replica
+  /// Writes continue before the cluster has marked the lost replica as out of date.
+  lost_is_out,
+  /// Writes continue as soon as "out of date" is proposed, before it is committed.
+  wished_is_decided,
+  /// Writes continue without a replica although a pending proposal may still mark it as in sync.
+  in_sync_wish_is_void,
+  /// Writes that the replica acknowledged but did not sync are assumed to be stored.
+  unsynced_forgotten,
+  /// Writes that the replica did not acknowledge are assumed to be stored.
+  unanswered_forgotten,
+  /// A sync is assumed to cover writes that were still in flight when it started.
+  sync_covers_all,
+  /// The relay waits forever for a replica that does not respond.
+  silence_ignored,
+  /// A write to a lagging replica does not wait for the preceding flush.
+  late_out_of_order,
+  /// The guest keeps writing regardless of how far a replica lags.
+  late_without_end,
+  /// A shutdown counts as clean before a lagging replica has received all writes.
+  late_is_closed,
+
+  // --- Resynchronisation
+  /// A replica whose stamp differs from the expected one is resynchronised without a full
+  /// comparison.
+  word_believed,
+  /// A new guard assumes that an out-of-date replica is identical, and skips the comparison.
+  compare_skipped,
+  /// Data that a replica has cached but not synced counts as identical.
+  compared_in_cache,
+  /// A new replica is compared while earlier writes to the local file are still in flight.
+  compared_at_once,
+  /// Ranges are copied before the cluster has recorded that the replica mixes old and new data.
+  rewrite_undecided,
+  /// A resynchronisation round starts while guest writes are in flight.
+  no_pause,
+  /// Ranges that the guest writes during a round are forgotten when the round ends.
+  remembered_too_late,
+  /// The relay tries to pause the guest while the guest's writes are blocked.
+  pause_while_held,
+  /// The guest is never throttled, so it can write faster than the replica is resynchronised.
+  never_slower,
+
+  // --- Starting and stopping
+  /// The guest starts before the cluster has recorded that its disks are open.
+  begins_undecided,
+  /// The guest starts although the cluster has recorded that another guard opened the disks.
+  any_opener,
+  /// The guest starts even if the stamp shows that the local file is older than expected.
+  old_file_starts,
+  /// After a cluster recovery, a VM starts from any replica without looking for a newer one.
+  first_is_newest,
+  /// Every shutdown counts as clean, even if the guest was killed.
+  killed_is_closed,
+  /// Changes are committed without writing new stamps first.
+  not_stamped,
+  /// The disks are closed for a disk hot-plug while the guest is still writing.
+  rests_while_it_runs,
+
+  // --- Verifying replicas
+  /// A mismatch that is seen while the guest is writing counts as a real difference.
+  verified_while_it_runs,
+  /// A mismatch counts as a real difference although a lagging replica has writes outstanding.
+  verified_while_late,
+  /// Differences are overwritten although no repair was requested.
+  verify_repairs,
+
+  // --- Cluster state
+  /// A change is accepted regardless of the generation that it refers to.
+  any_generation,
+  /// A start after an unclean shutdown leaves the other replicas marked as in sync.
+  open_keeps_copies,
+  /// A stamp for a change that was never committed makes a file look as new as a committed one.
+  stamps_compete,
+  /// Replacing a replica does not advance the generation, so proposals about the old replica apply
+  /// to the new one.
+  place_keeps_generation,
+
+  // --- Live migration
+  /// The handover happens before QEMU has reported that all memory is transferred.
+  handed_over_early,
+  /// The handover happens before the disks are closed.
+  handed_over_open,
+  /// The disks are closed while QEMU may still resume the guest by itself.
+  closed_while_it_may_run,
+  /// The VM is handed over to a node whose replica is out of date.
+  handed_to_old_copy,
+  /// A handover is accepted even if it belongs to an earlier attempt.
+  handed_over_late,
+  /// The source resumes the guest while its handover proposal can still be applied.
+  source_goes_on_early,
+  /// The source resumes the guest although the VM has run on another node in the meantime.
+  source_of_another_stay,
+  /// The source keeps its file locks, so the target cannot write to the source's replica.
+  source_keeps_locks,
+  /// The target resumes the guest before its disks are open.
+  goes_on_unopened,
+  /// The target resumes from the migrated memory although the VM arrived by a cold migration or a
+  /// failover.
+  any_memory_goes_on,
+
+  // --- Detached disks (tests/sim/detached)
+  /// A new replica is marked as in sync even if the disk has changed since it was copied.
+  detached_any_generation,
+  /// The cluster does not record the stamp that a new replica's file must have.
+  detached_unstamped,
 };
 inline constexpr int replication_bug_count =
     static_cast<int>(replication_bug::detached_unstamped) + 1;

@@ -1,22 +1,25 @@
-// An immutable value that one thread replaces whole and that any thread may take, without a lock.
+// A lock-free holder for an immutable value: one thread replaces the value, and any thread can load
+// it.
 //
-// For what is too large for the published page: the members with their roles, the links to them.
-// The standard's atomic<shared_ptr> does the same, but libstdc++ 12 guards it with a lock bit: a
-// reader spins while a writer, or another reader, has lost its core with the bit held. Here nobody
-// waits for anybody. One word holds the address of the current holder (48 bits on x86-64, as the
-// kernel hands them out) and how many readers are about to copy from it (16 bits):
+// It is used for data that is too large for the status page, such as the members with their roles
+// and the connections to them. std::atomic<shared_ptr> does the same job, but libstdc++ 12
+// implements it with a lock bit, so a reader spins whenever another thread is preempted while
+// holding that bit. Here, no thread ever waits for another.
 //
-//   take      word += one reader; copy the holder's shared_ptr; word -= one reader, or, if the word
-//             has moved on meanwhile, holder.pins -= 1
-//   replace   old = exchange(word, new holder, no readers); old holder.pins += readers in old
+// One 64-bit word contains the address of the current holder (48 bits, the size of user-space
+// addresses on x86-64) and the number of readers that are copying from it (16 bits):
 //
-// Whoever brings `pins` to zero after the exchange deletes the holder: before it, pins is at most
-// zero minus those who left late, and reaches zero only when the writer has added as many as there
-// were. A holder that a reader has counted itself on cannot be deleted, so its address is not used
-// again while the reader compares it: no ABA.
+//   load    word += one reader; copy the holder's shared_ptr; word -= one reader, or, if the
+//           holder has been replaced in the meantime, holder.pins -= 1
+//   store   old = exchange(word, new holder with no readers); old holder.pins += readers in old
 //
-// Costs: a reader two locked operations more than a plain copy of a shared_ptr; a writer one
-// allocation. Limits: one writer; 65,535 readers inside `take` at one moment.
+// The thread that brings `pins` to zero deletes the holder. Readers that finish before the writer
+// has added its count make `pins` negative, so it reaches zero only when the writer and all readers
+// are done. A holder cannot be deleted while a reader is counted on it, so its address cannot be
+// reused while that reader compares it: there is no ABA problem.
+//
+// Cost: a load takes two more atomic operations than copying a shared_ptr, and a store allocates
+// once. Limits: one writer, and 65,535 concurrent calls to load().
 #pragma once
 
 #include <atomic>
@@ -36,27 +39,28 @@ class replaced {
   replaced() = default;
   replaced(const replaced&) = delete;
   replaced& operator=(const replaced&) = delete;
-  /// Nobody may be inside take() any more; values that were taken live on.
+  /// No thread may be inside load(). Values that were already loaded stay valid.
   ~replaced() { delete holder_in(word_.load(std::memory_order_relaxed)); }
 
-  /// The one writer.
+  /// Replaces the value. Only one thread may call this.
   void store(value next) {
     const auto fresh = reinterpret_cast<std::uint64_t>(new holder{std::move(next)});
     CHECK_EQ(fresh & ~address_mask, std::uint64_t{0});
-    // release: who sees the address sees the holder. acquire: what readers did with the old one.
+    // release: a reader that sees the address also sees the holder's contents. acquire: orders this
+    // store after the readers' accesses to the old holder.
     const auto old = word_.exchange(fresh, std::memory_order_acq_rel);
     if (holder* h = holder_in(old); h != nullptr)
       settle(h, static_cast<std::int64_t>(old >> reader_shift));
   }
 
-  /// What was stored last, null before the first time. Any thread.
+  /// Returns the most recently stored value, or null before the first store. Thread-safe.
   [[nodiscard]] value load() const {
     auto seen = word_.fetch_add(one_reader, std::memory_order_acquire) + one_reader;
     holder* const h = holder_in(seen);
-    // Counted on it: it lives. Before the first store there is nothing to copy or to delete.
+    // This reader is counted, so the holder stays alive. There is no holder before the first store.
     value out = h != nullptr ? h->kept : value{};
     while (holder_in(seen) == h) {
-      // release: the copy is made before the writer can know that nobody reads the holder.
+      // release: the copy completes before the writer can see that the holder has no readers.
       if (word_.compare_exchange_weak(seen, seen - one_reader, std::memory_order_release,
                                       std::memory_order_relaxed))
         return out;
@@ -78,7 +82,7 @@ class replaced {
     return reinterpret_cast<holder*>(word & address_mask);
   }
   static void settle(holder* h, std::int64_t readers) noexcept {
-    // acq_rel: whoever deletes has seen everything that the others did with it.
+    // acq_rel: the thread that deletes the holder sees all other threads' accesses to it.
     if (h->pins.fetch_add(readers, std::memory_order_acq_rel) + readers == 0) delete h;
   }
 

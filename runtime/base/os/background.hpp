@@ -1,12 +1,13 @@
-// Work that has time, in a thread of its own, beside threads that have none.
+// Paces low-priority work in a dedicated thread, so that it does not delay latency-sensitive
+// threads.
 //
-// Where all processors are busy, a thread of a lower priority still gets a whole tick of the
-// scheduler now and then (4 ms here), and somebody waits for so long. So it works in short turns
-// with a breath between them: whoever it held up goes on at once. It does not stop making progress,
-// since it asks for its next turn like any other thread; with SCHED_IDLE it could.
+// When all CPUs are busy, even a low-priority thread occasionally gets a whole scheduler tick
+// (typically 4 ms), and another thread has to wait that long. The background thread therefore works
+// in short time slices and sleeps briefly between them, which lets a waiting thread run
+// immediately. Unlike a SCHED_IDLE thread it cannot starve, because it is scheduled normally.
 //
-// Freeing memory is such work, too, where it is another thread's: that one has to put it in order
-// (os/heap.hpp), so it comes in small amounts.
+// Freeing memory that another thread allocated is also paced, because that thread has to sort the
+// freed chunks (os/heap.hpp).
 #pragma once
 
 #include <sys/resource.h>
@@ -21,10 +22,11 @@ class background {
   static constexpr std::chrono::microseconds turn{500};
   static constexpr std::chrono::microseconds breath{50};
 
-  /// From now on the calling thread, and no other, comes behind the others of this machine.
+  /// Lowers the priority of the calling thread only (nice 10).
   background() noexcept { (void)setpriority(PRIO_PROCESS, 0, 10); }
 
-  /// Between two pieces of work, much shorter than a turn. Returns after a breath where one is due.
+  /// Sleeps briefly if the time slice is used up. Call it between steps that are much shorter than
+  /// a time slice.
   void rest_when_due() {
     if (std::chrono::steady_clock::now() - since_ >= turn) rest();
   }
@@ -32,8 +34,8 @@ class background {
     std::this_thread::sleep_for(breath);
     since_ = std::chrono::steady_clock::now();
   }
-  /// For cow_tree::let_go(), between one leaf and the next: a longer rest every eighth time. That
-  /// is at most 264 objects at once and 5,000 in 10 ms.
+  /// Call this between leaves when freeing a cow_tree. Every eighth call sleeps, which limits the
+  /// rate to 264 objects in one burst and 5,000 in 10 ms.
   void rest_from_freeing() {
     if (++freed_ % 8 == 0) std::this_thread::sleep_for(10 * breath);
   }

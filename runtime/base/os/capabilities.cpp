@@ -29,7 +29,7 @@ bool pass_on_network_permissions() {
   for (auto& part : has) part.inheritable = part.permitted;
   if (::syscall(SYS_capset, &self, has.data()) != 0) return false;
   bool all = true;
-  // The last one is for who goes into the namespace.
+  // CAP_SYS_ADMIN is needed to enter the namespace.
   for (const unsigned long one : {CAP_NET_ADMIN, CAP_NET_RAW, CAP_NET_BIND_SERVICE, CAP_SYS_ADMIN})
     all = ::prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, one, 0, 0) == 0 && all;
   return all;

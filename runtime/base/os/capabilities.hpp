@@ -1,18 +1,19 @@
-// What of root's rights this process has: a service that runs as its own user is given single ones
-// (systemd: AmbientCapabilities=), which all programs that it starts inherit, VMs too, unless they
-// are given up first.
+// Checks, passes on and drops Linux capabilities. A service that runs as an unprivileged user is
+// granted individual capabilities (AmbientCapabilities= in systemd). Every program that it starts,
+// including VMs, inherits them unless they are dropped first.
 #pragma once
 
 namespace blixard {
 
-/// Whether this thread may change links, routes and filters (CAP_NET_ADMIN), as root may.
+/// Returns true if this thread may change network interfaces, routes and filters (CAP_NET_ADMIN).
 [[nodiscard]] bool may_manage_network();
 
-/// Programs that this thread starts have what it needs for a network: in a namespace that is its
-/// own. False: it has not.
+/// Makes programs that this thread starts inherit the capabilities needed to manage a network in
+/// the thread's own namespace. Returns false if the thread lacks one of them.
 [[nodiscard]] bool pass_on_network_permissions();
 
-/// Without them for good: this thread and all that it starts from now on. Root keeps its own.
+/// Permanently drops all capabilities of this thread and of everything it starts afterwards. Does
+/// nothing for root.
 void give_up_capabilities();
 
 }  // namespace blixard

@@ -1,5 +1,5 @@
-// Clocks that never go back; the one on the wall is in unix_time.hpp. Pure parts take the time as
-// an argument.
+// Monotonic clocks. The wall clock is in unix_time.hpp. Pure code does not read a clock; it takes
+// the time as an argument.
 #pragma once
 
 #include <chrono>
@@ -19,11 +19,11 @@ namespace blixard {
          static_cast<std::uint64_t>(t.tv_nsec);
 }
 
-/// Since some moment in the past; stands still while the machine sleeps.
+/// Returns the time since an arbitrary start. Does not advance while the host is suspended.
 [[nodiscard]] inline std::uint64_t monotonic_ns() noexcept { return time_of(CLOCK_MONOTONIC); }
 [[nodiscard]] inline std::uint64_t monotonic_ms() noexcept { return monotonic_ns() / 1'000'000; }
 
-/// Since the machine was started, also while it sleeps: what leases are counted by.
+/// Returns the time since the host booted, including time spent suspended. Leases use this clock.
 [[nodiscard]] inline std::uint64_t boottime_ns() noexcept { return time_of(CLOCK_BOOTTIME); }
 
 }  // namespace blixard

@@ -1,10 +1,11 @@
-// How many files and sockets this process may have open, and how many of them clients may take.
+// Raises the limit on open file descriptors, and divides the descriptors between the node and its
+// clients.
 //
-// The usual soft limit of 1,024 is there for programs that call select(2), which this one does not:
-// it takes what the hard limit allows, up to a number that costs nothing. What it starts for VMs
-// gets the former limit back (vm::supervisor_options::open_files). Whoever comes as a client gets
-// half of what is left after the node's own needs, so that clients alone can never keep the node
-// from opening a segment of its log, a VM's sockets or a connection to a peer.
+// The default soft limit of 1,024 exists for programs that call select(2). Blixard does not, so it
+// raises the limit to the hard limit, up to descriptors_max. VM processes get the original limit
+// (vm::supervisor_options::open_files). Clients may use half of what remains after the node's own
+// needs, so they can never prevent the node from opening a log segment, a VM's sockets or a
+// connection to a peer.
 #pragma once
 
 #include <cstddef>
@@ -12,24 +13,24 @@
 
 namespace blixard {
 
-/// Beyond this a higher limit is of no use to a node.
+/// A node has no use for a higher limit.
 inline constexpr std::uint64_t descriptors_max = 65'536;
-/// The log, the loops, the HTTP endpoint and its connections, a few peers.
+/// Reserved for the log, the event loops, the HTTP endpoint and its connections, and a few peers.
 inline constexpr std::uint64_t descriptors_of_the_node = 128;
 
-/// The soft limit as it is; 0: not known.
+/// Returns the current soft limit, or 0 if it cannot be read.
 [[nodiscard]] std::uint64_t descriptor_limit() noexcept;
-/// Raises the soft limit to the hard one, at most to descriptors_max. Returns the limit as it is
-/// now; a limit that cannot be raised stays.
+/// Raises the soft limit to the hard limit, but at most to descriptors_max. Returns the resulting
+/// limit, which is unchanged if it could not be raised.
 std::uint64_t raise_descriptor_limit() noexcept;
 
-/// What VMs ask their node for takes so many at most, where so many descriptors are allowed: names
-/// that are asked for elsewhere, and connections for long answers. At least 32, at most 512.
+/// Returns how many descriptors the guests' DNS queries may use under the given limit, for
+/// forwarded queries and for TCP connections that carry long answers. The result is 32 to 512.
 [[nodiscard]] std::size_t names_for(std::uint64_t descriptors) noexcept;
-/// Connections of clients where so many descriptors are allowed; at least 16, at most
+/// Returns how many client connections are allowed under the given limit. The result is 16 to
 /// limits::connections_max.
 [[nodiscard]] std::size_t clients_for(std::uint64_t descriptors) noexcept;
-/// The descriptors that limits::connections_max clients take.
+/// Returns the descriptor limit that is needed to allow limits::connections_max clients.
 [[nodiscard]] std::uint64_t descriptors_for_all_clients() noexcept;
 
 }  // namespace blixard

@@ -1,4 +1,4 @@
-// Converts between units of time. The clocks are in clocks.hpp.
+// Conversion factors between units of time. The clocks are in clocks.hpp.
 #pragma once
 
 #include <cstdint>

@@ -1,12 +1,12 @@
-// Bits that nobody can guess, from the kernel: for ids, salts and seeds. Pure parts take them as
-// arguments.
+// Cryptographically secure random bits from the kernel, for ids, salts and seeds. Pure code takes
+// them as arguments.
 #pragma once
 
 #include <cstdint>
 
 namespace blixard {
 
-/// Never 0.
+/// Returns 64 random bits. Never returns 0.
 [[nodiscard]] std::uint64_t random_bits();
 
 }  // namespace blixard

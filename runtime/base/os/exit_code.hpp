@@ -1,9 +1,9 @@
-// How a node's process ends: the codes are an interface, and never change their meaning.
+// The exit codes of the node process. They are a public interface, so their meanings never change.
 #pragma once
 
 namespace blixard {
 
-/// Exit codes of `blixard node` (README.md says what each means). Stable.
+/// apps/manual/how-to/troubleshooting.md explains each code.
 enum class exit_code : int {
   stopped = 0,
   usage = 2,

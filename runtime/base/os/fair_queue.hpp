@@ -1,4 +1,5 @@
-// A queue in which those who fill it take turns, and none of them can take all places. Pure.
+// A bounded queue that serves the owners of its items in round-robin order. A limit per owner keeps
+// any one owner from filling the queue.
 #pragma once
 
 #include <cstddef>
@@ -20,12 +21,12 @@ class fair_queue {
     const auto own = by_owner_.find(owner);
     return size_ < of_all_max_ && (own == by_owner_.end() || own->second.size() < of_one_max_);
   }
-  /// @pre has_room(owner)
+  /// Appends an item. Precondition: the queue has capacity for another item from `owner`.
   void push(const std::string& owner, Item item) {
     by_owner_[owner].push_back(std::move(item));
     ++size_;
   }
-  /// The oldest of the next owner. @pre !empty()
+  /// Removes and returns the next owner's oldest item. Precondition: the queue is not empty.
   [[nodiscard]] Item pop() {
     auto turn = by_owner_.upper_bound(served_last_);
     if (turn == by_owner_.end()) turn = by_owner_.begin();

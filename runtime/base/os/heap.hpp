@@ -1,21 +1,21 @@
-// The order of glibc's heap, where one thread frees what another one allocated.
+// Avoids long pauses in glibc's malloc when one thread frees memory that another thread allocated.
 //
-// What is freed beyond a thread's own small lists goes to an unsorted list of the arena that it
-// came from. It is sorted by the next request that this arena serves, up to 10,000 pieces at once:
-// with cache misses, a pause of 10 to 20 ms. A thread that allocates and frees objects of one size
-// is served by its own lists and may not ask its arena for a long time; meanwhile the pile grows.
-// So it asks now and then, for nothing, and the pile is sorted while it is small.
+// Freed chunks that do not fit in the per-thread cache go to the unsorted list of the arena they
+// came from. The arena's next allocation sorts that list, up to 10,000 chunks in one call, which
+// takes 10 to 20 ms with cache misses. A thread that allocates and frees objects of one size is
+// served from its own cache and may not use its arena for a long time, so the list keeps growing. A
+// periodic dummy allocation makes the arena sort the list while it is still short.
 #pragma once
 
 #include <cstdlib>
 
 namespace blixard {
 
-/// Lets the calling thread's arena sort what has come back since the last time: about 0.1 us where
-/// that is little.
+/// Makes the calling thread's arena sort the chunks freed since the last call. Takes about 0.1 us
+/// if there are few.
 inline void keep_heap_in_order() noexcept {
-  void* memory = std::malloc(2048);  // more than what a thread's own lists hold (1,032 bytes)
-  asm volatile("" : : "r"(memory) : "memory");  // else the pair is left out
+  void* memory = std::malloc(2048);             // too large for the per-thread cache (1,032 bytes)
+  asm volatile("" : : "r"(memory) : "memory");  // keeps the compiler from removing malloc and free
   std::free(memory);
 }
 

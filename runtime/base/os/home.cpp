@@ -11,7 +11,7 @@
 namespace blixard {
 
 std::string home_directory() {
-  const char* home = std::getenv("HOME");  // NOLINT(concurrency-mt-unsafe): nothing here sets any
+  const char* home = std::getenv("HOME");  // NOLINT(concurrency-mt-unsafe): no setenv calls
   if (home != nullptr && *home != '\0') return home;
   passwd entry{};
   passwd* found = nullptr;
@@ -28,7 +28,7 @@ std::string expand_home(std::string path, const std::string& home) {
 }
 
 std::string path_variable(const char* name) {
-  const char* value = std::getenv(name);  // NOLINT(concurrency-mt-unsafe): nothing here sets any
+  const char* value = std::getenv(name);  // NOLINT(concurrency-mt-unsafe): no setenv calls
   return value == nullptr ? "" : expand_home(std::string(bare(value)), home_directory());
 }
 

@@ -1,18 +1,20 @@
-// Home directories: of who has none in its environment, too, and what "~" in a path means.
+// Finds the user's home directory and expands "~" in paths.
 //
-// A service of systemd has no HOME, nor has a login shell to write out "~": what people type into a
-// file of settings or behind `--data-dir=` comes here as it is.
+// A systemd service has no $HOME, and no shell expands "~" in a configuration file or after
+// `--data-dir=`, so the program has to do both itself.
 #pragma once
 
 #include <string>
 
 namespace blixard {
 
-/// $HOME, else what the password file says of this user; "/" where neither does.
+/// Returns $HOME, otherwise the user's directory in the password database, otherwise "/".
 [[nodiscard]] std::string home_directory();
-/// `path` with a leading "~" or "~/" replaced by `home`. "~name" stays: it may be a file.
+/// Replaces a leading "~" or "~/" with `home`. Leaves "~name" unchanged, since it may be a file
+/// name.
 [[nodiscard]] std::string expand_home(std::string path, const std::string& home);
-/// The path that an environment variable names, as it was meant (env_value.hpp); empty: none.
+/// Returns the path in the environment variable `name`, trimmed (env_value.hpp) and with "~"
+/// expanded. Returns an empty string if the variable is not set.
 [[nodiscard]] std::string path_variable(const char* name);
 
 }  // namespace blixard

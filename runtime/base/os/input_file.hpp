@@ -1,5 +1,5 @@
-// A small file that somebody has named: a text, a key, settings. By mistake it may be a disk, or
-// have no end: then it is refused before there is much of it in memory.
+// Reads a small file whose path the user supplied, such as a key or a configuration file. The path
+// may point to a disk or an endless stream by mistake, so reading stops at a size limit.
 #pragma once
 
 #include <cstddef>
@@ -10,8 +10,8 @@
 
 namespace blixard {
 
-/// All of it. Errors, without the file's name: not_found or as errc_of_system() where it cannot be
-/// read; too_large.
+/// Returns the whole file. Errors: too_large; not_found or another result of errc_of_system() if
+/// the file cannot be read. The messages do not include the path.
 [[nodiscard]] tl::expected<std::string, error> read_named_file(
     const std::string& path, std::size_t max_bytes = std::size_t{1} << 20U);
 

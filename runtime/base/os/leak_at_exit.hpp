@@ -1,8 +1,8 @@
-// What a process that ends need not free.
+// Skips freeing large data structures when the process exits.
 //
-// A state of millions of objects takes seconds to free, one by one, and the kernel takes back all
-// of it at once. So at the end of a process it is left where it is, on purpose: the leak sanitizer
-// is told, and goes on looking for leaks that are none.
+// Freeing a state of millions of objects takes seconds, whereas the kernel reclaims all memory in
+// one step. The state is therefore leaked on purpose at exit. LeakSanitizer is instructed to ignore
+// it, and still reports unintended leaks.
 #pragma once
 
 #include <memory>
@@ -11,17 +11,17 @@
 #if defined(__has_feature)
 #if __has_feature(address_sanitizer)
 #include <sanitizer/lsan_interface.h>
-#define BLIXARD_TELLS_LSAN 1
+#define BLIXARD_HAS_LSAN 1
 #endif
 #endif
 
 namespace blixard {
 
-/// Takes `value` with all that it owns, and never frees it. Only where the process ends.
+/// Takes ownership of `value` and never frees it. Use it only when the process is about to exit.
 template <class T>
 void leave_to_the_kernel(T value) {
   [[maybe_unused]] auto* kept = std::make_unique<T>(std::move(value)).release();
-#ifdef BLIXARD_TELLS_LSAN
+#ifdef BLIXARD_HAS_LSAN
   __lsan_ignore_object(kept);
 #endif
 }

@@ -22,13 +22,14 @@ struct watched {
 constinit std::array<watched, 16> pages;
 constinit std::atomic_flag replacing = ATOMIC_FLAG_INIT;
 
-/// A page of our own with what that one holds, in its place. System calls only: this runs in a
-/// signal handler.
+/// Replaces `page` with a private copy at the same address. Runs in a signal handler, so it may
+/// only make system calls.
 void replace_by_copy(void* page) noexcept {
   void* copy = ::mmap(nullptr, steady_page_bytes, PROT_READ | PROT_WRITE,
                       MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (copy == MAP_FAILED) return;
-  // Where it cannot even be read this says so, instead of another signal.
+  // If the page cannot even be read, process_vm_readv returns an error instead of raising another
+  // signal.
   const iovec to{copy, steady_page_bytes};
   const iovec from{page, steady_page_bytes};
   (void)::process_vm_readv(::getpid(), &to, 1, &from, 1, 0);
@@ -43,13 +44,13 @@ void on_lost_page(int signal, siginfo_t* info, void* /*context*/) noexcept {
     if (page == nullptr || reinterpret_cast<std::uintptr_t>(page) != at) continue;
     while (replacing.test_and_set(std::memory_order_acquire)) {
     }
-    // Another thread may have met it, too, and has stored something since.
+    // Another thread may already have replaced the page and stored into the copy.
     if (!w.is_private.exchange(true, std::memory_order_relaxed)) replace_by_copy(page);
     replacing.clear(std::memory_order_release);
     errno = kept;
-    return;  // the store is tried again
+    return;  // the CPU retries the store
   }
-  ::signal(signal, SIG_DFL);  // not ours: it comes again, and ends the process
+  ::signal(signal, SIG_DFL);  // not a pinned page: the fault recurs and kills the process
 }
 
 void install_handler() noexcept {

@@ -1,13 +1,14 @@
-// Pages of files that are written through a mapping for as long as the process lives, whatever
-// becomes of the disk.
+// Keeps a process alive when a write to a memory-mapped file page fails, for example because the
+// disk is full.
 //
-// A store into a mapped page cannot fail: where it does, the kernel sends SIGBUS, and the process
-// ends. On a file system that writes in place an allocated page is safe. One that copies on write
-// (btrfs, ZFS) needs new space for each time that it is written back, and a full disk has none. So
-//   - a new file asks to be written in place, which btrfs does;
-//   - where a store fails all the same (ZFS, the first one after a snapshot, a broken disk), the
-//     page goes on in this process's own memory, as it was. Other processes see no more changes
-//     until the next start: who has to tell them asks is_lost(), and uses another page.
+// A store into a mapped page cannot return an error. Instead the kernel sends SIGBUS, which kills
+// the process. An allocated page is safe on a file system that writes in place, but a copy-on-write
+// file system (btrfs, ZFS) needs new space for every writeback. There are two defences:
+// - A new file is marked to be written in place, which btrfs supports.
+// - If a store still fails (on ZFS, on the first write after a snapshot, or on a broken disk), a
+//   signal handler replaces the page with a private copy. Other processes then see no further
+//   changes until the next start. A writer whose changes must be seen checks is_lost() and switches
+//   to another page.
 #pragma once
 
 #include <cstddef>
@@ -16,16 +17,17 @@ namespace blixard {
 
 inline constexpr std::size_t steady_page_bytes = 4096;
 
-/// For a file that is still empty: elsewhere, and where the file system does not know how, nothing
-/// happens.
+/// Disables copy-on-write for a file. Has no effect unless the file is still empty and the file
+/// system supports it.
 void write_in_place(int fd) noexcept;
 
-/// From now on a store into this mapped page does not end the process. At most 16 at a time; one
-/// more is as it was. Any thread.
+/// Protects a mapped page, so that a failed store does not kill the process. At most 16 pages can
+/// be protected at a time; further pages stay unprotected. Thread-safe.
 void survive_lost_page(void* page) noexcept;
-/// Whether that has happened to the page: what is stored there now nobody else sees. Any thread.
+/// Returns true if the page has been replaced by a private copy, so that other processes do not see
+/// its changes. Thread-safe.
 [[nodiscard]] bool is_lost(const void* page) noexcept;
-/// Before it is unmapped.
+/// Removes the protection. Call it before unmapping the page.
 void forget_page(void* page) noexcept;
 
 }  // namespace blixard

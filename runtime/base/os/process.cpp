@@ -32,7 +32,8 @@ using steady = std::chrono::steady_clock;
 
 constexpr int ask_every_ms = 200;
 
-/// What it reads: a file in memory that begins with the text, since nobody waits for its reader.
+/// Returns the program's standard input as an in-memory file. Unlike with a pipe, the caller does
+/// not have to wait for the program to read it.
 unique_fd as_file(const std::string& text) {
   if (text.empty()) return unique_fd{::open("/dev/null", O_RDONLY | O_CLOEXEC)};
   unique_fd fd{::memfd_create("input", MFD_CLOEXEC)};
@@ -50,7 +51,7 @@ std::vector<std::string> environment_in_english() {
   return out;
 }
 
-/// With the signals of a fresh process. 0: it was not started.
+/// Spawns the program with no signals blocked and default SIGPIPE handling. Returns 0 on failure.
 pid_t start(std::vector<std::string> argv, int input, int output, bool errors_only) {
   posix_spawn_file_actions_t files;
   posix_spawnattr_t how;
@@ -77,7 +78,7 @@ pid_t start(std::vector<std::string> argv, int input, int output, bool errors_on
   return failed == 0 ? pid : 0;
 }
 
-/// Listens to one program until it has ended or was killed.
+/// Collects a program's output until the program exits or is killed.
 class listener {
  public:
   listener(pid_t pid, unique_fd output, const program_options& how, program_result& result)
@@ -93,7 +94,7 @@ class listener {
       std::array<pollfd, 2> on{{{output_.get(), POLLIN, 0}, {process_.get(), POLLIN, 0}}};
       ::poll(on.data(), on.size(), pause_ms());
       if (on[0].revents != 0 && take() == 0) output_.reset();
-      // A kernel without pidfds: silence is its end.
+      // On a kernel without pidfds, the end of the output counts as the exit.
       lives = process_ ? on[1].revents == 0 : static_cast<bool>(output_);
     }
     if (!lives) take_rest();
@@ -101,7 +102,7 @@ class listener {
   }
 
  private:
-  /// False: it was killed.
+  /// Enforces the conditions in program_options. Returns false if it killed the program.
   bool may_go_on() {
     if (how_.goes_on && !is_told_ && !how_.goes_on()) {
       is_told_ = true;
@@ -122,18 +123,18 @@ class listener {
     return how_.goes_on ? std::min(ms, ask_every_ms) : ms;
   }
 
-  /// How many bytes; 0: it says nothing more.
+  /// Reads one block of output. Returns its size, or 0 at the end of the output.
   std::size_t take() {
     std::array<char, 16384> block{};
     const auto n = ::read(output_.get(), block.data(), block.size());
     if (n <= 0) return 0;
     result_.output.append(block.data(), static_cast<std::size_t>(n));
-    // Not with each block: that moves all that is kept.
+    // Truncating moves all the retained output, so do not do it after every block.
     if (result_.output.size() > 2 * how_.output_max_bytes) cut();
     return static_cast<std::size_t>(n);
   }
 
-  /// No more than is there now: what it left in the background may go on talking.
+  /// Reads only the output that is already buffered, because a background process may keep writing.
   void take_rest() {
     int there = 0;
     if (output_) ::ioctl(output_.get(), FIONREAD, &there);
@@ -160,7 +161,7 @@ struct close_dir {
 };
 using dir_handle = std::unique_ptr<DIR, close_dir>;
 
-/// The number that is the whole of `text`.
+/// Parses all of `text` as a pid.
 std::optional<pid_t> parse_pid(std::string_view text) {
   pid_t pid = 0;
   const auto [end, failed] = std::from_chars(text.data(), text.data() + text.size(), pid);
@@ -197,11 +198,12 @@ struct process_stat {
   std::uint64_t start_time = 0;
 };
 
-/// `folder`: its folder in /proc, of a process or of a thread.
+/// `directory` is the /proc directory of a process or a thread.
 std::optional<process_stat> read_stat(const std::string& directory) {
   const auto text = read_file(directory + "/stat", 4096);
   if (!text) return std::nullopt;
-  // The name (field 2) is in parentheses and may hold anything: count from the last one.
+  // The name (field 2) is in parentheses and may contain any character, so count the fields from
+  // the last ')'.
   const auto close = text->rfind(')');
   if (close == std::string::npos) return std::nullopt;
   std::istringstream in{text->substr(close + 1)};
@@ -218,7 +220,7 @@ std::optional<process_stat> read_stat(pid_t pid) {
   return read_stat("/proc/" + std::to_string(pid));
 }
 
-/// Their folders in /proc.
+/// Returns the /proc directories of a process's threads.
 std::vector<std::string> threads_of(pid_t pid) {
   std::vector<std::string> result;
   std::error_code gone;
@@ -231,8 +233,9 @@ std::vector<std::string> threads_of(pid_t pid) {
 
 bool is_still(char state) { return std::string_view{"TtZX"}.find(state) != std::string_view::npos; }
 
-/// By the kernel's own lists: a look at all processes takes long where there are thousands.
-/// Nothing: it has none. Exact while nobody of them ends.
+/// Reads the kernel's `children` files, which is much faster than scanning thousands of processes.
+/// Returns nullopt if the kernel does not provide them. The result is exact unless a child exits
+/// during the call.
 std::optional<std::vector<pid_t>> listed_children_of(pid_t parent) {
   std::vector<pid_t> result;
   for (const auto& thread : threads_of(parent)) {
@@ -264,21 +267,21 @@ std::string program_result::reason() const {
   if (is_missing) return "it is not installed";
   std::string ended;
   if (late_after > 0ms)
-    ended = "it was killed after " + std::to_string(late_after / 1s) + " s: it took too long";
+    ended = "it timed out and was killed after " + std::to_string(late_after / 1s) + " s";
   else if (signal == SIGKILL)
     ended = "it was killed, by another process or because the host ran out of memory";
   else if (signal != 0)
     ended = "signal " + std::to_string(signal) + " terminated it";
-  const auto words = last_line();
-  if (!ended.empty()) return words.empty() ? ended : ended + "; it said: " + words;
-  if (!words.empty()) return words;
+  const auto line = last_line();
+  if (!ended.empty()) return line.empty() ? ended : ended + "; last output: " + line;
+  if (!line.empty()) return line;
   return exit_code < 0
              ? "it could not be started"
              : "it exited with code " + std::to_string(exit_code) + " and printed nothing";
 }
 
 std::string find_program(std::string_view name) {
-  const char* path = ::getenv("PATH");  // NOLINT(concurrency-mt-unsafe): nothing here sets any
+  const char* path = ::getenv("PATH");  // NOLINT(concurrency-mt-unsafe): no setenv calls
   std::istringstream directories{std::string{path == nullptr ? "" : path} +
                                  ":/usr/sbin:/sbin:/usr/bin:/bin:/usr/local/bin"};
   for (std::string directory; std::getline(directories, directory, ':');) {
@@ -337,7 +340,7 @@ std::vector<pid_t> children_of(pid_t parent) {
 }
 
 std::vector<descendant> descendants_of(pid_t ancestor) {
-  std::optional<std::multimap<pid_t, pid_t>> all;  // by parent; one look at all processes
+  std::optional<std::multimap<pid_t, pid_t>> all;  // by parent; filled by at most one scan of /proc
   const auto children = [&all](pid_t parent) {
     if (!all)
       if (auto listed = listed_children_of(parent)) return std::move(*listed);
@@ -352,7 +355,8 @@ std::vector<descendant> descendants_of(pid_t ancestor) {
   for (std::size_t i = 0; i < parents.size(); ++i)
     for (const pid_t pid : children(parents[i]))
       if (const auto stat = read_stat(pid)) {
-        // The state is that of the first thread. The others are told one after the other.
+        // `state` describes only the main thread. The other threads stop one by one, so check them
+        // too.
         result.push_back(
             {pid, stat->start_time, is_still(stat->state) && awake_threads_of(pid).empty()});
         parents.push_back(pid);
@@ -371,7 +375,7 @@ std::vector<awake_thread> awake_threads_of(pid_t pid) {
 unique_fd open_process(pid_t pid, std::uint64_t start_time) {
   if (pid <= 0) return {};
   unique_fd fd{static_cast<int>(::syscall(SYS_pidfd_open, pid, 0))};
-  // Compared after opening: a pid that was reused in between has another start time.
+  // Compare after opening: if the pid was reused in between, the start time differs.
   if (!fd || process_start_time(pid) != start_time) return {};
   return fd;
 }

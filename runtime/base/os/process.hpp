@@ -1,11 +1,11 @@
-// Other programs of this host: running one to its end, and telling a process from a later one.
+// Runs external programs, and inspects processes through /proc.
 //
-// A program speaks English here, whatever language the node runs in: what it says is read, and
-// shown to people together with our own words. Its text stays UTF-8, without which `curl` knows no
-// names of hosts beyond ASCII.
+// Programs run with LC_ALL=C.UTF-8, regardless of the node's locale. Their output has to be English
+// because it is parsed and included in our own messages. UTF-8 is needed for `curl` to accept
+// non-ASCII host names.
 //
-// A process is identified by pid and start time (/proc/PID/stat, field 22, clock ticks since boot):
-// the pair is never reused while the host is up.
+// A process is identified by its pid and start time (field 22 of /proc/PID/stat, in clock ticks
+// since boot). That pair is never reused while the host is up.
 #pragma once
 
 #include <sys/types.h>
@@ -24,62 +24,68 @@
 namespace blixard {
 
 struct program_options {
-  std::string input = {};                    // its standard input
-  std::chrono::milliseconds limit{10'000};   // then it is killed; 0: never
-  std::size_t output_max_bytes = 1U << 20U;  // of more the end is kept
-  bool errors_only = false;                  // what it says on standard output is nobody's
-  std::string_view enough = {};              // it is killed once it has said this; empty: never
-  std::function<bool()> goes_on = {};        // asked every 200 ms: false tells it to end (SIGTERM)
+  std::string input = {};  // The program's standard input.
+  /// The program is killed after this time; 0 means no limit.
+  std::chrono::milliseconds limit{10'000};
+  std::size_t output_max_bytes = 1U << 20U;  // If the output is longer, only its end is kept.
+  bool errors_only = false;  // Captures only standard error, and discards standard output.
+  /// If not empty, the program is killed once its output contains this text.
+  std::string_view enough = {};
+  /// Polled every 200 ms. If it returns false, the program is sent SIGTERM.
+  std::function<bool()> goes_on = {};
 };
 
 struct program_result {
-  int exit_code = -1;                       // -1: it was not started, or ended by a signal
-  std::string output;                       // standard output and error, as they came
-  bool is_cut = false;                      // there was more
-  bool is_missing = false;                  // it is not installed
-  int signal = 0;                           // that ended it; 0: none
-  std::chrono::milliseconds late_after{0};  // its limit, at which it was killed; 0: it was not
+  int exit_code = -1;       // -1 if the program did not start or was killed by a signal.
+  std::string output;       // Standard output and standard error, interleaved.
+  bool is_cut = false;      // True if the output was truncated.
+  bool is_missing = false;  // True if the program is not installed.
+  int signal = 0;           // The signal that killed the program, or 0.
+  /// The time limit if the program was killed for exceeding it, otherwise 0.
+  std::chrono::milliseconds late_after{0};
 
   [[nodiscard]] bool ok() const noexcept { return exit_code == 0 && !is_cut; }
-  /// The last line that says something.
+  /// Returns the last non-blank line of the output.
   [[nodiscard]] std::string last_line() const;
-  /// Why it has failed, for a person: never empty. Who is killed has often said nothing.
+  /// Returns a readable reason for the failure. Never empty, even if the program printed nothing.
   [[nodiscard]] std::string reason() const;
 };
 
-/// Where the program is: in PATH, or where programs of the system are; empty: nowhere.
+/// Searches PATH and the standard system directories. Returns an empty string if the program is not
+/// found.
 [[nodiscard]] std::string find_program(std::string_view name);
 
-/// Runs a program to its end; what it leaves behind in the background is not waited for. `argv`
-/// begins with its path, or with a name for find_program. Blocks.
+/// Runs a program and blocks until it exits. Does not wait for background processes that it leaves
+/// behind. `argv[0]` is a path, or a name to look up with find_program().
 [[nodiscard]] program_result run_program(const std::vector<std::string>& argv,
                                          const program_options& how = {});
 
-/// For exec: valid as long as `words` are.
+/// Builds a null-terminated array for exec. The pointers are valid as long as `words` is.
 [[nodiscard]] std::vector<char*> pointers_to(const std::vector<std::string>& words);
 
-/// Nothing when there is no such process or it is a zombie.
+/// Returns nullopt if the process does not exist or is a zombie.
 [[nodiscard]] std::optional<std::uint64_t> process_start_time(pid_t pid);
-/// Live and zombie children of a process, as /proc shows them.
+/// Returns the children of a process, including zombies.
 [[nodiscard]] std::vector<pid_t> children_of(pid_t parent);
 struct descendant {
   pid_t pid = 0;
   std::uint64_t start_time = 0;
-  bool is_still = false;  // stopped, or a zombie: none of its threads runs
+  bool is_still = false;  // stopped or a zombie: none of its threads is running
 };
-/// Children of a process, theirs, and so on.
+/// Returns the children of a process, their children, and so on.
 [[nodiscard]] std::vector<descendant> descendants_of(pid_t ancestor);
 struct awake_thread {
   pid_t id = 0;
-  bool is_in_kernel = false;  // in a wait that no signal ends, as for a disk
+  bool is_in_kernel = false;  // in uninterruptible sleep, for example waiting for a disk
 };
-/// Those threads of a process that are neither stopped nor ended.
+/// Returns the threads of a process that have neither stopped nor exited.
 [[nodiscard]] std::vector<awake_thread> awake_threads_of(pid_t pid);
-/// A pidfd of the process that has this pid and start time; empty when it is gone.
+/// Opens a pidfd for the process with this pid and start time. The result is empty if the process
+/// has exited.
 [[nodiscard]] unique_fd open_process(pid_t pid, std::uint64_t start_time);
-/// SIGKILL through the pidfd.
+/// Sends SIGKILL through the pidfd.
 void kill_process(const unique_fd& pidfd) noexcept;
-/// Processes that have the file open (found in /proc; those of other users are not seen).
+/// Returns the other processes that have the file open. Other users' processes are not visible.
 [[nodiscard]] std::vector<pid_t> holders_of(const std::string& path);
 
 }  // namespace blixard

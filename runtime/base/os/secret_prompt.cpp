@@ -25,7 +25,8 @@ std::optional<std::string> ask_hidden_line(std::string_view question) {
     if (c == before.c_cc[VKILL]) {
       line.clear();
     } else if (c == before.c_cc[VERASE] || c == '\b') {
-      while (!line.empty() && (line.back() & 0xC0) == 0x80) line.pop_back();  // of UTF-8
+      // Erase a whole UTF-8 character, starting with its continuation bytes.
+      while (!line.empty() && (line.back() & 0xC0) == 0x80) line.pop_back();
       if (!line.empty()) line.pop_back();
     } else {
       line += static_cast<char>(c);

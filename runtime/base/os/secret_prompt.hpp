@@ -1,4 +1,4 @@
-// A secret that a person types.
+// Reads a secret from the terminal without echoing it.
 #pragma once
 
 #include <optional>
@@ -7,9 +7,10 @@
 
 namespace blixard {
 
-/// Asks on standard error, and reads one line of the terminal at standard input without showing it.
-/// What was pasted behind that line is dropped, so that no shell and no history gets it. Nothing:
-/// Ctrl-C, Ctrl-D, more than 4 KiB, or the terminal is gone.
+/// Prints `question` to standard error and reads one line from standard input, which must be a
+/// terminal. Discards anything pasted after that line, so that it reaches neither the shell nor its
+/// history. Returns nullopt on Ctrl-C or Ctrl-D, if the line exceeds 4 KiB, or if the terminal is
+/// closed.
 [[nodiscard]] std::optional<std::string> ask_hidden_line(std::string_view question);
 
 }  // namespace blixard

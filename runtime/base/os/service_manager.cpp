@@ -12,13 +12,13 @@
 namespace blixard {
 
 void tell_service_manager(const std::string& lines) {
-  const char* where = ::getenv("NOTIFY_SOCKET");  // NOLINT(concurrency-mt-unsafe): none is set
+  const char* where = ::getenv("NOTIFY_SOCKET");  // NOLINT(concurrency-mt-unsafe): no setenv
   sockaddr_un to{};
   if (where == nullptr || std::strlen(where) >= sizeof to.sun_path) return;
   to.sun_family = AF_UNIX;
   const auto length = std::strlen(where);
   std::memcpy(to.sun_path, where, length);
-  if (to.sun_path[0] == '@') to.sun_path[0] = '\0';  // a name that is no file
+  if (to.sun_path[0] == '@') to.sun_path[0] = '\0';  // abstract socket address
   const unique_fd fd{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
   ::sendto(fd.get(), lines.data(), lines.size(), MSG_NOSIGNAL | MSG_DONTWAIT,
            reinterpret_cast<const sockaddr*>(&to),

@@ -1,5 +1,6 @@
-// What a service manager is told that started this process (systemd: Type=notify): a datagram of
-// lines KEY=VALUE to the socket that $NOTIFY_SOCKET names. Without one nobody is told.
+// Sends notifications to the service manager that started this process (Type=notify in systemd). A
+// notification is a datagram of KEY=VALUE lines, sent to the socket in $NOTIFY_SOCKET. If that
+// variable is not set, the functions do nothing.
 #pragma once
 
 #include <chrono>
@@ -7,10 +8,11 @@
 
 namespace blixard {
 
-/// "READY=1", "STOPPING=1", "STATUS=...": sd_notify(3) has them all. Any thread; never waits.
+/// Sends lines such as "READY=1", "STOPPING=1" or "STATUS=..."; see sd_notify(3). Thread-safe, and
+/// never blocks.
 void tell_service_manager(const std::string& lines);
 
-/// The stop may take that long from now on, whatever the unit says.
+/// Extends the stop timeout to `duration` from now, overriding the unit's setting.
 void ask_for_time(std::chrono::microseconds duration);
 
 }  // namespace blixard

@@ -1,4 +1,4 @@
-// The status page in memory and in its file; the protocol stands in status_page.hpp.
+// Creates, maps and reads the status page. status_page.hpp describes the protocol.
 #include "runtime/base/os/status_page.hpp"
 
 #include <fcntl.h>
@@ -24,13 +24,14 @@ constexpr std::uint32_t page_version = 1;
 constexpr std::size_t file_bytes = 4096;
 static_assert(sizeof(detail::published_page) <= file_bytes);
 
-// A write takes some ten nanoseconds; a reader that meets one spins this often before it lets the
-// writer's thread have the core.
+// A write takes tens of nanoseconds. A reader that overlaps one spins this many times before it
+// yields the CPU to the writer.
 constexpr std::uint64_t spins = 128;
-// For a reader in another process: the writer may have been killed or stopped in the middle.
+// A reader in another process must give up eventually, because the writer may have been killed or
+// stopped during a write.
 constexpr std::uint64_t foreign_attempts = 20'000;
 
-/// Closes a descriptor at the end of a scope; a mapping outlives it.
+/// Tries to read `group` up to `attempts` times. Returns true on success.
 template <class T>
 bool try_often(const detail::seqlocked<T>& group, T& out, std::uint64_t attempts) noexcept {
   for (std::uint64_t i = 0; i < attempts; ++i) {
@@ -39,7 +40,8 @@ bool try_often(const detail::seqlocked<T>& group, T& out, std::uint64_t attempts
   }
   return false;
 }
-/// Once more until it is whole. Kept out of the way of the first attempt, which almost always is.
+/// Retries until the read is consistent. Not inlined, because the first attempt almost always
+/// succeeds.
 template <class T>
 [[gnu::noinline]] void read_again(const detail::seqlocked<T>& group, T& out,
                                   std::atomic<std::uint64_t>& rereads) noexcept {
@@ -47,8 +49,8 @@ template <class T>
   while (!try_often(group, out, spins)) {
   }
 }
-/// By value, so that it is made where the caller wants it: both groups in one object that is zeroed
-/// as a whole first cost twice as much (a `rep stos` of 112 bytes).
+/// Returns by value, so that the result is constructed in place. Reading both groups into one
+/// zero-initialised object takes twice as long (a `rep stos` of 112 bytes).
 template <class T>
 [[gnu::always_inline]] inline T read_group(const detail::seqlocked<T>& group,
                                            std::atomic<std::uint64_t>& rereads) noexcept {
@@ -63,7 +65,7 @@ template <class T>
 std::optional<published_status> detail::read_status(const published_page& page,
                                                     std::uint64_t attempts) noexcept {
   published_status out;
-  // This order makes applied <= commit: see the header.
+  // This order guarantees applied <= commit; see the header.
   if (!try_often(page.state, out.state, attempts)) return std::nullopt;
   if (!try_often(page.raft, out.raft, attempts)) return std::nullopt;
   return out;
@@ -86,7 +88,7 @@ tl::expected<std::unique_ptr<published>, error> published::create(const std::str
                                                                   cluster_id cluster) {
   const unique_fd fd(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0644));
   if (fd.get() < 0) return tl::unexpected(system_error(path + ": open", errno));
-  // Allocated now: a full disk must be an error here, and none at any write.
+  // Allocate the space up front, so that a full disk causes an error here and not during a write.
   write_in_place(fd.get());
   if (const int failed = ::posix_fallocate(fd.get(), 0, file_bytes); failed != 0)
     return tl::unexpected(system_error(path + ": allocate", failed));
@@ -94,8 +96,8 @@ tl::expected<std::unique_ptr<published>, error> published::create(const std::str
   if (memory == MAP_FAILED) return tl::unexpected(system_error(path + ": map", errno));
   survive_lost_page(memory);
 
-  // What an earlier process left is kept until it is written over: its readers stay mapped, and the
-  // sequence numbers must go on, not back.
+  // Keep the previous process's contents until they are overwritten. Readers may still have the
+  // page mapped, so the sequence numbers must never decrease.
   auto* page = static_cast<detail::published_page*>(memory);
   auto& header = page->header;
   const bool is_fresh = header.magic.load(std::memory_order_relaxed) != page_magic ||
@@ -112,7 +114,7 @@ tl::expected<std::unique_ptr<published>, error> published::create(const std::str
   out->writes_before_ = page->raft.writes() + page->state.writes();
   out->set_state({});
   out->set_raft({});
-  // release: who sees the magic number sees a whole page.
+  // release: a reader that sees the magic number sees a fully initialised page.
   header.magic.store(page_magic, std::memory_order_release);
   return out;
 }
@@ -123,7 +125,8 @@ void published::set_cluster(cluster_id cluster) noexcept {
 
 void published::set_raft(const published_raft& value) noexcept {
   page_->raft.write(value);
-  // One writer: a flag that has not changed is not written, so that its readers keep their line.
+  // Skip unchanged flags, so that readers keep the line in their caches. This is safe because there
+  // is only one writer.
   auto set = [](std::atomic<std::uint64_t>& flag, std::uint64_t now) {
     if (flag.load(std::memory_order_relaxed) != now) flag.store(now, std::memory_order_relaxed);
   };
@@ -143,7 +146,7 @@ void published::set_state(const published_state& value) noexcept {
 published_raft published::raft() const noexcept { return read_group(page_->raft, rereads_); }
 published_state published::state() const noexcept { return read_group(page_->state, rereads_); }
 published_status published::read() const noexcept {
-  // Members are made in the order of their declaration, the state group first: see the header.
+  // Members are initialised in declaration order, so the state group is read first; see the header.
   return {.state = read_group(page_->state, rereads_), .raft = read_group(page_->raft, rereads_)};
 }
 

@@ -1,26 +1,27 @@
-// The published page: the node's vital facts, readable by any thread without a message and by any
-// process through a read-only mapping, also while the node hangs.
+// The status page: the node's key status values in shared memory. Any thread can read them without
+// sending a message, and any process can read them through a read-only mapping, even while the node
+// hangs. The page occupies four cache lines:
 //
-//   line 0   header     magic, version, pid, start time of the process, node and cluster id
-//   line 1   flags      is_leader, initialized, leader_id, term, cluster_size: single atomics
-//   line 2   raft       sequence, then the untorn group that the raft actor writes
-//   line 3   state      sequence, then the untorn group that the node-state actor writes
+//   line 0   header   magic, version, pid, process start time, node id and cluster id
+//   line 1   flags    is_leader, initialized, leader_id, term, cluster_size: separate atomics
+//   line 2   raft     sequence number, then the group of values that the raft actor writes
+//   line 3   state    sequence number, then the group of values that the node-state actor writes
 //
-// Each group has ONE writer at a time; the two writers never write the same word. The flags line is
-// apart because it changes with elections only: readers that spin on `is_leader` keep it in their
-// cache while `commit` moves a million times a second.
+// Each group has one writer at a time, and the two writers never write the same word. The flags
+// have a separate line because they change only with elections: a reader that polls `is_leader`
+// keeps that line in its cache even while `commit` changes a million times a second.
 //
-// A group is a sequence lock: odd while it is being written. Every word of it is an atomic, so
-// there is no data race in the language's sense (and none for the thread sanitizer):
+// Each group is protected by a sequence lock, whose number is odd during a write. Every word is an
+// atomic, so there is no data race under the C++ memory model or for ThreadSanitizer:
 //   writer: seq = odd (relaxed); words (release); seq = even (release)
-//   reader: seq (acquire); words (acquire); seq again (relaxed); same and even, or once more
-// A reader that sees one word of a write synchronises with that word's release store, therefore
-// sees the odd number stored before it, and retries. On x86-64 all of these are plain moves. This
-// is the fence-free variant of Boehm, "Can seqlocks get along with programming language memory
-// models?", 2012.
+//   reader: seq (acquire); words (acquire); seq again (relaxed); retry unless equal and even
+// A reader that sees any word of a write synchronises with that word's release store. It therefore
+// also sees the odd sequence number stored earlier, and retries. On x86-64 all of these accesses
+// are plain loads and stores. This is the fence-free variant from Boehm, "Can seqlocks get along
+// with programming language memory models?", 2012.
 //
-// `read()` takes the state group first and the raft group second: since `commit` is published
-// before the state machine gets the entries, a reader never sees applied > commit.
+// `read()` reads the state group first and the raft group second. Because `commit` is published
+// before the state machine receives the entries, a reader never sees applied > commit.
 #pragma once
 
 #include <array>
@@ -41,33 +42,36 @@ namespace blixard {
 
 enum class published_role : std::uint64_t { follower = 0, candidate = 1, leader = 2, learner = 3 };
 
-inline constexpr std::size_t published_phases = 9;  // pb::Phase
+inline constexpr std::size_t published_phases = 9;  // the number of pb::Phase values
 
-/// What the raft actor knows. Written as a whole.
+/// The values that the raft actor publishes, in one atomic update.
 struct published_raft {
   blixard::term term;
-  node_id leader;  // 0: none known
+  node_id leader;  // 0 if no leader is known
   log_index commit;
   log_index last;  // last index in the log
   published_role role = published_role::follower;
-  std::uint64_t cluster_size = 0;       // voters of the current configuration
-  std::uint64_t leader_contact_ns = 0;  // CLOCK_MONOTONIC of the last word from the leader (or,
-                                        // on the leader, from a quorum); 0: never
+  std::uint64_t cluster_size = 0;  // voters in the current configuration
+  /// CLOCK_MONOTONIC time of the last message from the leader (on the leader: from a quorum), or 0
+  /// if there has been none.
+  std::uint64_t leader_contact_ns = 0;
 
   friend bool operator==(const published_raft&, const published_raft&) = default;
 };
 
-/// What the node-state actor knows. Written as a whole.
+/// The values that the node-state actor publishes, in one atomic update.
 struct published_state {
   log_index applied;
-  std::uint64_t keys = 0;                             // in the key-value store
-  std::array<std::uint32_t, published_phases> vms{};  // of the cluster, by pb::Phase
-  std::uint32_t initialized = 0;  // 1: this process has applied up to a commit index of its leader
+  std::uint64_t keys = 0;                             // keys in the key-value store
+  std::array<std::uint32_t, published_phases> vms{};  // VMs in the cluster, by pb::Phase
+  /// 1 once this process has applied the log up to a commit index received from its leader.
+  std::uint32_t initialized = 0;
 
   friend bool operator==(const published_state&, const published_state&) = default;
 };
 
-/// Both groups, each untorn; state.applied <= raft.commit. In the order in which they are read.
+/// A consistent copy of each group, with state.applied <= raft.commit. The members are declared in
+/// the order in which they must be read.
 struct published_status {
   published_state state;
   published_raft raft;
@@ -75,16 +79,17 @@ struct published_status {
 
 namespace detail {
 
-/// Sequence lock over a trivially copyable value of whole words. See the top of the file.
+/// A sequence lock around a trivially copyable value whose size is a multiple of 8 bytes. The top
+/// of this file describes the protocol.
 template <class T>
 class alignas(64) seqlocked {
   static_assert(std::is_trivially_copyable_v<T> && sizeof(T) % 8 == 0 &&
                 std::has_unique_object_representations_v<T>);
 
  public:
-  /// The one writer.
+  /// Only one thread may call this.
   void write(const T& value) noexcept {
-    // A writer that was killed in the middle left an odd number: | 1 keeps it odd.
+    // A writer that was killed during a write left an odd number; `| 1` keeps it odd.
     const auto odd = sequence_.load(std::memory_order_relaxed) | 1;
     sequence_.store(odd, std::memory_order_relaxed);
     for_each_word([this, source = reinterpret_cast<const std::byte*>(&value)](std::size_t i) {
@@ -94,8 +99,8 @@ class alignas(64) seqlocked {
     });
     sequence_.store(odd + 1, std::memory_order_release);
   }
-  /// Any thread. One attempt: true if `out` is the value of one write; else a write was in progress
-  /// and `out` holds anything.
+  /// Makes one attempt to read. Returns false if a write was in progress, in which case `out` is
+  /// unspecified. Thread-safe.
   [[nodiscard]] bool try_read(T& out) const noexcept {
     const auto before = sequence_.load(std::memory_order_acquire);
     for_each_word([this, target = reinterpret_cast<std::byte*>(&out)](std::size_t i) {
@@ -104,15 +109,15 @@ class alignas(64) seqlocked {
     });
     return (before & 1) == 0 && sequence_.load(std::memory_order_relaxed) == before;
   }
-  /// Writes since the group was made.
+  /// Returns the number of writes since the group was created.
   [[nodiscard]] std::uint64_t writes() const noexcept {
     return sequence_.load(std::memory_order_relaxed) / 2;
   }
 
  private:
   static constexpr std::size_t word_count = sizeof(T) / sizeof(std::uint64_t);
-  /// Unrolled, and each word straight to where it belongs: gathering the words in an array and
-  /// copying that costs a store-forwarding stall (22 ns a read of both groups instead of 7).
+  /// Unrolls the loop so that each word is copied directly to its destination. Collecting the words
+  /// in an array first causes a store-forwarding stall (22 ns instead of 7 ns to read both groups).
   template <class F>
   [[gnu::always_inline]] static void for_each_word(F&& f) noexcept {
     [&f]<std::size_t... I>(std::index_sequence<I...>) __attribute__((always_inline)) {
@@ -126,11 +131,11 @@ class alignas(64) seqlocked {
 };
 
 struct alignas(64) published_header {
-  std::atomic<std::uint64_t> magic{0};  // stored last (release) when the page is made
+  std::atomic<std::uint64_t> magic{0};  // stored last (release) when the page is created
   std::atomic<std::uint32_t> version{0};
   std::atomic<std::uint32_t> pid{0};
   std::atomic<std::uint64_t> start_ticks{
-      0};  // of that pid, /proc/PID/stat field 22: tells a reused pid apart
+      0};  // The start time of `pid` (field 22 of /proc/PID/stat), which detects a reused pid.
   std::atomic<std::uint64_t> node{0};
   std::atomic<std::uint64_t> cluster{0};
 };
@@ -147,45 +152,46 @@ struct published_page {
   seqlocked<published_raft> raft;
   seqlocked<published_state> state;
 };
-// The layout of README.md, which other programs may rely on.
+// Other programs may rely on this layout, which runtime/base/README.md documents.
 static_assert(sizeof(published_page) == 256 && offsetof(published_page, flags) == 64 &&
               offsetof(published_page, raft) == 128 && offsetof(published_page, state) == 192);
 static_assert(offsetof(published_header, pid) == 12 && offsetof(published_header, cluster) == 32 &&
               offsetof(published_flags, initialized) == 8 && offsetof(published_flags, term) == 24);
 static_assert(std::atomic<std::uint64_t>::is_always_lock_free, "shared between processes");
 
-/// Reads both groups; nothing after `attempts` failed ones (a writer that was killed in the
-/// middle).
+/// Reads both groups. Returns nullopt after `attempts` failed attempts, which happens if the writer
+/// was killed during a write.
 [[nodiscard]] std::optional<published_status> read_status(const published_page& page,
                                                           std::uint64_t attempts) noexcept;
 
 }  // namespace detail
 
-/// The page in this process. Not movable: readers hold references to it for the node's life.
+/// This process's status page. It cannot be moved, because readers hold references to it for as
+/// long as the node runs.
 class published {
  public:
-  /// In memory alone (tests, simulator, nodes without a data directory).
+  /// Creates a page in memory only, for tests, the simulator and nodes without a data directory.
   published();
-  /// In the file `path` (made or taken over; 4 KiB, mode 0644), mapped shared. A monitor that has
-  /// the file mapped goes on seeing the truth after a restart: the file is never replaced. Errors:
-  /// disk_full, internal with the path and the reason.
+  /// Creates or reuses the file `path` (4 KiB, mode 0644) and maps it shared. The file is never
+  /// replaced, so a monitor's mapping stays valid when the node restarts. Errors: disk_full;
+  /// internal, with the path and the reason.
   [[nodiscard]] static tl::expected<std::unique_ptr<published>, error> create(
       const std::string& path, node_id node, cluster_id cluster);
   ~published();
   published(const published&) = delete;
   published& operator=(const published&) = delete;
 
-  // --- writers
+  // --- Writers
 
-  /// By whoever made the page, when a node that is new has been admitted.
+  /// Called by the page's creator once a new node has been admitted to a cluster.
   void set_cluster(cluster_id cluster) noexcept;
-  /// By the raft actor only.
+  /// Only the raft actor may call this.
   void set_raft(const published_raft& value) noexcept;
-  /// By the node-state actor only.
+  /// Only the node-state actor may call this.
   void set_state(const published_state& value) noexcept;
 
-  // --- single facts; any thread, one load. Relaxed: a flag is true of some recent moment and
-  // carries nothing else with it; who needs two facts of one moment takes read().
+  // --- Single values. Each is one relaxed load, from any thread. The value was true at some recent
+  // moment and implies nothing about other values; use read() to get values that belong together.
 
   [[nodiscard]] bool is_leader() const noexcept {
     return page_->flags.is_leader.load(std::memory_order_relaxed) != 0;
@@ -203,52 +209,53 @@ class published {
     return page_->flags.cluster_size.load(std::memory_order_relaxed);
   }
 
-  // --- groups; any thread. Waits (spinning, then yielding) only while a write is in progress.
+  // --- Groups, from any thread. These spin, and then yield, only while a write is in progress.
 
   [[nodiscard]] published_raft raft() const noexcept;
   [[nodiscard]] published_state state() const noexcept;
   [[nodiscard]] published_status read() const noexcept;
 
-  // --- what the page did, in the metrics; any thread
+  // --- Counters for the metrics, from any thread
 
-  /// Groups written by this process.
+  /// Returns the number of group writes by this process.
   [[nodiscard]] std::uint64_t writes() const noexcept {
     return page_->raft.writes() + page_->state.writes() - writes_before_;
   }
-  /// Reads through this object that met a write and were made again.
+  /// Returns the number of reads through this object that overlapped a write and were retried.
   [[nodiscard]] std::uint64_t rereads() const noexcept {
     return rereads_.load(std::memory_order_relaxed);
   }
 
  private:
   explicit published(detail::published_page* mapped) noexcept;
-  std::unique_ptr<detail::published_page> own_;  // in memory, or
-  detail::published_page* mapped_ = nullptr;     // a mapping to undo
+  std::unique_ptr<detail::published_page> own_;  // set if the page is in memory only
+  detail::published_page* mapped_ = nullptr;     // set if the page is mapped from a file
   detail::published_page* page_;
-  std::uint64_t writes_before_ = 0;  // by earlier processes
-  // Counted on the slow path alone, away from the pointer that every reader needs.
+  std::uint64_t writes_before_ = 0;  // writes by earlier processes
+  // Updated only on the slow path. It has its own cache line, away from `page_`, which every reader
+  // loads.
   alignas(64) mutable std::atomic<std::uint64_t> rereads_{0};
 };
 
-/// The page of another process, read-only.
+/// A read-only view of another process's status page.
 class published_reader {
  public:
-  /// Errors: not_found (no such file), unsupported (another version of the page), invalid_argument
+  /// Errors: not_found (no such file), unsupported (a different layout version), invalid_argument
   /// (not a status page).
   [[nodiscard]] static tl::expected<published_reader, error> open(const std::string& path);
   published_reader(published_reader&& o) noexcept;
   published_reader& operator=(published_reader&& o) noexcept;
   ~published_reader();
 
-  /// Nothing if the writer was stopped or killed in the middle of a write.
+  /// Returns nullopt if the writer was stopped or killed during a write.
   [[nodiscard]] std::optional<published_status> read() const noexcept;
   [[nodiscard]] bool is_leader() const noexcept;
   [[nodiscard]] bool initialized() const noexcept;
   [[nodiscard]] std::uint32_t pid() const noexcept;
   [[nodiscard]] node_id node() const noexcept;
   [[nodiscard]] blixard::cluster_id cluster() const noexcept;
-  /// Whether the process that wrote the page is still there (same pid, same start time). A page
-  /// whose writer is gone tells what was true when it went.
+  /// Returns true if the process that wrote the page still exists (same pid and start time). After
+  /// the writer exits, the page keeps its last values.
   [[nodiscard]] bool is_writer_alive() const;
 
  private:

@@ -22,7 +22,7 @@ sigset_t stopping(bool hangs_up) {
   return set;
 }
 
-/// By nohup, for one.
+/// Returns true if the signal is ignored, as SIGHUP is under nohup.
 bool is_ignored(int signal) {
   struct sigaction now {};
   return ::sigaction(signal, nullptr, &now) == 0 && now.sa_handler == SIG_IGN;
@@ -37,7 +37,7 @@ stop_signals::stop_signals(std::chrono::milliseconds stop_max,
       event_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)),
       hangs_up_(on_terminal && !is_ignored(SIGHUP)) {
   CHECK_GE(event_, 0);
-  const auto set = stopping(true);  // one that nobody waits for stays pending
+  const auto set = stopping(true);  // if no thread waits for SIGHUP, it stays pending
   pthread_sigmask(SIG_BLOCK, &set, nullptr);
   thread_ = std::thread([this] { run(); });
 }
@@ -66,9 +66,10 @@ void stop_signals::allow(std::chrono::milliseconds stop_max) {
   until_.store((clock::now() + stop_max).time_since_epoch().count(), std::memory_order_relaxed);
 }
 
-/// Returns whether it was; false: the stop has taken too long.
+/// Returns true if a second signal arrived, and false if the shutdown timed out.
 bool stop_signals::told_again_in_time() {
-  // A terminal that is closed says so more than once, and its shell ends with it: that is all one.
+  // Closing a terminal sends SIGHUP several times and also ends the shell, which requests a stop
+  // itself. None of these counts as a second request.
   const auto set = stopping(false);
   while (true) {
     const clock::time_point until{clock::duration{until_.load(std::memory_order_relaxed)}};
@@ -98,8 +99,8 @@ void stop_signals::run() {
 
   const bool again = told_again_in_time();
   if (ended_.load(std::memory_order_acquire)) return;
-  leaving_(again ? "asked again to stop: exiting at once"
-                 : "stopping takes too long: exiting at once");
+  leaving_(again ? "second stop signal received: exiting immediately"
+                 : "shutdown timed out: exiting immediately");
   ::_exit(0);
 }
 

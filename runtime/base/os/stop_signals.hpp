@@ -1,13 +1,14 @@
-// SIGTERM and SIGINT of a node, and SIGHUP where it has a shell on its terminal: always heard, from
-// the first moment to the last.
+// Handles a node's stop signals for the whole lifetime of the process: SIGTERM, SIGINT and, if the
+// node runs an interactive shell on its terminal, SIGHUP.
 //
-//     while it starts      the process ends at once: nothing was promised to anybody yet
-//     while it serves      told: fd() is readable, and the node stops in an orderly way
-//     while it stops       another one but SIGHUP, or a stop that takes too long, ends it at once
+//   during startup    the process exits immediately; it has not acknowledged anything yet
+//   while serving     fd() becomes readable, and the node shuts down gracefully
+//   during shutdown   another SIGTERM or SIGINT, or a timeout, makes it exit immediately
 //
-// At once means _exit(0): what was acknowledged is on the disk, and a node must survive worse than
-// this. A node without a shell on its terminal goes on when that is closed, whoever started it
-// there (ssh), as does one under nohup.
+// An immediate exit calls _exit(0). That is safe because everything acknowledged is on disk, and a
+// node has to survive crashes anyway. A node without an interactive shell ignores SIGHUP, so it
+// keeps running when its terminal (such as an SSH session) is closed. So does a node started with
+// nohup.
 #pragma once
 
 #include <atomic>
@@ -19,29 +20,34 @@ namespace blixard {
 
 class stop_signals {
  public:
-  /// Blocks them in this thread and in all that it starts from now on: construct it before
-  /// any other thread. `stop_max`: how long an orderly stop may take. `leaving` is called, in a
-  /// thread of this object, before the process ends at once, with the reason (for the log).
-  /// `on_terminal`: SIGHUP is one of them, unless whoever started the process ignores it.
+  /// Blocks the signals in this thread and in all threads started from it, so construct this object
+  /// before starting any other thread.
+  /// - `stop_max` is the timeout for a graceful shutdown.
+  /// - `before_exit` is called on the signal thread before an immediate exit, with the reason to
+  ///   log.
+  /// - `on_terminal` makes SIGHUP a stop signal, unless the process was started with SIGHUP
+  ///   ignored.
   stop_signals(std::chrono::milliseconds stop_max, std::function<void(const char* why)> leaving,
                bool on_terminal = false);
-  /// Ends the thread. The signals stay blocked.
+  /// Stops the signal thread. The signals stay blocked.
   ~stop_signals();
   stop_signals(const stop_signals&) = delete;
   stop_signals& operator=(const stop_signals&) = delete;
 
-  /// From now on a signal asks for an orderly stop. Called once, by the constructing thread.
+  /// Marks the end of startup: after this call, a signal requests a graceful shutdown. Called once,
+  /// by the constructing thread.
   void serving();
-  /// Readable from the moment on that the node is told to stop; never read it.
+  /// Returns a descriptor that becomes readable once a stop is requested. Poll it, but never read
+  /// it.
   [[nodiscard]] int fd() const noexcept { return event_; }
   [[nodiscard]] bool told() const noexcept { return told_.load(std::memory_order_acquire); }
-  /// By which signal; 0: not told yet.
+  /// Returns the signal that requested the stop, or 0 if there has been no request.
   [[nodiscard]] int signal() const noexcept { return signal_.load(std::memory_order_acquire); }
-  /// The stop may take that long from now on. Any thread.
+  /// Sets the shutdown deadline to `stop_max` from now. Thread-safe.
   void allow(std::chrono::milliseconds stop_max);
-  /// As if a first signal had come. Any thread.
+  /// Requests a stop, like the first signal does. Thread-safe.
   void tell();
-  /// Returns when told.
+  /// Blocks until a stop is requested.
   void wait() const;
 
  private:
@@ -52,13 +58,13 @@ class stop_signals {
   const std::chrono::milliseconds stop_max_;
   const std::function<void(const char*)> leaving_;
   const int event_;
-  const bool hangs_up_;  // with the terminal
-  // Writers: the constructing thread (serving_, ended_), the signal thread (told_, signal_), any
-  // (until_).
+  const bool hangs_up_;  // true if SIGHUP is a stop signal
+  // Writers: the constructing thread (serving_, ended_), the signal thread (stop_requested_,
+  // signal_), and any thread (deadline_).
   std::atomic<bool> serving_{false};
   std::atomic<bool> told_{false};
   std::atomic<int> signal_{0};
-  std::atomic<clock::rep> until_{0};  // when a stop has taken too long
+  std::atomic<clock::rep> until_{0};  // when the shutdown times out
   std::atomic<bool> ended_{false};
   std::thread thread_;
 };

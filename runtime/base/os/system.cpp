@@ -95,7 +95,7 @@ tl::expected<void, error> overwrite_file(const std::string& path, std::string_vi
 
 tl::expected<void, error> make_directory(const std::string& path) {
   if (::mkdir(path.c_str(), 0700) == 0 || errno == EEXIST) return {};
-  return tl::unexpected(system_error("cannot make " + path));
+  return tl::unexpected(system_error("cannot create " + path));
 }
 
 tl::expected<void, error> sync_path(const std::string& path) {
@@ -108,7 +108,8 @@ tl::expected<unique_fd, error> take_lock(const std::string& path) {
   unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
   if (!fd) return tl::unexpected(system_error("cannot open " + path));
   if (::flock(fd.get(), LOCK_EX | LOCK_NB) == 0) return fd;
-  if (errno == EWOULDBLOCK) return tl::unexpected(make_error(errc::conflict, path + " is held"));
+  if (errno == EWOULDBLOCK)
+    return tl::unexpected(make_error(errc::conflict, path + " is already locked"));
   return tl::unexpected(system_error("cannot lock " + path));
 }
 

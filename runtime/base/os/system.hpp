@@ -1,6 +1,6 @@
-// What the system says when it refuses, as errors, and small files that are read and replaced as a
-// whole. The log and its snapshots have their own (runtime/consensus/storage), which simulations
-// can break.
+// Converts errno values to errors, and reads, replaces, syncs and locks small files. The Raft log
+// and its snapshots use a separate file layer (runtime/consensus/storage), into which simulations
+// can inject faults.
 #pragma once
 
 #include <cerrno>
@@ -14,37 +14,39 @@
 
 namespace blixard {
 
-/// The system's words for an error number.
+/// Returns the system's description of an errno value.
 [[nodiscard]] std::string system_text(int code = errno);
-/// ENOENT is not_found, ENOSPC and EDQUOT disk_full, EACCES and EPERM permission_denied, the rest
-/// internal.
+/// Maps ENOENT to not_found, ENOSPC and EDQUOT to disk_full, EACCES and EPERM to permission_denied,
+/// and everything else to internal.
 [[nodiscard]] errc errc_of_system(int code) noexcept;
-/// `what` with both.
+/// Returns an error with the mapped code and the message "`what`: description".
 [[nodiscard]] error system_error(const std::string& what, int code = errno);
 
-/// Room for every record of a VM (runtime/guard/shared/record.hpp): a command has up to 2 MiB of
-/// arguments and environment (Linux), and a byte of them takes up to six in JSON.
+/// Large enough for any VM record (runtime/guard/shared/record.hpp). Linux allows a command 2 MiB
+/// of arguments and environment, and each byte takes up to six in JSON.
 inline constexpr std::size_t file_max_bytes = std::size_t{16} << 20U;
 
-/// The file's text, at most `max_bytes` of it. Errors: as system_error.
+/// Returns up to `max_bytes` of the file's contents. Errors: as for system_error().
 [[nodiscard]] tl::expected<std::string, error> read_file(const std::string& path,
                                                          std::size_t max_bytes = file_max_bytes);
-/// Replaces the file as a whole (PATH.tmp, rename). `durable`: on return it survives a power cut.
+/// Replaces the file atomically, by writing PATH.tmp and renaming it. If `durable` is set, the new
+/// contents survive a power failure once the function has returned.
 [[nodiscard]] tl::expected<void, error> write_file(const std::string& path, std::string_view text,
                                                    bool durable);
-/// Writes over the file as it stands, for a disk that has no room for another one: a reader may see
-/// half of it, and a text that grows beyond the file's last block fails, too. What is left of a
-/// longer text becomes blanks. `durable`: as above.
+/// Overwrites the file in place, for use when the disk is too full for a temporary file. A reader
+/// may see a partial write, and on a full disk the write still fails if it needs another block. If
+/// the old contents were longer, the remainder is filled with spaces. `durable` is as for
+/// write_file().
 [[nodiscard]] tl::expected<void, error> overwrite_file(const std::string& path,
                                                        std::string_view text, bool durable);
 
-/// For this user alone, where it is missing; not durable yet.
+/// Creates the directory with mode 0700 if it does not exist. Does not sync it.
 [[nodiscard]] tl::expected<void, error> make_directory(const std::string& path);
-/// What is in the file, or which names are in the folder, survives a power cut.
+/// Syncs a file's contents or a directory's entries, so that they survive a power failure.
 [[nodiscard]] tl::expected<void, error> sync_path(const std::string& path);
 
-/// Opens (makes) a lock file and locks it without waiting. Errors: errc::conflict when another
-/// holds it; as system_error.
+/// Opens or creates a lock file and locks it without waiting. Errors: errc::conflict if it is
+/// already locked; otherwise as for system_error().
 [[nodiscard]] tl::expected<unique_fd, error> take_lock(const std::string& path);
 
 }  // namespace blixard

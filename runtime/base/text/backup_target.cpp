@@ -12,13 +12,13 @@ namespace {
 using checked = tl::expected<void, error>;
 
 constexpr const char* url_forms =
-    "a target is s3://HOST/BUCKET/FOLDER, sftp://USER@HOST/FOLDER, or /FOLDER on all nodes";
+    "a target is s3://HOST/BUCKET/DIR, sftp://USER@HOST/DIR, or a /DIR that all nodes share";
 
 tl::unexpected<error> wrong(std::string message, std::string hint) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
-/// Letters, digits and `others`.
+/// Returns true if `text` contains only letters, digits and characters from `others`.
 bool is_made_of(std::string_view text, std::string_view others) {
   return std::ranges::all_of(text, [others](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
@@ -26,7 +26,7 @@ bool is_made_of(std::string_view text, std::string_view others) {
   });
 }
 
-/// These become arguments of `ssh`: none may look like an option.
+/// User and host names are passed to `ssh` as arguments, so they must not look like options.
 bool is_word(std::string_view text, std::string_view others) {
   return !text.empty() && text.front() != '-' && is_made_of(text, others);
 }
@@ -37,14 +37,14 @@ bool take_prefix(std::string_view& text, std::string_view prefix) {
   return has;
 }
 
-/// [USER@]HOST[:PORT]. A password in it would be shown wherever the target is.
+/// Parses [USER@]HOST[:PORT]. Rejects a password, because it would be shown wherever the URL is.
 checked take_server(std::string_view server, backup_target& to) {
   if (const auto at = server.rfind('@'); at != std::string_view::npos) {
     to.user = server.substr(0, at);
     server.remove_prefix(at + 1);
     if (to.is == backup_target::kind::s3 || !is_word(to.user, "._-"))
-      return wrong("the target has a password or an unusable name before its '@'",
-                   "keys belong in the file of --secrets");
+      return wrong("the target URL has a password or an invalid user name before the '@'",
+                   "put credentials in the --secrets file");
   }
   if (const auto colon = server.rfind(':');
       colon != std::string_view::npos && !server.ends_with(']')) {
@@ -56,9 +56,10 @@ checked take_server(std::string_view server, backup_target& to) {
   to.host = server;
   const bool is_ipv6 = server.size() > 2 && server.starts_with('[') && server.ends_with(']') &&
                        is_word(server.substr(1, server.size() - 2), ":.");
-  if (!is_ipv6 && !is_word(server, "._-")) return wrong("the target names no host", url_forms);
+  if (!is_ipv6 && !is_word(server, "._-"))
+    return wrong("the target URL has no valid host", url_forms);
   if (to.is == backup_target::kind::sftp && to.user.empty())
-    return wrong("the target names no user", url_forms);
+    return wrong("the target URL has no user name", url_forms);
   return {};
 }
 
@@ -74,21 +75,21 @@ std::string_view trimmed(std::string_view text) {
   return text.substr(0, text.find_last_not_of(" \t") + 1);
 }
 
-/// As a shell reads NAME='VALUE'.
+/// Removes the quotes around a value, as a shell does with NAME='VALUE'.
 std::string_view unquoted(std::string_view value) {
   const bool has_quotes = value.size() >= 2 && value.front() == value.back() &&
                           (value.front() == '"' || value.front() == '\'');
   return has_quotes ? value.substr(1, value.size() - 2) : value;
 }
 
-/// A shell would read NAME=VALUE # TEXT without the text, and systemd with it.
+/// Detects NAME=VALUE # TEXT, which is ambiguous: a shell drops the text, but systemd keeps it.
 bool may_have_comment(std::string_view line) {
   const auto value = trimmed(line.substr(line.find('=') + 1));
   return unquoted(value) == value && (value.find(" #") != std::string_view::npos ||
                                       value.find("\t#") != std::string_view::npos);
 }
 
-/// False: it is no such line.
+/// Parses a NAME=VALUE line. Returns false if the line does not set a known variable.
 bool take_setting(std::string_view line, backup_target& to) {
   static constexpr std::array<std::pair<std::string_view, std::string backup_target::*>, 4> names{
       {{"RESTIC_PASSWORD=", &backup_target::passphrase},
@@ -98,13 +99,14 @@ bool take_setting(std::string_view line, backup_target& to) {
   take_prefix(line, "export ");
   for (const auto& [name, member] : names)
     if (take_prefix(line, name)) {
-      to.*member = trimmed(unquoted(trimmed(line)));  // restic trims a passphrase, too
+      to.*member = trimmed(unquoted(trimmed(line)));  // restic also trims passphrases
       return true;
     }
   return false;
 }
 
-/// HOST TYPE KEY. The keys count for the target's host, by whichever name they were scanned.
+/// Parses a HOST TYPE KEY line. The key is accepted for the target's host, regardless of the name
+/// under which it was scanned.
 bool take_host_key(std::string_view line, backup_target& to) {
   for (const std::string_view type : {" ssh-", " ecdsa-"})
     if (const auto at = line.find(type); at != std::string_view::npos && at == line.find(' ')) {
@@ -115,7 +117,7 @@ bool take_host_key(std::string_view line, backup_target& to) {
 }
 
 checked take_secrets(std::string_view text, backup_target& to) {
-  std::string* block = nullptr;  // of PEM, that has begun
+  std::string* block = nullptr;  // the PEM block being read, if any
   for (int number = 1; !text.empty(); ++number) {
     const auto line = trimmed(next_line(text));
     if (line.starts_with("-----BEGIN "))
@@ -127,36 +129,36 @@ checked take_secrets(std::string_view text, backup_target& to) {
       continue;
     } else if (const bool is_setting = take_setting(line, to);
                is_setting && may_have_comment(line)) {
-      return wrong("line " + std::to_string(number) + " of the secrets has a # behind its value",
-                   "give a comment a line of its own, or put the whole value in quotes");
+      return wrong("line " + std::to_string(number) + " of the secrets has a # after its value",
+                   "put the comment on a separate line, or quote the whole value");
     } else if (!is_setting && !take_host_key(line, to)) {
       return wrong("line " + std::to_string(number) + " of the secrets is not understood",
                    "lines are RESTIC_PASSWORD=..., AWS_ACCESS_KEY_ID=..., "
                    "AWS_SECRET_ACCESS_KEY=..., AWS_DEFAULT_REGION=..., a private key, a "
-                   "certificate, or what `ssh-keyscan` prints");
+                   "certificate, or the output of `ssh-keyscan`");
     }
   }
   if (block != nullptr) return wrong("a key or certificate in the secrets has no END line", {});
   return {};
 }
 
-/// Without keys that it can read, restic would ask a cloud's metadata address for some.
+/// Without usable keys, restic would request credentials from a cloud's metadata service.
 checked check_s3_keys(const backup_target& t) {
   if (t.access_key.empty() || t.secret_key.empty())
     return wrong("the secrets have no keys for S3",
                  "add the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=...");
   if (!is_made_of(t.access_key + t.secret_key, "+/=_-.,:@!*^~$&?") || !is_made_of(t.region, "-_"))
-    return wrong("a key or the region for S3 has a character that cannot be passed on",
-                 "keys have letters, digits and +/=_-.,:@!*^~$&?");
+    return wrong("an S3 key or the region contains an unsupported character",
+                 "keys may contain letters, digits and +/=_-.,:@!*^~$&?");
   return {};
 }
 
 checked check_ssh_keys(const backup_target& t) {
   if (t.ssh_key.empty())
     return wrong("the secrets have no private key for SFTP",
-                 "append one that has no passphrase: cat KEY >> FILE");
+                 "append a key that has no passphrase: cat KEY >> FILE");
   if (t.known_hosts.empty())
-    return wrong("the secrets do not have the key of the host " + t.host,
+    return wrong("the secrets have no host key for " + t.host,
                  "append it: ssh-keyscan " + (t.port.empty() ? "" : "-p " + t.port + " ") + t.host +
                      " >> FILE");
   return {};
@@ -166,7 +168,7 @@ checked check_ssh_keys(const backup_target& t) {
 
 tl::expected<backup_target, error> check_target_url(std::string_view url) {
   while (url.ends_with('/')) url.remove_suffix(1);
-  if (url.size() > target_url_max_bytes) return wrong("the target's name is too long", url_forms);
+  if (url.size() > target_url_max_bytes) return wrong("the target URL is too long", url_forms);
   backup_target out;
   out.url = url;
   out.tls = !take_prefix(url, "s3+http://");
@@ -181,15 +183,15 @@ tl::expected<backup_target, error> check_target_url(std::string_view url) {
     if (auto ok = take_server(url.substr(0, slash), out); !ok) return tl::unexpected(ok.error());
   out.path = url.substr(slash);
   if (out.path.empty())
-    return wrong(out.is == backup_target::kind::s3 ? "the target names no bucket"
-                                                   : "the target names no folder",
+    return wrong(out.is == backup_target::kind::s3 ? "the target URL has no bucket"
+                                                   : "the target URL has no directory",
                  url_forms);
   const auto has = [&](const char* part) {
     return (out.path + "/").find(part) != std::string::npos;
   };
   if (!is_made_of(out.path, "/._-+=,@") || has("//") || has("/./") || has("/../"))
-    return wrong("the target's folder is not a plain path",
-                 "it has letters, digits and /._-+=,@ and no part that is empty, '.' or '..'");
+    return wrong("the target's directory is not a valid path",
+                 "use only letters, digits and /._-+=,@; no component may be empty, '.' or '..'");
   return out;
 }
 
@@ -197,7 +199,7 @@ tl::expected<backup_target, error> parse_target(std::string_view url, std::strin
   auto out = check_target_url(url);
   if (!out) return out;
   if (secrets.size() > target_secrets_max_bytes)
-    return wrong("the secrets have more than " + format_size(target_secrets_max_bytes), {});
+    return wrong("the secrets are larger than " + format_size(target_secrets_max_bytes), {});
   auto ok = take_secrets(secrets, *out);
   if (ok && out->passphrase.empty())
     ok = wrong("the secrets have no passphrase", "add the line RESTIC_PASSWORD=...");

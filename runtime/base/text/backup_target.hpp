@@ -1,12 +1,13 @@
-// Where backups go, and what opens that place: the URL of `--to` and the text of `--secrets`. Pure.
+// Parses a backup target: the URL given with `--to`, and the credentials given with `--secrets`.
+// Does no I/O.
 //
-//   s3://HOST[:PORT]/BUCKET[/DIR]    by HTTPS; s3+http:// without TLS
-//   sftp://USER@HOST[:PORT]/DIR
-//   /FOLDER                          that all nodes have
+//   s3://HOST[:PORT]/BUCKET[/DIR]    S3 over HTTPS; s3+http:// disables TLS
+//   sftp://USER@HOST[:PORT]/DIR      SFTP
+//   /DIR                             a directory that is mounted on all nodes
 //
-// Secrets are lines NAME=VALUE with restic's own names, and what other tools print, as it is: a
-// private key, the lines of `ssh-keyscan`, the certificate of an authority. No error repeats any of
-// it.
+// The secrets consist of NAME=VALUE lines with restic's variable names, and of the unmodified
+// output of other tools: a private key, lines from `ssh-keyscan`, and a CA certificate. Error
+// messages never quote the secrets.
 #pragma once
 
 #include <cstddef>
@@ -25,25 +26,26 @@ inline constexpr std::size_t target_secrets_max_bytes = 16 * std::size_t{1024};
 struct backup_target {
   enum class kind : std::uint8_t { directory, s3, sftp };
   kind is = kind::directory;
-  std::string url;   // without a slash at its end
-  bool tls = true;   // of S3
-  std::string user;  // of SFTP
+  std::string url;   // without a trailing slash
+  bool tls = true;   // S3 only
+  std::string user;  // SFTP only
   std::string host;
-  std::string port;  // empty: the usual one
-  std::string path;  // begins with a slash
+  std::string port;  // empty means the protocol's default port
+  std::string path;  // starts with a slash
 
   std::string passphrase;
   std::string access_key;
   std::string secret_key;
   std::string region;
-  std::string authority;  // PEM; empty: those of the system
-  std::string ssh_key;    // PEM
+  std::string authority;  // CA certificate in PEM; empty means the system's CAs
+  std::string ssh_key;    // private key in PEM
   std::string known_hosts;
 };
 
-/// Without its secrets. Errors: invalid_argument.
+/// Parses only the URL and leaves the secrets empty. Errors: invalid_argument.
 [[nodiscard]] tl::expected<backup_target, error> check_target_url(std::string_view url);
-/// With all secrets that a target of its kind needs. Errors: invalid_argument.
+/// Parses the URL and the secrets, and checks that no secret required for this kind of target is
+/// missing. Errors: invalid_argument.
 [[nodiscard]] tl::expected<backup_target, error> parse_target(std::string_view url,
                                                               std::string_view secrets);
 

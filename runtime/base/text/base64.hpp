@@ -1,4 +1,4 @@
-// Bytes as base64 (RFC 4648), and back.
+// Base64 encoding and decoding (RFC 4648).
 #pragma once
 
 #include <algorithm>
@@ -25,7 +25,7 @@ inline constexpr std::string_view base64_digits =
   return out;
 }
 
-/// Nothing where it is none.
+/// Decodes `text`. Returns nullopt if it is not valid base64.
 [[nodiscard]] inline std::optional<std::string> bytes_of_base64(std::string_view text) {
   if (text.size() % 4 != 0) return std::nullopt;
   while (text.ends_with('=')) text.remove_suffix(1);

@@ -15,16 +15,16 @@ using std::chrono::milliseconds;
 using std::chrono::minutes;
 
 constexpr std::uint32_t all_weekdays = 0x7f;
-constexpr std::int64_t latest_ms = 250'000'000'000'000;  // in the year 9892: dates have 8 digits
+constexpr std::int64_t latest_ms = 250'000'000'000'000;  // year 9892; keeps dates at 8 digits
 
-/// Null: UTC.
+/// Returns null for UTC and for unknown zones.
 const date::time_zone* find_zone(std::string_view name) {
   if (name == "UTC") return nullptr;
   try {
     const auto* zone = date::locate_zone(name);
-    (void)zone->get_info(date::sys_seconds{});  // reads its file
+    (void)zone->get_info(date::sys_seconds{});  // loads the zone's file, which may throw
     return zone;
-  } catch (const std::exception&) {  // the library has no other way to say that there is none
+  } catch (const std::exception&) {  // the library reports an unknown zone only by throwing
     return nullptr;
   }
 }
@@ -40,7 +40,8 @@ std::uint32_t date_of(date::local_days day) {
          static_cast<unsigned>(d.month()) * 100 + static_cast<unsigned>(d.day());
 }
 
-/// From the day before `unix_ms` forwards (`step` 1), or from the day after it backwards (-1).
+/// Finds the nearest occurrence. Searches forwards from the day before `unix_ms` if `step` is 1,
+/// and backwards from the day after it if `step` is -1.
 occurrence search(const schedule& when, std::int64_t unix_ms, int step) {
   const auto now_ms = std::clamp<std::int64_t>(unix_ms, 0, latest_ms);
   const auto* zone = find_zone(when.zone);

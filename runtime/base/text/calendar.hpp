@@ -1,8 +1,10 @@
-// When a time of day comes in a time zone, by the system's tzdata. Instants are milliseconds since
-// the Unix epoch, and a date is YYYYMMDD. A zone that this host does not know counts as UTC.
+// Computes when a daily or weekly schedule is due in a time zone, using the system's tzdata.
+// Instants are milliseconds since the Unix epoch, and dates are YYYYMMDD. A zone that is unknown on
+// this host is treated as UTC.
 //
-// Each date has its time exactly once. One that the clocks skip comes with the first instant behind
-// the gap, and one that they repeat comes the first time.
+// A schedule is due exactly once on each of its dates, even when daylight saving time changes. A
+// local time that is skipped maps to the first instant after the gap, and a local time that occurs
+// twice maps to its first occurrence.
 #pragma once
 
 #include <cstdint>
@@ -12,8 +14,8 @@
 namespace blixard::calendar {
 
 struct schedule {
-  std::uint32_t minute = 0;    // of the day
-  std::uint32_t weekdays = 0;  // bit 0: Monday; none: each day
+  std::uint32_t minute = 0;    // minutes after local midnight
+  std::uint32_t weekdays = 0;  // bit mask, bit 0 is Monday; 0 means every day
   std::string_view zone;
 };
 
@@ -23,16 +25,16 @@ struct occurrence {
   friend bool operator==(const occurrence&, const occurrence&) = default;
 };
 
-/// The first one behind that instant.
+/// Returns the first occurrence after `unix_ms`.
 [[nodiscard]] occurrence next_after(const schedule& when, std::int64_t unix_ms);
-/// The last one that is not behind it.
+/// Returns the last occurrence at or before `unix_ms`.
 [[nodiscard]] occurrence last_until(const schedule& when, std::int64_t unix_ms);
 [[nodiscard]] std::uint32_t date_at(std::string_view zone, std::int64_t unix_ms);
-/// "Mon 2026-12-28 02:00", as clocks show it there.
+/// Formats an instant as local time in `zone`: "Mon 2026-12-28 02:00".
 [[nodiscard]] std::string local_text(std::string_view zone, std::int64_t unix_ms);
 
 [[nodiscard]] bool is_known_zone(std::string_view zone);
-/// Of this process: TZ, else the host's, else "UTC".
+/// Returns the time zone of this process: $TZ if valid, otherwise the host's zone, otherwise "UTC".
 [[nodiscard]] std::string own_zone();
 
 }  // namespace blixard::calendar

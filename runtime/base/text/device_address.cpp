@@ -10,7 +10,7 @@ namespace {
 constexpr std::size_t card_functions_max = 8;
 constexpr std::size_t usb_tiers_max = 7;
 
-/// In `pattern` an x stands for a hexadecimal digit, an o for an octal one.
+/// In `pattern`, 'x' matches a hexadecimal digit and 'o' matches an octal digit.
 bool looks_like(std::string_view text, std::string_view pattern) {
   return std::ranges::equal(text, pattern, [](char c, char wanted) {
     if (wanted == 'x') return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
@@ -29,7 +29,7 @@ std::vector<std::string> cut_at(std::string_view text, char sign) {
   return out;
 }
 
-/// 1 to 999.
+/// Returns true for 1 to 999 without leading zeros.
 bool is_small_number(const std::string& text) {
   return !text.empty() && text.size() <= 3 && text.front() != '0' &&
          text.find_first_not_of("0123456789") == std::string::npos;
@@ -40,7 +40,7 @@ std::optional<device_address> usb_address(std::string_view text) {
   if (looks_like(text, "xxxx:xxxx")) {
     out.vendor = text.substr(0, 4);
     out.product = text.substr(5);
-    // To QEMU a zero means "any".
+    // QEMU treats vendor id 0 as "any vendor".
     return out.vendor == "0000" ? std::nullopt : std::optional{out};
   }
   const auto parts = cut_at(text, '-');

@@ -31,7 +31,7 @@ bool all_of(std::string_view text, bool (*predicate)(char)) {
   return !text.empty();
 }
 
-/// An IPv6 address, with or without a zone ("fe80::1%eth0").
+/// Returns true for an IPv6 address, with or without a zone ("fe80::1%eth0").
 bool is_v6(std::string_view host) {
   const auto percent = host.find('%');
   if (percent != std::string_view::npos && !all_of(host.substr(percent + 1), is_host_character))
@@ -40,7 +40,7 @@ bool is_v6(std::string_view host) {
   return all_of(address, is_v6_character) && address.find(':') != std::string_view::npos;
 }
 
-/// Four decimal numbers up to 255, the first of them 127.
+/// Returns true for an IPv4 address in 127.0.0.0/8.
 bool is_v4_loopback(std::string_view host) {
   int parts = 0;
   while (true) {

@@ -1,7 +1,7 @@
-// host:port, as a person types it and as a node tells others.
+// Parses and formats HOST:PORT addresses, as users type them and as nodes advertise them.
 //
-// The host stays text: it may be a name, an IPv4 address or an IPv6 address ("[::1]:7001" in text,
-// "::1" here). Nothing is resolved in this file.
+// The host is kept as a string: a DNS name, an IPv4 address or an IPv6 address (written
+// "[::1]:7001", stored as "::1"). This file does not resolve names.
 #pragma once
 
 #include <compare>
@@ -15,7 +15,7 @@
 
 namespace blixard {
 
-/// Where something listens or is dialled. Port 0: any free one (listening only).
+/// An address to listen on or connect to. For listening, port 0 means any free port.
 struct endpoint {
   std::string host;  // without brackets
   std::uint16_t port = 0;
@@ -23,15 +23,16 @@ struct endpoint {
   friend auto operator<=>(const endpoint&, const endpoint&) = default;
 };
 
-/// "host:port" or "[v6]:port". Errors: errc::invalid_argument with what is wrong and an example.
+/// Parses "host:port" or "[v6]:port". Errors: errc::invalid_argument, with the reason and an
+/// example.
 [[nodiscard]] tl::expected<endpoint, error> parse_endpoint(std::string_view text);
-/// A list with at least one endpoint, separated by commas, with blanks or without.
+/// Parses a comma-separated list of one or more endpoints. Spaces around the items are ignored.
 [[nodiscard]] tl::expected<std::vector<endpoint>, error> parse_endpoints(std::string_view text);
-/// "host:port", with brackets where the host has colons. Reads back.
+/// Returns "host:port", with brackets around an IPv6 host. parse_endpoint() accepts the result.
 [[nodiscard]] std::string to_string(const endpoint& e);
-/// Whether a certificate can name a host so: an IP address, or a name of the DNS.
+/// Returns true if `text` can be a host name in a certificate: an IP address or a DNS name.
 [[nodiscard]] bool is_host_name(std::string_view text);
-/// True for 127.0.0.0/8, ::1 and "localhost"; any other name counts as not loopback.
+/// Returns true for 127.0.0.0/8, ::1 and "localhost", and false for any other name.
 [[nodiscard]] bool is_loopback(const endpoint& e) noexcept;
 
 }  // namespace blixard

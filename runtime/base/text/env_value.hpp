@@ -1,13 +1,13 @@
-// Values of environment variables as they were meant: an EnvironmentFile, Compose and people leave
-// blanks and quotes around them.
+// Cleans up the values of environment variables. Values that come from a systemd EnvironmentFile,
+// from Compose or from users often have whitespace or quotes around them.
 #pragma once
 
 #include <string_view>
 
 namespace blixard {
 
-/// Without blanks around it, and without one pair of quotes around the whole. Those of a list
-/// belong to its items: '"a","b"' stays.
+/// Removes surrounding whitespace and one pair of enclosing quotes. A list of quoted items, such as
+/// '"a","b"', keeps its quotes.
 [[nodiscard]] constexpr std::string_view bare(std::string_view text) noexcept {
   constexpr std::string_view blanks = " \t\r\n";
   const auto first = text.find_first_not_of(blanks);

@@ -1,5 +1,5 @@
-// FNV-1a: short names for long texts, and numbers that differ where texts do. The same on every
-// node and in every release; nobody is kept from finding two texts with the same hash.
+// The FNV-1a hash, used to derive short names and numbers from strings. The result is the same on
+// every node and in every release. It is not cryptographic: collisions are easy to construct.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Bytes as hexadecimal digits, and back.
+// Hexadecimal encoding and decoding.
 #pragma once
 
 #include <string>
@@ -6,7 +6,7 @@
 
 namespace blixard {
 
-/// Lower case; with a `separator`, one between two bytes, as in hardware addresses.
+/// Encodes `bytes` in lower case, with `separator` between the bytes (as in a MAC address).
 [[nodiscard]] inline std::string hex_of(std::string_view bytes, std::string_view separator = {}) {
   constexpr std::string_view digits = "0123456789abcdef";
   std::string out;
@@ -18,7 +18,7 @@ namespace blixard {
   return out;
 }
 
-/// Empty where something else than pairs of digits, of either case, is in it.
+/// Decodes pairs of hex digits in either case. Returns an empty string if `hex` is invalid.
 [[nodiscard]] inline std::string bytes_of_hex(std::string_view hex) {
   const auto digit = [](char c) {
     const char lower = static_cast<char>(c | 0x20);

@@ -6,7 +6,7 @@
 namespace blixard {
 namespace {
 
-/// A number up to `most` that is all of the text, without leading zeros.
+/// Parses all of `text` as a decimal number of at most `maximum`. Rejects leading zeros.
 std::optional<std::uint32_t> parse_decimal(std::string_view text, std::uint32_t most) noexcept {
   std::uint32_t out = 0;
   const auto* end = text.data() + text.size();

@@ -1,4 +1,4 @@
-// IPv4 addresses and ranges of them as numbers, and as people write them.
+// IPv4 addresses and address ranges as integers, with parsing and formatting.
 #pragma once
 
 #include <cstdint>
@@ -8,14 +8,14 @@
 
 namespace blixard {
 
-/// The lowest comes first: 10.0.0.1 is 0x0a000001.
+/// The first octet is the most significant byte: 10.0.0.1 is 0x0a000001.
 using ipv4 = std::uint32_t;
 
-/// Four numbers up to 255, without leading zeros.
+/// Parses dotted decimal notation. Rejects leading zeros.
 [[nodiscard]] std::optional<ipv4> parse_ipv4(std::string_view text) noexcept;
 [[nodiscard]] std::string to_text(ipv4 address);
 
-/// From first to last, both in it.
+/// A range of addresses that includes both `first` and `last`.
 struct ipv4_range {
   ipv4 first = 0;
   ipv4 last = 0;
@@ -30,11 +30,12 @@ struct ipv4_range {
   friend bool operator==(const ipv4_range&, const ipv4_range&) = default;
 };
 
-/// "10.77.0.0/16". The first address is that of the subnet itself: 10.77.0.5/16 is none.
+/// Parses CIDR notation such as "10.77.0.0/16". The host bits must be zero, so 10.77.0.5/16 is
+/// rejected.
 [[nodiscard]] std::optional<ipv4_range> parse_subnet(std::string_view text) noexcept;
-/// "10.77.0.9" or "10.77.0.9-10.77.0.20".
+/// Parses a single address ("10.77.0.9") or a range ("10.77.0.9-10.77.0.20").
 [[nodiscard]] std::optional<ipv4_range> parse_range(std::string_view text) noexcept;
-/// How many bits a subnet's addresses have in common.
+/// Returns the subnet's prefix length in bits.
 [[nodiscard]] unsigned prefix_of(const ipv4_range& subnet) noexcept;
 
 }  // namespace blixard

@@ -1,5 +1,6 @@
-// IPv6 addresses that stand beside IPv4 ones: those of one range (a /48), with the IPv4 address at
-// the end. fd12:3456:789a:: and 10.77.0.5 make fd12:3456:789a::a4d:5.
+// IPv6 addresses, and their derivation from IPv4 addresses. The IPv6 address consists of a /48
+// range with the IPv4 address in the last 32 bits: fd12:3456:789a:: and 10.77.0.5 give
+// fd12:3456:789a::a4d:5.
 #pragma once
 
 #include <array>
@@ -12,18 +13,20 @@
 
 namespace blixard {
 
-/// The bytes as they are in packets.
+/// The bytes are in network order.
 using ipv6 = std::array<std::uint8_t, 16>;
 
 [[nodiscard]] std::optional<ipv6> parse_ipv6(std::string_view text);
-/// The shortest way to write it (RFC 5952), as the kernel's tools do.
+/// Returns the canonical short form (RFC 5952), which Linux tools also print.
 [[nodiscard]] std::string to_text(const ipv6& address);
 
-/// A range of its own for whoever has these 40 bits, with "/48" (RFC 4193).
+/// Returns the unique local range (RFC 4193) whose global id is the low 40 of `bits`, with the
+/// suffix "/48".
 [[nodiscard]] std::string unique_range(std::uint64_t bits);
-/// The address in `range` that stands beside that one; empty where there is no range.
+/// Returns the IPv6 address in `range` that corresponds to `address`. Returns an empty string if
+/// `range` is empty or invalid.
 [[nodiscard]] std::string beside(std::string_view range, ipv4 address);
-/// The same of a subnet, with the number of its bits.
+/// Returns the IPv6 subnet in `range` that corresponds to `subnet`, with its prefix length.
 [[nodiscard]] std::string beside(std::string_view range, const ipv4_range& subnet);
 
 }  // namespace blixard

@@ -1,16 +1,17 @@
-// How deep a JSON text nests, before it is parsed: the JSON library writes (and we walk) by
-// recursion, so a line of brackets from the other side would take the whole stack. Pure.
+// Checks the nesting depth of a JSON text before it is parsed. The JSON library's serializer and
+// our own code walk JSON values recursively, so a client could otherwise overflow the stack with a
+// long run of brackets.
 #pragma once
 
 #include <string_view>
 
 namespace blixard {
 
-/// Far above anything that is sent in earnest.
+/// Far deeper than any legitimate document.
 inline constexpr int json_depth_max = 64;
 
-/// True where arrays and objects lie in each other deeper than json_depth_max. Of text that is not
-/// JSON the answer means nothing. O(text).
+/// Returns true if arrays and objects are nested deeper than json_depth_max. The result is
+/// meaningless if the text is not JSON. Takes linear time.
 [[nodiscard]] bool nests_too_deeply(std::string_view json) noexcept;
 
 }  // namespace blixard

@@ -9,7 +9,7 @@ namespace {
 
 bool is_digit(char c) noexcept { return c >= '0' && c <= '9'; }
 
-/// Takes the run of digits that `text` begins with, without its leading zeros.
+/// Removes the leading run of digits from `text` and returns it without leading zeros.
 std::string_view take_number(std::string_view& text) noexcept {
   std::size_t digits = 0;
   while (digits < text.size() && is_digit(text[digits])) ++digits;

@@ -1,12 +1,13 @@
-// A node may be given any name, also one that reads as another node's number. Such a name must not
-// stand for the node: a command that repeats it would go to the other one.
+// Detects node names that look like node ids. A node can have any name, including one that looks
+// like another node's id. Output must not identify a node by such a name, because a command that
+// used the name would address the other node.
 #pragma once
 
 #include <string_view>
 
 namespace blixard {
 
-/// "2", or "node-2".
+/// Returns true for names such as "2" and "node-2".
 [[nodiscard]] constexpr bool reads_as_node_number(std::string_view name) noexcept {
   constexpr std::string_view usual = "node-";
   if (name.starts_with(usual)) name.remove_prefix(usual.size());

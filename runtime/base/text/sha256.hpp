@@ -1,4 +1,4 @@
-// The sha256 of what comes in pieces, as `sha256sum` has it; and its sha512.
+// Incremental SHA-256 and SHA-512, with the same results as `sha256sum` and `sha512sum`.
 #pragma once
 
 #include <cstdint>
@@ -8,12 +8,12 @@
 
 namespace blixard {
 
-/// Either of them.
+/// The common base class of sha256 and sha512.
 class sha2 {
  public:
   void add(std::span<const char> more);
   void add_zeroes(std::uint64_t count);
-  /// As many bytes as it has. Call once.
+  /// Returns the digest as raw bytes (32 or 64). Call it only once.
   [[nodiscard]] std::string end();
 
  protected:

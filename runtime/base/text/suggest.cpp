@@ -6,9 +6,9 @@
 namespace blixard {
 namespace {
 
-/// The one candidate that begins with `word`; empty where there are none or several.
+/// Returns the candidate that starts with `word`, or an empty string unless there is exactly one.
 std::string completed(std::string_view word, std::span<const std::string> candidates) {
-  constexpr std::size_t shortest_word = 3;  // besides dashes: less says too little
+  constexpr std::size_t shortest_word = 3;  // not counting dashes; shorter prefixes are too vague
   if (word.size() < shortest_word + std::min(word.find_first_not_of('-'), word.size())) return {};
   const auto begins = [word](const std::string& c) { return c.starts_with(word); };
   const auto found = std::ranges::find_if(candidates, begins);
@@ -38,12 +38,12 @@ std::size_t edit_distance(std::string_view a, std::string_view b) {
 }
 
 std::string nearest(std::string_view word, std::span<const std::string> candidates) {
-  constexpr std::size_t longest_word = 64;  // nobody mistypes a longer one by a few letters
+  constexpr std::size_t longest_word = 64;  // a longer word is unlikely to be a typo
   if (word.size() > longest_word) return {};
   std::string best;
   std::size_t best_distance = SIZE_MAX;
   for (const auto& c : candidates) {
-    // "-o" is one letter away from every other flag of one letter.
+    // Skip one-letter flags: each is at distance 1 from all the others.
     if (c.size() == 2 && c[0] == '-') continue;
     const auto distance = edit_distance(word, c);
     const auto allowed = std::max<std::size_t>(1, std::max(word.size(), c.size()) / 3);

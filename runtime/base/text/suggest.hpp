@@ -1,4 +1,4 @@
-// The nearest right spelling of a word that was not understood.
+// Suggests the correct spelling of a mistyped command, flag or name ("did you mean ...?").
 #pragma once
 
 #include <cstddef>
@@ -8,16 +8,17 @@
 
 namespace blixard {
 
-/// Optimal string alignment distance: insertions, deletions, substitutions and swaps of neighbours,
-/// each costing 1. O(|a| |b|).
+/// Returns the optimal string alignment distance: each insertion, deletion, substitution or swap of
+/// adjacent characters costs 1. Takes O(|a| |b|) time.
 [[nodiscard]] std::size_t edit_distance(std::string_view a, std::string_view b);
 
-/// The candidate nearest to `word`, where it is near enough to be meant (a third of the longer
-/// one's length, at least 1); the first of equals. Where none is, the only one that begins with
-/// `word` (three letters or more). Flags of one letter ("-o") are not suggested. Empty: none.
+/// Returns the candidate closest to `word`, if their distance is at most a third of the longer
+/// length (or 1, for short words). The first candidate wins a tie. If none is close enough, returns
+/// the only candidate that starts with `word`, provided that `word` has at least three letters.
+/// Never suggests one-letter flags such as "-o". Returns an empty string if there is no suggestion.
 [[nodiscard]] std::string nearest(std::string_view word, std::span<const std::string> candidates);
 
-/// "did you mean X?", or empty where nothing is near.
+/// Returns "did you mean X?", or an empty string if there is no suggestion.
 [[nodiscard]] std::string did_you_mean(std::string_view word,
                                        std::span<const std::string> candidates);
 

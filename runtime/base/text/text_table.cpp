@@ -8,7 +8,8 @@
 namespace blixard {
 namespace {
 
-/// C0, DEL and C1 (two bytes in UTF-8): what a terminal may take as a command.
+/// Returns true for C0, DEL and C1 characters (C1 takes two bytes in UTF-8), which a terminal may
+/// interpret as commands.
 bool is_control(std::string_view character) {
   const auto first = static_cast<unsigned char>(character[0]);
   if (first < 0x20 || first == 0x7F) return true;
@@ -25,7 +26,7 @@ void put_hex(std::string& out, std::string_view bytes) {
   }
 }
 
-/// `text` with everything but printable characters and `kept` made visible.
+/// Escapes everything in `text` except printable characters and the characters in `kept`.
 std::string made_visible(std::string_view text, std::string_view kept) {
   std::string out;
   while (!text.empty()) {
@@ -66,7 +67,7 @@ std::string abridged(const std::string& text, std::size_t width) {
   std::string out;
   std::size_t column = 0;
   for (const char c : text) {
-    column += (c & 0xC0) != 0x80 ? 1 : 0;  // the column that this byte belongs to, from 1
+    column += (c & 0xC0) != 0x80 ? 1 : 0;  // the 1-based column of this byte
     if (column <= head || column > whole - tail) out += c;
     if (column == head + 1 && (c & 0xC0) != 0x80) out += gap;
   }
@@ -91,8 +92,8 @@ std::string excerpt(std::string_view text) {
 
 std::string first_rows(const std::string& text, std::size_t rows, std::size_t columns) {
   std::size_t used = 0;
-  std::size_t kept = 0;      // bytes that leave a row for the last line
-  std::size_t left_out = 0;  // lines behind these
+  std::size_t kept = 0;      // length of the prefix that leaves a row for the summary line
+  std::size_t left_out = 0;  // number of lines after that prefix
   for (std::size_t at = 0; at < text.size();) {
     const auto end = std::min(text.find('\n', at), text.size());
     const auto width = display_width(std::string_view(text).substr(at, end - at));
@@ -148,7 +149,8 @@ std::string text_table::str() const {
   const auto put = [&](const std::vector<std::string>& row) {
     std::string line;
     for (std::size_t i = 0; i < row.size(); ++i) {
-      const bool last = i + 1 == row.size() && !right_[i];  // values may have a mebibyte
+      // The last column is not measured or padded, because a value can be as large as 1 MiB.
+      const bool last = i + 1 == row.size() && !right_[i];
       const std::string pad(last ? 0 : width[i] - display_width(row[i]), ' ');
       line += (i == 0 ? "" : "  ") + (right_[i] ? pad + row[i] : row[i] + pad);
     }

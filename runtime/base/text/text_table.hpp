@@ -1,4 +1,5 @@
-// Aligned columns for people: numbers to the right, no lines, no trailing blanks.
+// Formats text for terminals: escaping, shortening, and tables with aligned columns. Tables have
+// right-aligned numbers, no borders and no trailing spaces.
 #pragma once
 
 #include <cstddef>
@@ -8,39 +9,42 @@
 
 namespace blixard {
 
-/// Columns a person sees: code points of UTF-8 text (not wide characters: names here are ASCII).
+/// Returns the width in terminal columns, counted as UTF-8 code points. Wide characters count as
+/// one column, which is sufficient because names are ASCII.
 [[nodiscard]] std::size_t display_width(std::string_view text) noexcept;
-/// `text` with control characters (\n as \\n, \t as \\t, others as \\xNN) and bytes that are not
-/// UTF-8 made visible, so that a value can neither move the cursor nor spoil a column.
+/// Escapes control characters and invalid UTF-8 (newline as \n, tab as \t, others as \xNN), so that
+/// a value cannot move the cursor or break the alignment.
 [[nodiscard]] std::string printable(std::string_view text);
 
-/// The same for output of many lines: line ends and tabs stay. What a guest prints on its console
-/// or somebody stored under a key must not command the terminal of whoever looks at it.
+/// Like printable(), but keeps newlines and tabs. Use it for multi-line output such as a guest's
+/// console log or a stored value, which must not be able to control the user's terminal.
 [[nodiscard]] std::string for_terminal(std::string_view text);
 
-/// `text` with its middle left out where it is wider than `width`, which is at least 8: causes
-/// stand at the beginning and what will be done about them at the end.
+/// Shortens `text` to `width` columns (at least 8) by removing its middle. Messages typically start
+/// with the cause and end with what happens next, so both ends are kept.
 [[nodiscard]] std::string abridged(const std::string& text, std::size_t width);
 
-/// As much of the beginning of `text` as has room in `width` columns; no character is cut in two.
+/// Returns the longest prefix of `text` that fits in `width` columns, without splitting a
+/// character.
 [[nodiscard]] std::string first_columns(const std::string& text, std::size_t width);
 
 /// Returns the printable start of `text`, short enough for an error message.
 [[nodiscard]] std::string excerpt(std::string_view text);
 
-/// The first lines of `text`, as many as a screen of that size shows above its last row, and there
-/// how many more there are. All of it where it fits. `columns` is not 0.
+/// Returns `text` if it fits on a screen of the given size, leaving the last row free. Otherwise
+/// returns the first lines, followed by a line with the number of omitted lines. `columns` must not
+/// be 0.
 [[nodiscard]] std::string first_rows(const std::string& text, std::size_t rows,
                                      std::size_t columns);
 
-/// Words in as many columns as fit into `width`, down before across, as a shell lists names.
+/// Arranges `words` in as many columns as fit in `width`, filling each column first, as `ls` does.
 [[nodiscard]] std::string in_columns(const std::vector<std::string>& words, std::size_t width);
 
 class text_table {
  public:
-  /// A title that starts with '>' is a column of numbers, aligned to the right.
+  /// A title that starts with '>' marks a right-aligned column, for numbers.
   explicit text_table(std::vector<std::string> titles);
-  /// One row; missing cells are empty. Precondition: not more cells than titles.
+  /// Adds a row; missing cells are empty. Precondition: there are no more cells than titles.
   void add(std::vector<std::string> cells);
   [[nodiscard]] std::string str() const;
   [[nodiscard]] bool empty() const noexcept { return rows_.empty(); }
@@ -51,7 +55,7 @@ class text_table {
   std::vector<std::vector<std::string>> rows_;
 };
 
-/// "name   value" lines, aligned; rows with an empty value are left out.
+/// Formats aligned "name value" lines. Omits rows whose value is empty.
 class text_fields {
  public:
   void add(std::string name, std::string value);

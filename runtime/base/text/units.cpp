@@ -18,12 +18,13 @@ tl::unexpected<error> invalid_quantity(std::string_view text, std::string_view w
 
 struct quantity {
   double value = 0;
-  bool whole = true;  // no decimal point: `exact` holds
+  bool whole = true;  // true if there is no decimal point; `exact` is then valid
   std::uint64_t exact = 0;
   std::string_view unit;
 };
 
-/// Digits with at most one point, then a unit of letters. Nothing where that is not the form.
+/// Splits `text` into a number (digits with at most one decimal point) and the unit that follows.
+/// Returns false if `text` does not start with such a number.
 bool split_quantity(std::string_view text, quantity& out) {
   std::size_t end = 0;
   bool point = false;
@@ -47,7 +48,7 @@ bool split_quantity(std::string_view text, quantity& out) {
 
 char upper(char c) { return c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c; }
 
-/// The power of 1024 of a size unit, or -1.
+/// Returns the unit's exponent to base 1024, or -1 for an unknown unit.
 int size_power(std::string_view unit) {
   if (unit.empty()) return 0;
   if (unit.size() == 1 && upper(unit[0]) == 'B') return 0;
@@ -62,7 +63,7 @@ int size_power(std::string_view unit) {
   return static_cast<int>(at) + 1;
 }
 
-/// Milliseconds of one unit, or 0.
+/// Returns the length of `unit` in milliseconds, or 0 for an unknown unit.
 double duration_unit_ms(std::string_view unit) {
   if (unit == "ms") return 1;
   if (unit.empty() || unit == "s") return 1000;
@@ -105,7 +106,7 @@ tl::expected<std::uint64_t, error> parse_size(std::string_view text) {
 }
 
 tl::expected<std::uint64_t, error> parse_amount(std::string_view text) {
-  constexpr std::uint64_t least = 1 << 20;  // nobody counts the bytes of less
+  constexpr std::uint64_t least = 1 << 20;  // a smaller number is unlikely to mean bytes
   constexpr std::uint64_t gigabytes_until = 100;
   auto bytes = parse_size(text);
   const bool has_unit = text.find_first_not_of("0123456789.") != std::string_view::npos;

@@ -1,7 +1,7 @@
-// Sizes and durations as people write them: 256M, 2G, 250ms, 1.5s; and numbers that must be whole.
+// Parses and formats sizes (256M, 2G), durations (250ms, 1.5s) and plain numbers.
 //
-// Sizes are binary (K = 1024). Durations are written with a unit or as plain seconds. All of them
-// are pure functions of text; every error says what was wrong and what a right one looks like.
+// Size units are binary (K = 1024). A duration without a unit is in seconds. The functions do no
+// I/O. Errors state what is wrong, and for sizes and durations they include a valid example.
 #pragma once
 
 #include <cstdint>
@@ -13,29 +13,30 @@
 
 namespace blixard {
 
-/// Bytes of "512", "256M", "2G", "1.5GiB", "64KB" (K M G T P, any case, all binary).
-/// Errors: errc::invalid_argument (no number, unknown unit, negative, more than 2^63 - 1).
+/// Parses "512", "256M", "2G", "1.5GiB" or "64KB" into bytes. The units are K, M, G, T and P, in
+/// either case. Errors: errc::invalid_argument (no number, unknown unit, negative, more than 2^63 -
+/// 1).
 [[nodiscard]] tl::expected<std::uint64_t, error> parse_size(std::string_view text);
-/// The same for the memory or disk of a machine: a number without a unit that nobody can mean, such
-/// as the 8192 of who thinks in megabytes, is refused with what was meant. 0 and sizes with a unit
-/// are taken.
+/// Like parse_size(), for a memory or disk size. Rejects a number below 1 MiB that has no unit,
+/// such as 8192 from a user who means megabytes, and suggests the likely unit. Accepts 0.
 [[nodiscard]] tl::expected<std::uint64_t, error> parse_amount(std::string_view text);
-/// The shortest exact text where there is one ("256M"), else one decimal ("1.4G"); 0 is "0".
+/// Formats a size exactly if that is short ("256M"), otherwise with one decimal ("1.4G"). Returns
+/// "0" for 0.
 [[nodiscard]] std::string format_size(std::uint64_t bytes);
 
-/// Milliseconds of "1500ms", "2s", "0.5", "3m", "1h"; a number without a unit is seconds.
-/// Errors: errc::invalid_argument (no number, unknown unit, negative, more than a year).
+/// Parses "1500ms", "2s", "0.5", "3m" or "1h" into milliseconds. Errors: errc::invalid_argument (no
+/// number, unknown unit, negative, more than a year).
 [[nodiscard]] tl::expected<std::uint64_t, error> parse_duration_ms(std::string_view text);
-/// "850us", "12.3ms", "1.2s", "3m05s" of nanoseconds: three telling digits, the unit last.
+/// Formats nanoseconds with three significant digits: "850us", "12.3ms", "1.2s", "3m05s".
 [[nodiscard]] std::string format_duration_ns(std::uint64_t ns);
 
-/// "2026-11-24 02:10:33Z" of milliseconds since the Unix epoch; "-" for 0 and before.
+/// Formats milliseconds since the Unix epoch as "2026-11-24 02:10:33Z". Returns "-" for 0 or less.
 [[nodiscard]] std::string format_utc(std::int64_t unix_ms);
 
-/// A decimal number without sign, spaces or rest, at most `max`.
+/// Parses a decimal number of at most `max`. Rejects signs, spaces and trailing characters.
 [[nodiscard]] tl::expected<std::uint64_t, error> parse_unsigned(std::string_view text,
                                                                 std::uint64_t max = UINT64_MAX);
-/// A finite decimal fraction in [min, max].
+/// The bounds for parse_fraction(), which parses a finite decimal number in [min, max].
 struct fraction_range {
   double min = 0;
   double max = 1;

@@ -5,9 +5,8 @@
 namespace blixard {
 namespace {
 
-/// What a first byte says: how long the character is, and which second bytes may follow it. The
-/// bounds of the second byte exclude longer forms than needed, surrogates, and what lies above
-/// U+10FFFF.
+/// The properties of a lead byte: the character's length and the valid range of its second byte.
+/// That range excludes overlong forms, surrogates and code points above U+10FFFF.
 struct lead {
   std::size_t length = 0;
   std::uint8_t second_min = 0x80;

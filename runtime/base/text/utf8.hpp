@@ -1,5 +1,5 @@
-// Which bytes are text: keys, values and console lines are whatever somebody stored or a guest
-// printed. Protobuf refuses a whole message for one string that is not UTF-8.
+// UTF-8 validation. Keys, values and console lines can contain arbitrary bytes, but Protobuf
+// rejects a whole message if one of its strings is not valid UTF-8.
 #pragma once
 
 #include <cstddef>
@@ -7,14 +7,14 @@
 
 namespace blixard {
 
-/// Length of the UTF-8 character at the beginning of `text` (RFC 3629: shortest form, no
-/// surrogates, at most U+10FFFF); 0 where there is none.
+/// Returns the length in bytes of the first character of `text`, or 0 if it is not valid under RFC
+/// 3629 (shortest form, no surrogates, at most U+10FFFF).
 [[nodiscard]] std::size_t utf8_length(std::string_view text) noexcept;
 
-/// True where all of `text` is UTF-8.
+/// Returns true if all of `text` is valid UTF-8.
 [[nodiscard]] bool is_utf8(std::string_view text) noexcept;
 
-/// The last `max` bytes at most of a text, cut between characters.
+/// Returns at most the last `max` bytes of `text`, starting at a character boundary.
 [[nodiscard]] std::string_view utf8_tail(std::string_view text, std::size_t max) noexcept;
 
 }  // namespace blixard
