@@ -1,13 +1,13 @@
 // The keys that work everywhere, and the dialog that lists them.
 import { openCreate } from './actions/create.js';
-import { live } from './data/live.js';
-import { operates } from './data/rights.js';
+import { focusConsole } from './components/console.js';
+import { hasDialog, openDialog } from './components/dialog.js';
+import { focusDisplay } from './components/display.js';
+import { openPalette } from './components/palette.js';
+import { live } from './data/connection.js';
+import { operates } from './data/permissions.js';
 import { go, here, listLink, refine } from './lib/route.js';
 import { h, redraw } from './lib/view.js';
-import { focusConsole } from './parts/console.js';
-import { hasDialog, openDialog } from './parts/dialog.js';
-import { focusDisplay } from './parts/display.js';
-import { openPalette } from './parts/palette.js';
 import { listKey } from './screens/vms.js';
 
 const searchField = () => document.querySelector('.search').querySelector('input');

@@ -1,15 +1,15 @@
 // The page begins here: which screen the address means, and what is drawn around it.
+import { closeDialog, dialog } from './components/dialog.js';
+import { toasts } from './components/toasts.js';
 import { hosts, vms } from './data/cluster.js';
 import { commands } from './data/commands.js';
-import { begin, live, trouble } from './data/live.js';
-import { frame } from './frame.js';
+import { begin, live, trouble } from './data/connection.js';
 import { onKey } from './keys.js';
+import { frame } from './layout.js';
 import { here } from './lib/route.js';
 import { draw, h, redraw } from './lib/view.js';
-import { closeDialog, dialog } from './parts/dialog.js';
-import { toasts } from './parts/toasts.js';
 import { activity } from './screens/activity.js';
-import { hostList } from './screens/hosts.js';
+import { hostList } from './screens/nodes.js';
 import { overview } from './screens/overview.js';
 import { signInScreen } from './screens/sign_in.js';
 import { oneVm } from './screens/vm.js';

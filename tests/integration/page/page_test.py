@@ -17,7 +17,7 @@ sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import counting_disk  # noqa: E402
 from browser import BACKSPACE, CONTROL, DOWN, END, ENTER, ESCAPE, Browser  # noqa: E402
 from harness import eventually, full, main  # noqa: E402
-from scene import VMS, Scene  # noqa: E402
+from demo_cluster import VMS, Scene  # noqa: E402
 
 PICTURES = "--pictures" in sys.argv
 DESK, PHONE = (1280, 800), (390, 800)
@@ -74,7 +74,7 @@ class Stories(unittest.TestCase):
     def keep_news(self):
         """Good news stays, however slow the machine is."""
         def last(ms):
-            script = "import('/parts/toasts.js').then(m => arguments[1](m.goodNews.shownMs = arguments[0]))"
+            script = "import('/components/toasts.js').then(m => arguments[1](m.goodNews.shownMs = arguments[0]))"
             self.b.call("/execute/async", {"script": script, "args": [ms]})
         last(3_600_000)
         self.addCleanup(last, 8000)
@@ -207,7 +207,7 @@ class Stories(unittest.TestCase):
 
     def test_a_search_for_a_host_or_a_label_finds_no_longer_one(self):
         script = """const [queries, done] = arguments, exact = ['host-12', 'env=production'];
-            import('/lib/find.js').then(({ found }) => done(queries.filter(query =>
+            import('/lib/search.js').then(({ found }) => done(queries.filter(query =>
               found(query, [{ exact, text: ['web', ...exact].join(' ') }], ['host-1', 'host-12']).length)));"""
         finding = ["host-12", "host", "env=production", "env=", "prod"]
         queries = [*finding, "host-1", "env=prod"]

@@ -1,13 +1,13 @@
 // A new VM: name, image or program, size and labels. While one types, the node says where it would start.
+import { openForm } from '../components/form.js';
+import { sentence } from '../components/message.js';
+import { sayDone } from '../components/run.js';
+import { mark } from '../components/widgets.js';
 import { change } from '../data/api.js';
 import { fullName, hostName, hosts } from '../data/cluster.js';
-import { live } from '../data/live.js';
+import { live } from '../data/connection.js';
 import { go, vmLink } from '../lib/route.js';
 import { h, redraw } from '../lib/view.js';
-import { openForm } from '../parts/form.js';
-import { mark } from '../parts/marks.js';
-import { sentence } from '../parts/prose.js';
-import { sayDone } from '../parts/run.js';
 
 const TYPING_MS = 350;
 

@@ -1,11 +1,11 @@
 // What takes a file of the user's machine, or gives one: files of guests, backups, images.
+import { openForm } from '../components/form.js';
+import { sayDone } from '../components/run.js';
 import { fullName, reference } from '../data/cluster.js';
-import { live } from '../data/live.js';
-import { operates } from '../data/rights.js';
+import { live } from '../data/connection.js';
+import { operates } from '../data/permissions.js';
 import { size } from '../lib/format.js';
 import { go, vmLink } from '../lib/route.js';
-import { openForm } from '../parts/form.js';
-import { sayDone } from '../parts/run.js';
 
 const inTenantOf = ({ tenant }) => ({ targets: [tenant === 'default' ? {} : { tenant }], without: ['tenant'] });
 

@@ -1,13 +1,13 @@
 // What else can be done to one VM: its settings, its host, its guest, its disks and snapshots.
-import { asked } from '../data/asked.js';
+import { openForm } from '../components/form.js';
+import { prose } from '../components/message.js';
+import { sayDone } from '../components/run.js';
 import { fullName, hostName, reference } from '../data/cluster.js';
-import { now } from '../data/live.js';
+import { now } from '../data/connection.js';
+import { asked } from '../data/query.js';
 import { sizeFlag, some } from '../lib/format.js';
 import { quoted } from '../lib/shell.js';
 import { h } from '../lib/view.js';
-import { openForm } from '../parts/form.js';
-import { prose } from '../parts/prose.js';
-import { sayDone } from '../parts/run.js';
 import { openCreate } from './create.js';
 import { copyIn, copyOut, downloadBackup, sayRestored } from './files.js';
 

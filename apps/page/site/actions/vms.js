@@ -1,9 +1,9 @@
 // What can be done to one VM or to a thousand alike: start, stop, restart, pause, suspend, resume, delete.
+import { openForm } from '../components/form.js';
+import { runNow, sayDone } from '../components/run.js';
 import { fullName, reference } from '../data/cluster.js';
 import { capital, count, some } from '../lib/format.js';
 import { go, here, link, listLink, vmLink } from '../lib/route.js';
-import { openForm } from '../parts/form.js';
-import { runNow, sayDone } from '../parts/run.js';
 
 /** Whether a verb would change anything for that VM. */
 export const APPLIES = {

@@ -1,7 +1,7 @@
 // What every screen needs: all VMs, all hosts, the cluster's status, the tasks. Each is null until its first answer.
 import { natural } from '../lib/format.js';
 import { read } from './api.js';
-import { asked, isPassing } from './asked.js';
+import { asked, isPassing } from './query.js';
 
 const VM_FIELDS = 'id,name,tenant,desired,phase,phase_ms,node,reason,vcpus,memory_bytes,labels,nics,disks,health';
 const PAGES_MAX = 5;

@@ -1,16 +1,16 @@
 // What is going on, who did what, and what can still be taken back.
 import { undelete } from '../actions/vms.js';
-import { asked } from '../data/asked.js';
+import { changeButton } from '../components/buttons.js';
+import { refusal } from '../components/error_notice.js';
+import { eventList, linesOfEvents } from '../components/events.js';
+import { taskList } from '../components/tasks.js';
+import { card, nothing } from '../components/widgets.js';
 import { fullName, tasks } from '../data/cluster.js';
-import { operates } from '../data/rights.js';
+import { operates } from '../data/permissions.js';
+import { asked } from '../data/query.js';
 import { clock, count } from '../lib/format.js';
 import { here, refine, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
-import { changeButton } from '../parts/buttons.js';
-import { eventList, linesOfEvents } from '../parts/events.js';
-import { card, nothing } from '../parts/marks.js';
-import { refusal } from '../parts/refusal.js';
-import { taskList } from '../parts/tasks.js';
 
 const EVENTS_MAX = 3000;
 const LINES_MAX = 200;

@@ -1,18 +1,18 @@
 // Is everything all right? May one host fail? What needs me? What happened last?
 import { openCreate } from '../actions/create.js';
-import { asked } from '../data/asked.js';
+import { changeButton } from '../components/buttons.js';
+import { eventList, linesOfEvents } from '../components/events.js';
+import { icon } from '../components/icons.js';
+import { prose } from '../components/message.js';
+import { taskList } from '../components/tasks.js';
+import { card, mark, meter, state } from '../components/widgets.js';
 import { hostName, hosts, status, tasks, vmState, vms } from '../data/cluster.js';
-import { trouble } from '../data/live.js';
-import { forecastText, needs } from '../data/needs.js';
+import { trouble } from '../data/connection.js';
+import { forecastText, needs } from '../data/issues.js';
+import { asked } from '../data/query.js';
 import { count, number, size, sizeOf, some } from '../lib/format.js';
 import { link } from '../lib/route.js';
 import { h } from '../lib/view.js';
-import { changeButton } from '../parts/buttons.js';
-import { eventList, linesOfEvents } from '../parts/events.js';
-import { icon } from '../parts/icons.js';
-import { card, mark, meter, state } from '../parts/marks.js';
-import { prose } from '../parts/prose.js';
-import { taskList } from '../parts/tasks.js';
 
 const EVENTS_MAX = 200;
 const HOSTS_MAX = 8;

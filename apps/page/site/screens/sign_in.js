@@ -1,8 +1,8 @@
 // The way in. The page does not keep the token: the node answers with a cookie that scripts cannot read.
-import { signIn } from '../data/live.js';
+import { commandBox } from '../components/message.js';
+import { signIn } from '../data/connection.js';
 import { capital } from '../lib/format.js';
 import { h, redraw } from '../lib/view.js';
-import { commandBox } from '../parts/prose.js';
 
 let refused = '';
 

@@ -1,22 +1,22 @@
 // Does it run, and where? If not: why, and what would help. Its console, what it uses, its history.
 import { edit, moreFor } from '../actions/vm.js';
 import { APPLIES, act, undelete } from '../actions/vms.js';
-import { asked } from '../data/asked.js';
+import { changeButton, changeMenu } from '../components/buttons.js';
+import { consoleCard } from '../components/console.js';
+import { displayCard } from '../components/display.js';
+import { refusal, rejections } from '../components/error_notice.js';
+import { eventList, linesOfEvents } from '../components/events.js';
+import { prose, sentence } from '../components/message.js';
+import { figuresCard } from '../components/stats.js';
+import { taskList } from '../components/tasks.js';
+import { card, state } from '../components/widgets.js';
 import { fullName, hostName, reference, tasks, vmReason, vmSince, vmState } from '../data/cluster.js';
-import { now } from '../data/live.js';
+import { now } from '../data/connection.js';
+import { asked } from '../data/query.js';
 import { capital, duration } from '../lib/format.js';
 import { link, listLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
-import { changeButton, changeMenu } from '../parts/buttons.js';
-import { consoleCard } from '../parts/console.js';
-import { displayCard } from '../parts/display.js';
-import { eventList, linesOfEvents } from '../parts/events.js';
-import { figuresCard } from '../parts/figures.js';
-import { card, state } from '../parts/marks.js';
-import { prose, sentence } from '../parts/prose.js';
-import { refusal, rejections } from '../parts/refusal.js';
-import { taskList } from '../parts/tasks.js';
-import { facts } from './vm_facts.js';
+import { facts } from './vm_details.js';
 
 const HISTORY_MAX = 20;
 const WITH_CONSOLE = ['starting', 'running', 'paused', 'stopping'];

@@ -1,11 +1,11 @@
 // Beside one VM: what its policies have done for it, and what they will do.
 import { backUp } from '../actions/vm.js';
+import { changeButton } from '../components/buttons.js';
+import { prose } from '../components/message.js';
+import { card, mark, nothing } from '../components/widgets.js';
 import { hostName } from '../data/cluster.js';
 import { clock } from '../lib/format.js';
 import { h } from '../lib/view.js';
-import { changeButton } from '../parts/buttons.js';
-import { card, mark, nothing } from '../parts/marks.js';
-import { prose } from '../parts/prose.js';
 
 const DOES = { backup: 'backs it up', snapshot: 'takes snapshots', start: 'starts it', stop: 'stops it' };
 

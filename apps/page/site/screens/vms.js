@@ -1,17 +1,17 @@
 // Which VMs are called so, have this label, state or host? Only the rows in view are in the document.
 import { UPLOADS } from '../actions/files.js';
 import { APPLIES, act } from '../actions/vms.js';
+import { changeButton, changeMenu } from '../components/buttons.js';
+import { icon } from '../components/icons.js';
+import { labelLinks, labelTexts, nothing, state } from '../components/widgets.js';
 import { fullName, hasMoreVms, hostName, hosts, vmReason, vmSince, vmState, vms } from '../data/cluster.js';
-import { now } from '../data/live.js';
-import { copiesOut } from '../data/needs.js';
-import { operates } from '../data/rights.js';
-import { found } from '../lib/find.js';
+import { now } from '../data/connection.js';
+import { copiesOut } from '../data/issues.js';
+import { operates } from '../data/permissions.js';
 import { capital, count, duration, natural, number, size } from '../lib/format.js';
 import { go, here, noteList, refine, vmLink } from '../lib/route.js';
+import { found } from '../lib/search.js';
 import { h, redraw } from '../lib/view.js';
-import { changeButton, changeMenu } from '../parts/buttons.js';
-import { icon } from '../parts/icons.js';
-import { labelLinks, labelTexts, nothing, state } from '../parts/marks.js';
 
 const ROW_PX = 44;  // as in screens.css
 const SPARE_ROWS = 8;

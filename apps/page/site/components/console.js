@@ -1,9 +1,9 @@
 // A VM's console: a terminal at one end of a WebSocket. The terminal is xterm.js, loaded when the first one is shown.
 import { address } from '../data/api.js';
 import { reference, withHostNames } from '../data/cluster.js';
-import { lineEditor } from '../lib/line.js';
+import { lineEditor } from '../lib/line_editor.js';
 import { h, redraw } from '../lib/view.js';
-import { card } from './marks.js';
+import { card } from './widgets.js';
 
 const RETRY_MAX_MS = 10000;
 const OPTIONS = {

@@ -1,7 +1,7 @@
 // Controls that change something. They are shown to who may use them, and work only while the page is up to date.
 import { commands } from '../data/commands.js';
-import { trouble } from '../data/live.js';
-import { operates } from '../data/rights.js';
+import { trouble } from '../data/connection.js';
+import { operates } from '../data/permissions.js';
 import { here } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { menu } from './menu.js';

@@ -5,8 +5,8 @@ import { clock, count } from '../lib/format.js';
 import { link, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { icon } from './icons.js';
-import { nothing } from './marks.js';
-import { prose } from './prose.js';
+import { prose } from './message.js';
+import { nothing } from './widgets.js';
 
 const known = new WeakMap();
 

@@ -1,11 +1,11 @@
 // What can be done to a host. Before a drain, the code that places VMs says what would come of it.
-import { asked } from '../data/asked.js';
+import { openForm } from '../components/form.js';
+import { prose } from '../components/message.js';
+import { runNow, sayDone } from '../components/run.js';
 import { fullName, hostName } from '../data/cluster.js';
-import { fateText, forecastText } from '../data/needs.js';
+import { fateText, forecastText } from '../data/issues.js';
+import { asked } from '../data/query.js';
 import { h } from '../lib/view.js';
-import { openForm } from '../parts/form.js';
-import { prose } from '../parts/prose.js';
-import { runNow, sayDone } from '../parts/run.js';
 
 const NAMED_MAX = 6;
 

@@ -1,8 +1,8 @@
 // The answer of any command that has no screen of its own: lines as lines, a list as a table, the rest as its JSON.
 import { clock, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
-import { nothing } from './marks.js';
-import { commandBox } from './prose.js';
+import { commandBox } from './message.js';
+import { nothing } from './widgets.js';
 
 const ROWS_MAX = 200;
 const COLUMNS_MAX = 10;

@@ -1,7 +1,7 @@
 // What the node says, for a person: hosts by their names, and commands that can be run from here.
 import { withHostNames } from '../data/cluster.js';
 import { parseCommand } from '../data/commands.js';
-import { mayRun } from '../data/rights.js';
+import { mayRun } from '../data/permissions.js';
 import { capital } from '../lib/format.js';
 import { h, redraw } from '../lib/view.js';
 import { openForm } from './form.js';

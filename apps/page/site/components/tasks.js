@@ -1,13 +1,13 @@
 // What takes its time: how far it is, what it waits for, and a way to end it.
 import { withHostNames } from '../data/cluster.js';
-import { now } from '../data/live.js';
-import { operates } from '../data/rights.js';
+import { now } from '../data/connection.js';
+import { operates } from '../data/permissions.js';
 import { capital, count, duration } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { changeButton } from './buttons.js';
 import { openForm } from './form.js';
-import { mark, meter } from './marks.js';
-import { prose } from './prose.js';
+import { prose } from './message.js';
+import { mark, meter } from './widgets.js';
 
 const SHOWN_MAX = 20;
 

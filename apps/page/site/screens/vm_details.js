@@ -1,13 +1,13 @@
 // Beside one VM: its settings, its disks with their copies, its addresses, its snapshots.
 import { attach, forDisk, forSnapshot, takeSnapshot } from '../actions/vm.js';
-import { asked } from '../data/asked.js';
+import { changeButton, changeMenu } from '../components/buttons.js';
+import { prose } from '../components/message.js';
+import { card, labelLinks, mark, nothing, pairs } from '../components/widgets.js';
 import { hostName, reference } from '../data/cluster.js';
+import { asked } from '../data/query.js';
 import { clock, count, size } from '../lib/format.js';
 import { quoted } from '../lib/shell.js';
 import { h } from '../lib/view.js';
-import { changeButton, changeMenu } from '../parts/buttons.js';
-import { card, labelLinks, mark, nothing, pairs } from '../parts/marks.js';
-import { prose } from '../parts/prose.js';
 import { backups } from './vm_backups.js';
 
 const RESTART = { always: 'always', 'on-failure': 'after a failure', never: 'never' };

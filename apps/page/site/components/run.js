@@ -1,12 +1,12 @@
 // Carries out commands, and says what came of them.
 import { change, download, newKey, read, upload } from '../data/api.js';
 import { commandLine, commands } from '../data/commands.js';
-import { changed } from '../data/live.js';
+import { changed } from '../data/connection.js';
 import { h } from '../lib/view.js';
-import { mark } from './marks.js';
-import { commandBox } from './prose.js';
-import { refusal } from './refusal.js';
+import { refusal } from './error_notice.js';
+import { commandBox } from './message.js';
 import { toast } from './toasts.js';
+import { mark } from './widgets.js';
 
 /** `keys` keeps the idempotency key of a change that was done, or may have been. */
 async function send(name, values, keys) {

@@ -1,10 +1,10 @@
 // Every command that the node has for this user, found by a few letters. Each opens its form.
 import { commands } from '../data/commands.js';
-import { mayRun } from '../data/rights.js';
+import { mayRun } from '../data/permissions.js';
 import { h } from '../lib/view.js';
 import { openDialog } from './dialog.js';
 import { openForm } from './form.js';
-import { nothing } from './marks.js';
+import { nothing } from './widgets.js';
 
 export function openPalette() {
   let query = '';

@@ -1,9 +1,9 @@
 // What a VM has used in the last hour or day. What is not known is a gap in the curve, never 0.
-import { asked } from '../data/asked.js';
 import { reference } from '../data/cluster.js';
+import { asked } from '../data/query.js';
 import { clock, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
-import { card, nothing } from './marks.js';
+import { card, nothing } from './widgets.js';
 
 const PERIOD_SECONDS = { hour: 3600, day: 86400 };
 const rate = bytes => `${size(bytes)}/s`;

@@ -2,7 +2,7 @@
 import { hostName } from '../data/cluster.js';
 import { some } from '../lib/format.js';
 import { h } from '../lib/view.js';
-import { prose, sentence } from './prose.js';
+import { prose, sentence } from './message.js';
 
 const LINES_MAX = 8;
 

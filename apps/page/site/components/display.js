@@ -2,10 +2,10 @@
 // may only look gets a picture every few seconds. A tab that is hidden asks for neither.
 import { address } from '../data/api.js';
 import { reference, withHostNames } from '../data/cluster.js';
-import { operates } from '../data/rights.js';
+import { operates } from '../data/permissions.js';
 import { capital } from '../lib/format.js';
 import { h, redraw } from '../lib/view.js';
-import { card } from './marks.js';
+import { card } from './widgets.js';
 
 const RETRY_MAX_MS = 10000;
 const PICTURE_EVERY_MS = 2000;

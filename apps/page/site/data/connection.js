@@ -1,7 +1,7 @@
 // Who the user is, and whether the page is up to date.
 //
 // The node's stream of events says when something has changed, and its pulse tells silence from death. The page never
-// applies an event: it asks again for what it shows (asked.js). So a stream that was away for a day just begins anew.
+// applies an event: it asks again for what it shows (query.js). So a stream that was away for a day just begins anew.
 import { redraw } from '../lib/view.js';
 import { address, change, read } from './api.js';
 import { commands, loadCommands } from './commands.js';

@@ -1,15 +1,15 @@
 // The form of any command, made from the node's description of it. The command line grows along with what is typed, and
 // a refusal leaves all of it in place.
 import { commands } from '../data/commands.js';
-import { trouble } from '../data/live.js';
+import { trouble } from '../data/connection.js';
 import { capital } from '../lib/format.js';
 import { quoted } from '../lib/shell.js';
 import { h, redraw } from '../lib/view.js';
 import { openDialog } from './dialog.js';
+import { refusal } from './error_notice.js';
 import { fieldView, valueOf } from './fields.js';
 import { icon } from './icons.js';
-import { commandBox } from './prose.js';
-import { refusal } from './refusal.js';
+import { commandBox } from './message.js';
 import { hasContent, resultView } from './result.js';
 import { linesOf, sayDone, sayFailed, sendAll } from './run.js';
 import { toast } from './toasts.js';

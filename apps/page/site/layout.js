@@ -1,16 +1,16 @@
 // What stands around every screen: the menu, the search, and whether the page is up to date.
 import { openCreate } from './actions/create.js';
+import { icon } from './components/icons.js';
+import { openPalette } from './components/palette.js';
+import { sayFailed } from './components/run.js';
+import { mark } from './components/widgets.js';
 import { hostName, hosts, listFailure, tasks, vms } from './data/cluster.js';
-import { live, signOut, trouble } from './data/live.js';
-import { operates } from './data/rights.js';
+import { live, signOut, trouble } from './data/connection.js';
+import { operates } from './data/permissions.js';
 import { clock, number } from './lib/format.js';
 import { go, here, link, refine } from './lib/route.js';
 import { switchTheme } from './lib/theme.js';
 import { h } from './lib/view.js';
-import { icon } from './parts/icons.js';
-import { mark } from './parts/marks.js';
-import { openPalette } from './parts/palette.js';
-import { sayFailed } from './parts/run.js';
 
 export const frame = content => h('div.frame', { key: 'frame', class: trouble() && 'stale' },
   navigation(), h('div.sheet', topBar(), h('main', { key: here().path.join('/'), tabindex: -1 }, warning(), content)));

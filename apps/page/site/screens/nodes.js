@@ -1,17 +1,17 @@
 // Is there room, who leads, and may I drain this host?
-import { bringBack, drain, invite, tell } from '../actions/hosts.js';
-import { asked } from '../data/asked.js';
+import { bringBack, drain, invite, tell } from '../actions/nodes.js';
+import { changeButton } from '../components/buttons.js';
+import { prose } from '../components/message.js';
+import { taskList } from '../components/tasks.js';
+import { card, labelTexts, meter, pairs, state } from '../components/widgets.js';
 import { hosts, tasks, vms } from '../data/cluster.js';
-import { live } from '../data/live.js';
-import { forecastText } from '../data/needs.js';
-import { hasRole } from '../data/rights.js';
+import { live } from '../data/connection.js';
+import { forecastText } from '../data/issues.js';
+import { hasRole } from '../data/permissions.js';
+import { asked } from '../data/query.js';
 import { count, size, sizeOf } from '../lib/format.js';
 import { link } from '../lib/route.js';
 import { h } from '../lib/view.js';
-import { changeButton } from '../parts/buttons.js';
-import { card, labelTexts, meter, pairs, state } from '../parts/marks.js';
-import { prose } from '../parts/prose.js';
-import { taskList } from '../parts/tasks.js';
 import { room } from './overview.js';
 
 export function hostList() {

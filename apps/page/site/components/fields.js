@@ -1,6 +1,6 @@
 // One argument or flag of a command as a field of a form, and what was typed there as a member of the request.
-import { asked } from '../data/asked.js';
 import { hosts, vms } from '../data/cluster.js';
+import { asked } from '../data/query.js';
 import { capital } from '../lib/format.js';
 import { split } from '../lib/shell.js';
 import { h } from '../lib/view.js';

@@ -1,5 +1,5 @@
 // What is worth offering to who has signed in. The node decides all the same, and may refuse what is offered.
-import { live } from './live.js';
+import { live } from './connection.js';
 
 const ROLES = ['viewer', 'operator', 'admin'];
 

@@ -7,7 +7,7 @@
 import { redraw } from '../lib/view.js';
 import { read } from './api.js';
 import { commands } from './commands.js';
-import { live, trouble } from './live.js';
+import { live, trouble } from './connection.js';
 
 const KEPT_MAX = 40;
 const PAUSE_MIN_MS = 250;
