@@ -1,5 +1,7 @@
 // The page begins here: which screen the address means, and what is drawn around it.
 import { closeDialog, dialog } from './components/dialog.js';
+import { openForm } from './components/form.js';
+import { setFormOpener } from './components/message.js';
 import { toasts } from './components/toasts.js';
 import { hosts, vms } from './data/cluster.js';
 import { commands } from './data/commands.js';
@@ -39,5 +41,6 @@ addEventListener('hashchange', () => {
 });
 addEventListener('resize', redraw);
 addEventListener('keydown', onKey);
+setFormOpener(openForm);
 draw(page);
 begin();

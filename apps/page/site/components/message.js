@@ -3,8 +3,14 @@ import { withHostNames } from '../data/cluster.js';
 import { parseCommand } from '../data/commands.js';
 import { mayRun } from '../data/permissions.js';
 import { capital } from '../lib/format.js';
-import { h, redraw } from '../lib/view.js';
-import { openForm } from './form.js';
+import { h } from '../lib/view.js';
+
+let openForm = null;
+
+/** Sets the function that opens a command's form. Forms contain messages, so importing form.js would be a cycle. */
+export function setFormOpener(opener) {
+  openForm = opener;
+}
 
 /** A command between backticks opens its form, filled in. */
 export const prose = text => withHostNames(text).split(/`([^`]+)`/).map((part, i) => {
@@ -16,24 +22,3 @@ export const prose = text => withHostNames(text).split(/`([^`]+)`/).map((part, i
 
 /** Only a word that is surely no name gets a capital. */
 export const sentence = text => prose(/^(no|the|there|it|its|an?|this|you) /.test(text) ? capital(text) : text);
-
-let copied = '';
-
-async function copy(text, shown) {
-  try {
-    await navigator.clipboard.writeText(text);
-    copied = text;
-  } catch {
-    getSelection().selectAllChildren(shown);
-  }
-  redraw();
-}
-
-/** A line may end between words, and not behind a dash. Only the beginning of a long one is in view. */
-const unbroken = text => [
-  text.slice(0, 400).split(/(\S*-\S*)/).map((part, i) => i % 2 ? h('span', part) : part), text.slice(400)];
-
-export const commandBox = text => h('div.command',
-  h('pre', { tabindex: -1 }, unbroken(text)),
-  h('button.plain.small', { type: 'button', onclick: ({ target }) => copy(text, target.previousSibling) },
-    copied === text ? 'Copied' : 'Copy'));

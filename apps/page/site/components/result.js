@@ -1,7 +1,7 @@
 // The answer of any command that has no screen of its own: lines as lines, a list as a table, the rest as its JSON.
 import { clock, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
-import { commandBox } from './message.js';
+import { commandBox } from './command_box.js';
 import { nothing } from './widgets.js';
 
 const ROWS_MAX = 200;

@@ -3,8 +3,8 @@ import { change, download, newKey, read, upload } from '../data/api.js';
 import { commandLine, commands } from '../data/commands.js';
 import { changed } from '../data/connection.js';
 import { h } from '../lib/view.js';
+import { commandBox } from './command_box.js';
 import { refusal } from './error_notice.js';
-import { commandBox } from './message.js';
 import { toast } from './toasts.js';
 import { mark } from './widgets.js';
 

@@ -1,5 +1,5 @@
 // The way in. The page does not keep the token: the node answers with a cookie that scripts cannot read.
-import { commandBox } from '../components/message.js';
+import { commandBox } from '../components/command_box.js';
 import { signIn } from '../data/connection.js';
 import { capital } from '../lib/format.js';
 import { h, redraw } from '../lib/view.js';
