@@ -33,12 +33,12 @@ struct backup_family {
 };
 constexpr std::array backup_families{
     backup_family{"blixard_vm_backup_good_timestamp_seconds", good_at,
-                  "When the last good backup of the VM was taken."},
+                  "Time of the VM's last successful backup."},
     backup_family{"blixard_vm_backup_missing_since_timestamp_seconds", missing_since,
-                  "Since when the VM has no new good backup; only while it is late, or its last "
-                  "attempt has failed and none follows."},
+                  "Time since which the VM has had no successful backup. Present only if the "
+                  "backup is late, or its last attempt failed and will not be retried."},
     backup_family{"blixard_vm_backup_test_passed", test_passed,
-                  "1: the last test of a restore has passed. 0: it has failed."}};
+                  "1 if the last restore test passed, 0 if it failed."}};
 
 }  // namespace
 
@@ -56,7 +56,7 @@ std::string backup_view::exposition() const {
       const auto* policy = policies.items.find(std::string_view{row.policy()});
       const auto value = family.value(row);
       if (!value || row.vm_id() == 0 || policy->message->action() != pb::Policy::BACKUP) return;
-      // All three are DNS labels, so nothing has to be escaped.
+      // All three label values are DNS labels, so nothing has to be escaped.
       lines.append(family.name).append("{tenant=\"").append(row.tenant());
       lines.append("\",vm=\"").append(row.vm()).append("\",policy=\"").append(row.policy());
       lines.append("\"} ").append(std::to_string(*value)).append("\n");

@@ -1,5 +1,6 @@
-// How the backups of each VM stand, for /metrics/vms: a copy of one moment, which any thread may
-// read. Only the leader shows it, so that VMs whose nodes are down are named, and each one once.
+// The backup status of each VM, for /metrics/vms. A backup_view is an immutable copy that any
+// thread may read. Only the leader exports it, so that each VM appears exactly once, even if its
+// node is down.
 #pragma once
 
 #include <string>
@@ -13,9 +14,9 @@ struct backup_view {
   policy_table::copy policies;
   coverage_table::copy covers;
 
-  /// O(1).
+  /// Takes the copy in constant time.
   [[nodiscard]] static backup_view of(const policy_view& now);
-  /// As Prometheus reads it. Empty: no policy backs up a VM.
+  /// Returns the metrics in Prometheus text format, or an empty string if no policy backs up a VM.
   [[nodiscard]] std::string exposition() const;
 
   friend bool operator==(const backup_view&, const backup_view&) = default;

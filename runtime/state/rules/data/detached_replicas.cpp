@@ -19,7 +19,7 @@ namespace {
 
 using copy = pb::Disk::Copy;
 
-/// A VM that has nothing but this disk, not even a name: what looks for places knows VMs.
+/// Wraps the disk in an otherwise empty, unnamed VM, because replica placement works only on VMs.
 pb::Vm as_vm(const pb::NamedDisk& disk) {
   pb::Vm vm;
   vm.mutable_spec()->set_tenant(tenant_of_disk(disk));
@@ -30,7 +30,8 @@ pb::Vm as_vm(const pb::NamedDisk& disk) {
   return vm;
 }
 
-/// The node that is there and has a good copy, the one of before if it can be.
+/// Returns a healthy node with an in-sync replica, preferring the current source; 0 if there is
+/// none.
 std::uint64_t source_of(const inventory& in, const pb::NamedDisk& disk) {
   std::uint64_t best = 0;
   for (const auto& c : disk.disk().copies()) {
@@ -41,7 +42,7 @@ std::uint64_t source_of(const inventory& in, const pb::NamedDisk& disk) {
   return best;
 }
 
-/// Some copy has to be brought up to date, and can be.
+/// Returns true if a healthy node has an out-of-date replica.
 bool has_work(const inventory& in, const pb::NamedDisk& disk) {
   const auto& all = disk.disk().copies();
   return std::any_of(all.begin(), all.end(), [&](const copy& c) {
@@ -57,8 +58,7 @@ pb::CopyPlace request_for(const pb::NamedDisk& disk) {
   return out;
 }
 
-/// One that is not needed any more: on a node that is away for good, or drains, rather than
-/// another.
+/// Returns a surplus replica, or null. Prefers one on a node that is draining or has stayed down.
 const copy* spare_of(const inventory& in, const pb::NamedDisk& disk, std::uint32_t wanted,
                      const std::function<bool(node_id)>& stays_away) {
   const auto leaves = [&](const copy& c) {
@@ -79,7 +79,7 @@ const copy* spare_of(const inventory& in, const pb::NamedDisk& disk, std::uint32
   return &all[all.size() - 1];
 }
 
-/// Where the VM is to find the disk.
+/// Returns the nodes on which the VM needs a replica of a disk that is being attached.
 std::vector<std::uint64_t> nodes_of(const pb::Vm& vm) {
   std::vector<std::uint64_t> out;
   if (!vm.disks().empty()) {
@@ -91,8 +91,8 @@ std::vector<std::uint64_t> nodes_of(const pb::Vm& vm) {
   return out;
 }
 
-/// The next node of the VM's that lacks the disk; before it, where there are as many copies as may
-/// be, one that the VM has no use for goes.
+/// Requests a replica on the next node of the VM that lacks one. If the disk already has the
+/// maximum number of replicas, first requests dropping one that the VM does not need.
 std::optional<pb::CopyPlace> wanted_by(const pb::Vm& vm, const pb::NamedDisk& disk,
                                        std::uint64_t source) {
   const auto nodes = nodes_of(vm);
@@ -113,8 +113,8 @@ std::optional<pb::CopyPlace> wanted_by(const pb::Vm& vm, const pb::NamedDisk& di
   return request;
 }
 
-/// What an unclean end has left may differ from copy to copy: one of them counts, and the others
-/// are made like it.
+/// After an unclean stop the replicas may differ. Keeps one of them in sync and marks the others as
+/// out of date, so that they are overwritten from it.
 void settle_on_one(const inventory& in, pb::NamedDisk& disk, std::int64_t now_ms) {
   const auto source = source_of(in, disk);
   if (source == 0) return;
@@ -126,8 +126,8 @@ void settle_on_one(const inventory& in, pb::NamedDisk& disk, std::int64_t now_ms
   disk.set_open(false);
 }
 
-/// A node that has a good copy makes the others of it, where there is one. They are mixtures from
-/// here on: before they are written to.
+/// Chooses the node that resynchronises the out-of-date replicas, if there is one. Marks them as
+/// rewritten before any write reaches them, because they then hold a mix of old and new blocks.
 void share_out(const fleet& all, pb::NamedDisk& disk) {
   disk.set_node(0);
   if (has_work(all.inventory(), disk)) disk.set_node(source_of(all.inventory(), disk));
@@ -139,14 +139,16 @@ void share_out(const fleet& all, pb::NamedDisk& disk) {
     }
 }
 
-/// The file there is not what it was taken for: another copy counts.
+/// Marks the replica on `node` as out of date, because that node found that its file is not the
+/// expected one. Requires another in-sync replica.
 void take_out_of_disk(const at_work& w, const pb::NamedDisk& old, std::uint64_t node,
                       pb::Answer& answer) {
   const auto& known = old.disk().copies();
   if (old.doubted() || !is_good_on(known, node_id{node}) ||
       std::none_of(known.begin(), known.end(),
                    [&](const copy& c) { return c.node() != node && is_good(c); }))
-    return refuse(answer, errc::invalid_state, "there is no other good copy");
+    return refuse(answer, errc::invalid_state,
+                  w.worded("there is no other in-sync replica", "there is no other good copy"));
   pb::NamedDisk next = old;
   for (auto& c : *next.mutable_disk()->mutable_copies()) {
     if (c.node() != node) continue;
@@ -169,7 +171,7 @@ std::optional<pb::CopyPlace> detached_copies_wanted(
     const inventory& in, const pb::NamedDisk& disk, const pb::Vm* vm,
     const std::function<bool(node_id)>& stays_away) {
   const auto& all = disk.disk().copies();
-  if (all.empty()) return std::nullopt;  // it is empty, wherever it is first used
+  if (all.empty()) return std::nullopt;  // never used, so it is empty on any node
   if (disk.doubted()) return std::nullopt;
   const auto source = source_of(in, disk);
   if (source == 0) return std::nullopt;
@@ -196,9 +198,12 @@ void place_detached_copy(const at_work& w, const pb::CopyPlace& request, pb::Ans
   auto& fleet = w.vms_and_nodes;
   const auto* old = fleet.detached_disks().find(request.disk());
   const auto no = [&](errc code, std::string why) { refuse(answer, code, std::move(why)); };
-  if (old == nullptr) return no(errc::not_found, "no VM's disk " + quote(request.disk()));
+  if (old == nullptr)
+    return no(errc::not_found,
+              w.worded("there is no detached disk ", "no VM's disk ") + quote(request.disk()));
   if (old->generation() != request.generation())
-    return no(errc::conflict, "its copies have changed meanwhile");
+    return no(errc::conflict, w.worded("the disk's replicas have changed in the meantime",
+                                       "its copies have changed meanwhile"));
   pb::NamedDisk next = *old;
   auto& all = *next.mutable_disk()->mutable_copies();
   const auto is = [](std::uint64_t node) {
@@ -206,7 +211,8 @@ void place_detached_copy(const at_work& w, const pb::CopyPlace& request, pb::Ans
   };
   const auto others = [&](const copy& c) { return c.node() != request.drop() && is_good(c); };
   if (request.drop() != 0 && std::none_of(all.begin(), all.end(), others))
-    return no(errc::invalid_state, "there is no other good copy");
+    return no(errc::invalid_state,
+              w.worded("there is no other in-sync replica", "there is no other good copy"));
   next.set_generation(old->generation() + 1);
   if (request.drop() != 0 && copy_on(all, node_id{request.drop()}) != nullptr) {
     all.erase(std::remove_if(all.begin(), all.end(), is(request.drop())), all.end());
@@ -216,7 +222,8 @@ void place_detached_copy(const at_work& w, const pb::CopyPlace& request, pb::Ans
   if (request.add() != 0 && copy_on(all, node_id{request.add()}) == nullptr) {
     if (!fleet.is_there(node_id{request.add()}) ||
         static_cast<std::uint32_t>(all.size()) > copies_max)
-      return no(errc::invalid_state, "that node cannot have a copy");
+      return no(errc::invalid_state,
+                w.worded("that node cannot have a replica", "that node cannot have a copy"));
     auto& fresh = *all.Add();
     fresh.set_node(request.add());
     fresh.set_placed(next.generation());
@@ -232,7 +239,7 @@ void place_detached_copy(const at_work& w, const pb::CopyPlace& request, pb::Ans
   answer.mutable_done();
 }
 
-/// A copy has all of the one that it was made from, and says the same of itself.
+/// When a replica is in sync again, it has all the data of its source and gets the same stamp.
 void change_detached_copy(const at_work& w, const pb::CopiesChange& change, pb::Answer& answer) {
   auto& fleet = w.vms_and_nodes;
   const auto* old = fleet.detached_disks().find(change.disk());
@@ -243,12 +250,15 @@ void change_detached_copy(const at_work& w, const pb::CopiesChange& change, pb::
                           (old->node() == change.node() || gives_up);
   if (old == nullptr || (!is_current && !injected(replication_bug::detached_any_generation)) ||
       (change.what() != pb::CopiesChange::IN_SYNC && !gives_up))
-    return refuse(answer, errc::conflict, "its copies have changed meanwhile");
+    return refuse(answer, errc::conflict,
+                  w.worded("the disk's replicas have changed in the meantime",
+                           "its copies have changed meanwhile"));
   if (gives_up) return take_out_of_disk(w, *old, change.node(), answer);
   const auto& known = old->disk().copies();
   const auto* from = copy_on(known, node_id{change.node()});
   if (from == nullptr || !is_good(*from) || copy_on(known, node_id{change.copy()}) == nullptr)
-    return refuse(answer, errc::conflict, "there is no such copy");
+    return refuse(answer, errc::conflict,
+                  w.worded("there is no such replica", "there is no such copy"));
   pb::NamedDisk next = *old;
   for (auto& c : *next.mutable_disk()->mutable_copies()) {
     if (c.node() != change.copy()) continue;

@@ -1,8 +1,12 @@
-// Copies of disks that no VM has. Nobody writes to them, so a new one is made from any good one: by
-// the node that has that (pb::NamedDisk.node, runtime/disks/io/detached_replicator.hpp).
+// Replicas of detached disks. Nothing writes to a detached disk, so a new replica can be copied
+// from any in-sync one. The node that has the source replica does the copying (pb::NamedDisk.node,
+// runtime/disks/io/detached_replicator.hpp).
 //
-//   a node with a copy stays away ─► another one gets a copy, which is "rewritten" ─► in sync ─►
-//   the copy that is away goes. It stays good until then: it still has everything.
+//   a node with a replica stays down ─► another node gets a replica (COPY_REWRITTEN) ─► in sync
+//   ─► the replica on the down node is dropped
+//
+// Until it is dropped, the replica on the down node counts as in sync, because its data is
+// complete.
 #pragma once
 
 #include <cstdint>
@@ -16,17 +20,18 @@
 
 namespace blixard::state {
 
-/// Some node could be given one more.
+/// Returns true if some node could take another replica of the disk.
 [[nodiscard]] bool can_get_a_copy(const inventory& in, const pb::NamedDisk& disk);
 
-/// What the leader asks for. `vm`: the one that the disk waits for (NamedDisk.waits_for), where it
-/// needs a copy wherever that has good ones; null: none. `stays_away`: of nodes that have been away
-/// for so long that others get their copies. Nothing: it is as it should be, or no node is left.
+/// Returns the next replica change that the leader should propose, or nullopt if none is needed or
+/// no node is available. `vm` is the VM that the disk is waiting for (NamedDisk.waits_for), or
+/// null; the disk needs a replica on every node where that VM has an in-sync one. `stays_away`
+/// returns true for a node that has been down for so long that its replicas are replaced.
 [[nodiscard]] std::optional<pb::CopyPlace> detached_copies_wanted(
     const inventory& in, const pb::NamedDisk& disk, const pb::Vm* vm,
     const std::function<bool(node_id)>& stays_away);
 
-/// pb::CopyPlace and pb::CopiesChange of such a disk.
+/// These apply pb::CopyPlace and pb::CopiesChange to a detached disk.
 void place_detached_copy(const at_work& w, const pb::CopyPlace& request, pb::Answer& answer);
 void change_detached_copy(const at_work& w, const pb::CopiesChange& change, pb::Answer& answer);
 

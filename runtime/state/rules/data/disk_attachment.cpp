@@ -19,7 +19,8 @@
 namespace blixard::state {
 namespace {
 
-/// The disk is on these nodes from here on, where it is good on those alone.
+/// Gives the disk a replica on each of `nodes`, and marks those that are not in `good` as out of
+/// date.
 void put_copies(pb::Disk& disk, const std::vector<std::uint64_t>& nodes,
                 const std::vector<std::uint64_t>& good, std::uint64_t generation,
                 std::int64_t now_ms) {
@@ -32,37 +33,38 @@ void put_copies(pb::Disk& disk, const std::vector<std::uint64_t>& nodes,
     if (std::ranges::find(good, node) != good.end()) continue;
     copy.set_state(pb::Disk::COPY_OUT);
     copy.set_since_ms(now_ms);
-    copy.clear_stamp();  // of no use without the other disks
+    copy.clear_stamp();  // the replica is useless without the other disks
     copy.set_placed(generation);
   }
 }
 
-/// All disks of a VM have their copies on the same nodes, in the same state: what is missing on
-/// some is brought there once the VM runs. False: no node has a good copy of each.
+/// Gives the VM's disks and `disk` the same replica nodes and states. A node that lacks any of the
+/// disks is resynchronised once the VM runs. Returns false if no node has all of them in sync.
 bool agree_on_copies(pb::Vm& vm, pb::Disk& disk, std::int64_t now_ms) {
   if (vm.disks().empty()) return true;
-  const disk_copies there = vm.disks(0).copies();
-  const disk_copies here = disk.copies();
-  const auto as_new = [](const disk_copies& all) {  // empty on all nodes, and so the same
+  const disk_copies vm_replicas = vm.disks(0).copies();
+  const disk_copies added_replicas = disk.copies();
+  const auto as_new = [](const disk_copies& all) {  // a new disk is empty, so equal on all nodes
     disk_copies out = all;
     for (auto& c : out) c.clear_stamp();
     return out;
   };
-  if (here.empty()) {
-    *disk.mutable_copies() = as_new(there);
+  if (added_replicas.empty()) {
+    *disk.mutable_copies() = as_new(vm_replicas);
     return true;
   }
-  if (there.empty()) {
-    for (auto& one : *vm.mutable_disks()) *one.mutable_copies() = as_new(here);
+  if (vm_replicas.empty()) {
+    for (auto& one : *vm.mutable_disks()) *one.mutable_copies() = as_new(added_replicas);
     return true;
   }
   std::vector<std::uint64_t> nodes;
   std::vector<std::uint64_t> good;
-  for (const auto* all : {&there, &here})
+  for (const auto* all : {&vm_replicas, &added_replicas})
     for (const auto& c : *all) {
       if (std::ranges::find(nodes, c.node()) != nodes.end()) continue;
       nodes.push_back(c.node());
-      if (is_good_on(there, node_id{c.node()}) && is_good_on(here, node_id{c.node()}))
+      if (is_good_on(vm_replicas, node_id{c.node()}) &&
+          is_good_on(added_replicas, node_id{c.node()}))
         good.push_back(c.node());
     }
   if (good.empty()) return false;
@@ -74,7 +76,7 @@ bool agree_on_copies(pb::Vm& vm, pb::Disk& disk, std::int64_t now_ms) {
 
 }  // namespace
 
-int place_of(const pb::Vm& vm, std::string_view name) {
+int index_of_disk(const pb::Vm& vm, std::string_view name) {
   for (int i = 0; i < vm.disks_size(); ++i) {
     const auto& disk = vm.disks(i);
     const auto& its = disk.name().empty() ? vm.spec().name() : disk.name();
@@ -85,12 +87,12 @@ int place_of(const pb::Vm& vm, std::string_view name) {
 
 bool may_join(const pb::Vm& vm, const pb::NamedDisk& disk) {
   const auto& there = disk.disk().copies();
-  if (disk.doubted()) return false;  // shows when a VM starts from it
+  if (disk.doubted()) return false;  // the newest replica is found only at a VM start
   if (there.empty()) return true;
   if (vm.disks().empty()) return vm.node() == 0 || is_good_on(there, node_id{vm.node()});
   const auto& own = vm.disks(0).copies();
   const auto goods = std::count_if(own.begin(), own.end(), is_good);
-  // What an unclean end has left may differ from copy to copy.
+  // After an unclean stop, the replicas of the disk may differ.
   return (!disk.open() || goods <= 1) && std::all_of(own.begin(), own.end(), [&](const auto& c) {
            return !is_good(c) || is_good_on(there, node_id{c.node()});
          });
@@ -103,7 +105,7 @@ bool is_due_to_join(const pb::Vm& vm, const pb::NamedDisk& disk) {
   return !is_told && may_join(vm, disk);
 }
 
-bool rests(const pb::Vm& vm) noexcept {
+bool is_fully_stopped(const pb::Vm& vm) noexcept {
   return vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED &&
          !vm.has_suspension();
 }
@@ -124,7 +126,7 @@ bool join(pb::Vm& vm, const pb::NamedDisk& from, std::int64_t now_ms) {
   return true;
 }
 
-pb::NamedDisk take_out(pb::Vm& vm, int place, std::int64_t now_ms) {
+pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int place, std::int64_t now_ms) {
   pb::NamedDisk out;
   auto& disk = *out.mutable_disk();
   disk = vm.disks(place);
@@ -151,7 +153,7 @@ void refit(const at_work& w, pb::Vm& vm) {
   auto& all = w.vms_and_nodes;
   for (int i = vm.disks_size(); i-- > 0;) {
     if (!vm.disks(i).leaving()) continue;
-    auto disk = take_out(vm, i, w.time_ms);
+    auto disk = remove_disk_from_vm(vm, i, w.time_ms);
     note(vm, w.now(), make_reason(reason::GAVE_DISK, {}, {disk.disk().name()}));
     all.put_disk(std::move(disk));
   }
@@ -163,7 +165,7 @@ void refit(const at_work& w, pb::Vm& vm) {
     const auto* disk = all.detached_disks().find(key);
     if (disk == nullptr || disk->waits_for() != vm.spec().name() || !may_join(vm, *disk) ||
         !join(vm, *disk, w.time_ms))
-      continue;  // whoever leads offers it again
+      continue;  // the leader offers the disk again later
     note(vm, w.now(), make_reason(reason::GOT_DISK, {}, {name}));
     all.remove_disk(key);
   }

@@ -1,12 +1,12 @@
-// How disks come to a VM and leave it.
+// Attaching disks to a VM and detaching them.
 //
-//   it rests   at once: join(), take_out()
-//   it runs    attach ─► the disk waits (NamedDisk.waits_for) until its copies are as good as those
-//                        of the VM's other disks, on each of their nodes; then the VM's node hears
-//                        of it (Vm.joining)
-//              detach ─► the node has the guest let go of it (Disk.leaving)
-//              both   ─► the guest stands still for a moment, with its disks closed as between an
-//                        end and a start: refit() makes them what they are to be
+//   stopped VM   Takes effect immediately: join(), remove_disk_from_vm().
+//   running VM   attach ─► The disk waits (NamedDisk.waits_for) until it is in sync on every node
+//                          where the VM's other disks are. Then the VM's node is notified
+//                          (Vm.joining).
+//                detach ─► The node asks the guest to release the disk (Disk.leaving).
+//                both   ─► The guest is paused briefly and its disks are closed, as between a stop
+//                          and a start. refit() then updates the VM's list of disks.
 #pragma once
 
 #include <cstdint>
@@ -19,30 +19,33 @@ namespace blixard::state {
 
 struct at_work;
 
-/// Where the VM has the disk of that name; -1: nowhere. A file of the user's own has no name.
-[[nodiscard]] int place_of(const pb::Vm& vm, std::string_view name);
+/// Returns the index of the named disk in Vm.disks, or -1. A --disk-image file has no name and is
+/// never found.
+[[nodiscard]] int index_of_disk(const pb::Vm& vm, std::string_view name);
 
-/// Whether it can come to the VM without another node losing its good copy of all disks.
+/// Returns true if the disk can be attached without any node losing its in-sync replica of the VM's
+/// set of disks.
 [[nodiscard]] bool may_join(const pb::Vm& vm, const pb::NamedDisk& disk);
 
-/// The VM that it waits for could have it by now, and has not been told so.
+/// Returns true if a waiting disk is ready to be attached to the VM, and is not yet in Vm.joining.
 [[nodiscard]] bool is_due_to_join(const pb::Vm& vm, const pb::NamedDisk& disk);
 
-/// Stopped: its disks change at once.
-[[nodiscard]] bool rests(const pb::Vm& vm) noexcept;
+/// Returns true if the VM is stopped and has no saved memory, so that its disks can change
+/// immediately.
+[[nodiscard]] bool is_fully_stopped(const pb::Vm& vm) noexcept;
 
-/// The VM has the disk from here on, in the caller's copy of it. All disks of a VM have their
-/// copies on the same nodes, in the same state: what is missing on some is brought there once it
-/// runs. False: no node has a good copy of each.
+/// Adds the disk to `vm`; the caller stores the result. All disks of a VM have their replicas on
+/// the same nodes and in the same state, so a node that lacks any of them is resynchronised once
+/// the VM runs. Returns false if no node has an in-sync replica of every disk.
 [[nodiscard]] bool join(pb::Vm& vm, const pb::NamedDisk& disk, std::int64_t now_ms);
 
-/// The VM does without the disk, which nobody has then.
-[[nodiscard]] pb::NamedDisk take_out(pb::Vm& vm, int place, std::int64_t now_ms);
+/// Removes the disk at `index` from the VM, and returns it as a detached disk.
+[[nodiscard]] pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int index, std::int64_t now_ms);
 
-/// The disks of a VM whose guest does not write become what they are to be.
+/// Completes the pending attachments and detachments. The guest must not be writing to its disks.
 void refit(const at_work& w, pb::Vm& vm);
 
-/// The VM is gone: what was to come to it stays where it is.
+/// Cancels the pending attachments of a deleted VM. The disks stay detached.
 void release_waiting(fleet& all, const pb::Vm& vm);
 
 }  // namespace blixard::state

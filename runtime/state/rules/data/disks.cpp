@@ -26,13 +26,13 @@
 namespace blixard::state {
 namespace {
 
-using copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
+using replica_field = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
 
 constexpr std::size_t detached_disks_max = 100'000;
 
 std::string disk_label(std::string_view name) { return "disk " + quote(name); }
 
-std::string nodes_text(const copies& all) {
+std::string nodes_text(const replica_field& all) {
   std::string out;
   for (const auto& c : all)
     if (is_good(c)) out += (out.empty() ? "node " : ", ") + std::to_string(c.node());
@@ -52,11 +52,13 @@ class disk_commands : at_work {
  private:
   void attach_at_rest(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
   void attach_while_it_runs(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
-  void stay(const pb::Vm& vm, int place, pb::Answer& answer);
-  void limit(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm, pb::Answer& answer);
+  void cancel_detach(const pb::Vm& vm, int place, pb::Answer& answer);
+  void set_limits(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm,
+                  pb::Answer& answer);
   void stop_waiting(const pb::NamedDisk& disk, pb::Answer& answer);
   [[nodiscard]] bool is_sure(const pb::Vm& vm, pb::Answer& answer) const;
-  [[nodiscard]] bool have_room(const copies& there, std::uint64_t bytes, pb::Answer& answer) const;
+  [[nodiscard]] bool have_room(const replica_field& replicas, std::uint64_t bytes,
+                               pb::Answer& answer) const;
   void show(const pb::NamedDisk& disk, pb::Answer& answer) const {
     *answer.mutable_disks()->add_items() = disk;
   }
@@ -68,34 +70,36 @@ void refuse_unknown_disk(std::string_view tenant, std::string_view name, pb::Ans
   refuse(answer, errc::not_found, std::move(what), "see `disk list`");
 }
 
-/// The hint for who needs a disk that this VM has.
+/// Returns the hint for a caller who needs a disk that is attached to `user`.
 std::string detach_hint(const at_work& w, const pb::Vm& user, const std::string& disk) {
   std::string detach = "`disk detach " + disk + "` first";
-  if (!user.disks(place_of(user, disk)).leaving()) return detach;
+  if (!user.disks(index_of_disk(user, disk)).leaving()) return detach;
   return w.worded(
-      "it is being detached: try again when its guest has let it go, or after "
+      "it is being detached: try again when the guest has released it, or after "
       "`vm stop " +
           user.spec().name() + "`",
       std::move(detach));
 }
 
-/// Its node may have begun to change its disks: by what it knew before.
+/// Starts a new replica generation, which invalidates any disk change that the VM's node has begun
+/// on the basis of the old list of disks.
 void wants_others(pb::Vm& vm) { vm.set_copies_generation(vm.copies_generation() + 1); }
 
 bool disk_commands::is_sure(const pb::Vm& vm, pb::Answer& answer) const {
   if (!is_unsure_of_copies(vm)) return true;
   refuse(
       answer, errc::invalid_state,
-      worded(
-          "the newest copy of the disks of " + vm_label(vm) + " is not known until the VM starts",
-          "which copy of the disks of " + vm_label(vm) + " is the newest shows when it starts"),
+      worded("the newest replica of the disks of " + vm_label(vm) +
+                 " is not known until the VM starts",
+             "which copy of the disks of " + vm_label(vm) + " is the newest shows when it starts"),
       "`vm start " + vm.spec().name() + "` first");
   return false;
 }
 
-/// Nodes that have the disk already count as others do: it is new there, or grows.
-bool disk_commands::have_room(const copies& there, std::uint64_t bytes, pb::Answer& answer) const {
-  for (const auto& c : there) {
+/// Checks that each node with a replica has `bytes` of free capacity, for a new or growing disk.
+bool disk_commands::have_room(const replica_field& replicas, std::uint64_t bytes,
+                              pb::Answer& answer) const {
+  for (const auto& c : replicas) {
     const auto* n = vms_and_nodes.inventory().find(node_id{c.node()});
     if (n == nullptr || n->capacity.disk_bytes == 0 ||
         n->capacity.disk_bytes >= n->allocated.disk_bytes + bytes)
@@ -118,16 +122,17 @@ void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
       return refuse(answer, errc::invalid_argument, quote(*text) + name_rule);
   if (request.bytes() == 0 || request.bytes() > spec_limits::disk_max)
     return refuse(answer, errc::invalid_argument,
-                  "a disk has 1 byte to " + size_text(spec_limits::disk_max));
+                  worded("the size of a disk must be 1 byte to ", "a disk has 1 byte to ") +
+                      size_text(spec_limits::disk_max));
   if (request.copies() > copies_max)
     return refuse(answer, errc::invalid_argument,
-                  "copies is " + std::to_string(request.copies()) + ", at most " +
-                      std::to_string(copies_max));
+                  worded("--replicas is ", "copies is ") + std::to_string(request.copies()) +
+                      ", at most " + std::to_string(copies_max));
   if (!is_disk_name_free(vms_and_nodes, tenant, name, answer)) return;
   if (vms_and_nodes.detached_disks().items().size() >= detached_disks_max)
-    return refuse(
-        answer, errc::quota_exceeded,
-        "there are " + std::to_string(detached_disks_max) + " disks that no VM has, the most");
+    return refuse(answer, errc::quota_exceeded,
+                  "there are " + std::to_string(detached_disks_max) +
+                      worded(" detached disks, the maximum", " disks that no VM has, the most"));
   pb::NamedDisk disk;
   disk.set_key(disk_key(tenant, name));
   disk.set_since_ms(time_ms);
@@ -149,9 +154,9 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
   if (found == nullptr) {
     const auto user = vms_and_nodes.vm_with_disk(tenant, request.name());
     if (!user) return refuse_unknown_disk(tenant, request.name(), answer);
-    if (const int place = place_of(*user, request.name());
+    if (const int place = index_of_disk(*user, request.name());
         user == vm && user->disks(place).leaving())
-      return stay(*user, place, answer);
+      return cancel_detach(*user, place, answer);
     return refuse(answer, errc::invalid_state,
                   vm_label(*user) + " has " + disk_label(request.name()),
                   detach_hint(*this, *user, request.name()));
@@ -159,45 +164,51 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
   if (!vm) return no_such_vm(answer, tenant, request.vm());
   if (!found->waits_for().empty() && found->waits_for() != request.vm())
     return refuse(answer, errc::invalid_state,
-                  disk_label(request.name()) + " is to go to VM " + quote(found->waits_for()),
+                  disk_label(request.name()) +
+                      worded(" is being attached to VM ", " is to go to VM ") +
+                      quote(found->waits_for()),
                   "`disk detach " + request.name() + "` first");
   if (!is_no_test(*vm, answer) || !is_sure(*vm, answer) || !has_real_disks(*vm, answer) ||
       !has_no_saved_memory(*vm, answer))
     return;
-  if (found->doubted() && (!vm->disks().empty() || !rests(*vm)))
+  if (found->doubted() && (!vm->disks().empty() || !is_fully_stopped(*vm)))
     return refuse(answer, errc::invalid_state,
-                  worded("the newest copy of " + disk_label(request.name()) +
+                  worded("the newest replica of " + disk_label(request.name()) +
                              " is not known until a VM starts with it as its only disk",
                          "which copy of " + disk_label(request.name()) +
                              " is the newest shows when a VM starts from it alone"),
-                  "attach it to a VM that is stopped and has no disk, and start that");
+                  worded("attach it to a stopped VM that has no disk, and start that VM",
+                         "attach it to a VM that is stopped and has no disk, and start that"));
   if (vm->disks_size() + vm->joining_size() >= vm_disks_max)
     return refuse(answer, errc::invalid_state,
-                  vm_label(*vm) + " has " + std::to_string(vm_disks_max) + " disks, the most");
-  const auto disk = *found;  // which is about to change
-  rests(*vm) ? attach_at_rest(disk, *vm, answer) : attach_while_it_runs(disk, *vm, answer);
+                  vm_label(*vm) + " has " + std::to_string(vm_disks_max) +
+                      worded(" disks, the maximum", " disks, the most"));
+  const auto disk = *found;  // copied, because the table entry is about to change
+  is_fully_stopped(*vm) ? attach_at_rest(disk, *vm, answer)
+                        : attach_while_it_runs(disk, *vm, answer);
 }
 
 void disk_commands::attach_at_rest(const pb::NamedDisk& disk, const pb::Vm& vm,
                                    pb::Answer& answer) {
   const auto& name = disk.disk().name();
   pb::Vm next = vm;
-  if (next.disks().empty() && next.node() != 0) {  // it goes where the disk is
+  if (next.disks().empty() && next.node() != 0) {  // the VM will be placed where the disk is
     leave_files(next, false);
     next.set_node(0);
   }
   if (!join(next, disk, time_ms))
     return refuse(answer, errc::invalid_state,
                   disk_label(name) + " is on " + nodes_text(disk.disk().copies()) + ", and " +
-                      vm_label(vm) + " has its own on " + nodes_text(vm.disks(0).copies()),
+                      vm_label(vm) + worded(" has its disks on ", " has its own on ") +
+                      nodes_text(vm.disks(0).copies()),
                   "`vm start " + vm.spec().name() +
-                      worded("` first: the disk is then copied to the node where the VM runs",
+                      worded("` first: the disk is then replicated to the node where the VM runs",
                              "` first: then it is copied to where that runs"));
   const bool is_new = disk.disk().copies().empty();
   if (is_new && !have_room(next.disks(0).copies(), disk.disk().bytes(), answer)) return;
   next.set_generation(vm.generation() + 1);
   note(next, now(), make_reason(reason::GOT_DISK, {}, {name}));
-  // What a node was to delete of it, and has not yet, is wanted again.
+  // Cancel any pending deletion of the disk's files on these nodes.
   for (const auto& c : next.disks(0).copies())
     withdraw_removals(vms_and_nodes, next, node_id{c.node()});
   vms_and_nodes.remove_disk(disk.key());
@@ -205,7 +216,8 @@ void disk_commands::attach_at_rest(const pb::NamedDisk& disk, const pb::Vm& vm,
   vms_and_nodes.put_vm(std::move(next));
 }
 
-/// Also again: its copies may have come to where the VM's are.
+/// Also handles a repeated request, since the disk's replicas may have reached the VM's nodes
+/// since.
 void disk_commands::attach_while_it_runs(const pb::NamedDisk& disk, const pb::Vm& vm,
                                          pb::Answer& answer) {
   const auto& name = disk.disk().name();
@@ -235,8 +247,8 @@ void disk_commands::attach_while_it_runs(const pb::NamedDisk& disk, const pb::Vm
   vms_and_nodes.put_vm(std::move(next));
 }
 
-/// It was to leave, and has not yet.
-void disk_commands::stay(const pb::Vm& vm, int place, pb::Answer& answer) {
+/// Cancels a detachment that has not completed yet.
+void disk_commands::cancel_detach(const pb::Vm& vm, int place, pb::Answer& answer) {
   pb::Vm next = vm;
   next.mutable_disks(place)->clear_leaving();
   wants_others(next);
@@ -270,10 +282,10 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
   }
   if (!is_sure(*vm, answer) || !has_real_disks(*vm, answer) || !has_no_saved_memory(*vm, answer))
     return;
-  const int place = place_of(*vm, request.name());
+  const int place = index_of_disk(*vm, request.name());
   pb::Vm next = *vm;
-  if (rests(*vm)) {
-    auto disk = take_out(next, place, time_ms);
+  if (is_fully_stopped(*vm)) {
+    auto disk = remove_disk_from_vm(next, place, time_ms);
     next.set_generation(vm->generation() + 1);
     note(next, now(), make_reason(reason::GAVE_DISK, {}, {request.name()}));
     vms_and_nodes.put_vm(std::move(next));
@@ -281,9 +293,11 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
     return vms_and_nodes.put_disk(std::move(disk));
   }
   if (vm->desired() == pb::DESIRED_DELETED)
-    return refuse(answer, errc::invalid_state,
-                  vm_label(*vm) + " is being deleted" +
-                      (vm->keep_disks() ? ", and leaves its disks" : " with its disks"));
+    return refuse(
+        answer, errc::invalid_state,
+        vm_label(*vm) + " is being deleted" +
+            (vm->keep_disks() ? worded(", and its disks will be kept", ", and leaves its disks")
+                              : " with its disks"));
   if (vm->disks(place).name().empty())
     return refuse(
         answer, errc::invalid_state,
@@ -300,9 +314,9 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
   vms_and_nodes.put_vm(std::move(next));
 }
 
-/// `vm`: that has it; null: none has.
-void disk_commands::limit(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm,
-                          pb::Answer& answer) {
+/// Sets the disk's I/O limits. `vm` is the VM that the disk is attached to, or null.
+void disk_commands::set_limits(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm,
+                               pb::Answer& answer) {
   if (const auto ok = check_limits(request.io()); !ok)
     return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
   auto& io = *disk.mutable_disk()->mutable_io();
@@ -310,7 +324,7 @@ void disk_commands::limit(const pb::DiskSet& request, pb::NamedDisk disk, const 
   show(disk, answer);
   if (vm == nullptr) return vms_and_nodes.put_disk(std::move(disk));
   pb::Vm next = *vm;
-  *next.mutable_disks(place_of(*vm, request.name()))->mutable_io() = io;
+  *next.mutable_disks(index_of_disk(*vm, request.name()))->mutable_io() = io;
   note(next, now(),
        make_reason(reason::DISK_LIMITED, {io.iops(), io.bandwidth()}, {request.name()}));
   vms_and_nodes.put_vm(std::move(next));
@@ -321,9 +335,9 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   const auto* found = vms_and_nodes.detached_disks().find(disk_key(tenant, request.name()));
   const auto vm = found != nullptr ? nullptr : vms_and_nodes.vm_with_disk(tenant, request.name());
   if (found == nullptr && !vm) return refuse_unknown_disk(tenant, request.name(), answer);
-  const int place = vm ? place_of(*vm, request.name()) : 0;
+  const int place = vm ? index_of_disk(*vm, request.name()) : 0;
   if (level() >= devices_level && request.has_io() && request.bytes() == 0)
-    return limit(request, vm ? as_named(*vm, place) : *found, vm.get(), answer);
+    return set_limits(request, vm ? as_named(*vm, place) : *found, vm.get(), answer);
   if (vm && !has_no_saved_memory(*vm, answer)) return;
   const pb::Disk& old = vm ? vm->disks(place) : found->disk();
   if (request.bytes() < old.bytes() || request.bytes() > spec_limits::disk_max)
@@ -363,7 +377,9 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
   }
   if (!found->waits_for().empty())
     return refuse(answer, errc::invalid_state,
-                  disk_label(request.name()) + " is to go to VM " + quote(found->waits_for()),
+                  disk_label(request.name()) +
+                      worded(" is being attached to VM ", " is to go to VM ") +
+                      quote(found->waits_for()),
                   "`disk detach " + request.name() + "` first");
   removal_lists lists;
   for (const auto& c : found->disk().copies()) lists[node_id{c.node()}] = {found->disk().id()};
@@ -384,7 +400,7 @@ void show_disk(const machine::tables& t, const pb::DiskRef& q, const permissions
   }
   const auto vm = t.vms_and_nodes.vm_with_disk(tenant, q.name());
   if (!vm) return refuse_unknown_disk(tenant, q.name(), out);
-  *out.mutable_disks()->add_items() = as_named(*vm, place_of(*vm, q.name()));
+  *out.mutable_disks()->add_items() = as_named(*vm, index_of_disk(*vm, q.name()));
 }
 
 }  // namespace
@@ -427,7 +443,7 @@ bool is_disk_name_free(const fleet& all, std::string_view tenant, std::string_vi
 void keep_disks(fleet& all, const pb::Vm& vm, std::int64_t now_ms) {
   pb::Vm rest = vm;
   for (int i = rest.disks_size(); i-- > 0;)
-    if (outlives(vm, vm.disks(i))) all.put_disk(take_out(rest, i, now_ms));
+    if (outlives(vm, vm.disks(i))) all.put_disk(remove_disk_from_vm(rest, i, now_ms));
 }
 
 void forget_detached_copies(fleet& all, node_id node, std::int64_t now_ms) {
@@ -437,7 +453,8 @@ void forget_detached_copies(fleet& all, node_id node, std::int64_t now_ms) {
     const bool other = std::any_of(known.begin(), known.end(), [&](const auto& c) {
       return is_good(c) && c.node() != node.value();
     });
-    // Its file may be there though its log is not, and be the newest.
+    // Skip a disk whose newest replica is unknown: the node may have lost its log but kept the disk
+    // file, and that file may be the newest.
     if (other && is_good_on(known, node) && !i.message->doubted()) there.push_back(*i.message);
   });
   for (auto& disk : there) {

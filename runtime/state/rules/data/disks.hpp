@@ -1,11 +1,14 @@
-// Disks that people name, and that outlive VMs.
+// Named disks, which can outlive VMs.
 //
-//   disk create ─► no VM's ◄──── detach, `vm delete --keep-disk` ──── a VM's
-//                    │ └───────────────── attach ───────────────────────►
-//                    └─► disk delete                     vm delete ─► gone
+//   disk create ─► detached ─────────────── attach ───────────────► attached
+//                   │    ▲                                           │    │
+//                   │    └───── detach, `vm delete --keep-disk` ─────┘    │
+//                   └─► disk delete                                       └─► vm delete
 //
-// A disk is in one place only: with its VM (pb::Vm.disks), which runs from it and keeps its copies
-// good, or by itself (pb::NamedDisk). What a VM was created with goes by the VM's name.
+// A disk is stored in exactly one place: in its VM (pb::Vm.disks), which uses it and keeps its
+// replicas in sync, or on its own (pb::NamedDisk). The disk that a VM was created with has the name
+// of the VM. From attached_stay_level on, `vm delete` deletes only that disk and detaches the
+// others.
 #pragma once
 
 #include <cstdint>
@@ -17,24 +20,26 @@
 
 namespace blixard::state {
 
-/// Disks that a VM may have: as many as a connection to their copies carries.
+/// Maximum number of disks per VM: as many as one replication connection can carry.
 inline constexpr int vm_disks_max = 16;
 
-/// A disk that a VM has, as answers show it.
+/// Returns the VM's disk at `index` in the form that answers use.
 [[nodiscard]] pb::NamedDisk as_named(const pb::Vm& vm, int place);
 
-/// What a process writes is in its folder, and no disk; otherwise the answer says so.
+/// Returns false and sets the error in `answer` if the VM is a process, which keeps its data in its
+/// work directory and has no disks.
 [[nodiscard]] bool has_real_disks(const pb::Vm& vm, pb::Answer& answer);
 
-/// Whether a VM may be created with a disk that goes by its name; otherwise the answer says why
-/// not.
+/// Returns false and sets the error in `answer` if the tenant already has a disk with this name.
+/// This also applies to new VMs, whose own disk has the VM's name.
 [[nodiscard]] bool is_disk_name_free(const fleet& all, std::string_view tenant,
                                      std::string_view name, pb::Answer& answer);
 
-/// The node came back with another data directory: copies there that others have, too, are out.
+/// Marks the node's replicas of detached disks as out of date, if another node has an in-sync one.
+/// Called when a node comes back with a different data directory.
 void forget_detached_copies(fleet& all, node_id node, std::int64_t now_ms);
 
-/// The VM was deleted, and its disks are no VM's from here on.
+/// Turns the disks that outlive a deleted VM into detached disks.
 void keep_disks(fleet& all, const pb::Vm& vm, std::int64_t now_ms);
 
 }  // namespace blixard::state

@@ -20,7 +20,7 @@
 namespace blixard::state {
 namespace {
 
-/// As a node tells it, within bounds.
+/// Returns the node's entry with its names cut to the allowed length.
 pb::KeptFiles kept_of(const pb::KeptFiles& told) {
   pb::KeptFiles out = told;
   out.set_vm(bounded(told.vm(), limits::name_max_bytes));
@@ -127,7 +127,7 @@ class file_commands : at_work {
   void refuse_unknown(const pb::DiskRemove& request, pb::Answer& answer) const;
 };
 
-/// Whether it may keep more than it lists.
+/// Returns true if the node's list of set-aside files is full, so that it may have more.
 bool lists_some(const pb::Node& node) {
   return static_cast<std::size_t>(node.kept_size()) >= limits::kept_files_max;
 }
@@ -137,7 +137,8 @@ void file_commands::node_files(const pb::NodeFiles& files, pb::Answer& answer) {
   const auto old = vms_and_nodes.node(id);
   if (!old || old->incarnation() != files.incarnation() || !is_healthy(*old))
     return refuse(answer, errc::conflict,
-                  "node " + to_string(id) + " is not there as incarnation " +
+                  "node " + to_string(id) +
+                      worded(" is not up as incarnation ", " is not there as incarnation ") +
                       std::to_string(files.incarnation()));
   pb::Node now = *old;
   now.clear_kept();
@@ -155,15 +156,16 @@ void file_commands::node_files(const pb::NodeFiles& files, pb::Answer& answer) {
   answer.mutable_done();
 }
 
-/// The VM that has its disk in these files of a node, or uses them; null: nobody's.
+/// Returns the VM that uses these files on `node` or has its disk in them, or null.
 vm_ptr file_commands::user_of(node_id node, const pb::KeptFiles& files) const {
   auto vm = vms_and_nodes.owner_of(files.id());
   if (!vm) {
     vm = vms_and_nodes.vm(tenant_or_default(files.tenant()), files.vm());
-    // A VM of the first release has no ids here: then the name that the node knows counts.
+    // A VM from the first release has no ids in the state, so match the name that the node reports.
     if (!vm || (!vm->uuid().empty() && vm->uuid() != files.id())) return nullptr;
   }
-  // Its disks have ids of their own, but for a process, whose disk is the folder.
+  // The work directory holds no disk data, since disks have their own ids. The exception is a
+  // process, whose work directory is its disk.
   const bool is_bare_directory = vm->uuid() == files.id() && vm->backend() != pb::BACKEND_PROCESS;
   if (is_bare_directory && level() >= left_directories_level)
     return vm->node() == node.value() ? vm : nullptr;
@@ -173,7 +175,8 @@ vm_ptr file_commands::user_of(node_id node, const pb::KeptFiles& files) const {
   return used ? vm : nullptr;
 }
 
-/// The node that was named looks for itself whether it has more than it lists.
+/// If the request names a node whose list is full, asks that node to delete the id even though it
+/// is not listed. The node checks whether it has such files.
 void file_commands::add_unlisted(const pb::DiskRemove& request, removal_lists& lists,
                                  vm_ptr& user) const {
   const auto node = vms_and_nodes.node(node_id{request.node()});
@@ -201,8 +204,11 @@ void file_commands::refuse_unknown(const pb::DiskRemove& request, pb::Answer& an
     return refuse(answer, errc::not_found, "no node keeps files with the id " + id,
                   "see `disk list`");
   refuse(answer, errc::not_found, "no node lists files with the id " + id,
-         "node " + full + " keeps more than it lists: `disk delete " + id + " --node " + full +
-             "` if they are there");
+         "node " + full +
+             worded(" has more files than it lists: run `disk delete ",
+                    " keeps more than it lists: `disk delete ") +
+             id + " --node " + full +
+             worded("` if the files are on that node", "` if they are there"));
 }
 
 void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answer) {
@@ -241,7 +247,7 @@ void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answe
   if (user && level() >= left_directories_level)
     return refuse(answer, errc::invalid_state,
                   id + " is in use: VM " + quote(user->spec().name()) + " has it",
-                  "what was set aside can be deleted: see `disk list`");
+                  "only set-aside files can be deleted: see `disk list`");
   if (user)
     return refuse(
         answer, errc::invalid_state,

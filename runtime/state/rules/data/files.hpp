@@ -1,8 +1,9 @@
-// What nodes keep of VMs, as the state knows it, and what they are to delete.
+// Tracks which VM files the nodes keep, and which files they must delete.
 //
-// Only the owner of a VM has its files deleted, by deleting that, or somebody who names them
-// (`disk delete`). A node that is away when a VM is deleted hears of it when it is back: until then
-// the ids of the files stand in pb::Node.removals.
+// Files are deleted only when their VM is deleted, or when a user names them in `disk delete`.
+// Their ids are then added to pb::Node.removals, and stay there until the node reports that it has
+// deleted them. A node that is down when a VM is deleted therefore deletes the files when it is
+// back.
 #pragma once
 
 #include <cstdint>
@@ -17,25 +18,26 @@
 
 namespace blixard::state {
 
-/// Ids of files that nodes are to delete.
+/// The ids of the files that each node must delete.
 using removal_lists = std::map<node_id, std::vector<std::string>>;
 
-/// Adds what nodes are to delete with the VM; `except` has done so.
+/// Adds the VM's files to `lists` for every node that has some, other than `except`, which has
+/// already deleted them.
 void add_removals(const pb::Vm& vm, node_id except, removal_lists& lists);
-/// What does not fit into a node's list stays there as kept files.
+/// Appends the ids to each node's pb::Node.removals. Files that do not fit in that list stay on the
+/// node as set-aside files.
 void ask_for_removals(fleet& all, const removal_lists& lists);
-/// The VM comes back to files that somebody gave up and the node has not deleted yet: they are its
-/// own again. (Of one of the first release the node alone knows the ids, and what it is called.)
+/// Cancels the pending deletion of the VM's files on `node`, because the VM uses them again. For a
+/// VM from the first release only the node has the ids, so the files are matched by the VM's name.
 void withdraw_removals(fleet& all, const pb::Vm& vm, node_id node);
-/// The VM leaves the list. Its files wait in the trash (trash.hpp), or leave all nodes. `clean`:
-/// that one has deleted what was to go.
+/// Removes the VM from the VM table. Its files go to the trash (trash.hpp), or are deleted on all
+/// nodes. `clean` is the node that has already deleted its files, if any.
 void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean);
-/// The same for one of many: the caller asks for all removals at once, which rewrites each node
-/// once.
+/// Overload for deleting many VMs. The caller passes `removals` to ask_for_removals() at the end,
+/// so that each node's record is rewritten only once.
 void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean, removal_lists& removals);
-/// Disks that a VM does without from now on: their nodes, which are away, show them all the same.
+/// Lists the disks that the VM has given up as set-aside files of their nodes, so that they are
+/// shown even though those nodes are down.
 void list_given_up(fleet& all, const pb::Vm& before, const pb::Vm& after);
-
-/// `disk delete`, and what nodes say of their files.
 
 }  // namespace blixard::state

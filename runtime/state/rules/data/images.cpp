@@ -34,12 +34,13 @@ namespace {
 constexpr std::size_t images_max = 10'000;
 constexpr std::size_t hash_bytes = 32;
 constexpr int users_shown_max = 100;
-constexpr std::int64_t unused_for_ms = 24 * 3'600'000;  // then nobody uploads the others any more
-constexpr double nearly_as_good = 0.1;                  // of a node's free share
+// After this time, the unused temporary image of a restore counts as abandoned.
+constexpr std::int64_t unused_for_ms = 24 * 3'600'000;
+constexpr double nearly_as_good = 0.1;  // score margin, as a node's free share
 
 const image_table& images(const machine::tables& t) { return std::get<image_table>(t.all); }
 
-/// Null: there is none that who asks may see.
+/// Returns null if the image does not exist or the caller may not see it.
 const pb::Image* seen(const machine::tables& t, std::string_view name, const permissions& caller) {
   const auto* image = images(t).find(name);
   return image != nullptr && sees(caller, *image) ? image : nullptr;
@@ -75,7 +76,7 @@ bool is_known(const pb::ImageFile& file, std::uint64_t node) {
   return std::ranges::find(file.nodes(), node) != file.nodes().end();
 }
 
-/// Those of its disks, then those of its memory.
+/// Indexes the image's disk files first, then its memory files.
 const pb::ImageFile& file_at(const pb::Image& image, int place) {
   return place < image.files_size() ? image.files(place)
                                     : image.memory_files(place - image.files_size());
@@ -85,7 +86,7 @@ pb::ImageFile& file_at(pb::Image& image, int place) {
                                     : *image.mutable_memory_files(place - image.files_size());
 }
 
-/// VMs with a disk that is still to be made of one of its files.
+/// Returns the VMs that have a disk that has yet to be created from one of the image's files.
 std::set<vm_id> waiting_for(const fleet& all, const pb::Image& image) {
   std::set<vm_id> out;
   for (const auto& file : image.files())
@@ -93,15 +94,15 @@ std::set<vm_id> waiting_for(const fleet& all, const pb::Image& image) {
   return out;
 }
 
-/// Those, and VMs that name the image.
+/// Returns the VMs that wait for the image's files, and those whose spec names the image.
 std::set<vm_id> users_of(const fleet& all, const pb::Image& image) {
   auto out = waiting_for(all, image);
   if (!image.passing()) out.merge(std::set<vm_id>{all.by<image_index>().named(image.name())});
   return out;
 }
 
-/// VMs that began as it, or will, or have it in a drive. A name alone may be that of an image that
-/// has gone.
+/// Returns the VMs that were or will be created from the image, or have it in a CD drive. Disks are
+/// matched by hash, because the name in a spec may refer to a deleted image with the same name.
 std::set<vm_id> made_of(const fleet& all, const pb::Image& image) {
   auto out = waiting_for(all, image);
   for (const auto& file : image.files())
@@ -170,7 +171,8 @@ bool image_commands::is_sound(const pb::Image& image, pb::Answer& answer) const 
   return sound;
 }
 
-/// What its VM boots that is on none of its disks: a clone of it boots that, too.
+/// Records the source VM's boot settings that are not on its disks, so that a clone boots the same
+/// way.
 void image_commands::note_boot(pb::SnapshotSource& source) const {
   const auto vm = vms_and_nodes.vm(vm_id{source.vm_id()});
   if (!vm) return;
@@ -200,14 +202,15 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
       (old != nullptr && !std::ranges::equal(old->files(), image.files(), same)))
     return refuse(answer, errc::already_exists, "there is an " + label(*old),
                   "choose another name, or `image delete " + image.name() + "` first");
-  if (old != nullptr) {  // the same command came twice, or another one for the same files
+  if (old != nullptr) {  // a repeated command, or another one for the same files
     *answer.mutable_images()->add_items() = *old;
     return finish_task(*this, request.task());
   }
   if (!may_finish(*this, request.task(), answer) || !describe_memory(*this, image, answer)) return;
   if (table().items().size() >= images_max)
     return refuse(answer, errc::quota_exceeded,
-                  "there are " + std::to_string(images_max) + " images, the most");
+                  "there are " + std::to_string(images_max) +
+                      worded(" images, the maximum", " images, the most"));
   if (!tables.has_room(image.ByteSizeLong(), answer)) return;
   image.set_created_ms(time_ms);
   image.set_created_index(applied.value());
@@ -222,12 +225,14 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
   finish_task(*this, request.task());
 }
 
-/// What a node has, and what it has lost, whichever images name it.
+/// Applies a node's report of the files that it has and has lost to every image that uses them.
 void image_commands::files(const pb::ImageFiles& told, pb::Answer& answer) {
   const auto node = vms_and_nodes.node(node_id{told.node()});
   if (!node || node->incarnation() != told.incarnation())
     return refuse(answer, errc::conflict,
-                  "node " + std::to_string(told.node()) + " is not there as that incarnation");
+                  "node " + std::to_string(told.node()) +
+                      worded(" is not registered with that incarnation",
+                             " is not there as that incarnation"));
   const std::set<std::string_view> here(told.here().begin(), told.here().end());
   const std::set<std::string_view> gone(told.gone().begin(), told.gone().end());
   std::vector<pb::Image> changed;
@@ -254,12 +259,13 @@ void image_commands::files(const pb::ImageFiles& told, pb::Answer& answer) {
   answer.mutable_done();
 }
 
-/// Of a backup that is put back: its disk has been written to, or nobody has made one of it.
+/// Returns true if the temporary image of a restore can be deleted: its disks have been written to,
+/// or no VM was created from it in time.
 bool image_commands::has_passed(const pb::Image& image) const {
   if (!image.passing() || !waiting_for(vms_and_nodes, image).empty() ||
       !disk_to_begin_as(image).empty())
     return false;
-  // Not one that another restore of the same backup has made before.
+  // Ignore VMs that an earlier restore of the same backup created.
   const auto is_its = [&](vm_id id) {
     return vms_and_nodes.vm(id)->created_index() > image.created_index();
   };
@@ -269,7 +275,8 @@ bool image_commands::has_passed(const pb::Image& image) const {
          });
 }
 
-/// Disks begin as files, by their hashes: one that another image keeps on some node stays.
+/// Returns the image without the files that another image keeps on some node. Disks refer to files
+/// by hash, so those files stay available when this image is deleted.
 pb::Image image_commands::without_shared_files(const pb::Image& image) const {
   pb::Image out = image;
   auto& files = *out.mutable_files();
@@ -307,7 +314,7 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
       return refuse(answer, errc::invalid_state,
                     label(*old) + " is in use: VM " + quote(first) + more + " began as it",
                     "delete the VM first; see `image show " + name + "`");
-    const auto start = "`vm start " + first + whose + "` makes its disk";
+    const auto start = "`vm start " + first + whose + "` creates its disk";
     const auto wait = "`wait vm " + first + whose + "` waits until it has its disk";
     return refuse(answer, errc::invalid_state,
                   label(*old) + " is in use: VM " + quote(first) + more +
@@ -324,7 +331,8 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
   answer.mutable_done();
 }
 
-/// One that is no VM's; empty: there is none.
+/// Returns the name of a detached disk that has yet to be created from the image, or an empty
+/// string.
 std::string image_commands::disk_to_begin_as(const pb::Image& image) const {
   std::string found;
   vms_and_nodes.detached_disks().items().for_each([&](const auto& i) {
@@ -340,8 +348,8 @@ std::string image_commands::disk_to_begin_as(const pb::Image& image) const {
 
 // ---------------------------------------------------------------- restore
 
-/// The file of that disk, of the VM that the snapshot was taken of or of a clone; a VM's own is the
-/// first. Null: there is none.
+/// Returns the snapshot's file for a disk of the source VM or of a clone, or null. The first file
+/// is for the VM's own disk.
 const pb::ImageFile* file_for(const pb::Image& image, const pb::Vm& vm, const pb::Disk& disk) {
   if (disk.name().empty()) return &image.files(0);
   const auto& files = image.files();
@@ -368,7 +376,7 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
   if (!has_own_disk(vm)) return no(who + " has no disk of its own", {});
   for (const auto& disk : vm.disks()) {
     const auto* file = file_for(image, vm, disk);
-    if (file == nullptr && is_firmware(disk)) continue;  // it begins anew
+    if (file == nullptr && is_firmware(disk)) continue;  // it is recreated empty
     if (file == nullptr)
       return no(label(image) + worded(" does not contain disk ", " has nothing of disk ") +
                     quote(disk.name()),
@@ -378,19 +386,23 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
     if (!can_be_had)
       return no(worded("no node that has " + label(image) + " is up",
                        "no node that has " + label(image) + " is there"),
-                "its present disk would be gone: wait for one of them; see `image show " +
+                worded("the restore would delete the current disk, so wait until such a node is "
+                       "up; see `image show ",
+                       "its present disk would be gone: wait for one of them; see `image show ") +
                     image.name() + "`");
     if (file->disk_bytes() > disk.bytes())
       return no(label(image) + " needs a disk of " + size_text(file->disk_bytes()) + ", and " +
                     who + " has " + size_text(disk.bytes()),
                 "`disk set " + (disk.name().empty() ? vm.spec().name() : disk.name()) + " --size " +
-                    std::to_string(file->disk_bytes()) + "` lets it grow");
+                    std::to_string(file->disk_bytes()) +
+                    worded("` enlarges the disk", "` lets it grow"));
   }
   return true;
 }
 
-/// Drawn, or made of the entry: there is one of that index. An id is all that a node knows a file
-/// by, so it is not for those to say who may not have every file.
+/// Returns the id for a restored disk: the random id from the request, or one derived from the log
+/// index, which is unique. Nodes identify files by id alone, so only a caller with access to all
+/// tenants may choose one.
 std::string image_commands::disk_id(const pb::SnapshotRestore& request, int place) const {
   if (tables.of_caller.changes(everywhere) && place < request.disk_ids_size() &&
       request.disk_ids(place).size() == uuid_bytes &&
@@ -399,8 +411,8 @@ std::string image_commands::disk_id(const pb::SnapshotRestore& request, int plac
   return made_disk_id(applied, time_ms, request.vm() + "/" + std::to_string(place));
 }
 
-/// Its disks are new ones, which begin as the snapshot wherever the VM starts next; the files of
-/// the former ones go.
+/// Replaces the VM's disks with new ones, which are created from the snapshot on whichever node the
+/// VM starts next. The files of the old disks are deleted.
 void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = vms_and_nodes.vm(tenant, request.vm());
@@ -411,9 +423,9 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   if (image == nullptr) return refuse_unknown_image(request.image(), answer);
   if (!may_restore(*vm, *image, answer) || !may_go_back_to(*this, *vm, *image, answer)) return;
   pb::Vm next = *vm;
-  next.clear_keys_index();  // its variables are those of then
+  next.clear_keys_index();  // the UEFI variables come from the snapshot
   next.clear_variables_index();
-  next.mutable_spec()->clear_new_tpm();  // and so is its TPM
+  next.mutable_spec()->clear_new_tpm();  // so does the TPM state
   if (next.node() != 0) {
     leave_files(next, false);
     next.set_node(0);
@@ -471,17 +483,17 @@ bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, 
     return no(errc::invalid_argument,
               w.worded("--image and --disk-image cannot be used together",
                        "its disk is either an image of the cluster or a file of yours"),
-              "leave one of the two out");
+              w.worded("omit one of them", "leave one of the two out"));
   if (w.level() >= devices_level && image->has_cd() && !image->cd().is_disk_too())
     return no(errc::invalid_argument, label(*image) + " is a CD, not a disk",
-              "put it into a drive: --cdrom " + image->name() + " --disk SIZE");
+              "use it in a CD drive: --cdrom " + image->name() + " --disk SIZE");
   const auto& own = image->files(0);
   if (spec.disk_bytes() == 0) spec.set_disk_bytes(own.disk_bytes());
   if (spec.disk_bytes() < own.disk_bytes())
     return no(errc::invalid_argument,
               label(*image) + " needs a disk of " + size_text(own.disk_bytes()) +
                   ", and this one has " + size_text(spec.disk_bytes()),
-              "leave --disk out, or give it more");
+              w.worded("omit --disk, or give a larger size", "leave --disk out, or give it more"));
   found = *image;
   for (const auto& file : found.files()) {
     if (file.disk().empty() || (w.level() >= firmware_level && is_firmware(file))) continue;
@@ -497,9 +509,10 @@ bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, 
 }
 
 void decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image) {
-  if (w.level() < own_system_level || image.passing()) return;  // that of a backup does as it did
+  // A VM restored from a backup keeps its boot settings.
+  if (w.level() < own_system_level || image.passing()) return;
   take_tpm_and_windows(spec, image.source());
-  // A kernel or a file of the user's is a system of its own, too.
+  // A user-supplied kernel or disk image also counts as the VM's own operating system.
   spec.set_boots_own_disk(!spec.qemu().kernel().empty() || !spec.qemu().disk_image().empty());
   if (spec.image().empty() || spec.boots_own_disk()) return;
   if (image.has_source()) {
@@ -512,7 +525,7 @@ void decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image) {
                             image.firmware() == pb::FIRMWARE_BOTH);
     return;
   }
-  // Without a system it is a disk of data.
+  // An image without an operating system is only a data disk.
   spec.set_boots_own_disk(image.firmware() != pb::FIRMWARE_NONE);
 }
 
@@ -555,7 +568,7 @@ void renew_bases(const at_work& w, pb::Vm& vm) {
 
 node_id with_image(const at_work& w, const pb::Vm& vm, const pb::Decision& decision,
                    const plan_options& options) {
-  if (const auto warm = with_memory(w, vm, decision, options)) return warm;
+  if (const auto warm = node_for_warm_start(w, vm, decision, options)) return warm;
   const node_id best{decision.node()};
   const auto strategy = vm.spec().placement().strategy();
   const auto* image = images(w.tables).find(vm.spec().image());

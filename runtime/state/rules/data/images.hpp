@@ -1,10 +1,11 @@
-// Images: what disks begin as, by name. A snapshot is one that was taken of a VM.
+// Images: named templates from which disks are created. A snapshot is an image taken of a VM.
 //
-//   image add ──► node: a file, named by its sha256 ── ImageAdd ──► {name, files, nodes}
-//   vm create --image NAME ──► Disk.base: a disk that begins as that file
+//   image add ──► node stores a file, named by its SHA-256 ── ImageAdd ──► {name, files, nodes}
+//   vm create --image NAME ──► Disk.base: the file from which the disk is created
 //
-// The state knows names, files and who has them; the files are the nodes' (runtime/images). An
-// image is not deleted while a VM names it, or has a disk that is still to be made of it.
+// The state holds the names, the file hashes and the nodes that have each file. The nodes store the
+// files (runtime/images). An image cannot be deleted while a disk has yet to be created from it or,
+// below own_copies_level, while a VM's spec names it.
 #pragma once
 
 #include "messages/schema/cluster.pb.h"
@@ -13,33 +14,35 @@
 
 namespace blixard::state {
 
-/// The image that a VM of this spec begins as, where it names one; nothing changes otherwise. Where
-/// it names no size, the own disk has the image's; a snapshot of more disks brings the others
-/// along. `coming`: an image that counts as there; null: none. False: the answer says why not.
+/// Looks up the image that the spec names and returns it in `found`; does nothing if the spec names
+/// none. The VM's own disk defaults to the image's size, and a snapshot with several disks adds the
+/// others. `pending_image` is an image that is treated as existing although it is not stored yet,
+/// or null. Returns false and sets the error in `answer` if the image cannot be used.
 [[nodiscard]] bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming,
                                  pb::Image& found, pb::Answer& answer);
 
-/// What a VM that begins as that image boots: as the VM that a snapshot was taken of, else what is
-/// on its disk.
+/// Decides what a VM created from `image` boots: for a snapshot, whatever the source VM booted;
+/// otherwise the system on its disk.
 void decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image);
 
-/// The new VM's own disk begins as the image's first file. Each further one becomes another disk,
-/// whose name says of which VM it is: `data` of a clone called web2 is `data-web2`. One of a backup
-/// has its own name again, where that is free.
+/// Makes the image's first file the base of the new VM's own disk. Each further file becomes
+/// another disk, with the VM's name appended: disk `data` of a clone called web2 is `data-web2`. A
+/// disk restored from a backup keeps its original name if that is free.
 void begin_as(const at_work& w, pb::Vm& vm, const pb::Image& image);
 
-/// Whether a disk has yet to be made of it, so that it cannot be deleted.
+/// Returns true if a disk has yet to be created from the image, so that it cannot be deleted.
 [[nodiscard]] bool is_image_needed(const at_work& w, const pb::Image& image);
 
-/// The disk begins as that file.
+/// Makes `file` the base from which the disk is created.
 void begin_as(pb::Disk& disk, const pb::ImageFile& file);
 
-/// What a disk that is made anew began as may be gone by now, such as a snapshot that it was
-/// restored from: then it begins as the VM's image, or empty.
+/// Replaces missing bases of disks that must be created again. The base, such as a snapshot that
+/// the disk was restored from, may have been deleted. The disk is then created from the VM's image,
+/// or empty.
 void renew_bases(const at_work& w, pb::Vm& vm);
 
-/// The node that was decided on; or a candidate that is nearly as good, where that one has the
-/// files that the VM's disks begin as: it starts there without waiting for them.
+/// Returns the node that the decision names, or a nearly as good candidate that already has the
+/// VM's image, so that the VM can start without waiting for a transfer.
 [[nodiscard]] node_id with_image(const at_work& w, const pb::Vm& vm, const pb::Decision& decision,
                                  const plan_options& options);
 

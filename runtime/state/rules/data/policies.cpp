@@ -1,4 +1,4 @@
-// What clients do with policies, and who may. See policies.hpp.
+// The client commands for policies, and the permissions that they require. See policies.hpp.
 #include "runtime/state/rules/data/policies.hpp"
 
 #include <algorithm>
@@ -19,7 +19,8 @@ namespace {
 
 using P = pb::Policy;
 
-constexpr std::size_t policy_name_max_bytes = 32;  // a snapshot's name has it, and a date
+// Short, because a snapshot's name contains the policy's name and a date.
+constexpr std::size_t policy_name_max_bytes = 32;
 constexpr int selectors_max = 16;
 constexpr int named_vms_max = 256;
 constexpr std::size_t policy_text_max_bytes = 512;
@@ -29,7 +30,7 @@ constexpr std::uint64_t kept_snapshots_max = 100;
 constexpr std::uint32_t minutes_of_a_day = 24 * 60;
 constexpr std::uint32_t each_weekday = 0x7f;
 
-/// What `policy set` changes; `policy create` also gives name, tenant and action.
+/// The fields that `policy set` can change. `policy create` also sets the name, tenant and action.
 constexpr std::array settable{
     P::kLabelsFieldNumber,      P::kVmsFieldNumber,       P::kMinuteFieldNumber,
     P::kWeekdaysFieldNumber,    P::kZoneFieldNumber,      P::kKeepFieldNumber,
@@ -40,7 +41,7 @@ constexpr std::array settable{
 policy_table& policy_rows(const at_work& w) { return std::get<policy_table>(w.tables.all); }
 target_table& target_rows(const at_work& w) { return std::get<target_table>(w.tables.all); }
 
-/// Null: there is none that who asks may see.
+/// Returns null if the policy does not exist or the caller may not see it.
 const P* seen_policy(const machine::tables& t, std::string_view name, const permissions& caller) {
   const auto* policy = std::get<policy_table>(t.all).find(name);
   return policy != nullptr && caller.sees(policy->tenant()) ? policy : nullptr;
@@ -55,17 +56,18 @@ bool gives(const pb::PolicySet& change, int field) {
   return std::ranges::count(change.fields(), static_cast<std::uint32_t>(field)) != 0;
 }
 
-// ---------------------------------------------------------------- rights
+// ---------------------------------------------------------------- permissions
 
-/// Backups are there for the day on which an operator makes a mistake.
+/// A backup policy requires the admin role, because backups protect against an operator's mistakes.
 void takes_its_owner(const P& policy, std::string_view what, judge& j) {
   j.takes(policy.action() == P::BACKUP ? pb::ROLE_ADMIN : pb::ROLE_OPERATOR,
           tenant_or_default(policy.tenant()), what);
 }
 
-/// Nodes write to a target as their own user, and reach it from inside the network.
+/// Setting a target requires an admin of all tenants: nodes write to it as their own user, and
+/// connect to it from inside the network.
 void takes_for_a_target(judge& j) {
-  j.takes(pb::ROLE_ADMIN, everywhere, "naming a target of backups, or its secrets,");
+  j.takes(pb::ROLE_ADMIN, everywhere, "setting a backup target or its secrets");
 }
 
 void needs_to_create(const machine::tables& /*t*/, const pb::Command& c, judge& j) {
@@ -100,7 +102,7 @@ void needs_to_run(const machine::tables& t, const pb::Command& c, judge& j) {
     j.takes(pb::ROLE_OPERATOR, policy->tenant(), "`policy run`");
 }
 
-// ---------------------------------------------------------------- what a policy may be
+// ---------------------------------------------------------------- validation
 
 bool is_plain(const std::string& text) {
   return text.size() <= policy_text_max_bytes && std::ranges::none_of(text, [](char c) {
@@ -108,13 +110,13 @@ bool is_plain(const std::string& text) {
          });
 }
 
-/// Empty: nothing is.
+/// These functions return an error message, or an empty string if the policy is valid.
 std::string wrong_with_choice(const P& policy) {
   if (policy.tenant() != everywhere && !is_dns_label(policy.tenant()))
     return "tenant " + quote(policy.tenant()) + name_rule;
   if (policy.labels_size() > selectors_max || policy.vms_size() > named_vms_max)
-    return "a policy has at most " + std::to_string(selectors_max) + " labels and " +
-           std::to_string(named_vms_max) + " names of VMs";
+    return "a policy can have at most " + std::to_string(selectors_max) + " labels and " +
+           std::to_string(named_vms_max) + " VM names";
   for (const auto& label : policy.labels())
     if (label.key().empty() || !is_plain(label.key()) || !is_plain(label.value()))
       return "label " + quote(label.key()) + " is empty, too long, or has a control character";
@@ -124,7 +126,8 @@ std::string wrong_with_choice(const P& policy) {
 }
 
 std::string wrong_with_action(const P& policy) {
-  if (!P::Action_IsValid(policy.action())) return "this version does not know what it is to do";
+  if (!P::Action_IsValid(policy.action()))
+    return "this version does not support the policy's action";
   const auto& keep = policy.keep();
   const auto kept =
       std::uint64_t{keep.last()} + keep.days() + keep.weeks() + keep.months() + keep.years();
@@ -132,11 +135,11 @@ std::string wrong_with_action(const P& policy) {
   const auto most = backs_up ? kept_backups_max : kept_snapshots_max;
   if (is_switch(policy) && kept != 0) return "--keep is only for backups and snapshots";
   if (!is_switch(policy) && (kept == 0 || kept > most))
-    return "--keep must keep 1 to " + std::to_string(most) + " in all";
+    return "--keep must keep 1 to " + std::to_string(most) + " in total";
   if (policy.limit_seconds() > (is_switch(policy) ? 0 : run_limit::most_seconds))
-    return "--time-limit is only for backups and snapshots, and at most " +
+    return "--time-limit is only for backups and snapshots, and can be at most " +
            run_limit::text_of(run_limit::most_seconds);
-  if (backs_up && policy.url().empty()) return "backups need a target: --to";
+  if (backs_up && policy.url().empty()) return "a backup policy needs a target: add --to";
   if (!backs_up && (!policy.url().empty() || policy.upload_kib() != 0 || policy.tests() ||
                     !policy.expect().empty() || policy.with_state()))
     return "--to, --limit-upload, --test, --expect and --cluster-state are only for backups";
@@ -148,20 +151,22 @@ std::string wrong_with_action(const P& policy) {
 std::string wrong_with(const P& policy) {
   if (!is_dns_label(policy.name())) return "policy " + quote(policy.name()) + name_rule;
   if (policy.name().size() > policy_name_max_bytes)
-    return "the name of a policy has at most " + std::to_string(policy_name_max_bytes) + " letters";
+    return "a policy name can have at most " + std::to_string(policy_name_max_bytes) +
+           " characters";
   if (policy.minute() >= minutes_of_a_day || policy.weekdays() > each_weekday ||
       policy.zone().empty() || !is_plain(policy.zone()))
-    return "its time, its days or its zone is not valid";
+    return "the policy's time, days or time zone is not valid";
   auto wrong = wrong_with_choice(policy);
   return wrong.empty() ? wrong_with_action(policy) : wrong;
 }
 
-/// Takes the secrets that come with the command, and stores the policy.
+/// Validates and stores the policy, along with the target's secrets if the command has any.
 void store_policy(const at_work& w, P policy, const std::string& secrets, pb::Answer& answer) {
   if (auto wrong = wrong_with(policy); !wrong.empty())
     return refuse(answer, errc::invalid_argument, std::move(wrong));
   if (secrets.size() > secrets_max_bytes || (!secrets.empty() && policy.url().empty()))
-    return refuse(answer, errc::invalid_argument, "--secrets is for backups, and at most 16 KiB");
+    return refuse(answer, errc::invalid_argument,
+                  "--secrets is only for backups, and can be at most 16 KiB");
   const bool is_new = !policy.url().empty() && target_rows(w).find(policy.url()) == nullptr;
   if (is_new && secrets.empty() && policy.url_index() == w.applied.value())
     return refuse(answer, errc::invalid_argument,
@@ -169,7 +174,7 @@ void store_policy(const at_work& w, P policy, const std::string& secrets, pb::An
   if (is_new && !secrets.empty() && target_rows(w).items().size() >= targets_max)
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(targets_max) + " targets, its limit",
-                  "`policy list` names those that no policy has; see `help policy forget`");
+                  "`policy list` shows the targets that no policy uses; see `help policy forget`");
   if (!w.tables.has_room(policy.ByteSizeLong() + secrets.size(), answer)) return;
   if (!secrets.empty()) {
     pb::BackupTarget target;
@@ -182,7 +187,7 @@ void store_policy(const at_work& w, P policy, const std::string& secrets, pb::An
   policy_rows(w).put(std::move(policy));
 }
 
-/// Those of `fields` go from `given` to `policy`.
+/// Copies the settable fields that are listed in `fields` from `given` to `policy`.
 template <class Fields>
 void take_fields(P& policy, P given, const Fields& fields) {
   std::vector<const google::protobuf::FieldDescriptor*> taken;
@@ -194,12 +199,13 @@ void take_fields(P& policy, P given, const Fields& fields) {
 
 // ---------------------------------------------------------------- commands
 
-/// The people of a tenant cannot take what the others need. False: the answer says why not.
+/// Enforces the policy limits, so that one tenant cannot use up the table. Returns false and sets
+/// the error in `answer` if a limit is reached.
 bool has_room_for_policy(const at_work& w, std::string_view tenant, pb::Answer& answer) {
   const auto& all = policy_rows(w).items();
   const auto no = [&](const std::string& who, std::size_t count, const char* limit) {
     refuse(answer, errc::quota_exceeded, who + " has " + std::to_string(count) + limit,
-           "see `policy list`; one policy can take many VMs, by a label");
+           "see `policy list`; one policy can select many VMs by label");
     return false;
   };
   if (all.size() >= policies_max) return no("the cluster", all.size(), " policies, its limit");
@@ -215,7 +221,8 @@ bool has_room_for_policy(const at_work& w, std::string_view tenant, pb::Answer& 
 void create_policy(const at_work& w, const pb::PolicySet& request, pb::Answer& answer) {
   const auto& wanted = request.policy();
   if (policy_rows(w).find(wanted.name()) != nullptr)
-    return refuse(answer, errc::already_exists, "there is a policy " + quote(wanted.name()),
+    return refuse(answer, errc::already_exists,
+                  "policy " + quote(wanted.name()) + " already exists",
                   "choose another name, or see `help policy set`");
   if (!has_room_for_policy(w, tenant_or_default(wanted.tenant()), answer)) return;
   P policy;
@@ -237,7 +244,7 @@ void set_policy(const at_work& w, const pb::PolicySet& change, pb::Answer& answe
   if (policy.url() != old->url()) policy.set_url_index(w.applied.value());
   const bool other_times = policy.minute() != old->minute() || policy.zone() != old->zone() ||
                            policy.weekdays() != old->weekdays();
-  // A new time counts from now on, also today. What was missed during a pause is not made up for.
+  // A new schedule applies from now on, including today. Dates missed during a pause are skipped.
   if (other_times) policy.clear_date();
   if (other_times || policy.paused() != old->paused()) {
     policy.clear_next_ms();
@@ -246,7 +253,7 @@ void set_policy(const at_work& w, const pb::PolicySet& change, pb::Answer& answe
   store_policy(w, std::move(policy), change.secrets(), answer);
 }
 
-/// Its backups and snapshots stay, and so do the secrets that open them.
+/// The policy's backups and snapshots are kept, and so are the secrets needed to read them.
 void delete_policy(const at_work& w, const std::string& name, pb::Answer& answer) {
   if (seen_policy(w.tables, name, w.tables.of_caller) == nullptr)
     return refuse_no_policy(answer, name);
@@ -273,8 +280,8 @@ void delete_policy(const at_work& w, const std::string& name, pb::Answer& answer
 
 void refuse_without_secrets(pb::Answer& answer, const P& policy) {
   refuse(answer, errc::invalid_state,
-         "policy " + quote(policy.name()) + " waits for the secrets of its target",
-         "`policy set " + policy.name() + " --secrets FILE` gives them");
+         "policy " + quote(policy.name()) + " is missing the secrets of its target",
+         "`policy set " + policy.name() + " --secrets FILE` provides them");
 }
 
 bool lacks_secrets(const at_work& w, const P& policy) {
@@ -289,7 +296,7 @@ void run_for_vm(const at_work& w, const pb::PolicyRun& request, pb::Answer& answ
   std::vector<const P*> found;
   policy_rows(w).items().for_each([&](const policy_table::item& i) {
     const P& policy = *i.message;
-    if (policy.action() == P::BACKUP && takes(policy, *vm) &&
+    if (policy.action() == P::BACKUP && policy_selects(policy, *vm) &&
         (request.name().empty() || request.name() == policy.name()))
       found.push_back(&policy);
   });
@@ -335,10 +342,10 @@ void forget_target(const at_work& w, const std::string& url, pb::Answer& answer)
   };
   policy_rows(w).items().for_each(look);
   if (target_rows(w).find(url) == nullptr)
-    return refuse(answer, errc::not_found, "the cluster has no secrets of that target",
+    return refuse(answer, errc::not_found, "the cluster has no secrets for that target",
                   "see `policy list`");
   if (!user.empty())
-    return refuse(answer, errc::invalid_state, "policy " + quote(user) + " has that target",
+    return refuse(answer, errc::invalid_state, "policy " + quote(user) + " uses that target",
                   "`policy delete " + user + "` first");
   target_rows(w).erase(url);
   answer.mutable_done();

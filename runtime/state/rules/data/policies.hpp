@@ -1,18 +1,22 @@
-// Policies: what the cluster does to VMs by the clock. apps/manual/how-to/backups.md is the manual.
+// Policies: scheduled backups, snapshots, starts and stops of VMs (apps/manual/how-to/backups.md).
 //
-//   leader's clock ── PolicyDue ──► policy: a date has come
-//   leader ── PolicySweep, again and again ──► each VM that it takes: started, stopped, or its
-//                                              cover owes a run
-//   leader ── RunBegin ──► run: that node, this attempt ── RunEnd ──► cover: good, or failing
-//                            └─ its node is declared down, or is started again ──► next attempt
+// A *sweep* visits all VMs, a batch per log entry, to find those that a policy selects. A *coverage
+// row* (pb::Cover) tracks one policy for one VM, or for the cluster state. A *run* is one attempt
+// at a backup, a snapshot or a restore test.
 //
-// Only the leader reads a clock and knows zones; its entries carry dates and instants. It keeps
-// nothing of its own, so the next one goes on from the same state. What it proposes is decided when
-// it is applied. A run is known by the index of its RunBegin, so the word of an older attempt finds
-// nothing.
+//   leader ── PolicyDue ──► policy: a scheduled date is due
+//   leader ── PolicySweep, repeated ──► each selected VM is started or stopped, or its coverage
+//                                       row is marked as owing a run
+//   leader ── RunBegin ──► run on one node ── RunEnd ──► coverage row: good or failing
+//                            └─ the node is declared down or restarts ──► next attempt
 //
-//   policies.cpp        commands of clients, rights      policy_runs.cpp     attempts
-//   policy_sweep.cpp    dates, and which VMs are taken   policy_answers.cpp  queries
+// Only the leader reads a clock and resolves time zones; its entries carry the dates and times. It
+// keeps no state of its own, so a new leader continues from the replicated state. Its proposals are
+// validated when they are applied. A run's id is the log index of its RunBegin, so a late report
+// from an older attempt matches nothing.
+//
+//   policies.cpp        client commands, permissions   policy_runs.cpp     runs
+//   policy_sweep.cpp    due dates, VM selection        policy_answers.cpp  queries
 #pragma once
 
 #include <cstddef>
@@ -27,41 +31,45 @@
 
 namespace blixard::state {
 
-/// From there on a cluster has policies.
+/// From this feature level on, a cluster can have policies.
 inline constexpr std::uint32_t policies_level = 2;
 
 inline constexpr std::size_t policies_max = 100;
-/// For who is no admin of all tenants, and so cannot make a policy of backups: room for those
-/// stays.
+/// Limits for callers who are not admins of all tenants: the policies per tenant, and the number of
+/// policies that stay reserved. Only such admins can create backup policies, so the others must not
+/// use up the table.
 inline constexpr std::size_t policies_of_a_tenant_max = 10;
 inline constexpr std::size_t policies_for_admins = 20;
 inline constexpr std::size_t targets_max = 100;
-inline constexpr std::size_t runs_max = 256;  // of all nodes together
+inline constexpr std::size_t runs_max = 256;  // concurrent runs in the whole cluster
 inline constexpr std::uint32_t runs_of_a_target_max = 4;
-inline constexpr std::size_t vms_of_a_sweep_max = 256;  // in one entry
+inline constexpr std::size_t vms_of_a_sweep_max = 256;  // VMs per log entry
 
-// ---------------------------------------------------------------- for the rules of other nouns
+// ---------------------------------------------------------------- for other resources' rules
 
-/// After an entry that has changed VMs or nodes: covers follow their VMs, runs end with their
-/// nodes.
+/// Runs after an entry that changed VMs or nodes. Updates the coverage rows of the changed VMs, and
+/// ends the runs of nodes that went down or restarted.
 void follow_policies(const at_work& w);
-/// The state becomes that of another cluster, in which nobody is at them. They are still owed.
+/// Removes all runs when a new cluster is recovered from this state, since no node is executing
+/// them. They are still owed.
 void end_all_runs(const at_work& w);
-/// What a test of that VM's backup has shown.
+/// Records the result of a restore test in the VM's coverage rows.
 void note_test(const at_work& w, std::string_view tenant, std::string_view vm,
                const pb::BackupTest& test);
 /// Fills in pb::Vm.policies.
 void show_covers(const machine::tables& t, const permissions& caller, pb::Vm& vm);
 
-// ---------------------------------------------------------------- for the leader, too
+// ---------------------------------------------------------------- also used by the leader
 
-/// What is busy with runs. The bounds: one for a VM, one for a node, four for a target.
+/// Tracks which nodes, VMs and backup targets are busy with runs. The limits are one run per VM,
+/// one per node and four per target.
 class run_load {
  public:
   explicit run_load(const machine::tables& t);
 
   [[nodiscard]] bool is_full() const noexcept { return nodes_.size() >= runs_max; }
-  [[nodiscard]] bool has_room(std::uint64_t node, std::uint64_t vm, const std::string& url) const;
+  [[nodiscard]] bool has_capacity(std::uint64_t node, std::uint64_t vm,
+                                  const std::string& url) const;
   void add(std::uint64_t node, std::uint64_t vm, const std::string& url);
 
  private:
@@ -70,42 +78,43 @@ class run_load {
   std::map<std::string, std::uint32_t> targets_;
 };
 
-/// What comes next for a cover.
+/// The next run for a coverage row.
 struct next_run {
   const pb::Policy* policy = nullptr;
-  std::uint64_t node = 0;  // 0: nothing can begin now
+  std::uint64_t node = 0;  // 0 if no run can start now
   pb::Run::Kind kind = pb::Run::BACKUP;
   bool is_owed = false;
-  pb::Why::Code waits = pb::Why::NOTHING;  // what stands against a run that should begin
+  pb::Why::Code waits = pb::Why::NOTHING;  // why a run that is due cannot start
 };
 [[nodiscard]] next_run next_run_of(const machine::tables& t, const pb::Cover& row,
                                    const run_load& load, std::int64_t now_ms);
 
-/// It starts or stops VMs, and has no covers.
+/// Returns true if the policy starts or stops VMs. Such a policy has no coverage rows.
 [[nodiscard]] inline bool is_switch(const pb::Policy& policy) noexcept {
   return policy.action() == pb::Policy::START || policy.action() == pb::Policy::STOP;
 }
 
-// ---------------------------------------------------------------- among the files of this noun
+// ---------------------------------------------------------------- internal to the policy files
 
-/// As events have it.
+/// Returns the policy's tenant as events record it: empty for a policy of all tenants.
 [[nodiscard]] std::string_view tenant_of(const pb::Policy& policy) noexcept;
 [[nodiscard]] error no_such_policy(std::string_view name);
-[[nodiscard]] bool takes(const pb::Policy& policy, const pb::Vm& vm);
-/// No guest has written to its disks, and no node has them.
+[[nodiscard]] bool policy_selects(const pb::Policy& policy, const pb::Vm& vm);
+/// Returns true if no node has a replica of the VM's disks yet, so no guest has written to them.
 [[nodiscard]] bool is_unused(const pb::Vm& vm) noexcept;
-/// The policy's cover of that VM, or a new one; null: of the cluster's state.
+/// Returns the policy's coverage row for `vm`, or a new row that is not stored yet. A null `vm`
+/// selects the row for the cluster state.
 [[nodiscard]] pb::Cover cover_of(const at_work& w, const pb::Policy& policy, const pb::Vm* vm);
-/// Leaves an event about its VM, or about the cluster.
+/// Records an event about the row's VM, or about the cluster.
 void note_cover(const at_work& w, const pb::Cover& row, std::uint64_t node, describe::reason why);
-/// It goes through all VMs from the first one on. What a sweep under way was to do stays.
+/// Restarts the policy's sweep at the first VM. The pending work of a sweep in progress is kept.
 pb::Policy::Sweep& begin_sweep(pb::Policy& policy);
 
 void hear_due(const at_work& w, const pb::PolicyDue& due, pb::Answer& answer);
 void sweep_on(const at_work& w, const pb::PolicySweep& request, pb::Answer& answer);
 void follow_vms(const at_work& w);
 void begin_run(const at_work& w, const pb::RunBegin& request, pb::Answer& answer);
-void end_run(const at_work& w, const pb::RunEnd& updates, pb::Answer& answer);
+void end_run(const at_work& w, const pb::RunEnd& report, pb::Answer& answer);
 void list_policies(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                    pb::Answer& out);
 void show_policy(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,

@@ -1,4 +1,4 @@
-// What is told of policies. No answer has a secret. See policies.hpp.
+// Queries about policies. No answer contains a secret. See policies.hpp.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -13,10 +13,10 @@
 namespace blixard::state {
 namespace {
 
-constexpr int problems_of_a_list = 5;     // of each policy
-constexpr std::uint32_t page_max = 1000;  // covers
+constexpr int problems_of_a_list = 5;     // problem rows listed per policy
+constexpr std::uint32_t page_max = 1000;  // coverage rows
 
-/// Covers and policies with what only answers have.
+/// Adds the computed fields, which exist only in answers, to coverage rows and policies.
 class policy_teller {
  public:
   policy_teller(const machine::tables& t, const permissions& caller)
@@ -48,7 +48,7 @@ class policy_teller {
     if (out.has_waits() || out.has_failure())
       out.set_trouble(say(out.has_waits() ? out.waits() : out.failure()));
     else if (row.test().verdict() == pb::BackupTest::FAILED)
-      out.set_trouble("its backup has failed the test: " + out.test().reason());
+      out.set_trouble("the backup failed its restore test: " + out.test().reason());
     return out;
   }
 
@@ -72,7 +72,7 @@ class policy_teller {
   const coverage_table& covers_;
   const run_load load_;
   const describe::namer names_;
-  std::map<std::string, const pb::Run*> runs_;  // by the key of their cover
+  std::map<std::string, const pb::Run*> runs_;  // by the key of their coverage row
 };
 
 }  // namespace
@@ -132,7 +132,7 @@ void show_covers(const machine::tables& t, const permissions& caller, pb::Vm& vm
     const pb::Policy& policy = *i.message;
     if (const auto* row = std::get<coverage_table>(t.all).find(cover_key(policy.name(), vm.id()))) {
       *vm.add_policies() = teller.shown(policy, *row);
-    } else if (is_switch(policy) && takes(policy, vm)) {
+    } else if (is_switch(policy) && policy_selects(policy, vm)) {
       auto& only_name = *vm.add_policies();
       only_name.set_policy(policy.name());
       only_name.set_action(policy.action());

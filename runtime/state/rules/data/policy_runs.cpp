@@ -1,5 +1,5 @@
-// The attempts at a backup, a snapshot or a test: who does it, and what comes of it. See
-// policies.hpp.
+// Runs: attempts at a backup, a snapshot or a restore test. Chooses the node for each run and
+// records the outcome. See policies.hpp.
 #include <algorithm>
 #include <array>
 #include <cstdlib>
@@ -25,9 +25,10 @@ namespace blixard::state {
 namespace {
 
 constexpr std::int64_t minute_ms = 60'000;
-/// Between the attempts of one date. After the last one the next date has its turn.
+/// Delays between the attempts for one date. After the last attempt, the next date is awaited.
 constexpr std::array<std::int64_t, 3> pauses_ms{5 * minute_ms, 15 * minute_ms, 45 * minute_ms};
-constexpr std::int64_t prune_every_ms = (7 * 24 - 12) * (60 * minute_ms);  // the seventh night
+// Six and a half days, so that every seventh nightly run prunes.
+constexpr std::int64_t prune_every_ms = (7 * 24 - 12) * (60 * minute_ms);
 constexpr std::uint64_t subsets = 30;
 constexpr std::size_t run_text_max_bytes = 400;
 constexpr std::size_t nodes_for_the_state = 8;
@@ -35,12 +36,14 @@ constexpr std::size_t nodes_for_the_state = 8;
 coverage_table& cover_rows(const at_work& w) { return std::get<coverage_table>(w.tables.all); }
 run_table& run_rows(const at_work& w) { return std::get<run_table>(w.tables.all); }
 
-/// A time that is further ahead than any pause is that of a wrong clock.
+/// A retry time that is further ahead than the longest delay comes from a wrong clock, and is
+/// ignored.
 bool has_waited(const pb::Cover& row, std::int64_t now_ms) noexcept {
   return row.retry_ms() <= now_ms || row.retry_ms() - now_ms > pauses_ms.back() + minute_ms;
 }
 
-/// Its own, else one with a good copy of its disks. 0: none of them is there.
+/// Returns the VM's node if it is up, or else a node that is up and has an in-sync replica, or else
+/// 0.
 std::uint64_t node_for_vm(const fleet& all, const pb::Vm& vm) {
   if (all.is_there(node_id{vm.node()})) return vm.node();
   if (vm.disks().empty()) return 0;
@@ -51,7 +54,8 @@ std::uint64_t node_for_vm(const fleet& all, const pb::Vm& vm) {
   return 0;
 }
 
-/// Each node has the state. After a failure another one has its turn, which may reach the target.
+/// Any node can back up the cluster state. Each retry uses another node, in case the previous one
+/// could not reach the target.
 std::uint64_t node_for_state(const fleet& all, const pb::Cover& row) {
   std::vector<std::uint64_t> there;
   all.inventory().nodes.for_each_from(node_id{}, [&](const node_usage& n) {
@@ -61,7 +65,7 @@ std::uint64_t node_for_state(const fleet& all, const pb::Cover& row) {
   return there.empty() ? 0 : there[row.attempts() % there.size()];
 }
 
-/// "web@nightly-20261226"; with the run's id where the VM has one of that date.
+/// Returns a name such as "web@nightly-20261226". Appends the run's id if that name is taken.
 std::string name_for_snapshot(const at_work& w, const pb::Run& run) {
   snapshot_name name{run.tenant(), run.vm(), run.policy() + "-" + std::to_string(run.date())};
   if (std::get<image_table>(w.tables.all).find(name.text()) != nullptr)
@@ -69,7 +73,7 @@ std::string name_for_snapshot(const at_work& w, const pb::Run& run) {
   return name.text();
 }
 
-/// Snapshots and tests are jobs with tasks of their own.
+/// Creates the task for a backup. Snapshots and tests are node jobs, which create their own tasks.
 void begin_backup_task(const at_work& w, const pb::Run& run, const pb::Cover& row) {
   pb::Task task;
   task.set_id(run.id());
@@ -89,13 +93,14 @@ void remove_run(const at_work& w, const pb::Run& run) {
   run_rows(w).erase(run.key());
 }
 
-/// The end of one run.
+/// Records the end of one run.
 class run_ending : at_work {
  public:
   run_ending(const at_work& w, pb::Run run) : at_work(w), run_(std::move(run)) {
     const auto* policy = std::get<policy_table>(tables.all).find(run_.policy());
     const auto* known = cover_rows(w).find(cover_key(run_.policy(), run_.vm_id()));
-    // Its VM may have lost its label, its policy may have gone or have another target by now.
+    // Meanwhile the VM may have lost its label, or the policy may have been deleted or given
+    // another target.
     counts_ = known != nullptr && policy != nullptr && policy->url_index() < run_.id();
     if (counts_) row_ = *known;
     row_.set_policy(run_.policy());
@@ -105,20 +110,21 @@ class run_ending : at_work {
     was_cancelled_ = policy_view{tables}.is_cancelled(run_);
   }
 
-  /// `failure`: none where its node says that it went well. `was_lost`: its node says nothing,
-  /// or its VM has gone to another one.
+  /// `failure` is empty if the node reports success. `was_lost` means that the node went down or
+  /// restarted without a report, or that the VM has migrated to another node.
   void end(const pb::RunEnd& updates, reason failure, bool was_lost) {
     remove_run(*this, run_);
     if (was_cancelled_ && failure.code() != reason::NOTHING)
       failure = make_reason(reason::RUN_CANCELLED);
-    // A snapshot is good once the cluster has it, whatever has become of its node since.
+    // A snapshot has succeeded once it is in the state, whatever has happened to its node since.
     const auto* snapshot = its_snapshot();
     const bool is_good =
         run_.kind() == pb::Run::SNAPSHOT ? snapshot != nullptr : failure.code() == reason::NOTHING;
     if (run_.kind() == pb::Run::TEST) {
       end_test(failure);
     } else {
-      // What was asked for begins again once: it may be the run that takes its node down.
+      // A manually requested run that was lost is retried only once, because the run itself may be
+      // what brings its node down.
       const bool comes_again = !is_good && was_lost && row_.ended_id() < row_.asked();
       row_.set_ended_id(run_.id());
       if (row_.asked() < run_.id() && !comes_again) {
@@ -143,7 +149,7 @@ class run_ending : at_work {
     return is_its ? image : nullptr;
   }
 
-  /// Its verdict has come by note_test().
+  /// The verdict arrives separately, through record_test_result().
   void end_test(const reason& failure) {
     row_.clear_test_owed();
     if (failure.code() == reason::NOTHING ||
@@ -202,12 +208,12 @@ class run_ending : at_work {
     drop_gone();
     std::vector<dated> dates;
     dates.reserve(static_cast<std::size_t>(all.size()));
-    // By the order of the log, which no clock can disturb.
+    // Order by log index, which a wrong clock cannot disturb.
     for (const auto& one : all)
       dates.push_back({one.date(), static_cast<std::int64_t>(one.created_index()), one.asked()});
     for (const std::size_t place : to_forget(dates, run_.keep(), run_.date())) {
       const auto& name = all[static_cast<int>(place)].name();
-      if (is_image_needed(*this, *images.find(name))) continue;  // it goes with a later run
+      if (is_image_needed(*this, *images.find(name))) continue;  // a later run deletes it
       images.erase(name);
       note_cover(*this, row_, 0, make_reason(reason::SNAPSHOT_EXPIRED, {}, {run_.policy(), name}));
     }
@@ -219,11 +225,12 @@ class run_ending : at_work {
     std::uint64_t pause_ms = 0;
     if (run_.is_owed() && run_.id() > row_.due_index() && row_.owed()) {
       const auto failed = row_.attempts();
-      // One that has used up its time would do so again, while the node's other VMs wait.
+      // Do not retry a run that hit its time limit: it would time out again while the node's other
+      // VMs wait.
       const bool goes_on = failed < pauses_ms.size() && !was_cancelled_ &&
                            cause.code() != reason::RUN_OVERDUE &&
                            !(was_lost && injected(policy_bug::lost_run_is_done));
-      // Nothing is wrong with the VM or the target where its node was lost.
+      // Retry a lost run immediately: nothing is wrong with the VM or the target.
       if (goes_on) pause_ms = was_lost ? 1 : static_cast<std::uint64_t>(pauses_ms[failed]);
       row_.set_attempts(failed + 1);
       row_.set_owed(goes_on);
@@ -240,7 +247,7 @@ class run_ending : at_work {
 
   const pb::Run run_;
   pb::Cover row_;
-  bool counts_ = false;  // for its cover; else it only leaves an event
+  bool counts_ = false;  // the run updates its coverage row; otherwise it only records an event
   bool was_cancelled_ = false;
 };
 
@@ -252,7 +259,7 @@ run_load::run_load(const machine::tables& t) {
   });
 }
 
-bool run_load::has_room(std::uint64_t node, std::uint64_t vm, const std::string& url) const {
+bool run_load::has_capacity(std::uint64_t node, std::uint64_t vm, const std::string& url) const {
   const auto target = targets_.find(url);
   return !is_full() && !nodes_.contains(node) &&
          (!vms_.contains(vm) || injected(policy_bug::two_runs_of_a_vm)) &&
@@ -287,7 +294,7 @@ next_run next_run_of(const machine::tables& t, const pb::Cover& row, const run_l
   const auto vm = all.vm(vm_id{row.vm_id()});
   const auto node = vm ? node_for_vm(all, *vm) : row.vm_id() == 0 ? node_for_state(all, row) : 0;
   if (node == 0) return held_by(reason::DISK_UNREACHED);
-  if (!load.has_room(node, row.vm_id(), url)) return held_by(reason::RUN_IN_LINE);
+  if (!load.has_capacity(node, row.vm_id(), url)) return held_by(reason::RUN_IN_LINE);
   out.node = node;
   out.kind = tests ? pb::Run::TEST : url.empty() ? pb::Run::SNAPSHOT : pb::Run::BACKUP;
   return out;
@@ -298,7 +305,7 @@ void begin_run(const at_work& w, const pb::RunBegin& request, pb::Answer& answer
   const auto next =
       row != nullptr ? next_run_of(w.tables, *row, run_load{w.tables}, w.time_ms) : next_run{};
   if (next.node == 0 || next.node != request.node())
-    return refuse(answer, errc::conflict, "this run cannot begin there now");
+    return refuse(answer, errc::conflict, "this run cannot start on that node now");
   const auto& policy = *next.policy;
   pb::Run run;
   run.set_key(task_key(next.node));
@@ -335,7 +342,8 @@ void begin_run(const at_work& w, const pb::RunBegin& request, pb::Answer& answer
 void end_run(const at_work& w, const pb::RunEnd& updates, pb::Answer& answer) {
   const auto* run = run_rows(w).find(task_key(updates.node()));
   if (run == nullptr || (run->id() != updates.id() && !injected(policy_bug::old_attempt_counts)))
-    return refuse(answer, errc::conflict, "run " + std::to_string(updates.id()) + " is over");
+    return refuse(answer, errc::conflict,
+                  "run " + std::to_string(updates.id()) + " has already ended");
   reason failure;
   if (updates.error() != 0 && updates.overdue()) {
     failure = make_reason(reason::RUN_OVERDUE, {run->limit_seconds()});
@@ -344,7 +352,8 @@ void end_run(const at_work& w, const pb::RunEnd& updates, pb::Answer& answer) {
     failure.set_said(updates.said().empty() ? "error " + std::to_string(updates.error())
                                             : bounded(updates.said(), run_text_max_bytes));
   }
-  // A VM that has moved away from its run gives no snapshot there, and will on its new node.
+  // If the VM has migrated, its old node cannot take the snapshot. Count the run as lost, so that
+  // it is retried on the new node.
   const auto vm = w.vms_and_nodes.vm(vm_id{run->vm_id()});
   const bool was_left = vm && vm->node() != run->node() &&
                         w.vms_and_nodes.is_there(node_id{vm->node()}) &&
@@ -373,13 +382,13 @@ void note_test(const at_work& w, std::string_view tenant, std::string_view vm,
                const pb::BackupTest& test) {
   const auto tested = w.vms_and_nodes.vm(tenant, vm);
   if (!tested) return;
-  std::vector<std::pair<std::string_view, pb::Cover>> rows;  // with their targets
+  std::vector<std::pair<std::string_view, pb::Cover>> rows;  // with their target URLs
   std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& i) {
     const auto* known = cover_rows(w).find(cover_key(i.message->name(), tested->id()));
     if (known != nullptr && i.message->action() == pb::Policy::BACKUP)
       rows.emplace_back(i.message->url(), *known);
   });
-  // A backup that boots says nothing of those on another target.
+  // The result applies only to the target that the tested backup came from.
   std::string_view its_url;
   run_rows(w).items().for_each([&](const run_table::item& i) {
     if (i.message->kind() == pb::Run::TEST && i.message->vm_id() == tested->id())

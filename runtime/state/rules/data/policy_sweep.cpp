@@ -1,4 +1,5 @@
-// The dates of a policy, and which VMs it takes. See policies.hpp.
+// Applies a policy's due dates, and sweeps over the VMs to find those that it selects. See
+// policies.hpp.
 #include <algorithm>
 #include <limits>
 #include <string>
@@ -13,7 +14,8 @@
 namespace blixard::state {
 namespace {
 
-constexpr std::size_t switched_max = 32;  // VMs of one entry: a start may have to place its VM
+// VMs started or stopped per log entry. Small, because a start may have to run the planner.
+constexpr std::size_t switched_max = 32;
 
 bool has_label(const pb::Vm& vm, const pb::Policy::Selector& wanted) {
   const auto& labels = vm.spec().labels();
@@ -26,7 +28,7 @@ void note_policy(const at_work& w, const pb::Policy& policy, reason why) {
   note(w, {"policy", tenant_of(policy), policy.name()}, std::move(why));
 }
 
-/// What it has done on its former target says nothing of this one.
+/// Resets the row if its last backup went to a previous target, since the new target has none.
 void forget_former_target(const pb::Policy& policy, pb::Cover& row) {
   if (row.good_id() == 0 || row.good_id() > policy.url_index()) return;
   pb::Cover fresh;
@@ -52,11 +54,11 @@ class sweeper : at_work {
         sweep_(*policy_.mutable_sweep()),
         acts_(sweep_.is_due() || sweep_.asked() != 0) {}
 
-  void go_on() {
-    // In events and histories it is the policy that has done this, and no node.
+  void run_batch() {
+    // Attribute the changes to the policy in events and VM histories, not to the proposing node.
     tables.who.Clear();
     tables.who.set_name("policy " + policy_.name());
-    if (sweep_.after() == 0 && !is_switch(policy_)) cover(nullptr, policy_.with_state());
+    if (sweep_.after() == 0 && !is_switch(policy_)) update_row(nullptr, policy_.with_state());
     std::vector<vm_ptr> some;
     if (acts_ || !is_switch(policy_))
       vms_and_nodes.vms().for_each_from(vm_id{sweep_.after() + 1}, [&](const vm_item& i) {
@@ -71,8 +73,8 @@ class sweeper : at_work {
       }
       sweep_.set_after(vm->id());
       if (!is_switch(policy_))
-        cover(vm.get(), takes(policy_, *vm));
-      else if (takes(policy_, *vm))
+        update_row(vm.get(), policy_selects(policy_, *vm));
+      else if (policy_selects(policy_, *vm))
         switch_vm(*vm);
     }
     if (is_over) end();
@@ -80,7 +82,7 @@ class sweeper : at_work {
   }
 
  private:
-  void cover(const pb::Vm* vm, bool is_taken) {
+  void update_row(const pb::Vm* vm, bool is_taken) {
     if (!is_taken) return covers_.erase(cover_key(policy_.name(), vm != nullptr ? vm->id() : 0));
     auto row = cover_of(*this, policy_, vm);
     forget_former_target(policy_, row);
@@ -100,7 +102,7 @@ class sweeper : at_work {
     const bool had_none = row.good_id() < row.due_index();
     if (row.late_ms() == 0 && (had_none || sweep_.skipped())) {
       row.set_late_ms(std::max<std::int64_t>(time_ms, 1));
-      // Of dates that were missed the policy's own event has told.
+      // Skipped dates are already reported by the policy's own event.
       const auto code =
           policy_.action() == pb::Policy::BACKUP ? reason::BACKUP_LATE : reason::SNAPSHOT_LATE;
       if (had_none)
@@ -114,7 +116,8 @@ class sweeper : at_work {
     row.clear_retry_ms();
   }
 
-  /// A test waits for its backup, so a VM that gets none would have the turn for ever.
+  /// Selects the VM that was tested longest ago. A late VM comes last: a test waits for its backup,
+  /// so a VM that never gets one would otherwise block all tests.
   void offer_for_test(const pb::Cover& row) {
     const auto tested_ms = row.late_ms() != 0
                                ? std::numeric_limits<std::int64_t>::max()
@@ -124,7 +127,7 @@ class sweeper : at_work {
     sweep_.set_tested_ms(tested_ms);
   }
 
-  /// As `vm start` or `vm stop` does. One that somebody has paused is not started.
+  /// Runs `vm start` or `vm stop`. A paused VM is not started.
   void switch_vm(const pb::Vm& vm) {
     const bool starts = policy_.action() == pb::Policy::START;
     if (starts !=
@@ -135,7 +138,7 @@ class sweeper : at_work {
     auto& action = *command.mutable_vm_action();
     action.set_tenant(vm.spec().tenant());
     action.set_name(vm.spec().name());
-    // A guest that is about to be resumed cannot shut down: it stays suspended.
+    // A guest that is waiting to be resumed cannot shut down, so it stays suspended.
     const auto stop = vm.has_suspension() ? pb::VM_SUSPEND : pb::VM_STOP;
     action.set_action(starts ? pb::VM_START : stop);
     applied_result result;
@@ -168,12 +171,12 @@ class sweeper : at_work {
 
   coverage_table& covers_;
   pb::Policy policy_;
-  pb::Policy::Sweep& sweep_;  // of policy_, until end()
-  const bool acts_;           // else it only finds out which VMs it takes
+  pb::Policy::Sweep& sweep_;  // part of policy_; valid until end()
+  const bool acts_;           // if false, the sweep only updates which VMs are selected
   std::size_t switched_ = 0;
 };
 
-/// Whether a policy might take one and not the other.
+/// Returns true if a policy might select one version of the VM but not the other.
 bool may_differ(const pb::Vm& a, const pb::Vm& b) noexcept {
   return a.set_index() != b.set_index() || a.disks().empty() != b.disks().empty() ||
          (a.desired() == pb::DESIRED_DELETED) != (b.desired() == pb::DESIRED_DELETED) ||
@@ -185,7 +188,7 @@ bool may_differ(const pb::Vm& a, const pb::Vm& b) noexcept {
 
 }  // namespace
 
-bool takes(const pb::Policy& policy, const pb::Vm& vm) {
+bool policy_selects(const pb::Policy& policy, const pb::Vm& vm) {
   const auto& spec = vm.spec();
   if (vm.desired() == pb::DESIRED_DELETED || vm.has_test()) return false;
   if (!is_switch(policy) && (vm.disks().empty() || spec.backend() == pb::BACKEND_PROCESS))
@@ -228,7 +231,7 @@ void hear_due(const at_work& w, const pb::PolicyDue& due, pb::Answer& answer) {
   auto& all = std::get<policy_table>(w.tables.all);
   const auto* old = all.find(due.name());
   if (old == nullptr || (old->turn() != due.turn() && !injected(policy_bug::date_due_twice)))
-    return refuse(answer, errc::conflict, "the policy has changed since");
+    return refuse(answer, errc::conflict, "the policy has changed in the meantime");
   pb::Policy policy = *old;
   policy.set_turn(w.applied.value());
   policy.set_turn_ms(w.time_ms);
@@ -255,8 +258,8 @@ void hear_due(const at_work& w, const pb::PolicyDue& due, pb::Answer& answer) {
 void sweep_on(const at_work& w, const pb::PolicySweep& request, pb::Answer& answer) {
   const auto* policy = std::get<policy_table>(w.tables.all).find(request.name());
   if (policy == nullptr || !policy->has_sweep() || policy->sweep().after() != request.after())
-    return refuse(answer, errc::conflict, "the policy has gone on since");
-  sweeper{w, *policy}.go_on();
+    return refuse(answer, errc::conflict, "the policy's sweep has advanced in the meantime");
+  sweeper{w, *policy}.run_batch();
   answer.mutable_done();
 }
 
@@ -271,7 +274,7 @@ void follow_vms(const at_work& w) {
       const pb::Policy& policy = *i.message;
       if (is_switch(policy)) return;
       const auto key = cover_key(policy.name(), id);
-      if (!one.after || !takes(policy, *one.after))
+      if (!one.after || !policy_selects(policy, *one.after))
         covers.erase(key);
       else if (covers.find(key) == nullptr)
         covers.put(cover_of(w, policy, one.after.get()));

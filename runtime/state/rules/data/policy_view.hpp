@@ -1,5 +1,6 @@
-// What the leader and the nodes read of policies (policies.hpp): machine::policies(). For the
-// machine's own thread; pointers are good until it applies the next entry.
+// Read-only access to policies (policies.hpp) for the leader and the nodes; see
+// machine::policies(). Use it only on the state machine's thread. Pointers are valid until the next
+// entry is applied.
 #pragma once
 
 #include <cstdint>
@@ -17,27 +18,27 @@ class policy_view {
  public:
   explicit policy_view(const machine::tables& t) noexcept : t_(t) {}
 
-  /// What that node is to do; null: nothing.
+  /// Returns the run that is assigned to the node, or null.
   [[nodiscard]] const pb::Run* run_on(node_id node) const;
-  /// Its node is to stop, and then to say so.
+  /// Returns true if the run is cancelled. Its node must stop it and then report its end.
   [[nodiscard]] bool is_cancelled(const pb::Run& run) const;
 
-  /// With its secrets; null: the cluster does not have them.
+  /// Returns the target with its secrets, or null if the cluster does not have them.
   [[nodiscard]] const pb::BackupTarget* target(std::string_view url) const;
   [[nodiscard]] std::vector<pb::BackupTarget> targets() const;
-  /// Another one whenever those are others.
+  /// Returns a hash that changes whenever targets() changes.
   [[nodiscard]] hash128 targets_stamp() const noexcept;
 
-  /// For the functions of policies.hpp.
+  /// Returns the tables, for calling the functions in policies.hpp.
   [[nodiscard]] const machine::tables& tables() const noexcept { return t_; }
 
  private:
   const machine::tables& t_;
 };
 
-/// For metrics. O(policies).
+/// Backup counts for metrics. Computing them takes O(policies).
 struct backup_census {
-  pb::Policy::Counts vms;  // of all policies of backups
+  pb::Policy::Counts vms;  // summed over all backup policies
   std::uint64_t troubled_policies = 0;
 };
 [[nodiscard]] backup_census count_backups(const machine::tables& t);

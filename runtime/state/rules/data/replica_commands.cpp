@@ -1,5 +1,6 @@
-// Copies of disks: the commands. The rules for one VM are in replicas.hpp, where copies go in
-// replica_placement.hpp, moves in migrations.hpp, drains in drains.hpp.
+// The commands that change and place disk replicas. The rules for one VM's replicas are in
+// replicas.hpp, replica placement is in replica_placement.hpp, migrations are in migrations.hpp,
+// and drains are in drains.hpp.
 #include <algorithm>
 
 #include "messages/domain/newest_replica.hpp"
@@ -26,7 +27,8 @@ namespace {
 
 std::string node_label(std::uint64_t id) { return "node " + std::to_string(id); }
 
-/// What a person wants to know of a change; none: it is part of each start and end.
+/// Returns the history event for a change, or an empty reason for routine changes, such as those at
+/// every start and stop.
 reason told_of(const pb::CopiesChange& change) {
   switch (change.what()) {
     case pb::CopiesChange::OUT:
@@ -60,7 +62,8 @@ class copy_commands : at_work {
   void drop_file(const pb::Vm& vm, node_id node);
 };
 
-/// The copy of the node that runs it has turned out to be old: it goes where a good one is.
+/// Unassigns the VM from a node whose replica turned out to be out of date, so that the VM is
+/// placed on a node with an in-sync replica.
 void copy_commands::leave_bad_copy(pb::Vm& vm, reason::Code what) const {
   const auto from = vm.node();
   lose_memory(vm, now(), make_reason(what, {from}));
@@ -75,8 +78,9 @@ void copy_commands::leave_bad_copy(pb::Vm& vm, reason::Code what) const {
   note(vm, now(), why);
 }
 
-/// The last good copy is no good either, as where all nodes were put back from backups: then the
-/// copies have to show which of them is the newest. False: that is not what the change says.
+/// Handles a report that the last in-sync replica is out of date too, for example after all nodes
+/// were restored from backups. The replicas must then be compared to find the newest. Returns false
+/// if `change` is not such a report.
 bool copy_commands::doubt_all(const pb::Vm& old, const pb::CopiesChange& change, pb::Vm& vm) const {
   const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node();
   const auto is_other_good = [&](const auto& c) { return c.node() != old.node() && is_good(c); };
@@ -113,13 +117,13 @@ void copy_commands::change(const pb::CopiesChange& change, pb::Answer& answer) {
     leave_bad_copy(next, reason::COPY_OLDER);
   else if (auto told = told_of(change); told.code() != reason::NOTHING)
     note_seen(next, now(), std::move(told));
-  // Its node has to be told to end it: that is a new wish.
+  // A cold migration can proceed: a new generation makes the source node stop the VM.
   if (!is_leaving(*old) && is_leaving(next)) next.set_generation(old->generation() + 1);
   vms_and_nodes.put_vm(std::move(next));
   answer.mutable_done();
 }
 
-/// Nobody's any more: another copy has all of it.
+/// Asks the node to delete a dropped replica. Another replica has all of the data.
 void copy_commands::drop_file(const pb::Vm& vm, node_id node) {
   std::vector<std::string> ids;
   for (const auto& disk : vm.disks())
@@ -133,7 +137,8 @@ void copy_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
   if (!old)
     return refuse(answer, errc::not_found, "there is no VM " + std::to_string(request.vm()));
   if (request.add() != 0 && !vms_and_nodes.is_there(node_id{request.add()}))
-    return refuse(answer, errc::conflict, node_label(request.add()) + " is not there");
+    return refuse(answer, errc::conflict,
+                  node_label(request.add()) + worded(" is not up", " is not there"));
   pb::Vm next = *old;
   if (const auto done = place_copy(next, request, time_ms); !done)
     return refuse(answer, done.error().code, done.error().message);
@@ -151,7 +156,7 @@ void copy_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
 
 const rule_set& replica_rules() {
   using c = pb::Command;
-  static const rule_set copies{
+  static const rule_set replicas{
       .commands = {{c::kCopiesChangeFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
                     run<&c::copies_change, &copy_commands::change>},
                    {c::kCopyPlaceFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
@@ -163,7 +168,7 @@ const rule_set& replica_rules() {
       .queries = {{.field = pb::Query::kMovePlanFieldNumber,
                    .needs = needs::sees_vm,
                    .answer = reply<&pb::Query::move_plan, plan_move>}}};
-  return copies;
+  return replicas;
 }
 
 }  // namespace blixard::state

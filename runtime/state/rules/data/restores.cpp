@@ -29,7 +29,7 @@ const pb::Task* task_row(const at_work& w, std::uint64_t id) {
   return std::get<task_table>(w.tables.all).find(task_key(id));
 }
 
-/// As if somebody had sent it, with the rights that were asked for before.
+/// Applies a nested command. Permissions were already checked for the outer one.
 pb::Answer answer_to(const at_work& w, const pb::Command& c) {
   applied_result out;
   out.answer = std::make_unique<pb::Answer>();
@@ -53,9 +53,10 @@ pb::Answer check_with(const at_work& w, const pb::VmCreate& create, const pb::Im
   return out;
 }
 
-// ---------------------------------------------------------------- the VM of a test
+// ---------------------------------------------------------------- test VMs
 
-/// The same machine, and nothing else: no labels, ports, order or group, one copy, one run.
+/// Returns a spec with the same virtual hardware and nothing else: no labels, ports, start order or
+/// anti-affinity group, a single replica, and no restarts.
 pb::VmSpec spec_of_test(const pb::VmSpec& had, const pb::Task& task) {
   pb::VmSpec out;
   out.set_name(vm_of_test(task.id()));
@@ -72,7 +73,7 @@ pb::VmSpec spec_of_test(const pb::VmSpec& had, const pb::Task& task) {
   out.set_boots_own_disk(had.boots_own_disk());
   if (had.screen()) out.set_screen(true);
   out.mutable_qemu()->set_append(had.qemu().append());
-  if (had.has_first_boot()) out.mutable_first_boot();  // cloud-init waits for a drive
+  if (had.has_first_boot()) out.mutable_first_boot();  // cloud-init waits for a seed drive
   *out.mutable_placement()->mutable_constraints() = had.placement().constraints();
   out.set_copies(1);
   out.set_priority(0);
@@ -80,18 +81,20 @@ pb::VmSpec spec_of_test(const pb::VmSpec& had, const pb::Task& task) {
   auto& agent = *out.mutable_health();
   agent.set_kind(pb::HealthCheck::AGENT);
   agent.set_interval_seconds(ask_agent_every_seconds);
-  agent.set_boot_seconds(health_limits::boot_seconds);  // the test's time is its node's matter
+  agent.set_boot_seconds(health_limits::boot_seconds);  // the node enforces the test's own timeout
   return out;
 }
 
-/// Files of the host are those that an admin has given to the living VM, whatever the backup names.
+/// Takes the kernel and initrd paths from the existing VM, where an admin set them. Host paths in
+/// the backup are not trusted.
 bool take_kernel(const at_work& w, const pb::VmSpec& had, const pb::Task& task, pb::VmSpec& spec,
                  pb::Answer& answer) {
   if (had.qemu().kernel().empty()) return true;
   const auto living = w.vms_and_nodes.vm(task.tenant(), task.vm());
   if (!living || living->spec().qemu().kernel().empty()) {
     refuse(answer, errc::invalid_state,
-           "the backup boots a kernel of the host, and no VM " + quote(task.vm()) + " has one now",
+           "the backup boots a kernel from the host, and there is no VM " + quote(task.vm()) +
+               " that has such a kernel",
            "an admin can restore it: `backup restore --vm " + task.vm() + " --as " + task.vm() +
                "-old`");
     return false;
@@ -101,7 +104,8 @@ bool take_kernel(const at_work& w, const pb::VmSpec& had, const pb::Task& task, 
   return true;
 }
 
-/// Pinned, so that it is never started elsewhere: where its files are, if it fits there.
+/// Turns `create` into the request for a test VM. Pins the VM so that it never restarts elsewhere,
+/// preferably to the node that fetched its files.
 bool make_test(const at_work& w, const pb::Task& task, const pb::Image& image, pb::VmCreate& create,
                pb::Answer& answer) {
   auto spec = spec_of_test(create.spec(), task);
@@ -120,20 +124,20 @@ bool make_test(const at_work& w, const pb::Task& task, const pb::Image& image, p
   const auto anywhere = check_with(w, create, image);
   if (!went_well(anywhere, answer)) return false;
   const auto& in = w.vms_and_nodes.inventory();
-  const auto& whole = anywhere.vm().spec();
+  const auto& full_spec = anywhere.vm().spec();
   create.mutable_spec()->mutable_placement()->set_node(
-      fits(in, whole, node_id{task.node()}) ? task.node() : plan(in, whole).node());
+      fits(in, full_spec, node_id{task.node()}) ? task.node() : plan(in, full_spec).node());
   return true;
 }
 
-// ---------------------------------------------------------------- the commands
+// ---------------------------------------------------------------- commands
 
-/// The image first; it goes again if the VM cannot be.
+/// Stores the image and then the VM. Removes the image again if the VM cannot be created.
 bool store_both(const at_work& w, const pb::Task& task, const pb::Image& image,
                 const pb::VmCreate& create, pb::Answer& answer) {
   auto& images = std::get<image_table>(w.tables.all);
   if (images.find(image.name()) != nullptr) {
-    refuse(answer, errc::conflict, "there is an image " + quote(image.name()),
+    refuse(answer, errc::conflict, "image " + quote(image.name()) + " already exists",
            "run the command again");
     return false;
   }
@@ -169,7 +173,7 @@ void return_backup(const at_work& w, const pb::BackupReturn& request, pb::Answer
   image.set_passing(true);
   create.mutable_spec()->set_image(image.name());
   if (const auto made = w.vms_and_nodes.vm(tenant, name);
-      made && made->spec().image() == image.name()) {  // it came twice
+      made && made->spec().image() == image.name()) {  // a repeated command
     *answer.mutable_vm() = *made;
     return;
   }
@@ -177,7 +181,7 @@ void return_backup(const at_work& w, const pb::BackupReturn& request, pb::Answer
   const auto* row = task_row(w, request.task());
   if (row == nullptr || row->tenant() != tenant ||
       row->kind() != (is_test ? pb::Task::BACKUP_TEST : pb::Task::RESTORE))
-    return refuse(answer, errc::invalid_argument, "no task fetches this backup");
+    return refuse(answer, errc::invalid_argument, "no task is restoring this backup");
   const pb::Task task = *row;
   if (is_test && !make_test(w, task, image, create, answer)) return;
   const auto checked = check_with(w, create, image);
@@ -196,7 +200,7 @@ void return_backup(const at_work& w, const pb::BackupReturn& request, pb::Answer
   if (!is_test) finish_task(w, task.id());
 }
 
-/// Of a task that has ended it is old news; one that was cancelled has no result.
+/// Ignores a report for a task that has already ended. A cancelled task gets no result.
 void hear_of_test(const at_work& w, const pb::BackupTested& updates, pb::Answer& answer) {
   answer.mutable_done();
   const auto* row = task_row(w, updates.task());
@@ -216,7 +220,7 @@ bool is_of_running_test(const at_work& w, const pb::VmCreate& create, pb::Answer
   if (row != nullptr && row->kind() == pb::Task::BACKUP_TEST &&
       row->tenant() == create.spec().tenant() && create.spec().name() == vm_of_test(row->id()))
     return true;
-  refuse(answer, errc::invalid_argument, "no test of a backup needs this VM");
+  refuse(answer, errc::invalid_argument, "this VM does not belong to a running restore test");
   return false;
 }
 
@@ -224,8 +228,8 @@ bool is_no_test(const pb::Vm& vm, pb::Answer& answer) {
   if (!vm.has_test()) return true;
   const auto& of = vm.test().of();
   refuse(answer, errc::invalid_state,
-         "VM " + quote(vm.spec().name()) + " only tests a backup, and is deleted afterwards",
-         "`backup restore --vm " + of + " --as " + of + "-old` makes a VM that stays");
+         "VM " + quote(vm.spec().name()) + " is a temporary VM for a restore test",
+         "`backup restore --vm " + of + " --as " + of + "-old` creates a permanent VM");
   return false;
 }
 

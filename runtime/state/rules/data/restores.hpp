@@ -1,15 +1,16 @@
-// Backups that a node has fetched from their target: they become a VM, for good or for a test.
+// Creates a VM from a backup that a node has fetched from its target, either as a restore or for a
+// restore test.
 //
-//   task ─► BackupReturn: image and VM, both or neither ─► the task is done
-//              └─ of a test: the task goes on ─► BackupTested ─► it ends, and the VM with it
+//   task ─► BackupReturn: stores the image and the VM, or neither ─► the task is done
+//              └─ for a test, the task continues ─► BackupTested ─► task ends, VM is deleted
 //
-// The VM of a test (pb::Vm.test) lives as long as its task. However that ends (a verdict, `task
-// cancel`, the death of its node), the same entry deletes the VM, its disks and its image. So no
-// node and no leader has to remember anything.
+// A test VM (pb::Vm.test) exists as long as its task. However the task ends (a verdict, `task
+// cancel`, or the failure of its node), the same entry deletes the VM, its disks and its image. No
+// node or leader has to remember to clean up.
 //
-// Whoever can write to a target says what is in a backup. A restore takes the rights of `vm
-// create`. A test runs in nobody's name at night, so its VM gets nothing from the backup that
-// reaches the host or another VM.
+// Anyone who can write to a target controls the contents of a backup. A restore therefore requires
+// the same permissions as `vm create`. A scheduled test runs without a user, so the test VM
+// inherits nothing from the backup that gives access to the host or to another VM.
 #pragma once
 
 #include <cstdint>
@@ -25,12 +26,13 @@ void needs_to_return(const machine::tables& t, const pb::Command& c, judge& j);
 void return_backup(const at_work& w, const pb::BackupReturn& request, pb::Answer& answer);
 void hear_of_test(const at_work& w, const pb::BackupTested& updates, pb::Answer& answer);
 
-/// Whether that is the VM of a test that is under way; otherwise the answer says why not.
+/// Returns true if `create` is for the VM of a restore test that is in progress. Otherwise sets the
+/// error in `answer`.
 [[nodiscard]] bool is_of_running_test(const at_work& w, const pb::VmCreate& create,
                                       pb::Answer& answer);
-/// Whether it is not the VM of a test, which nobody changes; otherwise the answer says so.
+/// Returns false and sets the error in `answer` if the VM is a test VM, which cannot be changed.
 [[nodiscard]] bool is_no_test(const pb::Vm& vm, pb::Answer& answer);
-/// That task has ended: what it has made for its test goes.
+/// Deletes the test VM and the image of a task that has ended.
 void clear_test(const at_work& w, const pb::Task& task);
 
 }  // namespace blixard::state

@@ -22,7 +22,7 @@
 namespace blixard::state {
 namespace {
 
-constexpr std::string_view with_disks = "1-";  // their keys begin so
+constexpr std::string_view with_disks = "1-";  // key prefix of VMs that have disks
 
 trash_table& trash_of(const at_work& w) { return std::get<trash_table>(w.tables.all); }
 const trash_table& trash_of(const machine::tables& t) { return std::get<trash_table>(t.all); }
@@ -37,7 +37,7 @@ std::string twenty_digits(std::uint64_t n) {
   return std::string(20 - digits.size(), '0') + digits;
 }
 
-/// Those without a disk come first, then the oldest.
+/// Keys sort VMs without a disk first, and then the oldest first.
 std::string trash_key(const pb::Vm& vm, log_index at) {
   return std::string{vm.disks().empty() ? "0-" : with_disks} + twenty_digits(at.value()) + "-" +
          twenty_digits(vm.id());
@@ -50,7 +50,7 @@ std::vector<node_id> nodes_with_copies(const pb::Vm& vm) {
   return out;
 }
 
-/// Without its secrets, and without the disks that outlive it.
+/// Builds the trash entry: the VM without its secrets and without the disks that outlive it.
 pb::DeletedVm record_of(const at_work& w, const pb::Vm& deleted) {
   pb::DeletedVm out;
   auto& vm = *out.mutable_vm();
@@ -60,7 +60,7 @@ pb::DeletedVm record_of(const at_work& w, const pb::Vm& deleted) {
     auto& attached = *out.add_attached();
     attached.set_id(disk.id());
     attached.set_name(disk.name());
-    (void)take_out(vm, place_of(vm, disk.name()), w.time_ms);
+    (void)remove_disk_from_vm(vm, index_of_disk(vm, disk.name()), w.time_ms);
   }
   const auto& spec = vm.spec();
   if (!spec.first_boot().user_data().empty()) out.add_secrets("--user-data");
@@ -75,10 +75,10 @@ pb::DeletedVm record_of(const at_work& w, const pb::Vm& deleted) {
   return out;
 }
 
-/// As on each node with a copy.
+/// Builds the entry for pb::Node.trash, which is the same on every node with a replica.
 pb::TrashedFiles trashed_files(const pb::DeletedVm& deleted) {
   const auto& vm = deleted.vm();
-  const auto ids = file_ids(vm);  // the work folder's, then those of its disks
+  const auto ids = file_ids(vm);  // the work directory's id first, then the disks' ids
   pb::TrashedFiles out;
   out.set_key(deleted.key());
   out.set_vm(vm.id());
@@ -94,7 +94,8 @@ pb::TrashedFiles trashed_files(const pb::DeletedVm& deleted) {
   return out;
 }
 
-/// It cannot be taken back any more. `for_good`: else its files stay, as set-aside ones.
+/// Removes a VM from the trash permanently. If `deletes_files` is false, its files stay on the
+/// nodes as set-aside files.
 void discard(const at_work& w, const std::string& key, reason why, bool for_good = true) {
   const pb::DeletedVm deleted = *trash_of(w).find(key);
   const auto& vm = deleted.vm();
@@ -102,14 +103,15 @@ void discard(const at_work& w, const std::string& key, reason why, bool for_good
   note(w, {"vm", vm.spec().tenant(), vm.spec().name()}, std::move(why));
   if (!for_good) return;
   auto ids = file_ids(vm);
-  // Its work folder went with the VM, and a VM of a backup may have that id by now.
+  // The work directory was deleted with the VM, and a VM restored from a backup may now have its
+  // id.
   if (!vm.trashing().folder()) ids.erase(ids.begin());
   removal_lists removals;
   for (const auto node : nodes_with_files(vm)) removals[node] = ids;
   ask_for_removals(w.vms_and_nodes, removals);
 }
 
-/// The trash, or that of one node, has no place for one more.
+/// Discards the entry `key`, because the cluster's or a node's trash is full.
 void make_place(const at_work& w, const std::string& key) {
   const auto* oldest = trash_of(w).find(key);
   if (oldest != nullptr)
@@ -121,7 +123,7 @@ void list_on(const at_work& w, node_id id, pb::TrashedFiles files) {
   if (const auto full = all.node(id); full->trash_size() >= node_trash_max)
     make_place(w, full->trash(0).key());
   pb::Node node = *all.node(id);
-  // As sure as it was of the VM a moment ago.
+  // A node that is up had the VM's files a moment ago, so assume that they exist.
   if (all.is_there(id)) files.set_seen(pb::TrashedFiles::THERE);
   *node.add_trash() = std::move(files);
   all.put_node(std::move(node));
@@ -136,13 +138,14 @@ void remove_by_hand(const at_work& w, const pb::TrashRef& which, pb::Answer& ans
   answer.mutable_done();
 }
 
-/// The key names one deletion: an entry that comes late finds nothing.
+/// The key identifies one deletion, so a delayed entry cannot expire a later one.
 void expire(const at_work& w, const pb::TrashExpire& request, pb::Answer& answer) {
   const auto* deleted = trash_of(w).find(request.key());
-  if (deleted == nullptr) return refuse(answer, errc::not_found, "it is not in the trash");
+  if (deleted == nullptr) return refuse(answer, errc::not_found, "the VM is not in the trash");
   const auto until_ms = kept_until_ms(*deleted);
   if (until_ms == 0 || (request.room() == 0 && w.time_ms < until_ms))
-    return refuse(answer, errc::invalid_state, "its time in the trash is not over");
+    return refuse(answer, errc::invalid_state,
+                  "the VM's retention time in the trash has not expired");
   discard(w, request.key(),
           request.room() == 0 ? make_reason(reason::TRASH_EXPIRED)
                               : make_reason(reason::TRASH_MADE_ROOM, {request.room()}));
@@ -167,13 +170,14 @@ std::unique_ptr<listing> list_deleted(const machine::tables& t, const pb::Query&
 
 void decide_trashing(const at_work& w, const pb::VmAction& how, pb::Vm& vm) {
   const auto seconds = keep_deleted_seconds(w.tables);
-  // With --keep-disk nothing is lost, and the VM could not come back with its disks.
+  // With --keep-disk no data is lost, and the VM could not be undeleted with its disks.
   if (w.level() < trash_level || how.now() || how.keep_disks() || seconds == 0) return;
   auto& trashing = *vm.mutable_trashing();
   trashing.set_seconds(seconds);
   if (const auto& who = w.tables.who; !who.name().empty() || who.node() != 0)
     trashing.set_by(name_of(who));
-  // A process writes there; of the user's own image the node keeps there what it may open.
+  // Keep the work directory if a process has its data there, or if it records which files of the
+  // user's --disk-image the node may open.
   const bool is_qemu = vm.backend() == pb::BACKEND_QEMU || vm.spec().backend() == pb::BACKEND_QEMU;
   trashing.set_folder(!is_qemu ? has_own_disk(vm) : !vm.spec().qemu().disk_image().empty());
 }
@@ -181,7 +185,7 @@ void decide_trashing(const at_work& w, const pb::VmAction& how, pb::Vm& vm) {
 void supersede(const at_work& w, const pb::Vm& vm) {
   auto& trash = trash_of(w);
   std::vector<pb::DeletedVm> earlier;
-  // Where neither has a disk, no data can be taken for other data.
+  // If neither VM has a disk, confusing them cannot restore the wrong data.
   const auto from = has_any_disk(vm) ? std::string_view{} : with_disks;
   trash.items().for_each_from(from, [&](const trash_table::item& i) {
     const auto& spec = i.message->vm().spec();
@@ -204,7 +208,7 @@ void put_into_trash(const at_work& w, const pb::Vm& vm, node_id clean, removal_l
       first = i.message->key();
       return false;
     });
-    // What has no disk takes no place from what has one.
+    // A VM without a disk never displaces one that has a disk.
     if (!has_any_disk(vm) && !trash.find(first)->vm().disks().empty())
       return add_removals(vm, clean, removals);
     make_place(w, first);
@@ -241,7 +245,7 @@ const pb::DeletedVm* find_deleted(const machine::tables& t, const pb::TrashRef& 
     return vm.spec().name() == which.name() && vm.spec().tenant() == tenant &&
            (which.vm() == 0 || which.vm() == vm.id());
   };
-  // It is the one that was deleted last, and no older one is to be taken for it.
+  // A VM that is still being deleted is the most recent one. Do not pick an older VM instead.
   const auto going = t.vms_and_nodes.vm(tenant, which.name());
   if (going && going->desired() == pb::DESIRED_DELETED && is_meant(*going)) {
     refuse(answer, errc::invalid_state, "VM " + quote(which.name()) + " is still shutting down",
@@ -256,9 +260,9 @@ const pb::DeletedVm* find_deleted(const machine::tables& t, const pb::TrashRef& 
   if (last != nullptr && last->superseded() && which.vm() == 0) {
     refuse(answer, errc::invalid_state,
            "the last VM called " + quote(which.name()) +
-               " is not in the trash: the one there is an earlier VM of that name",
-           "`trash list` says when it was deleted; --id " + std::to_string(last->vm().id()) +
-               " means that one");
+               " is not in the trash: the trash has only an earlier VM with that name",
+           "`trash list` shows when that VM was deleted; --id " + std::to_string(last->vm().id()) +
+               " selects it");
     return nullptr;
   }
   if (last != nullptr) return last;

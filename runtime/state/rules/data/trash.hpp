@@ -1,15 +1,17 @@
-// The trash: VMs that were deleted, and can be taken back.
+// The trash: deleted VMs that can still be undeleted.
 //
 //   vm delete ─► deleting ─► in the trash ─► vm undelete ─► stopped, with its disks
-//       │                        └─► its time is over, room is needed, `trash delete` ─► removals
-//       └─► with --now ──────────────────────────────────────────────────────────────► removals
+//       │                        └─► retention expired, space needed, `trash delete` ─► removals
+//       └─► with --now ───────────────────────────────────────────────────────────────► removals
 //
-// The trash is a table, and the files stay where they are. A node deletes them only when they stand
-// in its removals (files.hpp), and they get there by the entry that takes the VM out of the trash.
-// So a VM that is still there has its files, whichever node was away or late.
+// The trash is only a table; the files stay where they are. A node deletes them only when their ids
+// are in its removals (files.hpp), and they are added there by the same entry that removes the VM
+// from the trash. A VM in the trash therefore still has its files, even on a node that was down or
+// lagging.
 //
-// A VM in the trash has no name, address, quota, share of a node or secret. Each node with a copy
-// of its disks lists it (pb::Node.trash), and says whether the files are there and what they take.
+// A VM in the trash holds no name, address, quota, node capacity or secret. Each node with a
+// replica of its disks lists it (pb::Node.trash), and reports whether the files exist and how large
+// they are.
 #pragma once
 
 #include <cstddef>
@@ -25,41 +27,44 @@
 
 namespace blixard::state {
 
-/// From there on a deleted VM goes to the trash.
+/// From this feature level on, a deleted VM goes to the trash.
 inline constexpr std::uint32_t trash_level = 2;
 inline constexpr std::uint32_t usual_keep_deleted_seconds = 24 * 3600;
-/// Beyond these the oldest VM goes: of the cluster's, one without a disk first.
+/// Limits for the whole cluster and for one node. Beyond them the oldest VM is discarded; for the
+/// cluster's limit, VMs without a disk are discarded first.
 inline constexpr std::size_t trash_max = 10'000;
 inline constexpr int node_trash_max = 1'000;
 
-/// The VM is being deleted from here on: whether it goes to the trash (pb::Vm.trashing).
+/// Decides whether the VM will go to the trash (pb::Vm.trashing). Called when its deletion starts.
 void decide_trashing(const at_work& w, const pb::VmAction& how, pb::Vm& vm);
-/// It has left the list: earlier VMs of its name are never taken for it.
+/// Marks earlier VMs with the same name in the trash as superseded, so that none of them is
+/// mistaken for `vm`. Called when `vm` is removed from the VM table.
 void supersede(const at_work& w, const pb::Vm& vm);
-/// It has left the list. Adds what does not wait to `removals`; `clean`: that node has deleted it.
+/// Stores a VM that was removed from the VM table in the trash. Adds the files that are not kept to
+/// `removals`, except for the node `clean`, which has already deleted them.
 void put_into_trash(const at_work& w, const pb::Vm& vm, node_id clean, removal_lists& removals);
-/// It is in the trash no more. Its files are the caller's.
+/// Removes the entry from the trash. The caller must reuse or delete its files.
 void take_from_trash(const at_work& w, const std::string& key);
 
-/// Null: there is none, as the answer says.
+/// Returns null and sets the error in `answer` if no VM in the trash matches.
 [[nodiscard]] const pb::DeletedVm* find_deleted(const machine::tables& t, const pb::TrashRef& which,
                                                 pb::Answer& answer);
-/// The one that waits with files of that id; null: none does.
+/// Returns the VM in the trash that owns the files with this id, or null.
 [[nodiscard]] const pb::DeletedVm* deleted_with_files(const machine::tables& t,
                                                       std::string_view id);
 
-/// What a node that has just started is to look for.
+/// Fills in pb::Node.trash for a node that has just started, so that it checks for those files.
 void list_trash(const machine::tables& t, pb::Node& node);
-/// What it has found (pb::NodeFiles.trash).
+/// Records which of those files the node has found (pb::NodeFiles.trash).
 void note_trash(const pb::NodeFiles& told, pb::Node& node);
-/// Of a node that is not there, or has not looked: UNSEEN.
+/// Returns whether the node has found the VM's files: UNSEEN if it is down or has not checked yet.
 [[nodiscard]] pb::TrashedFiles::Seen seen_on(const inventory& in, const pb::DeletedVm& deleted,
                                              node_id node);
-/// The nodes that are there and have a good copy of its disks, ascending.
+/// Returns the nodes that are up and have found their in-sync replica of the VM's disks, ascending.
 [[nodiscard]] std::vector<std::uint64_t> ready_nodes(const inventory& in,
                                                      const pb::DeletedVm& deleted);
 
-/// `vm undelete` (undelete.cpp)
+/// Applies `vm undelete`. Defined in undelete.cpp.
 void undelete_vm(const at_work& w, const pb::VmUndelete& request, pb::Answer& answer);
 
 }  // namespace blixard::state

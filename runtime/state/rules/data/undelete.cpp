@@ -1,9 +1,9 @@
-// `vm undelete`: a VM comes back from the trash (trash.hpp), stopped, with the number and the disks
-// that it had.
+// `vm undelete`: restores a VM from the trash (trash.hpp) as a stopped VM, with its former id and
+// disks.
 //
-// It has given up its name, quota, addresses and share of a node, and asks for them as a new VM
-// does. Its data comes first: without a node that is there and has a good copy, it is refused. With
-// `force` it comes back all the same, bound to its disk as any VM is whose node is away.
+// The VM released its name, quota, addresses and node capacity when it was deleted, and requests
+// them again like a new VM. The command is refused unless a node that is up has an in-sync replica.
+// With `force` the VM is restored anyway, and waits for its disk like any VM whose node is down.
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -30,7 +30,7 @@
 namespace blixard::state {
 namespace {
 
-/// Nothing is stored before all of it has worked.
+/// One `vm undelete`. Stores nothing until every step has succeeded.
 class undeletion : at_work {
  public:
   undeletion(const at_work& w, const pb::VmUndelete& request, const pb::DeletedVm& deleted,
@@ -40,18 +40,19 @@ class undeletion : at_work {
   void run() {
     rest();
     lift_job(vm_, now());
-    if (!take_name() || !all_admit(*this, {spec().tenant(), 1, needs_of(spec())}, answer_) ||
+    if (!claim_name() || !all_admit(*this, {spec().tenant(), 1, needs_of(spec())}, answer_) ||
         !find_data() || !find_images() || !take_addresses())
       return;
     leave_out_circles(vms_and_nodes, *vm_.mutable_spec());
-    const pb::VmSpec alone = spec();  // disks that no VM has are counted on their nodes
+    // Capacity is checked without the detached disks, which their nodes already count.
+    const pb::VmSpec alone = spec();
     if (take_attached() && find_slot(alone)) store();
   }
 
  private:
   [[nodiscard]] const pb::VmSpec& spec() const { return vm_.spec(); }
   [[nodiscard]] std::string label() const { return "VM " + quote(deleted_.vm().spec().name()); }
-  /// The same command, for a hint.
+  /// Formats the same command with other flags, for a hint.
   [[nodiscard]] std::string again(const std::string& as, bool force) const {
     const auto id = request_.which().vm();
     return "`vm undelete " + deleted_.vm().spec().name() +
@@ -59,8 +60,10 @@ class undeletion : at_work {
            (force ? " --force`" : "`");
   }
   [[nodiscard]] std::string by_force() const { return again(request_.name(), true); }
-  /// A copy is out where an attached disk is not. One that was found must be left; where none was
-  /// found, any of them may be the last one.
+  /// Checks that attaching a disk, which gives `with`, loses no data. Attaching marks the VM's
+  /// replica as out of date on every node that lacks the attached disk. At least one replica that
+  /// was found must stay in sync. If none was found, all must, because any of them may be the last
+  /// one.
   [[nodiscard]] bool keeps_data(const pb::Vm& with) const {
     const auto is_left = [&](std::uint64_t node) { return is_good_on(with, node_id{node}); };
     return ready_.empty() ? std::ranges::all_of(locations_of(vm_, level()), is_left)
@@ -72,7 +75,7 @@ class undeletion : at_work {
   }
 
   void rest();
-  [[nodiscard]] bool take_name();
+  [[nodiscard]] bool claim_name();
   [[nodiscard]] bool find_data();
   [[nodiscard]] bool refuse_without_data(node_id home);
   [[nodiscard]] bool find_images();
@@ -86,12 +89,12 @@ class undeletion : at_work {
   const pb::DeletedVm deleted_;
   pb::Vm vm_;
   pb::Answer& answer_;
-  std::vector<std::uint64_t> ready_;  // nodes that have shown its disks
-  std::vector<std::string> joined_;   // keys of disks that no VM had
-  node_id slot_;                      // that is there, and gets it
+  std::vector<std::uint64_t> ready_;  // nodes that have found the VM's disks
+  std::vector<std::string> joined_;   // keys of the detached disks that are reattached
+  node_id slot_;                      // the node that gets the VM, if one is up
 };
 
-/// As a stopped VM that has lost its node. Nothing of its last run counts.
+/// Turns the VM into a stopped VM without a node, and clears all state from its last run.
 void undeletion::rest() {
   if (vm_.node() != 0) leave_files(vm_, false);
   vm_.set_generation(vm_.generation() + 1);
@@ -116,16 +119,16 @@ void undeletion::rest() {
   auto back = make_reason(reason::UNDELETED);
   if (!request_.name().empty() && request_.name() != spec().name()) back.add_names(spec().name());
   note(vm_, now(), std::move(back));
-  // A VM of a backup is that machine by now.
+  // If a VM restored from a backup has taken the UUID, generate a new one.
   if (!vm_.uuid().empty() && vms_and_nodes.by<disk_index>().with_machine(vm_.uuid()))
     vm_.set_uuid(made_disk_id(applied, time_ms, vm_.uuid()));
 }
 
-bool undeletion::take_name() {
+bool undeletion::claim_name() {
   if (!request_.name().empty()) vm_.mutable_spec()->set_name(request_.name());
   const auto& name = spec().name();
   if (!is_dns_label(name)) return no(errc::invalid_argument, quote(name) + name_rule, {});
-  const auto hint = again(name + "-old", request_.force()) + " renames it";
+  const auto hint = again(name + "-old", request_.force()) + " restores it under another name";
   if (vms_and_nodes.vm(spec().tenant(), name))
     return no(errc::already_exists, "another VM is called " + quote(name), hint);
   if (vms_and_nodes.vms().size() >= limits::vms_max)
@@ -144,9 +147,9 @@ bool undeletion::find_data() {
   const auto& in = vms_and_nodes.inventory();
   const auto locations = locations_of(vm_, level());
   ready_ = ready_nodes(in, deleted_);
-  if (locations.empty()) return true;  // it has written nowhere
+  if (locations.empty()) return true;  // the VM has no data on any node
   if (ready_.empty() && !request_.force()) {
-    // A node that may still have it is the better news.
+    // Prefer to report a node that may still have the disk.
     const auto unseen = std::ranges::find_if(locations, [&](std::uint64_t home) {
       return seen_on(in, deleted_, node_id{home}) == pb::TrashedFiles::UNSEEN;
     });
@@ -154,7 +157,7 @@ bool undeletion::find_data() {
   }
   for (const auto home : locations)
     if (seen_on(in, deleted_, node_id{home}) == pb::TrashedFiles::MISSING)
-      take_copy_out(vm_, node_id{home}, time_ms);  // but for the last one
+      take_copy_out(vm_, node_id{home}, time_ms);  // keeps the last in-sync replica
   if (!ready_.empty()) return true;
   auto unseen = make_reason(reason::BACK_UNSEEN);
   unseen.mutable_n()->Add(locations.begin(), locations.end());
@@ -167,16 +170,16 @@ bool undeletion::refuse_without_data(node_id home) {
   const auto node = "node " + to_string(home);
   if (!vms_and_nodes.is_there(home))
     return no(errc::invalid_state, disk + " is on " + node + ", which is not up",
-              by_force() + " takes it back now; it can start when that node is back");
+              by_force() + " restores the VM now; it can start when that node is back");
   if (seen_on(vms_and_nodes.inventory(), deleted_, home) == pb::TrashedFiles::UNSEEN)
     return no(errc::invalid_state, node + " has just started, and is still looking for " + disk,
               "try again in a few seconds");
   return no(errc::invalid_state, disk + " is not on " + node + " any more",
-            "put its files back; or " + by_force() +
-                " takes the VM back without them, and it does not start by itself");
+            "put the disk files back; or " + by_force() +
+                " restores the VM without them, and it does not start automatically");
 }
 
-/// A disk that was never written to has yet to be made of its image.
+/// A disk that was never written to must still be created from its image, so the image must exist.
 bool undeletion::find_images() {
   const auto is_gone = [&](const pb::Disk& disk) {
     bool gone = !disk.base().empty() && disk.format().empty();
@@ -187,7 +190,7 @@ bool undeletion::find_images() {
   };
   if (std::ranges::none_of(vm_.disks(), is_gone)) return true;
   return no(errc::invalid_state,
-            "the image that the disk of " + label() + " was to be made of has been deleted",
+            "the disk of " + label() + " has yet to be created from an image that has been deleted",
             "add the same file again: see `help image add`");
 }
 
@@ -195,7 +198,7 @@ bool undeletion::take_addresses() {
   auto without = make_reason(reason::BACK_WITHOUT);
   *without.mutable_names() = deleted_.secrets();
   const pb::Vm before = vm_;
-  if (vm_.has_next()) {  // nobody has kept these for it
+  if (vm_.has_next()) {  // its pending addresses were not reserved
     vm_.mutable_next()->clear_nic_specs();
     vm_.mutable_next()->clear_nics();
   }
@@ -217,7 +220,7 @@ bool undeletion::take_addresses() {
   return true;
 }
 
-/// The disks that outlived it, as they are by now.
+/// Reattaches the disks that outlived the VM, in their current state.
 bool undeletion::take_attached() {
   for (const auto& was : deleted_.attached()) {
     const auto* disk = vms_and_nodes.detached_disk_of(was.id());
@@ -234,9 +237,9 @@ bool undeletion::take_attached() {
                 label() + " had disk " + quote(was.name()) + ", which " +
                     (user              ? "VM " + quote(user->spec().name()) + " has now"
                      : disk == nullptr ? std::string{"has been deleted"}
-                     : is_free ? std::string{"is not on a node where its own disk was found"}
-                               : std::string{"cannot be attached to it now"}),
-                by_force() + " takes it back without that disk");
+                     : is_free ? std::string{"is not on a node where the VM's own disk was found"}
+                               : std::string{"cannot be attached to the VM now"}),
+                by_force() + " restores the VM without that disk");
     note(vm_, now(), make_reason(reason::BACK_WITHOUT_DISK, {}, {was.name()}));
   }
   return true;
@@ -255,12 +258,13 @@ bool undeletion::has_room_on(node_id node, const resources& needs) {
     what = "disk space";
   return what == nullptr || n.info->state() == pb::NODE_LEFT ||
          no(errc::unplaceable,
-            "node " + to_string(node) + " has the disk of " + label() + ", and too little " + what +
+            "node " + to_string(node) + " has the disk of " + label() + ", but too little " + what +
                 " left for it",
-            "move or delete another VM there: see `vm list --node " + to_string(node) + "`");
+            "migrate or delete another VM on that node: see `vm list --node " + to_string(node) +
+                "`");
 }
 
-/// In every phase a VM has its share of a node with its disk.
+/// Reserves capacity on a node with the VM's disk, which a VM holds even while it is stopped.
 bool undeletion::find_slot(const pb::VmSpec& alone) {
   auto locations = locations_of(vm_, level());
   if (locations.empty()) return true;

@@ -33,17 +33,20 @@ pb::Verifying& begin_verifying(const at_work& w, pb::Vm& vm) {
   return out;
 }
 
-/// The VM that has the disk of that name, or is called so; null: as the answer says.
+/// Returns the VM that has the named disk, or else the VM with that name. Returns null and sets the
+/// error in `answer` if there is none.
 vm_ptr vm_to_verify(const at_work& w, const pb::DiskVerify& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto& name = request.name();
   auto vm = w.vms_and_nodes.vm(tenant, name);
-  if (request.abort() && vm && vm->has_verifying()) return vm;  // as `task cancel` names it
+  // `task cancel` passes the VM's name
+  if (request.abort() && vm && vm->has_verifying()) return vm;
   if (auto user = w.vms_and_nodes.vm_with_disk(tenant, name)) return user;
   if (w.vms_and_nodes.detached_disks().find(disk_key(tenant, name)) != nullptr) {
     refuse(answer, errc::invalid_state,
-           "no VM has disk " + quote(name) + ", and copies are compared only while their VM runs",
-           "attach it to a VM that runs: see `help disk attach`");
+           "disk " + quote(name) +
+               " is detached, and replicas can only be compared while their VM runs",
+           "attach it to a running VM: see `help disk attach`");
     return nullptr;
   }
   if (vm && !vm->disks().empty()) return vm;
@@ -62,16 +65,17 @@ void refuse_to_verify(const pb::Vm& vm, pb::Answer& answer) {
   if (!can_be_copied(vm))
     return no("has a disk that can only be on one node, so there is nothing to compare", {});
   if (vm.spec().copies() <= 1 && vm.disks(0).copies_size() <= 1)
-    return no("has one copy of its disk, so there is nothing to compare",
-              "`vm set " + name + " --copies 2` gives it another one");
+    return no("has only one replica of its disk, so there is nothing to compare",
+              "`vm set " + name + " --replicas 2` adds another one");
   if (vm.desired() == pb::DESIRED_STOPPED)
-    return no("is stopped, and copies are compared only while their VM runs",
+    return no("is stopped, and replicas can only be compared while their VM runs",
               "`vm start " + name + "` first");
-  no("has no second copy of its disk yet, so there is nothing to compare",
-     "`vm show " + name + "` says where its disk is");
+  no("has no second replica of its disk yet, so there is nothing to compare",
+     "`vm show " + name + "` shows where its disk is");
 }
 
-/// By its last comparison, of the node where it still runs.
+/// Returns true if the last verification found that the replica on the VM's current node differs
+/// from all the others.
 bool has_outvoted_copy(const pb::Vm& vm) {
   return vm.verified().node() == vm.node() && is_outvoted(vm.verified()) && needs_attention(vm);
 }
@@ -88,15 +92,15 @@ void verify_by_hand(const at_work& w, const pb::DiskVerify& request, pb::Answer&
   } else if (request.repair() && (vm.node() == 0 || vm.move_to() != 0)) {
     return refuse(answer, errc::invalid_state,
                   "VM " + quote(vm.spec().name()) +
-                      " is changing its node, so it is not clear which copy is to count",
+                      " is changing nodes, so it is not clear which replica to repair from",
                   "`wait vm " + vm.spec().name() + "` first");
   } else if (request.repair() && has_outvoted_copy(vm)) {
     const auto other = std::to_string(vm.verified().copies(0).node());
     return refuse(answer, errc::invalid_state,
                   "VM " + quote(vm.spec().name()) +
-                      " runs on the copy that differs from all others, and a repair would "
+                      " runs on the replica that differs from all others, and a repair would "
                       "overwrite them with it",
-                  "`vm move " + vm.spec().name() + " --to " + other + " --cold` first");
+                  "`vm migrate " + vm.spec().name() + " --to " + other + " --cold` first");
   } else if (!vm.has_verifying() ||
              (request.repair() && vm.verifying().repair_from() != repair_from)) {
     auto& asked = begin_verifying(w, vm);
@@ -105,16 +109,17 @@ void verify_by_hand(const at_work& w, const pb::DiskVerify& request, pb::Answer&
       asked.set_by(name_of(who));
     note(vm, w.now(), make_reason(reason::TOLD_TO_VERIFY, {repair_from}));
   }
-  *answer.mutable_disks()->add_items() = as_named(vm, std::max(0, place_of(vm, request.name())));
+  *answer.mutable_disks()->add_items() =
+      as_named(vm, std::max(0, index_of_disk(vm, request.name())));
   w.vms_and_nodes.put_vm(std::move(vm));
 }
 
-/// Begins one that is due, or ends one that cannot go on.
+/// Starts a verification that is due, or aborts one that cannot continue.
 void verify_by_schedule(const at_work& w, const pb::Command& command, applied_result& out) {
   const auto old = w.vms_and_nodes.vm(vm_id{command.verify_due()});
   const bool is_void = old && old->has_verifying() && !can_be_verified(*old);
   if (!is_void && (!old || !is_due_to_verify(*old, verify_every(w.tables), w.time_ms)))
-    return refuse(*out.answer, errc::conflict, "no comparison of its copies is due");
+    return refuse(*out.answer, errc::conflict, "no verification of the VM's replicas is due");
   pb::Vm vm = *old;
   if (is_void)
     vm.clear_verifying();
@@ -149,7 +154,7 @@ void note_verified(const at_work& w, pb::Vm& vm) {
   if (found.unreadable() != 0)
     note(vm, w.now(), make_reason(reason::COPY_UNREADABLE, {found.node(), found.unreadable()}));
   for (const auto& c : found.copies()) {
-    if (c.earlier_ms() != 0) continue;  // that has been said
+    if (c.earlier_ms() != 0) continue;  // already recorded by an earlier verification
     const std::uint64_t repaired = c.repaired() ? 1 : 0;
     if (!is_flawed(c)) equal.add_n(c.node());
     if (c.unreadable() != 0)

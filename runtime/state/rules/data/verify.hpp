@@ -1,10 +1,11 @@
-// Comparisons of the copies of a VM's disks: who asks for one, and what the history says of it.
+// Replica verification: starts a comparison of a VM's replicas, and records its result in the VM's
+// history.
 //
-//   disk verify, or the leader once a month ─► pb::Vm.verifying ─► the VM's relay compares
-//   (runtime/disks/replication) ─► CopiesChange.VERIFY: how far it is ... what it found ─►
-//   pb::Vm.verified
+//   `disk verify`, or the leader once a month ─► pb::Vm.verifying ─► the VM's relay compares
+//   (runtime/disks/replication) ─► CopiesChange.VERIFY: progress, then result ─► pb::Vm.verified
 //
-// Only the relay of a running VM knows which writes are under way, so only it compares.
+// Only the relay of a running VM can compare replicas, because only the relay tracks the writes
+// that are in flight.
 #pragma once
 
 #include <cstdint>
@@ -14,17 +15,18 @@
 
 namespace blixard::state {
 
-/// From there on copies can be compared.
+/// From this feature level on, replicas can be verified.
 inline constexpr std::uint32_t verify_level = 2;
 inline constexpr std::uint32_t usual_verify_every_seconds = 30 * 24 * 3600;
 
-/// Whether the schedule wants one now: it runs, all of its copies are in sync, and the last one is
-/// `every_seconds` ago (0: never). After one was aborted it waits for a day.
+/// Returns true if a scheduled verification is due: the VM is running, all of its replicas are in
+/// sync, and the last verification was at least `every_seconds` ago (0 means never verify). After
+/// an aborted verification, the next one waits for a day.
 [[nodiscard]] bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds,
                                     std::int64_t now_ms) noexcept;
-/// The one that is under way ends without a result. The caller stores the VM.
+/// Ends the verification in progress without a result. The caller stores the VM.
 void abort_verifying(const at_work& w, pb::Vm& vm);
-/// Puts pb::Vm.verified into the history.
+/// Adds the result in pb::Vm.verified to the VM's history.
 void note_verified(const at_work& w, pb::Vm& vm);
 
 }  // namespace blixard::state

@@ -26,25 +26,25 @@ tl::unexpected<error> wrong_devices(std::string message, std::string hint = {}) 
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
-/// "`vm stop web`"
+/// Formats a command for a hint, such as "`vm stop web`".
 std::string typed_about(const pb::VmSpec& vm, std::string_view verb, std::string_view flag = {}) {
   return "`vm " + std::string{verb} + " " + vm.name() +
          (vm.tenant() == default_tenant ? "" : " --tenant " + vm.tenant()) +
          (flag.empty() ? "" : " " + std::string{flag}) + "`";
 }
 
-/// Null: there is none that who asks may see.
+/// Returns null if the image does not exist or the caller may not see it.
 const pb::Image* image_called(const at_work& w, const std::string& name) {
   const auto* image = std::get<image_table>(w.tables.all).find(name);
   return image != nullptr && sees(w.tables.of_caller, *image) ? image : nullptr;
 }
 
-/// Why the node cannot give the VM that device; nothing: it can. `holder`: null, or the VM as it is
-/// counted.
+/// Returns why node `n` cannot provide the device, or an empty reason if it can. `holder` is the VM
+/// as the inventory currently counts it (its own reservation is not a conflict), or null.
 reason against_device(const inventory& in, const node_usage& n, const std::string& device,
                       const pb::Vm* holder) {
-  const auto& has = n.info->devices();
-  if (std::ranges::find(has, device, &pb::HostDevice::name) == has.end())
+  const auto& offered = n.info->devices();
+  if (std::ranges::find(offered, device, &pb::HostDevice::name) == offered.end())
     return make_reason(reason::LACKS_DEVICE, {}, {device});
   const bool is_its_own = holder != nullptr && slot_of(*holder) == n.id &&
                           std::ranges::count(holder->spec().devices(), device) != 0;
@@ -59,7 +59,7 @@ reason against_devices(const inventory& in, const node_usage& n, const pb::VmSpe
   return {};
 }
 
-/// Of `locations`, or of all nodes where it is empty.
+/// Searches the nodes in `locations`, or all nodes if `locations` is empty.
 template <class Homes>
 bool some_node_has_devices(const inventory& in, const Homes& locations, const pb::VmSpec& spec,
                            const pb::Vm* holder) {
@@ -73,7 +73,8 @@ bool some_node_has_devices(const inventory& in, const Homes& locations, const pb
   return found;
 }
 
-/// Of a VM at rest that gets other devices.
+/// Handles a change to the host devices of a stopped VM. Refuses the change if no eligible node has
+/// the devices free, and unassigns the VM if its current node cannot provide them.
 bool follow_devices(const at_work& w, const pb::Vm& old, pb::Vm& next, pb::Answer& answer) {
   const auto& in = w.vms_and_nodes.inventory();
   const auto* node = in.find(node_id{old.node()});
@@ -82,11 +83,13 @@ bool follow_devices(const at_work& w, const pb::Vm& old, pb::Vm& next, pb::Answe
     return true;
   const auto locations = locations_of(next, in);
   if (!some_node_has_devices(in, locations, next.spec(), &old)) {
-    refuse(answer, errc::unplaceable,
-           std::string{"no node"} + (locations.empty() ? "" : " with a copy of its disk") +
-               " has the devices for VM " + quote(old.spec().name()) + " free",
-           locations.empty() ? "`node show NODE` lists those of a node"
-                             : "`node show NODE` lists those of a node; move the VM there first");
+    refuse(
+        answer, errc::unplaceable,
+        std::string{"no node"} + (locations.empty() ? "" : " with a replica of its disk") +
+            " has the host devices for VM " + quote(old.spec().name()) + " free",
+        locations.empty()
+            ? "`node show NODE` lists a node's devices"
+            : "`node show NODE` lists a node's devices; migrate the VM to a suitable node first");
     return false;
   }
   if (node != nullptr)
@@ -94,7 +97,8 @@ bool follow_devices(const at_work& w, const pb::Vm& old, pb::Vm& next, pb::Answe
   return true;
 }
 
-/// UEFI where the CD has both: what is installed from it then has that, too.
+/// Makes a VM without an operating system boot from its first bootable CD. Prefers UEFI if the CD
+/// supports both kinds of firmware, so that the installed system uses UEFI too.
 bool decide_cd_boot(const at_work& w, pb::VmSpec& spec, pb::Answer& answer) {
   spec.clear_boots_from_cd();
   if (spec.boots_own_disk()) return true;
@@ -114,13 +118,13 @@ bool decide_cd_boot(const at_work& w, pb::VmSpec& spec, pb::Answer& answer) {
   if (unfit == nullptr) return true;
   refuse(
       answer, errc::unsupported,
-      "image " + quote(unfit->name()) + " starts only with " + (is_uefi(spec) ? "a BIOS" : "UEFI"),
-      is_uefi(spec) ? "give --firmware bios" : "give --firmware uefi");
+      "image " + quote(unfit->name()) + " boots only with " + (is_uefi(spec) ? "a BIOS" : "UEFI"),
+      is_uefi(spec) ? "use --firmware bios" : "use --firmware uefi");
   return false;
 }
 
-/// A VM that has booted its node's Linux and is told to boot a CD has a system of its own from then
-/// on: what it installs starts, too, once the CD is gone.
+/// If a VM that has booted its node's Linux kernel is set to boot from a CD, marks it as having its
+/// own operating system. The system that the CD installs then still boots after the CD is ejected.
 void follow_cd_boot(const at_work& w, pb::VmSpec& spec) {
   if (spec.boots_own_disk() || !may_boot_cd(spec)) return;
   for (const auto& name : spec.cdroms())
@@ -140,13 +144,15 @@ void leave_out_lost_devices(const at_work& w, pb::VmSpec& spec) {
     spec.clear_devices();
 }
 
-/// Finds the files for the drives of its spec. False: the answer says what is no CD.
+/// Fills in Vm.media with the files of the images in the VM's drives. Returns false and sets the
+/// error in `answer` if an image does not exist or is not a CD.
 bool load_drives(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
   google::protobuf::RepeatedPtrField<pb::Medium> had;
   had.Swap(vm.mutable_media());
   for (const auto& name : vm.spec().cdroms()) {
     if (name.empty() || std::ranges::count(vm.media(), name, &pb::Medium::image) != 0) continue;
-    // Who changes something else need not see what an admin has put in.
+    // Keep a CD that is already in a drive: an admin may have inserted an image that this caller is
+    // not allowed to see.
     if (const auto kept = std::ranges::find(had, name, &pb::Medium::image); kept != had.end()) {
       *vm.add_media() = *kept;
       continue;
@@ -158,7 +164,7 @@ bool load_drives(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
     }
     if (!image->has_cd()) {
       refuse(answer, errc::invalid_argument, "image " + quote(name) + " is a disk, not a CD",
-             "a drive takes images of the format iso: see `image list`");
+             "a CD drive requires an image in iso format: see `image list`");
       return false;
     }
     auto& medium = *vm.add_media();
@@ -180,7 +186,7 @@ tl::expected<void, error> check_limits(const pb::IoLimits& io) {
   return wrong_devices("--bandwidth is " + size_text(io.bandwidth()) + ", must be " +
                            size_text(device_limits::bandwidth_min) + " to " +
                            size_text(device_limits::bandwidth_max),
-                       "it is bytes a second, such as 100M; 0 lifts the limit");
+                       "the value is in bytes per second, such as 100M; 0 removes the limit");
 }
 
 bool has_devices(const pb::VmSpec& spec) {
@@ -191,13 +197,13 @@ bool has_devices(const pb::VmSpec& spec) {
 tl::expected<void, error> check_devices(const pb::VmSpec& spec) {
   if (spec.backend() == pb::BACKEND_PROCESS && has_devices(spec))
     return wrong_devices("a process has no drives, disks or other devices",
-                         "these flags are for the qemu backend");
+                         "these flags require the qemu backend");
   if (spec.cdroms_size() > device_limits::drives)
-    return wrong_devices("a VM has " + std::to_string(device_limits::drives) +
-                         " CD drives at most");
+    return wrong_devices("a VM can have at most " + std::to_string(device_limits::drives) +
+                         " CD drives");
   if (spec.devices_size() > device_limits::of_host)
-    return wrong_devices("a VM has " + std::to_string(device_limits::of_host) +
-                         " devices of its host at most");
+    return wrong_devices("a VM can have at most " + std::to_string(device_limits::of_host) +
+                         " host devices");
   std::set<std::string_view> named;
   for (const auto& device : spec.devices()) {
     if (!is_dns_label(device)) return wrong_devices("device " + quote(device) + name_rule);
@@ -205,14 +211,14 @@ tl::expected<void, error> check_devices(const pb::VmSpec& spec) {
       return wrong_devices("device " + quote(device) + " is given twice");
   }
   if (!spec.devices().empty() && spec.on_host_stop() == pb::HOST_STOP_SUSPEND)
-    return wrong_devices("a VM with a device of its host cannot be suspended",
-                         "give --on-host-stop move, or shutdown");
+    return wrong_devices("a VM with a host device cannot be suspended",
+                         "use --on-host-stop migrate or --on-host-stop shutdown");
   return check_limits(spec.io());
 }
 
-// ---------------------------------------------------------------- a VM comes
+// ---------------------------------------------------------------- new and undeleted VMs
 
-bool give_devices(const at_work& w, const pb::Image& image, pb::Vm& vm, pb::Answer& answer) {
+bool set_up_vm_devices(const at_work& w, const pb::Image& image, pb::Vm& vm, pb::Answer& answer) {
   if (w.level() < devices_level) return true;
   if (image.passing()) leave_out_lost_devices(w, *vm.mutable_spec());
   return load_drives(w, vm, answer) &&
@@ -244,7 +250,7 @@ bool is_in_no_drive(const at_work& w, const pb::Image& image, pb::Answer& answer
   if (w.tables.of_caller.sees(user->spec().tenant()))
     refuse(answer, errc::invalid_state,
            in_use + "it is in a drive of VM " + quote(user->spec().name()) + more,
-           typed_about(user->spec(), "set", "--eject") + " takes it out");
+           typed_about(user->spec(), "set", "--eject") + " ejects it");
   else
     refuse(answer, errc::invalid_state, in_use + "it is in a drive of another tenant's VM");
   return false;
@@ -264,7 +270,7 @@ void change_devices(pb::VmSpec& to, const pb::VmSet& request) {
   const auto again = [&](int field) {
     return std::ranges::count(request.fields(), static_cast<std::uint32_t>(field)) != 0;
   };
-  if (!request.without().cdroms().empty())  // whatever is in them
+  if (!request.without().cdroms().empty())  // --eject empties every drive
     for (auto& name : *to.mutable_cdroms()) name.clear();
   if (again(s::kCdromsFieldNumber)) *to.mutable_cdroms() = from.cdroms();
   if (again(s::kDevicesFieldNumber)) *to.mutable_devices() = from.devices();
@@ -275,25 +281,25 @@ void change_devices(pb::VmSpec& to, const pb::VmSet& request) {
     change_limits(*to.mutable_io(), from.io());
 }
 
-bool take_devices(const at_work& w, const pb::Vm& old, const pb::VmSpec& before, bool is_at_rest,
-                  pb::Vm& next, pb::Answer& answer) {
+bool apply_device_changes(const at_work& w, const pb::Vm& old, const pb::VmSpec& before,
+                          bool is_at_rest, pb::Vm& next, pb::Answer& answer) {
   const auto no = [&](const std::string& why, std::string hint) {
     refuse(answer, errc::invalid_state, "VM " + quote(before.name()) + " " + why, std::move(hint));
     return false;
   };
-  // A guest that goes on from its memory would not notice another CD.
+  // A guest that resumes from saved or migrated memory would not notice that the CD has changed.
   if (!std::ranges::equal(before.cdroms(), next.spec().cdroms())) {
     if (old.has_suspension())
-      return no("is suspended, and keeps its CDs until it runs",
+      return no("is suspended: its CDs cannot be changed until it is resumed",
                 typed_about(before, "resume") + " first");
     if (old.move_to() != 0 && old.moving().live())
-      return no("is moving, and keeps its CDs until it has arrived", "try again then");
+      return no("is migrating: its CDs cannot be changed now", "try again after the migration");
   }
   if (!load_drives(w, next, answer)) return false;
   follow_cd_boot(w, *next.mutable_spec());
   if (std::ranges::equal(before.devices(), next.spec().devices())) return true;
   if (!is_at_rest)
-    return no("is up: it gets devices of its host, and gives them back, while it is stopped",
+    return no("is not stopped: host devices can only be added to or removed from a stopped VM",
               typed_about(before, "stop") + " first");
   return follow_devices(w, old, next, answer);
 }

@@ -1,11 +1,12 @@
-// What a VM has beside disks and links, and how fast its disks may be.
+// Rules for a VM's devices other than disks and NICs, and for its disk I/O limits.
 //
-//   CD drives          the spec names images; Vm.media has their files, which its node fetches. An
-//                      image in a drive is not deleted. Changed at once; a drive comes with a start
-//   watchdog           comes with a start, and leaves an event when it fires
-//   devices of hosts   by a name that several hosts may have (pb::Node.devices). A VM holds them as
-//                      it holds ports, also while it is stopped (feasibility.hpp)
-//   limits             of the VM and of single disks; changed at once
+//   CD drives      The spec names images, and Vm.media lists their files, which the node fetches.
+//                  An image cannot be deleted while it is in a drive. Changing the CD takes
+//                  effect immediately; a new drive appears at the next start.
+//   watchdog       Appears at the next start. An event is recorded when it fires.
+//   host devices   Requested by a name that several nodes may offer (pb::Node.devices). Like
+//                  ports, they stay reserved for a stopped VM (feasibility.hpp).
+//   I/O limits     Set per VM and per disk. Changes take effect immediately.
 #pragma once
 
 #include <tl/expected.hpp>
@@ -15,40 +16,47 @@
 
 namespace blixard::state {
 
-/// Errors: errc::invalid_argument.
+/// Both checks fail with errc::invalid_argument.
 [[nodiscard]] tl::expected<void, error> check_devices(const pb::VmSpec& spec);
 [[nodiscard]] tl::expected<void, error> check_limits(const pb::IoLimits& io);
-/// It asks for something that only a virtual machine has.
+/// Returns true if the spec asks for a device or an I/O limit, which a process cannot have.
 [[nodiscard]] bool has_devices(const pb::VmSpec& spec);
 
-// ---------------------------------------------------------------- a VM comes
+// ---------------------------------------------------------------- new and undeleted VMs
 
-/// Of a new VM that begins as `image`. It gets its media; where it has no other system, that of its
-/// first CD that boots, and the firmware for it. One of a backup does without the CDs that are gone
-/// and the devices that no node has free. False: the answer says why it cannot be.
-[[nodiscard]] bool give_devices(const at_work& w, const pb::Image& image, pb::Vm& vm,
-                                pb::Answer& answer);
-/// Of one from the trash: without the CDs that are gone. True: there were some.
+/// Fills in Vm.media for a new VM that is created from `image`. If the VM has no other operating
+/// system, it boots from its first bootable CD and gets the firmware that this CD needs. A VM
+/// restored from a backup drops CDs that were deleted, and drops its host devices if no node has
+/// them free. Returns false and sets the error in `answer` if a CD is missing or unusable.
+[[nodiscard]] bool set_up_vm_devices(const at_work& w, const pb::Image& image, pb::Vm& vm,
+                                     pb::Answer& answer);
+/// Ejects the CDs whose images were deleted while the VM was in the trash. Returns true if it
+/// ejected any.
 bool eject_deleted(const at_work& w, pb::Vm& vm);
-/// False: a VM has that image in a drive, as the answer says.
+/// Returns false and sets the error in `answer` if a VM has the image in a CD drive.
 [[nodiscard]] bool is_in_no_drive(const at_work& w, const pb::Image& image, pb::Answer& answer);
 
 // ---------------------------------------------------------------- vm set, disk set
 
-/// What `given` has takes the place of what was there. Limits that were lifted stay as an empty
-/// message: by that a node knows that its QEMU may still have some.
+/// Overwrites the limits in `to` with those that are set in `given`. If all limits are removed, the
+/// message stays present but empty, so that the node can detect that QEMU may still apply old ones.
 void change_limits(pb::IoLimits& to, const pb::IoLimits& given);
 void change_devices(pb::VmSpec& to, const pb::VmSet& request);
-/// `next` has all that it is to have, and `before` is its spec without this change. It gets its
-/// media, and leaves a node that lacks a device. False: the answer says why that cannot be.
-[[nodiscard]] bool take_devices(const at_work& w, const pb::Vm& old, const pb::VmSpec& before,
-                                bool is_at_rest, pb::Vm& next, pb::Answer& answer);
-/// Of a VM that runs: what its machine cannot get now goes back to how it is, and waits.
-void let_devices_wait(const pb::VmSpec& has, pb::VmSpec& gets, pb::VmNext& later);
+/// Applies the device changes of `vm set`. `next` already has its new spec, and `before` is the
+/// spec without this change. Updates Vm.media, and unassigns the VM from a node that cannot provide
+/// a requested host device. Returns false and sets the error in `answer` if the change is not
+/// possible.
+[[nodiscard]] bool apply_device_changes(const at_work& w, const pb::Vm& old,
+                                        const pb::VmSpec& before, bool is_at_rest, pb::Vm& next,
+                                        pb::Answer& answer);
+/// Defers the device changes that cannot be made while the VM runs: stores them in `later`, and
+/// resets those fields of `requested` to their values in `current`.
+void let_devices_wait(const pb::VmSpec& current, pb::VmSpec& requested, pb::VmNext& later);
 
 // ---------------------------------------------------------------- reports
 
-/// Stores the VM anew where the report has news of its devices. False: it has none.
+/// Stores the watchdog time and the device error from a node's report. Returns false, and stores
+/// nothing, if neither has changed.
 bool hear_of_devices(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& said);
 
 }  // namespace blixard::state

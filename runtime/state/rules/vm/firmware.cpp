@@ -22,7 +22,7 @@
 namespace blixard::state {
 namespace {
 
-/// With less OVMF stops before it has printed anything.
+/// With less memory, OVMF stops before it prints anything.
 constexpr std::uint64_t uefi_memory_min_bytes = 128 * limits::MiB;
 
 bool no(pb::Answer& answer, errc code, std::string why, std::string hint = {}) {
@@ -34,8 +34,8 @@ std::string image_label(const pb::Image& image) {
   return (image.has_source() ? "snapshot " : "image ") + quote(image.name());
 }
 
-/// The system on it starts only with the other kind of firmware. A snapshot is no worse than the
-/// VM that it was taken of.
+/// Returns true if the system on the image boots only with the other kind of firmware. A snapshot
+/// is always accepted with the kind of firmware that its source VM had.
 bool is_for_other_firmware(const pb::Image& image, const pb::VmSpec& spec) {
   if (!spec.boots_own_disk() || !spec.qemu().kernel().empty() || spec.cdrom_first()) return false;
   pb::VmSpec had;
@@ -46,29 +46,30 @@ bool is_for_other_firmware(const pb::Image& image, const pb::VmSpec& spec) {
 
 std::string needs_text(const pb::Image& image) {
   return image_label(image) + (image.firmware() == pb::FIRMWARE_UEFI
-                                   ? " starts only with UEFI"
-                                   : " starts only with a BIOS: it has no EFI partition");
+                                   ? " boots only with UEFI"
+                                   : " boots only with a BIOS: it has no EFI partition");
 }
 
-/// Its firmware reads all of that when it starts, and never again.
+/// Checks that the firmware can be changed now. The VM must be stopped, because the firmware reads
+/// its keys and variables only at startup.
 bool can_change_now(const at_work& w, const pb::Vm& old, const pb::Vm& next, pb::Answer& answer) {
   const auto who = "VM " + quote(old.spec().name());
   if (old.backend() == pb::BACKEND_PROCESS)
     return no(answer, errc::invalid_state, who + " is a process, which has no firmware");
   if (!has_no_saved_memory(old, answer)) return false;
-  if (!rests(old))
+  if (!is_fully_stopped(old))
     return no(answer, errc::invalid_state,
               who + " is " + std::string{phase_name(old.phase())} +
-                  ": its firmware changes only while it is stopped",
+                  ": its firmware can only be changed while it is stopped",
               "`vm stop " + old.spec().name() + "` first");
   if (is_unsure_of_copies(old))
     return no(answer, errc::invalid_state,
-              "the newest copy of the disks of " + who + " is not known until the VM starts",
+              "the newest replica of the disks of " + who + " is not known until the VM starts",
               "`vm start " + old.spec().name() + "` first");
   if (firmware_disk_of(old) == nullptr && old.disks_size() >= vm_disks_max)
     return no(answer, errc::invalid_state,
               who + " has " + std::to_string(vm_disks_max) +
-                  " disks, the most, and its firmware needs one",
+                  " disks, the maximum, and its firmware needs another one",
               "see `help disk detach`");
   const auto node = w.vms_and_nodes.node(node_id{old.node()});
   if (!node || has_firmware(*node, next.spec())) return true;
@@ -76,17 +77,17 @@ bool can_change_now(const at_work& w, const pb::Vm& old, const pb::Vm& next, pb:
   return no(answer, errc::unplaceable,
             "node " + std::to_string(node->id()) + " " +
                 describe::say(make_reason(reason::LACKS_FIRMWARE, {is_secure ? 1U : 0U})),
-            "install the package ovmf there, and restart Blixard");
+            "install the ovmf package on that host, and restart Blixard");
 }
 
-/// It stays on its node, and is not placed anew when it starts.
+/// Checks that the VM's current node has swtpm, because the VM stays on that node when it starts.
 bool can_get_tpm(const at_work& w, const pb::Vm& vm, pb::Answer& answer) {
   const auto node = w.vms_and_nodes.node(node_id{vm.node()});
   if (!node || node->qemu().swtpm()) return true;
   return no(
       answer, errc::unplaceable,
       "node " + std::to_string(node->id()) + " " + describe::say(make_reason(reason::LACKS_SWTPM)),
-      "install the package swtpm there, and restart Blixard");
+      "install the swtpm package on that host, and restart Blixard");
 }
 
 }  // namespace
@@ -103,30 +104,31 @@ tl::expected<void, error> check_firmware(const pb::VmSpec& spec) {
   };
   if (spec.firmware() == pb::FIRMWARE_UNKNOWN) return {};
   if (spec.firmware() != pb::FIRMWARE_BIOS && !is_uefi(spec))
-    return invalid("unknown firmware", "bios, uefi or secure");
+    return invalid("unknown firmware", "use bios, uefi or secure");
   if (spec.backend() == pb::BACKEND_PROCESS)
-    return invalid("a process has no firmware", "leave --firmware out");
+    return invalid("a process has no firmware", "omit --firmware");
   if (is_uefi(spec) && spec.memory_bytes() < uefi_memory_min_bytes)
-    return invalid("memory is " + size_text(spec.memory_bytes()) + ", and UEFI needs " +
+    return invalid("memory is " + size_text(spec.memory_bytes()) + ", but UEFI needs at least " +
                        size_text(uefi_memory_min_bytes),
-                   "give --memory 128M or more");
+                   "use --memory 128M or more");
   return {};
 }
 
 bool decide_firmware(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
                      pb::Answer& answer) {
   if (w.level() < firmware_level) return true;
-  if (!spec.image().empty() && !image.passing()) {  // that of a backup does as it did
+  if (!spec.image().empty() && !image.passing()) {  // a restored VM keeps its firmware
     const bool needs_uefi = image.firmware() == pb::FIRMWARE_UEFI;
     if (spec.firmware() == pb::FIRMWARE_UNKNOWN && image.has_source())
       spec.set_firmware(image.source().firmware());
     else if (spec.firmware() == pb::FIRMWARE_UNKNOWN && needs_uefi && spec.qemu().kernel().empty())
       spec.set_firmware(pb::FIRMWARE_UEFI);
-    // UEFI looks into more partitions than we do, and says so where it finds nothing.
+    // UEFI searches more partitions than image inspection does, and reports an error itself if it
+    // finds nothing to boot.
     if (is_uefi(spec) && (needs_uefi || !image.has_source())) spec.set_boots_own_disk(true);
     if (is_for_other_firmware(image, spec))
       return no(answer, errc::unsupported, needs_text(image),
-                needs_uefi ? "give --firmware uefi" : "give --firmware bios");
+                needs_uefi ? "use --firmware uefi" : "use --firmware bios");
   }
   const auto its = std::ranges::find(image.files(), firmware_disk_name, &pb::ImageFile::disk);
   if (its != image.files().end() && its->disk_bytes() > firmware_disk_bytes)
@@ -136,7 +138,7 @@ bool decide_firmware(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
   if (its == image.files().end() && wants_firmware_disk(spec) && image.files_size() >= vm_disks_max)
     return no(answer, errc::invalid_argument,
               image_label(image) + " has " + std::to_string(vm_disks_max) +
-                  " disks, the most, and the VM's firmware needs one");
+                  " disks, the maximum, and the VM's firmware needs another one");
   return true;
 }
 
@@ -157,7 +159,7 @@ void give_firmware_disk(const at_work& w, pb::Vm& vm) {
   disk.set_name(std::string{firmware_disk_name});
   disk.set_bytes(firmware_disk_bytes);
   disk.set_id(made_disk_id(w.applied, w.time_ms, firmware_disk_name));
-  // All disks of a VM have their copies on the same nodes; this one is empty on all of them.
+  // All disks of a VM have their replicas on the same nodes. The new disk is empty on all of them.
   if (!vm.disks().empty()) *disk.mutable_copies() = vm.disks(0).copies();
   for (auto& copy : *disk.mutable_copies()) copy.clear_stamp();
   *vm.add_disks() = std::move(disk);
@@ -169,11 +171,11 @@ bool change_firmware(const at_work& w, const pb::VmSet& request, const pb::Vm& o
   const auto& spec = next.spec();
   if (request.renew_keys() && spec.firmware() != pb::FIRMWARE_SECURE)
     return no(answer, errc::invalid_state,
-              "VM " + quote(spec.name()) + " has no secure boot, and so no keys",
-              "`vm set " + spec.name() + " --firmware secure` gives it both");
+              "VM " + quote(spec.name()) + " does not use secure boot, so it has no keys",
+              "`vm set " + spec.name() + " --firmware secure` enables secure boot");
   if (request.reset_variables() && !is_uefi(spec))
     return no(answer, errc::invalid_state,
-              "VM " + quote(spec.name()) + " has a BIOS, and so no UEFI variables");
+              "VM " + quote(spec.name()) + " uses a BIOS, so it has no UEFI variables");
   if (spec.tpm() && !old.spec().tpm() && !can_get_tpm(w, old, answer)) return false;
   const bool gets_disk = wants_firmware_disk(spec) && firmware_disk_of(old) == nullptr;
   if (!request.renew_keys() && !request.reset_variables() && !gets_disk &&

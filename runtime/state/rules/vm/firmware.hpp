@@ -1,9 +1,11 @@
-// Which firmware a VM has, and its firmware disk (messages/domain/firmware.hpp).
+// Rules for a VM's firmware and its firmware disk (messages/domain/firmware.hpp).
 //
-// The cluster says only what is wanted: VmSpec.firmware, and when keys or variables were last to be
-// renewed. The node that starts the VM makes the disk so (runtime/vm/qemu/firmware_disk.hpp). It
-// writes to its own file, past the other copies. Those of a new disk begin as out anyway; after a
-// change the disks count as open, so that the next start compares them.
+// The replicated state holds only the desired configuration: VmSpec.firmware, and the log indexes
+// of the last requests to renew the keys and to reset the variables. The node that starts the VM
+// prepares the disk accordingly (runtime/vm/qemu/firmware_disk.hpp). That node writes directly to
+// its local file and bypasses replication. This is safe for a new disk, whose other replicas start
+// out of date anyway. After a change, the disks are marked as open, so that the next start compares
+// the replicas.
 #pragma once
 
 #include <cstdint>
@@ -18,23 +20,25 @@ namespace blixard::state {
 struct at_work;
 
 [[nodiscard]] bool wants_firmware_disk(const pb::VmSpec& spec) noexcept;
-/// Also where its firmware disk is the only one, which no spec names.
+/// Also true if the only disk is the firmware disk, which does not appear in the spec.
 [[nodiscard]] bool has_any_disk(const pb::Vm& vm) noexcept;
 [[nodiscard]] tl::expected<void, error> check_firmware(const pb::VmSpec& spec);
 
-/// Where a new VM names none: what its image needs, or what the VM of a snapshot had. After
-/// decide_boot(). False: it could not boot, as the answer says.
+/// Chooses the firmware of a new VM whose spec names none: the firmware that its image needs, or
+/// for a snapshot the firmware of the source VM. Call it after decide_boot(). Returns false and
+/// sets the error in `answer` if the VM could not boot.
 [[nodiscard]] bool decide_firmware(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
                                    pb::Answer& answer);
-/// Whether the VM could boot once its disks are that image; otherwise the answer says why not.
+/// Checks that the VM's firmware can boot `image` after a snapshot restore. Returns false and sets
+/// the error in `answer` if it cannot.
 [[nodiscard]] bool may_go_back_to(const at_work& w, const pb::Vm& vm, const pb::Image& image,
                                   pb::Answer& answer);
 
-/// An empty one, where the VM wants one and has none.
+/// Adds an empty firmware disk if the VM needs one and has none.
 void give_firmware_disk(const at_work& w, pb::Vm& vm);
 
-/// What `vm set` means for the firmware of `next`, which has its new spec. False: that cannot be
-/// now, as the answer says.
+/// Applies the firmware changes of `vm set` to `next`, which already has its new spec. Returns
+/// false and sets the error in `answer` if the change is not possible now.
 [[nodiscard]] bool change_firmware(const at_work& w, const pb::VmSet& request, const pb::Vm& old,
                                    pb::Vm& next, pb::Answer& answer);
 

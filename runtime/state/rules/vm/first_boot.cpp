@@ -1,5 +1,6 @@
-// What a VM may find at its first boot: names, keys and data that cloud-init and a guest can take.
-// That user data is YAML is for clients to say (runtime/cli/commands/vm/first_boot.cpp).
+// Validates a VM's first-boot settings: the host name, user, SSH keys, password hash and user data
+// must be acceptable to cloud-init and the guest. Clients check that the user data is YAML
+// (runtime/cli/commands/vm/first_boot.cpp).
 #include <algorithm>
 #include <string_view>
 
@@ -45,17 +46,22 @@ bool has_control(std::string_view text) {
 
 }  // namespace
 
-tl::expected<void, error> check_first_boot(const pb::VmSpec& s) {
+tl::expected<void, error> check_first_boot(const pb::VmSpec& s, std::uint32_t level) {
   if (!s.has_first_boot()) return {};
   const auto& f = s.first_boot();
   if (s.backend() == pb::BACKEND_PROCESS)
-    return invalid_first_boot("a process does not boot", "leave out what is for its first boot");
+    return invalid_first_boot("a process does not boot",
+                              spec_wording(level, "omit the first-boot settings",
+                                           "leave out what is for its first boot"));
   if (!f.hostname().empty() && !is_hostname(f.hostname()))
-    return invalid_first_boot("host name " + quote(f.hostname()) + " is none",
-                              "DNS labels (a-z, 0-9 and '-'), with dots in between");
+    return invalid_first_boot(
+        "host name " + quote(f.hostname()) + spec_wording(level, " is not valid", " is none"),
+        "DNS labels (a-z, 0-9 and '-'), with dots in between");
   if (!f.user().empty() && !is_user(f.user()))
-    return invalid_first_boot("user " + quote(f.user()) + " is no name that Linux takes",
-                              "1 to 32 of a-z, 0-9, '-' and '_', beginning with a letter or '_'");
+    return invalid_first_boot(
+        "user " + quote(f.user()) +
+            spec_wording(level, " is not a valid Linux user name", " is no name that Linux takes"),
+        "1 to 32 of a-z, 0-9, '-' and '_', beginning with a letter or '_'");
   if (f.ssh_keys_size() > keys_max)
     return invalid_first_boot("too many keys, at most " + std::to_string(keys_max));
   for (const auto& key : f.ssh_keys())
@@ -64,13 +70,16 @@ tl::expected<void, error> check_first_boot(const pb::VmSpec& s) {
   const auto& hash = f.password_hash();
   const bool is_hash = hash.starts_with('$') && hash.size() <= hash_max_bytes &&
                        hash.find_first_of(": \"\\") == std::string::npos && !has_control(hash);
-  if (!hash.empty() && !is_hash) return invalid_first_boot("the password's hash is none");
+  if (!hash.empty() && !is_hash)
+    return invalid_first_boot(
+        spec_wording(level, "the password hash is not valid", "the password's hash is none"));
   if (f.user_data().size() > spec_limits::user_data_bytes)
-    return tl::unexpected(make_error(errc::too_large,
-                                     "the user data has " + std::to_string(f.user_data().size()) +
-                                         " bytes, at most " +
-                                         std::to_string(spec_limits::user_data_bytes),
-                                     "let it fetch what is large (#include)"));
+    return tl::unexpected(
+        make_error(errc::too_large,
+                   "the user data has " + std::to_string(f.user_data().size()) +
+                       " bytes, at most " + std::to_string(spec_limits::user_data_bytes),
+                   spec_wording(level, "have the guest download large content with #include",
+                                "let it fetch what is large (#include)")));
   return {};
 }
 

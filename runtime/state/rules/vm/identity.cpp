@@ -25,7 +25,7 @@ vm_id who_shows(const fleet& all, const std::string& uuid) {
   return made && all.vm(made)->spec().uuid().empty() ? made : vm_id{};
 }
 
-/// False: it is another VM's.
+/// Returns false and sets the error in `answer` if `what` belongs to a VM other than `vm`.
 bool is_nobody_elses(const at_work& w, const pb::Vm& vm, vm_id owner, const std::string& what,
                      pb::Answer& answer) {
   if (!owner || owner.value() == vm.id()) return true;
@@ -34,7 +34,7 @@ bool is_nobody_elses(const at_work& w, const pb::Vm& vm, vm_id owner, const std:
   refuse(
       answer, errc::already_exists,
       (is_seen ? "VM " + quote(other->spec().name()) : "a VM of another tenant") + " has " + what,
-      "choose another one, or none");
+      "choose a different one, or omit it");
   return false;
 }
 
@@ -60,7 +60,8 @@ bool give_macs(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
   std::set<std::string_view> seen;
   for (const auto& nic : vm.nics())
     if (!seen.insert(nic.mac()).second)
-      return refuse_identity(answer, "two of its cards would have " + hex_of(nic.mac(), ":"));
+      return refuse_identity(
+          answer, "two NICs of the VM would have the MAC address " + hex_of(nic.mac(), ":"));
   return true;
 }
 
@@ -72,8 +73,9 @@ bool give_identity(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
   const auto& uuid = vm.spec().uuid();
   if (uuid.empty()) return true;
   if (vm.spec().backend() == pb::BACKEND_PROCESS)
-    return refuse_identity(answer, "a process has no machine that could have a UUID");
-  if (!is_machine_uuid(uuid)) return refuse_identity(answer, "that is not the UUID of a machine");
+    return refuse_identity(answer, "a process cannot have a machine UUID");
+  if (!is_machine_uuid(uuid))
+    return refuse_identity(answer, "the UUID is not a valid machine UUID");
   return is_nobody_elses(w, vm, who_shows(w.vms_and_nodes, uuid), "the UUID " + uuid_text(uuid),
                          answer);
 }

@@ -1,8 +1,7 @@
-// No two VMs have one hardware address, or show one UUID to their guests
-// (messages/domain/identity.hpp).
+// Keeps MAC addresses and guest-visible UUIDs unique among VMs (messages/domain/identity.hpp).
 //
-// Who asks for one that is taken is refused. A VM that comes back, from a backup or the trash, does
-// without it instead: it may stand beside the VM that it once was.
+// A request for a MAC address or UUID that is already in use is refused. A VM that is restored from
+// a backup or the trash drops the value instead, because the original VM may still exist.
 #pragma once
 
 #include <cstdint>
@@ -12,18 +11,19 @@
 
 namespace blixard::state {
 
-/// From there on a VM can be given hardware addresses and a UUID.
+/// From this feature level on, a spec can set MAC addresses and a UUID.
 inline constexpr std::uint32_t identity_level = 2;
 
-/// Behind give_addresses: the VM's cards get the addresses of its spec. False: it cannot have
-/// these, or its UUID, as the answer says.
+/// Gives the VM's NICs the MAC addresses from its spec. Runs after give_addresses() has created the
+/// NICs. Returns false and sets the error in `answer` if a MAC address or the UUID is invalid or in
+/// use.
 [[nodiscard]] bool give_identity(const at_work& w, pb::Vm& vm, pb::Answer& answer);
 
-/// Takes out of the spec what another VM has by now.
+/// Removes from the spec the MAC addresses and the UUID that another VM uses.
 void leave_identity_to_others(const at_work& w, pb::VmSpec& spec);
 
-/// `vm set --network`: cards that stay on their networks keep their addresses, and the others take
-/// theirs along, in order.
+/// Preserves MAC addresses across `vm set --network`. A NIC that stays on its network keeps its
+/// address. NICs on new networks take over the addresses of the removed NICs, in order.
 void carry_macs(const pb::VmSpec& before, pb::VmSpec& to);
 
 }  // namespace blixard::state

@@ -37,19 +37,21 @@ job_end how_it_goes(const pb::Vm& vm) {
   return vm.lifetime().expired() ? job_end::time_up : job_end::deleted;
 }
 
-/// The last of what a node says, as far as an event has room.
+/// Adds the last lines of the job's output to `end`, as many as fit in an event.
 void add_output(const pb::VmEnd& said_by_node, reason& end) {
-  std::size_t room = job_limits::output_bytes;
+  std::size_t bytes_left = job_limits::output_bytes;
   const auto& lines = said_by_node.output();
   for (auto line = lines.rbegin(); line != lines.rend(); ++line) {
-    if (room == 0 || static_cast<std::size_t>(end.names_size()) == job_limits::output_lines) break;
-    end.add_names(std::string{utf8_tail(*line, room)});
-    room -= std::min(room, line->size());
+    if (bytes_left == 0 || static_cast<std::size_t>(end.names_size()) == job_limits::output_lines)
+      break;
+    end.add_names(std::string{utf8_tail(*line, bytes_left)});
+    bytes_left -= std::min(bytes_left, line->size());
   }
   std::reverse(end.mutable_names()->begin(), end.mutable_names()->end());
 }
 
-/// Without what its node would do next, and short: an event has room for the output or for more.
+/// Shortens the reported cause: keeps its first line and drops the node's next step, because the
+/// event also has to hold the output.
 reason cause_of_end(const reason& why) {
   auto out = make_reason(why.code());
   if (!why.n().empty()) out.add_n(why.n(0));
@@ -85,7 +87,7 @@ void expire_vm(const at_work& w, const pb::VmExpire& request, pb::Answer& answer
   const bool is_its =
       request.since_index() != 0 && request.since_index() == vm->lifetime().since_index();
   if (!is_its && !injected(bug::old_limit_counts))
-    return refuse(answer, errc::conflict, "it has been given another time to live");
+    return refuse(answer, errc::conflict, "the VM's TTL has changed");
   answer.mutable_done();
   if (vm->desired() == pb::DESIRED_DELETED) return;
   pb::Vm next = *vm;
@@ -99,12 +101,12 @@ tl::expected<void, error> check_job(const pb::VmSpec& spec) {
   const auto no = [](std::string why, std::string hint) {
     return tl::unexpected(make_error(errc::invalid_argument, std::move(why), std::move(hint)));
   };
-  if (!pb::OnExit_IsValid(spec.on_exit())) return no("unknown --on-exit", "keep or delete");
+  if (!pb::OnExit_IsValid(spec.on_exit())) return no("unknown --on-exit", "use keep or delete");
   if (spec.ttl_seconds() > job_limits::ttl_seconds)
-    return no("the time to live is more than a year", "such as --ttl 10m");
+    return no("the TTL is longer than a year", "use a shorter one, such as --ttl 10m");
   if (goes_on_exit(spec) && spec.restart().when() == pb::RESTART_ALWAYS)
-    return no("a VM that is always restarted never ends, so --on-exit delete would not delete it",
-              "give --restart never, or --restart on-failure");
+    return no("a VM with --restart always never exits, so --on-exit delete would not delete it",
+              "use --restart never or --restart on-failure");
   return {};
 }
 
@@ -128,7 +130,8 @@ void follow_job_change(const pb::VmSet& request, const moment& now, pb::Vm& vm) 
   const bool has_new_time = names_field(request, pb::VmSpec::kTtlSecondsFieldNumber);
   if (!has_new_time && !names_field(request, pb::VmSpec::kOnExitFieldNumber)) return;
   if (!is_job(vm.spec())) return vm.clear_lifetime();
-  // It may have years of data, and the command may have meant another VM.
+  // A VM that becomes a job later goes to the trash when it is deleted: it may hold years of data,
+  // and the command may have named the wrong VM.
   if (!vm.has_lifetime()) vm.mutable_lifetime()->set_to_trash(true);
   if (has_new_time) count_from(now, vm);
 }
@@ -145,16 +148,17 @@ bool hear_of_job(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& on
   if (!one.has_end() || !vm.has_lifetime() || vm.lifetime().has_end()) return false;
   const bool is_deleting = vm.desired() == pb::DESIRED_DELETED;
   const bool goes = goes_on_exit(vm.spec());
-  // Without --on-exit delete, one that is given up is tried on another node.
+  // Without --on-exit delete, a job that its node gave up on is retried on another node.
   if (is_deleting ? !one.gone() : (one.gave_up() || one.end().of_command()) && !goes) return false;
   const bool is_wanted = vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
-  if (!is_deleting && is_leaving(vm) && !one.end().of_command()) return false;  // it starts there
+  // A cold migration stopped the job, and it restarts on the target node.
+  if (!is_deleting && is_leaving(vm) && !one.end().of_command()) return false;
   pb::Vm next = vm;
   auto end = end_in(vm, one);
   *next.mutable_lifetime()->mutable_end() = end;
   add_output(one.end(), end);
   tell_end(w, vm, std::move(end));
-  // An end that was known before the flag was given is not the one that it means.
+  // --on-exit delete does not apply to a failure that was recorded before the flag was set.
   const bool was_over =
       vm.phase() == pb::PHASE_FAILED && vm.why().then().code() != reason::RESTARTS;
   if (goes && is_wanted && !was_over)

@@ -1,17 +1,17 @@
-// Jobs: VMs that go by themselves (apps/manual/how-to/jobs.md).
+// Jobs: VMs that are deleted automatically (apps/manual/how-to/jobs.md).
 //
-//   --ttl             the leader says that its time is up ─┐
-//   --on-exit delete  its node says that it has ended ─────┴─► as `vm delete --now`
+//   --ttl             the leader proposes the expiry ────┐
+//   --on-exit delete  the node reports that it exited ───┴─► same as `vm delete --now`
 //
-// Both are entries of the log, like the `vm set` that lifts them, so one of the two comes first on
-// every member. Apply reads no clock: when a time is up is the leader's to say
-// (runtime/consensus/controllers/expiry_controller.hpp), and the entry names the limit that it
-// means.
+// Both triggers are log entries, and so is a `vm set` that removes the job settings, so every
+// member applies them in the same order. Applying an entry never reads a clock. The leader decides
+// when a TTL has expired (runtime/consensus/controllers/expiry_controller.hpp), and its entry
+// identifies the TTL by the log index at which it was set.
 //
-// Nothing but `vm create` and `vm set` makes a job. What comes back, from a backup or the trash or
-// with a former cluster's state, is none any more.
+// Only `vm create` and `vm set` make a VM a job. A VM that is restored from a backup, from the
+// trash or with the state of a former cluster loses its job settings.
 //
-// Each run of a job that ends by itself, or with the VM, leaves one event JOB_ENDED.
+// Each run of a job that exits, or ends because the VM is deleted, records one JOB_ENDED event.
 #pragma once
 
 #include <cstdint>
@@ -24,25 +24,29 @@
 
 namespace blixard::state {
 
-/// From there on a VM can go by itself.
+/// From this feature level on, a VM can be a job.
 inline constexpr std::uint32_t jobs_level = 2;
 
 [[nodiscard]] tl::expected<void, error> check_job(const pb::VmSpec& spec);
 
-/// Of a new VM that has its spec.
+/// Starts a new job's TTL timer, or clears the job settings if the VM is restored from a backup.
+/// The VM's spec must already be set.
 void begin_job(const pb::VmCreate& create, const moment& now, pb::Vm& vm);
-/// What `vm set` makes of the spec, and then of the VM that has it.
+/// The two steps of `vm set`: change_job() updates the spec, and update_job_lifetime() then updates
+/// Vm.lifetime from the new spec.
 void change_job(pb::VmSpec& to, const pb::VmSet& request);
 void follow_job_change(const pb::VmSet& request, const moment& now, pb::Vm& vm);
-/// It has come back, and stays.
+/// Removes the job settings from a restored VM, so that it is not deleted automatically.
 void lift_job(pb::Vm& vm, const moment& now);
 
-/// Before the rest of a report is taken. True: the VM is another one now, or gone.
+/// Records the end of a job's run, and deletes the VM if it has --on-exit delete. Call it before
+/// the rest of the report is applied. Returns true if the stored VM was changed or deleted.
 [[nodiscard]] bool hear_of_job(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& one);
-/// It leaves the list: its event, unless a node has told its end.
+/// Records JOB_ENDED for a job that is being removed from the VM table, unless its node has already
+/// reported the end of the run.
 void note_job_is_gone(const at_work& w, const pb::Vm& vm);
 
-/// As `vm delete`, for that reason (vms.cpp).
+/// Deletes the VM as `vm delete` does, and records `why` in its history. Defined in vms.cpp.
 void remove_for(const at_work& w, const pb::Vm& vm, const pb::VmAction& how,
                 describe::reason::Code why);
 

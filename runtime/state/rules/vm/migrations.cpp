@@ -23,28 +23,38 @@
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
 
 namespace blixard::state {
 namespace {
 
-/// What a node says beyond that is a node's mistake.
+/// Cap on reported downtime. A larger value can only be an error on the node.
 constexpr std::uint64_t still_max_ms = std::uint64_t{24} * 3'600'000;
 
 std::string node_text(std::uint64_t id) { return "node " + std::to_string(id); }
 
-/// Of what_binds().
-std::string way_out(const pb::Vm& vm) {
-  if (vm.spec().placement().node() != 0) return "one that was created without --node can move";
+/// Returns the hint for the obstacle that what_binds() reports.
+std::string way_out(const pb::Vm& vm, std::uint32_t level) {
+  if (vm.spec().placement().node() != 0)
+    return spec_wording(level, "only a VM that is not pinned with --node can migrate",
+                        "one that was created without --node can move");
   if (vm.has_suspension()) return "`vm resume " + vm.spec().name() + "` first";
   if (can_be_copied(vm))
-    return "`vm start " + vm.spec().name() + "` first: a copy is made while it runs";
+    return "`vm start " + vm.spec().name() +
+           spec_wording(level, "` first: a replica is created while the VM runs",
+                        "` first: a copy is made while it runs");
   if (!vm.spec().qemu().disk_image().empty())
-    return "`image add NAME FILE` makes an image of it; the disk of a VM that was created with "
-           "--image can move";
-  return "what a process writes is in its folder";
+    return spec_wording(level,
+                        "add the disk file as an image with `image add NAME FILE`; a VM that is "
+                        "created with --image can migrate",
+                        "`image add NAME FILE` makes an image of it; the disk of a VM that was "
+                        "created with --image can move");
+  return spec_wording(level,
+                      "a process keeps its data in its work directory, which cannot be replicated",
+                      "what a process writes is in its folder");
 }
 
-/// Whether a VM could go to that node, where its disk is there already or not.
+/// Returns true if the VM fits on node `to`, whether or not that node already has a replica.
 bool can_take(const inventory& in, const pb::Vm& vm, node_id to) {
   const std::array home{to.value()};
   plan_options options;
@@ -53,7 +63,7 @@ bool can_take(const inventory& in, const pb::Vm& vm, node_id to) {
          (vm.outgrown() && fits(in, as_it_runs_here(vm).spec(), to, options));
 }
 
-/// ": needs 4 GiB memory, ...", of a node that cannot.
+/// Explains why node `to` cannot take the VM, as a message suffix: ": needs 4 GiB memory, ...".
 std::string what_stands_against(const inventory& in, const pb::Vm& vm, node_id to) {
   const std::array home{to.value()};
   plan_options options;
@@ -61,22 +71,22 @@ std::string what_stands_against(const inventory& in, const pb::Vm& vm, node_id t
   const auto asks = make_request(in, vm.spec(), options);
   std::vector<objection> against;
   find_objections(asks, *in.find(to), &against);
-  pb::NodeReason said;
-  describe(asks, *in.find(to), against, said);
+  pb::NodeReason reasons;
+  describe(asks, *in.find(to), against, reasons);
   std::string out;
-  for (const auto& why : said.why())
+  for (const auto& why : reasons.why())
     out += (out.empty() ? ": " : "; ") + describe::say(why, in.level, names_of(in));
   return out;
 }
 
-/// Where a VM would go, and how. It changes nothing.
+/// Chooses the target node and between live and cold migration. Does not change the state.
 class move_planner {
  public:
   move_planner(const machine::tables& t, const pb::Vm& vm, const pb::VmMove& request,
                pb::Answer& answer)
       : all_(t.vms_and_nodes), level_(t.level()), vm_(vm), request_(request), answer_(answer) {}
 
-  /// Nothing: it cannot, as the answer says.
+  /// Returns nullopt and sets the error in the answer if the VM cannot migrate.
   [[nodiscard]] std::optional<pb::MovePlan> plan() const {
     const node_id to = may_move() ? target() : node_id{};
     if (!to || !has_way_for_disk(to)) return {};
@@ -90,16 +100,17 @@ class move_planner {
     return out;
   }
 
-  /// False: it would move cold, which who asks does not want.
+  /// Returns false and sets the error in the answer if the plan conflicts with the request: the
+  /// caller requires a live migration but the plan is cold, or --verify cannot work.
   [[nodiscard]] bool is_as_asked(const pb::MovePlan& plan) const {
-    // QEMU drops such pages on one node, and does not tell the other.
+    // QEMU discards returned pages on the source node without informing the target.
     if (request_.verify() && vm_.spec().returns_memory())
-      return no("returns free memory to its host, so its memory differs between two nodes",
-                "move it without --verify");
+      return no("returns free memory to its host, so its memory differs between source and target",
+                "migrate it without --verify");
     if (plan.live() || !(request_.only_live() || request_.verify())) return true;
-    return no(
-        "cannot move live: " + describe::say(plan.why(), limits::level, names_of(all_.inventory())),
-        "with --cold it is shut down, and started there");
+    return no("cannot migrate live: " +
+                  describe::say(plan.why(), limits::level, names_of(all_.inventory())),
+              "with --cold the VM is shut down and started on the target node");
   }
 
  private:
@@ -115,15 +126,17 @@ class move_planner {
                                      : "is not on a node that is up",
                 "`vm start " + name() + "` places it");
     if (const auto what = what_binds(vm_); !what.empty())
-      return no(std::string{what} + " " + node_text(vm_.node()), way_out(vm_));
+      return no(std::string{what} + " " + node_text(vm_.node()), way_out(vm_, level_));
     return true;
   }
 
-  /// The node that is asked for, or the best one.
+  /// Returns the requested node, or the best one if the request names none. Returns no node and
+  /// sets the error in the answer if there is no usable target.
   [[nodiscard]] node_id target() const {
     const node_id to{request_.to()};
     if (to && !all_.is_there(to)) {
-      refuse(answer_, errc::invalid_state, node_text(to.value()) + " is not there",
+      refuse(answer_, errc::invalid_state,
+             node_text(to.value()) + spec_wording(level_, " is not up", " is not there"),
              "see `node list`");
       return {};
     }
@@ -133,27 +146,32 @@ class move_planner {
       const auto best = plan_of_move(in, vm_, {.listed_max = 1, .rejected_max = 0});
       if (best.node() != 0) return node_id{best.node()};
     }
-    const auto nobody = !to                    ? std::string{"no other node can"}
-                        : level_ < codes_level ? node_text(to.value()) + " can"
-                                               : node_text(to.value()) + " cannot";
+    const auto subject = !to                    ? std::string{"no other node can"}
+                         : level_ < codes_level ? node_text(to.value()) + " can"
+                                                : node_text(to.value()) + " cannot";
     const auto why = to && level_ >= live_moves_level ? what_stands_against(in, vm_, to) : "";
-    refuse(answer_, errc::unplaceable, nobody + " take VM " + quote(name()) + why,
-           "`vm explain " + name() + "` says what each node lacks");
+    refuse(answer_, errc::unplaceable, subject + " take VM " + quote(name()) + why,
+           "`vm explain " + name() +
+               spec_wording(level_, "` shows what each node lacks", "` says what each node lacks"));
     return {};
   }
 
   [[nodiscard]] bool has_way_for_disk(node_id to) const {
     if (vm_.desired() != pb::DESIRED_STOPPED || !can_be_copied(vm_) || is_good_on(vm_, to))
       return true;
-    return no("is stopped, and " + node_text(to.value()) + " has no good copy of its disk",
+    return no("is stopped, and " + node_text(to.value()) +
+                  spec_wording(level_, " has no in-sync replica of its disk",
+                               " has no good copy of its disk"),
               (level_ < codes_level ? std::string{"start it"} : "`vm start " + name() + "`") +
-                  " first: a copy is made while it runs");
+                  spec_wording(level_, " first: a replica is created while the VM runs",
+                               " first: a copy is made while it runs"));
   }
 
   [[nodiscard]] reason why_cold(node_id to) const {
     if (level_ < live_moves_level) return make_reason(reason::COLD_BY_LEVEL);
     if (request_.cold()) return make_reason(reason::COLD_AS_ASKED);
-    if (is_leaving(vm_)) return make_reason(reason::COLD_NOT_RUNNING);  // it was told to end
+    // A stop has already been requested.
+    if (is_leaving(vm_)) return make_reason(reason::COLD_NOT_RUNNING);
     return why_not_live(vm_, *all_.node(node_id{vm_.node()}), *all_.node(to), level_);
   }
 
@@ -168,7 +186,7 @@ bool is_to_stay(const pb::Vm& vm, const pb::VmMove& request) noexcept {
   return !request.anywhere() && (request.to() == 0 || request.to() == vm.node());
 }
 
-/// Nobody wonders why these do not keep their memory.
+/// Returns true for reasons for a cold migration that need no explanation in the VM's history.
 bool is_obvious(const reason& why) noexcept {
   return why.code() == reason::COLD_AS_ASKED || why.code() == reason::COLD_PROCESS ||
          why.code() == reason::COLD_NOT_RUNNING;
@@ -189,8 +207,9 @@ void choose_way(const at_work& w, const pb::MovePlan& plan, const pb::VmMove& re
     note(vm, w.now(), because(make_reason(reason::MOVES_COLD, {plan.to()}), plan.why()));
 }
 
-/// False: the answer says why not.
-bool begin(const at_work& w, const pb::VmMove& request, pb::Vm& vm, pb::Answer& answer) {
+/// Plans and starts a migration. Returns false and sets the error in `answer` if it is refused.
+bool start_vm_migration(const at_work& w, const pb::VmMove& request, pb::Vm& vm,
+                        pb::Answer& answer) {
   const move_planner planner{w.tables, vm, request, answer};
   const auto plan = planner.plan();
   if (!plan || (w.level() >= live_moves_level && !planner.is_as_asked(*plan))) return false;
@@ -205,7 +224,7 @@ bool begin(const at_work& w, const pb::VmMove& request, pb::Vm& vm, pb::Answer& 
     join_drain(*w.vms_and_nodes.node(node_id{vm.node()}), vm);
   else if (const auto target = w.vms_and_nodes.node(to); is_no_clients && target->returning())
     join_drain(*target, vm);
-  // What runs without copies goes by their rules from its next start on.
+  // A VM that runs without replication must restart before its writes are replicated.
   if (can_be_copied(vm) && !is_copied(vm) && vm.desired() != pb::DESIRED_STOPPED)
     vm.set_restarts(vm.restarts() + 1);
   if (can_be_copied(vm) && copy_on(vm, to) == nullptr) {
@@ -222,7 +241,8 @@ bool begin(const at_work& w, const pb::VmMove& request, pb::Vm& vm, pb::Answer& 
   return true;
 }
 
-/// The guest goes on where it is. `for_good`: another try would end in the same way.
+/// Records a failed live migration attempt; the guest keeps running on the source node.
+/// `is_permanent` means that another attempt would fail in the same way.
 void fail_try(const at_work& w, pb::Vm vm, const reason& why, bool for_good) {
   remember_trace(vm, vm.move_to());
   const bool is_last = end_try(vm) || for_good;
@@ -275,7 +295,7 @@ void move_vm(const at_work& w, const pb::VmMove& request, pb::Answer& answer) {
     if (next.move_to() != 0 && w.level() >= tasks_level)
       note(next, w.now(), make_reason(reason::MOVE_CANCELLED, {next.node()}));
     next.clear_move_to();
-  } else if (!begin(w, request, next, answer)) {
+  } else if (!start_vm_migration(w, request, next, answer)) {
     return;
   }
   if (moves_live(*old) && next.move_to() != old->move_to()) remember_trace(next, old->move_to());
@@ -318,7 +338,7 @@ void hand_vm_over(const at_work& w, const pb::Vm& vm, const pb::CopiesChange& ch
   const node_id to{vm.move_to()};
   if (!w.vms_and_nodes.is_there(to))
     return fail_try(w, vm, make_reason(reason::TARGET_IS_AWAY, {to.value()}), true);
-  // `vm set` may have asked for more since, or the node be drained by now.
+  // Since the migration started, `vm set` may have enlarged the VM, or the target may be draining.
   if (!can_take(without_room_for(w.vms_and_nodes.inventory(), vm), vm, to))
     return fail_try(w, vm, make_reason(reason::TARGET_CANNOT, {to.value()}), true);
   pb::Vm next = vm;

@@ -1,13 +1,15 @@
-// Moves of VMs: the commands. move_vm (tables.hpp) begins one, for a person or for a drain.
+// The commands that migrate VMs. move_vm() (tables.hpp) starts a migration, for a user or a drain.
 //
-// Each step follows from the one before when that is applied, so nobody has to see a move through:
+// Applying one step triggers the next, so no coordinator has to drive a migration:
 //
-//   `vm move` ─► a good copy on the target ─┬─ live ─► tries, and a hand-over (migration_state.hpp)
-//                (if it has a disk)         └─ cold ─► told to end ─► ended ─► assigned there
-//                                                      (is_leaving)            (vm_reports.cpp)
+//   `vm migrate` ─► in-sync replica on the target (if the VM has a disk)
+//                     ├─ live ─► attempts ─► handover (migration_state.hpp)
+//                     └─ cold ─► stop requested ─► stopped ─► assigned to the target
+//                                (is_leaving)                 (vm_reports.cpp)
 //
-// A VM whose disk is on one node is restarted first: without copies nobody remembers what it
-// writes. From level 2 on the target keeps room for the VM meanwhile (fleet.cpp).
+// A VM whose disk is not replicated is restarted first, because its writes are tracked only when it
+// runs with replication. From feature level 2 on, the target reserves capacity for the VM during
+// the migration (fleet.cpp).
 #pragma once
 
 #include "messages/schema/cluster.pb.h"
@@ -15,23 +17,25 @@
 
 namespace blixard::state {
 
-/// The nodes, without the room that one of them keeps for this VM: that is no obstacle to itself.
+/// Returns the inventory without the capacity that a migration target has reserved for this VM, so
+/// that the VM's own reservation does not count against it.
 [[nodiscard]] inventory without_room_for(const inventory& in, const pb::Vm& vm);
 
-/// What move_vm would do, or its refusal.
+/// Dry run of move_vm(): answers with the plan, or with the error that the command would return.
 void plan_move(const machine::tables& t, const pb::VmMove& request, pb::Answer& answer);
 
-/// A restart on the best other node: a cold move.
+/// Restarts the VM on the best other node, as a cold migration.
 void start_elsewhere(const at_work& w, const pb::Vm& vm, pb::Answer& answer);
 
-/// CopiesChange.HAND_OVER
+/// Applies CopiesChange.HAND_OVER: assigns the VM to the target node, or fails the migration if the
+/// target is down or cannot take the VM.
 void hand_vm_over(const at_work& w, const pb::Vm& vm, const pb::CopiesChange& change,
                   pb::Answer& answer);
 
-// Of a report that is about the VM's node and generation.
-/// The first one after a hand-over.
+// The next two functions handle a report whose node and generation match the VM's.
+/// Applies the first report after a handover, and records the outcome and the downtime.
 void hear_of_arrival(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& one);
-/// How far a try is, or that it has failed.
+/// Records the progress or the failure of a live migration attempt.
 void hear_of_try(const at_work& w, const pb::Vm& vm, const pb::MoveProgress& updates);
 
 }  // namespace blixard::state

@@ -11,14 +11,15 @@ bool can_have_screen(const pb::VmSpec& spec, pb::Answer& answer) {
   refuse(
       answer, errc::invalid_argument,
       "VM " + quote(spec.name()) + " cannot have a screen: it " +
-          (spec.backend() == pb::BACKEND_PROCESS ? "is a process" : "boots a kernel of its node"),
+          (spec.backend() == pb::BACKEND_PROCESS ? "is a process" : "boots a kernel from its host"),
       "VMs that boot from a disk or a CD have screens; every VM has a console");
   return false;
 }
 
 bool decide_screen(pb::VmSpec& spec, pb::Answer& answer) {
   if (spec.has_screen()) return !spec.screen() || can_have_screen(spec, answer);
-  // An image without a system is a disk of data, beside the node's own Linux.
+  // An image without an operating system is only a data disk: the VM boots the node's Linux kernel
+  // and gets no screen.
   if (may_have_screen(spec) && (spec.boots_own_disk() || spec.cdrom_first())) spec.set_screen(true);
   return true;
 }

@@ -1,5 +1,6 @@
-// The rules of screens (messages/domain/vm_screen.hpp): a new VM that boots from a disk or a CD
-// gets one unless it says no. No other VM gets one unasked, so that no guest finds new hardware.
+// Rules for virtual screens (messages/domain/vm_screen.hpp). A new VM that boots from a disk or a
+// CD gets a screen unless its spec disables it. No other VM gets one by default, so that an
+// existing guest never finds new hardware.
 #pragma once
 
 #include <cstdint>
@@ -10,10 +11,11 @@ namespace blixard::state {
 
 inline constexpr std::uint32_t screens_level = 2;
 
-/// For a new VM, when it is known how it boots. False: it cannot have the screen that it asks for,
-/// as the answer says.
+/// Decides whether a new VM gets a screen. Call it once the boot source is decided. Returns false
+/// and sets the error in `answer` if the spec asks for a screen that the VM cannot have.
 [[nodiscard]] bool decide_screen(pb::VmSpec& spec, pb::Answer& answer);
-/// The same where `vm set` asks for one.
+/// Returns false and sets the error in `answer` if the VM cannot have a screen. Used by `vm set`
+/// too.
 [[nodiscard]] bool can_have_screen(const pb::VmSpec& spec, pb::Answer& answer);
 
 }  // namespace blixard::state

@@ -1,4 +1,5 @@
-// What a VM's spec must look like, and its defaults; see placement.hpp.
+// Validates a VM's spec and fills in its defaults. validate() and fill_defaults() are declared in
+// placement.hpp.
 #include <algorithm>
 #include <cctype>
 #include <set>
@@ -8,6 +9,7 @@
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/names.hpp"
+#include "runtime/describe/reasons.hpp"
 #include "runtime/state/core/health.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/replicas.hpp"
@@ -82,7 +84,7 @@ checked check_placement(const pb::Placement& p) {
   return {};
 }
 
-// ---------------------------------------------------------------- from level 1 on
+// ---------------------------------------------------------------- from feature level 1 on
 
 bool has_nul(std::string_view s) noexcept { return s.find('\0') != std::string_view::npos; }
 
@@ -107,11 +109,11 @@ checked check_host_stop(const pb::VmSpec& s) {
   if (!pb::OnHostStop_IsValid(s.on_host_stop())) return invalid("unknown --on-host-stop");
   if (s.on_host_stop() == pb::HOST_STOP_SUSPEND && s.backend() == pb::BACKEND_PROCESS)
     return invalid("the memory of a process cannot be saved",
-                   "--on-host-stop suspend is for the qemu backend");
+                   "--on-host-stop suspend requires the qemu backend");
   return {};
 }
 
-/// What execve would refuse, or cut, on every node.
+/// Rejects a command that execve() would refuse or truncate on every node.
 checked check_command(const pb::ProcessImage& p) {
   std::size_t all = 0;
   const auto check = [&](const char* what, std::string_view text, std::size_t bytes) -> checked {
@@ -153,7 +155,8 @@ checked check_times(const pb::VmSpec& s) {
   return {};
 }
 
-/// A process writes into its folder, and an image is the user's own file: both are on one node.
+/// A process writes into its work directory, and a --disk-image is the user's own file. Neither can
+/// be replicated.
 bool spec_allows_copies(const pb::VmSpec& s) noexcept {
   return s.backend() != pb::BACKEND_PROCESS && s.qemu().disk_image().empty();
 }
@@ -161,32 +164,42 @@ bool spec_allows_copies(const pb::VmSpec& s) noexcept {
 checked check_copies(const pb::VmSpec& s, std::uint32_t level) {
   constexpr std::uint32_t lag_max = 300;
   if (s.copy_lag_seconds() > lag_max)
-    return invalid("copies may be " + std::to_string(s.copy_lag_seconds()) + " s behind, at most " +
+    return invalid(spec_wording(level, "--replica-lag is ", "copies may be ") +
+                   std::to_string(s.copy_lag_seconds()) +
+                   spec_wording(level, " s, at most ", " s behind, at most ") +
                    std::to_string(lag_max));
   if (s.copy_lag_seconds() != 0 && s.copies() <= 1)
-    return invalid("there is no other copy that could be behind", "leave --copy-lag out");
+    return invalid(spec_wording(level, "--replica-lag requires more than one replica",
+                                "there is no other copy that could be behind"),
+                   spec_wording(level, "omit --replica-lag", "leave --copy-lag out"));
   if (s.copies() <= 1) return {};
   if (s.copies() > copies_max)
-    return invalid("copies is " + std::to_string(s.copies()) + ", at most " +
-                   std::to_string(copies_max));
+    return invalid(spec_wording(level, "--replicas is ", "copies is ") +
+                   std::to_string(s.copies()) + ", at most " + std::to_string(copies_max));
   if (s.disk_bytes() == 0 && s.image().empty() &&
       !(level >= firmware_level && wants_firmware_disk(s)))
-    return invalid("there is no disk to be copied", "give --disk SIZE, or leave --copies out");
+    return invalid(
+        spec_wording(level, "there is no disk to replicate", "there is no disk to be copied"),
+        spec_wording(level, "add --disk SIZE, or omit --replicas",
+                     "give --disk SIZE, or leave --copies out"));
   if (spec_allows_copies(s)) return {};
   return invalid(s.backend() == pb::BACKEND_PROCESS
-                     ? "what a process writes is on its node alone"
-                     : "a disk image of your own is on its node alone",
-                 "leave --copies out");
+                     ? spec_wording(level, "the data of a process cannot be replicated",
+                                    "what a process writes is on its node alone")
+                     : spec_wording(level, "a --disk-image file cannot be replicated",
+                                    "a disk image of your own is on its node alone"),
+                 spec_wording(level, "omit --replicas", "leave --copies out"));
 }
 
 checked check_order_and_spread(const pb::VmSpec& s) {
   const auto& p = s.placement();
   if (!p.spread().empty() && p.anti_affinity_group().empty())
-    return invalid("only the VMs of a group can be spread", "give --anti-affinity GROUP, too");
+    return invalid("only the VMs of an anti-affinity group can be spread",
+                   "add --anti-affinity GROUP");
   if (p.spread().size() > spec_limits::label_bytes)
     return invalid("the label to spread by is longer than 1 KiB");
   if (s.after_size() > after_max_names)
-    return invalid("a VM starts after " + std::to_string(after_max_names) + " others at most");
+    return invalid("--after can name at most " + std::to_string(after_max_names) + " VMs");
   for (const auto& name : s.after())
     if (!is_dns_label(name))
       return invalid("the VM to start after, " + quote(name) + "," + name_rule);
@@ -196,10 +209,11 @@ checked check_order_and_spread(const pb::VmSpec& s) {
 checked check_cpu(const pb::VmSpec& s) {
   if (s.cpu().empty()) return {};
   if (s.backend() == pb::BACKEND_PROCESS)
-    return invalid("a process has the CPU of its host", "leave --cpu out");
+    return invalid("a process always uses the CPU of its host", "omit --cpu");
   const auto is_plain = [](unsigned char c) { return std::isalnum(c) != 0 || c == '-'; };
   if (s.cpu().size() <= limits::name_max_bytes && std::ranges::all_of(s.cpu(), is_plain)) return {};
-  return invalid(quote(s.cpu()) + " is no CPU model", "`node show NODE` lists those of a node");
+  return invalid(quote(s.cpu()) + " is not a valid CPU model name",
+                 "`node show NODE` lists a node's CPU models");
 }
 
 checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
@@ -216,10 +230,14 @@ checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
       .and_then([&] { return level < tpm_level ? checked{} : check_tpm_and_windows(s); })
       .and_then([&] { return level < suspension_level ? checked{} : check_host_stop(s); })
       .and_then([&] { return level < jobs_level ? checked{} : check_job(s); })
-      .and_then([&] { return check_first_boot(s); });
+      .and_then([&] { return check_first_boot(s, level); });
 }
 
 }  // namespace
+
+std::string spec_wording(std::uint32_t level, const char* today, const char* released) {
+  return level < describe::codes_level ? released : today;
+}
 
 std::uint32_t usual_copies(const pb::VmSpec& spec) noexcept {
   return spec_allows_copies(spec) ? 2 : 1;
@@ -238,7 +256,7 @@ void fill_defaults(pb::VmSpec& s, std::uint32_t level) {
   if (level != 0 && s.stop_timeout_seconds() == 0)
     s.set_stop_timeout_seconds(static_cast<std::uint32_t>(limits::vm_stop_timeout.count()));
   if (level >= health_level && s.has_health()) fill_health_defaults(*s.mutable_health());
-  // A command can only be meant for the process backend, a kernel or disk only for QEMU.
+  // A command implies the process backend; a kernel or a disk image implies QEMU.
   if (s.backend() == pb::BACKEND_AUTO) {
     if (!s.qemu().kernel().empty() || !s.qemu().disk_image().empty() ||
         (level != 0 && !s.image().empty()))

@@ -1,7 +1,9 @@
-// Rules for names and sizes of what users create. Internal to the state machine.
+// Limits and validation helpers for the names and sizes of VMs and other objects that users create.
+// Internal to the state machine.
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <tl/expected.hpp>
 
 #include "messages/errc.hpp"
@@ -13,14 +15,20 @@ class VmSpec;
 
 namespace blixard::state {
 
-/// Nodes that are to have its disks, where nobody says how many.
+/// Like at_work::worded(), for code that has only the feature level: returns `released` at the
+/// levels that replicate error messages, and `today` above them.
+[[nodiscard]] std::string spec_wording(std::uint32_t level, const char* today,
+                                       const char* released);
+
+/// Returns the default number of replicas for the VM's disks.
 [[nodiscard]] std::uint32_t usual_copies(const pb::VmSpec& spec) noexcept;
 
-/// Whether cloud-init and a guest can take what it is to find at its first boot (first_boot.cpp).
-[[nodiscard]] tl::expected<void, error> check_first_boot(const pb::VmSpec& spec);
+/// Checks that cloud-init and the guest can accept the first-boot settings (first_boot.cpp).
+[[nodiscard]] tl::expected<void, error> check_first_boot(const pb::VmSpec& spec,
+                                                         std::uint32_t level);
 
-/// How an error message goes on after a name for which is_dns_label (runtime/base/text/names.hpp)
-/// is false.
+/// The text that follows an invalid name in an error message, when is_dns_label()
+/// (runtime/base/text/names.hpp) rejects the name.
 inline constexpr const char* name_rule =
     " is not a DNS label (a-z, 0-9 and '-', 1 to 63, not first or last '-')";
 
@@ -33,12 +41,12 @@ inline constexpr std::uint32_t priority = 1000;
 inline constexpr int labels = 64;
 inline constexpr int ports = 64;
 inline constexpr std::size_t label_bytes = 1024;
-/// Linux starts no program with a longer argument or variable (MAX_ARG_STRLEN, with its end), nor
-/// with more of them together than this and a reserve.
+/// Linux refuses to start a program with a longer argument or environment variable (MAX_ARG_STRLEN,
+/// less the terminating zero). The limit for their total size leaves a margin below that of Linux.
 inline constexpr std::size_t argument_bytes = 128 * 1024 - 1;
 inline constexpr std::size_t arguments_bytes = 960 * 1024;
 inline constexpr int backing_images = 16;
-inline constexpr std::size_t user_data_bytes = 64 * 1024;  // each VM in the state has its own
+inline constexpr std::size_t user_data_bytes = 64 * 1024;  // stored in the state for every VM
 }  // namespace spec_limits
 
 }  // namespace blixard::state

@@ -13,9 +13,9 @@
 namespace blixard::state {
 namespace {
 
-/// What stands against `vm` starting after `first`; empty: nothing.
+/// Returns why `vm` cannot start after `first`, or an empty string if it can.
 std::string against_order(const fleet& all, const pb::VmSpec& vm, std::string_view first) {
-  // The names are those of VMs in the state, which stay as long as this runs.
+  // The views point to names in the state, which does not change while this function runs.
   std::map<std::string_view, std::string_view> awaited_by{{first, {}}};
   std::vector<std::string_view> to_visit{first};
   while (!to_visit.empty() && !awaited_by.contains(vm.name())) {
@@ -47,7 +47,7 @@ bool may_start_after(const fleet& all, const pb::VmSpec& before, const pb::VmSpe
     if (is_new && !all.vm(next.tenant(), name)) {
       refuse(answer, errc::not_found,
              "there is no VM " + quote(name) + " that " + quote(next.name()) + " could start after",
-             "create it first; see `vm list`");
+             "create that VM first; see `vm list`");
       return false;
     }
   }

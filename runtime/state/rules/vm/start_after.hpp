@@ -1,8 +1,8 @@
-// Which VMs a VM may start after (pb::VmSpec.after). What comes of it is for each node to see to
+// Validates a VM's start order (pb::VmSpec.after). Each node enforces the order itself
 // (runtime/consensus/member/start_order.hpp).
 //
-// A name is checked when it is given. A VM that is deleted later stays in the lists of others, and
-// holds up nobody until there is one of its name again.
+// A name is checked only when it is added. The name of a VM that is deleted later stays in the
+// lists of other VMs, and delays none of them until a VM with that name exists again.
 #pragma once
 
 #include <cstddef>
@@ -12,16 +12,18 @@
 
 namespace blixard::state {
 
-/// VMs that one starts after: those that it names, and with all that these start after.
+/// Limits on the VMs that one VM starts after: those it names directly, and those including all
+/// indirect dependencies.
 inline constexpr int after_max_names = 16;
 inline constexpr std::size_t after_max_vms = 1000;
 
-/// False: the answer says why not. What `before` has already need not be there any more.
+/// Returns false and sets the error in `answer` if `next` has a dependency cycle, has too many
+/// dependencies, or names an unknown VM. VMs that `before` already names do not have to exist.
 [[nodiscard]] bool may_start_after(const fleet& all, const pb::VmSpec& before,
                                    const pb::VmSpec& next, pb::Answer& answer);
 
-/// Of a VM out of a backup or the trash, whose VMs come back in any order and under any name:
-/// leaves out what would make it wait for itself.
+/// Removes the names that would make the VM wait for itself. Used for VMs from a backup or the
+/// trash, which can be restored in any order and under any name.
 void leave_out_circles(const fleet& all, pb::VmSpec& spec);
 
 }  // namespace blixard::state

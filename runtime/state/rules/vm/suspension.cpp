@@ -20,7 +20,7 @@ namespace {
 using updates = pb::MemoryReport;
 using saved = pb::Suspension;
 
-/// "`vm resume web`"
+/// Formats a command for a hint, such as "`vm resume web`".
 std::string typed_for(const pb::Vm& vm, std::string_view verb, std::string_view flag = {}) {
   const auto& spec = vm.spec();
   std::string out = "`vm " + std::string{verb} + " " + spec.name();
@@ -33,13 +33,13 @@ void refuse_about(const pb::Vm& vm, const std::string& why, std::string hint, pb
   refuse(answer, errc::invalid_state, "VM " + quote(vm.spec().name()) + " " + why, std::move(hint));
 }
 
-/// Of a VM with a suspension.
+/// Describes the state for an error message. The VM must have Vm.suspension set.
 std::string how_it_is(const pb::Vm& vm) {
   if (is_suspended(vm)) return "is suspended";
   return vm.suspension().step() == saved::SAVING ? "is being suspended" : "is being resumed";
 }
 
-/// Its node acts on it, and reports anew.
+/// Sets the desired state and starts a new generation, so that the node acts and reports again.
 void wish_for(pb::Vm& vm, pb::Desired desired) {
   vm.set_generation(vm.generation() + 1);
   vm.set_desired(desired);
@@ -56,7 +56,7 @@ void enter_step(pb::Vm& vm, saved::Step step) {
   if (step == saved::SAVING) s.clear_saved_ms();
 }
 
-// ---------------------------------------------------------------- what people ask for
+// ---------------------------------------------------------------- commands
 
 bool may_be_suspended(const pb::Vm& vm, pb::Answer& answer) {
   const auto no = [&](const std::string& why, std::string hint) {
@@ -70,15 +70,16 @@ bool may_be_suspended(const pb::Vm& vm, pb::Answer& answer) {
         {});
   if (vm.backend() != pb::BACKEND_QEMU)
     return no("is a process, whose memory cannot be saved",
-              typed_for(vm, "pause") + " halts it where it is");
+              typed_for(vm, "pause") + " pauses it without saving its memory");
   if (!vm.spec().devices().empty())
-    return no("has device " + quote(vm.spec().devices(0)) + " of its host, which cannot be saved",
-              typed_for(vm, "pause") + " halts it where it is");
+    return no("has host device " + quote(vm.spec().devices(0)) + ", whose state cannot be saved",
+              typed_for(vm, "pause") + " pauses it without saving its memory");
   if (vm.move_to() != 0)
-    return no("is moving to node " + std::to_string(vm.move_to()),
-              "wait for that, or " + typed_for(vm, "move", "--abort"));
+    return no("is migrating to node " + std::to_string(vm.move_to()),
+              "wait for the migration, or cancel it with " + typed_for(vm, "migrate", "--abort"));
   if (!vm.joining().empty() || std::ranges::any_of(vm.disks(), &pb::Disk::leaving))
-    return no("is having disks attached or detached", typed_for(vm, "show") + " says which");
+    return no("has a disk that is being attached or detached",
+              typed_for(vm, "show") + " shows which disk");
   return true;
 }
 
@@ -87,7 +88,7 @@ void suspend_vm(const at_work& w, pb::Vm vm, pb::Answer& answer) {
     *answer.mutable_vm() = std::move(vm);
     return;
   }
-  // One that was to resume with its host stays as it is.
+  // A VM that its host suspended is already saved. It only loses the automatic resume.
   if (!vm.has_suspension()) {
     if (!may_be_suspended(vm, answer)) return;
     enter_step(vm, saved::SAVING);
@@ -106,18 +107,18 @@ void suspend_vm(const at_work& w, pb::Vm vm, pb::Answer& answer) {
 
 void resume_vm(const at_work& w, pb::Vm vm, pb::Answer& answer) {
   if (!w.vms_and_nodes.is_there(node_id{vm.node()}))
-    return refuse_about(vm,
-                        "has its memory on node " + std::to_string(vm.node()) + ", which is down",
-                        "wait for that node, or boot it without its memory: " +
-                            typed_for(vm, "start", "--discard-memory"),
-                        answer);
+    return refuse_about(
+        vm, "has its saved memory on node " + std::to_string(vm.node()) + ", which is down",
+        "wait for that node, or boot the VM without its memory: " +
+            typed_for(vm, "start", "--discard-memory"),
+        answer);
   if (vm.desired() == pb::DESIRED_RUNNING) {
     *answer.mutable_vm() = std::move(vm);
     return;
   }
   wish_for(vm, pb::DESIRED_RUNNING);
   note(vm, w.now(), reason::TOLD_TO_RESUME);
-  if (is_suspended(vm)) {  // otherwise its node stops saving, if it still can
+  if (is_suspended(vm)) {  // otherwise the node cancels the save, if it still can
     enter_step(vm, saved::LOADING);
     *vm.mutable_suspension()->mutable_begun() = begun_now(w);
     enter(vm, w.now(), pb::PHASE_SCHEDULED);
@@ -127,9 +128,11 @@ void resume_vm(const at_work& w, pb::Vm vm, pb::Answer& answer) {
   w.vms_and_nodes.put_vm(std::move(vm));
 }
 
-/// As a VM that was to be `desired`, so that the action that follows is news to it.
+/// Discards the saved memory and sets the desired state to `desired`, so that the action that
+/// follows is a change of state and is not ignored.
 vm_ptr without_memory(const at_work& w, pb::Vm vm, pb::Desired desired) {
-  // Its node resumes by itself what its host has suspended, and may have done so.
+  // A node automatically resumes a VM that was suspended for a host shutdown, so the VM may already
+  // be running.
   if (is_suspended(vm) && !is_to_be_suspended(vm) && w.vms_and_nodes.is_there(node_id{vm.node()}))
     vm.set_phase(pb::PHASE_STOPPING);
   vm.clear_suspension();
@@ -137,16 +140,16 @@ vm_ptr without_memory(const at_work& w, pb::Vm vm, pb::Desired desired) {
   if (!injected(bug::discard_keeps_memory)) vm.set_restarts(vm.restarts() + 1);
   clear_why(vm);
   note(vm, w.now(), reason::MEMORY_DISCARDED);
-  if (!w.vms_and_nodes.is_there(node_id{vm.node()})) {  // it was there for its memory alone
+  if (!w.vms_and_nodes.is_there(node_id{vm.node()})) {  // only the memory bound it to that node
     leave_files(vm, false);
     vm.set_node(0);
   }
   return std::make_shared<const pb::Vm>(std::move(vm));
 }
 
-// ---------------------------------------------------------------- what nodes say
+// ---------------------------------------------------------------- node reports
 
-/// Bounded as the reason of a report.
+/// Returns the cause from a memory report, with the same size limits as the reason of a VM report.
 reason cause_in(const updates& said_of_it, std::uint32_t level) {
   pb::VmReport::One one;
   *one.mutable_why() = said_of_it.why();
@@ -164,7 +167,7 @@ void not_saved(const at_work& w, pb::Vm& vm, const reason& cause) {
 }
 
 void not_loaded(const at_work& w, pb::Vm& vm, reason cause) {
-  cause.clear_then();  // its node does not try again
+  cause.clear_then();  // the node does not retry
   const auto why = because(make_reason(reason::NOT_RESUMED), cause);
   wish_for(vm, pb::DESIRED_STOPPED);
   enter_step(vm, saved::SAVED);
@@ -176,7 +179,7 @@ void not_loaded(const at_work& w, pb::Vm& vm, reason cause) {
 
 void has_memory(const at_work& w, pb::Vm& vm, const updates& said_of_it) {
   const bool is_whole = said_of_it.step() != updates::SAVING;
-  // One that is about to be started again is still being resumed.
+  // If the node is about to retry the start, the VM still counts as being resumed.
   const bool loads = said_of_it.step() == updates::LOADING ||
                      (is_whole && !is_to_be_suspended(vm) && vm.has_suspension() &&
                       vm.suspension().step() == saved::LOADING);
@@ -194,10 +197,10 @@ void has_none(const at_work& w, pb::Vm& vm, const pb::VmReport::One& one) {
   const bool runs = one.phase() == pb::PHASE_RUNNING || one.phase() == pb::PHASE_PAUSED;
   if (one.memory().step() == updates::RESUMED)
     note(vm, w.now(), reason::RESUMED_FROM_MEMORY);
-  else if (!runs || cause.code() != reason::NOTHING)  // otherwise it was told to go on in time
+  else if (!runs || cause.code() != reason::NOTHING)  // otherwise the save was cancelled in time
     lose_memory(vm, w.now(), cause);
   vm.clear_suspension();
-  // From here on it has ended, with all that follows from that.
+  // Reset the phase, so that the rest of the report is handled as an ordinary stop.
   if (vm.phase() == pb::PHASE_STOPPED) vm.set_phase(pb::PHASE_STOPPING);
 }
 
@@ -258,7 +261,7 @@ pb::Vm waiting_with_memory(const at_work& w, pb::Vm vm) {
   const auto why =
       make_reason(reason::WAITS_WITH_MEMORY, {vm.node(), is_to_be_suspended(vm) ? 0U : 1U});
   vm.set_generation(vm.generation() + 1);
-  enter_step(vm, saved::SAVED);  // as far as anybody can know before the node is back
+  enter_step(vm, saved::SAVED);  // an assumption, until the node is back and reports
   enter(vm, w.now(), pb::PHASE_STOPPED);
   vm.set_pid(0);
   set_why(vm, w.now(), why);
@@ -274,7 +277,7 @@ void lose_memory(pb::Vm& vm, const moment& now, const reason& cause) {
 
 bool has_no_saved_memory(const pb::Vm& vm, pb::Answer& answer) {
   if (!vm.has_suspension()) return true;
-  refuse_about(vm, how_it_is(vm) + ", and its memory fits its disks only as they are",
+  refuse_about(vm, how_it_is(vm) + ", and changing its disks would invalidate its saved memory",
                typed_for(vm, "resume") + " first; " + typed_for(vm, "stop", "--force") +
                    " discards its memory",
                answer);

@@ -1,17 +1,17 @@
-// Suspended VMs: a stopped VM whose node keeps its memory in a file
+// Suspended VMs: stopped VMs whose node keeps their memory in a file
 // (apps/manual/how-to/suspend.md).
 //
-//              vm suspend, or its host shuts down            vm resume, or its host is back
+//              vm suspend, or host shutdown                  vm resume, or the host is back
 //   running ─────────► SAVING ─────────► SAVED ─────────► LOADING ─────────► running
 //      ▲                 │ NOT_SAVED       ▲                 │ NOT_LOADED
-//      └─────────────────┘                 └─────────────────┘ (where a person has suspended it)
+//      └─────────────────┘                 └─────────────────┘ (if a user suspended the VM)
 //
-// Vm.suspension keeps the VM with its memory: it does not move, it waits for a node that is down,
-// and its machine and disks stay as they are. It does not decide whether a memory may run. A host
-// can save one without a leader, so the node judges its file itself (goes_on_from() in
-// messages/domain/vm_suspension.hpp), and the cluster discards a memory by raising Vm.restarts. The
-// node's reports are the truth about the file, and each way in which a memory is lost leaves an
-// event.
+// Vm.suspension binds the VM to its saved memory: the VM does not migrate, it waits if its node is
+// down, and its virtual hardware and disks cannot change. The field does not decide whether the
+// saved memory may be resumed. A host can save memory while there is no leader, so the node
+// validates the file itself (goes_on_from() in messages/domain/vm_suspension.hpp), and the cluster
+// discards saved memory by incrementing Vm.restarts. The node's reports are authoritative for the
+// file. Every loss of saved memory records an event.
 #pragma once
 
 #include <cstdint>
@@ -23,28 +23,31 @@ namespace blixard::state {
 
 inline constexpr std::uint32_t suspension_level = 2;
 
-/// Carries out `vm suspend`, and what other actions mean for a VM with saved memory. Null: that was
-/// all. Otherwise the VM that the action goes on with as usual, which is without its memory and not
-/// stored yet.
+/// Executes `vm suspend`, and handles the other actions for a VM with saved memory. Returns null if
+/// the action is fully handled and `answer` is set. Otherwise returns the VM on which the caller
+/// continues the action; if its memory was discarded, that change is not stored yet.
 [[nodiscard]] vm_ptr act_on_memory(const at_work& w, const vm_ptr& vm, const pb::VmAction& action,
                                    pb::Answer& answer);
 
-/// The VM with what its node says of its memory, not stored yet; `vm` itself where that is no news.
-/// With another generation it is told something else now, and the rest of the report is stale.
+/// Returns the VM updated with the node's report about its saved memory, or `vm` itself if nothing
+/// changed. The result is not stored yet. If it has a new generation, its desired state has changed
+/// and the rest of the report is stale.
 [[nodiscard]] vm_ptr with_memory_report(const at_work& w, const vm_ptr& vm,
                                         const pb::VmReport::One& one);
 
-/// A VM with saved memory whose node is declared down. It stays that node's.
+/// Returns the updated record of a VM with saved memory whose node was declared down. The VM stays
+/// assigned to that node.
 [[nodiscard]] pb::Vm waiting_with_memory(const at_work& w, pb::Vm vm);
 
-/// The VM is about to do without its saved memory, if it has any.
+/// Drops the VM's saved memory, if it has any, and records the loss in its history.
 void lose_memory(pb::Vm& vm, const moment& now, const describe::reason& cause = {});
 
-/// Whether its disks may be changed. Otherwise the answer says that its memory knows them as they
-/// are.
+/// Returns false and sets the error in `answer` if the VM has saved memory, which is valid only as
+/// long as the disks do not change.
 [[nodiscard]] bool has_no_saved_memory(const pb::Vm& vm, pb::Answer& answer);
 
-/// Of a VM whose memory is being saved or loaded. It has an id where a command has begun it.
+/// Describes the saving or loading of a VM's memory as a task. The task has an id only if a command
+/// started it.
 [[nodiscard]] pb::Task suspension_of(const pb::Vm& vm);
 
 }  // namespace blixard::state

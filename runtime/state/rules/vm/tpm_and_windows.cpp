@@ -11,7 +11,7 @@
 namespace blixard::state {
 namespace {
 
-/// Windows that is killed amid its updates may not boot again.
+/// Default stop timeout for Windows, which may not boot again if it is killed during an update.
 constexpr std::uint32_t windows_stop_seconds = 600;
 
 tl::unexpected<error> cannot_be(std::string message, std::string hint = {}) {
@@ -20,13 +20,14 @@ tl::unexpected<error> cannot_be(std::string message, std::string hint = {}) {
 
 tl::expected<void, error> check_windows(const pb::VmSpec& s) {
   if (!s.qemu().disk_image().empty())
-    return cannot_be("Windows boots from a disk of the VM's own, not from a --disk-image",
-                     "make an image of the file: see `help image add`");
+    return cannot_be("Windows must boot from the VM's own disk, not from a --disk-image",
+                     "add the file as an image: see `help image add`");
   if (s.disk_bytes() == 0 && s.image().empty())
-    return cannot_be("Windows needs a disk", "give --disk SIZE or --image IMAGE");
+    return cannot_be("Windows needs a disk", "add --disk SIZE or --image IMAGE");
   if (!s.first_boot().password_hash().empty() || !s.first_boot().user().empty())
-    return cannot_be("cloudbase-init, which sets Windows up, takes no --user or --password-hash",
-                     "give --ssh-key FILE or --user-data FILE");
+    return cannot_be(
+        "cloudbase-init, which configures Windows, does not support --user or --password-hash",
+        "use --ssh-key FILE or --user-data FILE");
   return {};
 }
 
@@ -44,12 +45,12 @@ tl::expected<void, error> check_tpm_and_windows(const pb::VmSpec& s) {
     return cannot_be("unknown --os or --hardware");
   const bool is_windows = s.os() == pb::OS_WINDOWS;
   if (s.backend() == pb::BACKEND_PROCESS && (s.tpm() || is_windows))
-    return cannot_be("a process has no TPM and no system of its own",
-                     "--tpm and --os are for the qemu backend");
-  if (s.new_tpm() && !s.tpm()) return cannot_be("--new-tpm is for a VM with a TPM", "give --tpm");
+    return cannot_be("a process has no TPM and no guest operating system",
+                     "--tpm and --os require the qemu backend");
+  if (s.new_tpm() && !s.tpm()) return cannot_be("--new-tpm requires a VM with a TPM", "add --tpm");
   if (s.hardware() != pb::HARDWARE_AUTO && !is_windows)
-    return cannot_be("--hardware is for Windows: other guests always have virtio",
-                     "give --os windows, or leave --hardware out");
+    return cannot_be("--hardware applies only to Windows: other guests always use virtio",
+                     "add --os windows, or omit --hardware");
   return is_windows ? check_windows(s) : tl::expected<void, error>{};
 }
 

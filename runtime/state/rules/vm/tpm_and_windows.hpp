@@ -1,8 +1,9 @@
-// The cluster's part in a VM's TPM, and in a guest that is Windows (apps/manual/how-to/windows.md).
+// The replicated state for a VM's TPM and for Windows guests (apps/manual/how-to/windows.md).
 //
-// It remembers what one run has to tell the next, on whichever node: that a disk holds a TPM, that
-// the system on a disk has the virtio driver, how the clock is set. What is said of a disk is said
-// by its id, so it does not hold for a snapshot that was put back.
+// The state records what the next run needs from the previous one, on whichever node it starts:
+// that a disk holds TPM state, that the system on a disk has the virtio driver, and the guest's
+// clock offset. Information about a disk is recorded by disk id, so it does not apply after a
+// snapshot restore, which creates new disks.
 #pragma once
 
 #include <tl/expected.hpp>
@@ -13,19 +14,19 @@
 
 namespace blixard::state {
 
-/// For fill_defaults() and validate(), from tpm_level on.
+/// Called by fill_defaults() and validate(), from tpm_level on.
 void fill_tpm_and_windows(pb::VmSpec& spec);
 [[nodiscard]] tl::expected<void, error> check_tpm_and_windows(const pb::VmSpec& spec);
 
-/// A VM that begins as a snapshot has what its disks were made with.
+/// Copies the TPM, OS and hardware settings of a snapshot's source VM to the spec of a new VM.
 void take_tpm_and_windows(pb::VmSpec& spec, const pb::SnapshotSource& source);
 
-/// What `vm set` gives of them.
+/// Applies the TPM, OS and hardware settings of `vm set` to the spec.
 void change_tpm_and_windows(pb::VmSpec& to, const pb::VmSet& request);
-/// Whether the change is one for a VM that is stopped.
+/// Returns true if the TPM or OS setting differs. Such a change requires a stopped VM.
 [[nodiscard]] bool changes_tpm_or_os(const pb::VmSpec& before, const pb::VmSpec& next);
 
-/// Keeps what a node says of a run.
+/// Records the TPM and Windows details from a node's report.
 void note_tpm_and_windows(pb::Vm& vm, const moment& now, const pb::VmReport::One& said);
 [[nodiscard]] bool same_tpm_and_windows(const pb::Vm& a, const pb::Vm& b);
 

@@ -22,7 +22,7 @@ constexpr std::array<std::uint32_t, 8> changeable{
     spec::kPriorityFieldNumber,       spec::kRestartFieldNumber,           spec::kPortsFieldNumber,
     spec::kNotPreemptibleFieldNumber, spec::kStopTimeoutSecondsFieldNumber};
 
-/// From set_all_level on.
+/// Fields that can also be changed from set_all_level on.
 constexpr std::array<std::uint32_t, 10> changeable_too{
     spec::kFirmwareFieldNumber,  spec::kCpuFieldNumber,     spec::kAfterFieldNumber,
     spec::kQemuFieldNumber,      spec::kCopiesFieldNumber,  spec::kCopyLagSecondsFieldNumber,
@@ -42,14 +42,14 @@ bool has_field(const Fields& fields, int field) {
   return std::ranges::find(fields, static_cast<std::uint32_t>(field)) != fields.end();
 }
 
-// Items of a list that stand for each other.
+// Predicates for list items that have the same key, so that one replaces the other.
 constexpr auto same_key = [](const auto& a, const auto& b) { return a.key() == b.key(); };
 constexpr auto same_host = [](const auto& a, const auto& b) { return a.host() == b.host(); };
 constexpr auto same_port = [](const auto& a, const auto& b) {
   return a.host() == b.host() && a.udp() == b.udp();
 };
 
-/// Each takes the place of the one that it stands for, or comes to the end.
+/// Each of `items` replaces the item in `to` that has the same key, or is appended.
 template <class Items, class Same>
 void put(Items& to, const Items& items, Same same) {
   for (const auto& item : items) {
@@ -75,7 +75,8 @@ void merge_restart(pb::RestartPolicy& to, const pb::RestartPolicy& from, bool ag
   if (from.backoff_max_seconds() != 0) to.set_backoff_max_seconds(from.backoff_max_seconds());
 }
 
-/// Requirements may be several for one label: not one zone, and not another one.
+/// Constraints are appended instead of replaced by key, because one label can have several (for
+/// example, two excluded zones).
 void change_placement(spec& of, const pb::VmSet& request) {
   using p = pb::Placement;
   const auto& from = request.spec().placement();
@@ -125,7 +126,7 @@ void change_first_boot(spec& of, const pb::VmSet& request) {
     }
 }
 
-/// An initial ramdisk belongs to its kernel.
+/// Changes the kernel and its arguments. The initrd is always replaced or removed with the kernel.
 void change_boot(spec& to, const pb::VmSet& request) {
   const auto& from = request.spec().qemu();
   const auto& gone = request.without().qemu();
@@ -159,10 +160,10 @@ void change_the_rest(spec& to, const pb::VmSet& request) {
   if (again(spec::kCopyLagSecondsFieldNumber)) to.set_copy_lag_seconds(from.copy_lag_seconds());
   if (again(spec::kFirmwareFieldNumber)) {
     to.set_firmware(from.firmware());
-    // The copies were those of its variables.
+    // If the firmware disk was the only disk, the replica count no longer applies.
     if (disk_bytes_of(to) == 0 && !wants_firmware_disk(to) && from.copies() == 0) to.clear_copies();
   }
-  // Nothing can be behind where there is one copy.
+  // A replica lag has no meaning with a single replica.
   if (to.copies() <= 1 && from.copy_lag_seconds() == 0) to.clear_copy_lag_seconds();
   if (again(spec::kCpuFieldNumber)) to.set_cpu(from.cpu());
   if (again(spec::kOnHostStopFieldNumber)) to.set_on_host_stop(from.on_host_stop());
@@ -196,7 +197,7 @@ std::optional<std::uint32_t> fixed_field(const pb::VmSet& request, std::uint32_t
   return std::nullopt;
 }
 
-spec changed(const spec& before, const pb::VmSet& request, std::uint32_t level) {
+spec changed_spec(const spec& before, const pb::VmSet& request, std::uint32_t level) {
   const auto& from = request.spec();
   const auto again = [&](int field) { return has_field(request.fields(), field); };
   spec to = before;

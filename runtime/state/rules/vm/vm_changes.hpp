@@ -1,8 +1,10 @@
-// What a VM's spec becomes by `vm set`: pure. Internal to the state machine.
+// Computes a VM's new spec from a `vm set` request. These are pure functions, internal to the state
+// machine.
 //
-// What VmSet.spec has is taken. Labels, ports and their like join those that are there, or take the
-// place of one with the same key; VmSet.without names those that go first. A field that
-// VmSet.fields names is given anew: also 0, also none. When it holds is for vm_set.cpp to say.
+// Fields that are set in VmSet.spec overwrite the old values. Labels, ports and similar list items
+// are appended, or replace the item with the same key; the items named in VmSet.without are removed
+// first. A field that is listed in VmSet.fields is replaced even if its new value is zero or empty.
+// vm_set.cpp decides when a change takes effect.
 #pragma once
 
 #include <cstdint>
@@ -12,13 +14,14 @@
 
 namespace blixard::state {
 
-/// The first field of a VM's spec that the request names and nothing changes; nothing: there is
-/// none.
+/// Returns the number of the first field in VmSet.fields that cannot be changed at this feature
+/// level, or nullopt if all of them can.
 [[nodiscard]] std::optional<std::uint32_t> fixed_field(const pb::VmSet& request,
                                                        std::uint32_t level);
 
-/// Without the addresses that it gives alone (place_addresses in networks.hpp).
-[[nodiscard]] pb::VmSpec changed(const pb::VmSpec& before, const pb::VmSet& request,
-                                 std::uint32_t level);
+/// Returns the new spec. Addresses that the request gives without a network are not applied here;
+/// see place_addresses() in networks.hpp.
+[[nodiscard]] pb::VmSpec changed_spec(const pb::VmSpec& before, const pb::VmSet& request,
+                                      std::uint32_t level);
 
 }  // namespace blixard::state

@@ -29,16 +29,17 @@
 namespace blixard::state {
 namespace {
 
-// ---------------------------------------------------------------- of a backup
+// ---------------------------------------------------------------- restored VMs
 
-/// Puts a VM of a backup beside those that there are.
+/// Resolves conflicts between a restored VM and the existing VMs.
 class returning_vm : at_work {
  public:
   returning_vm(const at_work& w, const pb::Restored& had) : at_work(w), had_(had) {}
 
-  /// What others have by now is not asked for any more, and what it had is, where it is free.
+  /// Removes from the spec what other VMs use, and requests the former addresses that are still
+  /// free.
   void leave_to_others(pb::VmSpec& spec) const;
-  /// After it was given its addresses.
+  /// Call it after the VM has been given its addresses.
   void take_hardware_addresses(pb::Vm& vm) const;
   [[nodiscard]] bool is_same_machine(std::string_view tenant) const;
 
@@ -53,7 +54,7 @@ class returning_vm : at_work {
   const pb::Restored& had_;
 };
 
-/// By a VM on any node: the copy may come to the same one.
+/// Returns true if a VM on any node forwards the port, since the restored VM may be placed there.
 bool returning_vm::is_forwarded(const pb::PortForward& port) const {
   const auto name = port_name(port.host());
   bool found = false;
@@ -96,13 +97,14 @@ void returning_vm::leave_to_others(pb::VmSpec& spec) const {
   if (spec.nics().empty()) spec.add_nics();
   for (auto& nic : *spec.mutable_nics()) {
     const auto* had = nic_on(nic.network());
-    // Backups of earlier releases know only the addresses that were asked for.
+    // Backups from earlier releases contain only the addresses that were explicitly requested.
     const std::string was = had != nullptr ? had->address() : nic.address();
     nic.set_address(is_free(nic.network(), was) ? was : "");
   }
 }
 
-/// On a LAN, which knows the VM by it. On networks of the cluster they are made of the addresses.
+/// Restores the MAC addresses of NICs on a LAN, where the MAC address identifies the VM. On cluster
+/// networks, the MAC address is derived from the IP address.
 void returning_vm::take_hardware_addresses(pb::Vm& vm) const {
   for (auto& nic : *vm.mutable_nics()) {
     const auto* had = nic_on(nic.network());
@@ -113,7 +115,8 @@ void returning_vm::take_hardware_addresses(pb::Vm& vm) const {
   }
 }
 
-/// A client says the id, and nodes know files by ids: it must be that of nobody else's.
+/// Returns true if the VM can have its former UUID. The client supplies the UUID, and nodes
+/// identify files by it, so it must not match another owner's VM, disk or files.
 bool returning_vm::is_same_machine(std::string_view tenant) const {
   const auto& id = had_.uuid();
   if (id.size() != uuid_bytes || vms_and_nodes.by<disk_index>().with_machine(id) ||
@@ -130,9 +133,10 @@ bool returning_vm::is_same_machine(std::string_view tenant) const {
   return !is_anothers;
 }
 
-// ---------------------------------------------------------------- of all
+// ---------------------------------------------------------------- all VMs
 
-/// Drawn, and so new, unless the entry is made up: an id stands for one VM.
+/// Sets the ids of the VM's files. The leader draws them at random, so they are already in use only
+/// if the entry was forged. In that case they are ignored: an id must belong to one VM.
 void name_files_of(const at_work& w, const pb::VmCreate& create, pb::Vm& vm) {
   const bool drawn = create.uuid().size() == uuid_bytes &&
                      !w.vms_and_nodes.owner_of(create.uuid()) &&
@@ -141,13 +145,13 @@ void name_files_of(const at_work& w, const pb::VmCreate& create, pb::Vm& vm) {
   make_disks(vm, drawn ? create.disk_id() : std::string{});
 }
 
-/// Of a VM that is put back from a backup: as much of the former one's as nobody else has.
+/// Gives a VM restored from a backup as much of its former identity as no other VM uses.
 void take_identity(const returning_vm& former, const pb::Restored& had, pb::Vm& vm) {
   former.take_hardware_addresses(vm);
   if (former.is_same_machine(vm.spec().tenant())) {
     vm.set_uuid(had.uuid());
     vm.set_booted(true);
-  } else if (vm.spec().has_first_boot()) {  // a new machine to its guest, which would do it again
+  } else if (vm.spec().has_first_boot()) {  // on a new machine the guest would rerun it
     vm.mutable_spec()->mutable_first_boot()->clear_user_data();
   }
 }
@@ -168,13 +172,13 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   if (w.level() != 0 && !resolve_image(w, spec, coming, image, answer)) return false;
   decide_boot(w, spec, image);
   if (coming == nullptr) take_template(w, spec, image);
-  if (!give_devices(w, image, vm, answer)) return false;
+  if (!set_up_vm_devices(w, image, vm, answer)) return false;
   if (!decide_firmware(w, spec, image, answer)) return false;
-  // What is put back from a backup has had its first boot.
+  // A VM restored from a backup has already had its first boot.
   if (w.level() >= seed_level && !spec.image().empty() && !image.passing())
     spec.mutable_first_boot();
   fill_defaults(spec, w.level());
-  // What is put back from a backup has the devices that it had.
+  // A VM restored from a backup keeps the devices that it had.
   if (w.level() >= screens_level && !create.has_restored() && !decide_screen(spec, answer))
     return false;
   if (returns) former.leave_to_others(spec);
@@ -186,13 +190,14 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
     return no(ok.error().code, ok.error().message, ok.error().hint);
   if (const auto old = w.vms_and_nodes.vm(spec.tenant(), spec.name())) {
     const bool goes = old->desired() == pb::DESIRED_DELETED;
-    return no(errc::already_exists,
-              "VM " + quote(spec.name()) + (goes ? " is still being deleted" : " exists"),
-              goes ? w.worded("`wait vm " + spec.name() + " --for deleted` waits until it is gone",
-                              "wait until it is gone")
-                   : advise(w, spec,
-                            {"show", " says what that one is: choose another name, or delete it",
-                             "choose another name, or see `vm show`"}));
+    return no(
+        errc::already_exists,
+        "VM " + quote(spec.name()) + (goes ? " is still being deleted" : " exists"),
+        goes ? w.worded("`wait vm " + spec.name() + " --for deleted` waits until it is deleted",
+                        "wait until it is gone")
+             : advise(w, spec,
+                      {"show", " shows the existing VM; choose another name, or delete that VM",
+                       "choose another name, or see `vm show`"}));
   }
   if (returns)
     leave_out_circles(w.vms_and_nodes, spec);
@@ -227,7 +232,8 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
 bool take_back_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
   pb::Restored had;
   had.mutable_nics()->Swap(vm.mutable_nics());
-  had.add_insists(pb::VmSpec::kPortsFieldNumber);  // its node has them free, or cannot take it
+  // Keep the forwarded ports: placement accepts only a node on which they are free.
+  had.add_insists(pb::VmSpec::kPortsFieldNumber);
   const returning_vm former{w, had};
   former.leave_to_others(*vm.mutable_spec());
   if (!give_addresses(w, vm, answer)) return false;

@@ -1,8 +1,9 @@
-// `vm create`: what a VM is before it has a number and a place.
+// `vm create`: builds and validates a new VM before it gets an id and a node.
 //
-// One of a backup brings what it had (pb::Restored). Where no other VM has that now, its machine is
-// the same one again: UUID and hardware address, by which its guest knows that it has been there
-// before, and its addresses. Beside the living VM it does without what that one has.
+// A VM that is restored from a backup comes with its former identity (pb::Restored): its IP
+// addresses, and the UUID and MAC addresses by which the guest recognises its machine. The VM gets
+// back each value that no other VM uses. If the original VM still exists, the restored VM gets new
+// values instead.
 #pragma once
 
 #include <cstdint>
@@ -13,19 +14,21 @@
 
 namespace blixard::state {
 
-/// Fills in all of the VM but its number and its node; nothing is stored. `coming`: an image that
-/// counts as there; null: none. False: the answer says why there can be no such VM.
+/// Fills in everything except the VM's id and node, and stores nothing. `pending_image` is an image
+/// that is treated as existing although it is not stored yet, or null. Returns false and sets the
+/// error in `answer` if the VM cannot be created.
 [[nodiscard]] bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* coming,
                            pb::Vm& vm, pb::Answer& answer);
 
-/// A VM of the trash gets the addresses and published ports that it had, where no other VM has them
-/// now. False: the answer says why it can have none.
+/// Gives a VM from the trash its former addresses and published ports, unless another VM uses them.
+/// Returns false and sets the error in `answer` if the VM cannot get any addresses.
 [[nodiscard]] bool take_back_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer);
 
-/// pb::VmCheck
+/// Applies pb::VmCheck, a dry run of `vm create`.
 void check_vm(const at_work& w, const pb::VmCheck& request, pb::Answer& answer);
 
-/// No node can take the VM. `verdict`: in_level(level).
+/// Sets the error "no node can take VM ..." in `answer`. `verdict` must already have been converted
+/// with in_level().
 void unplaceable(const std::string& name, pb::Decision verdict, std::uint32_t level,
                  pb::Answer& answer);
 

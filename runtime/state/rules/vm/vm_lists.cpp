@@ -57,7 +57,8 @@ class vm_listing final : public pieces {
   }
 
  private:
-  /// "tenant/name"; a name alone is one of the tenant that is asked for.
+  /// Positions the listing after `last`, which is "tenant/name", or a bare name in the query's
+  /// tenant.
   void go_behind(std::string_view last) {
     const auto slash = last.find('/');
     const bool alone = slash == std::string_view::npos;
@@ -65,9 +66,9 @@ class vm_listing final : public pieces {
     if (tenant < q_.tenant()) return;
     tenant_ = tenant;
     name_ = alone ? last : last.substr(slash + 1);
-    name_ += '\0';  // the lowest that can come behind it
+    name_ += '\0';  // the smallest name that sorts after it
   }
-  /// False: the answer is full.
+  /// Returns false if the answer is full.
   bool add(const vm_ptr& vm) {
     const pb::Vm* shown = vm.get();
     if (options_.without_lease && vm->node() == options_.without_lease.value() &&
@@ -99,8 +100,8 @@ class vm_listing final : public pieces {
     if (q_.node() != 0 && vm.node() != q_.node()) return false;
     return is_in_phases(vm, q_) && satisfies(vm.spec().labels(), q_.labels());
   }
-  /// Without its events: `vm show` has them. A copy of the VM is made only where it has a reason,
-  /// or what is not for who asks.
+  /// Serializes the VM without its events, which only `vm show` returns. Copies the VM only if it
+  /// has a reason to turn into text, or secrets that the caller may not see.
   void encode(const pb::Vm& vm) {
     encoded_.clear();
     const bool shows_less = has_secrets(vm) && !options_.of_caller.changes(vm.spec().tenant());
@@ -133,12 +134,12 @@ class vm_listing final : public pieces {
   const pb::VmList q_;
   const list_options options_;
   std::string tenant_, name_;  // where the next step begins
-  std::string last_;           // in the answer
+  std::string last_;           // "tenant/name" of the last VM in the answer
   pb::Vm corrected_, worded_;
-  std::string whole_, encoded_;  // scratch
+  std::string whole_, encoded_;  // scratch buffers
 };
 
-/// Names of all tenants: in each, from the first that begins so to the last.
+/// Lists the VM names that start with a prefix, scanning that range in one tenant after another.
 class vm_names final : public name_listing {
  public:
   vm_names(const vm_name_tree& names, const std::string& prefix, permissions caller)
@@ -147,7 +148,7 @@ class vm_names final : public name_listing {
   bool go_on() override {
     begin_step();
     for (;;) {
-      const pb::VmSpec* next = nullptr;  // where the search went elsewhere
+      const pb::VmSpec* next = nullptr;  // the VM at which the scan stopped, if it must continue
       names_.for_each_from(vm_name{tenant_, name_}, [&](const vm_ptr& vm) {
         next = &vm->spec();
         if (!is_in_range(*next) || !may_look()) return false;
@@ -159,7 +160,7 @@ class vm_names final : public name_listing {
       if (in_range) {
         name_ = next->name();
       } else if (next->tenant() == tenant_) {
-        tenant_ += '\0';  // the lowest that can come behind it
+        tenant_ += '\0';  // the smallest tenant name that sorts after it
         name_.clear();
       } else {
         tenant_ = next->tenant();
@@ -176,7 +177,7 @@ class vm_names final : public name_listing {
 
   const vm_name_tree names_;
   const permissions caller_;
-  std::string tenant_, name_;  // where the search goes on
+  std::string tenant_, name_;  // where the search continues
 };
 
 }  // namespace

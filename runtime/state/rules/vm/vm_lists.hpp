@@ -1,5 +1,5 @@
-// Lists of VMs and of their names. They are made in steps, from the state as it was when they
-// began.
+// Listings of VMs and of VM names. A listing is produced in steps, from a view of the state taken
+// when it began.
 #pragma once
 
 #include <memory>

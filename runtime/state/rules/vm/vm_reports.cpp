@@ -1,5 +1,6 @@
-// Reports: what a node says of its VMs. The node is the source of truth, for its VMs of the
-// generation that it knows; anything else is stale and refused, one by one.
+// Applies the reports that nodes send about their VMs. A node is the source of truth for the VMs
+// assigned to it, as long as the report has the VM's current generation. Any other report is stale,
+// and is refused for that VM only.
 #include <algorithm>
 #include <optional>
 #include <utility>
@@ -53,8 +54,8 @@ bool is_wanted(const pb::Vm& vm) noexcept {
   return vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
 }
 
-/// Whether a VM that its node gave up is tried again: somewhere else, or, where its disk binds it,
-/// there after its back-off.
+/// Returns true if a VM that its node gave up on is retried: on another node or, if its disk binds
+/// it to this node, here after its back-off.
 bool is_tried_again(const pb::Vm& vm, std::uint32_t level) noexcept {
   const bool pinned = vm.spec().placement().node() != 0;
   if (level == 0) return is_wanted(vm) && !pinned;
@@ -66,8 +67,8 @@ bool failed(const pb::VmReport::One& one) noexcept {
   return one.gave_up() || one.phase() == pb::PHASE_FAILED;
 }
 
-/// A run of at least the longest back-off: what went wrong before it does not count any more. So
-/// does one of unknown length, where its node's clock went back meanwhile.
+/// Returns true if the VM has run for at least the longest back-off, so that earlier failures no
+/// longer count. A run of unknown length, during which the node's clock went back, also qualifies.
 bool ran_well(const pb::Vm& vm, const moment& now) noexcept {
   const auto since_ms =
       now.level >= health_level ? well_since_ms(vm) : std::optional{vm.phase_ms()};
@@ -92,15 +93,17 @@ bool same_observation(const pb::Vm& a, const pb::Vm& b) {
          a.disks_reason() == b.disks_reason() && a.disks_size() == b.disks_size();
 }
 
-/// Its guest writes to all of them: one may have come to the VM, and not yet to the guest.
+/// Returns true if the guest has all of the VM's disks. A disk can be attached in the state before
+/// it is hot-plugged into the guest.
 bool has_all_disks(const pb::Vm& vm, const pb::VmReport::One& one) {
   const auto made =
       std::ranges::count_if(vm.disks(), [](const auto& d) { return d.image().empty(); });
   return !one.has_disks() || one.disks() >= made;
 }
 
-/// What lists have, which shorten it where a terminal has no room: a console's last lines may
-/// follow what a node said. False: there is no more than one line.
+/// Cuts the node's text down to its first line, which is what lists show (shortened further to fit
+/// the terminal). The other lines may be the end of the console output. Returns false if there was
+/// only one line.
 bool keep_first_line(reason& why) {
   const auto end = why.said().find('\n');
   if (end != std::string::npos) why.mutable_said()->resize(end);
@@ -112,7 +115,7 @@ class report_taker : at_work {
  public:
   explicit report_taker(const at_work& w) : at_work(w) {}
 
-  void take(const pb::VmReport& report, pb::Answer& answer);
+  void apply_all(const pb::VmReport& report, pb::Answer& answer);
 
  private:
   [[nodiscard]] std::string take_one(node_id from, const pb::VmReport::One& one);
@@ -120,10 +123,10 @@ class report_taker : at_work {
   [[nodiscard]] pb::Vm finished(const pb::Vm& vm, const pb::VmReport::One& one) const;
   [[nodiscard]] pb::Vm observed(const pb::Vm& vm, const pb::VmReport::One& one) const;
   void free_target(const pb::Vm& vm);
-  [[nodiscard]] pb::Vm moved(const pb::Vm& vm) const;
+  [[nodiscard]] pb::Vm migrated(const pb::Vm& vm) const;
 };
 
-/// The VM waits for a node again, and this one is tried again only after a while.
+/// Makes the VM pending again. The node that gave up on it is retried only after a back-off.
 pb::Vm report_taker::given_up(const pb::Vm& vm, const pb::VmReport::One& one) const {
   pb::Vm out = vm;
   if (ran_well(vm, now())) forgive(out);
@@ -132,7 +135,7 @@ pb::Vm report_taker::given_up(const pb::Vm& vm, const pb::VmReport::One& one) co
   lose_memory(out, now());
   if (level() != 0) {
     note_formats(out, one.disk_format(), false);
-    // A process opens no disk: what it wrote is in its folder.
+    // A process does not open a disk: its data is in its work directory.
     leave_files(out, one.untouched() && one.backend() != pb::BACKEND_PROCESS);
   }
   out.set_generation(vm.generation() + 1);
@@ -153,7 +156,7 @@ pb::Vm report_taker::given_up(const pb::Vm& vm, const pb::VmReport::One& one) co
   return out;
 }
 
-/// It ended in good order, and nobody has to start it again.
+/// Marks a VM that exited cleanly as stopped, so that it is not restarted.
 pb::Vm report_taker::finished(const pb::Vm& vm, const pb::VmReport::One& one) const {
   pb::Vm out = vm;
   forgive(out);
@@ -192,7 +195,7 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   if (level() >= machines_level) note_started_as(out, one);
   if (level() >= tpm_level) note_tpm_and_windows(out, now(), one);
   const bool is_down = phase == pb::PHASE_STOPPED || phase == pb::PHASE_FAILED;
-  // Its saved memory goes on with the machine and the disks that it had.
+  // Saved memory resumes with the same virtual hardware and disks as before.
   const bool is_saved = vm.has_suspension();
   if (!is_saved) note_runs_as(out, one, is_down);
   if (level() >= missing_addresses_level && !vm.nics().empty() && !(is_saved && is_down))
@@ -205,15 +208,16 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
     if (one.has_not_live()) *out.mutable_not_live() = as_reported(one.not_live());
   }
   if (level() != 0) {
-    // Told to stop what has stopped, a node has nothing to add.
-    const bool rests = vm.phase() == pb::PHASE_STOPPED && phase == pb::PHASE_STOPPED;
-    if (rests && why.code() == reason::NOTHING) why = why_of(vm);
-    // Of one that is being deleted only what keeps it from ending matters.
+    // A node gives no reason when it is asked to stop a VM that is already stopped: keep the old
+    // one.
+    const bool stays_stopped = vm.phase() == pb::PHASE_STOPPED && phase == pb::PHASE_STOPPED;
+    if (stays_stopped && why.code() == reason::NOTHING) why = why_of(vm);
+    // For a VM that is being deleted, keep only a reason that explains why it has not stopped yet.
     if (deleting && one.phase() != pb::PHASE_STOPPING) why.Clear();
     note_formats(out, one.disk_format(), phase == pb::PHASE_RUNNING && has_all_disks(out, one));
   }
   set_why(out, now(), std::move(why));
-  // In the order of cause and effect: it runs and is well; it is unwell and is stopped.
+  // Record events in causal order: "running" before "healthy", and "unhealthy" before "stopped".
   if (phase != pb::PHASE_RUNNING) note_health(out, now(), one);
   if (auto updates = state::observed(vm, out);
       updates.code() != reason::NOTHING && (!is_saved || phase == pb::PHASE_FAILED))
@@ -227,7 +231,7 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   return out;
 }
 
-/// The room that was kept for it there is room that it has.
+/// Releases the capacity reserved on the migration target, so that the VM itself can use it.
 void report_taker::free_target(const pb::Vm& vm) {
   if (!vm.has_move()) return;
   pb::Vm unawaited = vm;
@@ -235,10 +239,12 @@ void report_taker::free_target(const pb::Vm& vm) {
   vms_and_nodes.put_vm(std::move(unawaited));
 }
 
-/// It has ended where it was told to leave: it goes on where it was told to go.
-pb::Vm report_taker::moved(const pb::Vm& vm) const {
+/// Completes a cold migration: the VM has stopped on the source node and is assigned to the target.
+pb::Vm report_taker::migrated(const pb::Vm& vm) const {
   pb::Vm out = vm;
-  // Only where all copies have everything its disks are closed. Its owner may do without this one.
+  // The disks are closed only when all replicas have every write. With replica lag, disks that are
+  // still open may have writes only on this node, so the VM stays unless its owner has given up
+  // this replica.
   const bool has_disk_here = copy_on(vm, node_id{vm.node()}) != nullptr;
   if (vm.disks_open() && vm.spec().copy_lag_seconds() != 0 && has_disk_here) {
     out.set_generation(vm.generation() + 1);
@@ -272,7 +278,7 @@ pb::Vm report_taker::moved(const pb::Vm& vm) const {
   return out;
 }
 
-/// Takes one report; says why if it is refused.
+/// Applies the report about one VM. Returns why it is refused, or an empty string.
 std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
   const vm_id id{one.vm()};
   const std::string label = "vm " + to_string(id) + ": ";
@@ -284,7 +290,7 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
            std::to_string(vm->generation());
   if (!is_observable(one.phase()) || !pb::Backend_IsValid(one.backend()))
     return label + "no phase or backend that a node can report";
-  // The last of a resume that has failed: the VM stays suspended, and keeps the reason.
+  // Ignore the last report of a failed resume: the VM stays suspended and keeps its reason.
   if (is_suspended(*vm) && is_to_be_suspended(*vm) && one.phase() == pb::PHASE_STARTING &&
       one.memory().step() == pb::MemoryReport::SAVED)
     return {};
@@ -295,7 +301,8 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
   if (hear_of_warm_start(*this, *vm, one)) vm = vms_and_nodes.vm(id);
   if (hear_of_devices(*this, *vm, one)) vm = vms_and_nodes.vm(id);
   if (hear_of_job(*this, *vm, one)) vm = vms_and_nodes.vm(id);
-  if (!vm || vm->generation() != one.generation()) return {};  // it goes, since it has ended
+  // The job has ended and is being deleted.
+  if (!vm || vm->generation() != one.generation()) return {};
   const bool ended = one.phase() == pb::PHASE_STOPPED || failed(one);
   const auto stored = std::exchange(vm, with_memory_report(*this, vm, one));
   if (vm->generation() != stored->generation()) {
@@ -304,7 +311,7 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
     delete_vm(*this, *vm, from);
   } else if (level() != 0 && ended && is_leaving(*vm) && vm->desired() != pb::DESIRED_DELETED) {
     free_target(*vm);
-    vms_and_nodes.put_vm(moved(*vm));
+    vms_and_nodes.put_vm(migrated(*vm));
   } else if (level() != 0 && one.finished() && is_wanted(*vm)) {
     vms_and_nodes.put_vm(finished(*vm, one));
   } else if (one.gave_up() && is_tried_again(*vm, level())) {
@@ -316,7 +323,7 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
   return {};
 }
 
-void report_taker::take(const pb::VmReport& report, pb::Answer& answer) {
+void report_taker::apply_all(const pb::VmReport& report, pb::Answer& answer) {
   const node_id from{report.node()};
   if (!vms_and_nodes.node(from))
     return refuse(answer, errc::not_found, "there is no node " + to_string(from));
@@ -331,7 +338,7 @@ const rule_set& report_rules() {
   using c = pb::Command;
   static const rule_set reports{
       .commands = {{c::kVmReportFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
-                    run<&c::vm_report, &report_taker::take>}}};
+                    run<&c::vm_report, &report_taker::apply_all>}}};
   return reports;
 }
 

@@ -1,17 +1,18 @@
-// `vm set`: a VM that is there gets another spec (vm_changes.hpp).
+// `vm set`: changes the spec of an existing VM (vm_changes.hpp computes the new spec).
 //
-//   at once             labels, priority, restart policy, stop timeout, published ports, which
-//                       VMs it starts after, and how many copies a disk has that has some
-//   at its next start   the rest, as long as something of it runs
+//   immediately         labels, priority, restart policy, stop timeout, published ports, start
+//                       order, and the replica count of a disk that is already replicated
+//   at the next start   everything else, if the VM is not stopped
 //
-// Of vcpus, memory and ports a node takes over what it can while the VM runs
-// (pb::VmReport.runs_as), and Vm.runs_as says what it runs with until then. What no node could
-// change waits in Vm.next (messages/domain/vm_pending.hpp).
+// The node applies changes to vcpus, memory and ports while the VM runs if it can
+// (pb::VmReport.runs_as). Until it has done so, Vm.runs_as holds the values that the VM is running
+// with. Changes that no node can apply to a running VM wait in Vm.next
+// (messages/domain/vm_pending.hpp).
 //
-// Until then the VM takes the larger of both from its node and its tenant's quota. Where its node
-// has no room for it, or is none where it may be any more, it is placed again when it starts, among
-// the nodes that have its disk; one that runs goes on as it is until it is stopped or told to
-// restart (Vm.outgrown).
+// Meanwhile, the larger of the old and the new size counts against the node and the tenant's quota.
+// If the node lacks the capacity or is no longer eligible, the VM is placed again at its next
+// start, among the nodes that have its disk. A running VM keeps its old configuration until it is
+// stopped or restarted (Vm.outgrown).
 #include "runtime/state/rules/vm/vm_set.hpp"
 
 #include <google/protobuf/util/message_differencer.h>
@@ -57,8 +58,8 @@ bool is_up(const pb::Vm& vm) noexcept {
   return vm.node() != 0 && vm.phase() != pb::PHASE_STOPPED && vm.phase() != pb::PHASE_FAILED;
 }
 
-/// Nothing of it runs, and its guest goes on only by a start. One that a node has left behind may
-/// stand still there, and go on with what it had.
+/// Returns true if the VM is not running and its guest can only come back through a new start. A VM
+/// that was left behind on a lost node may be paused there and resume with its old configuration.
 bool is_at_rest(const pb::Vm& vm) noexcept {
   if (vm.has_suspension()) return false;
   if (vm.has_left_behind() && vm.left_behind().generation() == vm.generation()) return false;
@@ -79,12 +80,13 @@ bool are_same(const Items& a, const Items& b) {
                     [](const auto& x, const auto& y) { return same_bytes(x, y); });
 }
 
-/// What `next` has and no guest can get while it runs goes back to how it is, and waits.
+/// Moves the changes that a running guest cannot get from `next`'s spec to Vm.next, and restores
+/// the old values in the spec.
 void wait_for_start(const pb::Vm& old, pb::Vm& next, log_index applied) {
   const auto& has = old.spec();
   auto& gets = *next.mutable_spec();
   pb::VmNext later;
-  // What runs without copies goes by their rules from its next start on.
+  // A VM that runs without replication gets more replicas only at its next start.
   if (gets.copies() > 1 && gets.copies() != has.copies() && !is_copied(old)) {
     later.set_copies(gets.copies());
     gets.set_copies(has.copies());
@@ -121,7 +123,7 @@ void wait_for_start(const pb::Vm& old, pb::Vm& next, log_index applied) {
   *next.mutable_next() = std::move(later);
 }
 
-/// 0: that field is no number.
+/// Returns the value of an unsigned integer field, or 0 for any other kind of field.
 std::uint64_t number_in(const spec& s, const google::protobuf::FieldDescriptor* field) {
   using type = google::protobuf::FieldDescriptor;
   if (field->is_repeated()) return 0;
@@ -129,8 +131,9 @@ std::uint64_t number_in(const spec& s, const google::protobuf::FieldDescriptor* 
   return field->type() == type::TYPE_UINT64 ? spec::GetReflection()->GetUInt64(s, field) : 0;
 }
 
-/// CHANGED: each field that differs, what it was and what it is. Only numbers are told, since
-/// variables, command lines and first-boot settings may have secrets.
+/// Builds a CHANGED reason with the field number, old value and new value of each field that
+/// differs. Only numeric values are recorded, because environment variables, command lines and
+/// first-boot settings may contain secrets.
 reason change_between(pb::Vm old, pb::Vm next) {
   take_next(old);
   take_next(next);
@@ -150,7 +153,7 @@ reason change_between(pb::Vm old, pb::Vm next) {
   return out;
 }
 
-/// It stands against a node whoever else is there.
+/// Returns true if the objection applies regardless of which other VMs are on the node.
 bool is_of_placement(const objection& o) noexcept {
   if (o.kind == objection_kind::tpm) return true;
   return o.kind == objection_kind::pinned || o.kind == objection_kind::unnamed ||
@@ -158,7 +161,8 @@ bool is_of_placement(const objection& o) noexcept {
          o.kind == objection_kind::firmware || o.kind == objection_kind::cpu;
 }
 
-/// False: a process would get a kernel, or a virtual machine a command.
+/// Returns false and sets the error in `answer` if the change would give a process a kernel, or a
+/// virtual machine a command.
 bool stays_what_it_is(const spec& before, const spec& next, pb::Answer& answer) {
   const bool is_process = before.backend() == pb::BACKEND_PROCESS;
   const bool is_other = is_process ? next.has_qemu() && !before.has_qemu()
@@ -166,9 +170,9 @@ bool stays_what_it_is(const spec& before, const spec& next, pb::Answer& answer) 
   if (!is_other) return true;
   refuse(answer, errc::invalid_argument,
          "VM " + quote(before.name()) +
-             (is_process ? " is a process, which boots no kernel"
-                         : " is a virtual machine, which runs no command of yours"),
-         "create another VM for that");
+             (is_process ? " is a process, which cannot boot a kernel"
+                         : " is a virtual machine, which cannot be given a command"),
+         "create a new VM with the other backend");
   return false;
 }
 
@@ -191,9 +195,9 @@ class vm_setter : at_work {
   void note_what_waits(const pb::Vm& old, pb::Vm& next) const;
 };
 
-/// What the node does not have for it; nothing: it still fits.
+/// Returns what the node lacks for the new spec, or an empty reason if the VM still fits.
 reason vm_setter::lacks(const node_usage& node, const pb::Vm& old, const spec& next) const {
-  // As it is counted there (fleet.cpp).
+  // Match how fleet.cpp counts the VM against its node.
   const auto& has = old.has_runs_as() ? old.runs_as() : old.spec();
   const auto& due = old.outgrown() ? has : old.spec();
   const auto vcpus = growth(std::max(has.vcpus(), due.vcpus()), next.vcpus());
@@ -212,8 +216,8 @@ reason vm_setter::lacks(const node_usage& node, const pb::Vm& old, const spec& n
   return {};
 }
 
-/// Why its new placement does not let it stay there; nothing: it may. What was not changed is not
-/// held against a VM that is there.
+/// Returns why the VM's new placement settings exclude its current node, or an empty reason if the
+/// VM may stay. Unchanged placement settings are not checked again.
 reason vm_setter::keeps_off(const node_usage& node, const pb::Vm& old, const spec& next) const {
   if (level() < set_all_level) return {};
   const auto& before = old.spec().placement();
@@ -231,7 +235,8 @@ reason vm_setter::keeps_off(const node_usage& node, const pb::Vm& old, const spe
   return out.why().empty() ? reason{} : out.why(0);
 }
 
-/// Of a VM at rest, which would not start: it may nowhere be where its disk is, or nowhere at all.
+/// Checks that the new placement settings of a stopped VM allow some node, and one with its disk if
+/// it has a disk. Otherwise returns false and sets the error in `answer`.
 bool vm_setter::can_start(const pb::Vm& next, pb::Answer& answer) const {
   const auto& in = vms_and_nodes.inventory();
   const auto locations = locations_of(next, in);
@@ -241,7 +246,7 @@ bool vm_setter::can_start(const pb::Vm& next, pb::Answer& answer) const {
     std::vector<objection> against;
     found = n.info->state() != pb::NODE_LEFT &&
             (find_objections(asks, n, &against) || std::ranges::none_of(against, is_of_placement));
-    return !found;  // the search goes on
+    return !found;  // true continues the search
   };
   if (locations.empty()) in.nodes.for_each_from(node_id{}, look);
   for (const auto home : locations)
@@ -254,11 +259,13 @@ bool vm_setter::can_start(const pb::Vm& next, pb::Answer& answer) const {
            vm_label(next) + " could not start: its disk is on " +
                describe::node_names({locations.begin(), locations.end()}),
            "`vm start " + next.spec().name() +
-               "` first: its disk is copied to the new node while it runs");
+               "` first: its disk is replicated to the new node while the VM runs");
   return false;
 }
 
-/// False: it runs, and no other node could take it with its new spec either.
+/// Decides whether the VM can stay on its node with the new spec. If not, a stopped VM is
+/// unassigned and a running VM is marked as outgrown. Returns false and sets the error in `answer`
+/// if no other node could take the VM either.
 bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& answer) const {
   next.clear_outgrown();
   const auto& in = vms_and_nodes.inventory();
@@ -267,29 +274,29 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
   if (is_placed_again && (old.node() == 0 || is_at_rest(old)) && !can_start(next, answer))
     return false;
   const auto* node = in.find(node_id{next.node()});
-  if (node == nullptr) return true;  // it is placed when it starts
+  if (node == nullptr) return true;  // the VM is placed when it starts
   const auto lack = lacks(*node, old, next.spec());
   const auto off = keeps_off(*node, old, next.spec());
-  const bool has_room = lack.code() == reason::NOTHING;
-  if (has_room && off.code() == reason::NOTHING) return true;
+  const bool has_capacity = lack.code() == reason::NOTHING;
+  if (has_capacity && off.code() == reason::NOTHING) return true;
   if (old.outgrown() && !is_placed_again &&
       same_bytes(started_with(next.spec()), started_with(old.spec()))) {
-    next.set_outgrown(true);  // as before
+    next.set_outgrown(true);  // it was already outgrown, for the same settings
     return true;
   }
-  const auto why = has_room ? because(make_reason(reason::MAY_NOT_STAY, {old.node()}), off)
-                            : because(make_reason(reason::WOULD_NEED, {old.node()}), lack);
+  const auto why = has_capacity ? because(make_reason(reason::MAY_NOT_STAY, {old.node()}), off)
+                                : because(make_reason(reason::WOULD_NEED, {old.node()}), lack);
   if (!is_up(old) && old.desired() == pb::DESIRED_STOPPED) {
-    leave_oversized_node(*this, next, has_room ? why : reason{});
+    leave_oversized_node(*this, next, has_capacity ? why : reason{});
     return true;
   }
   if (!what_binds(next).empty() ||
       plan_of_move(without_room_for(in, old), next, {.listed_max = 1, .rejected_max = 0}).node() ==
           0) {
     refuse(answer, errc::unplaceable, vm_label(old) + " " + describe::say(why, level()),
-           has_room ? "no other node can take it either: see `node list`"
-                    : "no other node can take it: `vm explain " + old.spec().name() +
-                          "` says what each lacks");
+           has_capacity ? "no other node can take it either: see `node list`"
+                        : "no other node can take it: `vm explain " + old.spec().name() +
+                              worded("` shows what each node lacks", "` says what each lacks"));
     return false;
   }
   next.set_outgrown(true);
@@ -297,7 +304,8 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
   return true;
 }
 
-/// What is for its first boot is read at that.
+/// Checks that the request is allowed in the VM's current state. First-boot settings can change
+/// only before the guest has read them.
 bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answer& answer) const {
   const auto no = [&](std::string why, std::string hint) {
     refuse(answer, errc::invalid_state, vm_label(old) + " " + std::move(why), std::move(hint));
@@ -307,45 +315,47 @@ bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answ
   if (!is_no_test(old, answer)) return false;
   if (const auto field = fixed_field(request, level())) {
     refuse(answer, errc::invalid_argument,
-           "field " + std::to_string(*field) + " of a VM's spec stays as it is");
+           "field " + std::to_string(*field) +
+               worded(" of a VM's spec cannot be changed", " of a VM's spec stays as it is"));
     return false;
   }
   if (level() < set_all_level || request.first_boot().empty()) return true;
   const bool was_used = std::ranges::any_of(
       old.disks(), [](const pb::Disk& d) { return d.name().empty() && !d.format().empty(); });
-  // To a guest that has had no seed, the one that appears is its first boot.
+  // A guest that never had a seed treats the first boot with one as its first boot.
   if (old.spec().has_first_boot() && (was_used || (old.booted() && !old.disks().empty())))
     return no("has already booted: first-boot settings are not read again",
-              "change it in the guest: `vm console " + old.spec().name() + "`");
+              "change the setting in the guest: `vm console " + old.spec().name() + "`");
   if (!is_at_rest(old))
-    return no("is up: its guest may already have read its first-boot settings",
+    return no("is not stopped: its guest may already have read its first-boot settings",
               "`vm stop " + old.spec().name() + "` first");
   return true;
 }
 
-/// False: `next` cannot be, as the answer says.
+/// Computes the new spec in `next`. Returns false and sets the error in `answer` if it is refused.
 bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next,
                        pb::Answer& answer) const {
   const bool sets_all = level() >= set_all_level;
   if (sets_all) take_next(next);
   auto& to = *next.mutable_spec();
   const spec before = to;
-  to = changed(before, request, level());
+  to = changed_spec(before, request, level());
   if (sets_all &&
       (!stays_what_it_is(before, to, answer) || !place_addresses(*this, request, to, answer)))
     return false;
   if (changes_tpm_or_os(before, to) && !is_at_rest(old)) {
-    refuse(answer, errc::invalid_state, vm_label(old) + " is up: its TPM and --os stay as they are",
+    refuse(answer, errc::invalid_state,
+           vm_label(old) + " is not stopped: its TPM and --os cannot be changed",
            "`vm stop " + old.spec().name() + "` first");
     return false;
   }
   fill_defaults(to, level());
-  if (!sets_all) to.set_copies(old.spec().copies());  // was decided with its disk
+  if (!sets_all) to.set_copies(old.spec().copies());  // fixed when the disk was created
   if (to.backend() == pb::BACKEND_PROCESS && !to.ports().empty()) {
     refuse(answer, errc::invalid_argument, "a process listens on the host's ports itself");
     return false;
   }
-  // One of the first release may have been made by older rules.
+  // A VM from the first release may violate newer rules, so only a valid spec must stay valid.
   if (const auto ok = validate(to, level()); !ok && validate(old.spec(), level())) {
     refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
     return false;
@@ -355,17 +365,19 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
   if (!std::ranges::equal(before.after(), to.after()) &&
       !may_start_after(vms_and_nodes, before, to, answer))
     return false;
-  if (!take_devices(*this, old, before, is_at_rest(old), next, answer)) return false;
+  if (!apply_device_changes(*this, old, before, is_at_rest(old), next, answer)) return false;
   const bool is_connected_again =
       !are_same(before.nics(), to.nics()) || !are_same(before.publish(), to.publish());
-  // Who takes a change back gets the address again with which the VM runs.
+  // Offer the current NICs again, so that undoing a pending change restores the running VM's
+  // address.
   if (is_connected_again) next.mutable_nics()->MergeFrom(old.nics());
   if (is_connected_again && !give_addresses(*this, next, answer)) return false;
   if (!is_at_rest(old)) wait_for_start(old, next, applied);
   return true;
 }
 
-/// With `--cpu` its model is chosen anew, for its next start. False: its node lacks that one.
+/// With `--cpu`, chooses the CPU model again for the next start. Returns false and sets the error
+/// in `answer` if the VM's node does not offer that model.
 bool vm_setter::choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& answer) const {
   const auto& fields = request.fields();
   if (std::find(fields.begin(), fields.end(), spec::kCpuFieldNumber) == fields.end() ||
@@ -376,7 +388,7 @@ bool vm_setter::choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& a
     const auto id = std::to_string(node->id());
     refuse(answer, errc::unplaceable,
            "node " + id + " " + describe::say(lacks_cpu(*node, next.spec().cpu())),
-           "`node show " + id + "` lists its models");
+           "`node show " + id + "` lists its CPU models");
     return false;
   }
   next.mutable_machine()->clear_cpu();
@@ -385,7 +397,8 @@ bool vm_setter::choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& a
   return true;
 }
 
-/// What it runs with until its next start, where that is not what it has been given.
+/// Records in Vm.runs_as the settings that the VM keeps until its next start, if they differ from
+/// its new spec.
 void vm_setter::note_what_waits(const pb::Vm& old, pb::Vm& next) const {
   const auto starts = started_with(next.spec());
   const bool is_as_before = same_bytes(starts, started_with(old.spec())) &&
@@ -404,7 +417,8 @@ void vm_setter::note_what_waits(const pb::Vm& old, pb::Vm& next) const {
         old.runs_as().has_placement() ? old.runs_as().placement() : old.spec().placement();
   else if (next.has_runs_as())
     next.mutable_runs_as()->clear_placement();
-  if (!is_as_before && same_bytes(next.runs_as(), starts)) next.clear_runs_as();  // as it was
+  // The change was undone.
+  if (!is_as_before && same_bytes(next.runs_as(), starts)) next.clear_runs_as();
 }
 
 void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
@@ -449,7 +463,7 @@ spec started_with(const spec& s) {
 
 void note_runs_as(pb::Vm& vm, const pb::VmReport::One& said, bool is_down) {
   if (is_down || said.started_index() >= vm.next().set_index()) take_next(vm);
-  if (vm.outgrown()) return;  // it goes on as it was, also after a crash
+  if (vm.outgrown()) return;  // it keeps its old settings, even after a crash
   if (said.set_index() >= vm.set_index()) vm.set_taken_index(vm.set_index());
   if (is_down || (said.set_index() >= vm.set_index() && !said.has_runs_as()))
     vm.clear_runs_as();
@@ -467,11 +481,11 @@ void leave_oversized_node(const at_work& w, pb::Vm& vm, reason why) {
 }
 
 void assign_as_it_fits(const at_work& w, pb::Vm& vm, node_id node, const plan_options& options) {
-  const bool has_room =
+  const bool has_capacity =
       !vm.outgrown() || fits(w.vms_and_nodes.inventory(), vm.spec(), node, options);
   const auto runs_as = vm.runs_as();
   assign(w, vm, node);
-  if (has_room) return;
+  if (has_capacity) return;
   *vm.mutable_runs_as() = runs_as;
   vm.set_outgrown(true);
 }

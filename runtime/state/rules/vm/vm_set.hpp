@@ -1,4 +1,5 @@
-// What `vm set` changes of a VM that runs, and when. Internal to the state machine.
+// Tracks which changes of `vm set` a running VM already has, and which wait for its next start.
+// Internal to the state machine.
 #pragma once
 
 #include "runtime/state/placement/placement.hpp"
@@ -6,17 +7,21 @@
 
 namespace blixard::state {
 
-/// What a VM gets with its start; its node may be able to change it before (pb::VmReport.runs_as).
+/// Returns the part of the spec that is applied at start: vcpus, memory and ports. The node may be
+/// able to apply changes to them earlier (pb::VmReport.runs_as).
 [[nodiscard]] pb::VmSpec started_with(const pb::VmSpec& spec);
 
-/// Its node says what it runs with, and what that run began with. `is_down`: with nothing.
+/// Records the configuration that the node reports the VM is running with, and applies Vm.next if
+/// this run was started with it. `is_down` means that the VM is not running.
 void note_runs_as(pb::Vm& vm, const pb::VmReport::One& said, bool is_down);
 
-/// The VM has ended on a node that has no room for its spec, or none for it at all, as `why` says:
-/// it is placed when it starts, as it was where no other node can take it either.
+/// Unassigns a stopped VM from a node that lacks the capacity for its new spec, or that is not
+/// eligible for the reason `why`. The VM is placed at its next start, with its old configuration if
+/// no node can take the new one.
 void leave_oversized_node(const at_work& w, pb::Vm& vm, describe::reason why = {});
 
-/// The VM goes to that node: with its spec, or where that has no room for it as it was.
+/// Assigns the VM to `node`, with its new spec if that fits, or else with the configuration that it
+/// was running with.
 void assign_as_it_fits(const at_work& w, pb::Vm& vm, node_id node, const plan_options& options);
 
 }  // namespace blixard::state

@@ -1,4 +1,5 @@
-// VMs: commands and queries. README.md has a table of what a command does in each phase.
+// The basic VM commands (create, place, start, stop, restart, pause, resume, delete) and queries.
+// runtime/state/README.md has a table of what each command does in each state of the VM.
 #include <algorithm>
 #include <memory>
 
@@ -46,12 +47,13 @@ void cannot(const pb::Vm& vm, std::string_view why, pb::Answer& answer, std::str
   refuse(answer, errc::invalid_state, vm_label(vm) + " " + std::string{why}, std::move(hint));
 }
 
-/// Nobody has written to it: there is nothing in it that the image has not.
+/// Returns true if the disk was never written to, so that it holds nothing but its base image.
 bool is_still_an_image(const pb::Disk& d) { return !d.base().empty() && d.format().empty(); }
 
 void show_vm(const pb::Vm& vm, pb::Answer& answer) { *answer.mutable_vm() = vm; }
 
-/// A virtual machine is wanted, and the node has none to give: a process stands in for it.
+/// Returns true if the spec asks for a virtual machine but the node has no QEMU backend, so that a
+/// placeholder process runs instead.
 bool is_stand_in(const pb::VmSpec& spec, const pb::Node& node) {
   return spec.backend() == pb::BACKEND_AUTO && spec.process().argv().empty() &&
          std::ranges::find(node.backends(), pb::BACKEND_QEMU) == node.backends().end();
@@ -91,7 +93,8 @@ void vm_commands::store(pb::Vm vm, pb::Answer& answer) {
   vms_and_nodes.put_vm(std::move(vm));
 }
 
-/// A new generation of the VM: reports about the one before are stale from here on.
+/// Returns a copy of the VM with the next generation and the event `what`. Reports about the
+/// previous generation become stale.
 pb::Vm vm_commands::told(const pb::Vm& vm, reason::Code what) const {
   pb::Vm out = vm;
   out.set_generation(vm.generation() + 1);
@@ -99,10 +102,11 @@ pb::Vm vm_commands::told(const pb::Vm& vm, reason::Code what) const {
   return out;
 }
 
-/// Assigns the VM to the proposed node if nothing has changed since, else to the best of the
-/// candidates by now: of many decisions that were made at once, as after the loss of a node, each
-/// names the same node. Where none of them fits, to what the planner says now. False: it fits
-/// nowhere, `verdict` says why, and the VM is unchanged.
+/// Assigns the VM to the proposed node if the inventory has not changed since the decision.
+/// Otherwise picks the best of the proposed candidates again, because decisions made in parallel,
+/// such as after a node failure, all name the same node. If no candidate fits, runs the planner
+/// again. Returns false if the VM fits nowhere; `verdict` then has the reasons and the VM is
+/// unchanged.
 bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decision& verdict) {
   const auto& in = vms_and_nodes.inventory();
   const auto& spec = vm.spec();
@@ -110,16 +114,16 @@ bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decisi
   plan_options options;
   options.avoid = gave_up(vm);
   options.locations = locations;
-  // What it takes so far is counted where it was before this command.
+  // The VM's current share is still counted on the node that it had before this command.
   if (const auto before = vms_and_nodes.vm(vm_id{vm.id()})) options.resident = slot_of(*before);
   options.listed_max = options.rejected_max = limits::reasons_max_nodes;
-  // That the others do not have the disk is said once, by the reason.
+  // Do not list every node that lacks the disk: the VM's reason states that once.
   if (!locations.empty()) options.rejected_max = locations.size();
   const bool alone = proposed.candidates_size() < 2;
   const bool holds = proposed.node() != 0 &&
                      (alone || proposed.inventory_version() == in.version.value()) &&
                      fits(in, spec, node_id{proposed.node()}, options);
-  // The candidates of a burst may all be in the zone that the first one has just gone to.
+  // In a burst of placements, all candidates may be in the zone that the first VM has just gone to.
   const bool spreads = level() >= start_order_level && !spec.placement().spread().empty();
   if (!holds && !spreads) verdict = choose_again(in, spec, proposed, options);
   if (!holds && verdict.node() == 0) verdict = plan(in, spec, options);
@@ -137,8 +141,8 @@ bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decisi
   return true;
 }
 
-/// `vm set` has given it more than any node that it could start on has for it by now: better it
-/// runs with what it had.
+/// Places the VM with its previous configuration. Used when `vm set` has made it too large for
+/// every eligible node: running with the old configuration is better than not running.
 bool vm_commands::find_node_as_it_was(pb::Vm& vm, const plan_options& options) {
   const auto decision = plan(vms_and_nodes.inventory(), as_it_runs_here(vm).spec(), options);
   if (decision.node() == 0) return false;
@@ -151,7 +155,7 @@ void vm_commands::create(const pb::VmCreate& create, pb::Answer& answer) {
   pb::Vm vm;
   if (!make_vm(*this, create, nullptr, vm, answer)) return;
   if (pb::Decision verdict; vm.desired() == pb::DESIRED_STOPPED)
-    enter(vm, now(), pb::PHASE_STOPPED);  // gets a node when it is started
+    enter(vm, now(), pb::PHASE_STOPPED);  // it gets a node when it is started
   else if (!find_node(vm, create.decision(), verdict))
     return unplaceable(vm.spec().name(), in_level(std::move(verdict), level()), level(), answer);
   vm.set_id(tables.next_vm_id++);
@@ -186,9 +190,9 @@ void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
   refuse(answer, errc::internal, "the action is not known to this version");
 }
 
-/// Good copies on nodes that are there count whatever their files say of themselves: somebody has
-/// moved a data directory, as a rule, and takes them for what they are. False: there are none, or
-/// that has been said before, and they are of no use.
+/// For --accept-loss: accepts the in-sync replicas on nodes that are up, whatever stamps their
+/// files have. The usual cause of a wrong stamp is a data directory that was moved. Returns false
+/// if there are no such replicas, or if they were already accepted once and did not help.
 bool vm_commands::trust_copies(pb::Vm& vm) const {
   bool any = false;
   if (!is_copied(vm)) return any;
@@ -200,11 +204,12 @@ bool vm_commands::trust_copies(pb::Vm& vm) const {
       copy.set_stamp(0);
       any = true;
     }
-  if (any) vm.set_disks_open(true);  // they may differ
+  if (any) vm.set_disks_open(true);  // the replicas may differ
   return any;
 }
 
-/// The nodes that are away, of copies of which any may be the newest.
+/// If it is unknown which replica is the newest, returns the replica nodes that are down or
+/// removed.
 std::vector<std::uint64_t> vm_commands::unseen_copies(const pb::Vm& vm) const {
   if (!is_unsure_of_copies(vm)) return {};
   auto out = locations_of(vm, vms_and_nodes.inventory());
@@ -214,7 +219,8 @@ std::vector<std::uint64_t> vm_commands::unseen_copies(const pb::Vm& vm) const {
   return out;
 }
 
-/// Those copies count that are there. False: all are.
+/// Gives up the replicas that unreachable_replica_nodes() lists, so that the newest replica is
+/// chosen among the others. Returns false if there are none to give up.
 bool vm_commands::skip_unseen_copies(pb::Vm& vm) const {
   const auto unseen = unseen_copies(vm);
   if (unseen.empty()) return false;
@@ -225,8 +231,8 @@ bool vm_commands::skip_unseen_copies(pb::Vm& vm) const {
   return true;
 }
 
-/// The VM without the disks that it cannot start from: their nodes are away, or gave it up, or it
-/// has failed there.
+/// Returns the VM without the replicas that it cannot start from: those on nodes that are down,
+/// that gave up on the VM, or on which it failed.
 pb::Vm vm_commands::without_lost_disks(const pb::Vm& vm, node_id failed_on) const {
   pb::Vm out = vm;
   std::vector<std::uint64_t> lost;
@@ -235,21 +241,21 @@ pb::Vm vm_commands::without_lost_disks(const pb::Vm& vm, node_id failed_on) cons
     if (!vms_and_nodes.is_there(node_id{home}) || node_id{home} == failed_on ||
         std::ranges::find(tried, home) != tried.end())
       lost.push_back(home);
-  if (!vm.disks().empty())  // nor is an older copy of use that is away, too
+  if (!vm.disks().empty())  // an out-of-date replica on a down node is useless too
     for (const auto& copy : vm.disks(0).copies())
       if (copy.state() != pb::Disk::COPY_IN_SYNC && !vms_and_nodes.is_there(node_id{copy.node()}))
         lost.push_back(copy.node());
   const auto given_up = give_up_copies(out, lost, applied);
   if (given_up.disk == given_up::result::nothing) return vm;
   renew_bases(*this, out);
-  auto told = make_reason(reason::DISK_GIVEN_UP, {given_up.node.value()});
-  told.mutable_n()->Add(lost.begin(), lost.end());
-  note(out, now(), std::move(told));
+  auto event = make_reason(reason::DISK_GIVEN_UP, {given_up.node.value()});
+  event.mutable_n()->Add(lost.begin(), lost.end());
+  note(out, now(), std::move(event));
   return out;
 }
 
-/// Its node has not told its end for good: one that has failed there is started again by the node
-/// itself, which may not have heard of this command.
+/// Returns true unless the node is down or has reported a final stop. A node restarts a failed VM
+/// by itself, and may not have received this command yet.
 bool vm_commands::may_still_run(const pb::Vm& vm) const {
   const bool ended = vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED;
   return level() >= give_back_level && !ended && vms_and_nodes.is_there(node_id{vm.node()});
@@ -258,9 +264,10 @@ bool vm_commands::may_still_run(const pb::Vm& vm) const {
 void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) {
   if (vm->desired() == pb::DESIRED_PAUSED)
     return cannot(*vm, "is paused, not stopped", answer,
-                  advise(*this, vm->spec(), {"resume", " lets it go on", "resume it"}));
-  // What should run and does not, because it failed or ended by itself, is started again; what
-  // waits for a node is placed now, whatever it waited for, or whoever asks hears why it cannot be.
+                  advise(*this, vm->spec(), {"resume", " resumes it", "resume it"}));
+  // A VM that should be running but has failed or exited is started again. A pending VM is placed
+  // immediately, whatever it was waiting for, or the caller gets the reason why it cannot be
+  // placed.
   const bool wanted = vm->desired() == pb::DESIRED_RUNNING;
   const bool ended = vm->phase() == pb::PHASE_FAILED || vm->phase() == pb::PHASE_STOPPED;
   const bool hangs = accept_loss && vm->phase() == pb::PHASE_STARTING;
@@ -268,7 +275,8 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   pb::Vm next = told(*vm, reason::TOLD_TO_START);
   next.set_desired(pb::DESIRED_RUNNING);
   next.set_force_stop(false);
-  // Its node has seen this VM asked to run before: only another count of restarts tells it again.
+  // The node already has "running" as the desired state, so only a new restart count triggers a
+  // start.
   if ((wanted && ended) || hangs || vm->phase() == pb::PHASE_FAILED)
     next.set_restarts(vm->restarts() + 1);
   const auto locations = locations_of(*vm, vms_and_nodes.inventory());
@@ -289,7 +297,8 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
     return unplaceable(vm->spec().name(), in_level(std::move(verdict), level()), level(), answer);
   forgive(next);
   if (next.node() != vm->node() && may_still_run(*vm)) {
-    next.set_move_to(next.node());  // as it has told its end (vm_reports.cpp)
+    // The VM goes there once its old node reports that it has stopped (vm_reports.cpp).
+    next.set_move_to(next.node());
     next.set_node(vm->node());
     begin_move(*this, next);
     enter(next, now(), pb::PHASE_STOPPING);
@@ -313,7 +322,7 @@ void vm_commands::stop(const vm_ptr& vm, bool force, pb::Answer& answer) {
   store(std::move(next), answer);
 }
 
-/// Its node has no room for what it was given, and another one has.
+/// Returns true if the VM's node lacks the capacity for its new spec and another node has it.
 bool vm_commands::is_wanted_elsewhere(const pb::Vm& vm) const {
   const node_id here{vm.node()};
   const auto in = without_room_for(vms_and_nodes.inventory(), vm);
@@ -333,7 +342,7 @@ void vm_commands::restart(const vm_ptr& vm, pb::Answer& answer) {
   next.set_desired(pb::DESIRED_RUNNING);
   next.set_restarts(vm->restarts() + 1);
   forgive(next);
-  if (vm->node() != 0)  // else it waits for a node as before
+  if (vm->node() != 0)  // otherwise the VM stays pending
     assign_as_it_fits(*this, next, node_id{vm->node()}, {.resident = node_id{vm->node()}});
   store(std::move(next), answer);
 }
@@ -384,11 +393,12 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
   if (level() != 0) clear_why(next);
   const bool waits = level() == 0 ? vm->node() != 0 : vms_and_nodes.is_there(node_id{vm->node()});
   if (waits) return store(std::move(next), answer);
-  show_vm(next, answer);  // no node runs it
+  show_vm(next, answer);  // no node is running the VM, so it is deleted immediately
   delete_vm(*this, next, {});
 }
 
-/// The reason so far, unless its node is back and cannot take it.
+/// Returns why a pending VM is waiting: a node that may have the newest replica is down, or a node
+/// with its disk is up but cannot take it. Otherwise the current reason stays.
 reason vm_commands::why_it_waits(const pb::Vm& vm, const pb::Decision& verdict) const {
   if (const auto unseen = unseen_copies(vm); !unseen.empty())
     return make_reason(reason::COPY_UNSEEN, {unseen.front()});

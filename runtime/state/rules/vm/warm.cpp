@@ -23,7 +23,8 @@
 namespace blixard::state {
 namespace {
 
-/// Of a node's free share. More than for a disk's image: to fetch a memory takes many warm starts.
+/// How much lower a node's score (its free share) may be if it already has the memory files. This
+/// is more than for disk images, because fetching the memory takes as long as many warm starts.
 constexpr double worth_the_files = 0.25;
 
 const pb::Image* snapshot_called(const at_work& w, const std::string& name) {
@@ -35,9 +36,10 @@ bool is_of_same_tenant(const pb::VmSpec& spec, const pb::Image& image) {
   return tenant_or_default(spec.tenant()) == tenant_of(image);
 }
 
-// ---------------------------------------------------------------- what a memory fits
+// ---------------------------------------------------------------- compatibility checks
 
-/// Who may log in; 0: nobody is named. Without secrets: viewers see it.
+/// Hashes the user name and the SSH keys; returns 0 if there are none. Secrets are excluded,
+/// because viewers can see the hash.
 std::uint64_t logins_of(const pb::FirstBoot& boot) {
   if (boot.user().empty() && boot.ssh_keys().empty()) return 0;
   std::vector<std::string> keys(boot.ssh_keys().begin(), boot.ssh_keys().end());
@@ -59,7 +61,8 @@ std::uint32_t firmware_number(const pb::VmSpec& spec) {
   return static_cast<std::uint32_t>(is_uefi(spec) ? spec.firmware() : pb::FIRMWARE_BIOS);
 }
 
-/// The flags in which the VM is not what the memory was saved of, as WARM_SPEC_DIFFERS; or nothing.
+/// Returns WARM_SPEC_DIFFERS with the flags in which the VM differs from the VM whose memory was
+/// saved, or an empty reason. `itself` is true for the original VM and false for a clone.
 reason differences(const pb::Vm& vm, const pb::SavedMemory& memory, bool itself) {
   const auto& spec = vm.spec();
   auto out = make_reason(reason::WARM_SPEC_DIFFERS);
@@ -82,17 +85,18 @@ reason differences(const pb::Vm& vm, const pb::SavedMemory& memory, bool itself)
   unless(std::ranges::equal(spec.cdroms(), memory.cdroms()), "--cdrom");
   unless(spec.devices().empty(), "--device");
   unless(!spec.tpm(), "--tpm");
-  // A card on a bridge, which has no address of the cluster's, is not told an MTU.
+  // A bridged NIC, which has no cluster address, is configured without an MTU, so it is not the
+  // same device as a NIC on a cluster network.
   unless(std::ranges::equal(vm.nics(), memory.addresses(),
                             [](const pb::Nic& nic, const std::string& saved) {
                               return nic.address().empty() == saved.empty();
                             }),
          "--network");
-  if (itself && vm.nics_size() == memory.networks_size()) {  // nobody tells its guest of others
+  if (itself && vm.nics_size() == memory.networks_size()) {  // the guest keeps its old addresses
     unless(std::ranges::equal(vm.nics(), memory.addresses(), {}, &pb::Nic::address), "--ip");
     unless(std::ranges::equal(vm.nics(), memory.macs(), {}, &pb::Nic::mac), "--mac");
   }
-  // Only a boot gives these to a guest.
+  // A guest receives these settings only when it boots.
   const auto& boot = spec.first_boot();
   const auto logins = logins_of(boot);
   unless(itself || logins == 0 || logins == memory.logins(), "--user or --ssh-key");
@@ -102,7 +106,7 @@ reason differences(const pb::Vm& vm, const pb::SavedMemory& memory, bool itself)
   return out.names().empty() ? reason{} : out;
 }
 
-/// What keeps the node from running that memory; or nothing.
+/// Returns why the node cannot resume the saved memory, or an empty reason if it can.
 reason why_not_on(const pb::Node& node, const pb::SavedMemory& memory) {
   const auto has = [](const auto& names, const std::string& name) {
     return std::ranges::find(names, name) != names.end();
@@ -127,7 +131,7 @@ reason why_not_on(const pb::Node& node, const pb::SavedMemory& memory) {
 
 // ---------------------------------------------------------------- the plan
 
-/// Only a plan needs more.
+/// Sets the final step and clears the fields that only a planned warm start needs.
 void end_plan(pb::WarmStart& start, pb::WarmStart::Step step) {
   start.set_step(step);
   start.clear_memory();
@@ -155,8 +159,8 @@ void refuse_copy(const at_work& w, const pb::Image& image, pb::Answer& answer) {
              image.source().vm() + ", and take the snapshot again");
 }
 
-/// No guest has written to them, as far as anybody can have heard. Files on another node may have
-/// been written without that, so they count as used; those on `node` are for that node to judge.
+/// Returns true if, according to the state, no guest has written to the disks. Files on another
+/// node may have been written without a report, so they count as used. `node` checks its own files.
 bool has_fresh_disks(const pb::Vm& vm, node_id node) {
   const auto is_fresh = [&](const pb::Disk& disk) {
     return disk.format().empty() && (disk.copies().empty() || vm.node() == node.value());
@@ -193,7 +197,7 @@ bool describe_memory(const at_work& w, pb::Image& image, pb::Answer& answer) {
   const auto vm = w.vms_and_nodes.vm(vm_id{image.source().vm_id()});
   if (!vm) {
     refuse(answer, errc::conflict,
-           "VM " + quote(image.source().vm()) + " was deleted while its memory was saved");
+           "VM " + quote(image.source().vm()) + " was deleted while its memory was being saved");
     return false;
   }
   const auto& spec = vm->spec();
@@ -285,7 +289,7 @@ bool plan_warm_start(const at_work& w, pb::Vm& vm, const pb::Image& image, warmt
   start.set_ram(image.memory_files(ram_file).hash());
   start.set_devices(image.memory_files(devices_file).hash());
   for (const auto& disk : vm.disks()) start.add_bases(disk.base());
-  // An empty seed would be one more drive than its guest has.
+  // An empty seed would add a drive that the saved guest does not have.
   if (!memory.first_boot() && vm.spec().first_boot().ByteSizeLong() == 0)
     vm.mutable_spec()->clear_first_boot();
   if (vm.has_machine()) {
@@ -301,13 +305,13 @@ void check_warm_start(const at_work& w, pb::Vm& vm, node_id node) {
   if (w.level() < warm_level || !is_to_start_warm(vm)) return;
   const auto why = why_not_now(w, vm, node);
   if (why.code() == reason::NOTHING) return;
-  // As every clone that boots, it needs a seed to become a machine of its own.
+  // Like every clone that boots, the VM needs a seed to get its own identity.
   if (!vm.warm().itself()) vm.mutable_spec()->mutable_first_boot();
   go_cold(vm, w.now(), why);
 }
 
-node_id with_memory(const at_work& w, const pb::Vm& vm, const pb::Decision& decision,
-                    const plan_options& options) {
+node_id node_for_warm_start(const at_work& w, const pb::Vm& vm, const pb::Decision& decision,
+                            const plan_options& options) {
   const auto strategy = vm.spec().placement().strategy();
   const auto* image = is_to_start_warm(vm) ? snapshot_called(w, vm.warm().image()) : nullptr;
   if (image == nullptr || !options.locations.empty() || decision.candidates().empty() ||
@@ -315,7 +319,7 @@ node_id with_memory(const at_work& w, const pb::Vm& vm, const pb::Decision& deci
     return {};
   const auto& in = w.vms_and_nodes.inventory();
   const auto& holders = image->memory_files(ram_file).nodes();
-  // Below 0 are nodes that its owner wants it kept from.
+  // A score below 0 marks a node that the VM should avoid.
   const auto top = decision.candidates(0).score();
   const auto wanted = top >= 0 ? 0.0 : top - worth_the_files;
   const pb::NodeScore* best = nullptr;
@@ -339,7 +343,8 @@ bool hear_of_warm_start(const at_work& w, const pb::Vm& vm, const pb::VmReport::
   const bool has_run =
       one.phase() == pb::PHASE_RUNNING || one.phase() == pb::PHASE_PAUSED || one.finished();
   const bool is_cold = is_about_it && !one.warm().warm();
-  // A guest that has been loaded may still fail to become a machine of its own.
+  // Wait until the guest runs: a clone whose memory is loaded can still fail to get its own
+  // identity.
   if (!is_cold && !has_run) return false;
   pb::Vm next = vm;
   if (is_about_it && !is_cold) {

@@ -1,13 +1,15 @@
-// Starts from the memory of a snapshot: a guest that has booted once goes on, or is copied.
+// Warm starts: a VM starts from the memory saved in a snapshot instead of booting. Either the
+// original VM resumes, or a clone starts from the same memory.
 //
-//   snapshot create --memory ─► Image.memory: what it fits
-//   vm create --image, snapshot restore ─► Vm.warm: PLANNED ─► its node's report ─► WARM
-//                                                      └─ anything does not fit ──► COLD, and why
+//   snapshot create --memory ─► Image.memory: the configuration that the memory requires
+//   vm create --image, snapshot restore ─► Vm.warm: PLANNED ─► node report ─► WARM
+//                                                      └─ any mismatch ─────► COLD, with a reason
 //
-// A memory belongs to disks of one moment. So it is planned only together with disks that begin as
-// the same snapshot, and for one start: the plan ends when a guest has run, and wherever one may
-// have. Booting is always right, so what does not fit is no error. The state compares what it
-// knows, so that a command can say so at once; the node has the last word (runtime/vm).
+// Saved memory is consistent only with the disks of the same moment. A warm start is therefore
+// planned only when the disks are created from the same snapshot, and only for one start: the plan
+// ends as soon as a guest has run or may have run. Booting is always safe, so a mismatch is not an
+// error. The state machine checks what it can, so that the command can report a cold start
+// immediately; the node makes the final decision (runtime/vm).
 #pragma once
 
 #include <cstdint>
@@ -19,34 +21,40 @@
 
 namespace blixard::state {
 
-/// From there on a snapshot can have its guest's memory.
+/// From this feature level on, a snapshot can include the guest's memory.
 inline constexpr std::uint32_t warm_level = 2;
 
-/// Of a new snapshot with a memory: adds what the cluster knows of its VM. False: the answer says
-/// why it is of no use.
+/// If a new snapshot includes memory, records the configuration of its source VM in Image.memory.
+/// Returns false and sets the error in `answer` if the memory files are invalid or the VM is
+/// deleted.
 [[nodiscard]] bool describe_memory(const at_work& w, pb::Image& image, pb::Answer& answer);
 
-/// The cards of a new VM of that spec. Where it names no network, they are on those of the VM whose
-/// memory the image has.
+/// Returns the NICs of a new VM with this spec. If the spec names no network and the image has
+/// saved memory, the NICs use the networks of the image's source VM.
 [[nodiscard]] std::vector<pb::NicSpec> cards_of(const pb::VmSpec& spec, const pb::Image* image);
-/// What the spec leaves open becomes as the VM had it whose memory the image has, if it has one.
+/// If the image has saved memory, fills the unset fields of the spec from the image's source VM.
 void take_template(const at_work& w, pb::VmSpec& spec, const pb::Image& image);
 
 enum class warmth : bool { if_it_fits, cold };
 
-/// The VM's disks have just begun as that image: says what its next start begins from. False: it is
-/// a new VM, and the answer says why it cannot be a copy.
+/// Decides whether the next start is warm or cold. Call it right after the VM's disks were set to
+/// be created from `image`. Returns false and sets the error in `answer` if the VM is new and the
+/// saved memory was not prepared for cloning.
 [[nodiscard]] bool plan_warm_start(const at_work& w, pb::Vm& vm, const pb::Image& image,
                                    warmth wanted, pb::Answer& answer);
-/// The VM is about to be given to that node: its start becomes cold if anything has changed.
+/// Call it before the VM is assigned to `node`. Turns a planned warm start into a cold one if the
+/// snapshot, the spec, the disks or the node no longer match.
 void check_warm_start(const at_work& w, pb::Vm& vm, node_id node);
 
-/// Of the candidates that can run the VM's memory the best one; or one that has the files, and is
-/// not much fuller. None: no candidate can, or no memory is planned.
-[[nodiscard]] node_id with_memory(const at_work& w, const pb::Vm& vm, const pb::Decision& decision,
-                                  const plan_options& options);
+/// Returns the best candidate that can resume the saved memory, but prefers one that already has
+/// the memory files and is not much fuller. Returns no node if no candidate qualifies or no warm
+/// start is planned.
+[[nodiscard]] node_id node_for_warm_start(const at_work& w, const pb::Vm& vm,
+                                          const pb::Decision& decision,
+                                          const plan_options& options);
 
-/// What a report says of the VM's start. True: the VM was stored anew.
+/// Records from a node's report whether the start was warm or cold. Returns true if the stored VM
+/// was changed.
 [[nodiscard]] bool hear_of_warm_start(const at_work& w, const pb::Vm& vm,
                                       const pb::VmReport::One& one);
 
