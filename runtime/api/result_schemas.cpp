@@ -25,7 +25,7 @@ struct kind_of_result {
 // What is an item of a list stands before that list.
 constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Vm", "vm",
-     "vm show|vm create|vm set|vm move|wait vm|disk attach|snapshot restore|vm undelete|"
+     "vm show|vm create|vm set|vm migrate|wait vm|disk attach|snapshot restore|vm undelete|"
      "backup restore"},
     {"VmList", "vms", "vm list"},
     {"Explanation", "decision", "vm explain"},
@@ -65,7 +65,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Task", "tasks", "task show"},
     {"TaskList", "tasks", "task list"},
     {"VmTop", "top", "vm top"},
-    {"VmFigures", "figures", "vm figures"},
+    {"VmFigures", "figures", "vm stats"},
     {"NodeTop", "top", "node top"},
     {"Caches", "caches", "cache stats"},
 });

@@ -10,6 +10,7 @@
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
+#include "runtime/cli/core/aliases.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/task.hpp"
 
@@ -23,9 +24,9 @@ using cli::build::refuse;
 
 // ---------------------------------------------------------------- from the rows
 
-constexpr auto verbs_that_read = std::to_array<std::string_view>(
-    {"list", "show", "status", "get", "logs", "explain", "top", "figures", "plan", "digest",
-     "stats", "whoami", "metrics", "hotpaths"});
+constexpr auto verbs_that_read =
+    std::to_array<std::string_view>({"list", "show", "status", "get", "logs", "explain", "top",
+                                     "plan", "digest", "stats", "whoami", "metrics", "hotpaths"});
 constexpr auto flags_of_terminals =
     std::to_array<std::string_view>({"-o", "--yes", "--wide", "--follow", "--once", "--open"});
 /// Of `event list`, and no filters.
@@ -116,6 +117,14 @@ void add(route& r, member m) {
     r.members.push_back(std::move(m));
 }
 
+void add_flag(route& r, cli::flag_spec flag) {
+  add(r, member_of(flag));
+  const auto help = "alias of " + member_name(flag.name);
+  flag.name = cli::alias_of(flag.name);
+  flag.help = help;
+  if (!flag.name.empty()) add(r, member_of(flag));
+}
+
 void add_members_of_the_api(route& r) {
   const auto& c = *r.spec;
   const auto wait = [&](std::string help, std::string_view choices) {
@@ -140,10 +149,14 @@ void add_members_of_the_api(route& r) {
 
 bool is_local_file(const cli::arg_spec& a) { return a.kind == completes::file && !takes_url(a); }
 
+std::string path_of(std::string_view command) {
+  auto path = "/v1/" + std::string(command);
+  std::ranges::replace(path, ' ', '/');
+  return path;
+}
+
 route bare_route(const command_spec& c, route::kind is) {
-  route r{.spec = &c, .path = "/v1/" + c.name(), .is = is};
-  std::ranges::replace(r.path, ' ', '/');
-  return r;
+  return {.spec = &c, .path = path_of(c.name()), .is = is};
 }
 
 /// Without a file among its arguments, and so without those behind one.
@@ -162,7 +175,7 @@ route route_of(const command_spec& c) {
   for (const auto flags : {r.spec->flags, cli::common_flags()})
     for (const auto& f : flags)
       if (!is_among(flags_of_terminals, f.name) && !(streams && is_among(flags_of_pages, f.name)))
-        add(r, member_of(f));
+        add_flag(r, f);
   if (!streams) add_members_of_the_api(r);
   return r;
 }
@@ -177,7 +190,7 @@ route route_of(const with_file& how) {
   for (const auto& f : r.spec->flags)
     if (f.kind != completes::file && f.name != "--timeout" &&
         !is_among(flags_of_other_sources, f.name) && !is_among(flags_of_terminals, f.name))
-      add(r, member_of(f));
+      add_flag(r, f);
   if (!r.reads) add_members_of_the_api(r);
   return r;
 }
@@ -339,6 +352,9 @@ std::span<const route> routes() {
     for (const auto& c : cli::command_table())
       if (has_route_without_file(c)) out.push_back(route_of(c));
     for (const auto& one : commands_with_files) out.push_back(route_of(one));
+    for (const auto& c : cli::command_table())
+      if (const auto alias = cli::alias_of(c.name()); !alias.empty())
+        out.emplace_back(route_of(c)).path = path_of(alias);
     return out;
   }();
   return all;

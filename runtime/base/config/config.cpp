@@ -65,7 +65,8 @@ void declare_flag(flag_parser& parser, const setting& s, given_map& out) {
   if (s.kind == setting_kind::toggle)
     parser.toggle(flag, [add] { add("true"); });
   else
-    parser.option(flag, s.kind == setting_kind::single ? repeats::no : repeats::yes, add);
+    parser.option(s.alias.empty() ? flag : flag + ",--" + std::string(s.alias),
+                  s.kind == setting_kind::single ? repeats::no : repeats::yes, add);
 }
 
 tl::expected<parsed_flags, config_error> parse_flags(std::span<const std::string> args) {
@@ -100,7 +101,9 @@ std::string overridden(const given& by, const given& in_file) {
 void read_variables(const config_sources& sources, given_map& out,
                     std::map<std::string_view, std::string>& won) {
   for (const auto& s : setting_table()) {
-    const auto at = sources.variables.find(variable_of(s));
+    auto at = sources.variables.find(variable_of(s.name));
+    if (at == sources.variables.end() && !s.alias.empty())
+      at = sources.variables.find(variable_of(s.alias));
     if (at == sources.variables.end()) continue;
     const auto& [name, value] = *at;
     given g{{}, name, exit_code::configuration};
@@ -123,7 +126,10 @@ void read_variables(const config_sources& sources, given_map& out,
 /// an environment is shared with programs that are not ours.
 std::vector<std::string> unknown_variables(const config_sources& sources) {
   std::vector<std::string> known;
-  for (const auto& s : setting_table()) known.push_back(variable_of(s));
+  for (const auto& s : setting_table()) {
+    known.push_back(variable_of(s.name));
+    if (!s.alias.empty()) known.push_back(variable_of(s.alias));
+  }
   for (const char* other :
        {"ACCEL", "CONFIG", "CONNECT", "FAULTS", "GUEST_DIR", "HISTORY", "OVMF_DIR", "QEMU", "TOKEN",
         "RUN_DIR", "RUN_PROFILE", "VIEWER", "VM"})  // what else reads one: README.md of this folder
@@ -345,7 +351,7 @@ std::string node_usage() {
     const bool many = s.kind == setting_kind::list || s.kind == setting_kind::table;
     row("--" + std::string(s.name) + (s.value.empty() ? "" : " ") + std::string(s.value) +
             (many ? "..." : ""),
-        s.help);
+        help_of(s));
   }
   out +=
       "\nThe variable for --data-dir is BLIXARD_DATA_DIR, and its key in the file is data_dir. "

@@ -219,9 +219,10 @@ constexpr std::array settings{
             [](cfg& c, str v) {
               return store_choice(c.overcommit, v, {"conservative", "moderate", "aggressive"});
             }},
-    setting{"copies-after", "DURATION", single,
+    setting{"replicas-after", "DURATION", single,
             "copy the disks of a node elsewhere after it is down this long [10m]",
-            [](cfg& c, str v) { return store(c.copies_after_ms, parse_duration_ms(v)); }},
+            [](cfg& c, str v) { return store(c.copies_after_ms, parse_duration_ms(v)); },
+            "copies-after"},
     setting{"label", "K=V", table, "a label of this node, which VMs can require", add_label},
     setting{"device", "NAME=ADDRESS", table,
             "a device for VMs, such as dongle=usb:0529:0001 or gpu=pci:03:00.0", add_host_device},
@@ -415,7 +416,9 @@ std::span<const setting> setting_table() { return settings; }
 const setting* find_setting(std::string_view key) {
   std::string name(key);
   std::ranges::replace(name, '_', '-');
-  const auto* const at = std::ranges::find(settings, std::string_view(name), &setting::name);
+  const auto* const at = std::ranges::find_if(settings, [&](const setting& s) {
+    return s.name == name || (!s.alias.empty() && s.alias == name);
+  });
   return at == settings.end() ? nullptr : at;
 }
 
@@ -430,9 +433,13 @@ std::string_view heading_before(const setting& s) {
   return {};
 }
 
-std::string variable_of(const setting& s) {
+std::string help_of(const setting& s) {
+  return std::string(s.help) + (s.alias.empty() ? "" : " (alias: --" + std::string(s.alias) + ")");
+}
+
+std::string variable_of(std::string_view name) {
   std::string out = "BLIXARD_";
-  for (const char c : s.name)
+  for (const char c : name)
     out += c == '-' ? '_' : c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
   return out;
 }

@@ -26,6 +26,8 @@ struct setting {
   std::string_view help;
   /// Stores one value. For lists and tables it is called once per value, on an empty list.
   tl::expected<void, error> (*apply)(node_config&, const std::string& value) = nullptr;
+  /// An earlier name that keeps working as a flag, a variable and a key; empty if there is none.
+  std::string_view alias = {};
 };
 
 /// All settings, in the order of the help text.
@@ -34,8 +36,10 @@ struct setting {
 [[nodiscard]] const setting* find_setting(std::string_view key);
 /// Help and the page of settings have a heading in front of some: "TLS", or nothing.
 [[nodiscard]] std::string_view heading_before(const setting& s);
-/// "BLIXARD_DATA_DIR".
-[[nodiscard]] std::string variable_of(const setting& s);
+/// Returns the environment variable for a setting's name or alias: "BLIXARD_DATA_DIR".
+[[nodiscard]] std::string variable_of(std::string_view name);
+/// Returns the description of a setting, with its alias.
+[[nodiscard]] std::string help_of(const setting& s);
 /// "data_dir".
 [[nodiscard]] std::string key_of(const setting& s);
 

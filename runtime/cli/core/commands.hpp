@@ -122,6 +122,11 @@ struct command_spec {
   [[nodiscard]] std::string name() const;
 };
 
+/// Returns true if help lists the command under "tools" instead of under its resource.
+[[nodiscard]] inline bool is_tool(const command_spec& c) noexcept {
+  return c.group.empty() || c.group == "wait" || c.group == "cache";
+}
+
 /// All commands, in the order of the documentation.
 [[nodiscard]] std::span<const command_spec> command_table();
 
@@ -146,6 +151,9 @@ struct command_spec {
 
 /// The words of `choices` ("on|off").
 [[nodiscard]] std::vector<std::string> split_choices(std::string_view choices);
+
+/// Returns the description of a flag, with its alias and whether it may be repeated.
+[[nodiscard]] std::string help_of(const flag_spec& f);
 
 /// "vm stop NAME [--force] [--tenant T]".
 [[nodiscard]] std::string usage_of(const command_spec& c);

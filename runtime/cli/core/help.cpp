@@ -3,6 +3,7 @@
 #include <array>
 
 #include "runtime/base/text/suggest.hpp"
+#include "runtime/cli/core/aliases.hpp"
 #include "runtime/cli/core/commands.hpp"
 
 namespace blixard::cli {
@@ -39,11 +40,7 @@ std::string flag_rows(std::span<const flag_spec> flags) {
   std::size_t width = 0;
   for (const auto& f : flags) width = std::max(width, flag_usage(f).size() + 2);
   std::string out;
-  for (const auto& f : flags) {
-    std::string help(f.help);
-    if (f.repeated) help += " (may be repeated)";
-    out += help_row(flag_usage(f), help, width);
-  }
+  for (const auto& f : flags) out += help_row(flag_usage(f), help_of(f), width);
   return out;
 }
 
@@ -73,6 +70,8 @@ std::string listed(const std::vector<std::string>& words) {
 
 std::string command_help(const command_spec& c) {
   std::string out = wrapped(usage_of(c)) + "\n\n  " + std::string(c.summary) + "\n";
+  if (const auto alias = alias_of(c.name()); !alias.empty())
+    out += "  alias: " + std::string(alias) + "\n";
   if (!c.flags.empty()) out += "\nFlags\n" + flag_rows(c.flags);
   std::string choices;
   for (const auto& f : c.flags)
@@ -137,7 +136,7 @@ std::string overview() {
   std::string tools;
   std::string_view last_group;
   for (const auto& c : command_table()) {
-    if (c.group.empty() || c.group == "wait" || c.group == "cache") {
+    if (is_tool(c)) {
       tools += (tools.empty() ? "" : ", ") + c.name();
       continue;
     }
@@ -158,6 +157,14 @@ std::string overview() {
 
 }  // namespace
 
+std::string help_of(const flag_spec& f) {
+  std::string out(f.help);
+  if (f.repeated) out += " (may be repeated)";
+  if (const auto alias = alias_of(f.name); !alias.empty())
+    out += " (alias: " + std::string(alias) + ")";
+  return out;
+}
+
 std::string usage_of(const command_spec& c) {
   std::string args;
   for (const auto& a : c.args) {
@@ -177,7 +184,7 @@ tl::expected<std::string, error> help_text(std::span<const std::string> topic) {
   for (const auto& word : topic) wanted += (wanted.empty() ? "" : " ") + word;
   std::vector<std::string> names;
   for (const auto& c : command_table()) {
-    if (c.name() == wanted) return command_help(c);
+    if (c.name() == current_name(wanted)) return command_help(c);
     names.push_back(c.name());
     if (!c.group.empty()) names.emplace_back(c.group);
   }

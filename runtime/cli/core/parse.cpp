@@ -6,6 +6,7 @@
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/core/aliases.hpp"
 #include "runtime/cli/core/braces.hpp"
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/node_job.hpp"
@@ -72,7 +73,7 @@ tl::unexpected<error> unknown_command(std::span<const std::string> words) {
   if (std::ranges::find(first, words[0]) == first.end()) {
     // Somebody who types the verb alone ("create web") is told the whole command.
     for (const auto& c : command_table())
-      if (c.verb == words[0] && !c.group.empty())
+      if (!c.group.empty() && c.name() == current_name(std::string(c.group) + " " + words[0]))
         return parse_error("unknown command " + words[0], "did you mean " + c.name() + "?");
     if (words[0] == "bye" || words[0] == "q")
       return parse_error("unknown command " + words[0], "did you mean quit?");
@@ -108,11 +109,10 @@ std::string typographic_hint(std::span<const std::string> words) {
 const command_spec* find_command(std::span<const std::string> words) {
   std::string_view first = words[0];
   if (first == "exit") first = "quit";  // what fingers type
-  for (const auto& c : command_table()) {
-    const bool bare = c.group.empty() && c.verb == first;
-    const bool full = words.size() > 1 && c.group == words[0] && c.verb == words[1];
-    if (bare || full) return &c;
-  }
+  const auto typed = words.size() > 1 ? words[0] + " " + words[1] : std::string{};
+  const auto name = current_name(typed);
+  for (const auto& c : command_table())
+    if (c.group.empty() ? c.verb == first : c.group == words[0] && c.name() == name) return &c;
   return nullptr;
 }
 
@@ -120,7 +120,7 @@ const command_spec* find_command(std::span<const std::string> words) {
 const flag_spec* find_flag(const command_spec& c, std::string_view name) {
   for (const auto flags : {c.flags, common_flags()})
     for (const auto& f : flags)
-      if (f.name == name) return &f;
+      if (f.name == current_name(name)) return &f;
   return nullptr;
 }
 
@@ -179,7 +179,7 @@ class reader {
     const auto name = word.substr(0, equals);
     const auto* flag = find_flag(spec(), name);
     if (flag == nullptr) return unknown_flag(spec(), name);
-    auto& values = out_.flags[name];
+    auto& values = out_.flags[std::string(flag->name)];
     if (!values.empty() && !flag->repeated)
       return parse_error(name + " is given twice", "see help " + spec().name());
     if (flag->value.empty()) {

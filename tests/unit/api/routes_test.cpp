@@ -34,6 +34,13 @@ TEST(routes, every_command_has_one_but_for_the_words_of_the_shell) {
   EXPECT_THAT(without, ElementsAre("vm import", "help", "watch", "timing", "source", "quit"));
 }
 
+TEST(routes, earlier_names_of_commands_and_flags_keep_working) {
+  EXPECT_EQ(route_at("/v1/vm/move").spec, route_at("/v1/vm/migrate").spec);
+  EXPECT_TRUE(route_at("/v1/vm/figures").reads);  // released name
+  for (const auto* body : {R"({"name": "db", "copies": 3})", R"({"name": "db", "replicas": 3})"})
+    EXPECT_EQ(order_in_body(route_at("/v1/vm/set"), body)->command.value("--replicas"), "3");
+}
+
 TEST(routes, each_argument_and_flag_has_a_member_of_its_own) {
   const std::set<std::string_view> of_terminals{"--yes", "--wide", "--follow", "--once"};
   for (const auto& r : routes()) {

@@ -39,7 +39,7 @@ constexpr std::array cluster_set_flags{
     flag_spec{.name = "--verify-every",
               .value = "TIME",
               .help = "how often the copies of disks are compared; 0: never [30d]"},
-    flag_spec{.name = "--moves-at-once",
+    flag_spec{.name = "--max-migrations",
               .value = "N",
               .help = "how many VMs a drain moves at a time: 1 to 32 [2]"},
     flag_spec{.name = "--shutdown-drain",
@@ -96,7 +96,7 @@ result cluster_set(const invocation& i, const request_context& c) {
   auto& settings = *command.mutable_cluster_set();
   if (*voters != 0) settings.set_voters(static_cast<std::uint32_t>(*voters));
   if (*failover != 0) settings.set_failover_after_seconds(static_cast<std::uint32_t>(*failover));
-  const auto at_once = number_flag(i, "--moves-at-once", {1, 32}, 0);
+  const auto at_once = number_flag(i, "--max-migrations", {1, 32}, 0);
   if (!at_once) return tl::unexpected(at_once.error());
   if (*at_once != 0) settings.set_moves_at_once(static_cast<std::uint32_t>(*at_once));
   if (auto ok = put_periods(i, settings); !ok) return tl::unexpected(ok.error());
@@ -109,7 +109,7 @@ std::unique_ptr<procedure> make_cluster_set(const procedure_plan& plan) {
   constexpr std::uint32_t their_level = 2;
   const auto& i = plan.inv;
   const bool is_new = i.has("--failover-after") || i.has("--keep-deleted") ||
-                      i.has("--verify-every") || i.has("--moves-at-once") ||
+                      i.has("--verify-every") || i.has("--max-migrations") ||
                       i.has("--shutdown-drain");
   return is_new ? make_from_level(plan, their_level) : nullptr;
 }

@@ -248,7 +248,10 @@ json tokens_json(const command_result& r, const invocation* inv) {
   auto& made = out.front();
   auto words = words_in(r);
   words.resize(made.size());
-  for (std::size_t i = 0; i < words.size(); ++i) made[i]["word"] = words[i];
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    made[i]["token"] = words[i];
+    made[i]["word"] = words[i];  // released name
+  }
   return invites(*inv) ? out : made.front();
 }
 

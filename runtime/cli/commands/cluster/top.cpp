@@ -314,11 +314,11 @@ command_spec vm_top_command() {
 
 command_spec vm_stats_command() {
   return {"vm",
-          "figures",
+          "stats",
           stats_arg,
           stats_flags,
           "show what a VM has used in the last hour and day",
-          "vm figures web",
+          "vm stats web",
           action::request,
           stats_request,
           make_vm_measuring};

@@ -18,8 +18,8 @@ struct output {
   bool json = false;  // where the command does not say
   bool terminal = false;
 };
-/// What is run where the answer goes there: on a terminal `vm top` is `watch vm top`, and `vm move`
-/// has --until-done.
+/// What is run where the answer goes there: on a terminal `vm top` is `watch vm top`, and `vm
+/// migrate` has --until-done.
 [[nodiscard]] invocation as_run_for(output to, invocation inv);
 
 }  // namespace blixard::cli

@@ -138,7 +138,7 @@ class vms_return final : public procedure {
     if (!done) return vms_.ask(now, timeout_ms_);
     return finish_with(
         make_error(errc::invalid_state, "not back on node " + node_ + ": " + away_.text(),
-                   "`vm move NAME --to " + node_ + "` moves one, or says why it cannot"));
+                   "`vm migrate NAME --to " + node_ + "` moves one, or says why it cannot"));
   }
 
   const std::string node_;

@@ -24,7 +24,7 @@ constexpr flag_spec size{.name = "--size", .value = "SIZE", .help = "its size, s
 constexpr std::array set_disk_flags{size, device_flag::iops, device_flag::bandwidth, tenant};
 constexpr std::array create_disk_flags{
     size,
-    flag_spec{.name = "--copies",
+    flag_spec{.name = "--replicas",
               .value = "N",
               .help = "how many nodes have a copy, 1 to 3 [as the other disks of its VM]"},
     tenant};
@@ -73,7 +73,7 @@ result disk_sized(const invocation& i, const request_context& c) {
   if (*bytes == 0) return refuse("--size is missing", "such as --size 50G");
   part.set_bytes(*bytes);
   if constexpr (requires { part.set_copies(0); }) {
-    const auto copies = number_flag(i, "--copies", {1, 3}, 0);
+    const auto copies = number_flag(i, "--replicas", {1, 3}, 0);
     if (!copies) return tl::unexpected(copies.error());
     part.set_copies(static_cast<std::uint32_t>(*copies));
   }

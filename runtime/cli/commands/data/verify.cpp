@@ -78,7 +78,7 @@ std::string way_to_repair(const pb::NamedDisk& disk, const node_names& names) {
   const auto other = std::ranges::find_if(found.copies(), is_flawed);
   const auto& to = other == found.copies().end() ? found.copies(0) : *other;
   // A guest that went on would remember what it has read from the other copy.
-  const auto move = about("vm move", disk.vm()) + " --to " + names.of(to.node()) + " --cold`";
+  const auto move = about("vm migrate", disk.vm()) + " --to " + names.of(to.node()) + " --cold`";
   if (found.unreadable() != 0) return move + ", then " + repair + ", writes these blocks anew";
   if (to.differing() == 0) return repair + " writes these blocks anew";
   const auto own = "node " + names.of(found.node());

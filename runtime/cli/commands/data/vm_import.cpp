@@ -60,7 +60,7 @@ std::span<const flag_spec> import_flags() {
                              "--vcpus --memory --firmware --mac --uuid --iops --bandwidth"))
         flag.help = flag.help.substr(0, flag.help.rfind(" ["));
       else if (!imports::is_one_of(flag.name,
-                                   "--cpu --copies --os --hardware --tpm --no-tpm --ip "
+                                   "--cpu --replicas --os --hardware --tpm --no-tpm --ip "
                                    "--node --require --label --tenant"))
         continue;
       out.push_back(flag);

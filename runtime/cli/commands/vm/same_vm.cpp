@@ -67,9 +67,9 @@ constexpr std::array compared_settings{
     // It may have grown.
     row{"--disk",
         [](const vm_spec& a, const vm_spec& t) { return a.disk_bytes() <= t.disk_bytes(); }},
-    row{"--copies",
+    row{"--replicas",
         [](const vm_spec& a, const vm_spec& t) { return is_so(a.copies(), t.copies()); }},
-    row{"--copy-lag",
+    row{"--replica-lag",
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.copy_lag_seconds(), t.copy_lag_seconds());
         }},

@@ -38,10 +38,10 @@ constexpr std::array all_flags{
               .help = "auto: the best that all nodes have; host: moves only cold [auto]"},
     flag_spec{.name = "--memory", .value = "SIZE", .help = "memory, such as 512M [256M]"},
     flag_spec{.name = "--disk", .value = "SIZE", .help = "size of a disk of its own [none]"},
-    flag_spec{.name = "--copies",
+    flag_spec{.name = "--replicas",
               .value = "N",
               .help = "how many nodes have a copy of that disk, 1 to 3 [2]"},
-    flag_spec{.name = "--copy-lag",
+    flag_spec{.name = "--replica-lag",
               .value = "S",
               .help = "how far the other copies may be behind, for a faster disk [0]"},
     flag_spec{.name = "--backend",
@@ -153,7 +153,7 @@ constexpr std::array all_flags{
               .value = "WHAT",
               .help = "what it does when its host shuts down [move]",
               .kind = completes::choice,
-              .choices = "move|suspend|shutdown"},
+              .choices = "migrate|move|suspend|shutdown"},
     flag_spec{.name = "--port",
               .value = "HOST:GUEST",
               .help = "forward a port of its node to the VM",
@@ -195,8 +195,8 @@ constexpr std::array changing_flags{
     as_created("--cpu"),
     as_created("--memory"),
     flag_spec{.name = "--disk", .value = "SIZE", .help = "make its own disk larger"},
-    as_created("--copies"),
-    as_created("--copy-lag"),
+    as_created("--replicas"),
+    as_created("--replica-lag"),
     flag_spec{.name = "--firmware",
               .value = "F",
               .help = "bios, uefi, or secure: UEFI with secure boot; while it is stopped",
@@ -333,10 +333,10 @@ checked put_size(const invocation& i, std::string_view flag, Set set) {
 
 /// Whole seconds, of which a part counts as one.
 checked fill_copy_lag(const invocation& i, pb::VmSpec& spec) {
-  const auto text = i.value("--copy-lag");
+  const auto text = i.value("--replica-lag");
   if (!text) return {};
   const auto ms = parse_duration_ms(*text);
-  if (!ms) return at_flag("--copy-lag", ms.error());
+  if (!ms) return at_flag("--replica-lag", ms.error());
   const auto seconds = std::min<std::uint64_t>((*ms + 999) / 1000, UINT32_MAX);
   spec.set_copy_lag_seconds(static_cast<std::uint32_t>(seconds));
   return {};
@@ -349,7 +349,7 @@ checked fill_resources(const invocation& i, pb::VmSpec& spec) {
       .and_then([&] { return put_size(i, "--memory", [&](auto n) { spec.set_memory_bytes(n); }); })
       .and_then([&] { return put_size(i, "--disk", [&](auto n) { spec.set_disk_bytes(n); }); })
       .and_then([&] {
-        return put_number(i, "--copies", {1, 3}, [&](auto n) {
+        return put_number(i, "--replicas", {1, 3}, [&](auto n) {
           spec.set_copies(n);
           if (n == 1) spec.clear_copy_lag_seconds();  // there is nothing to be behind
         });

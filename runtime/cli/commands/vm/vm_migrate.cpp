@@ -1,4 +1,4 @@
-// `vm move`: says how the VM will move, has it move in that way, and looks at it until it has.
+// `vm migrate`: says how the VM will move, has it move in that way, and looks at it until it has.
 //
 //   what would happen? ─► tell the person ─► the command ─► vm show, ... ─► it is there, or stays
 //
@@ -133,7 +133,7 @@ class moving final : public procedure {
   [[nodiscard]] std::string what_goes_on() const override {
     if (to_ == 0) return {};
     return "the move continues: `" + about("vm show") + "` says how far it is, and `" +
-           about("vm move") + " --abort` cancels it";
+           about("vm migrate") + " --abort` cancels it";
   }
 
  private:
@@ -194,7 +194,7 @@ class moving final : public procedure {
           make_error(errc::conflict,
                      move_.name() + " stays on node " + inv_.names().of(moved.from()) + ": " +
                          printable(moved.reason()),
-                     "`" + about("vm move") + " --cold` shuts it down and moves it"));
+                     "`" + about("vm migrate") + " --cold` shuts it down and moves it"));
     if (moved.outcome() != pb::Moved::ARRIVED)
       return finish_with(make_error(
           errc::conflict, move_.name() + " has moved, but its memory was lost: it starts anew",

@@ -1,4 +1,4 @@
-// `vm move`, and how moves look in `vm show`.
+// `vm migrate`, and how moves look in `vm show`.
 #pragma once
 
 #include <array>

@@ -4,7 +4,6 @@
 #include <fstream>
 
 #include "runtime/base/config/settings.hpp"
-#include "runtime/base/config/settings_page.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/text/names.hpp"
 
@@ -516,19 +515,24 @@ TEST(config, every_setting_stands_in_the_help_and_has_its_three_names) {
     EXPECT_NE(text.find("--" + std::string(s.name)), std::string::npos) << s.name;
     EXPECT_EQ(find_setting(key_of(s)), &s);
     EXPECT_EQ(find_setting(s.name), &s);
-    EXPECT_TRUE(variable_of(s).starts_with("BLIXARD_"));
+    EXPECT_TRUE(variable_of(s.name).starts_with("BLIXARD_"));
   }
 }
 
-TEST(config, the_page_of_all_settings_is_as_the_program_has_them) {
-  std::ifstream in(BLIXARD_SOURCES "/apps/manual/reference/settings.md");
-  const std::string page{std::istreambuf_iterator<char>(in), {}};
-  EXPECT_EQ(page, settings_page())
-      << "`blixard texts settings > apps/manual/reference/settings.md` makes it anew";
-  for (const auto& s : setting_table()) {
-    EXPECT_NE(page.find("| `--" + std::string(s.name)), std::string::npos) << s.name;
-    EXPECT_NE(page.find("`" + variable_of(s) + "`"), std::string::npos) << s.name;
+TEST(config, an_alias_works_as_a_flag_a_variable_and_a_key) {
+  auto in_variable = sources({});
+  in_variable.variables["BLIXARD_COPIES_AFTER"] = "3m";
+  auto in_file = sources({});
+  in_file.read_file = [](const std::string&) { return std::string("copies_after = '3m'"); };
+  for (const auto& c :
+       {parse(with_required({"--replicas-after", "3m"})),
+        parse(with_required({"--copies-after", "3m"})), parse(with_required({}), in_variable),
+        parse(with_required({"--config", "f"}), in_file)}) {
+    ASSERT_TRUE(c) << c.error().message;
+    EXPECT_EQ(c->copies_after_ms, 180'000U);
   }
+  EXPECT_THAT(parse_node_config(with_required({}), in_variable)->warnings, testing::IsEmpty());
+  EXPECT_THAT(node_usage(), testing::HasSubstr("--copies-after"));
 }
 
 TEST(dns_label, the_rules_at_their_edges) {

@@ -17,6 +17,25 @@ tl::expected<invocation, error> parse(const std::string& line) {
   return split_words(line).and_then([](const strings& words) { return parse_command(words); });
 }
 
+TEST(aliases, parse_like_the_current_names_and_have_help) {
+  for (const auto& [old_line, line] : std::vector<std::pair<std::string, std::string>>{
+           {"vm move db --to 2", "vm migrate db --to 2"},
+           {"vm figures db", "vm stats db"},  // released name
+           {"vm set db --copies 3 --copy-lag=5", "vm set db --replicas 3 --replica-lag 5"},
+           {"disk set d --copies 1", "disk set d --replicas 1"},
+           {"cluster set --moves-at-once 2", "cluster set --max-migrations 2"}}) {
+    const auto got = parse(old_line);
+    const auto wanted = parse(line);
+    ASSERT_TRUE(got && wanted) << line;
+    EXPECT_EQ(std::tie(got->spec, got->args, got->flags),
+              std::tie(wanted->spec, wanted->args, wanted->flags));
+  }
+  EXPECT_EQ(parse("vm set db --replicas 2 --copies 3").error().message, "--copies is given twice");
+  EXPECT_EQ(parse("move db").error().hint, "did you mean vm migrate?");
+  EXPECT_THAT(*help_text(strings{"vm", "move"}), testing::HasSubstr("alias: vm move"));
+  EXPECT_THAT(*help_text(strings{"vm", "set"}), testing::HasSubstr("--copies"));
+}
+
 TEST(words, split_like_a_shell) {
   const std::vector<std::pair<std::string, strings>> cases{
       {"", {}},

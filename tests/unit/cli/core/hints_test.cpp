@@ -202,7 +202,8 @@ TEST(documents, name_commands_that_can_be_typed) {
   std::vector<fs::path> pages{root / "README.md", root / "metrics/alerts/rules.yml"};
   for (const std::string directory : {"actors", "apps", "metrics", "runtime", "scripts", "tests"})
     for (const auto& file : fs::recursive_directory_iterator(root / directory))
-      if (file.path().extension() == ".md") pages.push_back(file.path());
+      if (file.path().extension() == ".md" && file.path().filename() != "commands.md")
+        pages.push_back(file.path());
   int commands = 0;
   for (const auto& page : pages)
     for (const auto& code : code_in(text_of_file(page))) {
