@@ -5,10 +5,10 @@
 #include <string_view>
 
 #include "apps/cli/commands.hpp"
+#include "apps/cli/reference.hpp"
 #include "apps/version.hpp"
 #include "runtime/api/openapi.hpp"
 #include "runtime/base/config/settings.hpp"
-#include "runtime/base/config/settings_page.hpp"
 #include "runtime/cli/core/commands.hpp"
 
 namespace blixard::apps {
@@ -43,7 +43,8 @@ std::string command_entry(const cli::command_spec& c) {
   std::string out = ".SS " + plain(c.name()) + "\n" + plain(cli::usage_of(c)) + "\n.PP\n" +
                     plain(c.summary) + ".\n";
   for (const auto& f : c.flags)
-    out += item(std::string(f.name) + (f.value.empty() ? "" : " ") + std::string(f.value), f.help);
+    out += item(std::string(f.name) + (f.value.empty() ? "" : " ") + std::string(f.value),
+                cli::help_of(f));
   return out + ".PP\nExample: " + plain(c.example) + "\n";
 }
 
@@ -89,7 +90,7 @@ std::string node_page() {
       "Flags win over variables, and variables win over the file.\n";
   for (const auto& s : setting_table())
     out += item("--" + std::string(s.name) + (s.value.empty() ? "" : " ") + std::string(s.value),
-                s.help);
+                help_of(s));
   return out + ".SH FILES\n" +
          item("/etc/blixard/node.toml",
               "the settings of this host's node; without it the "
@@ -128,11 +129,14 @@ int run_texts(const strings& args) {
   if (name == "blixard.1") text = commands_page();
   if (name == "blixard-node.8") text = node_page();
   if (name == "node.toml") text = example();
-  if (name == "settings") text = settings_page();
+  if (name == "commands") text = commands_reference();
+  if (name == "settings") text = settings_reference();
+  if (name == "metrics") text = metrics_reference();
   if (name == "openapi") text = api::openapi_text(version) + "\n";
   if (text.empty())
     return report_error(ctl_exit::usage,
-                        "usage: blixard texts blixard.1|blixard-node.8|node.toml|settings|openapi");
+                        "usage: blixard texts "
+                        "blixard.1|blixard-node.8|node.toml|commands|settings|metrics|openapi");
   std::fputs(text.c_str(), stdout);
   return 0;
 }

@@ -68,4 +68,11 @@ std::string backup_view::exposition() const {
   return out;
 }
 
+std::string backup_metrics_help() {
+  std::string out;
+  for (const auto& family : backup_families)
+    out.append("# HELP ").append(family.name).append(" ").append(family.help).append("\n");
+  return out;
+}
+
 }  // namespace blixard::state

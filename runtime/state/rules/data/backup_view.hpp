@@ -22,4 +22,7 @@ struct backup_view {
   friend bool operator==(const backup_view&, const backup_view&) = default;
 };
 
+/// Returns the "# HELP" lines of all metrics that exposition() can have.
+[[nodiscard]] std::string backup_metrics_help();
+
 }  // namespace blixard::state
