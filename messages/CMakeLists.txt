@@ -11,7 +11,7 @@ foreach(proto IN LISTS protos)
   list(APPEND headers ${generated}/${stem}.pb.h)
   if(NOT stem STREQUAL cluster)
     list(APPEND sources ${generated}/${stem}.pb.cc)
-    # Each generated file has these two names to itself.
+    # These files are compiled as one unit. Each defines the same two static names, so rename them per file.
     string(APPEND unit "#include <messages/schema/${stem}.pb.h>\n#define schemas schemas_${stem}\n"
       "#define file_default_instances instances_${stem}\n#include <messages/schema/${stem}.pb.cc>\n"
       "#undef schemas\n#undef file_default_instances\n")
@@ -32,5 +32,5 @@ if(NOT BLIXARD_SANITIZE)
   blixard_hot(blixard_proto ${generated}/cluster.pb.cc)
 endif()
 
-# The vocabulary without Protobuf: ids, errors, buffers, frames. Everything links this.
+# The types that do not need Protobuf: ids, errors, buffers, frames. Every target links this library.
 blixard_library(messages HOT *.cpp)

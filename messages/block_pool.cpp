@@ -11,30 +11,30 @@ constexpr std::size_t smallest_bytes = 64;
 constexpr std::size_t class_count = 7;  // 64, 128, ... 4096
 static_assert(smallest_bytes << (class_count - 1) == block_max_bytes);
 constexpr std::size_t chain_blocks = 32;
-constexpr std::size_t depot_max_bytes = std::size_t{1} << 20;  // per class, about
+constexpr std::size_t depot_max_bytes = std::size_t{1} << 20;  // per class; approximate
 
-// What a free block holds.
+// The links stored inside a free block.
 struct block {
-  block* next = nullptr;        // in its chain or list
-  block* next_chain = nullptr;  // in the first block of a chain
+  block* next = nullptr;        // next block in the chain or list
+  block* next_chain = nullptr;  // set only in the first block of a chain
 };
 static_assert(sizeof(block) <= smallest_bytes);
 
 struct depot {
   alignas(64) std::atomic<block*> chains{nullptr};
-  std::atomic<std::size_t> count{0};  // of chains; may lag, bounds what is kept and nothing else
+  std::atomic<std::size_t> count{0};  // approximate number of chains; used only for the size limit
 };
 
-// One thread's blocks of one class.
+// One thread's free blocks of one size class.
 struct shelf {
   block* free = nullptr;
   std::size_t count = 0;
-  block* chains = nullptr;  // taken from the depot and not begun
+  block* chains = nullptr;  // taken from the depot, not in use yet
 };
 
 struct cache {
   std::array<shelf, class_count> shelves;
-  bool ended = false;  // the thread is ending: its blocks are gone, later ones go to the heap
+  bool ended = false;  // the thread is exiting; use the heap from now on
 };
 
 // Zero-initialised and never destroyed, so that both work before main and while a thread ends.
@@ -67,12 +67,12 @@ void give_chain(std::size_t c, block* chain) noexcept {
   auto* head = d.chains.load(std::memory_order_relaxed);
   do {
     chain->next_chain = head;
-    // release: whoever takes the chain sees its links.
+    // Release ordering makes the chain's links visible to the thread that takes it.
   } while (!d.chains.compare_exchange_weak(head, chain, std::memory_order_release,
                                            std::memory_order_relaxed));
 }
 
-// Gives a thread's blocks away when it ends.
+// At thread exit, frees the thread's free lists and returns its unused chains to the depot.
 struct farewell {
   ~farewell() {
     mine.ended = true;
@@ -89,7 +89,7 @@ struct farewell {
   }
 };
 
-// A list is about to get or hand out its first block on this thread.
+// Registers the cleanup at thread exit. Called before a list is first used on this thread.
 void remember_to_leave() {
   static thread_local farewell at_end;
   (void)at_end;
@@ -100,7 +100,7 @@ void* from_heap(std::size_t bytes) {
   return ::operator new(bytes);
 }
 
-// The list is empty: a chain, or one block of the heap.
+// Allocates from an empty list: takes a chain from the depot, or one block from the heap.
 void* refill(std::size_t c) {
   remember_to_leave();
   auto& s = mine.shelves[c];

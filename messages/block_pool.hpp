@@ -1,19 +1,19 @@
-// Small blocks of memory that are made once and used again: frames, messages between actors, short
-// lists of both. A frame is made on the I/O loop and let go on whatever thread used it last, so a
-// block may come back anywhere.
+// A pool of small, reusable memory blocks for frames, actor messages and short lists of them. A
+// frame is allocated on the I/O loop and freed by whichever thread used it last, so a block can be
+// released on any thread.
 //
-//   thread A   [ free list ] ── 32 at a time ──►  depot   ── all of it ──► [ free list ]   thread B
-//                pop, push: no atomic          lock-free stack of chains
+//   thread A   [ free list ] ── 32 blocks ──►  depot  ── all chains ──► [ free list ]   thread B
+//               no atomics            lock-free stack of chains
 //
-// Each thread has a list per size class and touches nothing shared while that list is neither empty
-// nor full. A full list gives a chain of 32 to the depot with one compare-and-swap; an empty one
-// takes all chains there are with one exchange. Nobody pops a single chain, hence no ABA and no
-// lock. Bounded: a thread keeps at most 64 blocks per class of its own making, the depot about a
-// mebibyte per class; what is beyond that is freed.
+// Each thread has one free list per size class, and touches no shared data while that list is
+// neither empty nor full. A full list pushes a chain of 32 blocks to the depot with one
+// compare-and-swap. An empty list takes all chains with one exchange. No thread ever pops a single
+// chain, so there is no ABA problem and no lock. The pool is bounded: a thread's own free list
+// holds at most 64 blocks per class, and the depot about 1 MiB per class. Any excess is freed.
 //
-// Process-wide like the heap that it stands in front of, since the operators new and delete of a
-// class have no argument that could say where. Off under the address sanitizer, which would not see
-// a use after free.
+// The pool is process-wide, like the heap behind it, because a class's operators new and delete
+// have no argument that could select a pool. It is disabled under AddressSanitizer, which would
+// otherwise miss use-after-free errors.
 #pragma once
 
 #include <cstddef>
@@ -39,18 +39,19 @@ inline constexpr bool enabled = true;
 inline constexpr bool enabled = true;
 #endif
 
-/// Memory for `bytes`, aligned as operator new aligns it. More than block_max_bytes comes from the
-/// heap. Any thread.
+/// Allocates `bytes` with the alignment of operator new. Requests above block_max_bytes go to the
+/// heap. Thread-safe.
 [[nodiscard]] void* allocate(std::size_t bytes);
-/// Gives back what allocate(bytes) returned. Any thread, also while it ends.
+/// Releases a block returned by allocate(bytes). Safe on any thread, even during thread exit.
 void release(void* block, std::size_t bytes) noexcept;
 
-/// Requests that the heap had to serve since the process started: no free block, or too large.
+/// Returns how many requests went to the heap since the process started, because no block was free
+/// or the request was too large.
 [[nodiscard]] std::uint64_t heap_allocations() noexcept;
 
 }  // namespace block_pool
 
-/// For containers whose memory comes and goes with every message.
+/// An allocator for containers that are created and destroyed with every message.
 template <class T>
 struct pooled_allocator {
   using value_type = T;

@@ -20,21 +20,21 @@ class buffer::brief_home final : public buffer::recycler {
 };
 
 ref<buffer> buffer::make_brief(std::size_t capacity) {
-  // Has no state and is never destroyed: buffers may outlive everything.
+  // Stateless and never destroyed, because buffers may outlive all static objects.
   static constinit brief_home home;
   CHECK_LE(capacity, std::size_t{UINT32_MAX});
   void* memory = block_pool::allocate(sizeof(buffer) + capacity);
   return ref<buffer>::adopt(new (memory) buffer(static_cast<std::uint32_t>(capacity), &home));
 }
 
-// Frees huge buffers. The pages go in pieces before the rest: whoever asks the kernel for memory
-// meanwhile waits for one piece, not for all.
+// Frees huge buffers on a separate thread. The pages are released in chunks first, so that a thread
+// that allocates memory in the meantime waits for one chunk at most.
 class buffer::freed_elsewhere final : public buffer::recycler {
  public:
   void recycle(buffer* b) noexcept override {
     try {
       std::thread([b] { free_in_chunks(b); }).detach();
-    } catch (const std::system_error&) {  // no thread to be had
+    } catch (const std::system_error&) {  // no thread could be started
       free_in_chunks(b);
     }
   }

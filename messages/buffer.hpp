@@ -1,12 +1,11 @@
-// Buffers and slices: how bytes travel through a node without being copied.
+// Buffers and slices, which let data pass through a node without being copied.
 //
-//   buffer   one allocation: reference count, capacity, bytes. Filled by one writer, then
-//   immutable. slice    a counted reference to part of a buffer; cheap to copy (one atomic
-//   increment).
+//   buffer   one allocation: reference count, capacity, bytes; filled by one writer, then immutable
+//   slice    a counted reference to part of a buffer; copying it costs one atomic increment
 //
-// A socket read fills a buffer; the command inside is a slice of it, and that slice is what Raft
-// holds, what the WAL writes, what the state machine applies. A pool gets its buffers back through
-// `release`: the last reference may be dropped on any thread.
+// A socket read fills a buffer. The command in it is a slice of that buffer, and Raft, the WAL and
+// the state machine all use this same slice. When `release` drops the last reference, which can
+// happen on any thread, a pooled buffer returns to its pool.
 #pragma once
 
 #include <atomic>
@@ -23,7 +22,8 @@
 
 namespace blixard {
 
-/// Counted pointer for types with `add_ref()` and `release()` (both const, thread-safe).
+/// An intrusive smart pointer for types with `add_ref()` and `release()` (both const and
+/// thread-safe).
 template <class T>
 class ref {
  public:
@@ -41,7 +41,7 @@ class ref {
   }
   ref(const ref& o) noexcept : ref(o.p_) {}
   ref(ref&& o) noexcept : p_(std::exchange(o.p_, nullptr)) {}
-  // As implicit as the conversion of the pointers. NOLINTBEGIN(google-explicit-constructor)
+  // Implicit, like the pointer conversion. NOLINTBEGIN(google-explicit-constructor)
   template <class U>
   requires std::is_convertible_v<U*, T*> ref(ref<U> o)
   noexcept : p_(o.detach()) {}
@@ -64,11 +64,11 @@ class ref {
   T* p_ = nullptr;
 };
 
-/// One block of bytes with a reference count in front. Writable by whoever made it until the first
-/// slice of a region is shared; a region that a slice refers to is never written again.
+/// A block of bytes preceded by a reference count. Its creator may write to a region until a slice
+/// of that region is shared; after that, the region is never written again.
 class buffer {
  public:
-  /// Where a buffer goes when its last reference is dropped (a pool). Called on any thread.
+  /// Receives a buffer when its last reference is dropped; typically a pool. Called on any thread.
   class recycler {
    public:
     virtual void recycle(buffer* b) noexcept = 0;
@@ -77,18 +77,19 @@ class buffer {
     ~recycler() = default;
   };
 
-  /// From this size on a buffer is freed by a thread of its own: the kernel takes 40 ms for the
-  /// 600 MiB of a snapshot, and whoever drops the last reference may have others to serve.
+  /// Buffers of at least this size are freed on a separate thread. The kernel takes 40 ms to free a
+  /// 600 MiB snapshot, and the thread that drops the last reference may have requests to serve.
   static constexpr std::size_t huge_bytes = 16 * limits::MiB;
 
-  /// A buffer from the heap, freed when the last reference goes.
+  /// Allocates a buffer on the heap. It is freed when the last reference is dropped.
   [[nodiscard]] static ref<buffer> make(std::size_t capacity) {
     return ref<buffer>::adopt(create(capacity, capacity < huge_bytes ? nullptr : huge_home()));
   }
-  /// As make(), for bytes that are soon gone (an answer, a head): from the block pool, so that no
-  /// heap is asked. What lives long stays out of it, since blocks are rounded to powers of two.
+  /// Like make(), but allocates from the block pool. Use it only for short-lived data such as an
+  /// answer or a header, because block sizes are rounded up to powers of two.
   [[nodiscard]] static ref<buffer> make_brief(std::size_t capacity);
-  /// Memory for a pool: one reference, handed back to `home` instead of being freed.
+  /// Allocates a buffer with one reference for a pool. It is returned to `home` instead of being
+  /// freed.
   [[nodiscard]] static buffer* create(std::size_t capacity, recycler* home) {
     CHECK_LE(capacity, std::size_t{UINT32_MAX});
     void* memory = ::operator new(sizeof(buffer) + capacity);
@@ -99,7 +100,7 @@ class buffer {
     b->~buffer();
     ::operator delete(b);
   }
-  /// Pool side: makes a recycled buffer live again, with one reference.
+  /// For pools: reactivates a recycled buffer, with one reference.
   static ref<buffer> revive(buffer* b) noexcept {
     b->count_.store(1, std::memory_order_relaxed);
     return ref<buffer>::adopt(b);
@@ -142,14 +143,14 @@ class buffer {
 };
 static_assert(sizeof(buffer) == 16);
 
-/// A counted view of bytes that never change. An empty slice may have no owner.
+/// A reference-counted view of immutable bytes. An empty slice may have no owner.
 class slice {
  public:
   slice() noexcept = default;
   slice(ref<buffer> owner, const std::byte* data, std::size_t size) noexcept
       : owner_(std::move(owner)), data_(data), size_(static_cast<std::uint32_t>(size)) {}
 
-  /// A slice of a fresh buffer that holds a copy of `bytes`.
+  /// Copies `bytes` into a new buffer and returns a slice of it.
   [[nodiscard]] static slice copy_of(std::span<const std::byte> bytes) {
     if (bytes.empty()) return {};
     auto b = buffer::make(bytes.size());
@@ -168,13 +169,13 @@ class slice {
   [[nodiscard]] std::string_view text() const noexcept {
     return {reinterpret_cast<const char*>(data_), size_};
   }
-  /// A part of this slice; shares the owner. Precondition: offset + size <= this->size().
+  /// Returns a sub-slice that shares the owner. Precondition: offset + size <= this->size().
   [[nodiscard]] slice sub(std::size_t offset, std::size_t size) const {
     CHECK_LE(offset + size, std::size_t{size_});
     return {owner_, data_ + offset, size};
   }
   [[nodiscard]] const ref<buffer>& owner() const noexcept { return owner_; }
-  /// Empty from now on; the caller owns its reference.
+  /// Empties the slice and transfers its reference to the caller.
   [[nodiscard]] const buffer* detach() noexcept {
     data_ = nullptr;
     size_ = 0;
@@ -189,9 +190,9 @@ class slice {
   std::uint32_t size_ = 0;
 };
 
-/// Counts references to buffers, those to one buffer in a row at once: each count is an atomic
-/// operation, often on what another thread is counting, too. `Count`: &buffer::add_ref, for copies
-/// of slices that outlive this object, or &buffer::release.
+/// Batches reference count updates: consecutive references to the same buffer become one atomic
+/// operation, which matters because other threads often update the same counter. `Count` is
+/// &buffer::release, or &buffer::add_ref for copies of slices that outlive this object.
 template <auto Count>
 class counted_in_rows {
  public:

@@ -1,8 +1,8 @@
-// CHECK: invariants that stay on in release builds.
+// CHECK macros: assertions that stay enabled in release builds.
 //
-// A programmer's error stops the process with both operands printed (invariants stay on); an
-// operating error is an `errc` value instead. `check_handler()` lets raftlab and the simulator turn
-// a fired check into an exception, so that one broken core does not take the others with it.
+// A programming error aborts the process and prints both operands. Use an `errc` value for runtime
+// errors instead. With `set_check_handler()`, raftlab and the simulator turn a failed check into an
+// exception, so that one broken Raft core does not stop the others.
 #pragma once
 
 #include <sstream>
@@ -10,8 +10,8 @@
 
 namespace blixard {
 
-/// Called with the formatted message of a fired check; must not return. Set once, before threads
-/// start.
+/// Called with the formatted message of a failed check; must not return. Set it once, before any
+/// threads start.
 using check_handler_fn = void (*)(const std::string& message);
 void set_check_handler(check_handler_fn handler) noexcept;
 

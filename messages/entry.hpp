@@ -1,8 +1,8 @@
-// What Raft replicates and what a disk must keep: entries, hard state, configuration, snapshot.
+// The data that Raft replicates and persists: entries, hard state, configuration and snapshot.
 //
-// Shared by the Raft core, the WAL, the state machine and the simulator. `entry::data` is a slice
-// of the buffer that the command arrived in: copying an entry copies a counted reference, never the
-// payload.
+// These types are shared by the Raft core, the WAL, the state machine and the simulator.
+// `entry::data` is a slice of the buffer that the command arrived in, so copying an entry copies a
+// counted reference, never the payload.
 #pragma once
 
 #include <algorithm>
@@ -27,32 +27,34 @@ struct entry {
   friend bool operator==(const entry&, const entry&) = default;
 };
 
-/// Clears a list of entries; a buffer that several in a row share is counted once.
+/// Clears a list of entries. Consecutive entries that share a buffer need only one atomic
+/// decrement.
 void let_go(auto& entries) noexcept {
   counted_in_rows<&buffer::release> dropped;
   for (entry& e : entries) dropped.add(e.data.detach());
   entries.clear();
 }
 
-/// Must be durable before anything that depends on it leaves the node (Raft figure 2, "persistent
-/// state"). `commit` is a hint: it may be lost, never wrong.
+/// Must be durable before the node sends anything that depends on it ("persistent state" in the
+/// Raft paper). `commit` is only a hint: it may be lost, but is never wrong.
 struct hard_state {
   blixard::term term;
   node_id vote;
   log_index commit;
-  /// Of a disk that is an older copy of itself (runtime/consensus/raft/core_restored_disk.cpp): it
-  /// votes for logs that end in this term or a later one. 0: an original, or whole again.
+  /// Set on a node whose disk was restored from an older backup
+  /// (runtime/consensus/raft/core_restored_disk.cpp): the node votes only for logs that end in this
+  /// term or a later one. 0 if the disk was never restored or has been repaired.
   blixard::term floor{};
 
   friend bool operator==(const hard_state&, const hard_state&) = default;
 };
 
-/// hard_state::floor of a copy that has not voted since it came back.
+/// The hard_state::floor of a restored node that has not voted since the restore.
 inline constexpr term no_floor{UINT64_MAX};
 
-/// A configuration (thesis section 4.3): `outgoing` is non-empty while it is joint. All lists are
-/// sorted. `witnesses` are voters that keep the terms of entries and not their data; an id stays in
-/// this list when it is removed, since it could not become a voter with data.
+/// A Raft configuration (thesis section 4.3). `outgoing` is non-empty during joint consensus. All
+/// lists are sorted. `witnesses` are voters that store the terms of entries but not their data. A
+/// witness's id stays in that list after removal, because it could never become a voter with data.
 struct conf_state {
   std::vector<node_id> voters;
   std::vector<node_id> outgoing;
@@ -76,8 +78,8 @@ struct conf_state {
   friend bool operator==(const conf_state&, const conf_state&) = default;
 };
 
-/// State up to and including `index`; `data` is a sequence of pb::SnapshotRecord (empty: no
-/// snapshot).
+/// The state up to and including `index`. `data` is a sequence of pb::SnapshotRecord, or empty if
+/// there is no snapshot.
 struct snapshot {
   log_index index;
   blixard::term term;

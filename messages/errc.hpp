@@ -1,7 +1,8 @@
-// Error codes that a client can see (stable, documented, never renamed) and the error value itself.
+// The error codes that clients can see, and the `error` type. The codes are documented and are
+// never renamed.
 //
-// `outcome` is what the code means for the command that got it:
-// fail = it did not happen and never will; info = nobody here can tell.
+// `outcome` classifies what a code means for the command: `fail` means that it did not take effect
+// and never will; `info` means that the outcome is unknown.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +12,7 @@
 
 namespace blixard {
 
-// The numbers are on the wire: append only.
+// The numbers are part of the wire protocol: only append new ones.
 enum class errc : std::uint8_t {
   ok = 0,
   invalid_argument = 1,
@@ -42,11 +43,12 @@ inline constexpr int errc_count = 22;
 enum class outcome : std::uint8_t { ok, fail, info };
 
 [[nodiscard]] std::string_view to_string(errc code) noexcept;
-/// The code of that name, or `internal` for a name that is not one.
+/// Returns the code with that name, or `internal` for an unknown name.
 [[nodiscard]] errc errc_from_string(std::string_view name) noexcept;
 [[nodiscard]] outcome outcome_of(errc code) noexcept;
 
-/// An error with what a person needs: what went wrong, and what to do about it (may be empty).
+/// An error for the user: `message` describes what went wrong, and the optional `hint` what to do
+/// about it.
 struct error {
   errc code = errc::internal;
   std::string message;

@@ -1,9 +1,8 @@
-// How soon the VMs of a node that is cut off start elsewhere, and the lease that follows from it.
+// The failover delay (how soon the VMs of an unreachable node start elsewhere) and the lease
+// duration derived from it.
 //
-//   last grant ──────── lease: three quarters ────────► its VMs stand still ── margin ──► they
-//   start
-//              ◄───────────────────────── failover_after ────────────────────────────────►
-//              elsewhere
+//   last grant ───── lease: 3/4 ─────► VMs are frozen ── margin: 1/4 ──► VMs start elsewhere
+//              ◄──────────────────── failover_after ────────────────────►
 #pragma once
 
 #include <chrono>
@@ -16,14 +15,14 @@ namespace blixard::limits {
 inline constexpr std::chrono::seconds failover_after = lease_duration + lease_margin;
 inline constexpr std::chrono::seconds failover_after_max{600};
 
-/// Seconds that a lease lasts.
+/// Returns the lease duration in seconds for a failover delay.
 [[nodiscard]] constexpr std::uint32_t lease_for(std::uint32_t failover_seconds) noexcept {
   return failover_seconds * 3 / 4;
 }
 static_assert(lease_for(static_cast<std::uint32_t>(failover_after.count())) ==
               lease_duration.count());
 
-/// Nobody who does not know a cluster's settings may believe that a lease of it lasts for less.
+/// Code that does not know a cluster's settings must assume that its leases last this long.
 inline constexpr std::chrono::seconds longest_lease{
     lease_for(static_cast<std::uint32_t>(failover_after_max.count()))};
 

@@ -1,12 +1,11 @@
-// Frames: what travels on a connection.
+// Frames, the unit of data on a connection. Each starts with a 32-byte header:
 //
-//   0        4        5      6       7       8        12         16            24            32
-//   | magic  | version| kind | class | flags | length | deadline | request id  | target node | body
-//   ...
+//   0       4         5      6       7       8        12         16           24            32
+//   | magic | version | kind | class | flags | length | deadline | request id | target node | body
 //
-// All little-endian. The router decides by these 32 bytes alone; the body (usually Protobuf) is
-// decoded where it is consumed. `length` is checked against the receiver's bound before anything is
-// allocated.
+// All fields are little-endian. The router looks only at the header; the body (usually Protobuf) is
+// decoded by its consumer. The receiver checks `length` against its limit before it allocates
+// anything.
 #pragma once
 
 #include <array>
@@ -29,23 +28,25 @@ inline constexpr std::size_t frame_header_bytes = 32;
 enum class priority : std::uint8_t { critical = 0, high = 1, normal = 2, low = 3 };
 inline constexpr std::size_t priority_count = 4;
 
-/// What a body is, and with that, who consumes it. On the wire: append only.
+/// The type of the body, which determines its consumer. Part of the wire protocol: only append new
+/// values.
 enum class frame_kind : std::uint8_t {
-  hello = 1,  // pb::Hello, first frame in both directions of a connection
-  raft = 2,   // pb::RaftMessage (critical: votes, heartbeats, acks; high: appends; low: snapshots)
-  command = 3,  // pb::Command: body is proposed verbatim (kv and everything that needs no plan)
-  planned = 4,  // pb::Command that the leader's planner completes before it is proposed (vm create)
+  hello = 1,  // pb::Hello; the first frame in each direction
+  /// pb::RaftMessage. Votes, heartbeats and acks have critical priority, appends high, snapshots
+  /// low.
+  raft = 2,
+  command = 3,  // pb::Command that needs no planning; proposed verbatim
+  planned = 4,  // pb::Command that the leader's planner completes before proposing it (`vm create`)
   query = 5,    // pb::Query: linearizable, evaluated at the leader after ReadIndex
-  local = 6,    // pb::Query: answered by the node that `target` names (0: the node that reads it)
-  answer = 7,   // pb::Answer to command | planned | query | local, same request id
+  local = 6,    // pb::Query answered by node `target` (0: the receiving node)
+  answer = 7,   // pb::Answer to a request; has the same request id
   lease = 8,    // pb::LeaseRenewal, node to leader
   lease_grant = 9,  // pb::LeaseGrant, leader to node
-  admin =
-      10,  // pb::AdminRequest: membership, transfer, snapshot; handled by the leader's raft actor
-  removed = 11,  // no body, member to a node that it knows to have left the cluster
+  admin = 10,    // pb::AdminRequest (membership, transfer, snapshot), for the leader's Raft actor
+  removed = 11,  // no body; notifies a node that it has left the cluster
 };
 
-/// Frames of these kinds ask, and are answered under their request id.
+/// Returns true if frames of this kind are requests, whose answers carry the same request id.
 [[nodiscard]] constexpr bool is_request(frame_kind k) noexcept {
   switch (k) {
     case frame_kind::command:
@@ -65,20 +66,23 @@ enum class frame_kind : std::uint8_t {
   return false;
 }
 
-/// Flag: the body is compressed (runtime/net/io/compression.hpp). Only between transports that have
-/// told each other in their hellos; whoever handles a frame never sees it.
+/// Flag for a compressed body (runtime/net/io/compression.hpp). Used only if both transports
+/// announced support in their hellos. The transport decompresses the body, so frame handlers never
+/// see the flag.
 inline constexpr std::uint8_t frame_packed = 1;
 
-/// The fixed part of a frame. Host representation; see `encode` / `decode` for the layout.
+/// The frame header in host representation. encode() and decode_header() convert it to and from the
+/// wire format.
 struct frame_header {
   frame_kind kind = frame_kind::hello;
   priority cls = priority::normal;
   std::uint8_t flags = 0;    // frame_packed; every other bit must be zero
-  std::uint32_t length = 0;  // bytes of the body
+  std::uint32_t length = 0;  // size of the body in bytes
   std::uint32_t deadline_ms =
-      0;               // time the sender still waits for an answer; 0: no answer expected
+      0;               // how long the sender still waits for an answer; 0 if it expects none
   request_id request;  // unique per sender and connection; echoed in the answer
-  node_id target;      // 0: whoever is responsible; of what is passed on: see runtime/net/README.md
+  /// 0 means whichever node is responsible. For forwarded requests, see runtime/net/README.md.
+  node_id target;
 
   friend bool operator==(const frame_header&, const frame_header&) = default;
 };
@@ -86,17 +90,18 @@ struct frame_header {
 using encoded_header = std::array<std::byte, frame_header_bytes>;
 
 [[nodiscard]] encoded_header encode(const frame_header& h) noexcept;
-/// The header in `bytes` (at least frame_header_bytes), or nothing if magic, version, kind, class
-/// or flags are not ones of this version. The length is not judged here: bounds are the receiver's.
+/// Decodes the header in `bytes` (at least frame_header_bytes long). Returns nothing if this
+/// version does not support the magic, version, kind, class or flags. The receiver must check the
+/// length itself.
 [[nodiscard]] std::optional<frame_header> decode_header(std::span<const std::byte> bytes) noexcept;
 
-/// An immutable frame: header and body. The body of a received frame is one slice; a frame to be
-/// sent may consist of several, which the transport gathers. Shared by reference count; never
-/// changed.
+/// An immutable, reference-counted frame: a header and a body. The body of a received frame is one
+/// slice. An outgoing frame may consist of several slices, which the transport gathers.
 class frame {
  public:
   [[nodiscard]] static ref<const frame> make(frame_header header, slice body);
-  /// Takes the pieces out of a list that keeps its memory, or out of one of its own.
+  /// Moves the slices out of the list. With the span overload, the caller can reuse the list's
+  /// memory.
   [[nodiscard]] static ref<const frame> make(frame_header header, std::span<slice> pieces);
   [[nodiscard]] static ref<const frame> make(frame_header header, std::vector<slice> pieces);
 
@@ -108,13 +113,14 @@ class frame {
     return many_.empty() ? std::span<const slice>{&one_, 1}
                          : std::span<const slice>{many_.data(), many_.size()};
   }
-  /// The body of a received frame. Precondition: it has one piece.
+  /// Returns the body of a received frame. Precondition: the body is a single slice.
   [[nodiscard]] const slice& body() const noexcept { return one_; }
-  /// Header and body, in bytes: what it costs on the wire and in a queue.
+  /// Returns the size of header and body in bytes, as counted on the wire and in queues.
   [[nodiscard]] std::size_t wire_size() const noexcept {
     return frame_header_bytes + header_.length;
   }
-  /// The same body under another header (a forwarded request): the pieces are shared, not copied.
+  /// Returns a frame with the same body and a new header, to forward a request. The body is shared,
+  /// not copied.
   [[nodiscard]] ref<const frame> with_header(frame_header header) const;
 
   void add_ref() const noexcept { count_.fetch_add(1, std::memory_order_relaxed); }
@@ -125,7 +131,7 @@ class frame {
  private:
   frame(frame_header header, slice one, pooled_vector<slice> many) noexcept;
 
-  // One frame per message and hop: its memory is used again.
+  // Every message allocates one frame per hop, so frames come from the block pool.
   static void* operator new(std::size_t bytes) { return block_pool::allocate(bytes); }
   static void operator delete(void* memory, std::size_t bytes) noexcept {
     block_pool::release(memory, bytes);

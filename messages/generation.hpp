@@ -1,10 +1,9 @@
-// Clusters that were made of each other.
+// The ids of related clusters, where one was recovered or restored from another.
 //
-// What is left of a cluster, or a backup of it, goes on as another one (`blixard recover`, `blixard
-// restore`), with an id of its own: so the nodes of the two refuse each other, whatever their
-// programs know of this. The id's high bits stay. Whoever meets a node of the other cluster sees by
-// them what has happened and can say what to do, without a memory of former ids that each member
-// would have to keep.
+// `blixard recover` and `blixard restore` create a cluster with a new id, so that nodes of the old
+// and the new cluster reject each other in every version. The new id keeps the high bits of the old
+// one. A node that meets a node of the other cluster can therefore recognise the situation and
+// explain what to do, without every member having to store a list of former ids.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +14,8 @@ namespace blixard {
 
 inline constexpr unsigned generation_bits = 24;
 
-/// The id of a cluster that goes on from `former`; never that, nor 0. `random`: any bits.
+/// Returns the id for a cluster that succeeds `former`. It is never `former` or 0. `random` is any
+/// random value.
 [[nodiscard]] constexpr cluster_id next_generation(cluster_id former,
                                                    std::uint64_t random) noexcept {
   constexpr std::uint64_t own = (std::uint64_t{1} << generation_bits) - 1;
@@ -25,21 +25,23 @@ inline constexpr unsigned generation_bits = 24;
   return cluster_id{id};
 }
 
-/// Whether one was made of the other, or both of a third. By chance: one pair in 2^40.
+/// Returns true if one cluster descends from the other, or both from a third. Unrelated ids match
+/// with a probability of 2^-40.
 [[nodiscard]] constexpr bool are_generations(cluster_id a, cluster_id b) noexcept {
   return a && b && a != b && (a.value() ^ b.value()) >> generation_bits == 0;
 }
 
-/// Whether two ids, either of which may not be known yet (0), can be those of one cluster. Whatever
-/// is not is kept apart: connections, and parts of a data directory.
+/// Returns true if two ids, either of which may still be unknown (0), can belong to the same
+/// cluster. Connections and parts of a data directory that fail this test are kept apart.
 [[nodiscard]] constexpr bool may_be_one(cluster_id a, cluster_id b) noexcept {
   return !a || !b || a == b;
 }
 
-/// Of two such clusters. Nobody but a person knows which of them is wanted.
+/// The advice shown when two related clusters meet. Only an operator can decide which one to keep.
 inline constexpr const char* how_to_come_over =
     "one was recovered or restored from the other, and only one may run. Choose the one to keep. "
-    "Stop the nodes of the other one, delete all but disks and vms from their data directories, "
-    "and start them with --join HOST:PORT of a member of the one that you keep";
+    "Stop the nodes of the other one, delete everything except the disks and vms subdirectories "
+    "from their data directories, "
+    "and start them with --join HOST:PORT of a member of the cluster that you keep";
 
 }  // namespace blixard

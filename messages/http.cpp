@@ -1,4 +1,4 @@
-// Parses requests and writes answers; see http.hpp.
+// Parses requests and encodes responses; see http.hpp.
 #include "messages/http.hpp"
 
 #include <algorithm>
@@ -19,7 +19,7 @@ std::string_view trim(std::string_view text) {
   return text;
 }
 
-/// A token of RFC 9110 section 5.6.2.
+/// Returns true for a token as defined in RFC 9110 section 5.6.2.
 bool is_token(std::string_view text) {
   constexpr std::string_view marks = "!#$%&'*+-.^_`|~";
   return !text.empty() && std::ranges::all_of(text, [&](char c) {
@@ -34,7 +34,7 @@ bool has_control_character(std::string_view text) {
                              [](unsigned char c) { return (c < ' ' && c != '\t') || c == 0x7f; });
 }
 
-/// Digits and nothing else.
+/// Parses a number. Returns nothing unless the text consists only of digits.
 std::optional<std::uint64_t> number_in(std::string_view text, int base) {
   std::uint64_t n = 0;
   const auto* const end = text.data() + text.size();
@@ -42,7 +42,7 @@ std::optional<std::uint64_t> number_in(std::string_view text, int base) {
   return got.ec == std::errc{} && got.ptr == end ? std::optional{n} : std::nullopt;
 }
 
-/// "GET /metrics?x=1 HTTP/1.1" into `out`. Returns 0, or the status that refuses it.
+/// Parses a line such as "GET /metrics?x=1 HTTP/1.1" into `out`. Returns 0 or an error status.
 int parse_request_line(std::string_view line, http_request& out) {
   const auto first = line.find(' ');
   const auto last = line.rfind(' ');
@@ -61,7 +61,8 @@ int parse_request_line(std::string_view line, http_request& out) {
   return 0;
 }
 
-/// Where the request ends, and whether the connection does. Returns 0, or the status that refuses.
+/// Determines the body's length and whether the connection stays open. Returns 0 or an error
+/// status.
 int read_framing(http_request& r) {
   int lengths = 0;
   int hosts = 0;
@@ -129,7 +130,7 @@ std::string_view reason_phrase(int status) {
   return "Internal Server Error";
 }
 
-/// Up to the headers that say where the answer ends.
+/// Encodes the status line and all headers except Content-Length and Connection.
 std::string beginning_of(const http_answer& answer) {
   std::string out = "HTTP/1.1 " + std::to_string(answer.status) + " ";
   out.append(reason_phrase(answer.status)).append(line_end);
@@ -215,7 +216,7 @@ tl::expected<std::size_t, int> http_chunks::take(std::string_view bytes, std::st
   return used;
 }
 
-/// Extensions of chunks and trailers mean nothing here.
+/// Handles one line of chunk framing. Chunk extensions and trailers are ignored.
 bool http_chunks::take_line(std::string_view line) {
   if (has_control_character(line)) return false;
   if (next_ == part::size) {

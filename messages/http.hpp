@@ -1,7 +1,8 @@
-// HTTP/1.1 (RFC 9112) as a server reads and writes it, for the API and for /metrics.
+// Server-side HTTP/1.1 (RFC 9112) parsing and encoding, for the API and /metrics.
 //
-// Pure: bytes in, a request or a status out. What it does not understand it refuses, above all what
-// a proxy in front of it could read in another way: two lengths, folded lines, a bare line feed.
+// These functions do no I/O: they turn bytes into a request or an error status. The parser rejects
+// everything that it does not understand, especially input that a proxy might interpret
+// differently: two length headers, folded lines, or a bare line feed.
 #pragma once
 
 #include <cstddef>
@@ -15,34 +16,36 @@
 
 namespace blixard {
 
-/// The head of a request; the views are into the bytes that were parsed.
+/// A request's line and headers. The views point into the parsed bytes.
 struct http_request {
   std::string_view method;
   std::string_view path;   // without the query
-  std::string_view query;  // behind the "?"
+  std::string_view query;  // after the "?"
   std::vector<std::pair<std::string_view, std::string_view>> headers;
   bool keep_alive = true;
-  std::uint64_t body_bytes = 0;  // that follow
-  bool is_chunked = false;       // instead: see http_chunks
-  std::size_t size = 0;          // of the head
+  std::uint64_t body_bytes = 0;  // from Content-Length
+  bool is_chunked = false;       // the body is chunked; see http_chunks
+  std::size_t size = 0;          // bytes of the request line and headers
 
   [[nodiscard]] bool has_body() const noexcept { return body_bytes != 0 || is_chunked; }
-  /// The value of the first header of that name, in whichever case.
+  /// Returns the value of the first header with that name, ignoring case.
   [[nodiscard]] std::optional<std::string_view> header(std::string_view name) const;
-  /// Whether a header of that name has that word in its list, as `Connection: keep-alive, Upgrade`.
+  /// Returns true if a header with that name lists the value, as in `Connection: keep-alive,
+  /// Upgrade`.
   [[nodiscard]] bool lists(std::string_view name, std::string_view word) const;
 };
 
-/// The first head in `bytes`, nothing if it is not complete yet, or the status to answer with
-/// before the connection is closed: 400 malformed, 501 a body in an unknown coding, 505 not HTTP/1.
+/// Parses the first request head in `bytes`. Returns nothing if it is incomplete. On error, returns
+/// the status to send before closing the connection: 400 (malformed), 501 (unknown transfer coding)
+/// or 505 (not HTTP/1).
 [[nodiscard]] tl::expected<std::optional<http_request>, int> parse_http_request(
     std::string_view bytes);
 
-/// Reads a body that comes in chunks, cut anywhere.
+/// Decodes a chunked body incrementally. The input may be split at any byte.
 class http_chunks {
  public:
-  /// Appends to `body`, and returns how many of `bytes` it has used; the others are to be given
-  /// again. Errors: 400.
+  /// Appends decoded data to `body` and returns the number of bytes consumed. Pass the remaining
+  /// bytes again in the next call. Errors: 400.
   [[nodiscard]] tl::expected<std::size_t, int> take(std::string_view bytes, std::string& body);
   [[nodiscard]] bool is_complete() const noexcept { return next_ == part::nothing; }
 
@@ -51,29 +54,31 @@ class http_chunks {
   [[nodiscard]] bool take_line(std::string_view line);
 
   part next_ = part::size;
-  std::uint64_t left_ = 0;  // of the data
+  std::uint64_t left_ = 0;  // bytes remaining in the current chunk
 };
 
-/// The names and values of a query, in their order and decoded. Nothing: a % lacks its digits.
+/// Returns the decoded names and values of a query string, in order. Returns nothing if a percent
+/// escape is invalid.
 [[nodiscard]] std::optional<std::vector<std::pair<std::string, std::string>>> parse_http_query(
     std::string_view query);
 
 [[nodiscard]] bool equal_ignoring_case(std::string_view a, std::string_view b) noexcept;
-/// The parts of a header's value between the separators, without blanks around them.
+/// Splits a header value at the separator and trims whitespace from each item.
 [[nodiscard]] std::vector<std::string_view> http_list(std::string_view value, char separator);
 
 struct http_answer {
   int status = 200;
-  std::string_view content_type = "text/plain; charset=utf-8";  // empty: it never has a body
-  std::string headers;  // more of them: whole lines, with their ends
+  std::string_view content_type = "text/plain; charset=utf-8";  // empty if the status has no body
+  std::string headers;  // additional header lines, including their line ends
   std::string body;
 };
 
-/// The bytes of an answer. `head_only`: to a HEAD request, the length is told but the body left
-/// out.
+/// Encodes a response. With `head_only` (for a HEAD request), it includes Content-Length but omits
+/// the body.
 [[nodiscard]] std::string encode_http_answer(const http_answer& answer, bool keep_alive,
                                              bool head_only);
-/// The head of an answer that goes on until the connection ends: a stream, or another protocol.
+/// Encodes the head of a response that lasts until the connection closes: a stream or a protocol
+/// upgrade.
 [[nodiscard]] std::string encode_http_opening(const http_answer& answer);
 
 }  // namespace blixard

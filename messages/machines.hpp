@@ -1,15 +1,17 @@
-// Names in pb::Machine and pb::VmSpec.cpu that are no named model and no versioned machine type.
+// Special values in pb::Machine and pb::VmSpec.cpu that are neither a named CPU model nor a
+// versioned machine type.
 #pragma once
 
 #include <string_view>
 
 namespace blixard {
 
-/// pb::VmSpec.cpu of a VM that gets all of its host's processor.
+/// The pb::VmSpec.cpu of a VM that gets all features of the host's CPU.
 inline constexpr std::string_view host_cpu = "host";
-/// What people call an empty pb::VmSpec.cpu.
+/// The user-facing name for an empty pb::VmSpec.cpu.
 inline constexpr std::string_view auto_cpu = "auto";
-/// pb::Machine.type of a microvm. It has no versions: it is whatever its QEMU makes of it.
+/// The pb::Machine.type of a microvm. This type is not versioned, so it depends on the QEMU
+/// version.
 inline constexpr std::string_view microvm_type = "microvm";
 
 }  // namespace blixard

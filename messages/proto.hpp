@@ -1,4 +1,4 @@
-// Protobuf messages as bytes, and back.
+// Converts between Protobuf messages and slices.
 #pragma once
 
 #include <google/protobuf/message_lite.h>
@@ -9,7 +9,7 @@
 
 namespace blixard {
 
-/// The message's bytes, in memory that `make` gives.
+/// Serialises the message into a buffer allocated by `make`.
 [[nodiscard]] inline slice to_slice(const google::protobuf::MessageLite& m,
                                     ref<buffer> (*make)(std::size_t) = buffer::make) {
   const auto size = m.ByteSizeLong();
@@ -20,7 +20,7 @@ namespace blixard {
   return {std::move(b), p, size};
 }
 
-/// False if the bytes are not a message of that type.
+/// Returns false if the bytes are not a valid message of that type.
 [[nodiscard]] inline bool parse(google::protobuf::MessageLite& m, const slice& bytes) {
   return bytes.size() <= INT_MAX && m.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
 }

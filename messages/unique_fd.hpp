@@ -1,4 +1,4 @@
-// Owns a file descriptor.
+// An owning wrapper for a file descriptor.
 #pragma once
 
 #include <unistd.h>
@@ -7,7 +7,7 @@
 
 namespace blixard {
 
-/// Closes its descriptor when it goes. -1: none.
+/// Closes the descriptor on destruction. -1 means that it holds none.
 class unique_fd {
  public:
   unique_fd() noexcept = default;

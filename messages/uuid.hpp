@@ -1,8 +1,9 @@
-// Ids of 16 bytes that a VM's machine and its disks keep for life: bytes in messages, text in file
-// names and for QEMU.
+// The permanent 16-byte ids of VMs and disks. Messages carry them as bytes; file names and QEMU
+// arguments use the text form.
 //
-// They are drawn where a VM is created. VMs of the first release have none: theirs are made from
-// what nobody else has, so that every node, and the replicated state, finds the same.
+// The ids are chosen at random when a VM is created. VMs from the first release have none, so
+// theirs are derived from values unique to the VM. Every node, and the replicated state, derives
+// the same id.
 #pragma once
 
 #include <array>
@@ -19,11 +20,11 @@ inline constexpr std::size_t uuid_bytes = 16;
 
 enum class made_for : std::uint8_t { machine = 1, disk = 2 };
 
-/// The id of a VM that was created without one: another one for each (vm, created_index) of a
-/// cluster, since each step can be undone.
+/// Derives the id of a VM that was created without one. Every mixing step is invertible, so each
+/// (vm, created_index) in a cluster gets a different id.
 [[nodiscard]] inline std::string made_uuid(cluster_id cluster, vm_id vm,
                                            std::uint64_t created_index, made_for what) {
-  const auto mixed = [](std::uint64_t x) {  // splitmix64's last step
+  const auto mixed = [](std::uint64_t x) {  // the splitmix64 finaliser
     x = (x ^ (x >> 30U)) * 0xBF58476D1CE4E5B9ULL;
     x = (x ^ (x >> 27U)) * 0x94D049BB133111EBULL;
     return x ^ (x >> 31U);
@@ -38,7 +39,8 @@ enum class made_for : std::uint8_t { machine = 1, disk = 2 };
   return bytes;
 }
 
-/// "01234567-89ab-cdef-0123-456789abcdef"; empty where `bytes` is no id.
+/// Formats an id as "01234567-89ab-cdef-0123-456789abcdef". Returns an empty string if `bytes` has
+/// the wrong length.
 [[nodiscard]] inline std::string uuid_text(std::string_view bytes) {
   if (bytes.size() != uuid_bytes) return {};
   constexpr std::string_view digits = "0123456789abcdef";
@@ -52,7 +54,7 @@ enum class made_for : std::uint8_t { machine = 1, disk = 2 };
   return text;
 }
 
-/// The bytes of such a text, in capitals or not; empty where it is none.
+/// Parses the text form, in either case. Returns an empty string if the text is not a UUID.
 [[nodiscard]] inline std::string uuid_of(std::string_view text) {
   std::string bytes;
   unsigned byte = 0;

@@ -1,12 +1,12 @@
-// What starts a VM, and the disk on which its firmware keeps what it must remember.
+// Helpers for a VM's firmware and its firmware disk, which holds the persistent firmware state:
 //
-//   0          UEFI's variables, as OVMF has them in flash
-//   528 KiB    what a node has last done to them (runtime/vm/qemu/firmware_disk.hpp)
-//   1 MiB      the TPM's state, up to the end
+//   offset 0   UEFI variables, in OVMF's flash format
+//   528 KiB    the last change that a node made to them (runtime/vm/qemu/firmware_disk.hpp)
+//   1 MiB      TPM state, up to the end of the disk
 //
-// It is one of the VM's disks (pb::Vm.disks), so that it has copies, and is in snapshots, backups
-// and the trash as they are. But it is nobody's to attach, counts against no quota, and its guest
-// does not see it as a disk. A VM that has one keeps it for life.
+// The firmware disk is one of pb::Vm.disks, so it is replicated and included in snapshots, backups
+// and the trash like any other. But it cannot be attached, does not count against quotas, and is
+// not visible to the guest as a disk. A VM keeps its firmware disk until it is deleted.
 #pragma once
 
 #include <algorithm>
@@ -17,7 +17,7 @@
 
 namespace blixard {
 
-/// pb::Disk.name and pb::ImageFile.disk of it. No disk of a user can have this name.
+/// The firmware disk's pb::Disk.name and pb::ImageFile.disk. Users cannot give a disk this name.
 inline constexpr std::string_view firmware_disk_name = "_firmware";
 inline constexpr std::uint64_t firmware_disk_bytes = 4 * 1024 * 1024;
 
@@ -28,18 +28,18 @@ inline constexpr std::uint64_t firmware_disk_bytes = 4 * 1024 * 1024;
   return file.disk() == firmware_disk_name;
 }
 
-/// Null: it has none.
+/// Returns null if the VM has no firmware disk.
 [[nodiscard]] inline const pb::Disk* firmware_disk_of(const pb::Vm& vm) noexcept {
   const auto it = std::ranges::find_if(vm.disks(), [](const auto& d) { return is_firmware(d); });
   return it == vm.disks().end() ? nullptr : &*it;
 }
 
-/// With secure boot or without.
+/// Returns true for UEFI, with or without secure boot.
 [[nodiscard]] inline bool is_uefi(const pb::VmSpec& spec) noexcept {
   return spec.firmware() == pb::FIRMWARE_UEFI || spec.firmware() == pb::FIRMWARE_SECURE;
 }
 
-/// As `--firmware` takes it.
+/// Returns the value as written for `--firmware`.
 [[nodiscard]] inline std::string_view firmware_name(const pb::VmSpec& spec) noexcept {
   return spec.firmware() == pb::FIRMWARE_SECURE ? "secure" : is_uefi(spec) ? "uefi" : "bios";
 }

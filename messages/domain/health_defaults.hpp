@@ -1,4 +1,4 @@
-// The numbers of a health check: what they are where nobody says, and at most.
+// Upper limits and default values for the settings of a health check.
 #pragma once
 
 #include <cstddef>
@@ -13,7 +13,7 @@ inline constexpr std::uint32_t interval_seconds = 3600;
 inline constexpr std::uint32_t timeout_seconds = 300;
 inline constexpr std::uint32_t threshold = 100;
 inline constexpr std::uint32_t boot_seconds = 86'400;
-inline constexpr std::size_t text_bytes = 2048;  // of a path, or a command
+inline constexpr std::size_t text_bytes = 2048;  // length of a path or command
 }  // namespace health_limits
 
 inline void fill_health_defaults(pb::HealthCheck& check) {

@@ -1,8 +1,9 @@
-// What a guest knows its machine by, where the user has said it: hardware addresses (`--mac`) and
-// the UUID (`--uuid`). Leases of DHCP, names of links and licences hang on them.
+// User-chosen machine identity: MAC addresses (`--mac`) and the UUID (`--uuid`). DHCP leases,
+// interface names in the guest and software licences depend on them.
 //
-// They stand beside what the cluster makes, and do not replace it: hosts go on naming a VM's links
-// and folders by that, so that nothing which a user chooses can be the name of somebody else's.
+// They are stored in addition to the values that the cluster generates. Hosts keep naming a VM's
+// interfaces and directories after the generated values, so a user's choice can never collide with
+// another VM's names.
 #pragma once
 
 #include <cstddef>
@@ -16,30 +17,34 @@ namespace blixard {
 
 inline constexpr std::size_t mac_bytes = 6;
 
-/// Why no VM can be given it, behind the address as the subject; empty: one can.
+/// Returns why no VM can have this MAC address, as a phrase to follow the address, or an empty
+/// string if it is valid.
 [[nodiscard]] constexpr std::string_view why_no_mac(std::string_view mac) noexcept {
   if (mac.size() != mac_bytes) return "is not a MAC address";
   if ((mac[0] & 1) != 0) return "is a multicast address";
-  if (mac.find_first_not_of('\0') == std::string_view::npos) return "is not the address of a card";
-  // Those that are made of IP addresses, and the hosts' ends of links on a LAN.
+  if (mac.find_first_not_of('\0') == std::string_view::npos)
+    return "is not a valid address for a network interface";
+  // Reserved for MACs derived from IP addresses, and for the host side of interfaces on a LAN.
   const bool is_ours = mac.starts_with("\x02\xbb") || mac.starts_with("\xfe\xbb");
-  return is_ours ? "is of a range that the cluster keeps for itself" : "";
+  return is_ours ? "is in a range that the cluster reserves" : "";
 }
 
-/// SMBIOS takes all zeroes and all ones for "there is none".
+/// Rejects all zeroes and all ones, which SMBIOS interprets as "no UUID".
 [[nodiscard]] constexpr bool is_machine_uuid(std::string_view id) noexcept {
   return id.size() == uuid_bytes && id.find_first_not_of('\0') != std::string_view::npos &&
          id.find_first_not_of('\xff') != std::string_view::npos;
 }
 
-/// What the link is named after on its host (runtime/guard/shared/tap.hpp).
+/// Returns the generated MAC address, after which the interface is named on the host
+/// (runtime/guard/shared/tap.hpp).
 [[nodiscard]] inline const std::string& made_mac_of(const pb::Nic& nic) noexcept {
   return nic.made_mac().empty() ? nic.mac() : nic.made_mac();
 }
 
-/// The UUID that the guest sees, as text. `made`: the cluster's, as text.
-[[nodiscard]] inline std::string guest_uuid(const pb::VmSpec& spec, const std::string& made) {
-  return is_machine_uuid(spec.uuid()) ? uuid_text(spec.uuid()) : made;
+/// Returns the UUID that the guest sees, as text. `generated` is the cluster's UUID for the VM, as
+/// text.
+[[nodiscard]] inline std::string guest_uuid(const pb::VmSpec& spec, const std::string& generated) {
+  return is_machine_uuid(spec.uuid()) ? uuid_text(spec.uuid()) : generated;
 }
 
 }  // namespace blixard

@@ -1,4 +1,4 @@
-// Whether labels, of a node or a VM, are those that somebody asks for: in placement and in lists.
+// Matches the labels of a node or a VM against constraints. Used by placement and by list filters.
 #pragma once
 
 #include <algorithm>
@@ -8,7 +8,7 @@
 
 namespace blixard {
 
-/// Of a node: copies of disks and voters are spread over its values.
+/// A node label. Disk replicas and voters are spread across its values.
 inline constexpr std::string_view zone_label = "zone";
 
 [[nodiscard]] inline bool satisfies(const google::protobuf::RepeatedPtrField<pb::Label>& labels,

@@ -1,5 +1,5 @@
-// Which copy of a VM's disks is the newest, where its cluster was made of an older state of another
-// one (`recover`, `restore`): the copies themselves show it (runtime/disks/replication/README.md).
+// After `recover` or `restore`, the state may be too old to identify the newest replica of a VM's
+// disks. The replicas then determine it themselves (runtime/disks/replication/README.md).
 #pragma once
 
 #include <cstdint>
@@ -8,10 +8,10 @@
 
 namespace blixard {
 
-/// Vm.disks_opener: the other cluster may have gone on from there.
+/// A value of Vm.disks_opener: the former cluster may have written to the disks after this state.
 inline constexpr std::uint64_t former_cluster = ~std::uint64_t{0};
 
-/// Whether any copy of its disks may be the newest.
+/// Returns true if any replica of the VM's disks could be the newest.
 [[nodiscard]] inline bool is_unsure_of_copies(const pb::Vm& vm) noexcept {
   return vm.disks_open() && vm.disks_opener() == former_cluster;
 }

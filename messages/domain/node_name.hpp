@@ -1,4 +1,4 @@
-// How a node is called: by the name that it was given, else by its number.
+// Display names of nodes: the assigned name if there is one, otherwise the id.
 #pragma once
 
 #include <cstdint>
@@ -7,17 +7,17 @@
 
 namespace blixard {
 
-/// The name of a node that was given none.
+/// Returns the name of a node that was not given one.
 [[nodiscard]] inline std::string usual_node_name(std::uint64_t id) {
   return "node-" + std::to_string(id);
 }
 
-/// Whether its name says more than its number.
+/// Returns true if the node has a name other than the default one.
 [[nodiscard]] inline bool is_own_node_name(std::uint64_t id, std::string_view name) {
   return !name.empty() && name != usual_node_name(id);
 }
 
-/// "node 3", or "node alpha".
+/// Returns a label such as "node 3" or "node alpha".
 [[nodiscard]] inline std::string node_label(std::uint64_t id, std::string_view name = {}) {
   return "node " + (is_own_node_name(id, name) ? std::string{name} : std::to_string(id));
 }

@@ -1,8 +1,10 @@
-// What a node is to delete (pb::Node.removals), by the id of the files; with eight bytes more, a
-// generation, it is about a copy of a disk: about one whose stamp is no newer.
+// The encoding of pb::Node.removals, the files that a node has to delete. An item is a file id. For
+// a disk replica, the id is followed by an eight-byte generation, and the item applies only to a
+// replica whose stamp is not newer than that.
 //
-// A node may hear that it is to have no copy when it has been given another one already, and
-// written to it. That one is good, maybe the only one that is left: it has a newer stamp.
+// The generation is needed because a node may receive a removal after it has been assigned a new
+// replica of the same disk and has written to it. That replica is in sync and may be the only one
+// left. Its newer stamp protects it.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +18,7 @@ namespace blixard {
 
 inline constexpr std::size_t copy_removal_bytes = uuid_bytes + 8;
 
-/// `generation`: since when it is no copy any more.
+/// Encodes the removal of a replica. `generation` is the one at which it stopped being a replica.
 [[nodiscard]] inline std::string removal_of_copy(std::string_view id, std::uint64_t generation) {
   std::string out{id};
   for (unsigned shift = 64; shift != 0; shift -= 8)
@@ -24,12 +26,13 @@ inline constexpr std::size_t copy_removal_bytes = uuid_bytes + 8;
   return out;
 }
 
-/// The id alone.
+/// Returns the file id without the generation.
 [[nodiscard]] inline std::string_view files_of_removal(std::string_view removal) noexcept {
   return removal.size() == copy_removal_bytes ? removal.substr(0, uuid_bytes) : removal;
 }
 
-/// Of the newest copy that it is about; the highest number: whatever its stamp says.
+/// Returns the newest stamp that the removal applies to, or the maximum value if it applies
+/// regardless of the stamp.
 [[nodiscard]] inline std::uint64_t newest_of_removal(std::string_view removal) noexcept {
   if (removal.size() != copy_removal_bytes) return std::numeric_limits<std::uint64_t>::max();
   std::uint64_t out = 0;

@@ -1,4 +1,5 @@
-// What the state, the nodes and the command line agree about for restores and their tests.
+// Limits and names for backup restores and restore tests, shared by the state, the nodes and the
+// CLI.
 #pragma once
 
 #include <cstddef>
@@ -15,7 +16,7 @@ inline constexpr std::uint32_t seconds = 86'400;
 inline constexpr std::size_t expect_bytes = 200;
 }  // namespace test_limits
 
-/// The image that the disks of that task's backup become.
+/// Returns the name of the image that holds the disks restored by that task.
 [[nodiscard]] inline std::string image_of_task(std::uint64_t task) {
   return "backup-" + std::to_string(task);
 }
@@ -23,9 +24,9 @@ inline constexpr std::size_t expect_bytes = 200;
   return "backup-test-" + std::to_string(task);
 }
 
-[[nodiscard]] inline bool is_in_bounds(const pb::TestWishes& wishes) {
-  return wishes.seconds() <= test_limits::seconds &&
-         wishes.expect().size() <= test_limits::expect_bytes;
+[[nodiscard]] inline bool is_in_bounds(const pb::TestWishes& options) {
+  return options.seconds() <= test_limits::seconds &&
+         options.expect().size() <= test_limits::expect_bytes;
 }
 
 }  // namespace blixard

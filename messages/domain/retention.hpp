@@ -1,10 +1,13 @@
-// Which backups or snapshots of one VM stay, by the rules of `--keep`. Pure.
+// Retention: decides which backups or snapshots of one VM to keep under the `--keep` rules. It does
+// no I/O.
 //
-// Each rule keeps the newest one of each of the last so many days, weeks, months or years that have
-// one at all. So a time without backups uses up no rule, and one backup may serve several rules.
+// Each rule keeps the newest backup in each of the last N days, weeks, months or years that have a
+// backup. A period without backups therefore does not count against a rule, and one backup can
+// satisfy several rules.
 //
-// Those that somebody has asked for push out none that were due: the rules are applied to the due
-// ones alone, and to all. So at most twice as many stay, and one that was asked for goes in time.
+// Manual backups never displace scheduled ones: the rules are applied once to the scheduled backups
+// alone, and once to all backups. At most twice as many are kept as a result, and manual backups
+// still expire eventually.
 #pragma once
 
 #include <algorithm>
@@ -32,7 +35,7 @@ struct dated {
           std::chrono::day{date % 100}};
 }
 
-/// The rules, while they are shown backups from the newest to the oldest.
+/// Applies the rules to a sequence of backups, which must be passed from newest to oldest.
 class keeper_by_rules {
  public:
   explicit keeper_by_rules(const pb::KeepRules& rules)
@@ -43,7 +46,7 @@ class keeper_by_rules {
     return std::ranges::all_of(all_, [](const rule& r) { return r.left == 0; });
   }
 
-  /// @pre The date is one.
+  /// Returns true if any rule keeps the next backup. Precondition: `date` is valid.
   [[nodiscard]] bool keeps(std::uint32_t date) noexcept {
     const std::int64_t days = std::chrono::sys_days{day_of(date)}.time_since_epoch().count();
     // Weeks begin on Monday, and day 0 was a Thursday.
@@ -61,15 +64,16 @@ class keeper_by_rules {
  private:
   struct rule {
     std::uint32_t left;
-    std::int64_t period = -1;  // of the last one that it has kept
+    std::int64_t period = -1;  // the period of the last backup that the rule kept
   };
   std::array<rule, 5> all_;
   std::int64_t seen_ = 0;
 };
 
-/// Places in `good` of those that no rule keeps, ascending. Whatever the rules are, these stay:
-/// the newest one; those of a date behind `today`, which a wrong clock has made and which use up no
-/// rule; those without a date. Without any rule all stay.
+/// Returns the indexes in `good` of the backups that no rule keeps, in ascending order. Some
+/// backups are always kept: the newest one, those without a date, and those dated after `today`
+/// (the result of a wrong clock; they do not count against any rule). If there are no rules, all
+/// backups are kept.
 [[nodiscard]] inline std::vector<std::size_t> to_forget(std::span<const dated> good,
                                                         const pb::KeepRules& rules,
                                                         std::uint32_t today) {

@@ -1,5 +1,5 @@
-// How long one run of a policy may take: `--time-limit`. A node has one run at a time, so one that
-// never ends would keep all its VMs from their backups.
+// The time limit for one run of a policy (`--time-limit`). A node executes one run at a time, so a
+// run that never ended would block the backups of all its VMs.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,7 @@ inline constexpr std::uint32_t most_seconds = 30 * 24 * hour_seconds;
   return policy.limit_seconds() == 0 ? usual_seconds : policy.limit_seconds();
 }
 
-/// As the flag takes it: "12h", "90m", "5s".
+/// Formats a duration in the flag's syntax: "12h", "90m", "5s".
 [[nodiscard]] inline std::string text_of(std::uint64_t seconds) {
   if (seconds % hour_seconds == 0) return std::to_string(seconds / hour_seconds) + "h";
   return seconds % 60 == 0 ? std::to_string(seconds / 60) + "m" : std::to_string(seconds) + "s";

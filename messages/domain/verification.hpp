@@ -1,4 +1,4 @@
-// What a VM says about comparisons of the copies of its disks.
+// Helpers for replica verification (`disk verify`), which compares the replicas of a VM's disks.
 #pragma once
 
 #include <algorithm>
@@ -9,7 +9,8 @@
 
 namespace blixard {
 
-/// Its relay can compare them, now or as soon as it runs and another copy is in sync.
+/// Returns true if the VM's relay can compare the replicas, either now or as soon as the VM runs
+/// and another replica is in sync.
 [[nodiscard]] inline bool can_be_verified(const pb::Vm& vm) noexcept {
   const bool is_wanted = vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
   return is_wanted && can_be_copied(vm) && vm.disks(0).copies_size() > 1;
@@ -19,14 +20,15 @@ namespace blixard {
   return copy.differing() != 0 || copy.unreadable() != 0;
 }
 
-/// It has found something, and has not repaired it.
+/// Returns true if the verification found a problem and did not repair it.
 [[nodiscard]] inline bool needs_attention(const pb::Verified& found) noexcept {
   return found.unreadable() != 0 || std::ranges::any_of(found.copies(), [](const auto& c) {
            return is_flawed(c) && !c.repaired();
          });
 }
 
-/// The same, of the copies that the disk has by now: what was found in others has gone with them.
+/// Like the above, but only for replicas that the disk still has. Problems in dropped replicas no
+/// longer matter.
 [[nodiscard]] inline bool needs_attention(const pb::Verified& found, const pb::Disk& disk) {
   const auto is_left = [&](std::uint64_t node) {
     return copy_on(disk.copies(), node_id{node}) != nullptr;
@@ -45,7 +47,8 @@ namespace blixard {
       vm.disks(), [&](const pb::Disk& disk) { return needs_attention(vm.verified(), disk); });
 }
 
-/// All other copies, two or more, differ alike from the one that the VM ran on.
+/// Returns true if there are at least two other replicas and they all differ in the same way from
+/// the one that the VM ran on.
 [[nodiscard]] inline bool is_outvoted(const pb::Verified& found) noexcept {
   return found.copies_size() > 1 &&
          std::ranges::all_of(found.copies(), [&](const pb::Verified::Copy& c) {

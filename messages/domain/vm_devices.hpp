@@ -1,4 +1,5 @@
-// What a VM as the cluster knows it says about its drives (runtime/state/rules/vm/devices.hpp).
+// Limits and helpers for a VM's CD drives, host devices and I/O limits
+// (runtime/state/rules/vm/devices.hpp).
 #pragma once
 
 #include <algorithm>
@@ -11,16 +12,16 @@
 namespace blixard {
 
 namespace device_limits {
-inline constexpr int drives = 4;   // the SATA ports that are left
-inline constexpr int of_host = 8;  // devices that a VM has
+inline constexpr int drives = 4;   // the number of free SATA ports
+inline constexpr int of_host = 8;  // host devices per VM
 inline constexpr std::uint64_t iops = 100'000'000;
-/// Below it one request of a guest takes longer than the guest waits.
+/// Below this rate, a single request would take longer than the guest's timeout.
 inline constexpr std::uint64_t bandwidth_min = 64 * limits::KiB;
 inline constexpr std::uint64_t bandwidth_max = 1024 * limits::GiB;
 }  // namespace device_limits
 
-/// The images in its drives as they were asked for last. One that runs may have fewer or more
-/// drives until its next start.
+/// Returns the most recently requested images for the VM's drives. A running VM may have a
+/// different number of drives until its next start.
 [[nodiscard]] inline const auto& cdroms_of(const pb::Vm& vm) {
   return vm.next().has_devices() ? vm.next().devices().cdroms() : vm.spec().cdroms();
 }
@@ -29,7 +30,8 @@ inline constexpr std::uint64_t bandwidth_max = 1024 * limits::GiB;
   return std::ranges::any_of(spec.cdroms(), [](const std::string& name) { return !name.empty(); });
 }
 
-/// Whatever its disk has, or lacks: the firmware looks for a system there and in its drives.
+/// Returns true if the VM may boot from a CD. Its firmware then searches both the disk and the
+/// drives, whatever is on the disk.
 [[nodiscard]] inline bool may_boot_cd(const pb::VmSpec& spec) {
   return spec.qemu().kernel().empty() && has_cd(spec) &&
          (spec.boots_from_cd() || spec.cdrom_first());

@@ -1,4 +1,4 @@
-// What follows from a VM's health check, for hosts, clients and the state alike.
+// Predicates on a VM's health check and health status, shared by nodes, clients and the state.
 #pragma once
 
 #include <string_view>
@@ -11,28 +11,29 @@ namespace blixard {
   return spec.health().kind() != pb::HealthCheck::NONE;
 }
 
-/// Both ask the same of a guest, however often.
+/// Returns true if both checks probe the same thing, ignoring their timing and thresholds.
 [[nodiscard]] inline bool asks_the_same(const pb::HealthCheck& a, const pb::HealthCheck& b) {
   return a.kind() == b.kind() && a.port() == b.port() && a.path() == b.path() &&
          a.command() == b.command();
 }
 
-/// It runs, and has passed the check that it has. Who waits for a VM waits for this.
+/// Returns true if the VM is running and has passed its health check, if it has one. Everything
+/// that waits for a VM waits for this.
 [[nodiscard]] inline bool runs_well(const pb::Vm& vm) noexcept {
   return vm.phase() == pb::PHASE_RUNNING &&
          (!has_health_check(vm.spec()) || vm.health() == pb::HEALTH_WELL ||
           vm.health() == pb::HEALTH_UNCHECKED);
 }
 
-/// Its name and its published ports lead to it. A VM that is given a check while it runs keeps them
-/// until that has failed.
+/// Returns true if the VM's DNS name and published ports should route to it. A running VM that is
+/// given a check keeps receiving traffic until the check fails.
 [[nodiscard]] inline bool takes_clients(const pb::Vm& vm) noexcept {
   return !has_health_check(vm.spec()) ||
          (vm.phase() == pb::PHASE_RUNNING && vm.health() != pb::HEALTH_STARTING &&
           vm.health() != pb::HEALTH_UNWELL);
 }
 
-/// "well"; empty where nothing is known.
+/// Returns the released JSON value, such as "well", or an empty string if the health is unknown.
 [[nodiscard]] inline std::string_view health_name(pb::Health health) noexcept {
   if (health == pb::HEALTH_STARTING) return "starting";
   if (health == pb::HEALTH_WELL) return "well";

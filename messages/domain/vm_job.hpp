@@ -1,4 +1,5 @@
-// Jobs: VMs that go by themselves (jobs.proto), and how the end of one is written as a reason.
+// Jobs, which are VMs that are deleted automatically (jobs.proto), and how the end of a job is
+// encoded in a pb::Why.
 #pragma once
 
 #include <algorithm>
@@ -12,7 +13,7 @@ namespace blixard {
 
 namespace job_limits {
 inline constexpr std::uint32_t ttl_seconds = 366 * 24 * 3600;
-/// Of the output that an event keeps, which has 2 KiB in all.
+/// Limits for the output stored in an event, which is itself limited to 2 KiB.
 inline constexpr std::size_t output_lines = 20;
 inline constexpr std::size_t output_bytes = 1536;
 inline constexpr std::uint32_t exit_code = 255;
@@ -26,7 +27,7 @@ inline constexpr std::uint32_t exit_code = 255;
   return spec.ttl_seconds() != 0 || goes_on_exit(spec);
 }
 
-/// The first number of pb::Why::JOB_ENDED. Stored: the values stay.
+/// The first number of pb::Why::JOB_ENDED. These values are stored and must not change.
 enum class job_end : std::uint8_t { by_itself = 0, with_command = 1, time_up = 2, deleted = 3 };
 
 [[nodiscard]] inline job_end how_job_ended(const pb::Why& end) noexcept {
@@ -34,7 +35,7 @@ enum class job_end : std::uint8_t { by_itself = 0, with_command = 1, time_up = 2
   return static_cast<job_end>(std::min(how, static_cast<std::uint64_t>(job_end::deleted)));
 }
 
-/// Nothing: it has none, or that is another reason.
+/// Returns nothing if the job has no exit code or the reason is not JOB_ENDED.
 [[nodiscard]] inline std::optional<std::uint32_t> job_exit_code(const pb::Why& end) noexcept {
   if (end.code() != pb::Why::JOB_ENDED || end.n_size() < 2) return std::nullopt;
   return static_cast<std::uint32_t>(end.n(1));

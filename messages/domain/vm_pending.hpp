@@ -1,8 +1,9 @@
-// What `vm set` has given a VM that runs, and only its next start brings (pb::Vm.next).
+// Pending settings (pb::Vm.next): changes by `vm set` to a running VM that take effect only at its
+// next start.
 //
-//   vm set ─► Vm.next ─► its node starts it with that ─► the cluster hears so, and it holds
+//   vm set ─► Vm.next ─► the node starts the VM with them and reports it ─► they move into the spec
 //
-// Until then the VM's spec, addresses and copies are those of its guest, whoever looks at them.
+// Until then, the VM's spec, addresses and replicas describe the running guest.
 #pragma once
 
 #include <utility>
@@ -12,7 +13,7 @@
 
 namespace blixard {
 
-/// It has begun anew, or is about to: what waited for that holds.
+/// Moves the pending settings into the spec. Called when the VM has restarted or is about to.
 inline void take_next(pb::Vm& vm) {
   if (!vm.has_next()) return;
   const pb::VmNext next = std::move(*vm.mutable_next());
@@ -35,7 +36,7 @@ inline void take_next(pb::Vm& vm) {
   if (next.has_process()) *spec.mutable_process() = next.process();
 }
 
-/// The VM as its node starts it.
+/// Returns the VM with the settings that its node uses to start it.
 [[nodiscard]] inline pb::Vm as_it_starts(pb::Vm vm) {
   take_next(vm);
   return as_it_runs_here(std::move(vm));

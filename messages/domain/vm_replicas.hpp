@@ -1,5 +1,5 @@
-// What a VM as the cluster knows it says about the copies of its disks. All disks of a VM have
-// their copies on the same nodes, in the same state.
+// Predicates on the replicas of a VM's disks, and on the VM's migration. All disks of a VM have
+// their replicas on the same nodes and in the same state.
 #pragma once
 
 #include <algorithm>
@@ -13,13 +13,13 @@
 
 namespace blixard {
 
-/// Of its own disk, and of those that were attached to it.
+/// Returns the total size of the VM's own disk and its attached disks.
 [[nodiscard]] inline std::uint64_t disk_bytes_of(const pb::VmSpec& spec) noexcept {
   return spec.disk_bytes() + spec.attached_bytes();
 }
 
-/// The VM with what its node gives it: one that has outgrown that goes on as it was
-/// (pb::Vm.outgrown).
+/// Returns the VM with the spec that it actually runs with. If its new spec does not fit on its
+/// node, the VM keeps running with the old one (see pb::Vm.runs_as).
 [[nodiscard]] inline pb::Vm as_it_runs_here(pb::Vm vm) {
   if (!vm.outgrown()) return vm;
   vm.mutable_spec()->set_vcpus(vm.runs_as().vcpus());
@@ -30,8 +30,8 @@ namespace blixard {
   return vm;
 }
 
-/// Whether its disks could be on several nodes. An image that is the user's own file is on one, and
-/// so is what a process writes.
+/// Returns true if the VM's disks can be replicated. A user-supplied image file cannot, and neither
+/// can the files of a process.
 [[nodiscard]] inline bool can_be_copied(const pb::Vm& vm) noexcept {
   const auto& spec = vm.spec();
   return (disk_bytes_of(spec) != 0 || firmware_disk_of(vm) != nullptr) &&
@@ -39,19 +39,20 @@ namespace blixard {
          spec.backend() != pb::BACKEND_PROCESS && vm.backend() != pb::BACKEND_PROCESS;
 }
 
-/// Whether they are, or are to be: then each start goes by the copies' rules.
+/// Returns true if the VM's disks are replicated or should be. Every start then follows the
+/// replication rules.
 [[nodiscard]] inline bool is_copied(const pb::Vm& vm) noexcept {
   return can_be_copied(vm) && (vm.spec().copies() > 1 || vm.disks(0).copies_size() > 1);
 }
 
 using disk_copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
 
-/// It has everything.
+/// Returns true if the replica is in sync.
 [[nodiscard]] inline bool is_good(const pb::Disk::Copy& c) noexcept {
   return c.state() == pb::Disk::COPY_IN_SYNC;
 }
 
-/// Null: that node has none.
+/// Returns null if the node has no replica.
 [[nodiscard]] inline const pb::Disk::Copy* copy_on(const disk_copies& all, node_id node) noexcept {
   const auto it = std::ranges::find(all, node.value(), &pb::Disk::Copy::node);
   return it == all.end() ? nullptr : &*it;
@@ -61,27 +62,29 @@ using disk_copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
   return c != nullptr && is_good(*c);
 }
 
-/// The VM's copy on that node; null: it has none.
+/// Returns the VM's replica on the node, or null if there is none.
 [[nodiscard]] inline const pb::Disk::Copy* copy_on(const pb::Vm& vm, node_id node) noexcept {
   return vm.disks().empty() ? nullptr : copy_on(vm.disks(0).copies(), node);
 }
-/// Whether the VM could start there at once.
+/// Returns true if the node has an in-sync replica, so that the VM could start there immediately.
 [[nodiscard]] inline bool is_good_on(const pb::Vm& vm, node_id node) noexcept {
   return !vm.disks().empty() && is_good_on(vm.disks(0).copies(), node);
 }
 
-/// No file of it has a stamp (runtime/disks/replication) yet: it came to its VM since that was last
-/// started. What the VM's other disks prove holds without it.
+/// Returns true if no replica of the disk has a stamp (runtime/disks/replication) yet, because the
+/// disk was added after the VM last started. It is ignored when the stamps of the VM's other disks
+/// are evaluated.
 [[nodiscard]] inline bool is_unstamped(const pb::Disk& disk) noexcept {
   return std::ranges::none_of(disk.copies(), [](const auto& c) { return c.stamp() != 0; });
 }
 
-/// Of a disk that no VM has.
+/// Returns the tenant of a disk that is not attached to a VM.
 [[nodiscard]] inline std::string tenant_of_disk(const pb::NamedDisk& disk) {
   return disk.key().substr(0, disk.key().find('/'));
 }
 
-/// What keeps the VM on its node, as in "VM db ... node 2"; empty: `vm move` can take it elsewhere.
+/// Describes what binds the VM to its node, as a phrase that fits "VM db ... node 2". Returns an
+/// empty string if `vm migrate` can move it.
 [[nodiscard]] inline std::string_view what_binds(const pb::Vm& vm) noexcept {
   const auto pinned = vm.spec().placement().node();
   if (pinned != 0 && pinned == vm.node()) return "is pinned to";
@@ -91,28 +94,29 @@ using disk_copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
   const auto& copies = vm.disks(0).copies();
   const bool elsewhere = std::ranges::any_of(
       copies, [&](const auto& c) { return c.node() != vm.node() && is_good(c); });
-  // A copy is made while it runs.
+  // A new replica can be created only while the VM runs.
   if (vm.desired() == pb::DESIRED_STOPPED && !elsewhere)
     return "is stopped, with all of its disk only on";
   return {};
 }
 
-/// Somebody moves it, and its disks are where it goes.
+/// Returns true if a migration was requested and the VM's disks are in sync on the target.
 [[nodiscard]] inline bool is_ready_to_move(const pb::Vm& vm) noexcept {
   const node_id to{vm.move_to()};
   return to && to.value() != vm.node() && vm.node() != 0 &&
          (vm.disks().empty() || is_good_on(vm, to));
 }
-/// It moves cold: it is to end where it is.
+/// Returns true if a cold migration is ready, so the VM should now stop on its current node.
 [[nodiscard]] inline bool is_leaving(const pb::Vm& vm) noexcept {
   return is_ready_to_move(vm) && !vm.moving().live();
 }
-/// Its memory is to go there now. Its generation names the try.
+/// Returns true if a live migration is ready to send the VM's memory. The VM's generation
+/// identifies the attempt.
 [[nodiscard]] inline bool moves_live(const pb::Vm& vm) noexcept {
   return is_ready_to_move(vm) && vm.moving().live();
 }
-/// A hand-over of its last guest may be on its way to the cluster: its node starts no other one.
-/// That ends when the cluster hears that the VM does not run.
+/// Returns true if a handover of the VM's last guest may still be in flight to the cluster. Its
+/// node must not start another guest until the cluster has recorded that the VM is not running.
 [[nodiscard]] inline bool may_be_handed_over(const pb::Vm& vm) noexcept {
   return vm.move_to() != 0 && vm.moving().live();
 }

@@ -1,7 +1,8 @@
-// Which VMs have a screen: a graphics card, a keyboard and a tablet.
+// Determines which VMs have a screen: a graphics card, a keyboard and a tablet.
 //
-// Only those that start through a firmware, from a disk or a CD. One that is given a kernel may be
-// a microvm, which has no bus for these, and its kernel speaks to the serial console.
+// Only VMs that boot through firmware, from a disk or a CD, have one. A VM that boots a kernel
+// directly may be a microvm, which has no bus for these devices, and its kernel uses the serial
+// console.
 #pragma once
 
 #include <cstddef>
@@ -11,11 +12,12 @@
 
 namespace blixard {
 
-/// Of a picture or of VNC, in one request or answer. Each viewer has one under way in each
-/// direction, beside heartbeats on one connection.
+/// The most screenshot or VNC data in one request or answer. Each viewer has one in flight in each
+/// direction, on a connection that also carries heartbeats.
 inline constexpr std::size_t screen_chunk_bytes = 64 * limits::KiB;
 
-/// Of a VM of the first releases only its image says that it may boot from its disk.
+/// VMs from the first releases lack `boots_own_disk`; only their image shows that they may boot
+/// from disk.
 [[nodiscard]] inline bool may_have_screen(const pb::VmSpec& spec) {
   return spec.backend() != pb::BACKEND_PROCESS && spec.qemu().kernel().empty() &&
          (spec.boots_own_disk() || !spec.image().empty() || !spec.qemu().disk_image().empty() ||

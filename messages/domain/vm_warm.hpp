@@ -1,4 +1,4 @@
-// What images and VMs, as the cluster knows them, say about a saved memory
+// Predicates for warm starts, in which a VM starts from the memory saved in a snapshot
 // (runtime/state/rules/vm/warm.hpp).
 #pragma once
 
@@ -6,17 +6,17 @@
 
 namespace blixard {
 
-/// The places in pb::Image.memory_files.
+/// Indexes into pb::Image.memory_files.
 inline constexpr int ram_file = 0;
 inline constexpr int devices_file = 1;
 inline constexpr int memory_file_count = 2;
 
-/// It is a snapshot with its guest's memory, and has both files of that.
+/// Returns true if the image is a snapshot that includes guest memory and has both memory files.
 [[nodiscard]] inline bool has_saved_memory(const pb::Image& image) noexcept {
   return image.has_memory() && image.memory_files_size() == memory_file_count;
 }
 
-/// Its next start is to be from the memory of a snapshot.
+/// Returns true if the VM's next start should use the memory of a snapshot.
 [[nodiscard]] inline bool is_to_start_warm(const pb::Vm& vm) noexcept {
   return vm.has_warm() && vm.warm().step() == pb::WarmStart::PLANNED;
 }

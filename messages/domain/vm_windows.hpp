@@ -1,5 +1,5 @@
-// Which disk and links the next start of a Windows VM has: nodes start it so, and `vm show` says
-// it.
+// Determines whether a Windows VM next starts with emulated or virtio disk and network devices.
+// Nodes use it to start the VM, and `vm show` to report it.
 #pragma once
 
 #include <string>
@@ -8,7 +8,7 @@
 
 namespace blixard {
 
-/// Empty: it has none.
+/// Returns the id of the VM's own disk, or an empty string if it has none.
 [[nodiscard]] inline std::string own_disk_id(const pb::Vm& vm) {
   for (const auto& disk : vm.disks())
     if (disk.name().empty() && disk.image().empty()) return disk.id();
