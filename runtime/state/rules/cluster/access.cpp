@@ -1,8 +1,9 @@
-// Names and their roles (permissions.hpp).
+// Users and their roles: `access grant`, `revoke`, `delete`, `list` and `whoami` (permissions.hpp).
 //
-// There is no switch: without rows "*" is admin, and a name without a row has what "*" has. Nobody
-// gives or takes a role in a tenant where he is no admin himself. The certificate of a member may
-// do everything, whatever the rows say, so nobody is locked out for good.
+// Access control cannot be switched off. A user without a row in the access table has the roles of
+// "*", and "*" is admin unless it has a row. Only an admin of a tenant can grant or revoke roles in
+// it. A member's node certificate has all permissions regardless of the table, so administrators
+// cannot lock themselves out permanently.
 #include <algorithm>
 #include <utility>
 
@@ -21,7 +22,7 @@ namespace blixard::state {
 namespace {
 
 constexpr std::size_t names_max = 10'000;
-constexpr int grants_max = 256;  // of one name
+constexpr int grants_max = 256;  // per user
 constexpr std::size_t token_id_bytes = 3;
 
 const access_table& rows(const machine::tables& t) { return std::get<access_table>(t.all); }
@@ -41,7 +42,7 @@ permissions of_who(const inventory& nodes, const access_table::tree& names,
     const auto* node = nodes.find(node_id{who.node()});
     return node == nullptr || is_member(*node->info) ? permissions{} : permissions::none();
   }
-  // The door may not have heard that it was revoked.
+  // Check the token again: the authenticator may not have seen its revocation yet.
   if (!who.token().empty() && !injected(access_bug::revoked_token_counts)) {
     const auto* token = tokens.find(std::string_view{who.token()});
     if (token == nullptr || who.name().empty() || token->message->name() != who.name())
@@ -50,7 +51,7 @@ permissions of_who(const inventory& nodes, const access_table::tree& names,
   return of_name(names, who.name());
 }
 
-/// The row that the command leaves.
+/// Returns the user's row as it will be after the command.
 pb::Access row_after(const machine::tables& t, const pb::AccessSet& wanted) {
   const auto* old = rows(t).find(wanted.name());
   pb::Access row = old == nullptr || wanted.tenant().empty() ? pb::Access{} : *old;
@@ -67,8 +68,8 @@ pb::Access row_after(const machine::tables& t, const pb::AccessSet& wanted) {
   return row;
 }
 
-/// An admin of each tenant in which the name's role changes: a first row also ends what it had as
-/// anybody, and without its row it has that again.
+/// Requires the admin role in every tenant in which the user's role changes. Creating a user's
+/// first row also removes the roles inherited from "*", and deleting the row restores them.
 void may_set(const machine::tables& t, const pb::Command& c, judge& j) {
   const auto& wanted = c.access_set();
   const std::string_view what = wanted.forget()                  ? "`access delete`"
@@ -81,7 +82,7 @@ void may_set(const machine::tables& t, const pb::Command& c, judge& j) {
   const auto had = of_name(rows(t).items(), wanted.name()).grants();
   for (const auto& grant : had.grants())
     j.takes(pb::ROLE_ADMIN, grant.tenant(),
-            "the first row for " + quote(wanted.name()) + ", which ends what it has as '*',");
+            "replacing the roles that " + quote(wanted.name()) + " inherits from '*'");
 }
 
 bool is_valid_access(const pb::AccessSet& wanted, pb::Answer& answer) {
@@ -91,9 +92,9 @@ bool is_valid_access(const pb::AccessSet& wanted, pb::Answer& answer) {
   };
   if (wanted.name() != anybody && !is_dns_label(wanted.name()))
     return no("the name " + quote(wanted.name()) + name_rule);
-  if (!pb::Role_IsValid(wanted.role())) return no("this version does not know that role");
+  if (!pb::Role_IsValid(wanted.role())) return no("this version does not support that role");
   if (wanted.tenant().empty())
-    return wanted.role() == pb::ROLE_NONE || no("a role needs a tenant, or '*' for all");
+    return wanted.role() == pb::ROLE_NONE || no("a role requires a tenant, or '*' for all tenants");
   return wanted.tenant() == everywhere || is_dns_label(wanted.tenant()) ||
          no("tenant " + quote(wanted.tenant()) + name_rule);
 }
@@ -103,7 +104,7 @@ void set_access(const at_work& w, const pb::AccessSet& wanted, pb::Answer& answe
   auto& table = std::get<access_table>(w.tables.all);
   if (wanted.forget()) {
     if (!table.erase(wanted.name()))
-      return refuse(answer, errc::not_found, quote(wanted.name()) + " has no row",
+      return refuse(answer, errc::not_found, quote(wanted.name()) + " is not in the access list",
                     "see `access list`");
     answer.mutable_done();
     return;
@@ -115,16 +116,16 @@ void set_access(const at_work& w, const pb::AccessSet& wanted, pb::Answer& answe
   const bool takes_one = wanted.role() == pb::ROLE_NONE && !wanted.tenant().empty();
   if (takes_one && (old == nullptr || old->grants_size() == row.grants_size()))
     return refuse(answer, errc::not_found,
-                  quote(wanted.name()) + " has no role of its own in " + quote(wanted.tenant()),
-                  "see `access list`; without --tenant all its roles go");
+                  quote(wanted.name()) + " was not granted a role in " + quote(wanted.tenant()),
+                  "see `access list`; omit --tenant to revoke all roles of the user");
   if (old == nullptr && table.items().size() >= names_max && wanted.name() != anybody)
     return refuse(answer, errc::quota_exceeded,
-                  "the cluster has " + std::to_string(names_max) + " names, its limit",
+                  "the cluster has " + std::to_string(names_max) + " users, which is the limit",
                   "`access delete NAME` removes one");
   if (row.grants_size() > grants_max)
     return refuse(answer, errc::quota_exceeded,
-                  "a name has roles in " + std::to_string(grants_max) + " tenants at most",
-                  "--tenant '*' gives it a role in all");
+                  "a user can have roles in at most " + std::to_string(grants_max) + " tenants",
+                  "use --tenant '*' to grant a role in all tenants");
   auto& shown = *answer.mutable_access()->add_items();
   shown.set_name(row.name());
   for (const auto& grant : row.grants())
@@ -132,7 +133,8 @@ void set_access(const at_work& w, const pb::AccessSet& wanted, pb::Answer& answe
   table.put(std::move(row));
 }
 
-/// An admin sees the roles in his tenants; everybody sees his own. Encoded; empty: nothing.
+/// Encodes the part of a row that the caller may see: their own roles, and other users' roles in
+/// tenants where the caller is admin. Returns an empty string if nothing is visible.
 std::string row_as_seen(const pb::Access& row, const std::string& caller, const permissions& has) {
   if (row.name() == caller || has.in(everywhere) == pb::ROLE_ADMIN) return row.SerializeAsString();
   pb::Access shown;
@@ -183,7 +185,7 @@ std::optional<error> machine::refusal_of(const pb::Query& query, query_needs nee
 std::optional<error> machine::refusal_of(const pb::Query& query) const {
   const auto* rule = rule_of_query(static_cast<std::uint32_t>(query.q_case()));
   if (rule != nullptr) return refusal_of(query, rule->needs);
-  return refusal_of(query, needs::any_role);  // completion, or what answer() refuses
+  return refusal_of(query, needs::any_role);  // a completion query, or one that answer() rejects
 }
 
 permissions_view machine::for_doors() const {

@@ -1,4 +1,5 @@
-// What the cluster as a whole is asked: its level (level.hpp), its members, its digest.
+// Commands and queries about the cluster as a whole: its feature level (level.hpp), its status and
+// members, and the digest of its state.
 #include <algorithm>
 #include <vector>
 
@@ -33,7 +34,8 @@ std::string too_new(std::uint32_t level) {
 
 namespace {
 
-/// VMs of the first release have ids that only nodes could make.
+/// Stores the file ids of VMs created by the first release. Until level 1, only the nodes could
+/// derive these ids.
 void name_all_files(fleet& all, cluster_id cluster) {
   std::vector<vm_ptr> old;
   all.vms().for_each([&](const vm_item& i) {
@@ -47,8 +49,9 @@ void name_all_files(fleet& all, cluster_id cluster) {
   }
 }
 
-/// A VM that runs steadily is not written again by itself, and would go without a number for its
-/// stay (fleet::number_stay): the next outage would end it.
+/// Rewrites every placed VM so that it gets a `placed_index` (fleet::number_stay). A VM that runs
+/// steadily would otherwise never be written again, and without the index the next outage would
+/// stop it.
 void number_all_stays(fleet& all) {
   std::vector<vm_ptr> placed;
   all.vms().for_each([&](const vm_item& i) {
@@ -57,12 +60,12 @@ void number_all_stays(fleet& all) {
   for (const auto& vm : placed) all.put_vm(*vm);
 }
 
-/// Of a level that this program does not know it takes the number, so that whoever runs it sees it
-/// and stops (inventory.level).
+/// Raises the feature level. A level that this program does not support is stored too, so that the
+/// node detects it (inventory.level) and exits.
 void raise_level(const at_work& w, const pb::ClusterLevel& wanted, pb::Answer& answer) {
   auto& all = w.vms_and_nodes;
   const auto now = all.inventory().level;
-  if (wanted.level() <= now) return;  // two leaders asked for the same
+  if (wanted.level() <= now) return;  // two leaders proposed the same level
   const auto& vouched = wanted.vouched();
   const auto behind = members_behind(all.inventory(), wanted.level(),
                                      {vouched.data(), static_cast<std::size_t>(vouched.size())});

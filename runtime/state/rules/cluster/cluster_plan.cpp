@@ -24,13 +24,13 @@ void sort_once_each(node_ids& ids) {
 }
 
 bool could_register(const pb::WhatIf::NewNode& node) {
-  constexpr std::uint64_t most = 1ULL << 50;  // as nodes.cpp
+  constexpr std::uint64_t most = 1ULL << 50;  // the same limit as in nodes.cpp
   return node.vcpus() != 0 && node.memory_bytes() != 0 &&
          std::max({node.vcpus(), node.memory_bytes(), node.disk_bytes()}) <= most &&
          node.labels_size() <= spec_limits::labels;
 }
 
-/// False: the answer says what is wrong with it.
+/// Validates the query. On failure, writes the error to `answer` and returns false.
 bool can_be_answered(const inventory& in, const pb::WhatIf& q, pb::Answer& answer) {
   const auto no = [&](errc code, std::string why, std::string hint = {}) {
     refuse(answer, code, std::move(why), std::move(hint));
@@ -38,14 +38,15 @@ bool can_be_answered(const inventory& in, const pb::WhatIf& q, pb::Answer& answe
   };
   if (q.add_size() + q.drain_size() + q.fail_size() > what_if_max_nodes)
     return no(errc::too_large,
-              "a plan is about " + std::to_string(what_if_max_nodes) + " nodes at most");
+              "a plan can cover at most " + std::to_string(what_if_max_nodes) + " nodes");
   if (!std::ranges::all_of(q.add(), could_register))
     return no(errc::invalid_argument,
               "a new node needs vcpus and memory, at most 2^50 of each, and at most 64 labels");
   node_ids back;
   if (q.back() != 0) back.Add(q.back());
   if (!back.empty() && q.add_size() + q.drain_size() + q.fail_size() != 0)
-    return no(errc::invalid_argument, "a plan with --back is about nothing else");
+    return no(errc::invalid_argument,
+              "--back cannot be combined with adding, draining or failing nodes");
   for (const auto* ids : {&q.drain(), &q.fail(), &std::as_const(back)})
     for (const auto id : *ids)
       if (const auto* n = in.find(node_id{id}); n == nullptr || n->info->state() == pb::NODE_LEFT)
@@ -76,7 +77,8 @@ class forecast_listing final : public listing {
     write(*answer_.mutable_forecast());
     return false;
   }
-  /// Nothing is there before the end, and no other node is to make it all again.
+  /// Always 0: there is no output before the last step, and the query must not be passed to another
+  /// node, which would repeat all the work.
   [[nodiscard]] std::size_t bytes() const noexcept override { return 0; }
   [[nodiscard]] std::vector<slice> take(const pb::Answer& head) override {
     answer_.MergeFrom(head);
@@ -92,7 +94,7 @@ class forecast_listing final : public listing {
     return std::binary_search(had.begin(), had.end(), vm.id());
   }
 
-  /// Looks at some more VMs. False: that was all.
+  /// Collects the next batch of affected VMs. Returns false after the last batch.
   bool gather() {
     std::size_t seen = 0;
     vms_.for_each_from(next_, [&](const vm_item& i) {
@@ -105,7 +107,8 @@ class forecast_listing final : public listing {
     return seen > units_per_step;
   }
 
-  /// At some more of those that no VM has; each may take a placement. False: that was all.
+  /// Evaluates the next batch of disks that are not attached to a VM; each may need a placement.
+  /// Returns false after the last batch.
   bool look_at_disks(pb::Forecast& out) {
     constexpr int disks_per_step = 16;
     constexpr int disks_named_max = 100;
@@ -149,7 +152,7 @@ class forecast_listing final : public listing {
   const inventory nodes_;
   pb::WhatIf question_;
   const list_options options_;
-  vm_id next_;  // where gather() goes on
+  vm_id next_;  // where gather() resumes
   std::string next_disk_;
   std::vector<vm_ptr> concerned_;
   std::optional<forecast> forecast_;

@@ -1,4 +1,4 @@
-// The query `cluster plan`: a forecast (forecast.hpp), made in pieces as a long list is.
+// The `cluster plan` query. It computes a forecast (forecast.hpp) in small steps, like a long list.
 #pragma once
 
 #include <memory>

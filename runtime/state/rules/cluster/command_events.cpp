@@ -75,7 +75,7 @@ command_summary of_settings(const pb::ClusterSettings& set) {
   return out;
 }
 
-/// Of a list, how long it is.
+/// For settings that are lists, records only the length.
 command_summary of_network(const pb::NetworkSet& set) {
   using n = pb::Network;
   const auto& network = set.network();
@@ -119,7 +119,8 @@ command_summary of_image(const pb::Image& image, std::uint64_t node) {
           .detail = image.source().vm()};
 }
 
-// Who asks sees the event, so it does not say whose something is that is not there for him.
+// Callers can see their own events, so the event must not reveal the tenant of an object that is
+// hidden from the caller.
 command_summary of_image_named(const machine::tables& t, const std::string& name) {
   const auto* image = std::get<image_table>(t.all).find(name);
   if (image != nullptr && sees(t.of_caller, *image)) return of_image(*image, 0);
@@ -284,7 +285,7 @@ bool leaves_event(const pb::Command& c, bool was_denied) noexcept {
     case cmd::kKvCas:
     case cmd::kKvDelete:
       return false;
-    case cmd::kVmCheck:  // it changes nothing
+    case cmd::kVmCheck:  // changes nothing
       return was_denied;
     case cmd::kImageAdd:
     case cmd::kHostClaim:

@@ -1,5 +1,5 @@
-// What the event of a command says: what it is about, and the few numbers and names that matter.
-// Nothing else of a command gets into the stream, so no secret does.
+// Builds the event for a command: its subject and a few relevant numbers and names. Nothing else is
+// copied from the command, so secrets cannot reach the event stream.
 #pragma once
 
 #include <array>
@@ -14,30 +14,32 @@
 
 namespace blixard::state {
 
-/// A pb::Why of the code COMMAND, and its subject. It points into the command and the state.
+/// The content of a pb::Why with code COMMAND, and the event's subject. The string views point into
+/// the command and the state.
 struct command_summary {
   event_about about;
-  std::string made_name = {};  // instead of about.name: an id as text
-  /// The field of pb::Command; a variant (runtime/describe/events.cpp); then a size or a role, or
-  /// settings as pairs of field and value.
+  std::string made_name = {};  // an id as text; if set, replaces about.name
+  /// The field number in pb::Command, then a variant (runtime/describe/events.cpp), then a size, a
+  /// role, or settings as pairs of field number and value.
   std::array<std::uint64_t, 10> n = {};
   std::size_t numbers = 2;
-  std::string_view detail = {};  // its only name; empty: none
+  std::string_view detail = {};  // the only entry of pb::Why.names; empty if there is none
 
   [[nodiscard]] std::string_view name() const noexcept {
     return made_name.empty() ? about.name : std::string_view{made_name};
   }
 };
 
-/// Whether the command leaves an event of its own: those of clients do, but for keys, and what a
-/// node proposes for one of them.
+/// Returns true if the command produces its own event. Client commands do, except key-value
+/// commands, and so do commands that a node proposes on behalf of a client.
 [[nodiscard]] bool leaves_event(const pb::Command& c, bool was_denied) noexcept;
 
-/// Of a command that it does not know by name: by its fields `tenant`, `name` and `node`.
+/// Summarises a command. For commands without special handling, the subject comes from the fields
+/// `tenant`, `name` and `node`.
 [[nodiscard]] command_summary summary_of(const machine::tables& t, const pb::Command& c);
 
-/// For a rule that deletes what only its name stands for, before it does: afterwards nobody knows
-/// whose it was.
+/// Records the event for deleting an object that the command identifies only by name. Call it
+/// before the deletion, while the object's tenant can still be looked up.
 void note_deletion(const at_work& w);
 
 }  // namespace blixard::state

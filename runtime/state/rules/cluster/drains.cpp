@@ -25,14 +25,14 @@ namespace {
 
 constexpr plan_options only_its_node{.listed_max = 1, .rejected_max = 0};
 
-/// Which of the reasons of what_binds(), as IS_BOUND has them.
+/// Returns the reason that what_binds() reports, encoded as the number for IS_BOUND.
 std::uint64_t how_bound(const pb::Vm& vm) {
   if (vm.spec().placement().node() == vm.node()) return 0;
   if (vm.has_suspension()) return 3;
   return can_be_copied(vm) ? 2 : 1;
 }
 
-/// Copies are made only while a VM runs.
+/// A stopped VM cannot get a new replica: replicas are created only while the VM runs.
 bool lacks_its_disk_on(const pb::Vm& vm, node_id node) {
   return vm.desired() == pb::DESIRED_STOPPED && can_be_copied(vm) && !is_good_on(vm, node);
 }
@@ -49,15 +49,15 @@ bool had_failed_before(const pb::Node& node, const pb::Vm& vm) {
   return std::binary_search(node.drained_down().begin(), node.drained_down().end(), vm.id());
 }
 
-/// Nobody waits for these to run well: they did not before.
+/// Records the VMs that had already failed, so that the drain does not wait for them to be healthy.
 void note_failed(const fleet& all, pb::Node& node) {
   node.clear_drained_down();
   for (const auto id : node.drained())
     if (const auto vm = all.vm(vm_id{id}); vm && has_failed(*vm)) node.add_drained_down(id);
 }
 
-/// What has left with a drain that is not taken back yet, and what has not returned yet, stays on
-/// the list.
+/// Records the node's VMs in `drained`. VMs that left in a drain that is still in effect, or that
+/// have not returned yet, stay on the list.
 void remember_vms(const fleet& all, pb::Node& node) {
   std::set<vm_id> ids = all.vms_on(node_id{node.id()});
   if (node.draining() || node.returning() || node.evacuating())
@@ -76,7 +76,7 @@ void call_off_move(const at_work& w, const pb::Vm& vm) {
   move_vm(w, stay, unread);
 }
 
-/// The task ends. VMs that are on their way back stay where they are.
+/// Ends the drain task. Migrations back to the node that are in progress are cancelled.
 void end_drain(const at_work& w, pb::Node& node, reason::Code how, const reason& cause = {}) {
   note_task(w, drain_of(node), how, cause);
   if (node.returning())
@@ -88,7 +88,8 @@ void end_drain(const at_work& w, pb::Node& node, reason::Code how, const reason&
   node.clear_returning();
 }
 
-/// A drain that has ended: only the VMs that are elsewhere can come back. `back`: they are to.
+/// Undoes a drain. Only VMs that are on other nodes stay on the list; with `back`, they start to
+/// return.
 void undrain(const at_work& w, pb::Node& node, bool back) {
   if (node.returning() && back) return;
   if (node.has_drain()) end_drain(w, node, reason::TASK_CANCELLED);
@@ -120,7 +121,7 @@ void follow_drain(const at_work& w, const node_usage& n) {
   w.vms_and_nodes.put_node(std::move(node));
 }
 
-/// The node has given the VM up since its return began, and no other one has it yet.
+/// Returns true if the node gave up on the VM after the return began, and the VM has no node yet.
 bool has_given_up(const pb::Node& node, const pb::Vm& vm) {
   return vm.node() == 0 && !vm.gave_up().empty() && *vm.gave_up().rbegin() == node.id() &&
          !vm.events().empty() && vm.events().rbegin()->index() > node.drain().index();
@@ -131,17 +132,17 @@ reason about_vm(const pb::Vm& vm, const reason& why) {
                  why);
 }
 
-/// What has become of the VMs that are to return.
+/// The status of the VMs that should return to a node.
 struct returners {
-  std::vector<std::uint64_t> left;  // that are not back and running
+  std::vector<std::uint64_t> left;  // VMs that are not yet back and running
   reason first_stuck;
-  reason given_up;       // about one that ran well before, and does not run on the node
-  bool goes_on = false;  // one of them still can
+  reason given_up;       // set if a previously healthy VM fails to run on the node
+  bool goes_on = false;  // at least one VM can still return
 };
 
 returners look_at_returners(const fleet& all, const pb::Node& node) {
   returners out;
-  out.goes_on = node.state() != pb::NODE_READY;  // nobody knows yet what it can take
+  out.goes_on = node.state() != pb::NODE_READY;  // the node's capacity is not known yet
   for (const auto id : node.drained()) {
     const auto vm = all.vm(vm_id{id});
     if (!vm || vm->desired() == pb::DESIRED_DELETED) continue;
@@ -162,8 +163,9 @@ returners look_at_returners(const fleet& all, const pb::Node& node) {
   return out;
 }
 
-/// A return that cannot go on ends: nobody expects a VM to move weeks later, when there is room.
-/// So does one whose node gives a VM up: it would fetch that VM again each time it runs elsewhere.
+/// Ends a return that cannot make progress, because nobody expects a VM to migrate weeks later when
+/// capacity becomes free. Also ends it if the node gives up on a VM; otherwise the VM would be
+/// migrated back every time it runs elsewhere.
 void follow_return(const at_work& w, const pb::Node& before) {
   const auto seen = look_at_returners(w.vms_and_nodes, before);
   const bool is_wanted = !before.cordoned() && !before.removed();
@@ -248,7 +250,7 @@ bool can_evacuate(const machine& m, node_id node) {
   const auto can_leave = [&](const auto& vm) {
     return vm->move_to() != 0 ? vm->moving().live() : way_of_evacuation(*in, *vm) != node_id{};
   };
-  // It opens its disks there, and would wait for the copy here.
+  // An arriving VM opens its disks on the target, and would have to wait for the replica here.
   const auto arrives = [&](std::uint64_t id) {
     const auto vm = m.vm(vm_id{id});
     return vm && vm->has_arrival() && vm->arrival().moved().from() == node.value();
@@ -275,7 +277,7 @@ void drain_node(const at_work& w, const pb::NodeDrain& request, pb::Answer& answ
   next.set_draining(request.drain());
   all.put_node(std::move(next));
   if (!request.drain()) {
-    const std::set<vm_id> here = all.vms_on(id);  // who has not left yet stays
+    const std::set<vm_id> here = all.vms_on(id);  // VMs that have not left yet stay
     for (const vm_id each : here)
       if (const auto vm = all.vm(each); vm->move_to() != 0) call_off_move(w, *vm);
   }
@@ -297,7 +299,7 @@ bool has_its_turn(const at_work& w, const pb::Vm& vm, const pb::VmMove& request,
   if (!node) return no("there is no such node");
   const bool is_wanted = vm.node() == id.value() ? node->draining() || node->evacuating()
                                                  : node->returning() && request.to() == id.value();
-  if (!is_wanted || vm.move_to() != 0) return no("that move is not wanted any more");
+  if (!is_wanted || vm.move_to() != 0) return no("the drain no longer needs this migration");
   const auto moves = [&](auto each) {
     const auto other = all.vm(vm_id{each});
     return other && other->move_to() != 0 && (other->node() == id.value()) != node->returning();
@@ -305,7 +307,7 @@ bool has_its_turn(const at_work& w, const pb::Vm& vm, const pb::VmMove& request,
   const auto under_way = node->returning() ? std::ranges::count_if(node->drained(), moves)
                                            : std::ranges::count_if(all.vms_on(id), moves);
   return std::cmp_less(under_way, moves_at_once(settings_of(w.tables))) ||
-         no("as many VMs move at once as may");
+         no("the limit of parallel migrations (--max-migrations) is reached");
 }
 
 void evacuate(const at_work& w, node_id id, bool on) {
@@ -320,7 +322,7 @@ void evacuate(const at_work& w, node_id id, bool on) {
   node.set_evacuating(on);
   all.put_node(std::move(node));
   if (on) return;
-  // Their guests shut down now. A cold move whose disks are there ends by that.
+  // The guests shut down now. That completes any cold migration whose disks are on the target.
   const std::set<vm_id> here = all.vms_on(id);
   for (const vm_id each : here)
     if (const auto vm = all.vm(each); vm->move_to() != 0 && !is_leaving(*vm)) call_off_move(w, *vm);

@@ -1,15 +1,18 @@
-// Drains: a node is emptied, and may get its VMs back (apps/manual/how-to/maintenance.md).
+// Drains: emptying a node, and optionally returning its VMs afterwards
+// (apps/manual/how-to/maintenance.md).
 //
-//   node drain           `draining`    all VMs leave, and copies of disks
-//   its host shuts down  `evacuating`  VMs leave that can do so live; copies stay
-//   node undrain --back  `returning`   the VMs of the last of these two come back
+//   trigger              node flag     effect
+//   node drain           `draining`    all VMs and disk replicas leave the node
+//   host shutdown        `evacuating`  VMs that can migrate live leave; replicas stay
+//   node undrain --back  `returning`   the VMs of the last drain or evacuation return
 //
-// The state only says what is wanted. The leader asks for one move after the other
-// (runtime/consensus/controllers/drain_controller.hpp). It, `task show` and `cluster plan` all ask
-// the functions below where a VM goes or why it stays, so they agree.
+// The state stores only the intent. The leader proposes the migrations one by one
+// (runtime/consensus/controllers/drain_controller.hpp). The leader, `task show` and `cluster plan`
+// all use the functions below to find a VM's target or the reason why it cannot leave, so they
+// always agree.
 //
-// A node remembers which VMs it had (pb::Node.drained). Its drain is done when it is empty and
-// these run.
+// A node records which VMs it had (pb::Node.drained). The drain is complete when the node is empty
+// and those VMs are running.
 #pragma once
 
 #include <cstdint>
@@ -27,46 +30,48 @@ struct at_work;
 inline constexpr std::uint32_t usual_moves_at_once = 2;
 inline constexpr std::uint32_t moves_at_once_max = 32;
 inline constexpr std::uint32_t usual_shutdown_drain_seconds = 120;
-/// systemd cuts off a shutdown after 30 minutes, and the VMs that stay want their time, too.
+/// systemd aborts a shutdown after 30 minutes, and the remaining VMs also need time to shut down.
 inline constexpr std::uint32_t shutdown_drain_max_seconds = 1200;
 
 [[nodiscard]] std::uint32_t moves_at_once(const pb::ClusterSettings& settings) noexcept;
 [[nodiscard]] std::uint32_t shutdown_drain_seconds(const pb::ClusterSettings& settings) noexcept;
 
-/// Where a VM goes, or why it cannot.
+/// The migration target of a VM, or the reason why it has none.
 struct way_off {
-  node_id to;              // 0: nowhere
-  describe::reason stays;  // of nowhere
-  pb::Decision plan;       // what the planner has said, if it was asked
+  node_id to;              // 0 if there is no target
+  describe::reason stays;  // why the VM cannot leave; set if `to` is 0
+  pb::Decision plan;       // the planner's result, if the planner was consulted
 };
-/// Of a VM on a node that drains.
+/// Chooses the target for a VM on a draining node.
 [[nodiscard]] way_off way_of_drain(const inventory& in, const pb::Vm& vm);
-/// Of a VM whose host shuts down. 0: it stays.
+/// Chooses the target for a VM whose host is shutting down. Returns 0 if the VM stays.
 [[nodiscard]] node_id way_of_evacuation(const inventory& in, const pb::Vm& vm);
-/// Why a VM that is on another node cannot come back to `home`; no reason: it can.
+/// Returns why a VM on another node cannot return to `home`, or an empty reason if it can.
 [[nodiscard]] describe::reason why_not_back(const inventory& in, const pb::Vm& vm, node_id home);
 
-/// Whether the drain of that node, which has moved the VM, still waits for it to run.
+/// Returns true if the drain of `node`, which migrated the VM, is still waiting for the VM to run.
 [[nodiscard]] bool is_awaited(const pb::Node& node, const pb::Vm& vm);
-/// The reason that says so.
+/// Returns the reason to report for a VM for which is_awaited() is true.
 [[nodiscard]] describe::reason not_up_yet(const pb::Vm& vm);
 
-/// Whether a VM of that node is on its way to another one, or could go there live.
+/// Returns true if any VM of the node is migrating live to another node, or could.
 [[nodiscard]] bool can_evacuate(const machine& m, node_id node);
 
 // ---------------------------------------------------------------- rules
 
-/// `node drain`, `node undrain`.
+/// Applies `node drain` and `node undrain`.
 void drain_node(const at_work& w, const pb::NodeDrain& request, pb::Answer& answer);
-/// Of a move that the leader asks for (pb::VmMove.for_node), maybe from an older state or twice.
-/// False: the answer says why not.
+/// Validates a migration that the leader proposed for a drain (pb::VmMove.for_node). The proposal
+/// may be a duplicate or based on an older state. On failure, writes the error to `answer` and
+/// returns false.
 [[nodiscard]] bool has_its_turn(const at_work& w, const pb::Vm& vm, const pb::VmMove& request,
                                 pb::Answer& answer);
-/// The node's host shuts down; with `on` its VMs may still leave.
+/// Handles a host shutdown. While `on` is true, the node's VMs may still migrate away.
 void evacuate(const at_work& w, node_id id, bool on);
-/// A node registers anew: `old` is what was known of it, or null.
+/// Carries the drain state over when a node registers again. `old` is the previous record, or null.
 void keep_drain(const pb::Node* old, pb::Node& now);
-/// After an entry that has changed VMs or nodes: ends the drains and returns that are over.
+/// Completes the drains and returns that have finished. Called after each entry that changed VMs or
+/// nodes.
 void follow_drains(const at_work& w);
 
 }  // namespace blixard::state

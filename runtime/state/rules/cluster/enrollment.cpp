@@ -19,7 +19,7 @@ namespace {
 constexpr std::size_t address_max_bytes = 64;
 constexpr std::size_t pem_max_bytes = 1024;
 constexpr std::size_t number_digits = 10;
-constexpr const char* invite_again = "an admin can: node invite";
+constexpr const char* invite_again = "an admin can create a join token with `node invite`";
 
 token_table& tokens_of(const at_work& w) { return std::get<token_table>(w.tables.all); }
 
@@ -57,16 +57,16 @@ std::optional<error> why_not_there(const inventory& in, const pb::Token& invitat
   if (claim.data_of() != 0 && claim.data_of() != invitation.host())
     return make_error(
         errc::invalid_state,
-        "this host has the data of node " + data_of + ", and the invitation is not for that node",
-        "an admin can: node invite --id " + data_of);
+        "this host has the data of node " + data_of + ", but the join token is not for that node",
+        "an admin can create one for it with `node invite --id " + data_of + "`");
   std::optional<error> why;
   in.nodes.for_each([&](const node_usage& n) {
     if (n.id.value() == invitation.host() || !is_member(*n.info) || claim.address().empty() ||
         n.info->address() != claim.address())
       return;
-    why = make_error(
-        errc::conflict, claim.address() + " is the address of node " + to_string(n.id),
-        "if this host takes its place, an admin can: node invite --id " + to_string(n.id));
+    why = make_error(errc::conflict, claim.address() + " is the address of node " + to_string(n.id),
+                     "if this host replaces that node, an admin can run `node invite --id " +
+                         to_string(n.id) + "`");
   });
   return why;
 }
@@ -74,24 +74,24 @@ std::optional<error> why_not_there(const inventory& in, const pb::Token& invitat
 std::optional<error> why_not(const inventory& in, const token_table::tree& tokens,
                              const pb::HostClaim& claim, std::int64_t now_ms) {
   if (claim.key().size() != sha256::bytes || claim.address().size() > address_max_bytes)
-    return make_error(errc::invalid_argument, "a claim needs the hash of a key, and an address");
+    return make_error(errc::invalid_argument, "a claim requires a key hash and an address");
   const auto* found = tokens.find(std::string_view{claim.token()});
   if (found == nullptr || !found->message->name().empty())
-    return make_error(errc::unauthenticated, "there is no invitation " + quote(claim.token()),
+    return make_error(errc::unauthenticated, "there is no join token " + quote(claim.token()),
                       invite_again);
   const auto& invitation = *found->message;
   if (invitation.key().empty()) {
     if (now_ms >= invitation.ends_ms() && !injected(access_bug::word_never_ends))
       return make_error(errc::unauthenticated,
-                        "this invitation expired at " + format_utc(invitation.ends_ms()),
+                        "this join token expired at " + format_utc(invitation.ends_ms()),
                         invite_again);
   } else if ((invitation.key() != claim.key() && !injected(access_bug::word_used_twice)) ||
              is_over(invitation, now_ms)) {
     return make_error(errc::conflict,
-                      "this invitation was used at " + format_utc(invitation.used_ms()) +
+                      "this join token was used at " + format_utc(invitation.used_ms()) +
                           " by the host at " + invitation.used_from() + ", as node " +
                           std::to_string(invitation.host()),
-                      std::string{"each host needs its own; "} + invite_again);
+                      std::string{"each host needs its own token; "} + invite_again);
   }
   return why_not_there(in, invitation, claim);
 }
@@ -104,7 +104,7 @@ pb::ClusterSettings cluster_settings(const at_work& w) {
   return out;
 }
 
-/// Beyond all that were ever used, and none that an invitation is for. 0: there is none.
+/// Returns an id above all ids ever used that no join token reserves, or 0 if there is none.
 std::uint64_t unused_id(const at_work& w) {
   auto highest = injected(access_bug::id_given_again) ? 0 : cluster_settings(w).highest_host();
   w.vms_and_nodes.inventory().nodes.for_each(
@@ -127,8 +127,8 @@ void claim_id(const at_work& w, const pb::HostClaim& claim, pb::Answer& answer) 
   if (invitation.key().empty()) {
     const auto id = invitation.host() != 0 ? invitation.host() : unused_id(w);
     if (id == 0)
-      return refuse(answer, errc::invalid_state, "the highest id that there is has been used",
-                    "an admin can name a free one: node invite --id N");
+      return refuse(answer, errc::invalid_state, "the highest possible node id has been used",
+                    "an admin can choose a free id with `node invite --id N`");
     erase_invitations(w, [&](const pb::Token& t) { return t.host() == id && !t.key().empty(); });
     invitation.set_host(id);
     invitation.set_key(claim.key());
@@ -147,7 +147,7 @@ void claim_id(const at_work& w, const pb::HostClaim& claim, pb::Answer& answer) 
   *answer.mutable_tokens()->add_items() = std::move(invitation);
 }
 
-// ---------------------------------------------------------------- authorities
+// ---------------------------------------------------------------- certificate authorities
 
 std::vector<pb::Authority> rows_of(const authority_table& table) {
   std::vector<pb::Authority> out;
@@ -164,18 +164,20 @@ bool may_be_set(const at_work& w, const pb::AuthoritySet& wanted, pb::Answer& an
   const auto node = w.vms_and_nodes.node(node_id{wanted.node()});
   const bool notes_key = all.empty() || !wanted.key().empty();
   if (!is_pem(next.certificate()) || !is_pem(next.key()))
-    refuse(answer, errc::invalid_argument, "an authority needs a certificate and a key");
+    refuse(answer, errc::invalid_argument,
+           "a certificate authority requires a certificate and a key");
   else if (next.name() != next_authority(all))
-    refuse(answer, errc::conflict, "the cluster has got another authority meanwhile",
+    refuse(answer, errc::conflict, "the cluster's certificate authority changed in the meantime",
            "run the command again");
   else if (notes_key && (wanted.key().size() != sha256::bytes || !node || !is_member(*node)))
-    refuse(answer, errc::invalid_argument, "this authority needs a member and the hash of its key");
+    refuse(answer, errc::invalid_argument,
+           "this certificate authority requires a member node and the hash of its key");
   else
     return true;
   return false;
 }
 
-/// Each is signed by the one before it, so only the newest needs its key.
+/// Adds a CA. Each CA is signed by the previous one, so only the newest keeps its private key.
 void set_authority(const at_work& w, const pb::AuthoritySet& wanted, pb::Answer& answer) {
   if (!may_be_set(w, wanted, answer)) return;
   auto& table = std::get<authority_table>(w.tables.all);

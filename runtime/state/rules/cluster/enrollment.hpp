@@ -1,10 +1,11 @@
-// The cluster's own authority, and the hosts that it lets in.
+// The cluster's built-in certificate authority (CA), and the admission of new hosts.
 //
-//   invitation ── host_claim ──► id and key in its row ── joins ──► Node.key
+//   join token ── host_claim ──► node id and key in the token's row ── join ──► Node.key
 //
-// A node's certificate never ends, and whoever had the authority's key can sign one. It is worth
-// what the state says: its id is a member's or is claimed, and its key is the noted one. An id has
-// one claim at most, and none once it is removed.
+// Node certificates never expire, and anyone who ever had the CA's key can sign one. A certificate
+// is therefore valid only if the state confirms it: its node id must belong to a member or be
+// claimed, and its key must be the recorded one. A node id has at most one claim, and none after
+// the node is removed.
 #pragma once
 
 #include <cstddef>
@@ -18,30 +19,31 @@
 
 namespace blixard::state {
 
-/// A node's certificate comes with all of them, and a chain may have 32 KiB. The oldest one goes.
+/// A node's certificate chain includes all CAs and is limited to 32 KiB. At this limit, the oldest
+/// CA is dropped.
 inline constexpr std::size_t authorities_max = 32;
-/// For so long a host that has claimed an id may start.
+/// How long a host has to start its node after claiming an id.
 inline constexpr std::int64_t claim_lasts_ms = 24 * 3'600'000;
 
-/// Of a row of the inventory, which removed nodes keep.
+/// Returns true if the node is still a member. The inventory also keeps rows for removed nodes.
 [[nodiscard]] inline bool is_member(const pb::Node& node) {
   return !node.removed() && node.state() != pb::NODE_LEFT;
 }
 
-/// Why that claim would be refused at that time. Who would propose it asks first, so that refused
-/// claims do not reach the log.
+/// Returns the error that the claim would get at `now_ms`, if any. A node checks this before it
+/// proposes the claim, so that rejected claims do not reach the log.
 [[nodiscard]] std::optional<error> why_not_claimed(const permissions_view& known,
                                                    const pb::HostClaim& claim, std::int64_t now_ms);
-/// The invitations, by id, whose claims are over. The leader revokes them.
+/// Returns the ids of the join tokens whose claims have expired. The leader revokes them.
 [[nodiscard]] std::vector<std::string> ended_claims(const permissions_view& known,
                                                     std::int64_t now_ms);
-/// pb::Authority.name of the one that may be set next.
+/// Returns the pb::Authority.name that the next CA must have.
 [[nodiscard]] std::string next_authority(const authority_table::tree& all);
 
-/// After a configuration change: a claimed host that has become a member has its key, and a removed
-/// one has no invitation.
+/// Called after a configuration change. Records the key of a claimed host that became a member, and
+/// deletes the join tokens of a removed one.
 void follow_members(const at_work& w, const pb::ConfChange& change);
-/// For a cluster that is made of a backup: no authority, no invitation, no key of a node.
+/// Deletes all CAs, join tokens and node keys. Used when a cluster is restored from a backup.
 void forget_hosts(const at_work& w);
 
 }  // namespace blixard::state

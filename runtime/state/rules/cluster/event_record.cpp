@@ -1,5 +1,5 @@
-// See event_record.hpp. Events are written in their wire form, straight into the table's open page:
-// as messages they would cost a small command a tenth more.
+// See event_record.hpp. Events are encoded directly into the event table's open page. Building
+// Protobuf messages first would make a small command about 10% more expensive.
 #include "runtime/state/rules/cluster/event_record.hpp"
 
 #include <algorithm>
@@ -20,7 +20,8 @@ namespace {
 constexpr std::size_t event_name_max_bytes = 128;
 constexpr std::size_t event_why_max_bytes = 2048;
 
-/// A few fields on the stack. Numbers of fields are below 16; texts are cut to a name's length.
+/// Encodes a few Protobuf fields into a stack buffer. Field numbers must be below 16. Strings are
+/// truncated to event_name_max_bytes.
 class few_fields {
  public:
   void number(int field, std::uint64_t value) noexcept {
@@ -46,7 +47,7 @@ class few_fields {
   }
   void begin_part(int field, std::size_t size) noexcept { tagged(field << 3 | 2, size); }
   [[nodiscard]] std::string_view encoded() const noexcept { return {bytes_.data(), size_}; }
-  /// Back to so many bytes.
+  /// Truncates the buffer to `size` bytes.
   void keep(std::size_t size) noexcept { size_ = size; }
 
  private:
@@ -58,12 +59,12 @@ class few_fields {
     size_ = at;
   }
 
-  // An event: its reason, three names of `who`, three of its subject, and numbers.
+  // Fits one event: its reason, three strings of `who`, three of the subject, and the numbers.
   std::array<char, event_why_max_bytes + 8 * event_name_max_bytes> bytes_;
   std::size_t size_ = 0;
 };
 
-/// How many at the end of its history that entry has brought.
+/// Returns how many events at the end of the VM's history were added by the entry at `index`.
 int events_at(const pb::Vm* vm, log_index index) noexcept {
   if (vm == nullptr) return 0;
   int count = 0;
@@ -86,7 +87,8 @@ class recorder {
     for (const auto& event : t_.noted)
       if (event.noun() == describe::the_cluster) add(event);
     for (const auto& node : replaced_.nodes) add_node(node.before.get(), *node.after);
-    // Of thousands of VMs each has its history, but what rules have said is nowhere else.
+    // Reserve space for the events from rules. VM events are also kept in each VM's history, but
+    // events from rules are stored nowhere else.
     room_ -= std::min(t_.noted.size(), room_ / 2);
     for (const auto& vm : replaced_.vms) add_vm(vm.before.get(), vm.after.get());
     room_ = events_of_an_entry_max - 1;
@@ -98,7 +100,8 @@ class recorder {
   }
 
  private:
-  /// The same for all events of the entry. `who` comes last.
+  /// Encodes the fields that all events of the entry share. `who` comes last, so that it can be
+  /// left out.
   void write_head() {
     event_.keep(0);
     event_.number(pb::Event::kIndexFieldNumber, t_.applied.value());
@@ -113,8 +116,9 @@ class recorder {
     head_bytes_ = event_.encoded().size();
   }
 
-  /// Of what a command brings about where its client has no role, such as another tenant's VM that
-  /// has to leave a full trash. That is the cluster's doing, and everybody sees his own events.
+  /// Adds an event for an effect of the command. If the effect is in a tenant where the caller has
+  /// no role (such as another tenant's VM being evicted from a full trash), the event is attributed
+  /// to the cluster instead, because callers can always see their own events.
   void add_outcome(const event_about& what, const reason& why, std::uint32_t error = 0,
                    std::uint32_t times = 0) {
     const bool is_asked_for = !t_.is_judged || t_.scratch.has_event_note() ||
@@ -123,7 +127,7 @@ class recorder {
     add(what, why, error, times, is_asked_for);
   }
 
-  /// `why`: a reason, or an encoded one.
+  /// `why` is a reason, either as a message or already encoded.
   template <class Why>
   void add(const event_about& what, const Why& why, std::uint32_t error = 0,
            std::uint32_t times = 0, bool has_who = true) {
@@ -134,8 +138,8 @@ class recorder {
     ++count_;
     if (head_bytes_ == 0) write_head();
     event_.keep(has_who ? head_bytes_ : nameless_bytes_);
-    if (!has_who) head_bytes_ = 0;  // what follows overwrites it
-    event_.text(pb::Event::kNounFieldNumber, what.rule_set);
+    if (!has_who) head_bytes_ = 0;  // the following fields overwrite `who`
+    event_.text(pb::Event::kNounFieldNumber, what.resource);
     event_.text(pb::Event::kTenantFieldNumber, what.tenant);
     event_.text(pb::Event::kNameFieldNumber, what.name);
     event_.number(pb::Event::kNodeFieldNumber, what.node);
@@ -159,9 +163,9 @@ class recorder {
     };
     const auto is_about_it = [&](const pb::Event& e) {
       return e.why().code() == reason::COMMAND ||
-             (e.noun() == about.rule_set && e.name() == summary.name());
+             (e.noun() == about.resource && e.name() == summary.name());
     };
-    return (about.rule_set == describe::a_vm && std::ranges::any_of(replaced_.vms, is_its_vm)) ||
+    return (about.resource == describe::a_vm && std::ranges::any_of(replaced_.vms, is_its_vm)) ||
            std::ranges::any_of(t_.noted, is_about_it);
   }
 
@@ -182,7 +186,7 @@ class recorder {
       lack.text(reason::kNamesFieldNumber, t_.lacked.tenant);
       why.part(reason::kBecauseFieldNumber, lack.encoded());
     }
-    add({summary.about.rule_set, summary.about.tenant, summary.name(), summary.about.node},
+    add({summary.about.resource, summary.about.tenant, summary.name(), summary.about.node},
         why.encoded(), error);
   }
 
@@ -215,7 +219,7 @@ class recorder {
     const int fresh = events_at(now, t_.applied) - events_at(before, t_.applied);
     for (int i = vm.events_size() - fresh; i < vm.events_size(); ++i) {
       const auto& event = vm.events(i);
-      // What a node sees again and again: the 1st, 2nd, 4th, 8th time.
+      // For a repeated observation, record only the 1st, 2nd, 4th, 8th, ... occurrence.
       if (event.has_why() && (event.times() == 0 || std::has_single_bit(event.times())))
         add_outcome(about, event.why(), 0, event.times());
     }
@@ -225,8 +229,8 @@ class recorder {
   const replacements& replaced_;
   event_table& table_;
   few_fields event_;
-  std::size_t head_bytes_ = 0;      // 0: it has yet to be written
-  std::size_t nameless_bytes_ = 0;  // of the head before its `who`
+  std::size_t head_bytes_ = 0;      // 0 if the shared fields are not encoded yet
+  std::size_t nameless_bytes_ = 0;  // size of the shared fields without `who`
   std::size_t count_ = 0;
   std::size_t room_ = events_of_an_entry_max - 1;
   std::uint64_t more_ = 0;

@@ -1,4 +1,5 @@
-// The end of an entry: its events go into the stream (events.hpp). For the machine, not for rules.
+// Appends an entry's events to the event stream (events.hpp) after the entry has been applied. The
+// state machine calls these functions; rules do not.
 #pragma once
 
 #include <cstddef>
@@ -9,19 +10,22 @@
 
 namespace blixard::state {
 
-/// Of one entry. The last one then says how many more there would be.
+/// The maximum number of events per entry. If there are more, the last event reports how many were
+/// dropped.
 inline constexpr std::size_t events_of_an_entry_max = 1000;
 
-/// A put leaves none, and pays for this alone.
+/// Returns false if the entry certainly has no events. A key-value put has none, and this check is
+/// its only overhead.
 [[nodiscard]] inline bool may_leave_events(machine::tables& t) noexcept {
   const auto& replaced = t.vms_and_nodes.replaced();
   return t.is_judged || !t.noted.empty() || !replaced.vms.empty() || !replaced.nodes.empty();
 }
 
-/// `error`: of the entry's answer. tests/bench/e2e/events.py counts this function by its name.
+/// Writes the entry's events. `error` is the error code of its answer. tests/bench/e2e/events.py
+/// finds this function by name.
 void write_events(machine::tables& t, std::uint32_t error);
 
-/// The same, and lets go of what they were made of: afterwards may_leave_events() is false.
+/// Calls write_events() and clears its inputs, so that may_leave_events() is false afterwards.
 inline void record_events(machine::tables& t, std::uint32_t error) {
   write_events(t, error);
   t.is_judged = false;
@@ -30,8 +34,8 @@ inline void record_events(machine::tables& t, std::uint32_t error) {
   t.vms_and_nodes.replaced().nodes.clear();
 }
 
-/// Before a change of members is applied: who has asked for it and when, as a command says it. One
-/// that the leader has made by itself has the time of the last event.
+/// Sets the caller and the time before a membership change is applied, as a command does. A change
+/// that the leader made on its own gets the time of the last event.
 void begin_change(machine::tables& t, const pb::ConfChange& change);
 
 }  // namespace blixard::state

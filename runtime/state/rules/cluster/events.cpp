@@ -1,4 +1,4 @@
-// What rules and nodes add to the stream of events, and the lists of it. See events.hpp.
+// Records events from rules and nodes, and implements `event list`. See events.hpp.
 #include "runtime/state/rules/cluster/events.hpp"
 
 #include <google/protobuf/io/coded_stream.h>
@@ -27,7 +27,7 @@ void take_note(const at_work& w, const pb::Event& told, pb::Answer& answer) {
   answer.mutable_done();
 }
 
-/// The encoded events of a page.
+/// Splits a page into its encoded events.
 std::vector<std::string_view> events_in(const pb::EventPage& page) {
   const std::string_view bytes = page.events();
   google::protobuf::io::CodedInputStream in{reinterpret_cast<const std::uint8_t*>(bytes.data()),
@@ -45,7 +45,8 @@ bool is_of_kind(const std::string& kind, const std::string& wanted) {
   return kind.starts_with(wanted) && (kind.size() == wanted.size() || kind[wanted.size()] == '.');
 }
 
-/// From behind `after` on. Without it, first back from the end to where the newest ones begin.
+/// Lists the events that follow `after`. Without `after`, it first scans backwards from the end to
+/// find the start of the newest `limit` matches.
 class event_listing final : public pieces {
  public:
   event_listing(const machine::tables& t, const pb::Query& query, permissions caller)
@@ -115,7 +116,7 @@ class event_listing final : public pieces {
     }
   }
 
-  /// False: the answer is whole.
+  /// Examines the next event. Returns false when the response is complete.
   bool step_forward() {
     if (at_ == events_.size()) {
       if (page_ + 1 == pages_.size()) return false;
@@ -145,7 +146,7 @@ class event_listing final : public pieces {
   [[nodiscard]] bool is_wanted(const pb::Event& e) const {
     if (e.time_ms() < q_.since_ms() || (q_.failed() && e.error() == 0)) return false;
     if (!q_.by().empty() && (!e.has_who() || name_of(e.who()) != q_.by())) return false;
-    // Anybody's may be among those that were left out: no filter hides that.
+    // The dropped events could match any of the remaining filters, so always show this marker.
     if (e.why().code() == reason::MORE_EVENTS) return true;
     const auto fits = [](const std::string& wanted, const std::string& is) {
       return wanted.empty() || wanted == is;
@@ -163,7 +164,7 @@ class event_listing final : public pieces {
     return std::ranges::any_of(q_.kinds(), [&](const auto& one) { return is_of_kind(kind, one); });
   }
 
-  /// From where and with which token others have asked is for admins.
+  /// Adds the event to the response. Only admins see the address and token of other callers.
   void show() {
     if (event_.has_who() && !is_own(event_) && role_for(event_) != pb::ROLE_ADMIN) {
       event_.mutable_who()->clear_from();
@@ -181,19 +182,20 @@ class event_listing final : public pieces {
   const permissions caller_;
   const describe::namer names_;
   std::uint64_t next_;
-  std::size_t to_find_;                        // on the way back
-  std::pair<std::size_t, std::size_t> first_;  // page and place of the oldest that was found
+  std::size_t to_find_;                        // matches still to find in the backward scan
+  std::pair<std::size_t, std::size_t> first_;  // page and position of the oldest match
   std::vector<const pb::EventPage*> pages_;
   std::size_t page_ = 0;
-  std::vector<std::string_view> events_;  // of that page
+  std::vector<std::string_view> events_;  // the events of the current page
   std::size_t at_ = 0;
-  pb::Event event_;         // that was read last
-  std::uint64_t last_ = 0;  // index of the last one in the answer
+  pb::Event event_;         // the event decoded last
+  std::uint64_t last_ = 0;  // index of the last event in the response
   std::uint64_t kept_from_ = 0;
   bool is_truncated_ = false;
 };
 
-/// A mistyped kind would match nothing, as if nothing of that kind had happened.
+/// Checks permissions and rejects unknown kinds. A mistyped kind would otherwise match nothing, and
+/// look as if no such event had happened.
 void needs_to_list_events(const machine::tables& t, const pb::Query& q, judge& j) {
   static const auto known = describe::known_kinds();
   needs::any_role(t, q, j);
@@ -202,7 +204,7 @@ void needs_to_list_events(const machine::tables& t, const pb::Query& q, judge& j
     const auto typed = bounded(kind, limits::name_max_bytes);
     const auto near = did_you_mean(typed, known);
     return j.refuse(
-        make_error(errc::invalid_argument, "no event is of the kind " + quote(typed),
+        make_error(errc::invalid_argument, "unknown event kind " + quote(typed),
                    near.empty() ? "`event list --wide` shows the kind of each event" : near));
   }
 }
@@ -220,7 +222,7 @@ void note(const at_work& w, const event_about& what, describe::reason why) {
        part = part->has_because() ? part->mutable_because() : nullptr)
     part->set_said(bounded(part->said(), limits::vm_event_max_bytes));
   auto& event = w.tables.noted.emplace_back();
-  event.set_noun(std::string{what.rule_set});
+  event.set_noun(std::string{what.resource});
   event.set_tenant(std::string{what.tenant});
   event.set_name(std::string{what.name});
   event.set_node(what.node);

@@ -1,17 +1,20 @@
-// Who did what, and what came of it: the events that an entry leaves, the same on every member.
+// The event stream: an audit log of who did what, and with what result. Applying an entry produces
+// the same events on every member.
 //
-//   a client's command    one event, also where it is refused or fails (command_events.hpp)
-//   nodes                 what their rows say anew: joined, up, down, removed
-//   VMs                   what `note` has added to their histories (history.hpp), and their end
-//   anything else         what a rule says by `note` below
+//   source           events
+//   client commands  one each, even if the command is rejected or fails (command_events.hpp)
+//   nodes            changes to their records: joined, up, down, removed
+//   VMs              whatever `note` added to their history (history.hpp), and their deletion
+//   anything else    whatever a rule records with `note` below
 //
-// The first three need nothing of a rule. They are taken when the entry is done, from what it has
-// stored: a copy of a VM that a rule has thrown away leaves none. A command's own event is left out
-// where it was carried out and another one is about the same thing. Keys have no events.
+// The first three kinds need no code in the rules. They are derived from the stored changes after
+// the entry has been applied, so a modified copy of a VM that a rule discards produces no event. A
+// successful command's own event is omitted if another event covers the same object. Key-value
+// commands have no events.
 //
-// Each has the entry's index, time and `who`. Its kind is its noun and the name of its code, as
-// "vm.placed" of PLACED (runtime/describe/events.hpp): programs read that, so codes keep their
-// names.
+// Every event has the entry's index, time and caller (`who`). Its kind consists of the resource and
+// the name of its code, such as "vm.placed" for PLACED (runtime/describe/events.hpp). Programs
+// parse the kind, so these names must not change.
 #pragma once
 
 #include <cstdint>
@@ -22,19 +25,21 @@
 
 namespace blixard::state {
 
-/// From there on the state keeps events.
+/// The first feature level at which the state stores events.
 inline constexpr std::uint32_t events_level = 2;
 
-/// What an event is about. Viewers of the tenant see it; without one, viewers of all tenants.
+/// The subject of an event. Viewers of the tenant can see the event; if there is no tenant, only
+/// viewers of all tenants can.
 struct event_about {
-  std::string_view rule_set;  // as commands call it: "disk", "image", "node", "cluster", "task"
+  std::string_view resource;  // the resource: "disk", "image", "node", "cluster", "task"
   std::string_view tenant = {};
   std::string_view name = {};
   std::uint64_t node = 0;
 };
 
-/// Leaves an event that is in no VM's history, also if the command is refused afterwards. Its text
-/// is "disk shop/data: " or "node 2: ", then the sentence of `why`. Below events_level: nothing.
+/// Records an event that is not part of a VM's history. The event is kept even if the command is
+/// rejected afterwards. Its text is a prefix such as "disk shop/data: " or "node 2: ", followed by
+/// the description of `why`. Does nothing below events_level.
 void note(const at_work& w, const event_about& what, describe::reason why);
 
 }  // namespace blixard::state

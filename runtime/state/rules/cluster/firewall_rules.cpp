@@ -1,4 +1,5 @@
-// Rules between VMs: commands, lists, and why one does not reach another. See firewall_rules.hpp.
+// Firewall rules: their commands and list, and the explanation of why one VM can or cannot reach
+// another. See firewall_rules.hpp.
 #include "runtime/state/rules/cluster/firewall_rules.hpp"
 
 #include <algorithm>
@@ -18,8 +19,8 @@ namespace blixard::state {
 namespace {
 
 constexpr std::size_t rules_max = 1000;
-constexpr int parts_max = 16;  // labels, and ranges of ports
-// pb::Rule.protocol
+constexpr int parts_max = 16;  // limit for each list of labels or port ranges
+// Values of pb::Rule.protocol.
 constexpr std::string_view any = "any";
 constexpr std::string_view tcp = "tcp";
 constexpr std::string_view udp = "udp";
@@ -58,11 +59,15 @@ bool is_valid_rule(const at_work& w, const pb::Rule& r, pb::Answer& answer) {
   if (r.to_size() > parts_max || r.from_size() > parts_max || r.ports_size() > parts_max)
     return no("a rule has at most " + std::to_string(parts_max) + " labels, and as many ports");
   if (!r.from_addresses().empty() && !parse_subnet(r.from_addresses()))
-    return no(quote(r.from_addresses()) + " is no range of addresses", "such as 192.168.0.0/16");
+    return no(quote(r.from_addresses()) +
+                  w.worded(" is not an address range", " is no range of addresses"),
+              "such as 192.168.0.0/16");
   if (!r.from_addresses().empty() && !r.from().empty())
-    return no("a rule is about VMs or about addresses, not both");
+    return no(w.worded("the source of a rule is either VMs or an address range, not both",
+                       "a rule is about VMs or about addresses, not both"));
   if (std::ranges::find(protocols, r.protocol()) == protocols.end())
-    return no("protocol " + quote(r.protocol()) + " is none of tcp, udp, icmp and any");
+    return no("protocol " + quote(r.protocol()) +
+              w.worded(" must be tcp, udp, icmp or any", " is none of tcp, udp, icmp and any"));
   if (!r.ports().empty() && r.protocol() != tcp && r.protocol() != udp)
     return no("only tcp and udp have ports");
   for (const auto& p : r.ports())
@@ -100,7 +105,7 @@ void remove_rule(const at_work& w, const std::string& name, pb::Answer& answer) 
   answer.mutable_done();
 }
 
-// ---------------------------------------------------------------- why not
+// ---------------------------------------------------------------- vm explain --reach
 
 class reach {
  public:
@@ -186,7 +191,8 @@ class reach {
     return true;
   }
 
-  /// Of both on one network, where there is one; else the first of each that has an address.
+  /// Picks one NIC of each VM: a pair on the same network if there is one, otherwise the first NIC
+  /// of each that has an address.
   static std::pair<const pb::Nic*, const pb::Nic*> links(const pb::Vm& from, const pb::Vm& to) {
     std::pair<const pb::Nic*, const pb::Nic*> out{nullptr, nullptr};
     for (const auto& mine : from.nics())

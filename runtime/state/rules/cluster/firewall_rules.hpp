@@ -1,5 +1,6 @@
-// Who may reach whom. VMs of one tenant on one network reach each other, others do not; a rule
-// opens one way more, or shuts one. What is shut stays so, whatever opens it.
+// Firewall rules between VMs. By default, VMs can reach each other only if they belong to the same
+// tenant and are on the same network. A rule allows or denies additional traffic in one direction.
+// A deny rule overrides every allow rule.
 #pragma once
 
 #include <string_view>
@@ -8,11 +9,12 @@
 
 namespace blixard::state {
 
-/// The rule is about ways to that VM, on that link of it.
+/// Returns true if the rule applies to traffic to this NIC of the VM.
 [[nodiscard]] bool is_target(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic);
-/// The rule is about ways from that VM; never where it is about addresses.
+/// Returns true if the rule applies to traffic from this NIC of the VM. Always false for a rule
+/// whose source is an address range.
 [[nodiscard]] bool is_source(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic);
-/// "tcp" | "udp" | "icmp" | "any"
+/// Returns true if the rule covers the protocol ("tcp", "udp", "icmp" or "any") and the port.
 [[nodiscard]] bool is_about(const pb::Rule& rule, std::string_view protocol, std::uint32_t port);
 
 }  // namespace blixard::state

@@ -25,7 +25,8 @@ bool is_among(const google::protobuf::RepeatedField<std::uint64_t>& ascending, s
   return std::binary_search(ascending.begin(), ascending.end(), node);
 }
 
-/// The nodes that fail, then those that were drained: no VM starts from a copy that is left there.
+/// Returns the n-th node that is switched off: the failed nodes, then the drained ones. No VM can
+/// start from a replica left on any of them.
 node_id switched_off(const pb::WhatIf& q, int n) {
   return node_id{n < q.fail_size() ? q.fail(n) : q.drain(n - q.fail_size())};
 }
@@ -43,10 +44,10 @@ pb::Fate outcome_of(const pb::Vm& vm, pb::Fate::What what, std::uint64_t to = 0)
 
 void say_what_helps(const pb::Decision& verdict, const describe::namer& names, pb::Fate& out) {
   *out.mutable_fixes() = verdict.fixes();
-  // Its own sentence is that of a cluster that has never had a node.
+  // The standard text for ADD_NODE describes a cluster that has never had a node.
   const bool has_no_other =
       verdict.fixes_size() == 1 && verdict.fixes(0).code() == pb::Why::ADD_NODE;
-  out.set_note(has_no_other ? "add a node: no other one runs VMs"
+  out.set_note(has_no_other ? "add a node: no other node can run VMs"
                             : describe::say_fixes(verdict.fixes(), limits::level, names));
 }
 
@@ -154,7 +155,7 @@ void forecast::step(stage s, std::size_t n) {
   }
 }
 
-/// It gets the first id above all that are known, as a rule.
+/// Adds a simulated node. It normally gets the next id above all known ones.
 void forecast::add(const pb::WhatIf::NewNode& node) {
   std::uint64_t id = added_.empty() ? 0 : added_.back();
   if (id == 0) play_.nodes().nodes.for_each([&](const node_usage& n) { id = n.id.value(); });
@@ -165,7 +166,8 @@ void forecast::add(const pb::WhatIf::NewNode& node) {
 
 void forecast::start(subject& vm) {
   auto options = only_the_best;
-  if (vm.lost_its_node) options.leaves = node_id{vm.was->node()};  // its return is no advice
+  // Do not suggest bringing the failed node back.
+  if (vm.lost_its_node) options.leaves = node_id{vm.was->node()};
   const auto decision = plan_of_start(play_.nodes(), vm.now(), options);
   if (decision.node() == 0) {
     vm.outcome = without_node(vm, decision);
@@ -186,17 +188,17 @@ pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) 
   auto out = outcome_of(*vm.was, pb::Fate::NO_ROOM);
   if (const auto pinned = vm.now().spec().placement().node(); pinned != 0 && is_away(pinned)) {
     out.set_what(pb::Fate::PINNED);
-    out.set_note("it runs only on node " + names(pinned));
+    out.set_note("it is pinned to node " + names(pinned));
   } else if (!locations.empty() && std::ranges::all_of(locations, is_away)) {
     out.set_what(pb::Fate::WAITS_FOR_DISK);
-    out.set_note("no node that is left has an up-to-date copy");
+    out.set_note("no remaining node has an in-sync replica");
   } else {
     say_what_helps(verdict, names, out);
   }
   return out;
 }
 
-/// As drain_requests (runtime/consensus).
+/// Mirrors drain_requests in runtime/consensus.
 void forecast::move(subject& vm) {
   const auto& now = vm.now();
   if (!is_among(question_.drain(), now.node())) return;
@@ -247,8 +249,8 @@ void forecast::move_copies(subject& vm) {
     auto outcome = outcome_of(now, pb::Fate::COPY_STAYS);
     outcome.set_from(copy.node());
     outcome.set_note(copies_can_change(now, play_.nodes().level)
-                         ? "no other node can have a copy"
-                         : "a copy is made only while the VM runs");
+                         ? "no other node can hold a replica"
+                         : "a replica can be created only while the VM runs");
     copies_.push_back({std::move(outcome), vm.was});
   }
 }
@@ -278,8 +280,8 @@ std::optional<pb::Fate> forecast::outcome_of_disk(const pb::NamedDisk& disk) con
   out.set_name(disk.disk().name());
   out.set_what(lost == drained ? pb::Fate::STAYS : pb::Fate::WAITS_FOR_DISK);
   out.set_from(lost->node());
-  out.set_note(lost == drained ? "no other node can have a copy"
-                               : "no node that is left has an up-to-date copy");
+  out.set_note(lost == drained ? "no other node can hold a replica"
+                               : "no remaining node has an in-sync replica");
   return out;
 }
 

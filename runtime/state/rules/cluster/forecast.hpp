@@ -1,12 +1,13 @@
-// What would become of VMs if nodes were added, were drained, or failed. Nothing is changed.
+// Predicts what would happen to VMs if nodes were added, drained or lost. It changes nothing.
 //
-//   nodes are added ─► VMs that wait are placed ─► nodes are drained ─► nodes fail, all at once
+//   add nodes ─► place pending VMs ─► drain nodes ─► fail nodes (simultaneously)
 //
-// Or if a node got back the VMs that it had before its drain.
+// Alternatively, it predicts the return of the VMs that a node had before it was drained.
 //
-// VMs have their turns by priority, and each takes its room, as with the leader
-// (simulated_nodes.hpp). It works on copies of the tables, in steps of one placement, so any thread
-// can do it beside its other work. Disks that no VM has are looked at last, each by itself.
+// VMs are placed in priority order and each one uses up capacity, exactly as on the leader
+// (simulated_nodes.hpp). A forecast works on copies of the tables, one placement per step, so any
+// thread can interleave it with other work. Disks that are not attached to a VM are evaluated last,
+// independently of each other.
 #pragma once
 
 #include <cstddef>
@@ -21,45 +22,48 @@
 
 namespace blixard::state {
 
-/// Nodes that one question adds, drains and lets fail, together.
+/// The maximum total number of nodes that one query adds, drains and fails.
 inline constexpr int what_if_max_nodes = 1000;
 
-/// Whether the VM, or its copy, gets where it is to be.
+/// Returns true if the outcome is that the VM starts on a node or migrates to one.
 [[nodiscard]] bool gets_a_node(const pb::Fate& outcome) noexcept;
 
-/// The members that vote, and whether each one answers.
+/// The voting members, and which of them are reachable.
 class voters {
  public:
-  /// O(nodes). Without eyes none is known.
+  /// O(nodes). If `see` is empty, no voters are known.
   voters(const inventory& in, const eyes& see);
   [[nodiscard]] bool answers(node_id node) const;
-  /// Says how many are left without the nodes of `out.off`, which names each once.
+  /// Stores in `out` how many voters there are, and how many remain without the nodes in `out.off`,
+  /// which must not contain duplicates.
   void count(pb::Forecast& out) const;
 
  private:
   std::uint32_t all_ = 0;
-  std::vector<node_id> answering_;  // ascending
+  std::vector<node_id> answering_;  // sorted
 };
 
 class forecast {
  public:
-  /// `vms`: all that concerns() is true of, or that are to come back. Precondition: the nodes that
-  /// the question names are known.
+  /// `vms` holds every VM for which concerns() is true or that should return. Precondition: all
+  /// nodes named in the query exist.
   forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_ptr> vms);
 
-  /// Whether anything can happen to the VM. The question's nodes are ascending.
+  /// Returns true if the scenario can affect the VM. The query's node lists must be sorted.
   [[nodiscard]] static bool concerns(const pb::WhatIf& question, const pb::Vm& vm);
 
-  /// One placement at most. False: that was all.
+  /// Performs at most one placement. Returns false when the forecast is complete.
   [[nodiscard]] bool go_on();
 
   struct prediction {
     pb::Fate outcome;
-    vm_ptr vm;  // as the state has it
+    vm_ptr vm;  // as stored in the state
   };
-  /// Once, at the end: those that get no node first, then the others, each by priority.
+  /// Returns the results: first the VMs that get no node, then the others, each group by priority.
+  /// Call it once, when the forecast is complete.
   [[nodiscard]] std::vector<prediction> take();
-  /// At the end, of a disk that no VM has. Nothing: a node that is left has it, or gets it.
+  /// Returns the outcome for a disk that is not attached to a VM, or nothing if a remaining node
+  /// has or can get a replica. Call it when the forecast is complete.
   [[nodiscard]] std::optional<pb::Fate> outcome_of_disk(const pb::NamedDisk& disk) const;
   [[nodiscard]] std::span<const std::uint64_t> added() const noexcept { return added_; }
 
@@ -86,13 +90,13 @@ class forecast {
   void lose(subject& vm);
   [[nodiscard]] pb::Fate without_node(const subject& vm, const pb::Decision& verdict) const;
 
-  rehearsal play_;
+  simulated_nodes play_;
   const pb::WhatIf question_;
   std::vector<subject> vms_;        // by priority
-  std::vector<prediction> copies_;  // that stay
+  std::vector<prediction> copies_;  // replicas that cannot leave their node
   std::vector<std::uint64_t> added_;
   stage stage_ = stage::back;
-  std::size_t next_ = 0;  // step of the stage
+  std::size_t next_ = 0;  // next step within the stage
 };
 
 }  // namespace blixard::state

@@ -29,14 +29,14 @@ constexpr int tenants_max = 1000;
 constexpr std::size_t link_name_max_bytes = 15;
 constexpr unsigned smallest_prefix = 8;
 constexpr unsigned largest_prefix = 29;
-constexpr unsigned largest_default_prefix = 20;  // nodes need some of it, too
+constexpr unsigned largest_default_prefix = 20;  // leaves space for the node addresses
 constexpr std::uint32_t spec_field_of_nics = pb::VmSpec::kNicsFieldNumber;
 
 const network_table& networks(const machine::tables& t) { return std::get<network_table>(t.all); }
 
 std::string network_label(std::string_view name) { return "network " + quote(name); }
 
-/// With the default one, changed or not.
+/// Returns all networks, including the default network even if it is not stored.
 network_table all_networks(const machine::tables& t) {
   auto out = networks(t);
   if (out.find(default_network) == nullptr) out.put(usual_network());
@@ -66,7 +66,7 @@ pb::Network network_with_usage(const fleet& all, const pb::Network& network) {
   return out;
 }
 
-// ---------------------------------------------------------------- what a network may be
+// ---------------------------------------------------------------- validation
 
 bool is_usable_subnet(const at_work& w, const pb::Network& n, pb::Answer& answer) {
   const auto no = [&](std::string why, std::string hint = "such as 10.88.0.0/24") {
@@ -103,12 +103,14 @@ bool is_valid_network(const at_work& w, const pb::Network& n, pb::Answer& answer
   if (!is_dns_label(n.name())) return no(network_label(n.name()) + name_rule);
   if (w.level() >= permissions_level && n.tenants_size() > tenants_max)
     return no("a network is open to at most " + std::to_string(tenants_max) + " tenants by name",
-              "--tenant '*' opens it to all");
+              "use --tenant '*' to open it to all tenants");
   for (const auto& tenant : n.tenants())
     if (w.level() >= permissions_level && tenant != everywhere && !is_dns_label(tenant))
       return no("tenant " + quote(tenant) + name_rule);
   if (!n.subnet6().empty() && n.name() != default_network)
-    return no("IPv6 addresses are those of the cluster's own range");
+    return no(
+        w.worded("the IPv6 subnet cannot be set: IPv6 addresses come from the cluster's range",
+                 "IPv6 addresses are those of the cluster's own range"));
   if (n.subnet().empty() == n.bridge().empty())
     return no(w.worded("a network needs either a subnet or a host bridge",
                        "a network has a subnet, or a bridge of the hosts"),
@@ -120,18 +122,22 @@ bool is_valid_network(const at_work& w, const pb::Network& n, pb::Answer& answer
     return no("a network has at most " + std::to_string(servers_max) + " DNS servers and " +
               std::to_string(reserved_max) + " reserved ranges");
   for (const auto& server : n.dns())
-    if (!parse_ipv4(server)) return no("DNS server " + quote(server) + " is no IPv4 address");
+    if (!parse_ipv4(server))
+      return no("DNS server " + quote(server) +
+                w.worded(" is not an IPv4 address", " is no IPv4 address"));
   for (const auto& text : n.reserved())
     if (const auto range = parse_range(text); !range ||
                                               !parse_subnet(n.subnet())->has(range->first) ||
                                               !parse_subnet(n.subnet())->has(range->last))
-      return no("reserved " + quote(text) + " is no address of " + n.subnet() + ", nor a range",
+      return no("reserved " + quote(text) +
+                    w.worded(" is not an address or range in " + n.subnet(),
+                             " is no address of " + n.subnet() + ", nor a range"),
                 "such as 10.88.0.10 or 10.88.0.10-10.88.0.20");
   return true;
 }
 
-/// A node whose own address is in the subnet; empty: there is none. A network that has it already
-/// can still be changed otherwise.
+/// Describes a node whose own address is in the subnet, or returns an empty string. Skips the check
+/// if the subnet is unchanged, so that the network's other settings can still be changed.
 std::string node_within(const machine::tables& t, const pb::Network& n, const ipv4_range& subnet) {
   std::string out;
   if (const auto old = find(t, n.name()); old && old->subnet() == n.subnet()) return out;
@@ -144,7 +150,8 @@ std::string node_within(const machine::tables& t, const pb::Network& n, const ip
   return out;
 }
 
-/// No two networks share an address, nor do a network and a node: a host has one way to each.
+/// Checks that the subnet overlaps no other network and contains no node's address. A host has only
+/// one route to each address.
 bool is_apart(const machine::tables& t, const pb::Network& n, pb::Answer& answer) {
   const auto subnet = parse_subnet(n.subnet());
   if (!subnet) return true;
@@ -169,8 +176,9 @@ void store_network(const at_work& w, pb::Network network, pb::Answer& answer) {
   std::get<network_table>(w.tables.all).put(std::move(network));
 }
 
-/// In a command "br0/20" is VLAN 20 behind br0: a program that knows no VLANs refuses such a name.
-/// False: the answer says why.
+/// Splits a bridge name such as "br0/20" into bridge br0 and VLAN 20. Commands encode the VLAN this
+/// way so that versions without VLAN support reject the name. On failure, writes the error to
+/// `answer` and returns false.
 bool take_vlan(pb::Network& n, pb::Answer& answer) {
   constexpr std::uint32_t vlan_max = 4094;
   n.clear_vlan();
@@ -250,8 +258,10 @@ void delete_network(const at_work& w, const std::string& name, pb::Answer& answe
   const auto old = find(w.tables, name);
   if (!old) return refuse_unknown_network(name, answer);
   if (name == default_network)
-    return refuse(answer, errc::invalid_state, "the default network is always there",
-                  "`network set default` changes it");
+    return refuse(
+        answer, errc::invalid_state,
+        w.worded("the default network cannot be deleted", "the default network is always there"),
+        "`network set default` changes it");
   if (const auto vms = w.vms_and_nodes.by<address_book>().vms_on(name); vms != 0)
     return refuse(
         answer, errc::invalid_state,
@@ -281,7 +291,7 @@ std::unique_ptr<listing> list(const machine::tables& t, const pb::Query& query,
       query.network_list().after(), [](const auto& i) { return i.message->SerializeAsString(); });
 }
 
-// ---------------------------------------------------------------- what a VM gets
+// ---------------------------------------------------------------- address assignment
 
 class nic_maker : at_work {
  public:
@@ -303,7 +313,7 @@ class nic_maker : at_work {
     if (vm && !tables.of_caller.sees(vm->spec().tenant())) return "a VM of another tenant";
     return "VM " + quote(vm ? vm->spec().name() : std::string{});
   }
-  /// On a network that it stays on a VM keeps what it has, unless it wants another address.
+  /// Returns the VM's existing NIC on the network, unless the VM requests a different address.
   [[nodiscard]] const pb::Nic* kept(const std::string& network, std::string_view address) const {
     const auto it = std::ranges::find(had_, network, &pb::Nic::network);
     return it != had_.end() && (address.empty() || address == it->address()) ? &*it : nullptr;
@@ -312,7 +322,7 @@ class nic_maker : at_work {
     return vm_.id() != 0 && owner.value() == vm_.id();
   }
   bool may_have(const address_plan& plan, const std::string& network, std::string_view text);
-  /// A VM's number goes up with each, and so do addresses.
+  /// Returns the VM's id. Ids increase with each new VM, so addresses do too.
   [[nodiscard]] std::uint64_t number() const {
     return vm_.id() != 0 ? vm_.id() : tables.next_vm_id;
   }
@@ -325,10 +335,14 @@ class nic_maker : at_work {
 bool nic_maker::may_have(const address_plan& plan, const std::string& network,
                          std::string_view text) {
   const auto address = parse_ipv4(text);
-  if (!address) return no(errc::invalid_argument, quote(text) + " is no IPv4 address");
+  if (!address)
+    return no(errc::invalid_argument,
+              quote(text) + worded(" is not an IPv4 address", " is no IPv4 address"));
   if (!plan.is_for_vms(*address))
     return no(errc::invalid_argument,
-              std::string{text} + " is no address for VMs of " + network_label(network),
+              std::string{text} +
+                  worded(" is not available to VMs on ", " is no address for VMs of ") +
+                  network_label(network),
               "see `network show " + network + "`");
   const auto& taken = vms_and_nodes.by<address_book>().addresses(network);
   if (const auto it = taken.find(*address); it != taken.end() && !is_own(it->second))
@@ -346,10 +360,12 @@ bool nic_maker::add(const pb::NicSpec& wanted) {
   }
   const auto& name = network->name();
   if (std::ranges::any_of(vm_.nics(), [&](const pb::Nic& n) { return n.network() == name; }))
-    return no(errc::invalid_argument, "the VM would be twice on " + network_label(name));
+    return no(errc::invalid_argument,
+              worded("a VM can have only one interface on ", "the VM would be twice on ") +
+                  network_label(name));
   if (const auto* nic = kept(name, wanted.address())) {
     auto& same = *vm_.add_nics() = *nic;
-    same.set_mac(made_mac_of(*nic));  // until give_identity
+    same.set_mac(made_mac_of(*nic));  // give_identity applies a user-chosen MAC later
     same.clear_made_mac();
     return true;
   }
@@ -363,7 +379,7 @@ bool nic_maker::add(const pb::NicSpec& wanted) {
                                              " gives no addresses: the LAN does"));
     const auto drawn = hash_of(object_kind::named, number(), name);
     nic.set_mac(mac_of(static_cast<ipv4>(drawn.low)));
-    nic.mutable_mac()->at(1) = '\xbc';  // apart from those that are made of addresses
+    nic.mutable_mac()->at(1) = '\xbc';  // distinct from MACs derived from IP addresses
     return true;
   }
   if (!wanted.address().empty()) {
@@ -417,7 +433,8 @@ bool nic_maker::may_publish() {
   return true;
 }
 
-/// Each address goes to the network that it is of, in whatever order they were given.
+/// Matches each requested address to the network that contains it, regardless of the order in which
+/// they were given.
 std::vector<pb::NicSpec> sorted_out(const at_work& w,
                                     const google::protobuf::RepeatedPtrField<pb::NicSpec>& wanted) {
   std::vector<pb::NicSpec> out{wanted.begin(), wanted.end()};
@@ -514,7 +531,7 @@ std::map<node_id, ipv4> node_addresses(const inventory& in, const address_plan& 
   std::map<node_id, ipv4> out;
   if (!plan.nodes()) return out;
   const auto& range = *plan.nodes();
-  // 1 to 254 at the end of the range, the others before them, downwards.
+  // Numbers 1 to 254 map to the last addresses of the range; higher numbers continue downwards.
   const auto place = [&](std::uint64_t n) {
     return range.last - static_cast<ipv4>(n < 255 ? 255 - n : n);
   };
@@ -546,13 +563,16 @@ bool give_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
   const auto& spec = vm.spec();
   if (spec.backend() == pb::BACKEND_PROCESS) {
     if (spec.nics().empty() && spec.publish().empty()) return give_identity(w, vm, answer);
-    refuse(answer, errc::invalid_argument,
-           "a process has the network of its host, and no address of its own");
+    refuse(
+        answer, errc::invalid_argument,
+        w.worded("a process uses its host's network, so it cannot have networks or published ports",
+                 "a process has the network of its host, and no address of its own"));
     return false;
   }
   if (spec.nics_size() > nics_max) {
     refuse(answer, errc::invalid_argument,
-           "a VM is on " + std::to_string(nics_max) + " networks at most");
+           w.worded("a VM can be on ", "a VM is on ") + std::to_string(nics_max) +
+               " networks at most");
     return false;
   }
   nic_maker make{w, vm, answer};
@@ -584,8 +604,8 @@ bool place_addresses(const at_work& w, const pb::VmSet& request, pb::VmSpec& spe
     });
     if (nic == spec.mutable_nics()->end()) {
       refuse(answer, errc::invalid_argument,
-             quote(given.address()) + " is no address of a network that the VM is on",
-             "`network list` has the networks, and --network puts it on another one");
+             quote(given.address()) + " is not in any of the VM's networks",
+             "see `network list`; use --network to put the VM on another network");
       return false;
     }
     nic->set_address(given.address());

@@ -1,11 +1,11 @@
-// Networks of VMs: which addresses there are, and who gets which.
+// VM networks and the allocation of their addresses.
 //
-//   10.77.0.0/16   .0.1 the gateway, the same on every node │ VMs │ .240.0 on: the nodes themselves
+//   10.77.0.0/16:   .0.1 gateway (the same on every node) │ VMs │ from .240.0: nodes
 //
-// A VM gets an address on each of its networks with its create, and keeps it until it is deleted:
-// the next free one behind that of the VM before, so that an address that was given back rests as
-// long as possible. The network `default` is simply there; it is stored once somebody has changed
-// it. It is also where the nodes have addresses, in its last sixteenth.
+// A VM gets an address on each of its networks when it is created, and keeps it until it is
+// deleted. It gets the next free address after that of the previous VM, so that a released address
+// stays unused for as long as possible. The network `default` always exists, but is stored only
+// after it has been changed. Its last sixteenth holds the addresses of the nodes.
 #pragma once
 
 #include <cstdint>
@@ -26,60 +26,63 @@ namespace blixard::state {
 
 inline constexpr std::string_view default_network = "default";
 
-/// The network that is there before anybody has said anything about it.
+/// Returns the default network with its initial settings.
 [[nodiscard]] pb::Network usual_network();
 
-/// The one of that name; nothing: there is none.
+/// Returns the network with that name, or nothing if it does not exist.
 [[nodiscard]] std::optional<pb::Network> network_of(const machine::tables& t,
                                                     std::string_view name);
 
-/// "bridge:br0" is the LAN behind that bridge of the hosts, without a network of that name.
-/// Nothing: it is no such name.
+/// Parses a name such as "bridge:br0", which refers directly to the LAN behind that host bridge and
+/// needs no stored network. Returns nothing for any other name.
 [[nodiscard]] std::optional<pb::Network> bridge_itself(std::string_view name);
 
-/// What a subnet's addresses are for.
+/// Divides a subnet into addresses for the gateway, VMs, nodes and reserved ranges.
 class address_plan {
  public:
-  /// Of a network whose VMs get their addresses from others there is none.
+  /// Returns nothing for a network whose addresses are not assigned by the cluster.
   [[nodiscard]] static std::optional<address_plan> of(const pb::Network& network);
 
   [[nodiscard]] const ipv4_range& subnet() const noexcept { return subnet_; }
   [[nodiscard]] ipv4 gateway() const noexcept { return subnet_.first + 1; }
-  /// Where nodes have theirs; only in the default network.
+  /// The range for node addresses. Only the default network has one.
   [[nodiscard]] const std::optional<ipv4_range>& nodes() const noexcept { return nodes_; }
-  /// Whether a VM may have it that asks for it.
+  /// Returns true if a VM may request this address explicitly.
   [[nodiscard]] bool is_for_vms(ipv4 address) const noexcept;
-  /// The first from `from` on, going round, that nobody has and that is not reserved.
+  /// Returns the first address at or after `from` that is neither taken nor reserved, wrapping
+  /// around at the end of the subnet.
   [[nodiscard]] std::optional<ipv4> next_free(const address_book::taken& taken, ipv4 from) const;
-  /// How many next_free() can still give.
+  /// Returns how many addresses next_free() can still allocate.
   [[nodiscard]] std::uint64_t free(const address_book::taken& taken) const;
 
  private:
   ipv4_range subnet_;
   std::optional<ipv4_range> nodes_;
-  std::vector<ipv4_range> kept_;  // from VMs that do not ask; in order, apart from each other
+  std::vector<ipv4_range> kept_;  // never allocated automatically; sorted and disjoint
 };
 
-/// The address of each node in the default network. A node's is that of its id (10.77.255.3 of node
-/// 3) unless the range is too small for that. Those that find no room have none.
+/// Returns each node's address in the default network. The address is derived from the node id
+/// (10.77.255.3 for node 3) unless the range is too small for that. If the range is full, the
+/// remaining nodes get no address.
 [[nodiscard]] std::map<node_id, ipv4> node_addresses(const inventory& in, const address_plan& plan);
 
-/// The cluster gets a range of IPv6 addresses of its own, in which each VM has one beside its
-/// first.
+/// Assigns the cluster its own IPv6 range. Each VM has an address in that range in addition to its
+/// first address.
 void give_range(const at_work& w, cluster_id cluster);
 
-/// 02:bb and the address, as six bytes.
+/// Returns the six-byte MAC address for an IPv4 address: 02:bb followed by the address.
 [[nodiscard]] std::string mac_of(ipv4 address);
 
-/// Gives a VM the addresses that its spec asks for and checks what it publishes; otherwise the
-/// answer says why not. On networks that it was on it keeps those that it has.
+/// Assigns the addresses that the VM's spec requests and validates its published ports. The VM
+/// keeps its addresses on networks that it is already on. On failure, writes the error to `answer`
+/// and returns false.
 [[nodiscard]] bool give_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer);
-/// An address that `vm set` gives alone becomes that on the network which it is of. False: the VM
-/// is on no such one, as the answer says.
+/// Matches each address that `vm set` gives without a network to the NIC whose subnet contains it.
+/// If there is no such NIC, writes the error to `answer` and returns false.
 [[nodiscard]] bool place_addresses(const at_work& w, const pb::VmSet& request, pb::VmSpec& spec,
                                    pb::Answer& answer);
-/// What give_addresses does, to a VM of the first release, which starts all the same where there is
-/// none.
+/// Like give_addresses, for a VM created by the first release. If no address is available, the VM
+/// still starts, without one.
 void adopt_addresses(const at_work& w, pb::Vm& vm);
 
 }  // namespace blixard::state

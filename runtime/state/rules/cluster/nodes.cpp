@@ -1,8 +1,8 @@
-// Nodes: commands, queries, lists, and what configuration changes tell about them.
+// Commands and queries for nodes, and the effect of Raft configuration changes on node records.
 //
-// `node_down` may be proposed only when nothing of the node's VMs can still be running (its lease
-// has expired, runtime/vm/README.md): they are free to start elsewhere. A node that was removed has
-// left with it.
+// `node_down` frees the node's VMs to start elsewhere. It may therefore be proposed only when none
+// of them can still be running, that is, after the node's lease has expired (runtime/vm/README.md).
+// For a removed node, `node_down` also sets the state to `left`.
 #include <algorithm>
 #include <charconv>
 
@@ -34,8 +34,9 @@ namespace blixard::state {
 namespace {
 
 constexpr std::size_t text_max_bytes = 1024;
-constexpr std::uint64_t amount_max = 1ULL << 50;  // so that sums over nodes_max nodes fit
-/// From there on a witness, which does not register, has the name that it has joined with.
+constexpr std::uint64_t amount_max = 1ULL << 50;  // sums over nodes_max nodes cannot overflow
+/// The first feature level at which a witness, which does not register, keeps the name it joined
+/// with.
 constexpr std::uint32_t witness_name_level = 2;
 
 void no_such_node(node_id id, pb::Answer& answer) {
@@ -58,20 +59,23 @@ bool is_registrable(const pb::Node& n, pb::Answer& answer) {
   return false;
 }
 
-/// Its last life may hold a lease.
+/// Returns true if the node's latest incarnation may still hold a lease.
 bool may_run_vms(const pb::Node& node) {
   return node.incarnation() != 0 && node.state() != pb::NODE_DOWN && node.state() != pb::NODE_LEFT;
 }
 
-/// What a node that is there shows. One that was removed may still run VMs, until its lease ends.
+/// Returns the state of a node that is up. A removed node may still run VMs until its lease
+/// expires.
 pb::NodeState state_while_there(const pb::Node& node) {
   if (node.removed()) return pb::NODE_DRAINING;
   if (node.disk_full()) return pb::NODE_DISK_FULL;
   return node.cordoned() ? pb::NODE_CORDONED : pb::NODE_READY;
 }
 
-/// Whoever had the id before can tell by the list that it is no member any more, whatever it has
-/// missed. (A witness does not register: its disk is that of its admission.)
+/// Records the node's new data directory and adds the previous one to `former_disks`. From that
+/// list, the previous holder of the node id can tell that it is no longer a member, however many
+/// entries it missed. A witness does not register, so its data directory is recorded when it is
+/// admitted.
 void replace_disk(const pb::Node* before, std::uint64_t disk, pb::Node& node) {
   std::vector<std::uint64_t> former;
   if (before != nullptr) {
@@ -94,7 +98,7 @@ void leave(pb::Node& node) {
   node.set_draining(false);
 }
 
-/// Its sentences come when the answer leaves (machine.cpp).
+/// Adds the node to the answer. Descriptive text is added when the answer is sent (machine.cpp).
 void show_node(const node_usage& n, pb::Answer& answer) {
   write_node(n, *answer.mutable_nodes()->add_nodes());
 }
@@ -133,34 +137,41 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
       return refuse(answer, errc::conflict,
                     "node " + to_string(id) + " has registered as incarnation " +
                         std::to_string(old->incarnation()) + " already");
-    // Whoever starts on another disk cannot see what the former life still runs, and could start
-    // it once more. The lease of that life ends; then it is declared down.
+    // A node that starts with another data directory cannot see the VMs that its previous
+    // incarnation still runs, and could start them a second time. It has to wait until that
+    // incarnation's lease expires and the node is declared down.
     if (may_run_vms(*old) && old->disk() != 0 && now.disk() != old->disk() &&
         !injected(bug::other_disk_takes_over))
       return refuse(answer, errc::conflict,
                     "node " + to_string(id) +
-                        " starts with another data directory, and VMs of the former one may run "
-                        "until its lease has ended",
-                    "it registers again by itself");
-    // Its VMs may run elsewhere by now. A node that says so has not seen it yet: it could get a
-    // lease and still start what its older state assigns to it.
+                        worded(" started with a different data directory, and VMs from the "
+                               "previous one may run until its lease expires",
+                               " starts with another data directory, and VMs of the former one may "
+                               "run until its lease has ended"),
+                    worded("the node retries automatically", "it registers again by itself"));
+    // The node's VMs may already run elsewhere. A node that registers with the same incarnation has
+    // not seen that yet: it could get a lease and start the VMs that its stale state assigns to it.
     if (now.incarnation() == old->incarnation() && old->state() == pb::NODE_DOWN)
       return refuse(answer, errc::conflict,
                     "node " + to_string(id) + " was declared down as incarnation " +
                         std::to_string(old->incarnation()),
-                    "register as a higher one");
+                    worded("register with a higher incarnation", "register as a higher one"));
   } else if (vms_and_nodes.inventory().nodes.size() >= limits::nodes_max) {
     return refuse(answer, errc::quota_exceeded, "the cluster has 10000 nodes, its limit");
   }
-  // Its log lacks what the other one has acknowledged since: the members would speak to it in vain.
+  // Reject a replaced data directory. Its log lacks entries that the replacement has acknowledged,
+  // so the other members could not replicate to it.
   if (level() != 0 && old && is_former(*old, now.disk()))
     return refuse(answer, errc::conflict,
-                  "node " + to_string(id) + " has started with another data directory since");
+                  "node " + to_string(id) +
+                      worded(" has since registered with a different data directory",
+                             " has started with another data directory since"));
   if (now.level() < level())
     return refuse(answer, errc::unsupported,
-                  "the program of node " + to_string(id) + " is too old for the cluster",
-                  "start the newer one there");
-  // An entry on its way may still say less than this life has asked for since.
+                  worded("the Blixard version on node ", "the program of node ") + to_string(id) +
+                      " is too old for the cluster",
+                  worded("upgrade Blixard on that node", "start the newer one there"));
+  // A delayed registration must not shorten a lease that this incarnation has since requested.
   if (old && old->incarnation() == now.incarnation())
     now.set_lease_seconds(std::max(now.lease_seconds(), old->lease_seconds()));
   now.set_lease_seconds(std::max(now.lease_seconds(), usual_lease_seconds(tables)));
@@ -170,8 +181,9 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
   now.set_removed(old && old->removed());
   now.set_state(state_while_there(now));
   if (now.address().empty() && old) now.set_address(old->address());
-  if (level() >= permissions_level) now.set_key(old ? old->key() : "");  // no node's own to say
-  if (level() != 0) {  // what it keeps and is to delete has nothing to do with a restart
+  // A node cannot set its own key.
+  if (level() >= permissions_level) now.set_key(old ? old->key() : "");
+  if (level() != 0) {  // these lists survive a restart
     now.clear_kept();
     now.clear_removals();
     if (old) *now.mutable_kept() = old->kept();
@@ -189,7 +201,8 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
   show_node(*vms_and_nodes.inventory().find(id), answer);
 }
 
-/// It stood still there while the node was away, and nothing has happened to it since.
+/// Returns the VM to the node that left it behind. The VM was frozen there while the node was down,
+/// and has not been changed since.
 pb::Vm node_commands::given_back(const pb::Vm& vm) const {
   pb::Vm out = vm;
   const auto& left = vm.left_behind();
@@ -197,13 +210,14 @@ pb::Vm node_commands::given_back(const pb::Vm& vm) const {
   note(out, now(), make_reason(reason::GOT_BACK, {left.node()}));
   assign(*this, out, node_id{left.node()});
   out.set_placed_index(left.placed_index());
-  // It goes on with what it had.
+  // The VM continues with the resources that it had.
   if (vm.has_runs_as()) *out.mutable_runs_as() = vm.runs_as();
   out.set_outgrown(vm.outgrown());
   return out;
 }
 
-/// The host may have less than before.
+/// Checks the replica and the capacity again, because the host may have fewer resources than
+/// before.
 bool node_commands::has_disk_and_room(const pb::Vm& vm, node_id node) const {
   const auto& n = *vms_and_nodes.inventory().find(node);
   const bool is_counted = slot_of(vm) == node;
@@ -225,8 +239,9 @@ void node_commands::give_back_vms(node_id node) {
     if (has_disk_and_room(*vm, node)) vms_and_nodes.put_vm(given_back(*vm));
 }
 
-/// It came back with another data directory: what others have a good copy of is out there. (Of a
-/// disk without another one the node itself says whether it still has it.)
+/// Marks the node's replicas as out of date after it returns with another data directory, if
+/// another node has an in-sync replica. For a disk without another one, the node itself reports
+/// whether it still has the disk.
 void node_commands::forget_copies_on(node_id node) {
   std::vector<vm_ptr> there;
   vms_and_nodes.vms().for_each([&](const vm_item& i) {
@@ -238,8 +253,8 @@ void node_commands::forget_copies_on(node_id node) {
   forget_detached_copies(vms_and_nodes, node, time_ms);
 }
 
-/// Its disk is on the node that it had, and on those nodes is what `vm start --accept-loss` could
-/// go on from.
+/// Builds the DISK_AWAY reason: the VM's previous node, then the nodes with an older replica that
+/// `vm start --accept-loss` could use.
 reason disk_away(const pb::Vm& vm, std::uint64_t from) {
   auto out = make_reason(reason::DISK_AWAY, {from});
   if (!vm.disks().empty())
@@ -274,7 +289,7 @@ pb::Vm node_commands::without_node(const pb::Vm& vm, bool removed) const {
   else if (!stopped)
     why = because(make_reason(reason::WAITS_FOR_OTHER), gone);
   note(out, now(), why);
-  // Of one that is stopped it would stand there when the node is back.
+  // A stopped VM gets no reason, because the reason would still be shown after the node is back.
   set_why(out, now(), stopped && level() != 0 ? reason{} : why);
   if (!stopped && !removed && vm.placed_index() != 0) {
     auto& left = *out.mutable_left_behind();
@@ -285,14 +300,15 @@ pb::Vm node_commands::without_node(const pb::Vm& vm, bool removed) const {
   return out;
 }
 
-/// Takes every VM from the node: those that should run wait for another one, or for this one, where
-/// it has their disk. Those that are being deleted are gone; their files go when the node is back.
+/// Takes all VMs off the node. VMs that should run wait for another node, or for this one if it has
+/// their disk. VMs that are being deleted are removed; their files are deleted when the node is
+/// back.
 void node_commands::release_vms_of(node_id node, bool removed) {
   const std::set<vm_id> ids = vms_and_nodes.vms_on(node);
   removal_lists removals;
   for (const vm_id id : ids) {
     const auto vm = vms_and_nodes.vm(id);
-    // A stopped one can only be started there: its share of the node stays its own.
+    // A stopped VM with a disk can start only on this node, so it keeps its reservation there.
     const bool stays = level() != 0 && !removed && vm->phase() == pb::PHASE_STOPPED &&
                        vm->desired() == pb::DESIRED_STOPPED && has_any_disk(*vm);
     if (vm->desired() == pb::DESIRED_DELETED && level() >= attached_stay_level) {
@@ -339,21 +355,23 @@ void node_commands::cordon(const pb::NodeCordon& cordon, pb::Answer& answer) {
     pb::Node now = *old;
     now.set_cordoned(cordon.cordon());
     if (!cordon.cordon()) now.set_draining(false);
-    // A node that is joining or down shows that, and is cordoned once it is back.
+    // A joining or down node keeps that state, and shows as cordoned once it is up.
     if (is_healthy(now)) now.set_state(state_while_there(now));
     vms_and_nodes.put_node(std::move(now));
   }
   show_node(*vms_and_nodes.inventory().find(id), answer);
 }
 
-/// Word of a former life of the node, or of one that is down, is old.
+/// Applies a disk status report. Reports from an earlier incarnation or from a down node are stale
+/// and are rejected.
 void node_commands::disk(const pb::NodeDisk& disk, pb::Answer& answer) {
   const node_id id{disk.node()};
   const auto old = vms_and_nodes.node(id);
   if (!old) return no_such_node(id, answer);
   if (old->incarnation() != disk.incarnation() || !is_healthy(*old))
     return refuse(answer, errc::conflict,
-                  "node " + to_string(id) + " is not there as incarnation " +
+                  "node " + to_string(id) +
+                      worded(" is not up with incarnation ", " is not there as incarnation ") +
                       std::to_string(disk.incarnation()));
   const bool read_only = level() >= read_only_level ? disk.read_only() : old->read_only();
   if (old->disk_full() != disk.full() || old->read_only() != read_only) {
@@ -366,9 +384,9 @@ void node_commands::disk(const pb::NodeDisk& disk, pb::Answer& answer) {
   show_node(*vms_and_nodes.inventory().find(id), answer);
 }
 
-/// A node that stops for a moment wants its VMs to outlive that. Until it registers as its next
-/// life nothing takes the time back that it may have been given: leaders wait for it
-/// (lease_table.hpp).
+/// Extends the lease of a node that is about to stop briefly, so that its VMs keep running. The
+/// extension stays in force until the node registers with its next incarnation, and leaders wait
+/// for it to expire (lease_table.hpp).
 void node_commands::lease(const pb::NodeLease& lease, pb::Answer& answer) {
   constexpr auto longest = limits::planned_lease_max.count();
   const node_id id{lease.node()};
@@ -376,21 +394,23 @@ void node_commands::lease(const pb::NodeLease& lease, pb::Answer& answer) {
   if (!old) return no_such_node(id, answer);
   if (old->incarnation() != lease.incarnation() || !is_healthy(*old) || old->removed())
     return refuse(answer, errc::conflict,
-                  "node " + to_string(id) + " is not there as incarnation " +
+                  "node " + to_string(id) +
+                      worded(" is not up with incarnation ", " is not there as incarnation ") +
                       std::to_string(lease.incarnation()));
   if (lease.lease_seconds() > longest)
     return refuse(answer, errc::invalid_argument,
                   "a lease has at most " + std::to_string(longest) + " s");
   pb::Node now = *old;
   now.set_lease_seconds(std::max(old->lease_seconds(), lease.lease_seconds()));
-  now.set_state(pb::NODE_CORDONED);  // until it is back nothing new is placed there
+  now.set_state(pb::NODE_CORDONED);  // place nothing new there until the node is back
   vms_and_nodes.put_node(std::move(now));
   evacuate(*this, id, lease.evacuate());
   show_node(*vms_and_nodes.inventory().find(id), answer);
 }
 
-/// A removed node that holds no lease has left with the change itself. One that may hold a lease is
-/// draining, and leaves when that has ended: what it still runs is not free before.
+/// Applies node removals. A node that holds no lease is `left` immediately. A node that may hold
+/// one is stored as draining until the lease expires, because its VMs cannot start elsewhere before
+/// that.
 void node_commands::forget_removed(const pb::ConfChange& change) {
   for (const auto& c : change.changes()) {
     const auto old = vms_and_nodes.node(node_id{c.node()});
@@ -406,8 +426,8 @@ void node_commands::forget_removed(const pb::ConfChange& change) {
   }
 }
 
-/// A configuration change that adds a node brings its address: the node is joining until it
-/// registers. One that has left may come back this way, as a new node.
+/// Records the address from a configuration change that adds a node. The node is `joining` until it
+/// registers. A node that has left can return this way, as a new node.
 void node_commands::learn_address(const pb::ConfChange& change) {
   pb::NodeAddress who;
   if (change.context().empty() || !who.ParseFromString(change.context())) return;
@@ -423,7 +443,7 @@ void node_commands::learn_address(const pb::ConfChange& change) {
   if (old && now.address() == who.address() && !now.removed() && !other_disk && !other_name) return;
   if (other_name) now.set_name(who.name());
   if (other_disk) replace_disk(old.get(), who.disk(), now);
-  if (level() >= drains_level && now.removed()) {  // it was drained for that
+  if (level() >= drains_level && now.removed()) {  // it was drained only to be removed
     now.set_cordoned(false);
     now.set_draining(false);
   }
@@ -445,7 +465,7 @@ void query_node(const machine::tables& t, const pb::NodeRef& q, const permission
   auto& shown = *out.mutable_nodes()->add_nodes();
   write_node(*n, shown);
   leave_out_files(caller, shown);
-  // Copies are not set aside. The node leaves them out, once it knows.
+  // Replicas do not count as leftover files. The node also omits them once it has caught up.
   const auto is_copy = [&](const pb::KeptFiles& files) {
     const auto vm = t.vms_and_nodes.owner_of(files.id());
     if (vm) return copy_on(*vm, n->id) != nullptr;
@@ -471,7 +491,7 @@ class node_listing final : public pieces {
   bool go_on() override {
     begin_step();
     bool more = false;
-    if (from_ == 0 && q_.after() != 0) return false;  // behind the last one that can be
+    if (from_ == 0 && q_.after() != 0) return false;  // `after` was the highest possible id
     nodes_.for_each_from(node_id{from_}, [&](const node_usage& n) {
       if (may_look()) return add(n);
       from_ = n.id.value();
@@ -516,11 +536,11 @@ class node_listing final : public pieces {
   const permissions caller_;
   std::uint64_t from_;
   std::uint64_t last_ = 0;
-  pb::Node shown_;  // scratch
+  pb::Node shown_;  // reused for each item
 };
 
-/// Ids that begin with those digits: 3, then 30 to 39, then 300 to 399, ... Else names that nodes
-/// were given.
+/// Completes node ids and names. A numeric prefix matches ids: 3, then 30 to 39, then 300 to 399,
+/// and so on. Any other prefix matches user-assigned node names.
 class node_names final : public name_listing {
  public:
   node_names(const node_tree& nodes, const std::string& prefix)
@@ -550,7 +570,8 @@ class node_names final : public name_listing {
       return !is_own_node_name(n.id.value(), name) || !name.starts_with(prefix_) || offer(name);
     });
   }
-  /// Bounded by how many there may be. False: there is no room for more, or no node behind them.
+  /// Offers the ids in the range, up to the completion limit. Returns false if the limit is reached
+  /// or there are no nodes above the range.
   bool offer_from(std::uint64_t first, std::uint64_t last) {
     bool more = false;
     nodes_.for_each_from(node_id{first}, [&](const node_usage& n) {

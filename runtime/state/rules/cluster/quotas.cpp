@@ -1,5 +1,6 @@
-// Quotas: what the VMs of a tenant may have together. A tenant without one is not limited, and what
-// a quota does not name is not limited by it. What is there stays when a quota falls below it.
+// Quotas: limits on the total resources of a tenant's VMs. A tenant without a quota is unlimited,
+// and so is any resource that its quota does not mention. Lowering a quota below the current usage
+// does not affect existing VMs and disks.
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -20,8 +21,8 @@ constexpr std::size_t quotas_max = 10'000;
 const quota_table& quotas(const machine::tables& t) { return std::get<quota_table>(t.all); }
 
 struct quota_amount {
-  const char* what;  // as a person says it
-  bool has;          // it is limited
+  const char* what;  // the resource's name in messages
+  bool has;          // true if the quota limits this resource
   std::uint64_t limit;
   std::uint64_t used;
   std::uint64_t more;
@@ -87,7 +88,7 @@ void delete_quota(const at_work& w, const std::string& tenant, pb::Answer& answe
   answer.mutable_done();
 }
 
-/// With what the tenant's VMs take.
+/// Returns the quota with the tenant's current usage filled in.
 pb::Quota quota_with_usage(const tenant_tree& tenants, const pb::Quota& quota) {
   pb::Quota out = quota;
   const auto* use = tenants.find(std::string_view{quota.tenant()});

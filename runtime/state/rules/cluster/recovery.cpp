@@ -1,14 +1,14 @@
-// The state of one cluster as the beginning of another: of what is left where a majority is lost,
-// or of a backup.
+// Turns the state of one cluster into the initial state of a new one. The source is either a
+// surviving node after the majority was lost (`recover`) or a backup (`restore`).
 //
-// The former cluster may have gone on behind this state. What it did then is not known:
-//   - Which numbers it gave out. None may come again: not that of a VM, by which nodes know its
-//     folder; not its generation, by which they know a run; not a log index, which is the version
-//     of a key that somebody may still hold. So all three begin anew (recovery.hpp).
-//   - Where it started which VM. So no node gets a lease before all of the former ones have ended:
-//     the leader counts them as that of one more node, whose number is 0 (lease_table.hpp).
-//   - Which of its members come back. Where it was `recover` they must not go on. So a label names
-//     the cluster that they were of, until they register with this one.
+// The former cluster may have continued beyond this state, so three things are unknown:
+// - Which numbers it issued. None may be reused: nodes identify a VM's directory by its id and a
+//   run by its generation, and a client may still hold a log index as the version of a key. So all
+//   three counters restart at a higher value (recovery.hpp).
+// - Where it started which VM. So no node gets a lease until all former leases have expired. The
+//   leader tracks them as the lease of an extra node with id 0 (lease_table.hpp).
+// - Which of its members will come back. After `recover` they must not continue, so each is
+//   labelled with the former cluster's id until it registers with this one.
 #include <algorithm>
 #include <cstdlib>
 
@@ -35,15 +35,16 @@
 namespace blixard::state {
 namespace {
 
-constexpr const char* former_nodes = "former nodes";    // among the cluster's settings
-constexpr const char* ended_cluster = "ended cluster";  // the label, with the id
+constexpr const char* former_nodes = "former nodes";    // row in the settings table
+constexpr const char* ended_cluster = "ended cluster";  // label key; the value is the cluster id
 
 class founder : at_work {
  public:
   founder(const at_work& w, const recovery& how) : at_work(w), how_(how) {}
 
   void run() {
-    // Nobody with an older program is left. First, since it says what binds a VM to a lost node.
+    // No member with an older version remains. Raise the level first, because it determines what
+    // binds a VM to a lost node.
     if (level() < limits::level) vms_and_nodes.set_level(limits::level);
     for (const vm_id id : all_vms()) vms_and_nodes.put_vm(known_by_itself(*vms_and_nodes.vm(id)));
     doubt_detached_disks();
@@ -71,26 +72,29 @@ class founder : at_work {
     return out;
   }
 
-  /// VMs of the first release have ids that are made of the cluster's, which is another one now.
+  /// Makes a VM's record independent of the former cluster. For example, the file ids of VMs from
+  /// the first release are derived from the cluster id, which changes now.
   [[nodiscard]] pb::Vm known_by_itself(pb::Vm vm) const {
     adopt_disks(vm);
     name_files(vm, how_.former);
-    vm.clear_placed_index();  // the former cluster may have had it elsewhere since
+    vm.clear_placed_index();  // the former cluster may have placed it elsewhere since
     vm.clear_left_behind();
     if (!vm.joining().empty()) note(vm, now(), reason::GETS_NO_DISK);
     vm.clear_joining();
-    vm.clear_verifying();  // which copy is to count may be another question by now
+    vm.clear_verifying();  // the authoritative replica may have changed
     if (vm.has_trashing()) vm.mutable_trashing()->set_held(true);
     forget_memory(vm);
-    lift_job(vm, now());  // somebody may have done so behind this state
+    lift_job(vm, now());  // a user may have cleared these settings after this state was saved
     compare_copies(vm);
-    // Where the log goes on whole, an end that the node saw and could not tell still counts.
+    // If the VM's node keeps its log, keep the generation: an exit that the node observed but could
+    // not report must still be accepted.
     const bool is_whole = how_.keeps_directory && node_id{vm.node()} == how_.member;
     if (!is_whole) vm.set_generation(first_number(vm.generation(), how_.unix_ms));
     return vm;
   }
 
-  /// Saved memory belongs to a stay. A VM that waited with it for its node looks for any.
+  /// Discards saved memory, which is valid for only one placement. A suspended VM that was waiting
+  /// for its node becomes pending and can start on any node.
   void forget_memory(pb::Vm& vm) const {
     const bool waited = is_suspended(vm) && !is_to_be_suspended(vm);
     lose_memory(vm, now(), describe::make_reason(reason::CLUSTER_IS_NEW));
@@ -101,8 +105,8 @@ class founder : at_work {
     enter(vm, now(), pb::PHASE_PENDING);
   }
 
-  /// Which copy of a disk has become the newest since is not known here: they show it themselves
-  /// (runtime/disks/replication), once all of their nodes are there.
+  /// Marks it as unknown which replica is the newest. The replicas determine that themselves
+  /// (runtime/disks/replication) once all of their nodes are up.
   void compare_copies(pb::Vm& vm) const {
     if (!is_copied(vm)) return;
     doubt_copies(vm, first_number(vm.copies_generation(), how_.unix_ms));
@@ -114,7 +118,8 @@ class founder : at_work {
     enter(vm, now(), pb::PHASE_PENDING);
   }
 
-  /// So it is with disks that no VM has: the next one that gets them finds out.
+  /// Does the same for disks that are not attached to a VM. The next VM to use such a disk
+  /// determines the newest replica.
   void doubt_detached_disks() const {
     std::vector<pb::NamedDisk> all;
     vms_and_nodes.detached_disks().items().for_each(
@@ -129,7 +134,8 @@ class founder : at_work {
     }
   }
 
-  /// The former cluster may have taken a VM back, and used it since: none goes by itself.
+  /// Stops VMs in the trash from expiring: the former cluster may have undeleted one and used it
+  /// since.
   void hold_trash() {
     auto& trash = std::get<trash_table>(tables.all);
     std::vector<pb::DeletedVm> all;
@@ -169,7 +175,8 @@ class founder : at_work {
     vms_and_nodes.put_node(std::move(now));
   }
 
-  /// It may have been removed: from a later state of the former cluster, or once.
+  /// Readmits the node if this state lists it as removed, whether the removal was part of the
+  /// former cluster's history or of an earlier recovery.
   void admit(node_id id) {
     const auto old = vms_and_nodes.node(id);
     if (!old->removed() && old->state() != pb::NODE_LEFT) return;
@@ -181,7 +188,8 @@ class founder : at_work {
     learn_members(*this, change);
   }
 
-  /// As by `cluster remove`: it has left once its lease has surely ended, and its VMs are free.
+  /// Removes the node as `cluster remove` does: it becomes `left`, and its VMs are released, once
+  /// its lease has certainly expired.
   void remove(node_id id) {
     if (how_.others_are_off || injected(recovery_bug::former_leases_forgotten)) {
       pb::Node down = *vms_and_nodes.node(id);

@@ -1,18 +1,19 @@
-// Where the numbers of a cluster begin that was made of another one (machine::begin_cluster): log
-// indexes, and with them versions of keys; numbers and generations of VMs.
+// Chooses the starting values for the counters of a cluster that is recovered or restored from
+// another one (machine::begin_cluster): log indexes (which are also key versions), VM ids and VM
+// generations.
 //
-// None that another cluster of the same line has given out may come again, and what is left of one
-// says little about that: it may be a backup from before an earlier recovery, or a disk that had
-// got nothing yet. But all of them have a clock. So the numbers of a new cluster begin where the
-// time says, on a line that rises faster than any cluster counts:
+// The new cluster must not reuse a number issued by any related cluster. The surviving state is no
+// reliable guide: it may be a backup from before an earlier recovery, or a disk that had received
+// nothing yet. But every cluster has a clock. So the counters start at a value derived from the
+// current time, on a line that rises faster than any cluster can count:
 //
-//   numbers   |            . '           C is restored from a backup of A: it begins
-//             |        . ' _C            behind all that B has given out, of which
-//             |    . ' _B                its state knows nothing
+//   numbers   |            . '           C is restored from a backup of A. It starts
+//             |        . ' _C            above all numbers that B has issued, although
+//             |    . ' _B                its state has no record of B.
 //             |. '_____________A
 //             +---------------------- time
 //
-// Where the clock is wrong, they go on far behind what is known.
+// If the clock is wrong, the counters start far above the highest known number instead.
 #pragma once
 
 #include <algorithm>
@@ -25,24 +26,25 @@ namespace blixard::state {
 
 struct inventory;
 
-/// Clusters that `blixard recover` made this one of, one after the other, while a member of theirs
-/// may come back as it was: it must not go on (runtime/net/transport/handshake.hpp). Not those of
-/// which there was only a backup: that may be tried elsewhere.
+/// Returns the ids of the clusters that `blixard recover` replaced to form this one, as long as one
+/// of their members may still come back with its old state. Such a member must not continue
+/// (runtime/net/transport/handshake.hpp). Clusters restored from a backup are not included, because
+/// a backup may be restored elsewhere as a test.
 [[nodiscard]] std::vector<cluster_id> ended_clusters(const inventory& now);
 
-/// Ten times what the quickest cluster gives out.
+/// Ten times the rate at which the fastest cluster issues numbers.
 inline constexpr std::uint64_t numbers_per_ms = 2'500;
 inline constexpr std::int64_t first_ms = 1'704'067'200'000;  // 2024-01-01
 inline constexpr std::int64_t longest_ms = 100LL * 366 * 24 * 3600 * 1000;
-/// What one gives out in months of full load.
+/// As many numbers as a cluster issues in months at full load.
 inline constexpr std::uint64_t recovery_gap = 1'000'000'000'000;
-/// Each cluster begins with the first number behind a multiple of this.
+/// Each cluster starts one above a multiple of this value.
 inline constexpr std::uint64_t recovery_step = 1 << 16;
-// Sums stay exact in JSON's numbers, for hundreds of wrong clocks.
+// The numbers stay exact as JSON numbers, even after hundreds of recoveries with a wrong clock.
 static_assert(longest_ms * numbers_per_ms + 500 * recovery_gap < 1ULL << 53);
 
-/// The first number of a cluster that is made at `unix_ms` (0: not known) of a state whose highest
-/// is `known`.
+/// Returns the first number for a cluster that is created at `unix_ms` (0 if unknown) from a state
+/// whose highest number is `known`.
 [[nodiscard]] constexpr std::uint64_t first_number(std::uint64_t known,
                                                    std::int64_t unix_ms) noexcept {
   const auto since = std::clamp<std::int64_t>(unix_ms - first_ms, 0, longest_ms);

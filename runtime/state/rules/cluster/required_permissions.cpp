@@ -56,7 +56,7 @@ void leave_out_secrets(pb::Vm& vm) {
 }
 
 void leave_out_files(const permissions& caller, pb::Node& node) {
-  node.clear_trash();  // `trash list` has it
+  node.clear_trash();  // shown by `trash list` instead
   if (caller.sees(everywhere)) return;
   auto& kept = *node.mutable_kept();
   const auto is_hidden = [&](const pb::KeptFiles& files) {
@@ -73,9 +73,9 @@ namespace {
 constexpr std::uint32_t first_free_port = 1024;
 constexpr std::uint32_t usual_priority = 500;
 
-/// What a person has typed, and in which tenant.
+/// A command's name for error messages, and the tenant that it acts on.
 struct typed_command {
-  std::string_view words;
+  std::string_view text;
   std::string_view tenant = {};
 };
 
@@ -90,7 +90,7 @@ std::string_view action_text(pb::VmActionKind action) {
 
 typed_command of_a_tenant(const pb::Command& c) {
   if (c.has_vm_action()) return {action_text(c.vm_action().action()), c.vm_action().tenant()};
-  if (c.has_vm_move()) return {"`vm move`", c.vm_move().tenant()};
+  if (c.has_vm_move()) return {"`vm migrate`", c.vm_move().tenant()};
   if (c.has_disk_create()) return {"`disk create`", c.disk_create().tenant()};
   if (c.has_disk_attach()) return {"`disk attach`", c.disk_attach().tenant()};
   if (c.has_disk_detach()) return {"`disk detach`", c.disk_detach().tenant()};
@@ -115,7 +115,8 @@ std::string_view action_text(const pb::Command& c) {
   return c.has_network_delete() ? "`network delete`" : "this command";
 }
 
-/// These act or read as the node's user, who can read its key.
+/// Requires the admin role for options that run programs or read files as the node's system user,
+/// which can read the node's key.
 void of_the_host(const pb::VmSpec& spec, judge& j) {
   const auto takes_admin = [&](bool is_asked, std::string_view what) {
     if (is_asked) j.takes(pb::ROLE_ADMIN, everywhere, what);
@@ -129,7 +130,8 @@ void of_the_host(const pb::VmSpec& spec, judge& j) {
               "--disk-image");
 }
 
-/// What one tenant has, another one cannot have.
+/// Requires the operator role in all tenants for options that take a shared resource away from
+/// other tenants.
 void of_everybody(const pb::VmSpec& spec, judge& j) {
   const auto takes_operator = [&](bool is_asked, std::string_view what) {
     if (is_asked) j.takes(pb::ROLE_OPERATOR, everywhere, what);
@@ -147,16 +149,18 @@ void on_network(const tables& t, const std::string& name, std::string_view tenan
   const bool is_open = network != nullptr ? is_open_to(*network, tenant) : shown == default_network;
   if (is_open || j.has().in(everywhere) == pb::ROLE_ADMIN) return;
   if (bridge_itself(name)) return j.takes(pb::ROLE_ADMIN, everywhere, "--network bridge:...");
-  j.refuse(make_error(errc::permission_denied,
-                      "there is no network " + quote(shown) + " that is open to tenant " +
-                          quote(tenant) + ", and any other takes an admin of all tenants",
-                      "an admin of '*' can open one to the tenant: see `help network set`"));
+  j.refuse(make_error(
+      errc::permission_denied,
+      "there is no network " + quote(shown) + " that is open to tenant " + quote(tenant) +
+          "; other networks require the admin role in all tenants",
+      "an admin of all tenants can open a network to the tenant: see `help network set`"));
 }
 
-/// How the hardware addresses begin that the cluster gives to VMs on a LAN.
+/// The prefix of the MAC addresses that the cluster generates for VMs on a LAN.
 constexpr std::string_view drawn_for_lans = "\x02\xbc";
 
-/// A chosen address may be that of any machine of that LAN, also of its router.
+/// Restricts --mac on a LAN: the chosen address could be that of any machine there, including the
+/// router.
 void with_mac_on(const tables& t, const std::string& name, judge& j) {
   const auto network = network_of(t, name.empty() ? default_network : name);
   if (network && !network->bridge().empty())
@@ -169,7 +173,7 @@ bool has_chosen_mac(const nic_specs& nics) {
   return std::ranges::any_of(nics, [](const auto& nic) { return !nic.mac().empty(); });
 }
 
-/// What `vm set` changes: those of its next start.
+/// Returns the NICs of the VM's next start, which are the ones that `vm set` changes.
 const nic_specs& nics_to_come(const pb::Vm& vm) {
   return vm.next().nic_specs().empty() ? vm.spec().nics() : vm.next().nic_specs();
 }
@@ -195,7 +199,7 @@ void the_door(const tables& /*t*/, const pb::Command& /*c*/, judge& /*j*/) {}
 
 void its_operator(const tables& /*t*/, const pb::Command& c, judge& j) {
   const auto typed = of_a_tenant(c);
-  j.takes(pb::ROLE_OPERATOR, tenant_or_default(typed.tenant), typed.words);
+  j.takes(pb::ROLE_OPERATOR, tenant_or_default(typed.tenant), typed.text);
 }
 
 void operator_of_all(const tables& /*t*/, const pb::Command& c, judge& j) {
@@ -213,11 +217,12 @@ void vm_create(const tables& t, const pb::Command& c, judge& j) {
   j.takes(pb::ROLE_OPERATOR, tenant, "`vm create`");
   of_the_host(spec, j);
   of_everybody(spec, j);
-  // A clone boots the host's files that its source did, which an admin has given to that tenant.
+  // A clone boots the same host files as its source. An admin granted those to the source's tenant
+  // only.
   const auto* image = std::get<image_table>(t.all).find(spec.image());
   if (image != nullptr && sees(j.has(), *image) && tenant_of(*image) != tenant &&
       !(image->source().kernel().empty() && image->source().initrd().empty()))
-    j.takes(pb::ROLE_ADMIN, everywhere, "a clone of another tenant's VM with --kernel");
+    j.takes(pb::ROLE_ADMIN, everywhere, "cloning another tenant's VM that uses --kernel");
   const auto cards = cards_of(spec, image);
   if (cards.empty()) on_network(t, {}, tenant, j);
   for (const auto& nic : cards) {
@@ -250,7 +255,7 @@ void vm_set(const tables& t, const pb::Command& c, judge& j) {
   const auto vm = t.vms_and_nodes.vm(tenant, request.name());
   const auto& check = request.spec().health();
   if (vm && !vm->spec().process().argv().empty() && (check.port() != 0 || !check.path().empty()))
-    j.takes(pb::ROLE_ADMIN, everywhere, "--health of a process of the host");
+    j.takes(pb::ROLE_ADMIN, everywhere, "--health for a host process");
   if (vm && has_chosen_mac(request.spec().nics()))
     for (const auto& nic : nics_to_come(*vm)) with_mac_on(t, nic.network(), j);
   const auto& fields = request.fields();
@@ -264,12 +269,13 @@ void vm_set(const tables& t, const pb::Command& c, judge& j) {
   if (request.spec().nics().empty()) comes_to({});
   for (const auto& nic : request.spec().nics()) {
     comes_to(nic.network());
-    if (has_chosen_mac(request.spec().nics()) || has_chosen_mac(nics_to_come(*vm)))  // goes along
+    if (has_chosen_mac(request.spec().nics()) ||
+        has_chosen_mac(nics_to_come(*vm)))  // the chosen MAC carries over
       with_mac_on(t, nic.network(), j);
   }
 }
 
-/// Its node has made the files for somebody, whose rights may have ended meanwhile.
+/// Checks the permissions again: the caller may have lost them while the node prepared the files.
 void image_add(const tables& /*t*/, const pb::Command& c, judge& j) {
   const auto& image = c.image_add().image();
   if (image.has_source()) return j.takes(pb::ROLE_OPERATOR, tenant_of(image), "`snapshot create`");
@@ -320,18 +326,19 @@ void sees_vm(const tables& t, const pb::Query& q, judge& j) {
   if (q.has_screen()) return names(q.screen());
   const auto& way = q.vm_reach();
   names(way);
-  // Of two that are not there the first is named.
+  // If neither VM exists, the error names the first.
   if (t.vms_and_nodes.vm(tenant_or_default(way.tenant()), way.name()))
     vm_is_seen(way.to_tenant().empty() ? way.tenant() : way.to_tenant(), way.to(), j);
 }
 
 void console_write(const tables& t, const pb::Query& q, judge& j) {
   sees_vm(t, q, j);
-  // VNC knows no looking without typing: who may only look gets pictures.
+  // VNC has no view-only mode, so viewers get only screenshots.
   if (q.has_screen() && q.screen().step() == pb::ScreenCall::PICTURE) return;
   if (q.has_screen())
-    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.screen().tenant()), "a live screen");
-  // No agent runs anything on the host.
+    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.screen().tenant()),
+                   "opening a live screen");
+  // The operator role is enough, because the guest agent runs nothing on the host.
   if (q.has_guest_exec())
     return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.guest_exec().tenant()),
                    "running a command in a guest");
@@ -341,7 +348,7 @@ void console_write(const tables& t, const pb::Query& q, judge& j) {
   j.takes(pb::ROLE_OPERATOR, tenant, "typing on a console");
   const auto vm = t.vms_and_nodes.vm(tenant, q.console_write().name());
   if (vm && !vm->spec().process().argv().empty())
-    j.takes(pb::ROLE_ADMIN, everywhere, "typing to a process of the host");
+    j.takes(pb::ROLE_ADMIN, everywhere, "typing on the console of a host process");
 }
 
 void admin_of_all(const tables& /*t*/, const pb::Query& q, judge& j) {
@@ -349,7 +356,7 @@ void admin_of_all(const tables& /*t*/, const pb::Query& q, judge& j) {
 }
 
 void any_operator(const tables& /*t*/, const pb::Query& q, judge& j) {
-  j.takes_somewhere(pb::ROLE_OPERATOR, q.has_trial() ? "trying a change" : "work with images");
+  j.takes_somewhere(pb::ROLE_OPERATOR, q.has_trial() ? "a dry run" : "managing images");
 }
 
 void job_start(const tables& /*t*/, const pb::Query& q, judge& j) {
@@ -369,9 +376,10 @@ void job_start(const tables& /*t*/, const pb::Query& q, judge& j) {
   if (!image.url().empty()) j.takes(pb::ROLE_OPERATOR, everywhere, "`image add URL`");
 }
 
-/// Who knows a hash does not have the file by that. Those of backups are their jobs'.
+/// Knowing a file's hash does not grant access to the file. The files of backups are authorised by
+/// their jobs.
 void file_read(const tables& t, const pb::Query& q, judge& j) {
-  j.takes_somewhere(pb::ROLE_OPERATOR, "reading the file of an image");
+  j.takes_somewhere(pb::ROLE_OPERATOR, "reading an image file");
   const auto& hash = q.file_read().hash();
   if (j.has().changes(everywhere) || hash.size() != sha256::bytes) return;
   bool may = false;
@@ -381,13 +389,14 @@ void file_read(const tables& t, const pb::Query& q, judge& j) {
                   std::ranges::any_of(i.message->files(),
                                       [&](const pb::ImageFile& f) { return f.hash() == hash; }));
   });
-  if (!may) j.takes(pb::ROLE_OPERATOR, everywhere, "reading a file that no image of yours has");
+  if (!may)
+    j.takes(pb::ROLE_OPERATOR, everywhere, "reading a file that is not part of your images");
 }
 
 void target_request(const tables& /*t*/, const pb::Query& q, judge& j) {
   const auto& errand = q.store_errand();
   if (errand.has_target() || errand.has_contact())
-    return j.takes(pb::ROLE_ADMIN, everywhere, "naming a target of backups");
+    return j.takes(pb::ROLE_ADMIN, everywhere, "specifying a backup target");
   if (errand.has_remove())
     return j.takes(pb::ROLE_ADMIN, tenant_or_default(errand.remove().tenant()), "`backup delete`");
   const auto& list = errand.list();
@@ -400,8 +409,8 @@ void host_certificate(const tables& /*t*/, const pb::Query& /*q*/, judge& j) {
   const auto& who = j.who();
   const bool is_invited = !who.token().empty() && who.name().empty();
   if (is_invited || (who.node() != 0 && j.has().in(everywhere) == pb::ROLE_ADMIN)) return;
-  j.refuse(make_error(errc::permission_denied, "only a host with an invitation gets a certificate",
-                      "an admin of '*' can: node invite"));
+  j.refuse(make_error(errc::permission_denied, "requesting a certificate requires a join token",
+                      "an admin of all tenants can create one with `node invite`"));
 }
 
 }  // namespace blixard::state::needs

@@ -1,4 +1,4 @@
-// What an administrator has set for the whole cluster.
+// Validates and stores the cluster-wide settings (`cluster set`).
 #include "runtime/state/rules/cluster/settings.hpp"
 
 #include <vector>
@@ -35,7 +35,7 @@ bool may_set_failover(const at_work& w, std::uint32_t seconds, pb::Answer& answe
 bool may_set_drains(const pb::ClusterSettings& wanted, pb::Answer& answer) {
   if (moves_at_once(wanted) == 0 || moves_at_once(wanted) > moves_at_once_max)
     refuse(answer, errc::invalid_argument,
-           "--moves-at-once must be from 1 to " + std::to_string(moves_at_once_max));
+           "--max-migrations must be from 1 to " + std::to_string(moves_at_once_max));
   else if (shutdown_drain_seconds(wanted) > shutdown_drain_max_seconds)
     refuse(answer, errc::invalid_argument,
            "--shutdown-drain must be at most " + std::to_string(shutdown_drain_max_seconds / 60) +
@@ -43,7 +43,8 @@ bool may_set_drains(const pb::ClusterSettings& wanted, pb::Answer& answer) {
   return answer.error() == 0;
 }
 
-/// Shorter ones hold for a node once it says that it holds none of the longer ones (nodes.cpp).
+/// Applies a longer lease duration to all nodes immediately. A shorter duration takes effect for a
+/// node only when it reports that it holds no longer lease (nodes.cpp).
 void lengthen_leases(const at_work& w) {
   const auto seconds = usual_lease_seconds(w.tables);
   std::vector<node_ptr> shorter;

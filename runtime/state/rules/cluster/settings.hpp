@@ -1,4 +1,4 @@
-// What an administrator has set for the whole cluster.
+// Cluster-wide settings, which an administrator changes with `cluster set`.
 #pragma once
 
 #include "messages/schema/cluster.pb.h"
@@ -6,7 +6,8 @@
 
 namespace blixard::state {
 
-/// What is not given in it has its usual value. Good until the next `cluster set`.
+/// Returns the stored settings; unset fields mean the default. The reference is valid until the
+/// next `cluster set`.
 [[nodiscard]] const pb::ClusterSettings& settings_of(const machine::tables& t);
 
 }  // namespace blixard::state

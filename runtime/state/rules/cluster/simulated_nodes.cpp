@@ -15,7 +15,7 @@
 namespace blixard::state {
 namespace {
 
-/// The copy on that node has caught up.
+/// Marks the replica on the node as in sync.
 void make_good(pb::Vm& vm, std::uint64_t node) {
   for (auto& disk : *vm.mutable_disks())
     for (auto& copy : *disk.mutable_copies())
@@ -31,19 +31,20 @@ pb::Decision plan_of_start(const inventory& in, const pb::Vm& vm, plan_options o
   options.resident = slot_of(vm);
   auto out = plan(in, vm.spec(), options);
   if (out.node() != 0 || !vm.outgrown()) return out;
-  // One that has outgrown its node is better as it was than nowhere (vm_set.hpp).
+  // If an oversized VM fits nowhere, running with its previous spec is better than not running
+  // (vm_set.hpp).
   auto as_it_was = plan(in, as_it_runs_here(vm).spec(), options);
   return as_it_was.node() != 0 ? as_it_was : out;
 }
 
-void rehearsal::add(node_id id, const pb::WhatIf::NewNode& wanted) {
+void simulated_nodes::add(node_id id, const pb::WhatIf::NewNode& wanted) {
   pb::Node node;
   node.set_id(id.value());
   node.set_state(pb::NODE_READY);
   node.set_incarnation(1);
   node.add_backends(pb::BACKEND_QEMU);
   node.add_backends(pb::BACKEND_PROCESS);
-  nodes().nodes.for_each([&](const node_usage& n) {  // it is like the newest node
+  nodes().nodes.for_each([&](const node_usage& n) {  // copy the newest node's features
     if (!n.info->has_qemu() || n.info->removed()) return;
     *node.mutable_qemu() = n.info->qemu();
     node.set_accelerator(n.info->accelerator());
@@ -62,7 +63,7 @@ void rehearsal::add(node_id id, const pb::WhatIf::NewNode& wanted) {
   nodes_.put_node(std::move(node));
 }
 
-void rehearsal::drain(node_id node) {
+void simulated_nodes::drain(node_id node) {
   pb::Node next = *nodes_.node(node);
   next.set_draining(true);
   next.set_cordoned(true);
@@ -70,7 +71,7 @@ void rehearsal::drain(node_id node) {
   nodes_.put_node(std::move(next));
 }
 
-void rehearsal::undrain(node_id node) {
+void simulated_nodes::undrain(node_id node) {
   pb::Node next = *nodes_.node(node);
   next.clear_draining();
   next.clear_cordoned();
@@ -79,14 +80,14 @@ void rehearsal::undrain(node_id node) {
   nodes_.put_node(std::move(next));
 }
 
-void rehearsal::fail(node_id node) {
+void simulated_nodes::fail(node_id node) {
   pb::Node next = *nodes_.node(node);
   next.set_state(pb::NODE_DOWN);
   nodes_.put_node(std::move(next));
 }
 
-/// As node_commands::release_vms_of (nodes.cpp).
-void rehearsal::lose_node(pb::Vm& vm) {
+/// Mirrors node_commands::release_vms_of (nodes.cpp).
+void simulated_nodes::lose_node(pb::Vm& vm) {
   const bool stopped = vm.desired() == pb::DESIRED_STOPPED;
   if (vm.has_suspension()) return;
   if (stopped && vm.phase() == pb::PHASE_STOPPED && has_any_disk(vm)) return;
@@ -99,8 +100,8 @@ void rehearsal::lose_node(pb::Vm& vm) {
   nodes_.count_as(old, vm);
 }
 
-/// As assign_as_it_fits (vm_set.cpp).
-void rehearsal::slot(pb::Vm& vm, node_id node) const {
+/// Mirrors assign_as_it_fits (vm_set.cpp).
+void simulated_nodes::slot(pb::Vm& vm, node_id node) const {
   const auto locations = locations_of(vm, nodes());
   if (!vm.outgrown() ||
       fits(nodes(), vm.spec(), node, {.locations = locations, .resident = slot_of(vm)})) {
@@ -113,7 +114,7 @@ void rehearsal::slot(pb::Vm& vm, node_id node) const {
   settle(vm);
 }
 
-void rehearsal::start(pb::Vm& vm, node_id node) {
+void simulated_nodes::start(pb::Vm& vm, node_id node) {
   const pb::Vm old = vm;
   slot(vm, node);
   vm.set_phase(pb::PHASE_SCHEDULED);
@@ -122,7 +123,7 @@ void rehearsal::start(pb::Vm& vm, node_id node) {
   nodes_.count_as(old, vm);
 }
 
-void rehearsal::move(pb::Vm& vm, node_id node) {
+void simulated_nodes::move(pb::Vm& vm, node_id node) {
   const pb::Vm old = vm;
   if (can_be_copied(vm) && copy_on(vm, node) == nullptr)
     for (auto& disk : *vm.mutable_disks()) disk.add_copies()->set_node(node.value());
@@ -131,9 +132,9 @@ void rehearsal::move(pb::Vm& vm, node_id node) {
   nodes_.count_as(old, vm);
 }
 
-void rehearsal::settle_copies(pb::Vm& vm) {
+void simulated_nodes::settle_copies(pb::Vm& vm) {
   constexpr std::uint32_t steps_max =
-      2 * (copies_max + 1);  // each copy is made once, and goes once
+      2 * (copies_max + 1);  // each replica is added and dropped at most once
   for (std::uint32_t step = 0; step < steps_max; ++step) {
     const auto wanted = copies_wanted(nodes(), vm, 0, INT64_MAX);
     const pb::Vm old = vm;

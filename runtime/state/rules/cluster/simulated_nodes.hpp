@@ -1,11 +1,11 @@
-// Nodes as they will be after things that have not happened yet.
+// Simulates the effect of placements and node changes that have not been applied.
 //
-// The leader places VMs that wait one after the other, each in the room that those before it have
-// left; their entries are applied later. A forecast (forecast.hpp) does the same for a failure that
-// may never come. Both rehearse here, so what is foreseen is what is done.
+// The leader places pending VMs one after another, each in the capacity that the previous ones
+// left, before any of their entries is applied. A forecast (forecast.hpp) does the same for a
+// hypothetical failure. Both use this class, so the forecast matches what the leader would do.
 //
-// It begins as a copy of an inventory, in O(1), and counts with the state's own code (fleet.hpp).
-// Of a VM it changes only what placement reads.
+// A simulation starts as an O(1) copy of an inventory and uses the state's own accounting code
+// (fleet.hpp). It changes only those fields of a VM that placement reads.
 #pragma once
 
 #include "messages/ids.hpp"
@@ -15,32 +15,35 @@
 
 namespace blixard::state {
 
-/// Where a VM that waits for a node is to go, as apply would choose. `options`: what is listed.
+/// Chooses a node for a pending VM, as applying the entry would. `options` controls how many nodes
+/// the decision lists.
 [[nodiscard]] pb::Decision plan_of_start(const inventory& in, const pb::Vm& vm,
                                          plan_options options);
 
-class rehearsal {
+class simulated_nodes {
  public:
-  explicit rehearsal(const inventory& nodes) : nodes_(nodes) {}
+  explicit simulated_nodes(const inventory& nodes) : nodes_(nodes) {}
 
   [[nodiscard]] const inventory& nodes() const noexcept { return nodes_.inventory(); }
 
-  /// A node joins, with that id.
+  /// Adds a node with the given id.
   void add(node_id id, const pb::WhatIf::NewNode& wanted);
-  /// Precondition of these: the node is known. Its VMs are the caller's to go through.
+  /// Marks the node as draining. For drain(), undrain() and fail(), the node must exist, and the
+  /// caller has to handle its VMs.
   void drain(node_id node);
-  /// It is up, and takes VMs.
+  /// Marks the node as up and accepting VMs.
   void undrain(node_id node);
   void fail(node_id node);
 
-  // Each takes a VM as it is counted here, and leaves it as it is counted from then on.
-  /// Its node has failed.
+  // Each of the following takes a VM as the simulation currently counts it, and updates both the VM
+  // and the accounting.
+  /// Takes the VM off its failed node.
   void lose_node(pb::Vm& vm);
-  /// It waited, and is given that node.
+  /// Places a pending VM on the node.
   void start(pb::Vm& vm, node_id node);
-  /// It goes there with its disks, when they have been copied.
+  /// Migrates the VM and its disks to the node, as if the disks had already been copied.
   void move(pb::Vm& vm, node_id node);
-  /// The leader has had copies of its disks made and dropped, until it wants nothing more.
+  /// Adds and drops replicas of the VM's disks as the leader would, until no change is needed.
   void settle_copies(pb::Vm& vm);
 
  private:

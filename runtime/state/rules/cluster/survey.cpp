@@ -9,7 +9,7 @@
 namespace blixard::state {
 namespace {
 
-/// Its owner has asked for a VM that cannot run without its node.
+/// Returns true if the owner configured the VM so that it cannot run without its node.
 bool is_bound_on_purpose(const forecast::prediction& o) {
   return o.outcome.what() == pb::Fate::PINNED ||
          (o.outcome.what() == pb::Fate::WAITS_FOR_DISK && !is_copied(*o.vm));
@@ -79,7 +79,7 @@ pb::Reserve survey::shown(const host_view& now, const eyes& see, const permissio
   out.set_vms_without_reserve(without_reserve_);
   int named = 0;
   now.nodes->nodes.for_each([&](const node_usage& n) {
-    if (!is_healthy(*n.info) && !members.answers(n.id)) return;  // a witness counts, too
+    if (!is_healthy(*n.info) && !members.answers(n.id)) return;  // includes witnesses
     const auto known = by_node_.find(n.id);
     const auto& found = known == by_node_.end() ? no_vms : known->second;
     auto& one = *out.add_nodes();

@@ -1,8 +1,9 @@
-// May one host fail? For each node that has VMs, the forecast (forecast.hpp) that it alone fails.
+// Checks whether the cluster can tolerate the failure of any one node. For each node that has VMs,
+// it computes the forecast (forecast.hpp) for the failure of that node alone.
 //
-// Each VM is on one node, so each is placed once: a survey costs one scan of the nodes per VM
-// without a disk, and next to nothing per VM with one. It is made in steps, from copies of the
-// tables, and can be shown for as long as there is no newer one.
+// Each VM is on one node and is therefore placed once. A survey costs one scan of the nodes per
+// diskless VM, and almost nothing per VM with a disk. It is computed in steps from copies of the
+// tables, and its result is shown until a newer one is available.
 #pragma once
 
 #include <array>
@@ -21,29 +22,30 @@ namespace blixard::state {
 
 class survey {
  public:
-  /// Of the VMs that would wait: so many are remembered, and so many are named in one answer, of
-  /// one node and of all.
+  /// Limits on the VMs that would be left pending: how many are stored, and how many one response
+  /// names per node and in total.
   static constexpr std::size_t kept_max = 10'000;
   static constexpr int named_max_per_node = 20;
   static constexpr int named_max = 200;
 
-  /// `index`: of that state.
+  /// `index` is the log index of the state.
   survey(const host_view& of, log_index index);
 
-  /// One placement at most. False: it is whole.
+  /// Performs at most one placement. Returns false when the survey is complete.
   [[nodiscard]] bool go_on();
 
-  /// Whether it would come out the same of that state. O(1).
+  /// Returns true if a survey of `state` would have the same result. O(1).
   [[nodiscard]] bool is_of(const host_view& state) const noexcept;
-  /// As pb::Reserve's.
+  /// See pb::Reserve.vms_without_reserve.
   [[nodiscard]] std::uint64_t vms_without_reserve() const noexcept { return without_reserve_; }
-  /// Of a whole one: for each node that is up in `now`, with the voters as they are seen now.
+  /// Returns the result for each node that is up in `now`, with the current reachability of the
+  /// voters. The survey must be complete.
   [[nodiscard]] pb::Reserve shown(const host_view& now, const eyes& see,
                                   const permissions& caller) const;
 
  private:
   struct of_node {
-    std::vector<vm_ptr> vms;  // until its turn
+    std::vector<vm_ptr> vms;  // handed to the node's forecast when it starts
     std::array<std::uint64_t, pb::Fate::What_ARRAYSIZE> counts{};
     std::vector<pb::Fate> waiting;
     bool truncated = false;
@@ -55,9 +57,9 @@ class survey {
   const vm_tree vms_;
   const std::shared_ptr<const inventory> nodes_;
   const log_index index_;
-  std::optional<vm_id> next_vm_ = vm_id{};  // where gather() goes on; nothing: it has all
+  std::optional<vm_id> next_vm_ = vm_id{};  // where gather() resumes; empty once it is done
   std::map<node_id, of_node> by_node_;
-  node_id failing_;  // the node of the latest forecast
+  node_id failing_;  // the node of the current forecast
   std::optional<forecast> forecast_;
   std::size_t kept_ = 0;
   std::uint64_t without_reserve_ = 0;

@@ -1,7 +1,7 @@
-// `task list` and `task show`: tasks as the state has them at one moment (tasks.hpp).
+// Implements `task list` and `task show` on a consistent view of the state (tasks.hpp).
 //
-// Nothing is kept for this. The list looks at the rows of jobs, at nodes, at VMs and at disks, in
-// pieces as every list (listing.hpp), and keeps the first page of what it finds, by pb::Task.key.
+// There is no index of all tasks. The listing scans node jobs, nodes, VMs and disks in small steps
+// (listing.hpp), and keeps the first page of results, ordered by pb::Task.key.
 #include <algorithm>
 #include <iterator>
 #include <map>
@@ -23,7 +23,7 @@ namespace blixard::state {
 namespace {
 
 constexpr std::size_t waits_named_max = 10;
-/// For so many VMs of a drain the planner is asked whether they fit elsewhere: 28 us each.
+/// For each drain, the planner checks at most this many VMs for a target. Each check takes 28 us.
 constexpr int plans_of_a_drain_max = 64;
 
 void take_beginning(const pb::Begun& begun, pb::Task& task) {
@@ -34,7 +34,7 @@ void take_beginning(const pb::Begun& begun, pb::Task& task) {
   if (task.id() != 0) task.set_key(task_key(task.id()));
 }
 
-/// What is listed is not done.
+/// Capped at 99, because a task that is still listed has not finished.
 std::uint32_t percent_of(std::uint64_t done, std::uint64_t total) {
   const auto whole = static_cast<double>(done) * 100 / static_cast<double>(total);
   return static_cast<std::uint32_t>(std::min(whole, 99.0));
@@ -50,13 +50,14 @@ pb::Task copy_of(const std::string& tenant, const std::string& name, const pb::D
   return out;
 }
 
-/// Only while it does, its node brings copies up to date.
+/// Returns true if the VM's guest is running. Its node resynchronises replicas only during that
+/// time.
 bool has_guest(const pb::Vm& vm) {
   return vm.phase() == pb::PHASE_STARTING || vm.phase() == pb::PHASE_RUNNING ||
          vm.phase() == pb::PHASE_PAUSED;
 }
 
-/// A drain, and what it waits for: first what somebody has to do something about.
+/// Collects a drain's progress and what it is waiting for. Items that need an operator come first.
 class drain_survey {
  public:
   explicit drain_survey(const node_usage& node) : task_(drain_of(*node.info)) {
@@ -64,7 +65,7 @@ class drain_survey {
     vms_ = node.info->drain().vms();
   }
 
-  /// A VM that is on the node, or waits for it.
+  /// Adds a VM that is on the node or waiting for it.
   void has(const inventory& in, const pb::Vm& vm) {
     if (vm.node() == 0)
       add(urgency::stuck, vm,
@@ -79,10 +80,10 @@ class drain_survey {
                             ? way_of_drain(in, vm).stays
                             : reason{});
   }
-  /// One of pb::Node.drained.
+  /// Adds a VM from pb::Node.drained.
   void had(const inventory& in, const pb::Node& node, const pb::Vm& vm) {
     const bool is_here = slot_of(vm) == node_id{node.id()};
-    if (!task_.back() && is_here) return;  // has() names it
+    if (!task_.back() && is_here) return;  // has() reports this VM
     const bool has_moved = !task_.back() || is_here || vm.node() == 0;
     if (has_moved && !is_awaited(node, vm)) return;
     ++not_done_;
@@ -95,7 +96,7 @@ class drain_survey {
                             ? why_not_back(in, vm, node_id{node.id()})
                             : reason{});
   }
-  /// A VM elsewhere, with a copy of its disk here.
+  /// Adds a VM that is on another node but has a replica on this one.
   void has_copy_of(const pb::Vm& vm) {
     const bool goes = has_guest(vm);
     add(goes ? urgency::under_way : urgency::stuck, vm,
@@ -140,14 +141,14 @@ class drain_survey {
 
   pb::Task task_;
   std::multimap<urgency, reason> waits_;
-  std::uint64_t vms_ = 0;       // at its beginning
-  std::uint64_t not_done_ = 0;  // that have not moved, or do not run yet
+  std::uint64_t vms_ = 0;       // number of VMs when the drain began
+  std::uint64_t not_done_ = 0;  // VMs that have not migrated or are not running yet
   int plans_ = 0;
 };
 
 class task_listing final : public pieces {
  public:
-  /// `id`: only that one; 0: all that `q` asks for.
+  /// Lists the task with that `id`, or all tasks that match `q` if `id` is 0.
   task_listing(const machine::tables& t, pb::TaskList q, std::uint64_t id, list_options options)
       : pieces(pb::Answer::kTasksFieldNumber, items_of(q.limit())),
         rows_(std::get<task_table>(t.all).items()),
@@ -174,7 +175,7 @@ class task_listing final : public pieces {
  private:
   enum class stage : std::uint8_t { jobs, nodes, vms, disks, answer };
 
-  /// Goes on at `from` for one step. True: that was all.
+  /// Scans the tree for one step, resuming at `from`. Returns true when it reaches the end.
   template <class Item, class Order, class Key>
   bool look_at(const cow_tree<Item, Order>& tree, Key& from,
                void (task_listing::*see)(const Item&)) {
@@ -269,7 +270,7 @@ class task_listing final : public pieces {
     offer(std::move(task));
   }
 
-  /// Its node does not say how far such a copy is.
+  /// Nodes do not report progress for the replicas of an unattached disk.
   void see_disk(const disk_table::item& item) {
     const pb::NamedDisk& disk = *item.message;
     for (const auto& copy : disk.disk().copies()) {
@@ -288,7 +289,7 @@ class task_listing final : public pieces {
     return it == drains_.end() || it->second.is_return() ? nullptr : &it->second;
   }
 
-  /// Where it is not there.
+  /// Adds a wait reason to the task if the node is removed, down or unreachable.
   void wait_for_node(std::uint64_t id, pb::Task& task) const {
     const auto* n = all_.inventory.find(node_id{id});
     if (n == nullptr) return;
@@ -309,7 +310,7 @@ class task_listing final : public pieces {
            (kinds.empty() || std::find(kinds.begin(), kinds.end(), task.kind()) != kinds.end());
   }
 
-  /// One more than a page has is kept: it says that there are more.
+  /// Keeps one task more than fits on a page, to detect truncation.
   void offer(pb::Task task) {
     if (!is_wanted(task)) return;
     auto key = task.key();
@@ -317,7 +318,7 @@ class task_listing final : public pieces {
     if (found_.size() > items_of(q_.limit()) + 1) found_.erase(std::prev(found_.end()));
   }
 
-  /// False: the answer is whole.
+  /// Encodes the next tasks. Returns false when the response is complete.
   bool write_some() {
     for (; !found_.empty(); found_.erase(found_.begin())) {
       if (!may_look()) return true;
@@ -345,14 +346,14 @@ class task_listing final : public pieces {
   const std::uint64_t id_;
   const list_options options_;
   stage at_ = stage::jobs;
-  // Where the next step begins:
+  // Where the next step resumes:
   std::string row_;
   node_id node_;
   vm_id vm_;
   std::string disk_;
   std::map<node_id, drain_survey> drains_;
   std::map<std::string, pb::Task> found_;  // by key
-  std::string last_;                       // in the answer
+  std::string last_;                       // key of the last task in the response
 };
 
 }  // namespace

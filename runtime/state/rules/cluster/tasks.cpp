@@ -28,23 +28,24 @@ task_table& task_rows(const at_work& w) { return std::get<task_table>(w.tables.a
 std::string task_label(std::uint64_t id) { return "task " + std::to_string(id); }
 
 error no_such_task(std::uint64_t id) {
-  return make_error(errc::not_found, task_label(id) + " is not running",
-                    "it may have ended: `event list --from " + std::to_string(id) + "` says how");
+  return make_error(
+      errc::not_found, task_label(id) + " is not running",
+      "it may have finished: `event list --from " + std::to_string(id) + "` shows the result");
 }
 
-/// Empty: nobody says.
+/// Returns an empty string if the caller is anonymous.
 std::string name_of_caller(const pb::Who& who) {
   return who.name().empty() && who.node() == 0 ? std::string{} : name_of(who);
 }
 
-/// The row goes. `task` is a copy.
+/// Deletes the job's row and records its end. `task` must be a copy of the row.
 void end_job(const at_work& w, const pb::Task& task, reason::Code how, const reason& cause = {}) {
   task_rows(w).erase(task.key());
   note_task(w, task, how, cause);
   if (task.kind() == pb::Task::BACKUP_TEST) clear_test(w, task);
 }
 
-/// Of whatever kind; nothing: none with that id is running.
+/// Finds a running task of any kind by its id.
 std::optional<pb::Task> find_task(const machine::tables& t, std::uint64_t id) {
   const auto& all = t.vms_and_nodes;
   if (const auto* row = std::get<task_table>(t.all).find(task_key(id))) return *row;
@@ -57,9 +58,9 @@ std::optional<pb::Task> find_task(const machine::tables& t, std::uint64_t id) {
   return std::nullopt;
 }
 
-// ---------------------------------------------------------------- rights
+// ---------------------------------------------------------------- permissions
 
-/// What it takes to start that task.
+/// Requires the permissions that are needed to start the task.
 void takes_as_start(const pb::Task& task, std::string_view what, judge& j) {
   const bool is_of_all = task.tenant().empty() || task.part_of() != 0;
   j.takes(pb::ROLE_OPERATOR, is_of_all ? everywhere : task.tenant(), what);
@@ -97,13 +98,16 @@ void begin_job_task(const at_work& w, const pb::TaskBegin& request, pb::Answer& 
   const auto& wanted = request.task();
   const bool is_job = wanted.kind() >= pb::Task::IMAGE && wanted.kind() <= pb::Task::BACKUP_TEST;
   if (!is_job && wanted.kind() != pb::Task::IMPORT)
-    return refuse(answer, errc::invalid_argument, "this kind of task is no job of a node");
+    return refuse(answer, errc::invalid_argument, "this kind of task is not a node job");
   if (why_gone(w.vms_and_nodes, wanted.node(), wanted.incarnation()).code() != reason::NOTHING)
-    return refuse(answer, errc::conflict,
-                  "node " + std::to_string(wanted.node()) + " is not there as that incarnation");
+    return refuse(
+        answer, errc::conflict,
+        "node " + std::to_string(wanted.node()) +
+            w.worded(" is not up with that incarnation", " is not there as that incarnation"));
   if (task_rows(w).items().size() >= task_rows_max)
-    return refuse(answer, errc::quota_exceeded,
-                  "the nodes have " + std::to_string(task_rows_max) + " jobs, their limit");
+    return refuse(
+        answer, errc::quota_exceeded,
+        "the nodes are running " + std::to_string(task_rows_max) + " jobs, which is the limit");
   pb::Task row;
   row.set_id(w.applied.value());
   row.set_key(task_key(row.id()));
@@ -122,7 +126,8 @@ void begin_job_task(const at_work& w, const pb::TaskBegin& request, pb::Answer& 
   task_rows(w).put(std::move(row));
 }
 
-/// Of a task that has ended it is old news, and no failure of its node.
+/// Applies a progress or completion report. A report for a task that has already ended is ignored;
+/// it is not an error.
 void update_job_task(const at_work& w, const pb::TaskSay& updates, pb::Answer& answer) {
   answer.mutable_done();
   const auto* known = task_rows(w).find(task_key(updates.id()));
@@ -142,7 +147,7 @@ void update_job_task(const at_work& w, const pb::TaskSay& updates, pb::Answer& a
   }
 }
 
-/// The command that takes back what began the task; none for a job.
+/// Returns the command that undoes the one that started the task, or an empty command for a job.
 pb::Command opposite_of(const pb::Task& task) {
   pb::Command c;
   if (task.kind() == pb::Task::DRAIN) {
@@ -173,8 +178,8 @@ void cancel_task(const at_work& w, const pb::Command& command, applied_result& o
   }
   if (task->part_of() != 0 && find_task(w.tables, task->part_of()))
     return refuse(answer, errc::invalid_state,
-                  task_label(id) + " is part of a drain, which would begin it again",
-                  "`task cancel " + std::to_string(task->part_of()) + "` ends the drain");
+                  task_label(id) + " is part of a drain, which would start it again",
+                  "`task cancel " + std::to_string(task->part_of()) + "` cancels the drain");
   const auto opposite = opposite_of(*task);
   if (const auto* rule = rule_of_command(static_cast<std::uint32_t>(opposite.op_case()))) {
     rule->run(w, opposite, out);
@@ -186,9 +191,9 @@ void cancel_task(const at_work& w, const pb::Command& command, applied_result& o
   if (answer.error() == 0) answer.mutable_done();
 }
 
-// ---------------------------------------------------------------- what ends by itself
+// ---------------------------------------------------------------- automatic termination
 
-/// Those of which `why` gives a reason.
+/// Ends every job for which `why` returns a reason.
 template <class Why>
 void end_jobs(const at_work& w, const Why& why) {
   const auto rows = task_rows(w).frozen();
@@ -242,7 +247,7 @@ bool may_finish(const at_work& w, std::uint64_t task, pb::Answer& answer) {
   const auto* row = task_rows(w).find(task_key(task));
   if (row == nullptr)
     refuse(answer, errc::invalid_state,
-           task_label(task) + " has ended: its node was declared down meanwhile",
+           task_label(task) + " has ended because its node was declared down",
            "run the command again");
   else if (row->cancelled())
     refuse(answer, errc::cancelled, task_label(task) + " was cancelled");

@@ -1,15 +1,17 @@
-// Tasks: what takes its time, who has asked for it, and how far it is.
+// Tasks: long-running operations, who started them, and their progress.
 //
-// A task is no second state. Drains, moves, copies and comparisons are read from the nodes and VMs
-// that they are about (task_list.cpp); a drain and a move only note how they began (pb::Begun).
-// What a node does by itself for a client is nowhere else, so it has a row:
+// Tasks do not duplicate state. Drains, migrations, resynchronisations and verifications are
+// derived from the nodes and VMs involved (task_list.cpp); drains and migrations store only how
+// they began (pb::Begun). A job that a node runs for a client is recorded nowhere else, so it has a
+// row in the task table:
 //
-//   TaskBegin ─► row ─► TaskSay: how far ─► ImageAdd, or TaskSay: ended ─► the row goes
-//                 │                              ▲
-//                 ├─ task cancel: `cancelled` ───┘ its node stops; an ImageAdd is refused
-//                 └─ its node is declared down, or is started again ─────► the row goes
+//   TaskBegin ─► row ─► TaskSay (progress) ─► ImageAdd or TaskSay (ended) ─► row is deleted
+//                 │                                ▲
+//                 ├─ task cancel sets `cancelled` ─┘ the node stops; an ImageAdd is rejected
+//                 └─ the node is declared down or restarts ────────────────► row is deleted
 //
-// The id of a task is the index of the entry that began it. Its beginning and its end are events.
+// A task's id is the index of the entry that started it. Its start and its end are recorded as
+// events.
 #pragma once
 
 #include <cstdint>
@@ -23,53 +25,57 @@
 
 namespace blixard::state {
 
-/// Jobs of all nodes together. One more runs without a task.
+/// The limit for the jobs of all nodes together. Further jobs run without a task.
 inline constexpr std::size_t task_rows_max = 10'000;
 
-// ---------------------------------------------------------------- for the rules of other nouns
+// ---------------------------------------------------------------- for other resources' rules
 
-/// The entry that is being applied, as the beginning of a task.
+/// Describes the current entry as the start of a task.
 [[nodiscard]] pb::Begun begun_now(const at_work& w);
-/// The entry that is being applied has set `move_to`.
+/// Starts the migration task. Call it after the current entry has set `move_to`.
 void begin_move(const at_work& w, pb::Vm& vm);
-/// A move that the leader has asked for, from that node or back to it, belongs to its drain.
+/// Makes a migration part of the node's drain. Used for migrations that the leader proposed, away
+/// from the node or back to it.
 void join_drain(const pb::Node& from, pb::Vm& vm);
-/// The entry that is being applied has set `draining` or `returning`, for so many VMs.
+/// Starts the drain task for `vms` VMs. Call it after the current entry has set `draining` or
+/// `returning`.
 void begin_drain(const at_work& w, pb::Node& node, std::uint64_t vms);
-/// Leaves the event that the task has begun, or how it has ended.
+/// Records an event for the start or the end of a task.
 void note_task(const at_work& w, const pb::Task& task, describe::reason::Code what,
                const describe::reason& cause = {});
 
-/// Why that life of the node does no work any more; no reason: it does.
+/// Returns why that incarnation of the node is no longer working, or an empty reason if it is up.
 [[nodiscard]] describe::reason why_gone(const fleet& all, std::uint64_t id,
                                         std::uint64_t incarnation);
 
-/// Whether what that job has made may still be kept; otherwise the answer says why not. Of no task
-/// (0) it may.
+/// Returns true if the job's result may still be stored, which is always the case for task 0 (no
+/// task). Otherwise writes the error to `answer`.
 [[nodiscard]] bool may_finish(const at_work& w, std::uint64_t task, pb::Answer& answer);
-/// It is kept: the job is done.
+/// Ends the job successfully, after its result has been stored.
 void finish_task(const at_work& w, std::uint64_t task);
 
-/// After an entry that has changed nodes or VMs: ends the drains that are over, and with
-/// `nodes_changed` the jobs whose nodes are gone.
+/// Ends the drains that have finished and, if `nodes_changed`, the jobs whose nodes are gone.
+/// Called after each entry that changed nodes or VMs.
 void follow_tasks(const at_work& w, bool nodes_changed);
-/// The state becomes that of another cluster, in which nobody works for them.
+/// Ends all jobs when the state is recovered or restored, because no node of the new cluster runs
+/// them.
 void end_all_jobs(const at_work& w);
 
 // ---------------------------------------------------------------- task_list.cpp
 
-/// VMs that are on the node, or wait for it.
+/// Returns the number of VMs that are on the node or waiting for it.
 [[nodiscard]] std::uint64_t seated_on(const node_usage& node) noexcept;
-/// No VM, no copy of a disk.
+/// Returns true if the node has no VMs and no replicas.
 [[nodiscard]] bool is_empty(const node_usage& node) noexcept;
-/// What they are, without how far they are and what they wait for.
+/// These three describe a task, without its progress and wait reasons.
 [[nodiscard]] pb::Task drain_of(const pb::Node& node);
 [[nodiscard]] pb::Task move_of(const pb::Vm& vm);
 [[nodiscard]] pb::Task verify_of(const pb::Vm& vm);
-/// Viewers of its tenant do; of a task without one, viewers of all tenants.
+/// A task is visible to viewers of its tenant. A task without a tenant is visible to viewers of all
+/// tenants.
 [[nodiscard]] bool sees(const permissions& caller, const pb::Task& task) noexcept;
 
-/// Of pb::Query.task_list, or task_show.
+/// Answers pb::Query.task_list and pb::Query.task_show.
 [[nodiscard]] std::unique_ptr<listing> list_tasks(const machine::tables& t, const pb::Query& query,
                                                   const list_options& options);
 

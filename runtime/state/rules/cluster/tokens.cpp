@@ -1,7 +1,7 @@
-// Tokens: secrets that stand for a name, and invitations, which let one host in (enrollment.cpp).
+// Access tokens, which authenticate a user, and join tokens, which admit one host (enrollment.cpp).
 //
-// The client draws the secret, and the log has its hash alone. Whether a token has ended is the
-// door's to say, by its clock. Rows that have ended go when the next one of their name is made.
+// The client generates the secret; the log holds only its hash. The authenticator checks expiry
+// with its own clock. Expired tokens are deleted when the next token for the same user is created.
 #include "runtime/state/rules/cluster/tokens.hpp"
 
 #include <algorithm>
@@ -23,22 +23,24 @@ constexpr std::size_t tokens_max = 10'000;
 constexpr std::size_t tokens_of_a_name_max = 100;
 constexpr std::int64_t day_ms = 24 * 3'600'000;
 constexpr std::uint64_t lasts_max_days = 3650;
-// For so long after its end who comes with it hears that it has ended, and not that it is unknown.
+// How long an expired token is kept, so that its holder gets the error "expired" rather than
+// "unknown".
 constexpr std::int64_t token_kept_ms = 30 * day_ms;
 constexpr std::int64_t invitation_kept_ms = day_ms;
 
 const token_table& tokens(const machine::tables& t) { return std::get<token_table>(t.all); }
 
-/// Null: it was made with none, or that one has ended long ago.
+/// Returns the token that was used to create this one. Null if there was none, or if it expired and
+/// has been deleted.
 const pb::Token* parent_of(const token_table& all, const pb::Token& token) {
   const auto* parent = all.find(token.parent());
   return parent != nullptr && parent->name() == token.name() ? parent : nullptr;
 }
 
-/// The token, the one that it was made with, and so on.
+/// Returns the token followed by its ancestors.
 std::vector<const pb::Token*> line_of(const token_table& all, const pb::Token& token) {
   std::vector<const pb::Token*> out{&token};
-  while (out.size() < tokens_of_a_name_max) {  // an id may have come again
+  while (out.size() < tokens_of_a_name_max) {  // a reused id could form a cycle
     const auto* parent = parent_of(all, *out.back());
     if (parent == nullptr) break;
     out.push_back(parent);
@@ -46,26 +48,26 @@ std::vector<const pb::Token*> line_of(const token_table& all, const pb::Token& t
   return out;
 }
 
-/// Who has the token of a name can do all that it can. So that takes the name itself, or an admin
-/// of each tenant in which it has a role.
+/// A token has all the permissions of its user. Managing it therefore requires being that user, or
+/// being admin of every tenant in which the user has a role.
 void speaks_for(const machine::tables& t, const std::string& name, std::string_view what,
                 judge& j) {
-  if (name.empty()) return j.takes(pb::ROLE_ADMIN, everywhere, "an invitation");
+  if (name.empty()) return j.takes(pb::ROLE_ADMIN, everywhere, "managing join tokens");
   if (name == j.who().name()) return j.takes_somewhere(pb::ROLE_VIEWER, what);
   pb::Who other;
   other.set_name(name);
   const auto has = t.permissions_of(other).grants();
   const auto for_other = std::string{what} + " for " + quote(name);
-  // One that has no role yet may be given any by others.
-  if (has.grants().empty()) j.takes(pb::ROLE_ADMIN, everywhere, for_other + ", which has no role,");
-  for (const auto& grant : has.grants())  // no tenant is named that who asks does not see
+  // A user without a role could later be granted any role by another admin.
+  if (has.grants().empty()) j.takes(pb::ROLE_ADMIN, everywhere, for_other + ", who has no role,");
+  for (const auto& grant : has.grants())  // never name a tenant hidden from the caller
     j.takes(pb::ROLE_ADMIN, j.has().sees(grant.tenant()) ? grant.tenant() : everywhere, for_other);
 }
 
 bool is_seen(const machine::tables& t, const pb::Token& token, const pb::Who& who,
              const permissions& has) {
   if (has.in(everywhere) == pb::ROLE_ADMIN) return true;
-  // Whoever else gives that name a role, its maker can take it back.
+  // The creator can always revoke a token, whichever roles others grant to its user later.
   if (!who.name().empty() && token.by() == who.name()) return true;
   judge j{who, has};
   speaks_for(t, token.name(), {}, j);
@@ -77,10 +79,12 @@ void may_create(const machine::tables& t, const pb::Command& c, judge& j) {
 }
 
 void may_revoke(const machine::tables& /*t*/, const pb::Command& /*c*/, judge& j) {
-  j.takes_somewhere(pb::ROLE_VIEWER, "`token revoke`");  // whom he does not see he cannot name
+  // Any role is enough, because revoke_token() finds only tokens that the caller can see.
+  j.takes_somewhere(pb::ROLE_VIEWER, "`token revoke`");
 }
 
-/// Those of other names go only for room: the proposer's clock may be a year ahead.
+/// Returns true if an expired token should be deleted. Other users' tokens are deleted only when
+/// the table is full, because the proposer's clock could be a year ahead.
 bool is_to_go(const at_work& w, const pb::Token& token, const std::string& for_name) {
   const auto kept_ms = token.name().empty() ? invitation_kept_ms : token_kept_ms;
   return w.time_ms - token.ends_ms() > kept_ms &&
@@ -101,16 +105,16 @@ bool may_be_made(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& an
     return false;
   };
   if (wanted.hash().size() != sha256::bytes)
-    return no(errc::invalid_argument, "a token needs the sha256 of its secret");
+    return no(errc::invalid_argument, "a token requires the SHA-256 hash of its secret");
   if (!wanted.name().empty() && !is_dns_label(wanted.name()))
     return no(errc::invalid_argument, "the name " + quote(wanted.name()) + name_rule);
   if (!wanted.name().empty() && wanted.host() != 0)
-    return no(errc::invalid_argument, "a token is for a name or for a host, not for both");
+    return no(errc::invalid_argument, "a token is either for a user or for a host, not both");
   if (wanted.lasts_seconds() == 0 || wanted.lasts_seconds() > lasts_max_days * (day_ms / 1000))
-    return no(errc::invalid_argument,
-              "a token lasts from a second to " + std::to_string(lasts_max_days) + " days");
+    return no(errc::invalid_argument, "a token's lifetime must be from 1 second to " +
+                                          std::to_string(lasts_max_days) + " days");
   if (tokens(w.tables).find(token_id(wanted.hash())) != nullptr)
-    return no(errc::already_exists, "another token has the id that this one would get",
+    return no(errc::already_exists, "the new token's id is already in use",
               "run the command again");
   std::size_t all = 0;
   std::size_t its = 0;
@@ -121,12 +125,12 @@ bool may_be_made(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& an
   });
   if (!wanted.name().empty() && its >= tokens_of_a_name_max)
     return no(errc::quota_exceeded,
-              quote(wanted.name()) + " has " + std::to_string(its) + " tokens, the limit",
+              quote(wanted.name()) + " has " + std::to_string(its) + " tokens, which is the limit",
               "`token revoke ID` removes one");
-  return all < tokens_max ||
-         no(errc::quota_exceeded,
-            "the cluster has " + std::to_string(tokens_max) + " tokens and invitations, its limit",
-            "`token revoke ID` removes one");
+  return all < tokens_max || no(errc::quota_exceeded,
+                                "the cluster has " + std::to_string(tokens_max) +
+                                    " access and join tokens, which is the limit",
+                                "`token revoke ID` removes one");
 }
 
 pb::Token without_hash(pb::Token token) {
@@ -146,7 +150,7 @@ void create_token(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& a
   token.set_by(name_of(who));
   token.set_created_ms(w.time_ms);
   token.set_ends_ms(w.time_ms + static_cast<std::int64_t>(wanted.lasts_seconds()) * 1000);
-  // Else no token would ever end for who has one.
+  // A token must not outlive the token that created it, or its holder could renew access forever.
   const auto* own = table.find(who.token());
   if (own != nullptr && own->name() == wanted.name() &&
       w.tables.of_caller.in(everywhere) != pb::ROLE_ADMIN) {
@@ -204,10 +208,11 @@ std::optional<error> why_not_with_its_tokens(const machine::tables& t, const pb:
     const auto& maker = first.by();
     const bool is_root = !is_dns_label(maker);
     if (is_root || maker == grant.name() || has_it(maker)) return;
-    why = make_error(errc::invalid_state,
-                     maker + " has made token " + first.id() + " of " + grant.name() +
-                         " and may have kept it, but lacks the role that it would get",
-                     "`token revoke " + first.id() + "` first, and make a new one afterwards");
+    why = make_error(
+        errc::invalid_state,
+        maker + " created token " + first.id() + " of " + grant.name() +
+            " and may have kept it, but does not have the role being granted",
+        "run `token revoke " + first.id() + "` first, and create a new token afterwards");
   });
   return why;
 }

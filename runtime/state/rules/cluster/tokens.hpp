@@ -1,4 +1,4 @@
-// What the names' roles have to know of tokens (tokens.cpp).
+// The check on tokens (tokens.cpp) that granting a role has to make.
 #pragma once
 
 #include <cstdint>
@@ -10,8 +10,8 @@
 
 namespace blixard::state {
 
-/// Who has made a token may have kept it. So a name gets no role while it has a token that somebody
-/// else has made who lacks that role. Nothing: it has none.
+/// Prevents privilege escalation through a token that its creator may have kept. Returns an error
+/// if the user has a token that was created by someone else who lacks the role being granted.
 [[nodiscard]] std::optional<error> why_not_with_its_tokens(const machine::tables& t,
                                                            const pb::AccessSet& grant,
                                                            std::int64_t now_ms);
