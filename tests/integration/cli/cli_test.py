@@ -15,9 +15,10 @@ import time
 import unittest
 import urllib.request
 
-from node import BIN, PATIENCE, Node, free_port, run
+from node import BIN, PATIENCE, Node, run
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from ports import free_port  # noqa: E402
 from suite import main  # noqa: E402
 
 

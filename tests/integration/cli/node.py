@@ -87,11 +87,3 @@ def run(*words, stdin=None, env=None, timeout=PATIENCE):
                           errors="replace", timeout=timeout, env={**os.environ, **(env or {})},
                           stdin=subprocess.DEVNULL if stdin is None else None)
     return done.returncode, done.stdout, done.stderr
-
-
-def free_port():
-    """A port that was free a moment ago: connecting to it is refused."""
-    import socket
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]

@@ -16,7 +16,6 @@ import random
 import shlex
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -27,6 +26,7 @@ import urllib.error
 import urllib.request
 
 import guests
+from ports import free_port, with_port  # noqa: F401 (the tests import it from here)
 from suite import SEED, Timeout, full, main  # noqa: F401 (the tests import them from here)
 
 BIN = os.environ["BLIXARD_BIN"]
@@ -82,12 +82,6 @@ def fetch(address, path):
             return refused.code, refused.read().decode()
     except OSError as failed:
         return 0, str(failed)
-
-
-def free_port():
-    """A port that was free a moment ago."""
-    with socket.create_server(("127.0.0.1", 0)) as s:
-        return s.getsockname()[1]
 
 
 def start_ticks(pid):
@@ -183,6 +177,7 @@ class Node:
     def start(self, *more):
         """Starts the process and waits for its ready line. Raises Exited."""
         log = open(self.log_path, "ab")
+        self.address, self.metrics, self.http = map(with_port, (self.address, self.metrics, self.http))
         command = self.command(*more)
         log.write(("$ " + shlex.join(command) + "\n").encode())
         log.flush()

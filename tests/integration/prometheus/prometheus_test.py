@@ -12,7 +12,6 @@ import queue
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -24,6 +23,7 @@ import urllib.parse
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from ports import free_port  # noqa: E402
 from suite import main  # noqa: E402
 
 BLIXARD = os.environ["BLIXARD_BIN"]
@@ -66,7 +66,7 @@ class Node:
         self.log = open(folder / f"node{number}.log", "wb")
         self.process = subprocess.Popen(
             [BLIXARD, "node", "--id", str(number), "--data-dir", str(folder / f"node{number}"),
-             "--bind", "127.0.0.1:0", "--metrics", "127.0.0.1:0", *how],
+             "--bind", f"127.0.0.1:{free_port()}", "--metrics", f"127.0.0.1:{free_port()}", *how],
             env={**os.environ, "BLIXARD_ACCEL": "tcg"},  # trying KVM takes 5 s where it does not work
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=self.log)
         self.events = queue.Queue()
@@ -120,8 +120,7 @@ class Prometheus:
     """A Prometheus that scrapes the given addresses every second; of `example` only the VMs."""
 
     def __init__(self, folder, targets, example):
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.address = f"127.0.0.1:{free.getsockname()[1]}"
+        self.address = f"127.0.0.1:{free_port()}"
         config = folder / "prometheus.yml"
         # JSON is YAML.
         config.write_text(json.dumps({

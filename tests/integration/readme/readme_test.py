@@ -17,7 +17,6 @@ import re
 import shlex
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -25,6 +24,7 @@ import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from ports import free_port  # noqa: E402
 from suite import full, main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -324,10 +324,9 @@ class OneNodePerMachine(Case):
             return done.stdout
 
         def set_up(host, words):
-            with socket.create_server(("127.0.0.1", 0)) as free:
-                address = f"127.0.0.1:{free.getsockname()[1]}"
+            address = f"127.0.0.1:{free_port()}"
             output = run_on(host, words, "--address", address, "--data-dir", str(self.directory / host),
-                         "--config", str(self.directory / f"{host}.toml"))
+                            "--config", str(self.directory / f"{host}.toml"))
             line = shlex.split(re.search(r"(?m)^  (blixard node .*)$", output)[1])
             self.assertEqual(self.start([*line, "--id", host], None, bind=())[1]["event"], "ready")
             return output
