@@ -1,4 +1,4 @@
-# The only folder that includes CAF, besides apps/ (assembly) and tests/.
+# Apart from apps/ (which assembles the node) and tests/, this is the only directory that includes CAF.
 set(BLIXARD_UNIT_BYTES 130000)  # CAF's templates are slow to compile
 blixard_library(actors HOT frames.cpp router.cpp
   LINK blixard_messages blixard_proto blixard_base blixard_raft blixard_consensus blixard_storage blixard_state

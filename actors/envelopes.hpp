@@ -1,10 +1,9 @@
-// What the actors of a node say to each other: small structs of handles.
+// The messages that the actors of a node send to each other: small structs of handles.
 //
-// Every payload is behind a counted pointer (frames, entries, inventories, VMs): sending a message
-// moves or counts pointers and copies no payload. All of these stay inside the process, hence
-// "unsafe" for CAF (it never serialises them). A handler that takes `T&` moves the handles out;
-// these messages always have one receiver, so that CAF never copies one to give the handler its
-// own.
+// Every payload (frames, entries, inventories, VMs) is behind a reference-counted pointer, so
+// sending a message copies no payload. The messages never leave the process; CAF calls such types
+// "unsafe" because it cannot serialise them. A handler that takes `T&` moves the handles out. Each
+// message has exactly one receiver, so CAF never has to copy it for such a handler.
 #pragma once
 
 #include <atomic>
@@ -56,7 +55,7 @@ struct snapshot_filing;
 
 namespace blixard::actors {
 
-// What raft's member and its surroundings say to each other is defined beside it.
+// The messages between consensus::member and its environment are defined in runtime/consensus.
 using consensus::admin_request;
 using consensus::committed;
 using consensus::disk_space;
@@ -79,12 +78,12 @@ using consensus::vm_update;
 
 // ---------------------------------------------------------------- transport and router
 
-/// Frames of one socket read, in the order they arrived.
+/// The frames from one socket read, in order of arrival.
 struct inbound {
   connection_id connection;
-  node_id peer;  // 0: a client
+  node_id peer;  // 0 for a client
   pooled_vector<frame_ptr> frames;
-  std::shared_ptr<const net::proof> shown;  // null: without TLS
+  std::shared_ptr<const net::proof> shown;  // null without TLS
 };
 struct connection_closed {
   connection_id connection;
@@ -92,12 +91,13 @@ struct connection_closed {
 };
 struct answered {
   origin to;
-  frame_ptr frame;  // kind answer; the request id is set by the router
+  frame_ptr frame;  // frame_kind::answer; the router sets the request id
 };
 struct answers {
   pooled_vector<answered> list;
 };
-/// A request by an actor of this node; the answer comes back as `local_answer` to `reply_to`.
+/// A request from an actor on this node. The router sends the answer to `reply_to` as a
+/// `local_answer`.
 struct local_request {
   frame_ptr frame;
   caf::strong_actor_ptr reply_to;
@@ -107,23 +107,25 @@ struct local_answer {
   frame_ptr frame;
 };
 struct leader_changed {
-  node_id leader;  // 0: none known
+  node_id leader;  // 0 if no leader is known
   blixard::term term;
 };
 struct member_address {
   node_id id;
   std::string address;
-  bool removed = false;  // no member any more, though its lease may not have ended
+  bool removed = false;  // no longer a member, although its lease may still be valid
 };
-/// The addresses of all members; replaces what was known before.
+/// The addresses of the members. Replaces the previous list.
 struct members_changed {
   std::vector<member_address> members;
-  bool all = true;          // false: of some (a witness does not see all): what else is known stays
-  std::uint32_t level = 0;  // the cluster's: who knows only lower ones is no peer any more
+  /// If false, the list is partial (a witness does not see all members), and members that are not
+  /// in it are kept.
+  bool all = true;
+  /// The cluster's feature level. Nodes that support only lower levels are rejected as peers.
+  std::uint32_t level = 0;
 };
-/// A request that is not for whoever got it: another node has to answer it (`target`), or, with
-/// target 0, it goes through dispatch again (this node stopped leading before anything was done for
-/// it).
+/// Returns a request to the router, which forwards it to the node `target`. If `target` is 0, the
+/// router dispatches the request again: this node lost leadership before it acted on the request.
 struct reroute {
   origin from;
   frame_ptr frame;
@@ -132,7 +134,7 @@ struct reroute {
 
 // ---------------------------------------------------------------- raft
 
-/// A member says that this node is not one any more.
+/// A member reports that this node has been removed from the cluster.
 struct removed_notice {
   node_id from;
 };
@@ -140,16 +142,17 @@ struct lease_frame {
   node_id from;
   frame_ptr frame;
 };
-/// What the WAL made durable: every sequence up to `seq`.
+/// The WAL has made all persist requests up to `seq` durable.
 struct persisted {
   persist_seq seq;
-  std::uint64_t sync_ns = 0;  // how long write and fdatasync took
+  std::uint64_t sync_ns = 0;  // duration of the write and the fdatasync
 };
-/// Node-state applied everything up to `index`.
+/// The node-state actor has applied all entries up to `index`.
 struct applied_up_to {
   log_index index;
 };
-/// Nodes that hold or held a lease, from the replicated state: what the lease table needs to know.
+/// The nodes that hold or held a lease according to the replicated state. Input for the lease
+/// table.
 struct leaseholders {
   std::vector<state::leaseholder> list;
   consensus::voter_set who_votes;
@@ -157,17 +160,18 @@ struct leaseholders {
 
 // ---------------------------------------------------------------- WAL
 
-/// Entries up to `through` are covered by a durable snapshot and may go.
+/// A durable snapshot covers the entries up to `through`, so they can be deleted.
 struct compact_request {
   log_index through;
 };
-/// A snapshot of the state machine that is to be stored; reported to raft with `snapshot_stored`.
-/// `filer` writes the file on its own thread (it gets `file_snapshot`).
+/// Asks the WAL actor to store a snapshot of the state machine. The WAL actor sends
+/// `write_snapshot_file` to `file_writer`, which writes the file on its own thread, and finally
+/// reports `snapshot_stored` to the Raft actor.
 struct store_snapshot {
   snapshot snap;
   caf::actor filer;
 };
-/// The file that it goes to, on its way to `filer` and back.
+/// These two messages carry the snapshot file to `file_writer` and back to the WAL actor.
 struct file_snapshot {
   std::shared_ptr<snapshot_filing> filing;
 };
@@ -180,27 +184,29 @@ struct snapshot_stored {
 
 // ---------------------------------------------------------------- node-state
 
-/// A query that this node answers from what it has: stale reads and node-local tools.
+/// A query that this node answers from its own state: a stale read or a node-local query.
 struct local_query {
   origin from;
   frame_ptr query;
 };
-/// A question about the cluster, on its way from node-state over raft (which publishes its view)
-/// and back.
+/// A `cluster status` query. It travels from the node-state actor to the Raft actor, which
+/// publishes its current view, and back.
 struct status_query {
   origin from;
   frame_ptr query;
 };
-/// State from the leader, replaces everything.
+/// A snapshot from the leader that replaces the whole state.
 struct install_snapshot {
   snapshot snap;
 };
-/// What an installed snapshot amounts to; `loader` takes the machine that it replaces.
+/// The state machine built from an installed snapshot. The old state machine is sent back to
+/// `loader`, which frees it.
 struct machine_loaded {
   std::shared_ptr<state::machine> machine;
   caf::actor loader;
 };
-/// Raft wants to compact: answer with `store_snapshot` to the snapshot writer.
+/// The Raft actor requests a snapshot so that it can compact the log. The result goes to the WAL
+/// actor as `store_snapshot`.
 struct take_snapshot {
   conf_state conf;
 };
@@ -214,37 +220,38 @@ using answer_ptr = std::shared_ptr<pb::Answer>;
 struct inventory_changed {
   inventory_ptr inventory;
 };
-/// A client's `vm create`: planned, completed and proposed.
+/// A client's `vm create`. The cache actor adds a placement decision and proposes the command.
 struct plan_command {
   origin from;
   frame_ptr frame;
 };
-/// A placement that the cache does not have, and what came of it.
+/// On a cache miss, the cache actor sends the planner a `plan_request` and gets a `plan_result`.
 using plan_job_ptr = std::shared_ptr<const blixard::cache::plan_job>;
 struct plan_wanted {
   plan_job_ptr job;
 };
 struct plan_found {
   plan_job_ptr job;
-  std::shared_ptr<state::ranking> found;  // the cache's, from here on
+  std::shared_ptr<state::ranking> found;  // ownership passes to the cache
 };
-/// VMs that need a node, in the order in which they are to get one, and the nodes as of then.
+/// VMs that need a node, in the order in which to place them, and the inventory to use.
 struct places_wanted {
   std::vector<place_vm> vms;
   inventory_ptr inventory;
 };
-/// May one host fail (failover_reserve.hpp).
+/// Asks the planner to check whether the cluster can tolerate a node failure
+/// (failover_reserve.hpp).
 struct reserve_question;
 struct reserve_wanted {
   std::shared_ptr<reserve_question> question;
 };
-/// An answer that lacks only what the caches know (summary, decision); completed and sent to
-/// `from`.
+/// A partial answer that needs cached data (the cluster summary or a placement decision). The cache
+/// actor completes the answer and sends it to `from`.
 struct complete_answer {
   origin from;
   answer_ptr partial;
   inventory_ptr inventory;
-  vm_ptr explain;  // set: fill the decision for this VM; else: the cluster summary
+  vm_ptr explain;  // the VM whose decision to add; if null, the cluster summary is added
 };
 
 // ---------------------------------------------------------------- VMs
@@ -252,12 +259,13 @@ struct complete_answer {
 struct vm_observed {
   std::shared_ptr<const pb::VmReport_One> report;
 };
-/// A VM's guard wants something decided about the copies of its disks.
+/// A VM's guard proposes a change to the replicas of the VM's disks.
 struct copies_wished {
   vm_id vm;
-  replication::wish wish;
+  replication::wish change;
 };
-/// A disk that no VM has is on another node as well, or cannot be: the one here is not what it was.
+/// Reports that a detached disk was replicated to another node or, if `unfit` is set, that the
+/// local replica does not have the expected contents and cannot be the source.
 struct disk_copied {
   disks::detached_replicator::task what;
   bool unfit = false;
@@ -270,22 +278,23 @@ struct logs_request {
   origin from;
   std::uint64_t vm = 0;
   std::uint32_t lines = 0;
-  log_index index;    // of the state that said the VM is here
+  log_index index;    // applied index at which the VM was found on this node
   std::string after;  // pb::VmLogs.after
-  /// What it printed on another node, and which: goes in front, as far as lines are wanted.
+  /// The VM's output on its previous node, followed by a line that names that node. It is prepended
+  /// to the local output, up to the limit `lines`.
   std::vector<std::string> before;
 };
-/// A pb::Query about the console of a VM that is here: ConsoleRead or ConsoleWrite.
+/// A pb::Query for the console, the guest agent or the screen of a VM on this node.
 struct console_request {
   origin from;
   std::uint64_t vm = 0;
-  log_index index;  // of the state that said the VM is here
+  log_index index;  // applied index at which the VM was found on this node
   frame_ptr query;
 };
 
 // ---------------------------------------------------------------- images
 
-/// What this node wants to have decided about images; `done` hears the answer, and may be empty.
+/// A command about images that this node proposes. `done` receives the answer and may be empty.
 struct image_command {
   std::shared_ptr<const pb::Command> command;
   std::function<void(const pb::Answer&)> done;
@@ -293,12 +302,12 @@ struct image_command {
 
 // ---------------------------------------------------------------- liveness
 
-/// Whoever gets to it notes the time (watchdog.hpp).
+/// The actor that handles this message stores the current time in `last_ns` (watchdog.hpp).
 struct heartbeat {
-  std::atomic<std::uint64_t>* last_ns;  // net::monotonic_ns; outlives the actor
+  std::atomic<std::uint64_t>* last_ns;  // net::monotonic_ns(); outlives the actor
 };
 
-// INTERNAL atoms: messages of an actor to itself.
+// Messages without a payload: timers, stop requests, and messages from an actor to itself.
 using flush_atom = caf::atom_constant<caf::atom("flush")>;
 using tick_atom = caf::atom_constant<caf::atom("tick")>;
 using sync_atom = caf::atom_constant<caf::atom("sync")>;
@@ -307,7 +316,7 @@ using stop_atom = caf::atom_constant<caf::atom("stop")>;
 using leave_atom = caf::atom_constant<caf::atom("leave")>;
 using pause_atom = caf::atom_constant<caf::atom("pause")>;
 using repaired_atom = caf::atom_constant<caf::atom("repaired")>;
-using look_atom = caf::atom_constant<caf::atom("look")>;
+using look_atom = caf::atom_constant<caf::atom("poll")>;
 
 }  // namespace blixard::actors
 

@@ -1,4 +1,4 @@
-// Protobuf messages as frames, and back; the time that commands carry.
+// Helpers that encode Protobuf commands and answers as frames.
 #pragma once
 
 #include "messages/errc.hpp"
@@ -16,18 +16,18 @@ class counter;
 
 namespace blixard::actors {
 
-/// A command that this node proposes: as to_slice, and counted, so that it can be seen that no
-/// entry is encoded twice (raft_command_encodes).
+/// Encodes a command that this node proposes, like to_slice(), and counts it in `encodes` (the
+/// metric raft_command_encodes). The count shows that no entry is encoded twice.
 [[nodiscard]] slice encode_command(const pb::Command& c, const metrics::counter& encodes);
 
-/// A frame of kind answer that carries only an error.
+/// Returns an answer frame that carries only an error.
 [[nodiscard]] frame_ptr error_answer(request_id request, const error& e, node_id self);
-/// A frame of kind answer with this pb::Answer.
+/// Returns an answer frame that carries `answer`, a pb::Answer.
 [[nodiscard]] frame_ptr answer_frame(request_id request,
                                      const google::protobuf::MessageLite& answer);
 
-/// For what waits: a body is a slice of the chunk that the socket was read into, and a small one
-/// must not keep the whole of it.
+/// Prepares a frame for waiting in a queue. A frame's body is a slice of the socket's read buffer,
+/// so a small body is copied to avoid keeping the whole buffer alive.
 [[nodiscard]] frame_ptr with_own_memory(const frame_ptr& f);
 
 }  // namespace blixard::actors

@@ -1,18 +1,19 @@
-// Actors that live on the I/O loop instead of CAF's scheduler (README.md).
+// Hosted actors: actors that run on an event loop instead of CAF's scheduler (see README.md).
 //
-// A hosted actor's mailbox, priorities, monitors and handles are CAF's own; only the place where it
-// runs is ours: whenever CAF wants it resumed it is queued on the loop, and a frame goes from
-// socket to router to raft within one turn, without a thread hop.
+// A hosted actor uses CAF's mailbox, priorities, monitors and handles; only its execution differs.
+// When CAF schedules the actor, the actor is queued on the loop. A frame therefore travels from the
+// socket through the router to the Raft actor in one loop iteration, on one thread.
 //
 //   any thread ── enqueue ──► mailbox ── first message ──► host::exec_later ──► loop.post(task)
 //                                                          task.run ──► resume, at most N messages
 //
-// With node-state on CAF's scheduler a lone put took 10 % longer, and 64 clients got 7 to 20 %
-// less. There a message also passes a queue with a mutex; the loop's has none.
+// With the node-state actor on CAF's scheduler, a single put took 10 % longer, and the throughput
+// of 64 clients was 7 to 20 % lower. CAF's scheduler also passes each message through a queue with
+// a mutex, whereas the loop's queue has none.
 //
-// CAF schedules an actor at most once at a time, so one intrusive task per actor is enough and a
-// wake allocates nothing. With a null loop the same class runs on CAF's scheduler (and under its
-// test coordinator).
+// CAF never schedules an actor that is already scheduled, so one intrusive task per actor is
+// enough, and waking an actor allocates nothing. With a null host, the same class runs on CAF's
+// scheduler or under CAF's test coordinator.
 #pragma once
 
 #include <caf/actor_cast.hpp>
@@ -30,18 +31,18 @@
 
 namespace blixard::actors {
 
-/// The execution unit of one hosted actor. Other actors that it wakes go to CAF's scheduler or, if
-/// they are hosted, to their own host.
+/// The execution unit of one hosted actor. Other actors that this actor wakes run on CAF's
+/// scheduler or, if they are hosted, on their own execution unit.
 class host final : public caf::execution_unit, private net::loop_task {
  public:
-  /// Messages handled before the loop looks at other work again.
+  /// The number of messages that the actor may handle before it yields to the loop.
   static constexpr std::size_t messages_per_turn = 64;
 
   host(caf::actor_system& system, net::loop& loop) : caf::execution_unit(&system), loop_(loop) {}
 
   void bind(caf::resumable* hosted) noexcept { hosted_ = hosted; }
 
-  /// Any thread; the caller passes one reference to `r`.
+  /// May be called from any thread. Takes over one reference to `r` from the caller.
   void exec_later(caf::resumable* r) override {
     if (r != hosted_) {
       system().scheduler().enqueue(r);
@@ -72,11 +73,11 @@ class host final : public caf::execution_unit, private net::loop_task {
   caf::resumable* hosted_ = nullptr;
 };
 
-/// Base of an actor class that may be hosted. `Base` is a (typed_)event_based_actor.
+/// Base class of an actor that can be hosted. `Base` is a (typed_)event_based_actor.
 template <class Base>
 class hosted : public Base {
  public:
-  /// `where` may be null: then CAF's scheduler runs the actor. It must outlive the actor.
+  /// `where` must outlive the actor. If it is null, CAF's scheduler runs the actor.
   hosted(caf::actor_config& config, host* where) : Base(config), host_(where) {
     if (host_ != nullptr) host_->bind(this);
   }
@@ -85,7 +86,8 @@ class hosted : public Base {
   void enqueue(caf::mailbox_element_ptr message, caf::execution_unit* from) override {
     Base::enqueue(std::move(message), host_ != nullptr ? host_ : from);
   }
-  /// As CAF's, in memory that is used again, and without a sender: nobody here answers one.
+  /// Like CAF's send(), but uses pooled memory and sets no sender, because no actor here uses CAF
+  /// responses.
   template <caf::message_priority P = caf::message_priority::normal, class Handle, class T>
   void send(const Handle& to, T&& message) {
     post<P>(to, std::forward<T>(message), this->context());
@@ -98,7 +100,7 @@ class hosted : public Base {
   host* host_;
 };
 
-/// Spawns `Class` on its host.
+/// Spawns an actor of type `Class` that runs on `where`.
 template <class Class, class... Args>
 auto spawn_hosted(caf::actor_system& system, host& where, Args&&... args) {
   caf::actor_config config{&where};

@@ -1,20 +1,23 @@
-// The actors that live as long as their node, as typed interfaces (that of repl is in repl.hpp):
-// the map of who may say what to whom. Those that live for one piece of work, as a backup, a list
-// or a snapshot, stand beside the code that starts them.
+// The typed interfaces of the actors that live as long as the node: which messages each actor
+// accepts, and from which sender. The REPL actor's interface is in repl/repl.hpp. Short-lived
+// actors (for a backup, a list or a snapshot) are declared next to the code that spawns them.
 //
-//   router      I/O loop    lanes, forwarding, answers          -> raft, node-state, cache, vm
-//   raft        I/O loop    the consensus core                  -> wal, router, node-state
-//   wal         own loop    writes and syncs                    -> raft
-//   node-state  I/O loop    the replicated state machine        -> router, cache, vm, raft
-//   cache       I/O loop    summaries, placement decisions      -> router, raft, planner
-//   planner     scheduler   what takes a scan of the inventory  -> cache, raft
-//   vm          scheduler   this node's VM supervisor           -> router
-//   images      own thread  files of images, disks made of them -> router
-//   repl        scheduler   a shell on the node's terminal      -> router
+//   actor       runs on     purpose                             sends to
+//   router      I/O loop    lanes, forwarding, answers          raft, node-state, cache, vm
+//   raft        I/O loop    the consensus core                  wal, router, node-state
+//   wal         own loop    writes and syncs the log            raft
+//   node-state  I/O loop    the replicated state machine        router, cache, vm, raft
+//   cache       I/O loop    summaries, placement decisions      router, raft, planner
+//   planner     scheduler   full scans of the inventory         cache, raft
+//   vm          scheduler   drives this node's VM supervisor    router
+//   images      own thread  image files, disks made from them   router
+//   enrollment  own thread  admits new nodes, rotates the CA    router
+//   repl        scheduler   a shell on the node's terminal      router
 //
-// Nothing is answered by a CAF response: an answer is a message of its own, routed by `origin`, so
-// that no request timer, promise or response handler is allocated per command. Messages that need
-// mutual order use one priority. Where a comment says HIGH the sender uses message_priority::high.
+// The actors do not use CAF responses. An answer is a separate message that is routed by `origin`,
+// so no request timer, promise or response handler is allocated per command. Messages that must
+// stay in order use the same priority. HIGH marks messages that are sent with
+// message_priority::high, and INTERNAL marks timers and messages from an actor to itself.
 #pragma once
 
 #include <caf/replies_to.hpp>
@@ -25,162 +28,183 @@
 
 namespace blixard::actors {
 
-/// ROUTER: puts what arrives into the four lanes, drains them strictly by priority, forwards by
-/// header.
+/// ROUTER: sorts incoming frames into four lanes, drains the lanes by priority, and forwards each
+/// frame according to its header.
 using router_actor = caf::typed_actor<
-    // Frames of one socket read. Refused ones (lane full, too many outstanding) are answered
-    // `overloaded` with a retry-after; nothing is dropped in silence.
+    // The frames from one socket read. If a lane is full or too many requests are outstanding, a
+    // request is answered with `overloaded` and a retry delay; requests are never dropped silently.
     caf::reacts_to<inbound>,
-    // Raft's messages: sent to the peers, dropped where a peer is not connected (Raft repeats
-    // them).
+    // Raft messages to send to peers. Messages for a disconnected peer are dropped; Raft
+    // retransmits them.
     caf::reacts_to<to_peers>,
-    // Answers from raft, node-state, cache and vm to whoever waits.
+    // From the Raft, node-state, cache and VM actors: answers to deliver to the callers.
     caf::reacts_to<answers>,
-    // A request by an actor of this node, treated like a client's.
+    // A request from an actor on this node, handled like a client's request.
     caf::reacts_to<local_request>,
-    // INTERNAL: works through the lanes, a bounded batch at a time.
+    // INTERNAL: dispatches one bounded batch of frames from the lanes.
     caf::reacts_to<drain_atom>,
-    // HIGH, from raft: where commands go from now on. Held requests are released.
+    // HIGH, from the Raft actor: the leader has changed. Releases held requests.
     caf::reacts_to<leader_changed>,
-    // From node-state: a query that another node answers.
+    // From the node-state actor: a query that another node must answer.
     caf::reacts_to<reroute>,
-    // From node-state: whom to connect to.
+    // From the node-state actor: the members to connect to.
     caf::reacts_to<members_changed>,
-    // From the transport: requests that were forwarded over it have an unknown outcome.
+    // From the transport: a connection has closed. The outcome of requests that were forwarded over
+    // it is unknown.
     caf::reacts_to<connection_closed>,
-    // INTERNAL: expires requests, also forwarded and held ones.
+    // INTERNAL: expires requests, including forwarded and held ones.
     caf::reacts_to<tick_atom>,
-    // Refuse new requests from here on (`unavailable`): the node is stopping.
+    // The node is stopping: reject new requests with `unavailable`.
     caf::reacts_to<stop_atom>>;
 
-/// RAFT: drives the pure core; the only writer of the published Raft flags.
+/// RAFT: drives the pure Raft core, and is the only writer of the published Raft flags.
 using raft_actor = caf::typed_actor<
-    // Messages of peers. HIGH for those of the critical class.
+    // Raft messages from peers. HIGH for messages of the critical class.
     caf::reacts_to<raft_frames>,
-    // Commands to replicate. Answered by node-state once applied; here with not_leader, no_leader
-    // or overloaded, and with leadership_lost where another leader's entry took their place.
+    // Commands to replicate. The node-state actor answers a command once it is applied. The Raft
+    // actor answers only failures: not_leader, no_leader, overloaded, or leadership_lost if another
+    // leader's entry replaced the command.
     caf::reacts_to<proposals>,
-    // HIGH, from the WAL: sequences that are durable; releases what waited for them.
+    // HIGH, from the WAL actor: writes are durable. Releases the messages that waited for them.
     caf::reacts_to<persisted>,
-    // INTERNAL: hands the core's output on; everything that arrived before is in it (batching).
+    // INTERNAL: passes on the core's output for all messages received so far, as one batch.
     caf::reacts_to<flush_atom>,
-    // Queries that need a linearizable read; go on to node-state.
+    // Queries that need a linearizable read. They are passed on to the node-state actor.
     caf::reacts_to<reads>,
-    // From node-state: progress of apply, and the VM counts for the published page.
+    // From the node-state actor: the applied index.
     caf::reacts_to<applied_up_to>,
-    // HIGH, from the WAL: while the disk is full, commands are refused and leadership is handed
-    // over. Before that, and then, a snapshot may be wanted, so that a part of the log can go.
+    // HIGH, from the WAL actor: the free disk space. While the disk is full, commands are rejected
+    // and leadership is transferred. When the disk is nearly or completely full, a snapshot may be
+    // requested so that part of the log can be deleted.
     caf::reacts_to<disk_space>,
     // HIGH, INTERNAL: one tick of logical time.
     caf::reacts_to<tick_atom>,
-    // Join, remove, transfer, snapshot.
+    // A request to add or remove a member, transfer leadership or take a snapshot.
     caf::reacts_to<admin_request>,
-    // A node asks whether it may go on running VMs; granted after a quorum confirmed our term.
+    // A node asks to renew its lease. The lease is granted after a quorum has confirmed the
+    // leader's term.
     caf::reacts_to<lease_frame>,
-    // A member says that this node has left the cluster; believed when a majority says so for a
-    // while.
+    // A member reports that this node was removed from the cluster. The node accepts this only
+    // after a majority has kept reporting it for some time.
     caf::reacts_to<removed_notice>,
-    // From node-state: who can hold a lease.
+    // From the node-state actor: the nodes that can hold a lease.
     caf::reacts_to<leaseholders>,
-    // From the WAL: a snapshot is durable; the log before it may be compacted.
+    // From the WAL actor: a snapshot is durable, so the log up to its index can be compacted.
     caf::reacts_to<snapshot_stored>,
-    // From node-state: publish the view as it is now, and send the question back.
+    // From the node-state actor: publish the current view, then send the query back.
     caf::reacts_to<status_query>,
-    // Hand leadership over if we have it, then answer nothing new.
+    // The node is stopping: transfer leadership if this node is the leader, and accept no new
+    // requests.
     caf::reacts_to<stop_atom>>;
 
-/// WAL: the only one that touches the log's files. Collects what arrives while a sync runs.
+/// WAL: the only actor that accesses the log files. Requests that arrive during a sync form the
+/// next batch.
 using wal_actor = caf::typed_actor<
-    // To be written; acknowledged by `persisted` in order, after one sync for all that were
-    // collected.
+    // Data to write. Requests are acknowledged in order with `persisted`, after one sync for the
+    // whole batch.
     caf::reacts_to<persist_request>,
-    // INTERNAL: write and sync what has been collected.
+    // INTERNAL: writes and syncs the current batch.
     caf::reacts_to<sync_atom>,
-    // A snapshot of our own state machine: stored, then reported to raft.
+    // A snapshot of the local state machine. It is stored and then reported to the Raft actor.
     caf::reacts_to<store_snapshot>,
-    // From the thread that wrote its file: to be put in place.
+    // From the thread that wrote a snapshot file: move the file into place.
     caf::reacts_to<snapshot_filed>,
-    // From raft: a part of a peer's snapshot, kept for a restart; promises nothing.
+    // From the Raft actor: a chunk of a peer's snapshot. It is stored so that the transfer can
+    // resume after a restart, without any durability guarantee.
     caf::reacts_to<keep_chunk>,
-    // Drop segments that a durable snapshot covers.
+    // Deletes the segments that a durable snapshot covers.
     caf::reacts_to<compact_request>,
-    // From raft: what a damaged log had lost is back and durable; the damage may be forgotten.
+    // From the Raft actor: the entries lost from a damaged log are restored and durable, so the
+    // damage marker can be cleared.
     caf::reacts_to<repaired_atom>>;
 
-/// NODE-STATE: applies committed entries, answers queries, tells the others what changed.
+/// NODE-STATE: applies committed entries, answers queries, and notifies other actors of changes.
 using state_actor =
     caf::typed_actor<caf::reacts_to<committed>,
                      // Linearizable reads whose index is confirmed.
                      caf::reacts_to<ready_reads>,
                      // Stale and node-local queries.
                      caf::reacts_to<local_query>, caf::reacts_to<install_snapshot>,
-                     // From the thread that built the machine of an installed snapshot.
+                     // From the thread that built a state machine from an installed snapshot.
                      caf::reacts_to<machine_loaded>, caf::reacts_to<take_snapshot>,
-                     // INTERNAL: leader duties (placing pending VMs), registration of this node.
+                     // INTERNAL: registers this node and runs the leader's periodic work, such as
+                     // placing pending VMs.
                      caf::reacts_to<tick_atom>,
-                     // From raft: a question about the cluster, behind the view to answer it from.
+                     // From the Raft actor: a status query, returned after the Raft view was
+                     // published.
                      caf::reacts_to<status_query>,
-                     // The answer to a request of its own (registration, placement).
+                     // The answer to one of this actor's own requests (registration, placement).
                      caf::reacts_to<local_answer>,
-                     // From the node, which stops for a moment: its VMs should outlive that. What
-                     // comes of it is in shared_facts::plan.
+                     // From the main thread: the node is about to restart and needs a longer lease,
+                     // so that its VMs keep running. The outcome is stored in shared_info::plan.
                      caf::reacts_to<pause_atom>,
-                     // From the node, whose host shuts down: nothing runs here any more, and all
-                     // its VMs may start elsewhere.
+                     // From the main thread: the host is shutting down and all its VMs have
+                     // stopped, so they may start on other nodes.
                      caf::reacts_to<leave_atom>>;
 
-/// CACHE: versioned, bounded, single-flight results of computations over the inventory.
+/// CACHE: holds versioned, bounded results of computations over the inventory. Identical concurrent
+/// requests share one computation.
 using cache_actor = caf::typed_actor<caf::reacts_to<plan_command>, caf::reacts_to<complete_answer>,
-                                     // A new version: results of older ones are never served again.
+                                     // A new inventory version. Results for older versions are
+                                     // never served again.
                                      caf::reacts_to<inventory_changed>, caf::reacts_to<local_query>,
-                                     // From the planner: goes on for everybody who waits for it.
+                                     // From the planner: resumes all requests that wait for this
+                                     // result.
                                      caf::reacts_to<plan_found>>;
 
-/// PLANNER: plans what the cache does not have, which goes on meanwhile; places VMs that wait.
+/// PLANNER: computes placements on cache misses, so that the cache actor never blocks, and places
+/// pending VMs.
 using planner_actor = caf::typed_actor<caf::reacts_to<plan_wanted>,
-                                       // From node-state: each gets a proposal, in their order.
+                                       // From the node-state actor: proposes a node for each VM, in
+                                       // order.
                                        caf::reacts_to<places_wanted>,
-                                       // From node-state: VMs or nodes are not as last surveyed.
+                                       // From the node-state actor: VMs or nodes have changed since
+                                       // the last failover survey.
                                        caf::reacts_to<reserve_wanted>,
-                                       // INTERNAL: the next slice of a survey of the reserve.
+                                       // INTERNAL: runs the next time slice of the failover survey.
                                        caf::reacts_to<look_atom>,
-                                       // HIGH, from the node: every second, for /livez.
+                                       // HIGH, from the node's timer: sent every second, for
+                                       // /livez.
                                        caf::reacts_to<heartbeat>>;
 
-/// VM: converts between the replicated state and the supervisor, reports what was observed.
+/// VM: passes the desired state to the supervisor, and reports the observed state to the cluster.
 using vm_actor =
     caf::typed_actor<caf::reacts_to<vm_update>, caf::reacts_to<vm_sync>,
                      // From the supervisor's thread.
                      caf::reacts_to<vm_observed>, caf::reacts_to<copies_wished>,
                      caf::reacts_to<disk_copied>, caf::reacts_to<logs_request>,
                      caf::reacts_to<console_request>,
-                     // INTERNAL: is there something new on a console that somebody waits for?
+                     // INTERNAL: checks for new output on consoles that have waiting readers.
                      caf::reacts_to<look_atom>,
-                     // The leader confirmed that VMs may run until the grant's end.
+                     // The leader allows VMs to run until the granted lease expires.
                      caf::reacts_to<lease_granted>, caf::reacts_to<local_answer>,
-                     // From node-state: the node stops, and its next lease may be a longer one.
+                     // From the node-state actor: the node is stopping and may request a longer
+                     // lease.
                      caf::reacts_to<pause_atom>,
-                     // INTERNAL: renews the lease, repeats reports that were not acknowledged.
+                     // INTERNAL: renews the lease and resends unacknowledged reports.
                      caf::reacts_to<tick_atom>,
-                     // HIGH, from the node.
+                     // HIGH, from the node's timer: sent every second, for /livez.
                      caf::reacts_to<heartbeat>>;
 
-/// IMAGES: answers for the files of images here, and sees to it that the right ones are here.
+/// IMAGES: answers queries about the image files on this node, and keeps those files in line with
+/// the cluster state.
 using images_actor = caf::typed_actor<
-    // From node-state: pieces of files, uploads, jobs.
+    // From the node-state actor: file reads, uploads and image jobs.
     caf::reacts_to<local_query>,
     // From the threads of runtime/images.
     caf::reacts_to<image_command>, caf::reacts_to<local_answer>,
-    // Looks what the cluster knows of images by now.
+    // Checks the cluster state for changes to images.
     caf::reacts_to<tick_atom>>;
 
-/// HOSTS: lets new hosts in, and keeps this node's certificate one of the newest authority.
+/// ENROLLMENT: admits new nodes, and keeps this node's certificate signed by the newest certificate
+/// authority (CA).
 using hosts_actor = caf::typed_actor<
-    // From node-state: host_certificate and rekey, of who may ask that.
+    // From the node-state actor: host_certificate and rekey queries, with permissions already
+    // checked.
     caf::reacts_to<local_query>,
-    // From the router: what became of its commands.
+    // From the router: the answer to one of this actor's commands.
     caf::reacts_to<local_answer>,
-    // Looks which authorities the cluster has by now.
+    // Checks the cluster state for a new CA.
     caf::reacts_to<tick_atom>>;
 
 }  // namespace blixard::actors

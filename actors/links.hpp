@@ -1,8 +1,9 @@
-// How the actors of one node find each other, and what they share without messages.
+// How the actors of a node find each other (`links`), and the data that they share without messages
+// (`shared_info`).
 //
-// Both structs belong to the node (apps/node/node.cpp) and outlive every actor. `links` is filled
-// before the first message is sent and emptied after the last actor ended; in between it is only
-// read.
+// Both structs are owned by the node (apps/node/node.cpp) and outlive every actor. `links` is
+// filled before the first message is sent and cleared after the last actor has exited. In between
+// it is read-only.
 #pragma once
 
 #include <atomic>
@@ -56,101 +57,104 @@ struct links {
   planner_actor planner;
   vm_actor vm;
   images_actor images;
-  hosts_actor hosts;
+  hosts_actor enrollment;
 };
 
-/// What the raft actor knows about the members, as an immutable value that is replaced whole.
+/// The Raft actor's view of the members. Immutable; each update replaces the whole value.
 struct raft_view {
   node_id leader;
   blixard::term term;
   log_index commit;
   conf_state conf;
   bool recovering = false;   // this node's log is being repaired
-  bool disk_full = false;    // the log of this node finds no space
-  bool lease_reads = false;  // a leader here answers reads by its lease
-  /// On the leader only; `recent_active`: it answered within the last moments.
+  bool disk_full = false;    // this node has no disk space for its log
+  bool lease_reads = false;  // as leader, this node serves reads from its leader lease
+  /// Filled on the leader only. `recent_active` means that the peer has responded recently.
   std::vector<raft::peer_status> peers;
 };
 
-/// A link to a peer as the transport sees it; replaced whole by the router.
+/// The transport's view of the connections to peers. The router replaces the whole value.
 struct link_view {
   struct one {
     node_id node;
     bool connected = false;
-    bool silent = false;  // connected, and owes an answer
+    bool silent = false;  // connected, but a response is overdue
     std::uint32_t rtt_us = 0;
     net::address where;
-    std::uint32_t level = 0;            // which rules its program knows; while connected
-    std::int64_t certificate_ends = 0;  // unix time in seconds; while connected
+    std::uint32_t level = 0;            // feature level that it supports; valid while connected
+    std::int64_t certificate_ends = 0;  // expiry in Unix seconds; valid while connected
   };
   std::vector<one> links;
-  cluster_id missed_by;  // as net::transport's; 0: none
+  cluster_id missed_by;  // see net::transport::missed_by(); 0 if there is none
 };
 
-/// What became of the longer lease that a node asks for before it stops for a moment.
+/// The state of the request for a longer lease, which a node makes before it stops.
 enum class stop_plan : std::uint8_t { none, asked, granted, refused };
 
-/// Facts that any thread may read at any time, without a lock, also while the actor system hangs.
-/// Writers: see each.
+/// Data that any thread may read at any time without a lock, even if the actor system hangs. The
+/// comment on each field names its writer.
 struct shared_info {
   node_id self;
   cluster_id cluster;
   std::string version;
-  bool witness = false;                       // this node votes and has no data
-  published* flags = nullptr;                 // groups written by raft and by node-state
-  metrics::registry* registry = nullptr;      // handles resolved by each actor at start
-  replaced<raft_view> raft;                   // writer: raft
+  bool witness = false;                       // this node votes but stores no data
+  published* flags = nullptr;                 // written by the Raft and node-state actors
+  metrics::registry* registry = nullptr;      // each actor resolves its handles at startup
+  replaced<raft_view> raft;                   // writer: Raft actor
   replaced<link_view> links;                  // writer: router
-  std::shared_ptr<net::tls_credentials> tls;  // null: without TLS
-  /// Who is known, as of the published applied index or a later one; null: nothing is applied yet.
-  /// Writer: node-state, which then counts up (release).
+  std::shared_ptr<net::tls_credentials> tls;  // null without TLS
+  /// Users, tokens and roles, as of the published applied index or later. Null until something has
+  /// been applied. Writer: node-state, which then increments permissions_version (release).
   replaced<state::permissions_view> permissions;
   std::atomic<std::uint64_t> permissions_version{0};
-  replaced<state::backup_view> backup_updates;  // null: it does not lead. Writer: node-state
-  /// The highest index that a leader called committed, also while this node's log ends before it.
-  std::atomic<std::uint64_t> committed_elsewhere{0};  // writer: raft
-  /// The disk (pb::Node.disk) that this node's id is registered from, as of the published applied
-  /// index or an earlier one; 0: none. Writer: node-state (release, after it published the index).
+  /// Backup status for the metrics; null unless this node is the leader. Writer: node-state.
+  replaced<state::backup_view> backup_updates;
+  /// The highest commit index received from a leader, even if the local log ends before it.
+  std::atomic<std::uint64_t> committed_elsewhere{0};  // writer: Raft actor
+  /// The data directory (pb::Node.disk) from which this node's id is registered, as of the
+  /// published applied index or earlier; 0 if there is none. Writer: node-state (release, after it
+  /// has published the index).
   std::atomic<std::uint64_t> registered_disk{0};
-  /// Until when this node may run VMs (CLOCK_BOOTTIME); 0: it has no lease. Writer: vm.
+  /// When this node's lease expires (CLOCK_BOOTTIME); 0 if it has no lease. Writer: VM actor.
   std::atomic<std::uint64_t> lease_ends_ns{0};
-  /// The cluster's level (runtime/state/core/level.hpp). Writer: node-state.
+  /// The cluster's feature level (runtime/state/core/level.hpp). Writer: node-state.
   std::atomic<std::uint32_t> level{0};
-  /// There is a guest for VMs that name nothing to boot. Writer: vm.
+  /// Whether the default guest is installed on this host. Writer: VM actor.
   std::atomic<bool> has_guest{true};
-  /// Of this node's certificate, in unix time; 0: it has none. Writer: the node.
+  /// When this node's certificate expires, in Unix time; 0 if it has none. Writer: node.cpp.
   std::atomic<std::int64_t> certificate_ends{0};
   std::string data_dir;
-  /// Whether that takes more. Writer: vm.
-  std::atomic<storage::free_space> room{storage::free_space::enough};
-  /// Ends the process with that exit code: it must not go on. Any thread.
+  /// Whether the data directory is writable and has free space. Writer: VM actor.
+  std::atomic<storage::free_space> data_dir_space{storage::free_space::enough};
+  /// Exits the process with the given code after a fatal error. Callable from any thread.
   void (*fatal)(int code, const std::string& why) = nullptr;
-  /// The state has this life of the node as one that can take VMs. Writer: node-state.
+  /// Whether the state lists this incarnation of the node as able to run VMs. Writer: node-state.
   std::atomic<bool> registered{false};
-  /// Writers: the node (asked), then node-state or vm (what came of it).
+  /// The main thread sets `asked`; the node-state actor or the VM actor then sets the outcome.
   std::atomic<stop_plan> plan{stop_plan::none};
-  /// How long that lease is to be. Writer: the node, before it asks.
+  /// The duration of the longer lease. Writer: the main thread, before it requests the lease.
   std::atomic<std::chrono::seconds> planned_lease{limits::planned_lease};
-  /// With that lease the VMs that can move live are to leave. Writer: the node, before it asks.
+  /// Whether VMs that support live migration should be migrated away during the longer lease.
+  /// Writer: the main thread, before it requests the lease.
   std::atomic<bool> evacuates{false};
-  /// For so long they may. Writer: node-state, before it asks for that lease.
+  /// The time allowed for these migrations. Writer: node-state, before it proposes the lease.
   std::atomic<std::chrono::seconds> evacuation_time{std::chrono::seconds{0}};
-  /// None is left that could. Writer: node-state.
+  /// Set when no VM that could be migrated is left on this node. Writer: node-state.
   std::atomic<bool> evacuated{false};
-  /// For so long a copy of a disk may be out before another node gets one, in milliseconds.
+  /// How long a replica may be out of date before another node gets a new replica.
   std::int64_t copy_timeout_ms = 600'000;
-  /// Of the networks of VMs on this host; null: they have none here.
+  /// Manages the VM networks on this host; null if the node has none.
   network::host_network* network = nullptr;
-  /// What this host and its VMs use; null: nobody measures it.
+  /// Records the resource usage of this host and its VMs; null if nothing is recorded.
   const stats::recorder* recorder = nullptr;
-  /// Makes copies of disks that no VM has; null: not here.
+  /// Replicates detached disks; null if this node does not.
   disks::detached_replicator* detached = nullptr;
-  /// Where this node's long work is entered, so that the cluster hears of it; null: nowhere.
+  /// Tracks this node's long-running tasks so that they are reported to the cluster; may be null.
   images::task_board* tasks = nullptr;
-  /// Takes this node's backups, and looks at their targets; null: not here.
+  /// Runs this node's backups and queries backup targets; may be null.
   blixard::backups::service* backup_service = nullptr;
-  /// Nothing is left to be done, and the process ends: large memory need not be freed any more.
-  std::atomic<bool> process_ends{false};  // writer: the node
+  /// Set when the process is about to exit, so that large data structures need not be freed.
+  std::atomic<bool> process_ends{false};  // writer: main thread
 };
 
 }  // namespace blixard::actors

@@ -1,9 +1,9 @@
-// Messages between actors in memory that is used again.
+// Sends messages between actors without heap allocation.
 //
-// CAF allocates a mailbox element per message that is sent. Here the element is our own subclass
-// whose memory comes from the block pool, so that a message on the way of a frame allocates
-// nothing; for everything else it is CAF's `mailbox_element_vals`. The element is freed by whoever
-// handled it, which is often another thread: that is what the block pool is made for.
+// CAF allocates one mailbox element per message. pooled_element behaves like CAF's
+// `mailbox_element_vals`, but takes its memory from the block pool, so the messages that carry a
+// frame allocate nothing. The receiver frees the element, often on another thread, which the block
+// pool supports.
 #pragma once
 
 #include <caf/actor_cast.hpp>
@@ -43,16 +43,17 @@ class pooled_element final : public caf::mailbox_element,
   }
 };
 
-/// Sends like caf::anon_send. `from` is where an actor that this wakes may run (null: anywhere).
+/// Sends a message like caf::anon_send. If the message wakes the receiver, `from` is the execution
+/// unit that may run it; null means any.
 template <caf::message_priority P = caf::message_priority::normal, class Handle, class T>
 void post(const Handle& to, T&& message, caf::execution_unit* from = nullptr) {
   using value = caf::detail::strip_and_convert_t<T>;
   using receiver = std::remove_pointer_t<Handle>;
   static_assert(caf::response_type_unbox<caf::signatures_of_t<receiver>,
                                          caf::detail::type_list<value>>::valid,
-                "the receiver does not take this message");
+                "the receiver does not accept this message");
   if (!to) return;
-  // An atom's name is its type for the check, and a value in the message.
+  // An atom is a distinct type in the check above, but a plain value in the message.
   using stored = typename caf::unbox_message_element<value>::type;
   caf::mailbox_element_ptr element{
       new pooled_element<stored>(caf::make_message_id(P), std::forward<T>(message))};

@@ -1,8 +1,8 @@
-// An actor that dies or hangs leaves a node that looks alive and does nothing. Neither is silent.
+// Detects actors that die or hang. Either would leave a node that looks alive but does nothing.
 //
-// CAF ends an actor whose handler throws, and tells nobody: here that is a broken invariant, and
-// the process ends (exit 15). For hangs a heartbeat passes through the mailboxes every second and
-// leaves the time in an atomic, which /livez reads (apps/node/node.cpp).
+// CAF silently terminates an actor whose handler throws. Blixard treats that as a broken invariant
+// and exits with code 15. To detect hangs, the node sends a heartbeat through the mailboxes every
+// second. Its handler stores the time in an atomic, which /livez reads (apps/node/node.cpp).
 #pragma once
 
 #include <caf/error.hpp>
@@ -26,8 +26,8 @@ namespace blixard::actors {
   return "no exception";
 }
 
-/// For `set_exception_handler`. No handler throws to say something: what it left half done is no
-/// state to go on with.
+/// Returns a handler for `set_exception_handler` that exits the process. Handlers never throw on
+/// purpose, and an actor cannot safely continue from a half-finished update.
 [[nodiscard]] inline auto must_not_throw(const char* actor) {
   return [actor](std::exception_ptr& thrown) -> caf::error {
     blixard::detail::check_failed(__FILE__, __LINE__,

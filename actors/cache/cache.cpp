@@ -31,8 +31,8 @@ std::string drawn_uuid() {
   return out;
 }
 
-/// Writes down what speaks for and against every node, which for thousands takes milliseconds: not
-/// on the loop. Ends with that.
+/// A short-lived actor that answers `vm explain` by listing the reasons for and against each node.
+/// With thousands of nodes that takes milliseconds, so it does not run on the I/O loop.
 class explainer final : public caf::event_based_actor {
  public:
   explainer(caf::actor_config& config, const links& to, complete_answer request,
@@ -42,7 +42,7 @@ class explainer final : public caf::event_based_actor {
         request_(std::move(request)),
         found_(std::move(found)),
         see_(std::move(see)) {
-    set_exception_handler(must_not_throw("explaining"));
+    set_exception_handler(must_not_throw("explainer"));
   }
 
   caf::behavior make_behavior() override {
@@ -52,7 +52,8 @@ class explainer final : public caf::event_based_actor {
     if (shown.node() == 0) state::fix_as_pinned(*request_.inventory, vm, state::slot_of(vm), shown);
     describe::put_words(shown, state::names_of(*request_.inventory));
     explain_as_seen(see_, *request_.inventory, vm, shown);
-    // Where it is, if it is anywhere; the candidates tell where it would go now.
+    // Report the VM's current node, if it has one. The candidates show where it would be placed
+    // now.
     if (request_.explain->node() != 0) shown.set_node(request_.explain->node());
     post(to_.router,
          answers{{{request_.from, answer_frame(request_.from.request, *request_.partial)}}});
@@ -139,10 +140,11 @@ void cache::plan(const plan_command& command) {
   if (command.from.is_late(net::monotonic_ns())) return;
   auto c = std::make_shared<pb::Command>();
   if (!parse(*c, command.frame->body()) || c->op_case() != pb::Command::kVmCreate) {
-    send(to_.router, answers{{{command.from, error_answer(command.from.request,
-                                                          make_error(errc::invalid_argument,
-                                                                     "this command has no dry run"),
-                                                          info_.self)}}});
+    send(to_.router,
+         answers{{{command.from, error_answer(command.from.request,
+                                              make_error(errc::invalid_argument,
+                                                         "this command does not support a dry run"),
+                                              info_.self)}}});
     return;
   }
   if (inventory_->level == 0 && !c->vm_create().spec().image().empty()) {
@@ -153,16 +155,18 @@ void cache::plan(const plan_command& command) {
          answers{{{command.from, error_answer(command.from.request, why, info_.self)}}});
     return;
   }
-  c->mutable_vm_create()->clear_decision();  // it is made here, whatever the client thinks
+  c->mutable_vm_create()->clear_decision();  // never trust a decision from the client
   auto spec = c->vm_create().spec();
   state::fill_defaults(spec);
-  // It is refused when it is applied, with the reason; a plan for it may take any time.
+  // Do not plan an invalid spec, which could take unbounded time. The state machine rejects the
+  // command, with the reason, when it applies it.
   creation wanted{command.from, command.frame, std::move(c)};
   if (!state::validate(spec, inventory_->level)) return go_on(wanted, nullptr);
   decide(inventory_, spec, consensus::as_kept(), std::move(wanted));
 }
 
-/// Ids are drawn here in any case: with that of another tenant's disk a client would have its file.
+/// Always generates the ids here. A client that could choose the id of another tenant's disk would
+/// gain access to that disk's file.
 void cache::go_on(const creation& r, const found_ptr& found) {
   auto& create = *r.command->mutable_vm_create();
   if (found) *create.mutable_decision() = consensus::kept(found->decision());
@@ -190,7 +194,8 @@ void cache::complete(const complete_answer& request) {
   if (summary) {
     auto& shown = *a.mutable_status()->mutable_summary();
     auto whole = *summary;
-    // Node-state has counted who is healthy, and what they have, as this node sees them.
+    // The node-state actor has already counted the healthy nodes and their resources, as seen from
+    // this node.
     whole.set_nodes_healthy(shown.nodes_healthy());
     *whole.mutable_total() = shown.total();
     *whole.mutable_used() = shown.used();
@@ -206,9 +211,9 @@ void cache::go_on(const complete_answer& r, const found_ptr& found) {
 
 void cache::fill_links(pb::ClusterStatus& status) {
   const auto now = net::monotonic_ns();
-  // A measurement is recorded once: what the router has not renewed grows old and is forgotten.
+  // Record each measurement only once, so that it expires if the router does not renew it.
   if (auto view = info_.links.load(); view && view != recorded_links_) {
-    // Of a node that is no peer any more nothing is known.
+    // Forget nodes that are no longer peers.
     if (recorded_links_)
       for (const auto& old : recorded_links_->links)
         if (std::ranges::none_of(view->links, [&](const auto& l) { return l.node == old.node; }))

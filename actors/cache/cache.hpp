@@ -1,9 +1,10 @@
-// The cache actor: summaries, placement decisions and peer links, each served only for the version
-// of the inventory it was computed from (runtime/state/cache). A `vm create` passes through here
-// before it is proposed, so that repeated shapes cost a lookup.
+// The cache actor holds cluster summaries, placement decisions and the quality of peer connections
+// (runtime/state/cache). A cached result is served only for the inventory version from which it was
+// computed. Every `vm create` passes through this actor before it is proposed, so placing another
+// VM with the same requirements costs only a lookup.
 //
-//   asked ─┬► known ─────────────────────────────────────► goes on to raft or router
-//          └► not known: waits ─► planner ─► plan_found ─┘ (one flight for all who ask the same)
+//   request ─┬► hit ─────────────────────────────────────► Raft actor or router
+//            └► miss: waits ─► planner ─► plan_result ───┘ (identical requests share one job)
 #pragma once
 
 #include <unordered_map>
@@ -34,13 +35,13 @@ class cache final : public hosted<cache_actor::base> {
   void stats(const local_query& q);
   void fill_links(pb::ClusterStatus& status);
 
-  /// A `vm create` on its way to the log.
+  /// A `vm create` that has not been proposed yet.
   struct creation {
     origin from;
     frame_ptr frame;
     std::shared_ptr<pb::Command> command;
   };
-  /// What goes on once there is a decision.
+  /// The work that resumes once the placement decision is available.
   using continuation = std::variant<creation, complete_answer>;
 
   void decide(const inventory_ptr& in, const pb::VmSpec& spec, const state::plan_options& options,
@@ -58,7 +59,7 @@ class cache final : public hosted<cache_actor::base> {
   blixard::cache::placement_cache placements_;
   blixard::cache::peer_cache peers_;
   std::shared_ptr<const link_view> recorded_links_;
-  std::unordered_map<blixard::cache::waiter_id, continuation> waiting_;  // for a plan
+  std::unordered_map<blixard::cache::waiter_id, continuation> waiting_;  // waiting for the planner
   blixard::cache::waiter_id last_waiter_ = 0;
   metrics::counter encodes_;
   std::vector<metrics::registry::binding> bindings_;

@@ -13,7 +13,8 @@
 namespace blixard::actors {
 namespace {
 
-constexpr std::size_t chunk_max_bytes = 64 * limits::KiB;  // beside heartbeats, on one connection
+// Kept small because console output shares a connection with heartbeats.
+constexpr std::size_t chunk_max_bytes = 64 * limits::KiB;
 constexpr std::size_t readers_max = 4096;
 constexpr std::uint32_t wait_max_ms = 30'000;
 
@@ -37,7 +38,7 @@ void consoles::refuse(const console_request& r, const error& e) const {
   caf::anon_send(to_.router, answers{{{r.from, error_answer(r.from.request, e, info_.self)}}});
 }
 
-/// The supervisor answers from its own thread.
+/// The supervisor calls `done` on its own thread.
 void consoles::ask_guest(const console_request& r, pb::Query q) const {
   const auto done = [router = to_.router, from = r.from, index = r.index,
                      in_term = info_.flags->term(),
@@ -59,7 +60,7 @@ void consoles::ask_guest(const console_request& r, pb::Query q) const {
   supervisor_.ask_guest(vm_id{r.vm}, {std::move(q), done});
 }
 
-void consoles::take(const console_request& r) {
+void consoles::handle(const console_request& r) {
   const auto now = net::monotonic_ns();
   pb::Query q;
   if (r.from.is_late(now) || !parse(q, r.query->body())) return;
@@ -70,7 +71,8 @@ void consoles::take(const console_request& r) {
   }
   const auto& wanted = q.console_read();
   const auto file = file_of(r.vm, vm::name_of::console);
-  const auto seen = vm::console_mark_of(file);  // before it is read: what comes meanwhile is new
+  // Take the mark before reading, so that output written in the meantime counts as new.
+  const auto seen = vm::console_mark_of(file);
   auto piece = wanted.back() != 0 ? vm::read_last_bytes(
                                         file, std::min<std::size_t>(wanted.back(), chunk_max_bytes))
                                   : vm::read_bytes(file, wanted.offset(), chunk_max_bytes);
@@ -80,7 +82,7 @@ void consoles::take(const console_request& r) {
   waiting_.push_back({r, piece.offset, now + wait_ms * std::uint64_t{1'000'000}, seen});
 }
 
-void consoles::look() {
+void consoles::poll() {
   const auto now = net::monotonic_ns();
   std::erase_if(waiting_, [&](reader& w) {
     if (w.asked.from.is_late(now)) return true;

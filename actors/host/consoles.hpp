@@ -1,11 +1,12 @@
-// Consoles of this node's VMs, for people who are attached: bytes by offset, and what they type.
+// Serves the consoles of this node's VMs to attached clients: reads output by offset, and writes
+// input.
 //
-// Nothing is kept for anybody: a guard writes what its VM prints into bounded files whoever reads
-// them, and a client asks for the next piece when it has shown the one before. So no client can
-// hold a VM up, and one that was away goes on where it was.
+// No output is buffered per client. The guard writes the VM's output to size-limited files whether
+// or not a client reads them, and a client requests the next chunk after it has displayed the
+// previous one. A slow client therefore cannot stall a VM, and a client that reconnects continues
+// at its last offset.
 //
-// What people want of a guest's agent or of its screen comes the same way, and is passed on to the
-// supervisor.
+// Requests for a VM's guest agent or screen arrive the same way and are passed to the supervisor.
 #pragma once
 
 #include <chrono>
@@ -19,18 +20,19 @@
 
 namespace blixard::actors {
 
-/// For the vm actor, on its thread.
+/// Owned by the VM actor and used only from its handlers.
 class consoles {
  public:
-  /// While somebody waits for news: what a person types is seen that soon.
+  /// The polling interval while a reader is waiting. It bounds the delay before typed input is
+  /// echoed.
   static constexpr std::chrono::milliseconds look_every{10};
 
   consoles(const links& to, const shared_info& info, vm::supervisor& supervisor)
       : to_(to), info_(info), supervisor_(supervisor) {}
 
-  void take(const console_request& r);
-  /// Answers those who wait and for whom there is something new, or no more time.
-  void look();
+  void handle(const console_request& r);
+  /// Answers each waiting reader that has new output or whose wait has timed out.
+  void poll();
   [[nodiscard]] bool awaited() const noexcept { return !waiting_.empty(); }
 
  private:
@@ -38,7 +40,7 @@ class consoles {
     console_request asked;
     std::uint64_t offset = 0;
     std::uint64_t until_ns = 0;
-    vm::console_mark seen;  // there was nothing new in that
+    vm::console_mark seen;  // state of the console file at the last check
   };
   [[nodiscard]] std::string file_of(std::uint64_t vm, const char* name) const;
   void ask_guest(const console_request& r, pb::Query q) const;

@@ -12,7 +12,7 @@
 
 namespace blixard::actors {
 
-/// An update with all of them comes next.
+/// An update with all disks always follows.
 void detached_disks::clear() {
   here_.clear();
   is_known_ = false;
@@ -42,7 +42,7 @@ std::vector<disks::detached_replicator::task> detached_disks::due() const {
     const auto& copies = disk->disk().copies();
     const auto* own = copy_on(copies, info_.self);
     const auto stamp = own == nullptr ? 0 : own->stamp();
-    // One that begins as an image is not empty.
+    // A disk that is based on an image is not empty.
     const bool fresh = stamp == 0 && disk->disk().format().empty() && disk->disk().base().empty();
     for (const auto& c : copies) {
       const auto* n = nodes_ ? nodes_->find(node_id{c.node()}) : nullptr;
@@ -55,7 +55,8 @@ std::vector<disks::detached_replicator::task> detached_disks::due() const {
   return out;
 }
 
-/// Somebody may have put back files while the node was away. First, since copies take long.
+/// Schedules checks of the local files, which may have been replaced with older ones while the node
+/// was down. Checks go first because replications take a long time.
 void detached_disks::add_unseen(std::vector<disks::detached_replicator::task>& to) const {
   for (const auto& [key, disk] : here_) {
     if (to.size() == copies_max) return;
@@ -68,14 +69,14 @@ void detached_disks::add_unseen(std::vector<disks::detached_replicator::task>& t
 void detached_disks::tried(const disks::detached_replicator::task& what, bool unfit) {
   if (!what.to) {
     seen_.insert(what.key);
-    changed_ = true;  // the next ones
+    changed_ = true;  // schedule the next checks
   }
   if (!unfit) return what.to ? made_.push_back(what) : void();
   std::erase_if(unfit_, [&](const auto& t) { return t.key == what.key; });
   unfit_.push_back(what);
 }
 
-/// What was tried is still about the disk as it is.
+/// Returns true if the task's result still applies to the current state of the disk.
 bool detached_disks::is_current(const disks::detached_replicator::task& t) const {
   const auto found = here_.find(t.key);
   return found != here_.end() && found->second->generation() == t.generation &&
@@ -90,8 +91,8 @@ bool detached_disks::is_elsewhere(const std::string& key) const {
          });
 }
 
-/// Nothing is done before the cluster knows that this is another process: what the one before has
-/// said of its copies may still be on its way.
+/// No task runs until this incarnation has registered, because the previous incarnation's reports
+/// about its replicas may still be in flight.
 void detached_disks::look_at_registration() {
   const auto* own = nodes_ ? nodes_->find(info_.self) : nullptr;
   const bool is_known = own != nullptr && info_.registered.load(std::memory_order_acquire);
@@ -124,7 +125,7 @@ std::vector<pb::Command> detached_disks::tick() {
     change.set_copy(copy.value());
   };
   for (const auto& t : made_) say(t, pb::CopiesChange::IN_SYNC, t.to);
-  for (const auto& t : unfit_)  // the only one stays: there is no better one
+  for (const auto& t : unfit_)  // the only in-sync replica is kept: there is no better one
     if (is_elsewhere(t.key)) say(t, pb::CopiesChange::OUT, info_.self);
   return out;
 }

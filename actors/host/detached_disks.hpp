@@ -1,6 +1,6 @@
-// Disks on this node that no VM has: the supervisor keeps their files, and where another node is to
-// have a copy of one, and this one makes it (pb::NamedDisk.node), it is made
-// (runtime/disks/io/detached_replicator.hpp).
+// Tracks the detached disks that have a replica on this node, and makes the supervisor keep their
+// files. If another node needs a replica and this node is the source (pb::NamedDisk.node), this
+// class schedules the replication (runtime/disks/io/detached_replicator.hpp).
 #pragma once
 
 #include <map>
@@ -18,18 +18,19 @@ namespace blixard::actors {
 
 class detached_disks {
  public:
-  static constexpr std::size_t copies_max = 64;  // looks and copies that are due; the rest follows
+  /// The maximum number of checks, and of replications, that are scheduled at a time.
+  static constexpr std::size_t copies_max = 64;
 
   detached_disks(const shared_info& info, vm::supervisor& supervisor)
       : info_(info), supervisor_(supervisor) {}
 
   void clear();
   void update(const consensus::vm_update& u);
-  /// The copy has everything, or the disk here is `unfit` to make one of it: that is the cluster's
-  /// to know.
+  /// Records the result of a task for reporting to the cluster: either the new replica is complete,
+  /// or the local replica is `unfit` as a source.
   void tried(const disks::detached_replicator::task& what, bool unfit);
-  /// With each turn of the node: there may be thousands that change at a time. Returns what is to
-  /// be proposed, again and again while it is not so.
+  /// Called on every tick, so that thousands of simultaneous changes are handled in one batch.
+  /// Returns the commands to propose, and keeps returning them until the state reflects them.
   [[nodiscard]] std::vector<pb::Command> tick();
 
  private:
@@ -37,7 +38,7 @@ class detached_disks {
   void look_at_registration();
   void add_unseen(std::vector<disks::detached_replicator::task>& to) const;
   [[nodiscard]] bool is_current(const disks::detached_replicator::task& t) const;
-  /// Another node has a good copy, too.
+  /// Returns true if another node also has an in-sync replica.
   [[nodiscard]] bool is_elsewhere(const std::string& key) const;
 
   const shared_info& info_;
@@ -45,10 +46,10 @@ class detached_disks {
   std::shared_ptr<const state::inventory> nodes_;
   std::map<std::string, std::shared_ptr<const pb::NamedDisk>> here_;  // by key
   std::vector<disks::detached_replicator::task> made_;
-  std::vector<disks::detached_replicator::task> unfit_;  // once for each disk
-  std::set<std::string> seen_;     // of here_: their files are what they are taken for
-  std::uint64_t incarnation_ = 0;  // of this process; 0: the cluster does not know it yet
-  bool is_known_ = false;          // what is here
+  std::vector<disks::detached_replicator::task> unfit_;  // at most one entry per disk
+  std::set<std::string> seen_;     // keys in here_ whose files have been checked
+  std::uint64_t incarnation_ = 0;  // of this process; 0 until it has registered
+  bool is_known_ = false;          // here_ is complete
   bool changed_ = false;
 };
 

@@ -1,5 +1,6 @@
-// Which disks are on this node though no VM here has them: copies of those of VMs elsewhere, and
-// disks that no VM has. What is neither was set aside (runtime/vm/host/disks.hpp).
+// Finds the disks that are stored on this node but not used by a VM on it: replicas of VMs that run
+// elsewhere, and detached disks. Any other disk file that no local VM uses has been set aside
+// (runtime/vm/host/disks.hpp).
 #pragma once
 
 #include "runtime/consensus/member/envelopes.hpp"
@@ -10,10 +11,10 @@ class machine;
 
 namespace blixard::actors {
 
-/// All of them. O(VMs).
+/// Returns an update that lists all such disks. O(VMs).
 [[nodiscard]] consensus::vm_update copies_here(const state::machine& m, node_id self);
 
-/// A disk that no VM has.
+/// Returns true if the detached disk has a replica on `self`.
 [[nodiscard]] bool is_here(const pb::NamedDisk& disk, node_id self);
 
 }  // namespace blixard::actors

@@ -25,7 +25,8 @@ namespace {
 
 constexpr std::uint64_t second_ns = 1'000'000'000;
 constexpr std::uint64_t dial_back_ns = 3 * second_ns;
-constexpr std::uint64_t rest_ns = 5 * second_ns;  // after a failure; between a witness's questions
+// The delay after a failure, and between a witness's certificate requests.
+constexpr std::uint64_t rest_ns = 5 * second_ns;
 constexpr std::uint64_t sweep_every_ns = 60 * second_ns;
 constexpr std::uint32_t proposal_ms = 4000;
 constexpr std::uint32_t question_ms = 1000;
@@ -62,28 +63,29 @@ std::optional<error> why_not_its_clock(std::int64_t its_ms, node_id self) {
   const auto own_ms = unix_time_ms();
   constexpr auto most = host_keeper::clock_off_max_ms;
   if (its_ms >= own_ms - most && its_ms <= own_ms + most) return std::nullopt;
-  return make_error(errc::invalid_state,
-                    "the clock of this host says " + format_utc(its_ms) + ", and that of node " +
-                        to_string(self) + " says " + format_utc(own_ms),
-                    "set the clock that is wrong: timedatectl set-ntp true. The invitation was not "
-                    "used");
+  return make_error(
+      errc::invalid_state,
+      "the clocks differ: it is " + format_utc(its_ms) + " on this host, but " +
+          format_utc(own_ms) + " on node " + to_string(self),
+      "correct the wrong clock with `timedatectl set-ntp true`. The join token was not used");
 }
 
 error not_reached(node_id self, const std::string& address, const std::string& why) {
   return make_error(
       errc::invalid_state,
       "node " + to_string(self) + " cannot connect to this host at " + address + ": " + why,
-      "open that TCP port in the firewall, or name another address with --address. The invitation "
-      "was not used");
+      "open that TCP port in the firewall, or choose another address with --address. The join "
+      "token was not used");
 }
 
-/// Begins to connect.
+/// Starts a non-blocking connection to the joining host.
 tl::expected<unique_fd, error> dial_back(const std::string& address, const pb::Node& self) {
   const auto no = [&](const std::string& why) {
     return tl::unexpected(not_reached(node_id{self.id()}, address, why));
   };
   const auto where = net::address::parse(address);
-  if (!where || !net::can_be_dialled(*where)) return no("nobody can dial that address");
+  if (!where || !net::can_be_dialled(*where))
+    return no("that is not an address that other hosts can connect to");
   const auto own = net::address::parse(self.address());
   if (net::is_loopback(*where) && own && !net::is_loopback(*own))
     return no("other hosts cannot reach a loopback address");
@@ -92,7 +94,8 @@ tl::expected<unique_fd, error> dial_back(const std::string& address, const pb::N
   return std::move(*fd);
 }
 
-/// A claim of its id would cut it off at once, and the others may have no majority without it.
+/// Returns true if `id` is a running member. Claiming its id would disconnect it immediately, which
+/// could cost the cluster its majority.
 bool runs_as_member(const shared_info& info, const state::permissions_view& known, node_id id) {
   const auto* row = known.nodes->find(id);
   const auto links = info.links.load();
@@ -112,7 +115,7 @@ host_keeper::host_keeper(caf::actor_config& config, const links& to, const share
       directory_(info.data_dir),
       encodes_(info.registry->counter<metrics::metric::raft_command_encodes>()),
       invitation_(is_own_ ? directory_.invitation() : "") {
-  set_exception_handler(must_not_throw("hosts"));
+  set_exception_handler(must_not_throw("enrollment"));
 }
 
 host_keeper::behavior_type host_keeper::make_behavior() {
@@ -126,12 +129,12 @@ host_keeper::behavior_type host_keeper::make_behavior() {
 void host_keeper::asked(const local_query& l) {
   if (l.from.is_late(net::monotonic_ns())) return;
   pb::Query q;
-  CHECK(parse(q, l.query->body()));  // it was when it came
+  CHECK(parse(q, l.query->body()));  // it was already parsed on arrival
   const auto known = info_.permissions.load();
   std::optional<error> why;
   if (!is_own_)
-    why = make_error(errc::invalid_state, "this cluster has no authority of its own",
-                     "`blixard init` makes a cluster that has one");
+    why = make_error(errc::invalid_state, "this cluster has no built-in certificate authority",
+                     "`blixard init` creates a cluster that has one");
   else if (!known || known->authorities.empty() || known->nodes->find(info_.self) == nullptr)
     why = make_error(errc::unavailable, "this node has not caught up with the cluster",
                      "try again, or ask another node");
@@ -143,7 +146,8 @@ void host_keeper::asked(const local_query& l) {
            known->noted_key(node_id{q.who().node()}) == net::hash_of_key(key))
     admit(l.from, node_id{q.who().node()}, key);
   else
-    why = make_error(errc::permission_denied, "a member gets a certificate only for its own key");
+    why = make_error(errc::permission_denied,
+                     "a member can request a certificate only for its own key");
   if (why) refuse(l.from, *why);
 }
 
@@ -152,12 +156,12 @@ void host_keeper::tick() {
   look_at_newcomers(0);
   const bool is_due = net::monotonic_ns() >= rests_until_ns_;
   if (is_due && info_.witness) ask_a_member();
-  // Until this life of the node is registered, its state may be older than DIR/tls.
+  // Until this incarnation has registered, its state may be older than DIR/tls.
   if (is_due && info_.registered.load(std::memory_order_acquire)) follow_state();
   follow_certificate();
 }
 
-// ---------------------------------------------------------------- new hosts
+// ---------------------------------------------------------------- new nodes
 
 std::optional<error> host_keeper::take_newcomer(const origin& from, const pb::Query& q) {
   const auto& wanted = q.host_certificate();
@@ -181,7 +185,7 @@ std::optional<error> host_keeper::take_newcomer(const origin& from, const pb::Qu
   if (const auto dry_run = newest_of(*known).certify(info_.self, wanted.public_key()); !dry_run)
     return dry_run.error();
   if (newcomers_.contains(claim.token()) || newcomers_.size() >= newcomers_max) {
-    auto e = make_error(errc::overloaded, "this node is letting another host in", "try again");
+    auto e = make_error(errc::overloaded, "this node is busy admitting another node", "try again");
     e.retry_after_ms = 200;
     return e;
   }
@@ -189,7 +193,7 @@ std::optional<error> host_keeper::take_newcomer(const origin& from, const pb::Qu
   if (!fd) return fd.error();
   newcomers_.emplace(q.who().token(), newcomer{from, std::move(claim), wanted.public_key(),
                                                std::move(*fd), net::monotonic_ns() + dial_back_ns});
-  look_at_newcomers(2);  // in a LAN that is enough
+  look_at_newcomers(2);  // 2 ms is enough on a LAN
   return std::nullopt;
 }
 
@@ -219,13 +223,13 @@ void host_keeper::claim(const newcomer& n) {
     const auto& host = taken.mapped();
     if (a.tokens().items().empty()) return refuse(host.from, error_in(a));
     const node_id id{a.tokens().items(0).host()};
-    spdlog::info("the host at {} is node {}, by invitation {}", host.claim.address(), id.value(),
-                 token);
+    spdlog::info("admitted the host at {} as node {} with join token {}", host.claim.address(),
+                 id.value(), token);
     admit(host.from, id, host.public_key);
   });
 }
 
-/// `id` 0: it only hears which cluster this is.
+/// Answers with a certificate for node `id`. If `id` is 0, the answer holds only the cluster id.
 void host_keeper::admit(const origin& from, node_id id, const std::string& public_key) {
   const auto known = info_.permissions.load();
   pb::Answer a;
@@ -240,7 +244,7 @@ void host_keeper::admit(const origin& from, node_id id, const std::string& publi
   admission.set_authorities(by.chain);
   admission.add_members(known->nodes->find(info_.self)->info->address());
   known->nodes->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
-    // A witness never registers, so it is not among these.
+    // Witnesses never register, so none is listed here.
     if (n.id != info_.self && n.id != id && state::is_healthy(*n.info) && !n.info->removed())
       admission.add_members(n.info->address());
     return static_cast<std::size_t>(admission.members_size()) < net::word::addresses_max;
@@ -248,11 +252,12 @@ void host_keeper::admit(const origin& from, node_id id, const std::string& publi
   answer(from, std::move(a));
 }
 
-// ---------------------------------------------------------------- authorities
+// ---------------------------------------------------------------- certificate authorities
 
 std::optional<error> host_keeper::rekey(const origin& from) {
   if (rekeying_)
-    return make_error(errc::conflict, "this node is making a new authority already", "try again");
+    return make_error(errc::conflict, "this node is already creating a new certificate authority",
+                      "try again");
   const auto known = info_.permissions.load();
   const auto next = newest_of(*known).next(net::new_key());
   if (!next) return next.error();
@@ -274,7 +279,8 @@ void host_keeper::follow_state() {
     return propose_own_key(*known);
   if (const auto after = state::next_authority(known->authorities); after != adopted_) {
     if (const auto kept = directory_.adopt(newest_of(*known), info_.self); !kept)
-      return worry("the cluster's newest authority cannot be kept: " + kept.error().message);
+      return worry("cannot save the cluster's newest certificate authority: " +
+                   kept.error().message);
     adopted_ = after;
   }
   if (!invitation_.empty()) return propose_invitation();
@@ -288,8 +294,9 @@ void host_keeper::follow_state() {
   propose(std::move(c), [](const pb::Answer&) {});
 }
 
-/// After `init` and `restore`. A node that is alone may also have lost its files, and has nobody to
-/// invite it: then `init` has made new ones, and the authority of the state signs that one.
+/// Proposes the CA in DIR/tls after `init` or `restore`. This also covers a single-node cluster
+/// that has lost its TLS files and has no other member to invite it: `init` creates a new CA, and
+/// the CA in the state signs it.
 void host_keeper::propose_own_key(const state::permissions_view& known) {
   auto own = directory_.signer();
   if (own && !known.authorities.empty()) {
@@ -297,14 +304,17 @@ void host_keeper::propose_own_key(const state::permissions_view& known) {
     const bool is_known = has_authority(former.chain, net::authorities_in(own->chain).front());
     own = former.next(is_known ? net::new_key() : own->key);
   }
-  if (!own) return worry("this node has no authority for its cluster: " + own.error().message);
+  if (!own)
+    return worry("cannot prepare a certificate authority for the cluster: " + own.error().message);
   auto c = set_as_next(known, *own);
   c.mutable_authority_set()->set_node(info_.self.value());
   c.mutable_authority_set()->set_key(info_.tls->key());
-  c.mutable_authority_set()->set_locks(known.names.empty());  // those of a backup stay as they are
+  // Keep roles that were restored from a backup.
+  c.mutable_authority_set()->set_locks(known.names.empty());
   propose(std::move(c), [this](const pb::Answer& a) {
-    if (a.error() != 0) return worry("the cluster has not taken its authority: " + a.message());
-    spdlog::info("the cluster has its own authority, and signs the certificates of its nodes");
+    if (a.error() != 0)
+      return worry("the cluster did not accept the certificate authority: " + a.message());
+    spdlog::info("the cluster has its own certificate authority and signs its nodes' certificates");
   });
 }
 
@@ -314,7 +324,7 @@ void host_keeper::propose_invitation() {
   c.mutable_token_create()->set_lasts_seconds(first_word_seconds);
   propose(std::move(c), [this](const pb::Answer& a) {
     if (a.error() != 0 && static_cast<errc>(a.error()) != errc::already_exists)
-      return worry("the cluster has not taken its first invitation: " + a.message());
+      return worry("the cluster did not accept the first join token: " + a.message());
     directory_.drop_invitation();
     invitation_.clear();
   });
@@ -341,17 +351,17 @@ void host_keeper::ask_a_member() {
                   if (reply) (void)a.ParseFromArray(reply->data(), static_cast<int>(reply->size()));
                 });
   while (member.outstanding() > 0) member.poll(static_cast<int>(question_ms));
-  // Only forwards: that member may be behind.
+  // Only move to a newer CA: the member that answered may be behind.
   const auto theirs = net::authorities_in(a.admission().authorities());
   if (theirs.empty() || theirs.front() == info_.tls->authority() ||
       !has_authority(a.admission().authorities(), info_.tls->authority()))
     return;
   if (const auto kept = directory_.take(a.admission().certificate()); !kept)
-    worry("this node's new certificate cannot be kept: " + kept.error().message);
+    worry("cannot save this node's new certificate: " + kept.error().message);
 }
 
-/// The transport reads the files anew by itself. A word that is made after `cluster rekey` has
-/// ended names the new authority.
+/// Waits until this node uses a certificate from the new CA before it answers `cluster rekey`, so
+/// that tokens created afterwards name the new CA. The transport reloads the files by itself.
 void host_keeper::follow_certificate() {
   const auto in_use = info_.tls->authority();
   if (in_use != shown_ && directory_.trust_newest()) shown_ = in_use;

@@ -1,13 +1,14 @@
-// The hosts actor: lets new hosts in, and keeps DIR/tls (runtime/net/tls/tls_directory.hpp) and the
-// authorities of the state alike.
+// The enrollment actor admits new nodes, and keeps DIR/tls (runtime/net/tls/tls_directory.hpp) in
+// sync with the certificate authorities (CAs) in the replicated state.
 //
-//   host_certificate ─► clock, invitation ─► dial the host back ─► host_claim ─► sign ─► answer
-//   rekey ─► authority_set ─► this node shows its new certificate ─► answer
-//   the state has no authority ─► that of DIR/tls, and the first invitation, go into the log
-//   the state has a newer one ─► it goes into DIR/tls
+//   host_certificate ─► check clock and join token ─► connect back ─► host_claim ─► sign ─► answer
+//   rekey ─► authority_set ─► this node starts using its new certificate ─► answer
+//   the state has no CA ─► propose the CA in DIR/tls and the first join token
+//   the state has a newer CA ─► write it to DIR/tls
 //
-// A witness has no state: it asks a member for its certificate every few seconds. The actor has a
-// thread of its own where the cluster has its own authority, since it syncs files and asks others.
+// A witness has no state, so it requests its certificate from a member every few seconds. If the
+// cluster has its own CA, the actor runs on its own thread, because it syncs files and makes
+// blocking requests to other nodes.
 #pragma once
 
 #include <cstdint>
@@ -26,9 +27,10 @@ namespace blixard::actors {
 
 class host_keeper final : public hosts_actor::base {
  public:
-  /// Hosts that are dialled back or whose claims are on their way; more are refused (`overloaded`).
+  /// The maximum number of joins in progress (connecting back, or waiting for the claim to be
+  /// applied). Further requests are rejected with `overloaded`.
   static constexpr std::size_t newcomers_max = 32;
-  /// A host whose clock is further from this node's is refused.
+  /// A host is rejected if its clock differs from this node's by more than this.
   static constexpr std::int64_t clock_off_max_ms = 10 * 60'000;
 
   host_keeper(caf::actor_config& config, const links& to, const shared_info& info);
@@ -40,13 +42,13 @@ class host_keeper final : public hosts_actor::base {
     origin from;
     pb::HostClaim claim;
     std::string public_key;
-    unique_fd dialled;  // none: its claim is on its way
+    unique_fd dialled;  // connection back to the host; closed once the claim is proposed
     std::uint64_t until_ns = 0;
   };
   struct rekeying {
     origin from;
-    std::string authority;       // as a word has it
-    std::uint64_t until_ns = 0;  // 0: it is not applied yet
+    std::string authority;       // in the form used in tokens
+    std::uint64_t until_ns = 0;  // 0 until the new CA is applied
   };
   using heard_fn = std::function<void(const pb::Answer&)>;
 
@@ -73,21 +75,21 @@ class host_keeper final : public hosts_actor::base {
 
   const links& to_;
   const shared_info& info_;
-  const bool is_own_;  // the cluster signs its nodes' certificates itself
+  const bool is_own_;  // the cluster has its own CA and signs its nodes' certificates
   const net::tls_directory directory_;
   metrics::counter encodes_;
   request_id last_request_;
   std::map<request_id, heard_fn> proposed_;
-  std::map<std::string, newcomer> newcomers_;  // by invitation
+  std::map<std::string, newcomer> newcomers_;  // by join token id
   std::optional<rekeying> rekeying_;
 
-  std::string invitation_;  // its secret, while the cluster may not know it
-  std::string adopted_;     // state::next_authority, when DIR/tls last got the newest
-  std::string shown_;       // the authority that newest-ca.pem has, as a word has it
+  std::string invitation_;  // the first join token's secret, until the cluster has stored it
+  std::string adopted_;     // state::next_authority() when DIR/tls was last updated
+  std::string shown_;       // the CA in newest-ca.pem, in the form used in tokens
   std::uint64_t rests_until_ns_ = 0;
   std::uint64_t swept_ns_ = 0;
   std::size_t members_asked_ = 0;
-  std::string worry_;  // the last that was logged
+  std::string worry_;  // the last warning that was logged
 };
 
 }  // namespace blixard::actors

@@ -18,7 +18,8 @@ namespace {
 
 constexpr std::uint64_t look_every_ns = 1'000'000'000;
 constexpr std::uint32_t deadline_ms = 5000;
-/// Of pieces of files, as nodes ask for them and as many as they have under way, and as others do.
+/// Buffer classes for file chunks. The middle class fits the chunk size and parallelism that nodes
+/// use when they fetch a file; the others serve clients.
 constexpr routing::buffer_classes chunk_buffers{
     {{4 * limits::KiB, 0, 4},
      {images::chunk_head_max + images::fetched_bytes, 0, images::fetched_at_once},
@@ -32,7 +33,8 @@ pb::Answer answer_in(const local_answer& a) {
 
 }  // namespace
 
-// Only the router knows the actor that hears the answer: it ends when the router lets go of it.
+// Only the router holds a reference to the receiving actor, so the actor exits when the router
+// releases it.
 void look_up(const links& to, const pb::Query& q, std::function<void(const pb::Answer&)> done) {
   const auto hears = to.router->home_system().spawn([done = std::move(done)]() -> caf::behavior {
     return {[done](const local_answer& a) { done(answer_in(a)); }};
@@ -66,13 +68,13 @@ image_manager::behavior_type image_manager::make_behavior() {
 void image_manager::answer(const local_query& q) {
   if (q.from.is_late(net::monotonic_ns())) return;
   pb::Query query;
-  CHECK(parse(query, q.query->body()));  // it was when it came
+  CHECK(parse(query, q.query->body()));  // it was already parsed on arrival
   const auto known = info_.permissions.load();
   const auto has = known ? known->of(query.who()) : state::permissions{};
   if (!store_.is_open_to(query, [&](std::string_view tenant) { return has.changes(tenant); })) {
     const auto why = make_error(
         errc::permission_denied,
-        state::name_of(query.who()) + " is no operator of the tenant that this work is for",
+        state::name_of(query.who()) + " does not have the operator role in the tenant of this task",
         "see `whoami`");
     send(to_.router, answers{{{q.from, error_answer(q.from.request, why, info_.self)}}});
     return;
@@ -91,7 +93,7 @@ void image_manager::answer(const local_query& q) {
   auto a = store_.answer(query);
   a.set_node(info_.self.value());
   send(to_.router, answers{{{q.from, answer_frame(q.from.request, a)}}});
-  if (query.has_job_start()) tell_of_tasks();  // a short job waits for the answer
+  if (query.has_job_start()) tell_of_tasks();  // a short job waits for this report's answer
 }
 
 request_id image_manager::ask(frame_kind kind, slice body) {
@@ -125,7 +127,7 @@ void image_manager::heard(const local_answer& a) {
   if (!asked.empty() && asked.mapped()) asked.mapped()(result);
 }
 
-// ---------------------------------------------------------------- what the cluster knows
+// ---------------------------------------------------------------- syncing with the cluster state
 
 void image_manager::tick() {
   const auto now = net::monotonic_ns();
@@ -191,7 +193,7 @@ void image_manager::look() {
   looking_ = ask(frame_kind::local, to_slice(q));
 }
 
-/// All pages of images, then all of nodes.
+/// Handles one page of a refresh, which reads all pages of images and then all pages of nodes.
 void image_manager::take_page(const pb::Answer& page) {
   looking_ = {};
   if (page.error() != 0) {

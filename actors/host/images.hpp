@@ -1,12 +1,12 @@
-// The images actor: between the cluster and the files of images here (runtime/images). It has a
-// thread of its own, since it reads and writes pieces of them.
+// The images actor connects the cluster to this node's image store (runtime/images). It runs on its
+// own thread because it reads and writes chunks of image files.
 //
-//   node-state ─► local_query (a piece, an upload, a job) ─► answers ─► router
-//   state ─► all images and nodes, asked for when something was applied ─► stock.learn()
-//   stock  ─► image_command (ImageAdd) ─► router ─► leader ─► log
+//   node-state ─► local_query (file read, upload, job) ─► answers ─► router
+//   state ─► all images and nodes, queried after entries were applied ─► image store
+//   image store ─► image_command (ImageAdd) ─► router ─► leader ─► log
 //
-// Which files are here is told the cluster like that, too, and again until it knows. So are the
-// tasks of this node (runtime/images/local_tasks.hpp).
+// The actor also proposes commands that report which image files this node has and which tasks it
+// runs (runtime/images/local_tasks.hpp). It repeats them until the state reflects them.
 #pragma once
 
 #include <functional>
@@ -22,7 +22,8 @@
 
 namespace blixard::actors {
 
-/// An images::look_up_fn. Any thread, while the router lives.
+/// Sends a query to the cluster; implements images::look_up_fn. May be called from any thread while
+/// the router is running.
 void look_up(const links& to, const pb::Query& q, std::function<void(const pb::Answer&)> done);
 
 class image_manager final : public images_actor::base {
@@ -51,13 +52,15 @@ class image_manager final : public images_actor::base {
   metrics::counter encodes_;
   request_id last_request_;
   std::map<request_id, std::function<void(const pb::Answer&)>> proposed_;
-  consensus::proposal_throttle pace_;  // of what it says by itself
+  consensus::proposal_throttle pace_;  // limits the actor's own periodic reports
 
-  request_id looking_;  // the page that is asked for; 0: none
+  request_id looking_;  // the pending page request; 0 if there is none
   std::uint64_t looked_ns_ = 0;
-  log_index seen_;                 // what was applied when the last look began
-  bool was_registered_ = false;    // then: so the state was not one of before this start
-  std::uint64_t incarnation_ = 0;  // of this process; 0: not known
+  log_index seen_;  // applied index when the last refresh began
+  /// Whether the node was registered when the last refresh began. If so, the state that was read is
+  /// not from before this process started.
+  bool was_registered_ = false;
+  std::uint64_t incarnation_ = 0;  // of this process; 0 if not known yet
   bool looks_at_tasks_ = false;
   std::vector<pb::Image> images_;
   std::vector<pb::Node> nodes_;

@@ -19,7 +19,7 @@ port_probe::port_probe(caf::actor_config& config, const links& to, const network
       answer_(std::move(answer)),
       at_(at),
       busy_(std::move(busy)) {
-  set_exception_handler(must_not_throw("trying a VM's port"));
+  set_exception_handler(must_not_throw("port probe"));
 }
 
 caf::behavior port_probe::make_behavior() {

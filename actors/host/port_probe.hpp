@@ -1,5 +1,5 @@
-// Whether a VM of this node listens where somebody wants to connect, for `vm explain --reach`: a
-// connection takes up to a second, so it is tried on a thread of its own. Ends with that.
+// A short-lived actor for `vm explain --reach` that tests whether a VM on this node listens on a
+// port. Connecting can take up to a second, so the actor runs on its own thread.
 #pragma once
 
 #include <atomic>
@@ -18,14 +18,15 @@ namespace blixard::actors {
 
 class port_probe final : public caf::event_based_actor {
  public:
-  /// At a time, of a node.
-  static constexpr int most = 16;
+  /// The maximum number of concurrent probes per node.
+  static constexpr int concurrent_max = 16;
 
   struct target {
     ipv4 address = 0;
     std::uint16_t port = 0;
   };
-  /// `answer`: what the state says, to which a line is added. `busy` was counted up for this one.
+  /// `answer` is the answer computed from the state; the probe appends one line to it. The caller
+  /// has incremented `busy`, and the probe decrements it.
   port_probe(caf::actor_config& config, const links& to, const network::host_network& by,
              origin from, pb::Answer answer, target at, std::shared_ptr<std::atomic<int>> busy);
 

@@ -19,7 +19,7 @@ std::vector<std::string> with_former_lines(std::vector<std::string> own,
     return line.starts_with(vm::start_note);
   });
   auto at = last_start == own.rend() ? own.begin() : std::prev(last_start.base());
-  // There must be room for one line more than that which says whose they are.
+  // The limit must allow for the separator and at least one more line.
   if (static_cast<std::size_t>(own.end() - at) + 2 > wanted) {
     if (wanted == usual_log_lines)
       own.front() =
@@ -39,7 +39,7 @@ remote_console::remote_console(caf::actor_config& config, const links& to, node_
       there_(there),
       wanted_(std::move(wanted)),
       then_(std::move(then)) {
-  set_exception_handler(must_not_throw("asking for a console"));
+  set_exception_handler(must_not_throw("remote console"));
 }
 
 caf::behavior remote_console::make_behavior() {

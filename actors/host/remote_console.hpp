@@ -1,5 +1,6 @@
-// Asks another node for the last that a VM printed there, for `vm logs`. A node that has gone
-// silent holds nobody up for long. Ends with the answer, of which the router gives one in any case.
+// A short-lived actor for `vm logs` that fetches a VM's last console output from another node. A
+// short deadline limits the delay if that node is unresponsive. The router always delivers an
+// answer or a timeout, and the actor then exits.
 #pragma once
 
 #include <caf/event_based_actor.hpp>
@@ -13,18 +14,21 @@
 
 namespace blixard::actors {
 
-/// Of `vm logs` without -n.
+/// The number of lines that `vm logs` prints without -n.
 inline constexpr std::uint32_t usual_log_lines = 100;
 
-/// The last `wanted` lines of a VM. `former` goes in front of the last start in `own`: the VM may
-/// have been here before it was there. The last line of `former` says whose lines they are.
+/// Merges a VM's local output (`own`) with its output from the previous node (`former`), and
+/// returns the last `wanted` lines. `former` is inserted before the last start in `own`, because
+/// the VM may also have run here earlier. The last line of `former` is a separator that names the
+/// node.
 [[nodiscard]] std::vector<std::string> with_former_lines(std::vector<std::string> own,
                                                          const std::vector<std::string>& former,
                                                          std::size_t wanted);
 
 class remote_console final : public caf::event_based_actor {
  public:
-  /// Hears the lines, the oldest first; none: that node has nothing, or does not answer.
+  /// Receives the lines, oldest first. The list is empty if that node has no output or does not
+  /// respond.
   using hearer = std::function<void(std::vector<std::string>)>;
 
   remote_console(caf::actor_config& config, const links& to, node_id there, pb::VmLogs wanted,
@@ -34,7 +38,8 @@ class remote_console final : public caf::event_based_actor {
 
  private:
   static constexpr std::uint32_t deadline_ms = 1000;
-  // Last words, and not a second console: together with what the VM prints now they fit an answer.
+  // Only the end of the output is fetched, so that it fits into one answer together with the VM's
+  // current output.
   static constexpr std::size_t most_bytes = 64 * 1024;
 
   [[nodiscard]] static std::vector<std::string> last_of(const pb::TextLines& lines);

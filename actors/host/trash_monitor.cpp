@@ -41,7 +41,7 @@ void trash_monitor::node_is(const pb::Node& node) {
   trash_bytes_.set(trash_bytes_of(node));
 }
 
-/// By the node that has the VM when its move has ended.
+/// A migration is counted by the node that has the VM when the migration finishes.
 void trash_monitor::count_move(vm_id id, const pb::Vm* vm) {
   const auto was = moving_.extract(id);
   if (vm == nullptr) return;
@@ -90,8 +90,8 @@ void trash_monitor::add_updates(const vm::kept_files& found, const pb::Node& nod
   }
 }
 
-/// One at a time: the next one only when the files of the last one are gone, and that was too
-/// little.
+/// Purges one VM at a time: the next one only after the previous one's files are deleted and space
+/// is still low.
 std::optional<pb::Command> trash_monitor::room_wanted(const vm::kept_files& found,
                                                       const pb::Node& node) {
   if (!found.needs_room || !node.removals().empty()) return std::nullopt;

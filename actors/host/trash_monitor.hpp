@@ -1,8 +1,8 @@
-// This node's part in the trash (runtime/state/rules/data/trash.hpp), and what its metrics say of
-// comparisons of copies and of live moves.
+// Manages this node's share of the trash (runtime/state/rules/data/trash.hpp), and updates the
+// metrics for replica verification and live migration.
 //
-// The node never deletes a file of the trash by itself. It says what it finds, and when its file
-// system is nearly full it asks the cluster to give up the oldest VM.
+// A node never deletes files from the trash on its own. It reports the files that it finds, and
+// when its file system is nearly full, it asks the cluster to purge the oldest VM.
 #pragma once
 
 #include <cstdint>
@@ -22,16 +22,17 @@ class trash_monitor {
  public:
   trash_monitor(const shared_info& info, vm::supervisor& supervisor);
 
-  /// This node, as the cluster knows it by now.
+  /// Called with this node's latest record in the cluster state.
   void node_is(const pb::Node& node);
-  /// A VM is assigned to this node; null: not any more.
+  /// Called when a VM on this node changes. `vm` is null if the VM is no longer assigned to this
+  /// node.
   void vm_is(vm_id id, const pb::Vm* vm);
-  /// Those that are come next.
+  /// Forgets all VMs. The caller then passes in the ones that are still assigned.
   void forget_vms();
 
-  /// Adds what was found of the trash, where `node` says something else.
+  /// Adds a report to `to` for each trash entry whose files differ from the record in `node`.
   static void add_updates(const vm::kept_files& found, const pb::Node& node, pb::NodeFiles& to);
-  /// What is to be proposed for room.
+  /// Returns the command to propose to free disk space, if one is needed.
   [[nodiscard]] static std::optional<pb::Command> room_wanted(const vm::kept_files& found,
                                                               const pb::Node& node);
 

@@ -85,7 +85,7 @@ vm_manager::behavior_type vm_manager::make_behavior() {
       [this](const disk_copied& d) { detached_.tried(d.what, d.unfit); },
       [this](const logs_request& r) { logs(r); },
       [this](const console_request& r) {
-        consoles_.take(r);
+        consoles_.handle(r);
         look_at_consoles();
       },
       [this](look_atom) {
@@ -102,7 +102,8 @@ vm_manager::behavior_type vm_manager::make_behavior() {
 
 // ---------------------------------------------------------------- desired state
 
-/// With where its disks' copies are, and where it goes. One that is another node's is to come here.
+/// Passes a VM to the supervisor, with the addresses of its replica nodes and of its migration
+/// target. A VM that is assigned to another node is an incoming migration.
 void vm_manager::want(const std::shared_ptr<const pb::Vm>& vm) {
   const vm_id id{vm->id()};
   std::vector<std::uint64_t> others;
@@ -121,7 +122,7 @@ void vm_manager::want(const std::shared_ptr<const pb::Vm>& vm) {
     supervisor_.expect(id, vm, std::move(where));
 }
 
-/// A node may have moved to another address: guards have to find it.
+/// Passes the current node addresses to the guards, because a node's address can change.
 void vm_manager::learn_addresses(std::shared_ptr<const state::inventory> nodes) {
   if (!nodes) return;
   nodes_ = std::move(nodes);
@@ -129,7 +130,7 @@ void vm_manager::learn_addresses(std::shared_ptr<const state::inventory> nodes) 
   for (const auto& [id, vm] : all) want(vm);
 }
 
-/// Its disks that are here though it is not.
+/// Returns the ids of the VM's disks if the VM is on another node and has replicas on this one.
 std::set<std::string> vm_manager::copies_of(const pb::Vm* vm) const {
   std::set<std::string> ids;
   if (vm == nullptr || vm->node() == info_.self.value() || copy_on(*vm, info_.self) == nullptr)
@@ -142,7 +143,8 @@ void vm_manager::update(const vm_update& u) {
   if (u.nodes) own_.usual_is(u.usual_lease_s * ns_per_s);
   learn_addresses(u.nodes);
   detached_.update(u);
-  if (u.node) kept_.node_is(*u.node);  // first: what goes to the trash is never set aside
+  // First, so that files that belong in the trash are never set aside.
+  if (u.node) kept_.node_is(*u.node);
   for (const auto& one : u.list) {
     const vm_id id{one.id};
     supervisor_.copies_are(id, copies_of(one.vm.get()));
@@ -169,7 +171,7 @@ void vm_manager::update(const vm_update& u) {
 void vm_manager::sync(const vm_sync& all) {
   assigned_.clear();
   copied_.clear();
-  supervisor_.copies_are({});  // an update with them comes next
+  supervisor_.copies_are({});  // an update with the replicas follows
   detached_.clear();
   kept_.forget_vms();
   if (all.node) kept_.node_is(*all.node);
@@ -177,7 +179,8 @@ void vm_manager::sync(const vm_sync& all) {
   learn_addresses(all.nodes);
   for (const auto& vm : all.list) assigned_.insert(vm_id{vm->id()});
   const auto found = supervisor_.held();
-  // Nothing is taken from a life that was not declared down.
+  // If the incarnation is unchanged, the node was not declared down, so none of its VMs was
+  // reassigned.
   const bool same_incarnation = own_.incarnation() == all.incarnation && !own_.has_strangers();
   const bool still_runs = same_incarnation || found.empty() || lease_.valid_at(vm::boottime_ns());
   vm::supervisor::placements own;
@@ -202,12 +205,13 @@ void vm_manager::observe(const vm_observed& o) {
   report();
 }
 
-/// A wish that is lost on the way is wished for again; one that comes too late is refused.
+/// Proposes a replica change without retrying. The guard repeats a proposal that is lost, and the
+/// state machine rejects one that is stale.
 void vm_manager::carry(const copies_wished& w) {
   if (own_.incarnation() == 0 || !assigned_.contains(w.vm)) return;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
-  *c.mutable_copies_change() = replication::change_of(w.wish, w.vm, info_.self);
+  *c.mutable_copies_change() = replication::change_of(w.change, w.vm, info_.self);
   say(c);
 }
 
@@ -228,7 +232,8 @@ void vm_manager::report() {
   if (!in_flight_.empty()) in_flight_request_ = propose(c);
 }
 
-/// Whoever wants to say it says it again, as where it is lost.
+/// Drops the command if the throttle rejects it. The caller repeats it later, as it does for a lost
+/// command.
 void vm_manager::say(const pb::Command& c) {
   if (pace_.admits(c, net::monotonic_ns())) propose(c);
 }
@@ -250,7 +255,7 @@ void vm_manager::acknowledged(const local_answer& a) {
   const bool applied = parse(result, a.frame->body()) && result.error() == 0;
   if (!applied && result.index() == 0)
     for (const auto& [id, one] : in_flight_) pace_.take_back(consensus::subject_of(*one));
-  // What failed is sent again with the next tick, unless something newer was seen meanwhile.
+  // Failed reports are resent on the next tick, unless newer ones have replaced them.
   if (!applied) unacknowledged_.merge(in_flight_);
   in_flight_.clear();
   if (applied) report();
@@ -271,7 +276,7 @@ void vm_manager::take_removals(const pb::Node& node) {
   supervisor_.remove_kept(std::move(ids));
 }
 
-/// Says what the cluster does not know yet. What is lost on the way is said again.
+/// Reports file changes that the cluster state does not reflect yet. A lost report is sent again.
 void vm_manager::report_files() {
   const auto files = supervisor_.kept();
   const auto now = net::monotonic_ns();
@@ -290,9 +295,9 @@ void vm_manager::report_files() {
     return a.SerializeAsString() == b.SerializeAsString();
   };
   trash_monitor::add_updates(*files, *node_, told);
-  if (const auto room = trash_monitor::room_wanted(*files, *node_)) {
+  if (const auto purge = trash_monitor::room_wanted(*files, *node_)) {
     files_sent_ns_ = now;
-    say(*room);
+    say(*purge);
   }
   if (told.removed().empty() && told.trash().empty() &&
       std::ranges::equal(told.kept(), node_->kept(), same))
@@ -301,15 +306,16 @@ void vm_manager::report_files() {
   say(c);
 }
 
-/// Somebody may make the default guest while the node runs, or delete it, or fill the disk.
+/// Checks the default guest and the free disk space, both of which can change while the node runs.
 void vm_manager::look_at_host() {
   const auto now = net::monotonic_ns();
   if (now - host_seen_ns_ < host_again_ns) return;
   host_seen_ns_ = now;
   info_.has_guest.store(vm::default_guest().has_value(), std::memory_order_relaxed);
   if (info_.data_dir.empty()) return;
-  const auto before = info_.room.load(std::memory_order_relaxed);
-  info_.room.store(storage::look_at_room(info_.data_dir, before), std::memory_order_relaxed);
+  const auto before = info_.data_dir_space.load(std::memory_order_relaxed);
+  info_.data_dir_space.store(storage::look_at_room(info_.data_dir, before),
+                             std::memory_order_relaxed);
 }
 
 void vm_manager::account(const std::shared_ptr<const pb::VmReport_One>& seen) {
@@ -327,7 +333,7 @@ void vm_manager::account(const std::shared_ptr<const pb::VmReport_One>& seen) {
   std::vector<std::size_t> counts(by_phase_.size());
   for (const auto& [vm, last] : last_reports_) ++counts[static_cast<std::size_t>(last->phase())];
   for (std::size_t i = 0; i < counts.size(); ++i) by_phase_[i].set(counts[i]);
-  // Also while it is restarted here.
+  // An unhealthy VM stays in the count while it is restarted on this node.
   if (r.health() == pb::HEALTH_UNWELL)
     unhealthy_.insert(id);
   else if (r.gone() || r.phase() == pb::PHASE_STOPPED ||
@@ -361,7 +367,7 @@ void vm_manager::logs(const logs_request& r) {
 }
 
 void vm_manager::look_at_consoles() {
-  consoles_.look();
+  consoles_.poll();
   if (consoles_.awaited() && !std::exchange(looks_again_, true))
     delayed_send(this, consoles::look_every, look_atom::value);
 }
@@ -404,7 +410,8 @@ void vm_manager::tick() {
   if (own_.has_strangers() && supervisor_.strangers_are_gone()) own_.strangers_are_gone();
   const auto leader = info_.flags->leader();
   if (const auto now = vm::boottime_ns(); own_.asks(leader, now)) ask(leader, now);
-  // A higher level records more of a report, and the supervisor reports only changes.
+  // Resend all reports when the feature level rises: a higher level records more of each report,
+  // and the supervisor reports only changes.
   const auto level = info_.level.load(std::memory_order_relaxed);
   if (std::exchange(level_, level) < level)
     for (const auto& [id, last] : last_reports_)
@@ -416,7 +423,8 @@ void vm_manager::tick() {
   show_lease();
 }
 
-/// Why VMs stand still is told where a person looks: in the log here, in answers by node-state.
+/// Publishes the lease state, so that the log and the node-state actor's answers can explain why
+/// VMs are frozen.
 void vm_manager::show_lease() {
   const auto ends = lease_.current().deadline_ns;
   const auto now = vm::boottime_ns();
@@ -428,10 +436,9 @@ void vm_manager::show_lease() {
     spdlog::info("this node has a lease: it may run VMs");
   else
     spdlog::warn(
-        "this node's lease has ended and no leader has renewed it: its VMs ({}) are frozen, "
+        "this node's lease has expired and no leader has renewed it: its VMs ({}) are frozen, "
         "because they may be started elsewhere. They resume once a majority of the members is up "
-        "and "
-        "connected",
+        "and connected",
         assigned_.size());
 }
 

@@ -1,18 +1,18 @@
-// The VM actor: between the replicated state and the supervisor of this node's VMs.
+// The VM actor connects the replicated state to the supervisor of this node's VMs.
 //
 //   node-state ─► vm_update, vm_sync ─► supervisor.set_desired / forget / retain
 //   supervisor ─► vm_observed ─► VmReport command ─► router ─► leader ─► log ─► every node
-//   supervisor ─► copies_wished ─► CopiesChange command ─► ... ─► vm_update ─► supervisor
+//   supervisor ─► replica_proposal ─► CopiesChange command ─► ... ─► vm_update ─► supervisor
 //   leader ─► lease_granted ─► lease page ─► guards
 //
-// Files that are to be removed here (pb::Node.removals) go to the supervisor; what it keeps and
-// what it has removed goes back the same way as reports, every few seconds at most.
+// The actor passes the files to delete (pb::Node.removals) to the supervisor. It reports the files
+// that the supervisor keeps or has deleted to the cluster, at most once every few seconds.
 //
-// A report is kept until a command with it was answered `ok`; a newer one about the same VM
-// replaces it.
+// A VM report is kept until a command that carries it succeeds, or until a newer report for the
+// same VM replaces it.
 //
-// Lease: consensus::local_lease says when to ask the leader and what a grant is worth; the page
-// tells the guards.
+// consensus::local_lease decides when to renew the lease and how long a grant is valid. The guards
+// read the result from the lease page.
 #pragma once
 
 #include <map>
@@ -35,7 +35,7 @@ namespace blixard::actors {
 
 class vm_manager final : public vm_actor::base {
  public:
-  /// The supervisor has been started; its reports come as `vm_observed`.
+  /// The supervisor's reports arrive as `vm_observed` messages.
   vm_manager(caf::actor_config& config, const links& to, shared_info& info,
              vm::supervisor& supervisor, vm::lease_page lease);
 
@@ -73,15 +73,16 @@ class vm_manager final : public vm_actor::base {
   consensus::local_lease own_;
   std::set<vm_id> assigned_;
   std::map<vm_id, std::shared_ptr<const pb::Vm>>
-      copied_;  // of these and of those that come: who needs addresses
-  std::shared_ptr<const state::inventory> nodes_;  // null: not heard of yet
+      copied_;  // replicated or migrating VMs, whose guards need the addresses of other nodes
+  std::shared_ptr<const state::inventory> nodes_;  // null until the first update
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> unacknowledged_;
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> in_flight_;
-  consensus::proposal_throttle pace_;  // of what this node says of its VMs
-  request_id in_flight_request_;       // 0: none; the router answers by its deadline at the latest
+  consensus::proposal_throttle pace_;  // limits this node's reports about its VMs
+  /// 0 if there is none. The router answers by the request's deadline at the latest.
+  request_id in_flight_request_;
   request_id last_request_;
-  std::shared_ptr<const pb::Node> node_;         // this one, as the cluster knows it
-  std::map<std::string, std::string> removals_;  // as the cluster names them, by id of the files
+  std::shared_ptr<const pb::Node> node_;         // this node's record in the cluster state
+  std::map<std::string, std::string> removals_;  // file id -> entry in pb::Node.removals
   std::uint64_t files_sent_ns_ = 0;
   std::uint64_t host_seen_ns_ = 0;
   bool had_lease_ = false;
@@ -93,7 +94,7 @@ class vm_manager final : public vm_actor::base {
   trash_monitor kept_;
   vm_operations operations_;
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> last_reports_;
-  std::uint32_t level_ = 0;  // of the cluster, at the last tick
+  std::uint32_t level_ = 0;  // the cluster's feature level at the last tick
   std::vector<metrics::gauge> by_phase_;
   std::set<vm_id> unhealthy_;
   std::map<vm_id, std::uint64_t> suspended_;  // bytes of saved memory

@@ -7,7 +7,7 @@ using metrics::vm_operation;
 
 enum class verdict : std::uint8_t { open, done, failed };
 
-/// Whether a report about the wish's own generation ends the operation.
+/// Decides whether a report for the requested generation finishes the operation.
 verdict judge(vm_operation what, const pb::VmReport_One& r) {
   if (r.phase() == pb::PHASE_FAILED && what != vm_operation::remove) return verdict::failed;
   const bool running = r.phase() == pb::PHASE_RUNNING;
@@ -51,10 +51,10 @@ std::optional<vm_operation> vm_operations::asked(const one& before, const pb::Vm
   const bool fresh = before.generation == 0;
   switch (vm.desired()) {
     case pb::DESIRED_DELETED:
-      // It is still in the state for a moment after it was removed here, and that was counted.
+      // A VM stays in the state briefly after its removal here, which has already been counted.
       if (fresh && !found) return std::nullopt;
       return vm_operation::remove;
-    case pb::DESIRED_STOPPED:  // one that finished has nobody to stop it
+    case pb::DESIRED_STOPPED:  // a VM that finished by itself is not a stop operation
       if (fresh || vm.phase() == pb::PHASE_STOPPED) return std::nullopt;
       return vm.has_suspension() ? vm_operation::suspend : vm_operation::stop;
     case pb::DESIRED_PAUSED:
@@ -63,7 +63,7 @@ std::optional<vm_operation> vm_operations::asked(const one& before, const pb::Vm
       if (vm.has_suspension() && !found) return vm_operation::resume;
       if (fresh) return found ? vm_operation::adopt : vm_operation::start;
       if (before.desired == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_RUNNING)
-        return std::nullopt;  // it could not be suspended
+        return std::nullopt;  // the suspension failed
       if (before.desired == pb::DESIRED_STOPPED) return vm_operation::start;
       if (vm.restarts() > before.restarts) return vm_operation::restart;
       return before.desired == pb::DESIRED_PAUSED ? vm_operation::resume : vm_operation::start;
@@ -89,7 +89,7 @@ std::optional<vm_operations::ended> vm_operations::seen(const pb::VmReport_One& 
   const auto it = vms_.find(vm_id{r.vm()});
   if (it == vms_.end()) return std::nullopt;
   auto& o = it->second;
-  // A start that nobody asked for: by the restart policy, or of one that was found dead.
+  // An unrequested start: by the restart policy, or of a VM that was found dead on adoption.
   const bool starts = r.phase() == pb::PHASE_STARTING && !r.gone();
   if (starts && (!o.under_way || o.under_way == vm_operation::adopt)) {
     o.under_way = vm_operation::start;

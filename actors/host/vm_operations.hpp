@@ -1,9 +1,11 @@
-// How long what was asked of a VM took on this node: from the wish to the report that fulfils it.
+// Measures how long VM operations take on this node, from the change of the desired state to the
+// report that completes the operation.
 //
-//   wanted(vm)    begins start, stop, pause, resume, restart or delete; adopt of one that was found
-//   seen(report)  ends it: what it was, its time, whether it failed
+//   wanted(vm)    begins a start, stop, pause, resume, restart, delete, or adoption of a running VM
+//   seen(report)  finishes the operation and returns its kind, its duration and whether it failed
 //
-// A restart by the restart policy is a start that nobody asked for. Pure: times come in.
+// A restart by the restart policy counts as a start. The class is pure: the caller passes in the
+// time.
 #pragma once
 
 #include <cstdint>
@@ -24,14 +26,15 @@ class vm_operations {
     bool failed = false;
   };
 
-  /// What the cluster wants of a VM of this node. `found`: it was there when the process started.
+  /// Records the desired state of a VM on this node. `found` means that the VM was already present
+  /// when the process started.
   void wanted(const pb::Vm& vm, bool found, std::uint64_t now_ns);
-  /// What the node reports of it; at most one operation ends with a report.
+  /// Records a report from the supervisor. Returns the operation that the report finishes, if any.
   [[nodiscard]] std::optional<ended> seen(const pb::VmReport_One& r, std::uint64_t now_ns);
 
  private:
   struct one {
-    std::uint64_t generation = 0;  // 0: not known yet
+    std::uint64_t generation = 0;  // 0 if not known yet
     std::uint64_t restarts = 0;
     pb::Desired desired = pb::DESIRED_STOPPED;
     std::optional<metrics::vm_operation> under_way;

@@ -48,7 +48,7 @@ class maker final : public caf::blocking_actor {
                                                    bytes.size());
                                      return storage::result<void>{};
                                    }};
-    // Who the members were means nothing to the cluster that is made of it.
+    // The membership is omitted, because it is meaningless to a cluster restored from the backup.
     auto done = file.start({.index = of_.view.index(), .term = of_.view.term()});
     const state::snapshot_context context{.cluster = info_.cluster, .conf = {}, .is_backup = true};
     const bool whole = of_.view.write(context, [&](std::span<const std::byte> bytes) {
@@ -62,7 +62,7 @@ class maker final : public caf::blocking_actor {
       task_.done();
     }
     task_.give_up();
-    CHECK(done.has_value());  // it goes to memory
+    CHECK(done.has_value());  // writing to memory cannot fail
     of_.over->store(true, std::memory_order_release);
     let_go_of(std::move(of_.view), pace, info_);
   }
@@ -81,7 +81,8 @@ class maker final : public caf::blocking_actor {
     post(to_.router, answers{{{caller_, answer_frame(caller_.request, a)}}});
   }
 
-  /// Behind a piece that is not the last.
+  /// Called after each chunk but the last. Returns true once the next chunk is requested, unless
+  /// the task was stopped.
   bool goes_on() {
     if (!std::exchange(has_task_, true) && info_.tasks != nullptr) {
       pb::Task what;
@@ -97,7 +98,7 @@ class maker final : public caf::blocking_actor {
     return !stop;
   }
 
-  /// Waits for that. False: nobody wants it any more.
+  /// Waits for the next request. Returns false on a timeout or if the process is exiting.
   bool is_asked_again() {
     constexpr std::chrono::milliseconds look_every{100};
     const auto until = std::chrono::steady_clock::now() + backups::idle_max;
@@ -108,7 +109,8 @@ class maker final : public caf::blocking_actor {
             asked = true;
           },
           caf::after(look_every) >> [] {});
-      // Also while its client stands still, which is told when it comes again.
+      // End a stopped task even while the client is idle. The client gets the error with its next
+      // request.
       if (const auto stop = task_.standing().stop) task_.end(*stop);
       if (info_.process_ends.load(std::memory_order_relaxed) ||
           (!asked && std::chrono::steady_clock::now() > until))
@@ -133,7 +135,8 @@ errc backups::begin(caf::actor_system& system, const origin& from, const pb::Who
                     const state::machine& machine) {
   forget_ended();
   if (open_.size() >= open_max) return errc::overloaded;
-  // Of no other life of this node either: a question for that one is not answered with this state.
+  // Ids are unique across incarnations, so a request for a previous process's backup is never
+  // answered from this state.
   last_id_ = std::max(last_id_ + 1, net::monotonic_ns());
   auto over = std::make_shared<std::atomic<bool>>(false);
   auto made =
@@ -142,11 +145,11 @@ errc backups::begin(caf::actor_system& system, const origin& from, const pb::Who
   return errc::ok;
 }
 
-errc backups::go_on(const origin& from, std::uint64_t id) {
+errc backups::send_next(const origin& from, std::uint64_t id) {
   forget_ended();
   const auto it = std::ranges::find(open_, id, &one::id);
   if (it == open_.end()) return errc::not_found;
-  caf::anon_send(it->maker, backup_asked{from});
+  caf::anon_send(it->sender, backup_asked{from});
   return errc::ok;
 }
 

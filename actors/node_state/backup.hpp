@@ -1,13 +1,15 @@
-// Backups: the whole state of one moment, handed out piece by piece while the node goes on.
+// Serves `cluster backup`: streams a point-in-time copy of the whole state in chunks, while the
+// node keeps running.
 //
-//   client ── backup (0) ──► node-state ── a view of the state, O(1) ──► maker, a thread of its own
-//   client ◄─────────────── id, the first piece ──────────────────────────┤
-//   client ── backup (id) ─► node-state ── backup_asked ─────────────────►│ encodes the next piece
+//   client ── backup (0) ──► node-state ── a view of the state, O(1) ──► backup_sender (own thread)
+//   client ◄─────────────── id and first chunk ───────────────────────────┤
+//   client ── backup (id) ─► node-state ── backup_chunk_request ─────────►│ encodes the next chunk
 //
-// What they make together is a snapshot's file (runtime/consensus/storage/snapshots.hpp), so a
-// client only has to keep the bytes. A maker encodes no more than was asked for. So a backup takes
-// the memory of one piece, and of what has changed in the state since, however large that is and
-// however slowly it is read. One of more than a piece is a task (runtime/images/task_board.hpp).
+// The concatenated chunks form a snapshot file (runtime/consensus/storage/snapshots.hpp), so the
+// client only has to save the bytes. The sender encodes a chunk only on request. However large the
+// state and however slow the client, a backup therefore needs memory only for one chunk and for the
+// state that has changed since it began. A backup of more than one chunk is listed as a task
+// (runtime/images/task_board.hpp).
 #pragma once
 
 #include <atomic>
@@ -25,33 +27,34 @@
 
 namespace blixard::actors {
 
-/// Somebody waits for the next piece.
+/// A client requests the next chunk.
 struct backup_asked {
   origin from;
 };
 
-/// Those that a node is handing out; node-state's.
+/// The backups that this node is currently sending. Owned by the node-state actor.
 class backups {
  public:
-  /// More are refused (`overloaded`): each holds on to a former state.
+  /// Further backups are rejected with `overloaded`, because each one keeps an old state alive.
   static constexpr std::size_t open_max = 4;
-  /// One that is not asked for so long is over.
+  /// A backup is abandoned if the client requests no chunk for this long.
   static constexpr std::chrono::seconds idle_max{10};
   static constexpr std::size_t chunk_bytes = 1 * limits::MiB;
 
   backups(const links& to, const shared_info& info) noexcept : to_(to), info_(info) {}
 
-  /// Answers with the first piece of a new one. The error is to be told instead.
+  /// Starts a backup and answers with its first chunk. If this returns an error, the caller must
+  /// send that error instead.
   [[nodiscard]] errc begin(caf::actor_system& system, const origin& from, const pb::Who& who,
                            const state::machine& machine);
-  /// Answers with the next piece. not_found: it is over.
-  [[nodiscard]] errc go_on(const origin& from, std::uint64_t id);
+  /// Answers with the next chunk. Returns not_found if the backup has finished or was abandoned.
+  [[nodiscard]] errc send_next(const origin& from, std::uint64_t id);
 
  private:
   struct one {
     std::uint64_t id = 0;
-    caf::actor maker;
-    std::shared_ptr<std::atomic<bool>> over;  // writer: the maker
+    caf::actor sender;
+    std::shared_ptr<std::atomic<bool>> over;  // writer: the backup_sender
   };
   void forget_ended();
 

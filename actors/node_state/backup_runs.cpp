@@ -23,7 +23,7 @@
 namespace blixard::actors {
 namespace {
 
-/// The bytes that `cluster backup` gets (backup.hpp).
+/// Writes the state to `path`, in the same format as `cluster backup` (backup.hpp).
 blixard::backups::checked save_state(state::snapshot_view view, const shared_info& info,
                                      const std::string& path,
                                      const std::function<bool()>& goes_on) {
@@ -42,7 +42,7 @@ blixard::backups::checked save_state(state::snapshot_view view, const shared_inf
     return out.good() && goes_on();
   });
   if (whole) done = file.finish();
-  CHECK(done.has_value());  // the stream keeps what goes wrong
+  CHECK(done.has_value());  // write errors are recorded in the stream
   out.close();
   const int code = errno;
   let_go_of(std::move(view), pace, info);
@@ -78,7 +78,7 @@ void follow_runs(const state::machine& machine, const shared_info& info, state::
   const auto policies = machine.policies();
   if (std::exchange(told, policies.targets_stamp()) != told)
     service->set_targets(policies.targets());
-  // Before this process has registered, the state may have the run of an earlier one.
+  // Until this process has registered, the run in the state may belong to a previous incarnation.
   const auto self = machine.node(info.self);
   const auto* run = policies.run_on(info.self);
   if (run != nullptr && !(info.registered.load(std::memory_order_relaxed) && self &&
@@ -113,9 +113,10 @@ pb::Answer answer_errand(const state::machine& machine, const shared_info& info,
   };
   if (const auto vm = machine.vm(tenant_or_default(errand.remove().tenant()), errand.remove().vm()))
     known.vm_id = vm->id();
-  auto report = info.backup_service == nullptr
-                    ? tl::unexpected(make_error(errc::unsupported, "this node takes no backups"))
-                    : info.backup_service->ask(errand, state::name_of(q.who()), std::move(known));
+  auto report =
+      info.backup_service == nullptr
+          ? tl::unexpected(make_error(errc::unsupported, "this node does not run backups"))
+          : info.backup_service->ask(errand, state::name_of(q.who()), std::move(known));
   pb::Answer a;
   if (report) {
     *a.mutable_store_report() = std::move(*report);

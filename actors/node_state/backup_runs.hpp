@@ -1,5 +1,5 @@
-// Between node-state and the node's backups (runtime/backups/targets/service.hpp), which have
-// threads of their own and cannot read the state.
+// Connects the node-state actor to the node's backup service (runtime/backups/targets/service.hpp),
+// which runs on its own threads and cannot read the state.
 #pragma once
 
 #include "actors/links.hpp"
@@ -9,15 +9,17 @@
 
 namespace blixard::actors {
 
-/// Tells the service of this node's run, and of the targets if `told` is not their stamp.
+/// Passes this node's current backup run to the service. Also passes the targets if their stamp
+/// differs from `sent_stamp`.
 void follow_runs(const state::machine& machine, const shared_info& info, state::hash128& told);
 
-/// The answer to a StoreErrand, without its header. It waits for nothing. What the errand deletes
-/// becomes a note for the audit, also if its client has gone by then.
+/// Returns the answer to a StoreErrand, without its header. Never blocks. Deleted backups are
+/// recorded in an audit note, even if the client has disconnected by then.
 [[nodiscard]] pb::Answer answer_errand(const state::machine& machine, const shared_info& info,
                                        const links& to, const pb::Query& q);
 
-/// Before work for a client, who may have given a target its secrets since the last tick.
+/// Passes the current targets to the service. Call this before serving a client, which may have set
+/// a target's secrets since the last tick.
 void tell_targets(const state::machine& machine, const shared_info& info);
 
 }  // namespace blixard::actors

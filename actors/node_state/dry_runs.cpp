@@ -10,8 +10,8 @@
 namespace blixard::actors {
 namespace {
 
-/// As the door and the leader would have passed it on: from who asks, with this node's time, and
-/// without ids of the client's choice.
+/// Returns the command as the authenticator and the leader would pass it on: with the caller's
+/// identity and this node's time, and without ids chosen by the client.
 tl::expected<pb::Command, error> command_in(const pb::Query& q, std::uint32_t level) {
   const auto bytes = slice::copy_of(q.trial());
   pb::Command out;
@@ -25,7 +25,8 @@ tl::expected<pb::Command, error> command_in(const pb::Query& q, std::uint32_t le
         verdict, "some members run an older version, which does not support this command"));
   if (verdict != errc::ok ||
       (about != state::subject::other && about != state::subject::permissions))
-    return tl::unexpected(make_error(errc::invalid_argument, "this command has no dry run"));
+    return tl::unexpected(
+        make_error(errc::invalid_argument, "this command does not support a dry run"));
   out.clear_client();
   out.set_time_ms(unix_time_ms());
   if (q.has_who()) *out.mutable_who() = q.who();

@@ -1,7 +1,8 @@
-// Dry runs: what a command would be answered, found out by applying it to a copy of the state.
+// Dry runs: computes the answer that a command would get by applying it to a copy of the state.
 //
-// The copy takes time and memory by the number of VMs, so one thread makes one at a time, away from
-// the loop. It is started with the first dry run. Those who ask take turns.
+// The time and memory for the copy grow with the number of VMs, so a single thread runs one dry run
+// at a time, off the I/O loop. The thread starts with the first dry run. Users are served
+// round-robin.
 #pragma once
 
 #include <condition_variable>
@@ -19,16 +20,17 @@ namespace blixard::actors {
 
 class dry_runs {
  public:
-  static constexpr std::size_t of_one_name_max = 64;  // two commands for several VMs
+  static constexpr std::size_t of_one_name_max = 64;  // enough for two multi-VM commands
   static constexpr std::size_t waiting_max = 4 * of_one_name_max;
 
   dry_runs(const links& to, const shared_info& info) : to_(to), info_(info) {}
-  /// Those that wait get no answer.
+  /// Dry runs that are still queued get no answer.
   ~dry_runs();
   dry_runs(const dry_runs&) = delete;
   dry_runs& operator=(const dry_runs&) = delete;
 
-  /// Why `q`, a pb::Query.trial, is refused at once; nothing: its answer will go to the router.
+  /// Queues the dry run in `q` (pb::Query.trial); its answer is sent to the router later. Returns
+  /// an error if the dry run is rejected immediately.
   [[nodiscard]] std::optional<error> begin(const origin& from, const pb::Query& q,
                                            const state::machine& machine);
 
@@ -45,8 +47,8 @@ class dry_runs {
   const shared_info& info_;
   std::mutex lock_;
   std::condition_variable changed_;
-  fair_queue<one> waiting_{of_one_name_max, waiting_max};  // under lock_
-  bool ends_ = false;                                      // under lock_
+  fair_queue<one> waiting_{of_one_name_max, waiting_max};  // guarded by lock_
+  bool ends_ = false;                                      // guarded by lock_
   std::thread thread_;
 };
 

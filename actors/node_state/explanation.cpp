@@ -24,7 +24,7 @@ void reject_unreachable(const state::eyes& see, const state::inventory& nodes, p
     }
     auto& rejected = *d.add_rejected();
     rejected.set_node(at->node());
-    rejected.add_reasons("is unreachable: it does not answer");
+    rejected.add_reasons("is unreachable: it does not respond");
     has_lost_its_choice = has_lost_its_choice || d.node() == at->node();
     d.set_fitting(d.fitting() - std::min(d.fitting(), 1U));
     at = candidates.erase(at);
@@ -32,7 +32,7 @@ void reject_unreachable(const state::eyes& see, const state::inventory& nodes, p
   if (has_lost_its_choice) d.set_node(candidates.empty() ? 0 : candidates.begin()->node());
 }
 
-/// The cheapest of the nodes that can run VMs.
+/// Returns the cheapest fixes, considering only nodes that can run VMs.
 state::reasons fixes_without_witnesses(const state::eyes& see, const state::inventory& nodes,
                                        const pb::Vm& vm) {
   const auto locations = state::locations_of(vm, nodes);

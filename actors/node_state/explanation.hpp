@@ -1,5 +1,5 @@
-// `vm explain` is made of the replicated state, which knows neither who is a witness nor who has
-// just stopped answering. The node that answers adds what it sees.
+// `vm explain` is computed from the replicated state, which does not record which nodes are
+// witnesses or have just become unreachable. The node that answers adds this from its own view.
 #pragma once
 
 #include "runtime/state/core/condition.hpp"
@@ -11,8 +11,8 @@ class Vm;
 
 namespace blixard::actors {
 
-/// A node that does not answer is no candidate. A witness is called one, and no fix waits for it.
-/// `decision` has its words already.
+/// Removes unreachable nodes from the candidates, labels witnesses, and replaces suggested fixes
+/// that depend on a witness. The texts in `decision` must already be filled in.
 void explain_as_seen(const state::eyes& see, const state::inventory& nodes, const pb::Vm& vm,
                      pb::Decision& decision);
 

@@ -11,9 +11,10 @@ namespace {
 
 constexpr std::uint64_t survey_slice_ns = 1'000'000;
 constexpr std::uint64_t pause_per_work = 100;
-constexpr std::size_t surveyed_at_once_max = 32;  // VMs, and nodes
+constexpr std::size_t surveyed_at_once_max = 32;  // applies to both VMs and nodes
 
-/// Of this thread: that a busy machine takes the processor away makes no pause longer.
+/// Returns this thread's CPU time, so that being preempted on a busy host does not lengthen the
+/// pause.
 std::uint64_t processor_ns() noexcept {
   timespec t{};
   ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
@@ -36,14 +37,14 @@ std::shared_ptr<const state::survey> survey_for_status(const reserve_question& q
 failover_reserve::failover_reserve(metrics::registry& registry)
     : without_reserve_(registry.gauge<metrics::metric::vms_without_reserve>()) {}
 
-void failover_reserve::ask(const reserve_question& q) {
+void failover_reserve::request(const reserve_question& q) {
   if (is_surveying() || net::monotonic_ns() < due_ns_) return;
   next_ = std::make_shared<state::survey>(q.of, q.index);
   into_ = q.into;
   spent_ns_ = 0;
 }
 
-void failover_reserve::go_on() {
+void failover_reserve::run_slice() {
   if (!is_surveying()) return;
   const auto used_ns = processor_ns();
   const auto until_ns = net::monotonic_ns() + survey_slice_ns;

@@ -1,10 +1,11 @@
-// May one host fail: who makes the surveys (runtime/state/rules/cluster/survey.hpp), and when.
+// Schedules the failover surveys (runtime/state/rules/cluster/survey.hpp), which check whether all
+// VMs could still run if any single node failed.
 //
-//   node-state ── VMs or nodes have changed ──► planner ── in slices ──► latest survey
-//   `cluster status`, on the loop ◄── without a lock ────────────────────────┘
+//   node-state ── VMs or nodes have changed ──► planner ── in time slices ──► latest survey
+//   `cluster status`, on the I/O loop ◄── without a lock ─────────────────────────┘
 //
-// The planner gives them 1 % of a processor at most: after each one it pauses a hundred times as
-// long. So a status may show an older one, and says so.
+// Surveys use at most 1 % of a CPU: after each one, the planner waits a hundred times as long as
+// the survey took. `cluster status` may therefore show an outdated survey, and marks it as such.
 #pragma once
 
 #include <cstddef>
@@ -21,34 +22,34 @@ class survey;
 
 namespace blixard::actors {
 
-/// Whole; null: there is none yet. Writer: the planner.
+/// The latest complete survey; null if there is none yet. Writer: the planner.
 using latest_survey = replaced<state::survey>;
 
 struct reserve_question {
   state::host_view of;
-  log_index index;  // of that state
+  log_index index;  // applied index of the state in `of`
   std::shared_ptr<latest_survey> into;
 };
 
-/// The latest one; null: there is none. That of a cluster so small that it costs no more than the
-/// status itself is made here, and so knows of the command before.
+/// Returns the latest survey, or null if there is none. For a small cluster, where a survey costs
+/// no more than the status itself, computes a fresh one, which reflects the preceding command.
 [[nodiscard]] std::shared_ptr<const state::survey> survey_for_status(const reserve_question& q);
 
-/// The planner's part.
+/// Runs the surveys inside the planner actor.
 class failover_reserve {
  public:
   explicit failover_reserve(metrics::registry& registry);
 
-  /// Begins a survey, unless one is under way or it is too early.
-  void ask(const reserve_question& q);
+  /// Begins a survey, unless one is in progress or the pause after the last one has not elapsed.
+  void request(const reserve_question& q);
   [[nodiscard]] bool is_surveying() const noexcept { return next_ != nullptr; }
-  /// For a millisecond.
-  void go_on();
+  /// Continues the survey for one millisecond.
+  void run_slice();
 
  private:
   std::shared_ptr<state::survey> next_;
   std::shared_ptr<latest_survey> into_;
-  std::uint64_t spent_ns_ = 0;  // on next_
+  std::uint64_t spent_ns_ = 0;  // CPU time spent on next_
   std::uint64_t due_ns_ = 0;
   metrics::gauge without_reserve_;
 };

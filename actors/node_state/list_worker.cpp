@@ -22,7 +22,7 @@ frame_ptr in_one_chunk(const frame_header& header, const std::vector<slice>& pie
 
 }  // namespace
 
-frame_ptr go_on(list_read& r, std::size_t pieces) {
+frame_ptr continue_list(list_read& r, std::size_t pieces) {
   const auto left_to_peer = [&] {
     return r.has_state && r.list->bytes() > sent_to_peers_max_bytes;
   };
@@ -42,7 +42,8 @@ frame_ptr go_on(list_read& r, std::size_t pieces) {
   auto all = r.list->take(head);
   std::size_t size = 0;
   for (const slice& p : all) size += p.size();
-  // An actor of this node reads it where it is, and what is short is not worth gathering.
+  // Use a single buffer for local actors, which read the answer in place, and for short answers,
+  // where a gathered write is not worthwhile.
   const bool gathered = r.asked.from.where != origin::kind::local && size > sent_to_peers_max_bytes;
   return gathered ? frame::make(header, std::move(all)) : in_one_chunk(header, all, size);
 }
@@ -50,7 +51,7 @@ frame_ptr go_on(list_read& r, std::size_t pieces) {
 list_worker::list_worker(caf::actor_config& config, const links& to,
                          std::shared_ptr<list_turns> turns, std::shared_ptr<list_read> read)
     : caf::event_based_actor(config), to_(to), turns_(std::move(turns)), read_(std::move(read)) {
-  set_exception_handler(must_not_throw("making a list"));
+  set_exception_handler(must_not_throw("list worker"));
 }
 
 caf::behavior list_worker::make_behavior() {
@@ -67,7 +68,7 @@ void list_worker::make() {
     return;
   }
   if (from.is_late(net::monotonic_ns())) return end();
-  auto answer = go_on(*read_, 1);
+  auto answer = continue_list(*read_, 1);
   if (!answer) return send(this, flush_atom::value);
   end();
   post(to_.router, answers{{{from, std::move(answer)}}});

@@ -1,10 +1,11 @@
-// Makes a long list (state::listing) for node-state, away from the I/O loop.
+// Builds long lists (state::listing) for the node-state actor, off the I/O loop.
 //
-// What is short is made where it was asked for. The rest goes on here, on CAF's scheduler, one
-// piece per message, so that other actors have their turns between; the answer goes to the router,
-// not back to node-state. The loop only sends it: its thread stays one that mostly sleeps, which
-// the kernel wakes at once, also on a machine that has more to do than processors (made in turns of
-// the loop, lists let a put take 15 ms there).
+// Short lists are built on the loop. Longer ones continue here on CAF's scheduler, one chunk per
+// message, so that other actors can run in between. The answer goes directly to the router.
+//
+// The loop only sends the result, so its thread mostly sleeps, and the kernel wakes such a thread
+// promptly even on an overloaded host. Building lists on the loop delayed a put by 15 ms on such a
+// host.
 #pragma once
 
 #include <atomic>
@@ -17,27 +18,28 @@
 
 namespace blixard::actors {
 
-/// Longer answers to what another node passed on are made there, if it has the state.
+/// If the answer to a forwarded query is larger than this, the forwarding node builds the answer
+/// itself, provided that it has the state.
 inline constexpr std::size_t sent_to_peers_max_bytes = 16 * limits::KiB;
 
 struct list_read {
   read_request asked;
-  node_id has_state;  // the peer that passed the question on, if it can make a long answer itself
-  log_index index;    // of the state that it shows
+  node_id has_state;  // the peer that forwarded the query, if it can build a long answer itself
+  log_index index;    // applied index of the listed state
   blixard::term term;
   node_id self;
   std::unique_ptr<state::listing> list;
 };
 
-/// The answer, after `pieces` more at most; null: it takes more.
-[[nodiscard]] frame_ptr go_on(list_read& r, std::size_t pieces);
+/// Builds up to `chunks` more chunks. Returns the answer, or null if the list is not finished.
+[[nodiscard]] frame_ptr continue_list(list_read& r, std::size_t pieces);
 
-/// Shared by a node-state and its makers. Writers: node-state adds and ends, each maker takes
-/// itself off before it answers.
+/// Shared by the node-state actor and its list workers. The node-state actor increments
+/// `in_progress` and sets `cancelled`; each worker decrements `in_progress` before it answers.
 struct list_turns {
   std::atomic<std::size_t> being_made{0};
-  /// The state that they show has been replaced: whoever lets go of it last frees all of it, so
-  /// they give up, and the question is asked again.
+  /// Set when the listed state has been replaced. The workers then stop and have their queries
+  /// dispatched again, because the last holder of the old state would have to free all of it.
   std::atomic<bool> over{false};
 };
 

@@ -26,7 +26,8 @@
 namespace blixard::actors {
 namespace {
 
-// Of what this node asks for itself; duties have the numbers of their kinds.
+// Request ids of this actor's own commands. A controller's request id is the value of its
+// consensus::duty.
 constexpr request_id register_request{static_cast<std::uint64_t>(consensus::duty::registers)};
 constexpr request_id lease_request{100};
 constexpr request_id down_request{101};
@@ -69,7 +70,8 @@ node_state::behavior_type node_state::make_behavior() {
       [this](const install_snapshot& s) { replica_.install(s.snap); },
       [this](machine_loaded& m) { use(m); },
       [this](const take_snapshot& t) {
-        // The view is taken here in O(1); encoding it runs elsewhere and ends in the WAL.
+        // Taking the view is O(1). Another thread encodes it and passes the result to the WAL
+        // actor.
         spawn_snapshot_encoder(system(), info_, to_.wal, machine_.view(), {info_.cluster, t.conf});
       },
       [this](tick_atom) { tick(); },
@@ -80,7 +82,7 @@ node_state::behavior_type node_state::make_behavior() {
   };
 }
 
-// ---------------------------------------------------------------- what is applied
+// ---------------------------------------------------------------- applying entries
 
 void node_state::apply(committed& batch) {
   const auto started = net::monotonic_ns();
@@ -94,7 +96,7 @@ void node_state::use(machine_loaded& m) {
   controllers_.state_replaced();
   replica_.loaded(*m.machine);
   const auto loader = m.loader;
-  caf::anon_send(loader, std::move(m));  // the old one is let go there
+  caf::anon_send(loader, std::move(m));  // the loader frees the old state machine
 }
 
 void node_state::load(const snapshot& s) { spawn_snapshot_loader(system(), info_, this, s.data); }
@@ -124,7 +126,7 @@ void node_state::new_state() {
 void node_state::add_members(pb::Answer& answer) const {
   auto& joined = *answer.mutable_joined();
   joined.set_cluster_id(info_.cluster.value());
-  // The leader may not have registered itself yet: whoever joins must find it all the same.
+  // The leader may not have registered yet, but the joining node still needs its address.
   if (machine_.node(info_.self) == nullptr) {
     auto& m = *joined.add_members();
     m.set_node(info_.self.value());
@@ -140,7 +142,7 @@ void node_state::add_members(pb::Answer& answer) const {
   });
 }
 
-// ---------------------------------------------------------------- what others hear
+// ---------------------------------------------------------------- notifications
 
 void node_state::new_inventory() {
   const auto inventory = machine_.inventory();
@@ -214,7 +216,8 @@ void node_state::publish() {
   now_true.keys = machine_.size().keys;
   for (std::size_t i = 0; i < now_true.vms.size(); ++i)
     now_true.vms[i] = static_cast<std::uint32_t>(inventory->sums.vms[i]);
-  // Caught up once: this process has applied what its leader had committed when it was first heard.
+  // `initialized` is set, and stays set, once this process knows a leader and has applied all
+  // entries up to the commit index.
   if (published_.initialized == 0) {
     const auto raft = info_.flags->raft();
     now_true.initialized = raft.leader && now_true.applied >= raft.commit ? 1 : 0;
@@ -230,13 +233,14 @@ void node_state::publish() {
   metrics_.events.set(size.events);
 }
 
-// ---------------------------------------------------------------- duties
+// ---------------------------------------------------------------- periodic work
 
 void node_state::tick() {
   publish();
   show_own_disk();
   follow_runs(machine_, info_, targets_stamp_);
-  // Who does not answer any more is in no entry of the log; among thousands that takes a while.
+  // The log does not record which nodes are unreachable, so they are counted here. That is slow
+  // with thousands of nodes, so it is not done on every tick.
   if (ticks_++ % ticks_per_census == 0) {
     metrics_.set(state::count_nodes(*machine_.inventory(), look_around(info_)));
     publish_backups();
@@ -259,8 +263,8 @@ void node_state::propose(consensus::duty why, slice command) {
 
 consensus::registration::moment node_state::moment() const {
   const auto raft = info_.raft.load();
-  const auto room = info_.room.load(std::memory_order_relaxed);
-  // Names of programs and devices are in it, which need not be UTF-8.
+  const auto room = info_.data_dir_space.load(std::memory_order_relaxed);
+  // These texts contain program and device names, which may not be valid UTF-8.
   std::vector<std::string> problems;
   if (info_.network != nullptr)
     for (const auto& one : info_.network->problems()) problems.push_back(vm::clean_line(one));
@@ -282,7 +286,7 @@ consensus::registration::moment node_state::moment() const {
 void node_state::follow_level() {
   const auto level = machine_.inventory()->level;
   info_.level.store(level, std::memory_order_relaxed);
-  // It was started with an older program after the others had gone on.
+  // This node was started with an older version after the cluster's feature level had risen.
   if (level > limits::level && info_.fatal != nullptr)
     info_.fatal(static_cast<int>(exit_code::format_too_new), state::too_new(level));
 }
@@ -314,7 +318,8 @@ void node_state::ask(slice command, request_id id) {
                      caf::actor_cast<caf::strong_actor_ptr>(this)});
 }
 
-// What came of a command shows in the state itself; why a registration was refused does not.
+// The outcome of most commands is visible in the state. The reason for a rejected registration is
+// not, so it is logged here.
 void node_state::heard(const local_answer& a) {
   pb::Answer result;
   if (!parse(result, a.frame->body())) return;

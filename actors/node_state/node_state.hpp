@@ -1,12 +1,12 @@
-// The node-state actor: the replicated state of this node and what follows from it. What is
-// committed goes through consensus::replica, questions to state_reader; here the others hear what
-// has changed: the VM actor its VMs, the cache a new inventory, the router the members' addresses,
-// raft who can hold a lease.
+// The node-state actor owns this node's copy of the replicated state. It applies committed entries
+// through consensus::replica and answers queries through state_reader. It also notifies the other
+// actors of changes: the VM actor of this node's VMs, the cache actor of a new inventory, the
+// router of the members' addresses, and the Raft actor of the nodes that can hold a lease.
 //
-// It lives on the I/O loop: an entry is applied and its client answered in the turn that committed
-// it. What takes long runs on threads of its own (snapshot_worker.hpp).
+// The actor runs on the I/O loop, so an entry is applied and its client answered in the loop
+// iteration that committed the entry. Slow work runs on separate threads (snapshot_worker.hpp).
 //
-// What a node does by itself as time goes on is in consensus::duties.
+// The node's periodic background work is in consensus::controllers.
 #pragma once
 
 #include <functional>
@@ -29,10 +29,11 @@ class node_state final : public hosted<state_actor::base>,
                          private consensus::controllers::listener,
                          private net::turn_hook {
  public:
-  /// `self` is what this node registers as: id, name, address, capacity, backends, labels, version.
-  /// `takes_answers`: whether more should be made for a connection or peer; it is asked again at
-  /// the end of each turn of `loop`. Without these (in tests) everybody always does, and turns end
-  /// with ticks. `on_nodes`: the nodes in the state have changed.
+  /// `self` is the record with which this node registers: id, name, address, capacity, backends,
+  /// labels and version. `takes_answers` returns whether a connection or peer can accept more
+  /// answers, and is polled again at the end of each iteration of `loop`. Tests may omit both; then
+  /// callers always accept answers, and each tick ends an iteration. `on_nodes` is called when the
+  /// nodes in the state change.
   node_state(caf::actor_config& config, host* where, const links& to, shared_info& info,
              state::machine machine, std::shared_ptr<const pb::Node> self,
              net::loop* loop = nullptr, std::function<bool(const caller&)> takes_answers = {},
@@ -57,7 +58,7 @@ class node_state final : public hosted<state_actor::base>,
   void evaluate(const ready_reads& r) override { reader_.read(r); }
   void ask_elsewhere(read_request& r) override;
 
-  // consensus::duties::listener
+  // consensus::controllers::listener
   void propose(consensus::duty why, slice command) override;
   void place(std::vector<place_vm>&& vms) override {
     send(to_.planner, places_wanted{std::move(vms), machine_.inventory()});
@@ -76,7 +77,7 @@ class node_state final : public hosted<state_actor::base>,
   void show_own_disk();
   [[nodiscard]] consensus::registration::moment moment() const;
   void ask_for_longer_lease();
-  /// An empty command is none.
+  /// Proposes a command. Does nothing if the command is empty.
   void ask(slice command, request_id id);
   void heard(const local_answer& a);
 
@@ -85,15 +86,15 @@ class node_state final : public hosted<state_actor::base>,
   state_metrics metrics_;
   std::shared_ptr<const pb::Node> self_;
   consensus::replica replica_;
-  const state::machine& machine_;  // the replica's
+  const state::machine& machine_;  // owned by replica_
   state_reader reader_;
-  answers answers_;            // to those who wait for what is being applied
-  std::uint64_t applied_ = 0;  // entries since the metric was told
+  answers answers_;            // answers for the batch that is being applied
+  std::uint64_t applied_ = 0;  // entries applied since the metric was last updated
   std::uint64_t ticks_ = 0;
-  state::hash128 permissions_stamp_;  // of what doors were told
-  state::hash128 targets_stamp_;      // of what backups were told
+  state::hash128 permissions_stamp_;  // stamp of the permissions last published
+  state::hash128 targets_stamp_;      // stamp of the targets last sent to the backup service
   published_state published_;
-  std::string refusal_;  // of the last registration; empty: none
+  std::string refusal_;  // why the last registration was rejected; empty if it was not
   consensus::controllers controllers_;
   net::loop* loop_;
   const std::function<void(const state::inventory&)> on_nodes_;

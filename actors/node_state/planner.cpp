@@ -26,12 +26,12 @@ planner::behavior_type planner::make_behavior() {
       },
       [this](const places_wanted& w) { place(w); },
       [this](const reserve_wanted& w) {
-        reserve_.ask(*w.question);
+        reserve_.request(*w.question);
         survey_soon();
       },
       [this](look_atom) {
         surveys_soon_ = false;
-        reserve_.go_on();
+        reserve_.run_slice();
         survey_soon();
       },
       [](const heartbeat& h) { beat(h); },
@@ -49,7 +49,7 @@ void planner::place(const places_wanted& wanted) {
   if (!out.list.empty()) send(to_.raft, std::move(out));
 }
 
-/// Behind whatever else is in the mailbox.
+/// Queues the next slice behind the messages that are already in the mailbox.
 void planner::survey_soon() {
   if (reserve_.is_surveying() && !std::exchange(surveys_soon_, true)) send(this, look_atom::value);
 }

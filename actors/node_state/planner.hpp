@@ -1,6 +1,6 @@
-// The planner: does what takes a scan of the nodes, so that thousands of them delay nobody but
-// those who asked for it. It runs the placements that the cache does not have, places the VMs that
-// wait for a node, and looks whether one host may fail (failover_reserve.hpp).
+// The planner actor runs the work that scans all nodes, so that in a large cluster only the
+// requests that need a scan are delayed. It computes placements on cache misses, places pending
+// VMs, and runs the failover surveys (failover_reserve.hpp).
 #pragma once
 
 #include "actors/links.hpp"
@@ -21,10 +21,10 @@ class planner final : public planner_actor::base {
   void survey_soon();
 
   const links& to_;
-  consensus::proposal_throttle pace_;  // of places
+  consensus::proposal_throttle pace_;  // limits placement proposals
   metrics::counter encodes_;
   failover_reserve reserve_;
-  bool surveys_soon_ = false;  // a look_atom is on its way
+  bool surveys_soon_ = false;  // a poll_atom is in the mailbox
 };
 
 }  // namespace blixard::actors

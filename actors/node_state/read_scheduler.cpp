@@ -23,7 +23,7 @@ bool read_scheduler::is_due(const origin& from) const {
   return is_next && !is_over() && has_room(who);
 }
 
-// A read that waits sees a later state than it has to.
+// Delaying a read is safe: it only sees a newer state than required.
 bool read_scheduler::wait(const origin& from, const frame_ptr& query, bool for_a_list) {
   if (reads_.size() + lists_waiting_.size() >= limits::reads_max) return false;
   (for_a_list ? lists_waiting_ : reads_).add(caller_of(from), {from, with_own_memory(query)});

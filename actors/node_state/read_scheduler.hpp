@@ -1,8 +1,9 @@
-// Which reads node-state answers in this turn of the loop, and which wait.
+// Decides which reads the node-state actor answers in the current loop iteration (turn), and which
+// have to wait.
 //
-// An answer may be thousands of times as long as its question. So a read is evaluated only where
-// its asker takes the answer, and where this turn has time for it; else the question waits, which
-// costs next to nothing. Who asks for little does not wait for who asks for much.
+// An answer can be thousands of times larger than its query. A read is therefore evaluated only if
+// the caller can accept the answer and the turn has budget left. Otherwise the query waits, which
+// costs almost nothing. A caller with small queries does not wait behind a caller with large ones.
 #pragma once
 
 #include <atomic>
@@ -17,8 +18,8 @@
 
 namespace blixard::actors {
 
-/// Where an answer goes: to a connection of this node, to the peer that passed the question on, or,
-/// with neither, to an actor of this node.
+/// The destination of an answer: a client connection, the peer that forwarded the query, or, if
+/// both are 0, an actor on this node.
 struct caller {
   node_id peer;
   connection_id connection;
@@ -27,39 +28,41 @@ struct caller {
 
 class read_scheduler {
  public:
-  /// What reads may take of one turn: bytes of answers, or time. The one that goes beyond is the
-  /// last.
+  /// The budget for reads in one turn, in answer bytes and in time. The read that exceeds either
+  /// limit is the last one in the turn.
   static constexpr std::size_t turn_max_bytes = 1 * limits::MiB;
   static constexpr std::uint64_t turn_max_ns = 100'000;
-  /// How many lists are being made: each keeps what it has, and a view of the state. Others wait as
-  /// questions.
+  /// The maximum number of lists built concurrently. Each holds its partial result and a view of
+  /// the state. Further lists wait as queries.
   static constexpr std::size_t lists_max = 4;
 
-  /// `takes_answers`: whether more should be made for a connection or peer; null: always.
+  /// `takes_answers` returns whether a connection or peer can accept more answers; null means
+  /// always.
   explicit read_scheduler(std::function<bool(const caller&)> takes_answers)
       : takes_answers_(std::move(takes_answers)) {}
 
-  /// Nothing stands before one of `from`, and there is room and time for it.
+  /// Returns true if a read from `from` can run now: no earlier read from that caller is waiting,
+  /// the caller can accept the answer, and the turn has budget left.
   [[nodiscard]] bool is_due(const origin& from) const;
-  /// False: too many wait already.
+  /// Queues a read. Returns false if too many reads are already waiting.
   [[nodiscard]] bool wait(const origin& from, const frame_ptr& query, bool for_a_list);
   void spend(std::size_t bytes, std::uint64_t ns = 0) noexcept {
     bytes_ += bytes;
     ns_ += ns;
   }
-  /// Forgets those of which nobody waits for the answer any more.
+  /// Drops the reads whose deadline has passed.
   void expire(std::uint64_t now_ns);
 
   [[nodiscard]] bool lists_are_full() const noexcept {
     return lists_->being_made.load(std::memory_order_relaxed) >= lists_max;
   }
   [[nodiscard]] const std::shared_ptr<list_turns>& lists() const noexcept { return lists_; }
-  /// The state that they show was replaced.
+  /// Cancels the lists in progress, because the state that they read was replaced.
   void drop_lists();
 
-  /// What was queued in this turn has been sent, as far as the sockets took it: some may have room
-  /// again. Those that waited have a share of their own, so that who asks next does not wait
-  /// because of them. Calls evaluate(const read_request&) for each that is due.
+  /// Calls evaluate(const read_request&) for each waiting read that can run. At the end of a turn
+  /// the queued answers have been written to the sockets, so some callers may accept more. Waiting
+  /// reads get a separate budget, so they do not delay the reads of the next turn.
   template <class Evaluate>
   void end_turn(std::uint64_t now_ns, const Evaluate& evaluate) {
     bytes_ = ns_ = 0;
@@ -84,9 +87,10 @@ class read_scheduler {
   [[nodiscard]] bool has_room(const caller& who) const;
 
   std::function<bool(const caller&)> takes_answers_;
-  std::size_t bytes_ = 0;  // this turn's
+  std::size_t bytes_ = 0;  // spent in this turn
   std::uint64_t ns_ = 0;
-  routing::caller_queue<caller, read_request> reads_;  // with the next: limits::reads_max
+  /// Together with lists_waiting_, holds at most limits::reads_max reads.
+  routing::caller_queue<caller, read_request> reads_;
   routing::caller_queue<caller, read_request> lists_waiting_;
   std::shared_ptr<list_turns> lists_ = std::make_shared<list_turns>();
 };

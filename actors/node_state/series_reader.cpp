@@ -19,7 +19,7 @@ series_reader::series_reader(caf::actor_config& config, const links& to,
       from_(from),
       answer_(std::move(head)),
       filter_(std::move(filter)) {
-  set_exception_handler(must_not_throw("reading metrics"));
+  set_exception_handler(must_not_throw("metrics reader"));
 }
 
 caf::behavior series_reader::make_behavior() {

@@ -1,5 +1,5 @@
-// Reads all series of this node for whoever asked, which takes up to a few milliseconds: not on the
-// loop. Ends with that.
+// A short-lived actor that answers a query for this node's metrics. Reading all series takes up to
+// a few milliseconds, so it does not run on the I/O loop.
 #pragma once
 
 #include <caf/event_based_actor.hpp>

@@ -59,7 +59,7 @@ class encoder final : public caf::event_based_actor {
                   .term = view_->term(),
                   .conf = context_.conf,
                   .data = packed.finish()};
-    // Nothing of the old state is held while the disk is written.
+    // Release the old state before the file is written.
     let_go_of(*std::exchange(view_, std::nullopt), *pace_, info_);
     send(to_, store_snapshot{std::move(snap), caf::actor_cast<caf::actor>(this)});
   }
@@ -73,7 +73,7 @@ class encoder final : public caf::event_based_actor {
   wal_actor to_;
   std::optional<state::snapshot_view> view_;
   state::snapshot_context context_;
-  std::optional<background> pace_;  // made in the thread that works
+  std::optional<background> pace_;  // constructed on the worker thread
 };
 
 class loader final : public caf::event_based_actor {
@@ -100,7 +100,8 @@ class loader final : public caf::event_based_actor {
                              caf::actor_cast<caf::actor>(this)});
   }
 
-  // The machine that was replaced. A view of it outlives it, and is let go bit by bit.
+  // Frees the replaced state machine. A view keeps its data alive, so that the data can be freed
+  // gradually.
   void drop(state::machine& old) {
     auto all = old.view();
     old = state::machine{};
@@ -111,13 +112,13 @@ class loader final : public caf::event_based_actor {
   const shared_info& info_;
   state_actor to_;
   slice bytes_;
-  std::optional<background> pace_;  // made in the thread that works
+  std::optional<background> pace_;  // constructed on the worker thread
 };
 
 }  // namespace
 
-// The rests that spare the others would hold up the end of the process: millions of objects take
-// seconds with them.
+// The pauses protect other threads, but would delay the process's exit by seconds when there are
+// millions of objects.
 void let_go_of(state::snapshot_view view, background& pace, const shared_info& info) {
   if (process_ends(info)) return leave_to_the_kernel(std::move(view));
   view.let_go([&] {

@@ -1,6 +1,6 @@
-// The two long computations of the state machine, each on a thread of its own: encoding a snapshot
-// (and writing its file), and building a machine from one. Neither apply, nor the loop that hosts
-// it, nor the log ever waits for them; where processors are scarce they come last.
+// Runs the two slow state machine operations on separate threads: encoding a snapshot (including
+// writing its file), and building a state machine from a snapshot. They never block the applying of
+// entries, the I/O loop or the log, and they run at low priority when CPUs are scarce.
 #pragma once
 
 #include "actors/links.hpp"
@@ -9,20 +9,20 @@
 
 namespace blixard::actors {
 
-/// Starts a detached actor that encodes and packs `view`, asks the WAL actor for a file, writes it,
-/// hands it back to be put in place, and ends. Where the process ends (`info`, which outlives it)
-/// it gives up and frees nothing.
+/// Starts a detached actor that encodes and compresses `view`, gets a file from the WAL actor,
+/// writes the file, returns it to the WAL actor, and exits. If the process is exiting, the actor
+/// stops early and frees nothing. `info` must outlive the actor.
 void spawn_snapshot_encoder(caf::actor_system& system, const shared_info& info, const wal_actor& to,
                             state::snapshot_view view, state::snapshot_context context);
 
-/// Starts a detached actor that builds a machine from a snapshot's bytes and sends it to `to` as
-/// `machine_loaded`. It takes the machine that this one replaces as an answer, lets it go there
-/// (that takes as long), and ends. Bytes that passed the checks of disk or wire and cannot be built
-/// end the process: going on with another state than the cluster's must not happen.
+/// Starts a detached actor that builds a state machine from a snapshot and sends it to `to` as
+/// `machine_loaded`. The actor gets the old state machine in return, frees it (which is equally
+/// slow), and exits. If a snapshot with valid checksums cannot be loaded, the process exits,
+/// because a node must never continue with a state that differs from the cluster's.
 void spawn_snapshot_loader(caf::actor_system& system, const shared_info& info,
                            const state_actor& to, slice bytes);
 
-/// Ends a view in a thread that works in the background: slowly, unless the process ends.
+/// Frees a view on a background thread, with pauses unless the process is exiting.
 void let_go_of(state::snapshot_view view, background& pace, const shared_info& info);
 
 }  // namespace blixard::actors

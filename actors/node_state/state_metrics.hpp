@@ -1,4 +1,4 @@
-// The node-state actor's instruments, resolved once.
+// The node-state actor's metric handles, resolved once at startup.
 #pragma once
 
 #include <cstddef>
@@ -36,7 +36,7 @@ struct state_metrics {
         backups_by_standing(
             each<metric::backup_vms, pb::Cover::Standing>(r, pb::Cover::Standing_ARRAYSIZE)),
         failed_tests(r.gauge<metric::backup_failed_tests>()),
-        troubled_policies(r.gauge<metric::policies_troubled>()) {}
+        policies_with_problems(r.gauge<metric::policies_troubled>()) {}
 
   void set(const state::inventory& in) const {
     for (std::size_t i = 0; i < vms_by_phase.size(); ++i) vms_by_phase[i].set(in.sums.vms[i]);
@@ -57,7 +57,7 @@ struct state_metrics {
     backups_by_standing[pb::Cover::FAILING].set(seen.vms.failing());
     backups_by_standing[pb::Cover::LATE].set(seen.vms.late());
     failed_tests.set(seen.vms.failed_tests());
-    troubled_policies.set(seen.troubled_policies);
+    policies_with_problems.set(seen.troubled_policies);
   }
 
   template <metric M, class Enum>
@@ -74,7 +74,7 @@ struct state_metrics {
   std::vector<metrics::gauge> nodes_by_condition, vms_by_phase;
   metrics::gauge vcpus, memory, disk, vcpus_used, memory_used, disk_used;
   std::vector<metrics::gauge> backups_by_standing;
-  metrics::gauge failed_tests, troubled_policies;
+  metrics::gauge failed_tests, policies_with_problems;
 };
 
 }  // namespace blixard::actors

@@ -34,19 +34,21 @@
 namespace blixard::actors {
 namespace {
 
-// What a read costs its turn beside its answer: a get takes a microsecond or two, of which a
-// look at the clock would be a part. What may look at many things is timed.
+// The fixed cost of a read, charged to the turn's budget in addition to its answer. A key lookup
+// takes only one or two microseconds, so it is not worth reading the clock for; other queries are
+// also timed.
 constexpr std::size_t per_read_bytes = 256;
-// What it costs where another actor makes the answer.
+// The cost charged if another actor builds the answer.
 constexpr std::size_t passed_on_bytes = 16 * limits::KiB;
-// Of a list, on the loop: some 50 us.
+// The number of list chunks built on the I/O loop: about 50 us of work.
 constexpr std::size_t chunks_at_once = 4;
 
 std::uint32_t lines_of(const pb::VmLogs& wanted) {
   return wanted.lines() == 0 ? usual_log_lines : wanted.lines();
 }
 
-/// Of a node that is away, or lists only some of its files, nobody knows better.
+/// Returns true if the node may still hold files of the VM. That is assumed for a node that is
+/// unhealthy or whose list of files is truncated.
 bool may_keep_files(const pb::Node& node, const pb::VmSpec& vm) {
   if (!state::is_healthy(node) ||
       static_cast<std::size_t>(node.kept_size()) >= limits::kept_files_max)
@@ -57,7 +59,8 @@ bool may_keep_files(const pb::Node& node, const pb::VmSpec& vm) {
   });
 }
 
-/// What a node has to know to join: which cluster this is, and whether it is a member.
+/// Reduces the status to what a joining node needs: the cluster's id, and whether that node is a
+/// member.
 pb::Answer as_seen_from_outside(pb::Answer a, std::uint64_t node) {
   pb::ClusterStatus less;
   less.set_cluster_id(a.status().cluster_id());
@@ -68,9 +71,9 @@ pb::Answer as_seen_from_outside(pb::Answer a, std::uint64_t node) {
   return a;
 }
 
-/// The state remembers where a VM has been; those nodes say whether they still have something.
+/// Removes the VM's previous nodes from `traces` if they report that they no longer hold its files.
 void leave_out_deleted_files(const state::inventory& nodes, pb::Vm& vm) {
-  if (nodes.level == 0) return;  // nodes do not say
+  if (nodes.level == 0) return;  // at feature level 0, nodes do not report their files
   const auto has_none = [&](std::uint64_t id) {
     const auto* node = nodes.find(node_id{id});
     return node != nullptr && !may_keep_files(*node->info, vm.spec());
@@ -79,7 +82,8 @@ void leave_out_deleted_files(const state::inventory& nodes, pb::Vm& vm) {
   traces.erase(std::remove_if(traces.begin(), traces.end(), has_none), traces.end());
 }
 
-/// Whether that other node answers, and can copy the disks of a VM that it does not have.
+/// Returns true if `node` is reachable and new enough to snapshot the disks of a VM that is not
+/// assigned to it.
 bool copies_without_vm(const shared_info& info, node_id node) {
   constexpr std::uint32_t since_level = 2;
   const auto view = info.links.load();
@@ -113,7 +117,8 @@ void state_reader::local(const local_query& l) {
   if (!out.list.empty()) post(to_.router, std::move(out));
 }
 
-// Now, or when there is room and time for it.
+// Evaluates the query now, or queues it until the caller can accept the answer and a turn has
+// budget left.
 void state_reader::serve(const origin& from, const frame_ptr& query, answers& out) {
   if (reads_.is_due(from))
     evaluate(from, query, out);
@@ -153,9 +158,9 @@ void state_reader::end_turn() {
   if (!out.list.empty()) post(to_.router, std::move(out));
 }
 
-/// What is short is answered at once, also where others have asked for much.
+/// A short list is answered immediately, even if all list workers are busy.
 void state_reader::begin_list(list_read r, answers& out) {
-  if (auto answer = go_on(r, chunks_at_once)) {
+  if (auto answer = continue_list(r, chunks_at_once)) {
     out.list.push_back({r.asked.from, std::move(answer)});
     return;
   }
@@ -199,7 +204,7 @@ const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
 }
 
 std::optional<error> state_reader::refusal_of(const pb::Query& q, const rule* special) const {
-  if (q.has_kv_get()) return std::nullopt;  // the door's, and hot
+  if (q.has_kv_get()) return std::nullopt;  // hot path; the authenticator checks it
   if (q.has_backup()) return machine_.refusal_of(q, state::needs::admin_of_all);
   return special != nullptr ? machine_.refusal_of(q, special->needs) : machine_.refusal_of(q);
 }
@@ -212,8 +217,8 @@ void state_reader::answer_query(const origin& from, const pb::Query& q, const fr
   const auto why = refusal_of(q, special);
   if (!q.has_kv_get()) note_read(from, q, frame, why ? why->code : errc::ok);
   if (why) {
-    pb::Answer
-        a;  // as any other refusal of the state's: what is hidden looks like what is not there
+    // Use the format of the state machine's errors, so that hidden objects look like missing ones.
+    pb::Answer a;
     state::refuse(a, why->code, why->message, why->hint);
     a.set_index(machine_.applied_index().value());
     complete_header(a);
@@ -230,10 +235,11 @@ void state_reader::ask_raft(const origin& from, const pb::Query& /*q*/, const fr
 }
 
 void state_reader::ask_hosts(const origin& from, const pb::Query& /*q*/, const frame_ptr& frame) {
-  post(to_.hosts, local_query{from, with_own_memory(frame)});
+  post(to_.enrollment, local_query{from, with_own_memory(frame)});
 }
 
-/// With what a word is made of, for who could be given one.
+/// If the caller has a role, the answer also holds the CA and the node addresses that a token
+/// contains.
 void state_reader::whoami(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
   pb::Answer a;
   machine_.answer(q, a);
@@ -259,7 +265,7 @@ void state_reader::ask_cache(const origin& from, const pb::Query& /*q*/, const f
   post(to_.cache, local_query{from, frame});
 }
 
-/// It answers, or says that it cannot.
+/// Lets the state machine answer the query or reject it.
 void state_reader::ask_state(const origin& from, const pb::Query& q, const frame_ptr& frame,
                              answers& out) {
   const auto has_state = frame->header().target == from.peer ? from.peer : node_id{};
@@ -285,12 +291,13 @@ void state_reader::ask_state(const origin& from, const pb::Query& q, const frame
     out.list.push_back({from, answer_frame(from.request, a)});
     return;
   }
-  reads_.spend(size);  // it was made all the same
+  reads_.spend(size);  // the answer was built even though it is not sent
   a.clear_result();
   out.list.push_back({from, left_to_peer(from, a)});
 }
 
-/// The peer that passed the question on answers it, from this state or a later one.
+/// Returns a frame that asks the forwarding peer to answer the query itself, from this state or a
+/// newer one.
 frame_ptr state_reader::left_to_peer(const origin& from, const pb::Answer& head) {
   const auto confirmed = answer_frame(from.request, head);
   auto header = confirmed->header();
@@ -308,16 +315,17 @@ void state_reader::backup(const origin& from, const pb::Query& q, node_id has_st
     return;
   }
   const auto code =
-      id == 0 ? backups_.begin(system_, from, q.who(), machine_) : backups_.go_on(from, id);
+      id == 0 ? backups_.begin(system_, from, q.who(), machine_) : backups_.send_next(from, id);
   if (code == errc::ok) return;
   auto e = code == errc::overloaded
                ? make_error(code, "this node is already sending as many backups as it can")
-               : make_error(code, "this node does not have that backup any more", "begin again");
+               : make_error(code, "this node does not have that backup any more",
+                            "start the backup again");
   if (code == errc::overloaded) e.retry_after_ms = 1000;
   refuse(from, e);
 }
 
-/// Who asks this node for what it knows is told that its VMs stand still without its lease.
+/// If this node has no lease, the answer to a stale read shows its VMs as frozen.
 state::list_options state_reader::options_for(const pb::Query& q) const {
   const auto ended = q.stale() ? lease_ended_ms() : std::nullopt;
   const bool names_nodes = q.has_node_list() || q.has_vm_list() || q.has_task_list() ||
@@ -328,7 +336,8 @@ state::list_options state_reader::options_for(const pb::Query& q) const {
           .now_ms = unix_time_ms()};
 }
 
-/// By the wall clock; 0: it has had none since the host was started. Nothing: it has one.
+/// Returns the wall-clock time at which the lease expired, 0 if the node has had no lease since the
+/// host booted, or nullopt if the lease is valid.
 std::optional<std::int64_t> state_reader::lease_ended_ms() const {
   const auto now = net::boottime_ns();
   const auto ends = info_.lease_ends_ns.load(std::memory_order_relaxed);
@@ -351,7 +360,7 @@ void state_reader::correct_vm(pb::Answer& a, bool stale) const {
 error state_reader::no_data() const {
   return make_error(errc::invalid_state,
                     "node " + to_string(info_.self) + " is a witness: it has no data",
-                    "leave --stale out, or ask another node");
+                    "omit --stale, or ask another node");
 }
 
 void state_reader::complete_header(pb::Answer& a) const {
@@ -359,11 +368,11 @@ void state_reader::complete_header(pb::Answer& a) const {
   a.set_term(info_.flags->term().value());
 }
 
-// Raft has published its view for this question: what the members have and what is committed are of
-// one moment, and nothing that was committed later is applied yet.
+// The Raft actor has published its view for this query. The members' progress and the commit index
+// are therefore consistent, and no entry that was committed later has been applied yet.
 void state_reader::cluster_status(const status_query& question) {
   pb::Query q;
-  CHECK(parse(q, question.query->body()));  // it was when it came
+  CHECK(parse(q, question.query->body()));  // it was already parsed on arrival
   auto a = std::make_shared<pb::Answer>();
   machine_.answer(q, *a);
   complete_header(*a);
@@ -392,7 +401,7 @@ void state_reader::look_at_reserve() {
     post(to_.planner, reserve_wanted{std::make_shared<reserve_question>(std::move(now))});
 }
 
-/// What the state says of a VM that it does not have, at which index.
+/// Returns the state machine's answer for a VM that does not exist, including the applied index.
 pb::Answer state_reader::no_vm(const std::string& tenant, const std::string& name) const {
   pb::Query q;
   q.mutable_vm_show()->set_tenant(tenant);
@@ -411,7 +420,7 @@ void state_reader::explain(const origin& from, const pb::Query& q, const frame_p
     return;
   }
   if (vm->has_move() || state::is_about_leaving(*machine_.inventory(), *vm, wanted)) {
-    pb::Answer a;  // asked now and then: nobody keeps it
+    pb::Answer a;  // a rare query, so it is not cached
     machine_.answer(q, a);
     if (a.has_decision())
       explain_as_seen(look_around(info_), *machine_.inventory(), *vm, *a.mutable_decision());
@@ -425,8 +434,9 @@ void state_reader::explain(const origin& from, const pb::Query& q, const frame_p
   post(to_.cache, complete_answer{from, std::move(a), machine_.inventory(), std::move(vm)});
 }
 
-/// The VM, where it is on this node; else null, and whoever asked hears from the node that has it,
-/// or that nobody has: `what_follows` from that.
+/// Returns the VM if it is on this node. Otherwise returns null, after forwarding the query to the
+/// VM's node or answering with an error. If the VM has no node, `consequence` completes the error
+/// message.
 vm_ptr state_reader::vm_here(const origin& from, const pb::VmRef& wanted, const char* what_follows,
                              const frame_ptr& frame) {
   auto vm = machine_.vm(wanted.tenant(), wanted.name());
@@ -441,11 +451,11 @@ vm_ptr state_reader::vm_here(const origin& from, const pb::VmRef& wanted, const 
     complete_header(a);
     a.set_index(machine_.applied_index().value());
     a.set_error(static_cast<std::uint32_t>(errc::invalid_state));
-    a.set_message("VM '" + wanted.name() + "' is on no node, so " + what_follows);
+    a.set_message("VM '" + wanted.name() + "' is not on any node, so " + what_follows);
     a.set_hint(
         describe::say(state::why_of(*vm), limits::level, state::names_of(*machine_.inventory())));
     if (vm->desired() == pb::DESIRED_STOPPED)
-      a.set_hint("`vm start " + wanted.name() + "` gives it a node");
+      a.set_hint("`vm start " + wanted.name() + "` places it on a node");
     answer(from, a);
     return nullptr;
   }
@@ -455,9 +465,9 @@ vm_ptr state_reader::vm_here(const origin& from, const pb::VmRef& wanted, const 
 
 void state_reader::pass_on(const origin& from, const pb::Vm& vm, const frame_ptr& frame,
                            node_id where) {
-  // It was sent here because another node took this one for the VM's: the VM has moved since.
+  // Another node has already forwarded the query here, so the VM has migrated in the meantime.
   if (frame->header().kind == frame_kind::local && frame->header().target)
-    return refuse(from, make_error(errc::invalid_state, "VM " + vm.spec().name() + " is moving",
+    return refuse(from, make_error(errc::invalid_state, "VM " + vm.spec().name() + " is migrating",
                                    "try again"));
   auto header = frame->header();
   header.kind = frame_kind::local;
@@ -472,8 +482,8 @@ bool state_reader::answers_us(node_id node) const {
   return link != view->links.end() && link->connected && !link->silent;
 }
 
-/// What the state says; whether somebody listens at the end of an open way, the VM's node finds
-/// out.
+/// Answers `vm explain --reach` from the state. If the connection is allowed, the destination VM's
+/// node also tests whether the port is open.
 void state_reader::reach(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   pb::Answer a;
   machine_.answer(q, a);
@@ -491,10 +501,11 @@ void state_reader::reach(const origin& from, const pb::Query& q, const frame_ptr
   };
   const auto there = machine_.vm(vm.tenant(), vm.name());
   if (there && there->node() != 0 && !answers_us(node_id{there->node()}))
-    return untried("node " + std::to_string(there->node()) + ", where the VM is, does not answer");
-  if (!vm_here(from, vm, "nobody listens", frame)) return;
+    return untried("node " + std::to_string(there->node()) +
+                   ", which runs the VM, does not respond");
+  if (!vm_here(from, vm, "it is not listening on any port", frame)) return;
   if (info_.network == nullptr) return answer(from, a);
-  if (port_probes_->load() >= port_probe::most)
+  if (port_probes_->load() >= port_probe::concurrent_max)
     return untried("this node is already testing as many ports as it can; try again");
   port_probes_->fetch_add(1);
   system_.spawn<port_probe, caf::detached>(
@@ -502,8 +513,8 @@ void state_reader::reach(const origin& from, const pb::Query& q, const frame_ptr
       port_probe::target{*address, static_cast<std::uint16_t>(wanted.port())}, port_probes_);
 }
 
-/// What the VM prints here, and in front of it the last that it printed on the node before. Of one
-/// that is on no node, what it left where it was last.
+/// Answers with the VM's output on its current node, preceded by its last output on the previous
+/// node. For a VM that has no node, answers with the output that remains on its last node.
 void state_reader::logs(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   const auto& wanted = q.vm_logs();
   const auto vm = machine_.vm(wanted.tenant(), wanted.name());
@@ -521,7 +532,7 @@ void state_reader::logs(const origin& from, const pb::Query& q, const frame_ptr&
     post(to_.vm, std::move(r));
 }
 
-/// What is left on this node, wherever the VM is now.
+/// Answers with the output that remains on this node, wherever the VM runs now.
 void state_reader::left_logs(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
   const auto& wanted = q.vm_left_logs();
   const auto vm = machine_.vm(wanted.tenant(), wanted.name());
@@ -539,9 +550,9 @@ void state_reader::logs_of_none(const origin& from, const pb::Query& asked, cons
   if (last == info_.self) return left_logs(from, q, frame);
   if (!answers_us(last))
     return refuse(from, make_error(errc::unavailable,
-                                   "VM '" + wanted.name() + "' is on no node, and node " +
+                                   "VM '" + wanted.name() + "' is not on any node, and node " +
                                        state::names_of(*machine_.inventory())(last.value()) +
-                                       ", where it was last, does not answer",
+                                       ", where it last ran, does not respond",
                                    "see `vm show " + wanted.name() + "`"));
   auto header = frame->header();
   header.kind = frame_kind::local;
@@ -550,7 +561,7 @@ void state_reader::logs_of_none(const origin& from, const pb::Query& asked, cons
 
 void state_reader::logs_with_former(logs_request here, const pb::VmLogs& wanted, node_id former) {
   const auto names = state::names_of(*machine_.inventory());
-  const auto border = "---- until here on node " + names(former.value()) + ", from here on node " +
+  const auto border = "---- above: on node " + names(former.value()) + "; below: on node " +
                       names(info_.self.value()) + " ----";
   system_.spawn<remote_console>(
       to_, former, wanted,
@@ -575,19 +586,19 @@ void state_reader::console(const origin& from, const pb::Query& q, const frame_p
   const bool for_agent = q.has_guest_exec() || q.has_guest_file();
   const bool is_passed_on = frame->header().kind == frame_kind::local && frame->header().target;
   if (for_agent && is_passed_on && !machine_.vm(vm.tenant(), vm.name())) {
-    // Who has sent it here knows the VM: this node has yet to apply its creation.
+    // The forwarding node has the VM in its state, but this node has not applied its creation yet.
     auto why = make_error(errc::invalid_state, "VM '" + vm.name() + "' is not on its node yet");
     why.retry_after_ms = guest_limits::ask_again_ms;
     return refuse(from, why);
   }
-  const char* lacks = q.has_screen() ? "its screen shows nothing" : "it has no console";
-  if (const auto here = vm_here(from, vm, for_agent ? "no guest runs" : lacks, frame))
+  const char* lacks = q.has_screen() ? "it has no screen" : "it has no console";
+  if (const auto here = vm_here(from, vm, for_agent ? "its guest is not running" : lacks, frame))
     post(to_.vm,
          console_request{from, here->id(), machine_.applied_index(), with_own_memory(frame)});
 }
 
-/// It is taken where its VM is. Of a VM that is on no node, or is stopped on one that does not
-/// answer: where its disks are, or here.
+/// A snapshot is taken on the VM's node. If the VM has no node, or is stopped on an unreachable
+/// node, the snapshot is taken on a node that has its disks, or on this node if none has.
 void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
                             const frame_ptr& frame) {
   const auto vm = machine_.vm(wanted.tenant(), wanted.vm());
@@ -612,11 +623,11 @@ void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
     if (copies_without_vm(info_, node_id{home})) return take_on(node_id{home});
   const auto older = std::ranges::find_if(
       locations, [&](std::uint64_t home) { return answers_us(node_id{home}); });
-  if (older == locations.end()) return no(locations.front(), "does not answer", "see `node list`");
-  no(*older, "runs an older version", "upgrade that node, or start the VM first");
+  if (older == locations.end()) return no(locations.front(), "does not respond", "see `node list`");
+  no(*older, "runs an older version", "update that node, or start the VM first");
 }
 
-/// What is about files of images.
+/// Handles queries about image files and image jobs.
 void state_reader::about_images(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   if (q.job_start().has_snapshot()) return snapshot(from, q.job_start().snapshot(), frame);
   if (q.job_start().has_restore()) tell_targets(machine_, info_);
@@ -642,7 +653,7 @@ void state_reader::digest(const origin& from, const pb::Query& q, const frame_pt
   const log_index wanted{q.digest().index()};
   if (wanted > machine_.applied_index()) {
     if (digests_.size() >= digests_max) {
-      auto e = make_error(errc::overloaded, "too many clients wait for a digest");
+      auto e = make_error(errc::overloaded, "too many clients are waiting for a digest");
       e.retry_after_ms = 100;
       refuse(from, e);
       return;

@@ -1,10 +1,11 @@
-// Answers questions from the replicated state, for the node-state actor: what the state machine
-// answers alone, and what needs another actor's part (summaries and plans from the cache, consoles
-// from the VM actor). Owns what waits: reads for their turn, digests for their index, backups for
-// who fetches them.
+// Answers queries for the node-state actor. The state machine answers most queries alone; the
+// others involve another actor, such as the cache actor (summaries, placement decisions) or the VM
+// actor (consoles). This class also owns the pending work: reads that wait for their turn, digests
+// that wait for their index, and backups that wait for their client.
 //
-// Lists are made away from the loop (list_worker.hpp), but for their first pieces, which often are
-// all: whoever writes waits for no more than these, however much others list.
+// Only the first few chunks of a list, which are often the whole list, are built on the I/O loop.
+// The rest is built by a list worker (list_worker.hpp), so heavy listing delays writes only
+// briefly.
 #pragma once
 
 #include <atomic>
@@ -28,7 +29,8 @@ namespace blixard::actors {
 
 class state_reader {
  public:
-  /// `takes_answers`: whether more should be made for a connection or peer; null: always.
+  /// `takes_answers` returns whether a connection or peer can accept more answers; null means
+  /// always.
   state_reader(caf::actor_system& system, const links& to, const shared_info& info,
                const state_metrics& metrics, const state::machine& machine,
                std::function<bool(const caller&)> takes_answers)
@@ -39,19 +41,19 @@ class state_reader {
         machine_(machine),
         reads_(std::move(takes_answers)) {}
 
-  /// The state that they have to see is here.
+  /// Serves linearizable reads whose index has been applied.
   void read(const ready_reads& r);
   void local(const local_query& q);
   void cluster_status(const status_query& question);
-  /// Digests are of the state at one index.
+  /// Called after each entry, because a digest describes the state at one exact index.
   void entry_applied();
-  /// The state is replaced by another one: lists of the former begin anew.
+  /// Called when the state is replaced. Lists of the old state are restarted.
   void drop_lists() { reads_.drop_lists(); }
-  /// Sockets may have room again, and there is time for what waits.
+  /// Serves waiting reads at the end of a loop iteration, when sockets may accept data again.
   void end_turn();
-  /// Has the planner look whether one host may fail, if VMs or nodes have changed.
+  /// Asks the planner for a new failover survey if VMs or nodes have changed.
   void look_at_reserve();
-  /// Forgets what nobody waits for any more.
+  /// Drops requests whose deadline has passed.
   void expire(std::uint64_t now_ns);
 
  private:
@@ -64,13 +66,13 @@ class state_reader {
   static constexpr std::size_t followers_max = 1024;
   struct follower {
     origin from;
-    frame_ptr query;  // that does not wait
+    frame_ptr query;  // the query with its wait_ms cleared
     log_index after;
     std::uint64_t until_ns = 0;
   };
 
   // --- state_reader_events.cpp
-  /// True: it is taken care of.
+  /// Returns true if the query was queued to wait for an event, or was rejected.
   [[nodiscard]] bool waits_for_events(const origin& from, const pb::Query& q,
                                       const frame_ptr& frame);
   void serve_followers(std::uint64_t now_ns);
@@ -80,8 +82,8 @@ class state_reader {
   void evaluate(const origin& from, const frame_ptr& query, answers& out);
   void begin_list(list_read r, answers& out);
   void wait(const origin& from, const frame_ptr& query, bool for_a_list);
-  /// Who answers a question that is not the state machine's alone.
-  enum class uses : std::uint8_t { nothing, data };  // of this node: a witness has none
+  /// The types below describe the queries that the state machine cannot answer alone.
+  enum class uses : std::uint8_t { nothing, data };  // a witness has no data
   struct rule {
     pb::Query::QCase what;
     uses it_uses;
@@ -101,7 +103,8 @@ class state_reader {
   void backup(const origin& from, const pb::Query& q, node_id has_state, answers& out);
   [[nodiscard]] state::list_options options_for(const pb::Query& q) const;
   [[nodiscard]] std::optional<std::int64_t> lease_ended_ms() const;
-  /// What its node has not told the cluster.
+  /// Adds information that the VM's node could not report: that it is unreachable or has lost its
+  /// lease.
   void correct_vm(pb::Answer& a, bool stale) const;
   [[nodiscard]] error no_data() const;
   void complete_header(pb::Answer& a) const;
@@ -134,9 +137,9 @@ class state_reader {
   const state_metrics& metrics_;
   const state::machine& machine_;
   read_scheduler reads_;
-  std::vector<waiting_digest> digests_;  // for an index that is not applied yet; bounded
+  std::vector<waiting_digest> digests_;  // waiting for an index that is not applied yet; bounded
   std::vector<follower> followers_;
-  log_index followed_to_;  // the last event when they were looked at
+  log_index followed_to_;  // the last event index when the waiters were last checked
   backups backups_{to_, info_};
   dry_runs dry_runs_{to_, info_};
   const std::shared_ptr<latest_survey> survey_ = std::make_shared<latest_survey>();

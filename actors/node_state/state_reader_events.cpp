@@ -1,7 +1,8 @@
-// The state reader's part of events: questions that wait for one, and notes of reads (audit.hpp).
+// The event-related methods of state_reader: queries that wait for a new event, and audit notes for
+// reads (actors/routing/audit.hpp).
 //
-// A question that waits holds nothing but its frame. When its time has come it is asked again
-// without the wait, so rights are judged by the state that answers it.
+// A waiting query holds only its frame. When an event arrives or the wait times out, the query is
+// evaluated again without the wait, so permissions are checked against the state that answers it.
 #include <algorithm>
 #include <utility>
 
@@ -17,13 +18,13 @@ namespace blixard::actors {
 bool state_reader::waits_for_events(const origin& from, const pb::Query& q,
                                     const frame_ptr& frame) {
   constexpr std::uint64_t wait_max_ms = 5000;
-  constexpr std::uint64_t answer_ms = 300;  // for a tick, and the way back
+  constexpr std::uint64_t answer_ms = 300;  // reserved for one tick and for sending the answer
   const auto& wanted = q.event_list();
   if (wanted.wait_ms() == 0 || !wanted.has_after() ||
       machine_.last_event_index().value() > wanted.after())
     return false;
   if (followers_.size() >= followers_max) {
-    auto e = make_error(errc::overloaded, "too many clients wait for events on this node",
+    auto e = make_error(errc::overloaded, "too many clients are waiting for events on this node",
                         "ask another node");
     e.retry_after_ms = 1000;
     refuse(from, e);
@@ -51,13 +52,14 @@ void state_reader::serve_followers(std::uint64_t now_ns) {
   if (!out.list.empty()) post(to_.router, std::move(out));
 }
 
-/// A query may pass several nodes: the one that carries it out says so, or the one that refuses it.
+/// Records an audit note for a query. A query may pass through several nodes; only the node that
+/// executes or rejects it records the note.
 void state_reader::note_read(const origin& from, const pb::Query& q, const frame_ptr& frame,
                              errc refusal) {
   pb::Event note;
   if (!describe(q, info_.self, note)) return;
   if (refusal == errc::ok) {
-    if (note.why().code() == pb::Why::COMMAND) return;  // a job, whose task has its events
+    if (note.why().code() == pb::Why::COMMAND) return;  // a job: its task records the events
     const auto vm =
         note.noun() == describe::a_vm ? machine_.vm(note.tenant(), note.name()) : nullptr;
     const bool is_left_to_peer = q.has_backup() && from.peer && frame->header().target == from.peer;

@@ -13,7 +13,7 @@ namespace blixard::actors {
 
 stats_reader::stats_reader(caf::actor_config& config, const links& to, origin from, maker answer)
     : caf::event_based_actor(config), to_(to), from_(from), answer_(std::move(answer)) {
-  set_exception_handler(must_not_throw("reading figures"));
+  set_exception_handler(must_not_throw("stats reader"));
 }
 
 caf::behavior stats_reader::make_behavior() {
@@ -21,13 +21,15 @@ caf::behavior stats_reader::make_behavior() {
   return {};
 }
 
-/// Of this node and what runs on it; of one VM, by the node that has it.
+/// Answers with the statistics of this node and its VMs. A query about a single VM is answered by
+/// that VM's node.
 void state_reader::about_stats(const origin& from, const pb::Query& q, const frame_ptr& frame) {
-  const auto vm = q.has_top() ? nullptr : vm_here(from, q.vm_figures(), "it has no figures", frame);
+  const auto vm =
+      q.has_top() ? nullptr : vm_here(from, q.vm_figures(), "it has no statistics", frame);
   if (!q.has_top() && !vm) return;
   const auto* recorder = info_.recorder;
   if (recorder == nullptr)
-    return refuse(from, make_error(errc::unsupported, "this node measures nothing"));
+    return refuse(from, make_error(errc::unsupported, "this node does not record statistics"));
   pb::Answer head;
   complete_header(head);
   head.set_index(machine_.applied_index().value());

@@ -1,5 +1,5 @@
-// Answers a question about figures from what this node's recorder has. That takes its lock, and
-// milliseconds for thousands of VMs: not on the loop. Ends with that.
+// A short-lived actor that answers a statistics query from this node's recorder. That takes the
+// recorder's lock, and milliseconds with thousands of VMs, so it does not run on the I/O loop.
 #pragma once
 
 #include <caf/event_based_actor.hpp>

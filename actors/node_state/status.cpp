@@ -23,7 +23,7 @@ void show_progress(const raft::peer_status& p, pb::MemberStatus& m) {
   m.set_ack_delay_us(p.delay_us);
 }
 
-// Of a list in the order of ids, which may have thousands.
+// Uses a binary search: the list is sorted by id and may have thousands of entries.
 template <class List, class Id>
 auto find_in(const List& list, node_id id, Id id_of) -> decltype(list.data()) {
   const auto it = std::ranges::lower_bound(list, id, {}, id_of);
@@ -43,12 +43,13 @@ bool is_linked(const link_view* links, node_id id) {
   return link != nullptr && link->connected && !link->silent;
 }
 
-/// As a node sees the others and itself.
+/// Returns this node's view of node `id`, which may be this node itself.
 state::node_sight sight_of(const raft_view& view, const link_view* links, node_id id, bool itself) {
   const auto* peer = find_in(view.peers, id, &raft::peer_status::id);
   state::node_sight out;
   out.linked = itself || is_linked(links, id);
-  // Answers to its heartbeats tell a leader. Others have their links, and who leads may be silent.
+  // The leader uses heartbeat responses. Other nodes use the state of their connections, which also
+  // reveals an unresponsive leader.
   out.answers = itself || (peer != nullptr ? peer->recent_active : out.linked);
   out.witness =
       peer != nullptr ? peer->witness : view.conf.is_voter(id) && view.conf.is_witness(id);
@@ -58,8 +59,8 @@ state::node_sight sight_of(const raft_view& view, const link_view* links, node_i
   return out;
 }
 
-/// When the certificate ends that a node has shown this one; 0: not known. A witness does not
-/// register its own.
+/// Returns the expiry time of the certificate that node `id` presented to this node, or 0 if it is
+/// unknown. Needed for witnesses, which do not register their certificates.
 std::int64_t certificate_shown(const shared_info& info, node_id id) {
   if (id == info.self) return info.certificate_ends.load(std::memory_order_relaxed);
   const auto view = info.links.load();
@@ -67,8 +68,8 @@ std::int64_t certificate_shown(const shared_info& info, node_id id) {
   return link != nullptr ? link->certificate_ends : 0;
 }
 
-/// By this node's clock: whoever reads it may have another one. The others are nobody's concern
-/// yet.
+/// Clears the expiry time unless it is within 14 days. This node's clock decides, because the
+/// client's clock may differ.
 void keep_if_it_ends_soon(pb::MemberStatus& m) {
   constexpr std::int64_t soon_s = 14 * 86'400;
   if (m.certificate_ends() - unix_time_ms() / 1000 > soon_s) m.clear_certificate_ends();

@@ -1,4 +1,5 @@
-// What `cluster status` says beyond the replicated state: who leads, who answers, who is how far.
+// Adds the information to `cluster status` that is not in the replicated state: the leader, which
+// nodes are reachable, and each member's replication progress.
 #pragma once
 
 #include <cstdint>
@@ -13,15 +14,16 @@ class ClusterStatus;
 
 namespace blixard::actors {
 
-/// What this node sees of the members, as of now. Any thread may ask.
+/// Returns this node's current view of the members. May be called from any thread.
 [[nodiscard]] state::eyes look_around(const shared_info& info);
 
-/// `status` has the members as the state knows them; `nodes` is that state's.
+/// Adds the Raft view to `status`, which already lists the members from the state. `nodes` is the
+/// inventory of that same state.
 void complete_status(const raft_view& view, const shared_info& info, const state::inventory& nodes,
                      pb::ClusterStatus& status);
 
-/// Those whose program knows the newest rules. They do not register: what their hello said is as
-/// good.
+/// Returns the witnesses that support the newest feature level. Witnesses do not register, so the
+/// level from their handshake is used instead.
 [[nodiscard]] std::vector<std::uint64_t> vouched_witnesses(const shared_info& info);
 
 }  // namespace blixard::actors

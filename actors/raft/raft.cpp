@@ -19,7 +19,7 @@ namespace {
 
 using consensus::fact;
 
-// Whom a leader has not heard for longer is shown as one that does not answer.
+// The leader shows a peer as unresponsive if it has received nothing from the peer for this long.
 constexpr std::uint64_t answers_within_ns = 1'500'000'000;
 
 published_role role_of(raft::role r, bool voter) noexcept {
@@ -112,7 +112,7 @@ raft_driver::behavior_type raft_driver::make_behavior() {
   };
 }
 
-// ---------------------------------------------------------------- what the member asks for
+// ---------------------------------------------------------------- requests from the member
 
 std::uint64_t raft_driver::now_ns() const {
   return loop_ != nullptr ? loop_->now_ns() : ticks_ * options_.tick_ns;
@@ -143,7 +143,7 @@ std::string raft_driver::describe(const snapshot& s) const {
          storage::snapshot_name(s.index, s.term) + " on node " + to_string(info_.self);
 }
 
-// Nobody keeps another node's lease alive, nor says since when it counts.
+// A node may renew only its own lease; a request on behalf of another node is dropped.
 void raft_driver::renew_lease(const lease_frame& f) {
   pb::LeaseRenewal r;
   if (!parse(r, f.frame->body())) return;
@@ -207,7 +207,8 @@ void raft_driver::route(const origin& from, frame_ptr frame) {
   send(to_.router, reroute{from, std::move(frame), node_id{}});
 }
 
-// ---------------------------------------------------------------- what others see
+// ---------------------------------------------------------------- published state, metrics and
+// logging
 
 void raft_driver::leader_changed(node_id leader, blixard::term term) {
   if (leader && leader != last_leader_) {
@@ -219,7 +220,7 @@ void raft_driver::leader_changed(node_id leader, blixard::term term) {
 
 void raft_driver::note(fact what, node_id who, std::uint64_t a, std::uint64_t b) {
   count(what, a);
-  if (what >= fact::campaigns) log(what, who, a, b);  // those of before come by the thousand
+  if (what >= fact::campaigns) log(what, who, a, b);  // the kinds before it are too frequent to log
 }
 
 void raft_driver::count(fact what, std::uint64_t a) {
@@ -289,7 +290,7 @@ void raft_driver::log(fact what, node_id who, std::uint64_t a, std::uint64_t b) 
                  b != 0 ? "the old copy of the log has caught up" : "the damaged log is repaired",
                  a);
   if (what == fact::beyond_repair)
-    spdlog::error("too many logs are {}: the other members cannot elect a leader",
+    spdlog::error("too many members have logs that are {}: the other members cannot elect a leader",
                   b != 0 ? "copies that may be outdated" : "damaged");
   if (what == fact::snapshot_begins)
     spdlog::info("sending snapshot {} ({} bytes) to node {}", a, b, who.value());
@@ -330,7 +331,7 @@ void raft_driver::show_members(const conf_state& conf) {
   metrics_.learners.set(conf.learners.size() + conf.learners_next.size());
 }
 
-/// That may still be lost.
+/// Publishes how many more voters can fail before the majority is lost.
 void raft_driver::show_spare(const raft_view& view) {
   const auto heard = std::ranges::count_if(
       view.peers, [](const auto& p) { return !p.learner && !p.recovering && p.recent_active; });
@@ -364,7 +365,7 @@ void raft_driver::view_changed() {
     view->peers = member_.peers(answers_within_ns);
     for (const auto& p : view->peers)
       if (p.id != core.id()) show_peer(p);
-    peers_.end_round();  // the series of a member that was removed end
+    peers_.end_round();  // drops the series of removed members
   }
   show_spare(*view);
   info_.raft.store(std::move(view));

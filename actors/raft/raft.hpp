@@ -1,11 +1,10 @@
-// The raft actor: the node's member of the cluster (runtime/consensus/member/member.hpp) between
-// the other actors. It turns their messages into calls and what the member asks for into messages,
-// and is the only writer of the published Raft flags.
+// The Raft actor connects this node's consensus::member (runtime/consensus/member/member.hpp) to
+// the other actors. It turns their messages into calls on the member, and the member's requests
+// into messages. It is the only writer of the published Raft flags.
 //
-//   router, wal, node-state ── messages ──► member ── consensus::surroundings ──► messages to them
+//   router, wal, node-state ── messages ──► member ── member_environment ──► messages to them
 //                                             ▲
-//                        flush, to itself ────┘   everything that arrived before it is in one
-//                        output
+//              flush, sent to itself ─────────┘  one output for all messages received before it
 #pragma once
 
 #include <cstdint>
@@ -23,17 +22,17 @@
 namespace blixard::actors {
 
 struct raft_options {
-  std::uint64_t tick_ns = 0;           // of the loop's timer that sends tick_atom
-  std::uint64_t snapshot_entries = 0;  // take one after so many applied entries
+  std::uint64_t tick_ns = 0;           // period of the timer that sends tick_atom
+  std::uint64_t snapshot_entries = 0;  // take a snapshot after this many applied entries
   std::uint64_t snapshot_log_bytes = limits::snapshot_log_bytes;
-  std::uint64_t snapshot_rate = 0;  // bytes per second to all peers together; 0: no limit
-  /// What a former process received of a snapshot.
+  std::uint64_t snapshot_rate = 0;  // bytes per second, for all peers together; 0 means unlimited
+  /// The partial snapshot that a previous process received.
   std::optional<storage::incoming_snapshot> incoming;
-  std::string advertise;         // of this node
-  std::string snapshot_dir;      // where the store puts them, for a person
-  bool adaptive_window = false;  // tell the core the time, so that windows adapt
+  std::string advertise;         // this node's address
+  std::string snapshot_dir;      // shown in messages
+  bool adaptive_window = false;  // pass the time to the core, so that its send windows adapt
   std::function<void(int, const std::string&)> fatal;
-  routing::buffer_pool* pool = nullptr;  // of the loop; null: the heap
+  routing::buffer_pool* pool = nullptr;  // the loop's pool; null means the heap
 };
 
 class raft_driver final : public hosted<raft_actor::base>, private consensus::member_environment {
@@ -45,7 +44,7 @@ class raft_driver final : public hosted<raft_actor::base>, private consensus::me
   behavior_type make_behavior() override;
 
  private:
-  // consensus::surroundings
+  // consensus::member_environment
   [[nodiscard]] std::uint64_t now_ns() const override;
   [[nodiscard]] std::uint64_t boottime_ns() const override;
   [[nodiscard]] std::int64_t unix_ms() const override;
@@ -87,9 +86,9 @@ class raft_driver final : public hosted<raft_actor::base>, private consensus::me
   net::loop* loop_;
   raft_options options_;
   bool lease_reads_;
-  std::uint64_t ticks_ = 0;  // the time, without a loop
+  std::uint64_t ticks_ = 0;  // serves as the clock if there is no loop
   raft_metrics metrics_;
-  metrics::peer_gauges peers_;  // while this node leads
+  metrics::peer_gauges peers_;  // maintained while this node is the leader
   consensus::member member_;
   bool flush_scheduled_ = false;
   node_id last_leader_;

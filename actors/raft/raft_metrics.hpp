@@ -1,4 +1,4 @@
-// The raft actor's instruments, resolved once.
+// The Raft actor's metric handles, resolved once at startup.
 #pragma once
 
 #include "metrics/peer_gauges.hpp"

@@ -70,10 +70,10 @@ void wal::write_and_sync() {
 
 void wal::keep(const keep_chunk& c) {
   if (const auto kept = disk_.keep(c); !kept)
-    spdlog::warn("a part of a snapshot could not be stored: {}", kept.error().message);
+    spdlog::warn("cannot store a snapshot chunk: {}", kept.error().message);
 }
 
-// ---------------------------------------------------------------- what became of it
+// ---------------------------------------------------------------- results from the disk writer
 
 void wal::written(const std::vector<persist_request>& what, persist_seq last, bool synced) {
   const auto now = net::monotonic_ns();

@@ -1,7 +1,9 @@
-// The WAL actor: consensus::disk_writer on a loop of its own, whose thread may block in the disk.
-// One sync is in flight; what arrives meanwhile forms the next batch (group commit), because the
-// sync message to itself queues behind it. On a loop, since a lone put took 7 % longer with a
-// detached actor.
+// The WAL (write-ahead log) actor runs consensus::disk_writer on a dedicated loop, whose thread may
+// block on disk I/O.
+//
+// One sync runs at a time. Requests that arrive meanwhile form the next batch (group commit),
+// because the actor's own sync message is queued behind them. The actor is hosted on a loop because
+// a single put took 7 % longer with a detached CAF actor.
 #pragma once
 
 #include <atomic>
@@ -18,7 +20,7 @@
 
 namespace blixard::actors {
 
-/// Ends the process: exit code and why. Any thread; does not return to a node that goes on.
+/// Exits the process with the given code and reason. May be called from any thread.
 using fatal_fn = std::function<void(int code, const std::string& why)>;
 
 class wal final : public hosted<wal_actor::base>, private consensus::disk_writer::listener {
@@ -47,10 +49,10 @@ class wal final : public hosted<wal_actor::base>, private consensus::disk_writer
   const links& to_;
   consensus::disk_writer disk_;
   fatal_fn fatal_;
-  caf::actor filer_;              // writes the file of the snapshot that comes next
-  bool sync_queued_ = false;      // a message to itself, or the pause of a refused write
-  bool late_queued_ = false;      // one that comes later, for housekeeping
-  std::uint64_t started_ns_ = 0;  // the write that is under way
+  caf::actor filer_;              // the actor that writes the next snapshot file
+  bool sync_queued_ = false;      // a sync_atom is pending, possibly delayed after a rejected write
+  bool late_queued_ = false;      // a delayed sync_atom for housekeeping is pending
+  std::uint64_t started_ns_ = 0;  // start of the current write
   std::uint64_t written_bytes_ = 0;
   std::uint64_t written_entries_ = 0;
   metrics::histogram sync_duration_;
@@ -60,7 +62,9 @@ class wal final : public hosted<wal_actor::base>, private consensus::disk_writer
   metrics::counter bytes_;
   metrics::gauge segments_;
   storage::sync_waits waits_;
-  std::atomic<std::uint64_t> waited_{0};  // sync_waits::one; writer: this actor; relaxed: a metric
+  /// Total sync waits, in units of sync_waits::one. Writer: this actor (relaxed, since it is only a
+  /// metric).
+  std::atomic<std::uint64_t> waited_{0};
   metrics::registry::binding waited_binding_;
 };
 

@@ -1,7 +1,7 @@
-// The REPL actor: lets a shell on the node's terminal speak to the node like any client. The shell
-// runs on a plain thread (runtime/cli/shell/shell.hpp) and never touches the actor system; its
-// requests come here as messages and go to the router, the answers are handed back through a
-// function.
+// The REPL actor lets a shell on the node's terminal use the node like any other client. The shell
+// (runtime/cli/shell/shell.hpp) runs on an ordinary thread and never touches the actor system. Its
+// requests arrive here as messages and are passed to the router; the answers are returned through a
+// callback.
 #pragma once
 
 #include <caf/allowed_unsafe_message_type.hpp>
@@ -24,7 +24,7 @@ CAF_ALLOW_UNSAFE_MESSAGE_TYPE(blixard::actors::repl_request)
 
 namespace blixard::actors {
 
-/// REPL: from the shell's thread; answered through `done`, exactly once.
+/// REPL: accepts requests from the shell's thread, and calls `done` exactly once for each.
 using repl_actor = caf::typed_actor<caf::reacts_to<repl_request>, caf::reacts_to<local_answer>>;
 
 class repl_shell final : public repl_actor::base {
@@ -32,7 +32,7 @@ class repl_shell final : public repl_actor::base {
   repl_shell(caf::actor_config& config, const links& to);
 
   behavior_type make_behavior() override;
-  /// Whoever still waits is told that the node stops.
+  /// Fails all pending requests with `unavailable`, because the node is stopping.
   void on_exit() override;
 
  private:

@@ -1,4 +1,3 @@
-// See audit.hpp.
 #include "actors/routing/audit.hpp"
 
 #include <string_view>
@@ -28,8 +27,8 @@ bool about_vm(const Part& part, pb::Why::Code what, std::string_view detail, pb:
   return true;
 }
 
-/// Its arguments may be secrets, also where a whole line was given as one word, or a variable
-/// first.
+/// Returns only the program name, because arguments may be secrets. The first word may hold a whole
+/// command line or a variable assignment, so it is cut at the first space or `=`.
 std::string_view program_of(std::string_view word) {
   return word.substr(0, word.find_first_of(" \t\n="));
 }
@@ -50,7 +49,7 @@ bool describe_read(const pb::Query& q, pb::Event& note) {
     note.mutable_why()->set_code(pb::Why::READ_BACKUP);
     return true;
   }
-  // Nodes fetch the files of images from each other all the time, and never those of a backup.
+  // Skip the routine image transfers between nodes. Nodes never fetch backup files from each other.
   const auto& hash = q.file_read().hash();
   if (!q.has_file_read() || (hash.size() == sha256::bytes && q.who().name().empty())) return false;
   note.set_noun("file");
@@ -59,7 +58,7 @@ bool describe_read(const pb::Query& q, pb::Event& note) {
   return true;
 }
 
-/// As the command that would have ended the job.
+/// Describes a job request as the command that would have completed the job.
 bool describe_job(const pb::Query& q, pb::Event& note) {
   const auto about = [&](const char* rule_set, std::string_view tenant, std::string_view name) {
     note.set_noun(rule_set);

@@ -1,10 +1,14 @@
-// Notes of what the log would not know: reads that matter, and what a door refuses by itself.
+// Audit notes record actions that would otherwise leave no trace in the Raft log: sensitive reads,
+// and requests that the authenticator rejects.
 //
-//   read, refusal ──► note ──► audit_notes ──► Command.event_note ──► the stream of events
-//                                  └─ the same once an hour, one at a time, again until it is taken
+//   read or rejection ──► note ──► audit_notes ──► Command.event_note ──► event stream
 //
-// Nobody waits for a note: an audit that can stop the cluster is a fault of its own. So a node that
-// ends loses those that it still has, and one whose answer was lost may be there twice.
+// Identical notes are recorded at most once an hour. Notes are proposed one at a time and retried
+// until they are committed.
+//
+// No request waits for its note, because auditing must not be able to stall the cluster. As a
+// result, a node that exits loses its queued notes, and a note whose answer was lost may be
+// recorded twice.
 #pragma once
 
 #include <cstddef>
@@ -29,34 +33,38 @@ class Who;
 
 namespace blixard::actors {
 
-/// Of local requests that nobody is to be answered for: one that gives the router a note (its body
-/// is a pb::Event), and the one by which the router proposes it.
+/// Request ids for local requests that have no reply address. `note_offered` passes a note (a
+/// pb::Event in the body) to the router, and `note_proposed` is the router's proposal of that note.
 inline constexpr request_id note_offered{1};
 inline constexpr request_id note_proposed{2};
 
-/// Whether the query is one that leaves a note, and which. `node`: that carries it out.
+/// Returns true and fills `note` if the query must be audited. `node` is the node that executes the
+/// query.
 [[nodiscard]] bool describe(const pb::Query& q, node_id node, pb::Event& note);
 [[nodiscard]] pb::Event note_of(const pb::AdminRequest& request, const pb::Who& who);
 [[nodiscard]] pb::Event note_of_keys(const pb::Who& who);
 
-/// Pure: the router brings the time, and proposes.
+/// The queue of notes that have not been committed yet. Pure: the router passes in the time and
+/// proposes the commands.
 class audit_notes {
  public:
   static constexpr std::uint64_t again_after_ns = 3'600'000'000'000;
   static constexpr std::uint64_t retry_after_ns = 1'000'000'000;
   static constexpr std::size_t waiting_max = 1024;
-  static constexpr std::size_t remembered_max = 16'384;  // beyond that the oldest may come again
+  /// Beyond this many remembered notes, the oldest may be recorded again early.
+  static constexpr std::size_t remembered_max = 16'384;
 
-  /// False: there is no room for it. Of what is refused the object does not count, or who has no
-  /// rights could fill the log.
+  /// Queues a note. Returns false if the queue is full. Rejected requests are deduplicated
+  /// regardless of their object; otherwise a user without permissions could flood the log.
   bool offer(const pb::Event& note, std::uint64_t now_ns, std::int64_t unix_ms);
-  /// The command to propose now; nothing: there is none, or one is under way.
+  /// Returns the next command to propose, or nullopt if there is none or one is in flight.
   [[nodiscard]] std::optional<slice> next(std::uint64_t now_ns);
   void answered(bool is_taken, std::uint64_t now_ns);
 
  private:
   std::unordered_set<std::string> known_;
-  std::deque<std::pair<std::uint64_t, std::string>> known_since_;  // the same, oldest first
+  /// the keys in known_, oldest first
+  std::deque<std::pair<std::uint64_t, std::string>> known_since_;
   std::deque<slice> waiting_;
   bool is_under_way_ = false;
   std::uint64_t not_before_ns_ = 0;

@@ -1,4 +1,3 @@
-// See authenticator.hpp.
 #include "actors/routing/authenticator.hpp"
 
 #include <algorithm>
@@ -21,7 +20,8 @@ const pb::Node* row_of(const door_info& info, node_id id) {
   return found == nullptr ? nullptr : found->info.get();
 }
 
-/// Whoever had the cluster's own authority can sign itself any id: then the key says who it is.
+/// Any host that has held the cluster's CA key can sign a certificate for any id, so a node is
+/// identified by its registered key.
 bool has_noted_key(const door_info& info, node_id id, const std::string& key) {
   if (id == info.self && key == info.own_key) return true;
   if (!info.known) return true;
@@ -39,7 +39,8 @@ visitor::kind by_token(const door_info& info, std::int64_t now_ms, visitor& v) {
   if (token == nullptr) return visitor::kind::unknown;
   v.who.set_token(token->id());
   v.who.set_name(token->name());
-  if (token->name().empty()) return visitor::kind::invited;  // its claim's time decides
+  // expiry is checked when the token is claimed
+  if (token->name().empty()) return visitor::kind::invited;
   v.ends_ms = token->ends_ms();
   return now_ms < v.ends_ms ? visitor::kind::named : visitor::kind::ended;
 }
@@ -49,12 +50,14 @@ visitor::kind by_certificate(const door_info& info, visitor& v) {
   const auto& holder = *v.shown->holder;
   if (holder.as == net::certified::role::client) {
     v.who.set_name(holder.name);
-    // The first authority comes with the row that leaves strangers nothing.
+    // The entry that adds the first CA also turns permissions on. Until it is applied, treat the
+    // client as unknown.
     if (info.signs_itself && !info.witness && !info.are_permissions_in_force())
       return visitor::kind::unknown;
     return visitor::kind::named;
   }
-  // Until somebody says who may do what, only the certificates of removed nodes count for nothing.
+  // While permissions are not enforced, a certificate of a node that was never a member is accepted
+  // like a client's.
   const bool was_none = row_of(info, holder.node) == nullptr && !is_member(info, holder.node);
   if (was_none && !info.are_permissions_in_force()) return visitor::kind::named;
   v.who.set_node(holder.node.value());
@@ -63,11 +66,11 @@ visitor::kind by_certificate(const door_info& info, visitor& v) {
   return v.who.outside() ? visitor::kind::outside : visitor::kind::named;
 }
 
-/// Where nobody has said who may do what, a node with the users' own certificate comes back as it
-/// came first.
+/// Checks whether a non-member may join. While permissions are not enforced, a removed node with a
+/// user-supplied certificate may rejoin without a join token.
 std::optional<error> why_not_join(const door_info& info, const visitor& v) {
   const node_id id{v.who.node()};
-  const auto hint = "an admin of '*' can: node invite --id " + to_string(id);
+  const auto hint = "an admin of '*' can run `node invite --id " + to_string(id) + "`";
   if (!has_noted_key(info, id, v.shown->key))
     return make_error(errc::unauthenticated,
                       "the cluster has not invited node " + to_string(id) + " with this key", hint);
@@ -84,7 +87,8 @@ std::optional<error> why_not_join(const door_info& info, const visitor& v) {
                     "node " + to_string(id) + " was removed from the cluster", hint);
 }
 
-/// It may ask to join, and what that takes: whether it is known.
+/// A non-member may only ask to join, and make the queries that joining needs to find out whether
+/// its id is known.
 std::optional<error> why_not_from_outside(const door_info& info, const visitor& v,
                                           const frame& request) {
   const auto kind = request.header().kind;
@@ -96,19 +100,19 @@ std::optional<error> why_not_from_outside(const door_info& info, const visitor& 
   pb::Query q;
   const bool reads = kind == frame_kind::query || kind == frame_kind::local;
   if (reads && parse(q, request.body()) && q.node_show().id() == id) return std::nullopt;
-  // How a node begins to join. The answer names no other member.
+  // A join begins with this query. The answer lists no other members.
   if (reads && q.has_cluster_status()) return why_not_join(info, v);
-  return make_error(
-      errc::permission_denied,
-      is_member(info, node_id{id})
-          ? "this certificate says node " + std::to_string(id) + ", but that member has another key"
-          : "this is the certificate of node " + std::to_string(id) +
-                ", which is not a member of the cluster",
-      "use the certificate of a member, a client's, or a token");
+  return make_error(errc::permission_denied,
+                    is_member(info, node_id{id})
+                        ? "this certificate is for node " + std::to_string(id) +
+                              ", but that member has a different key"
+                        : "this is the certificate of node " + std::to_string(id) +
+                              ", which is not a member of the cluster",
+                    "use a member's certificate, a client certificate or a token");
 }
 
-std::optional<error> takes(const door_info& info, const visitor& v, pb::Role role,
-                           std::string_view what) {
+std::optional<error> require_role(const door_info& info, const visitor& v, pb::Role role,
+                                  std::string_view what) {
   state::judge j{v.who, info.known ? info.known->of(v.who) : state::permissions{}};
   j.takes(role, state::everywhere, what);
   return j.refusal();
@@ -116,9 +120,10 @@ std::optional<error> takes(const door_info& info, const visitor& v, pb::Role rol
 
 std::optional<error> why_not_by_name(const door_info& info, const visitor& v, frame_kind kind,
                                      subject about) {
-  if (kind == frame_kind::admin) return takes(info, v, pb::ROLE_ADMIN, "changing the cluster");
-  if (about == subject::key_read) return takes(info, v, pb::ROLE_VIEWER, "reading keys");
-  if (about == subject::key_write) return takes(info, v, pb::ROLE_OPERATOR, "writing keys");
+  if (kind == frame_kind::admin)
+    return require_role(info, v, pb::ROLE_ADMIN, "changing the cluster");
+  if (about == subject::key_read) return require_role(info, v, pb::ROLE_VIEWER, "reading keys");
+  if (about == subject::key_write) return require_role(info, v, pb::ROLE_OPERATOR, "writing keys");
   return std::nullopt;
 }
 
@@ -152,10 +157,11 @@ void identify(const door_info& info, std::int64_t now_ms, visitor& v) {
 std::optional<error> why_not(const door_info& info, const visitor& v, const frame& request,
                              subject about) {
   if (about == subject::forged)
-    return make_error(errc::permission_denied, "only a node may say who asks");
+    return make_error(errc::permission_denied,
+                      "only a node may set the caller's identity in a request");
   if (!v.shown && about == subject::permissions)
     return make_error(errc::invalid_state,
-                      "this cluster does not use TLS, so it cannot know who asks",
+                      "this cluster does not use TLS, so it cannot identify users",
                       "`blixard init` sets up a cluster with TLS");
   if (about == subject::unreadable && (v.shown || v.is_told))
     return make_error(errc::invalid_argument, "not a command or a query");
@@ -167,27 +173,25 @@ std::optional<error> why_not(const door_info& info, const visitor& v, const fram
     case visitor::kind::invited:
       if (about == subject::invitation) return std::nullopt;
       return make_error(
-          errc::permission_denied, "this word is an invitation for a host",
-          "`blixard join WORD` uses it; `token create NAME` makes a word for a person");
+          errc::permission_denied, "this is a join token, not an access token",
+          "use it with `blixard join TOKEN`; `token create NAME` creates an access token");
     case visitor::kind::ended:
       return make_error(errc::unauthenticated,
                         "token " + v.who.token() + " of " + v.who.name() + " has expired",
-                        "an admin can: token create " + v.who.name());
+                        "an admin can run `token create " + v.who.name() + "`");
     case visitor::kind::unknown:
       break;
   }
   if (v.shown && v.shown->token.empty() && v.shown->holder)
-    return make_error(errc::unavailable, "this node does not know yet who may do what",
+    return make_error(errc::unavailable, "this node has not loaded the permissions yet",
                       "try again");
   if (info.witness)
     return make_error(errc::unavailable,
-                      "node " + to_string(info.self) + " is a witness, which knows no words",
+                      "node " + to_string(info.self) + " is a witness and cannot verify tokens",
                       "ask another node");
-  return make_error(errc::unauthenticated,
-                    "the cluster does not know this word: it was revoked, has ended long ago, or "
-                    "was never one",
-                    about == subject::invitation ? "an admin can: node invite"
-                                                 : "an admin can: token create NAME");
+  return make_error(errc::unauthenticated, "the token is revoked, expired or invalid",
+                    about == subject::invitation ? "an admin can run `node invite`"
+                                                 : "an admin can run `token create NAME`");
 }
 
 frame_ptr signed_by(std::string_view signature, std::int64_t now_ms, const frame& request) {

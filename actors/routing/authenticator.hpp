@@ -1,11 +1,15 @@
-// Who is at the other end of a client's connection, and what of that the door decides itself.
+// The authenticator identifies the client at the other end of a connection, and makes the
+// permission checks that do not need the state machine.
 //
-//   certificate, token ──► visitor ──► keys, membership: by its role in all tenants, one byte
-//                             └──────► all else: goes on with `who`, for the state to judge
+//   certificate or token ──► client_identity
+//     ├─► key-value and membership requests: checked here, against the role in all tenants
+//     └─► all other requests: passed on with `who`, and checked by the state machine
 //
-// A visitor is made anew whenever rights change, so a put pays one comparison. Without TLS only
-// programs of this host get in, and they may do everything. Pure: the router brings the tables, the
-// time, and waits where it is told to (router_auth.cpp).
+// An identity is recomputed only when permissions change, so checking a put costs one comparison.
+// Without TLS, only programs on the same host can connect, and they have full access.
+//
+// The code is pure. The router supplies the tables and the time, and holds the requests that cannot
+// be decided yet (router_auth.cpp).
 #pragma once
 
 #include <cstdint>
@@ -28,14 +32,16 @@ struct permissions_view;
 
 namespace blixard::actors {
 
-/// What the door judges by.
+/// The data on which the authenticator bases its decisions.
 struct door_info {
   node_id self;
-  bool witness = false;  // it knows no rights, and members serve its clients only where none hold
+  /// A witness has no permission tables. Members serve its clients only while permissions are not
+  /// enforced.
+  bool witness = false;
   bool has_tls = false;
-  bool signs_itself = false;  // the cluster has an authority of its own, or is about to
-  std::string own_key;        // as net::proof's
-  std::shared_ptr<const state::permissions_view> known;  // null: nothing yet
+  bool signs_itself = false;  // the cluster has its own CA, or is about to create it
+  std::string own_key;        // this node's key, in the format of net::proof::key
+  std::shared_ptr<const state::permissions_view> known;  // null until the state is available
   conf_state conf;
 
   [[nodiscard]] bool are_permissions_in_force() const noexcept;
@@ -43,54 +49,57 @@ struct door_info {
 
 struct visitor {
   enum class kind : std::uint8_t {
-    named,    // by a client's certificate or a token; or a member's certificate
-    outside,  // the certificate of a node that is no member: it may ask to join
-    invited,  // an invitation: it may ask for a certificate
-    unknown,  // a token that is none here
-    ended     // a token whose time is over
+    named,    // a client certificate, an access token or a member's certificate
+    outside,  // the certificate of a non-member node, which may only ask to join
+    invited,  // a join token, which may only request a certificate
+    unknown,  // a token that this node does not know
+    ended     // an expired token
   };
-  std::shared_ptr<const net::proof> shown;  // null: without TLS
+  std::shared_ptr<const net::proof> shown;  // null without TLS
   kind is = kind::unknown;
   pb::Role in_all = pb::ROLE_NONE;
   pb::Who who;
-  std::string signature;      // `who`, encoded
-  bool is_told = false;       // the state hears `who`
-  std::int64_t since_ms = 0;  // that this is so
-  std::int64_t ends_ms = 0;   // of its token; 0: it has none
+  std::string signature;      // `who`, serialised
+  bool is_told = false;       // `who` is appended to requests, for the state machine
+  std::int64_t since_ms = 0;  // when the identity was computed
+  std::int64_t ends_ms = 0;   // when the token expires; 0 if there is no token
 
-  /// It may be new, and this node behind.
+  /// Returns true if the credentials may be valid, but newer than this node's state.
   [[nodiscard]] bool is_in_doubt() const noexcept {
     return is == kind::outside || is == kind::unknown;
   }
 };
 
-/// Fills in all but `shown` and the address in `who`.
+/// Fills in all fields of `v` except `credentials` and the address in `who`.
 void identify(const door_info& info, std::int64_t now_ms, visitor& v);
 
-/// Why its request goes no further; nothing: it does.
+/// Returns the error with which to reject the request, or nullopt if it may proceed.
 [[nodiscard]] std::optional<error> why_not(const door_info& info, const visitor& v,
                                            const frame& request, state::subject about);
 
-/// The command or query with that pb::Who behind it, if there is one. A command also gets this
-/// node's time in place of the client's: when tokens end, and how long a VM stays in the trash,
-/// must not be up to a client's clock.
+/// Returns the command or query with `signature` (a serialised pb::Who, possibly empty) appended. A
+/// command also gets this node's time instead of the client's, because token expiry and trash
+/// retention must not depend on a client's clock.
 [[nodiscard]] frame_ptr signed_by(std::string_view signature, std::int64_t now_ms,
                                   const frame& request);
 
-/// Commands that the state refuses are in the log all the same. After one, its connection has one
-/// command a second let through, for ten seconds; after many, so have all connections of its name.
+/// Rate-limits clients whose commands are denied, because a denied command still takes up an entry
+/// in the log. After one denial, the connection may send one command per second for ten seconds.
+/// After many denials, the limit applies to all connections of that user.
 class slow_lane {
  public:
   static constexpr std::uint64_t lasts_ns = 10'000'000'000;
   static constexpr std::uint64_t between_ns = 1'000'000'000;
-  static constexpr std::uint32_t refusals_of_a_name = 50;  // within lasts_ns of each other
+  /// each within duration_ns of the previous one
+  static constexpr std::uint32_t refusals_of_a_name = 50;
 
   [[nodiscard]] bool empty() const noexcept { return connections_.empty() && names_.empty(); }
   void refused(connection_id from, const std::string& name, std::uint64_t now_ns);
-  /// How long the command has to wait; 0: it goes.
+  /// Returns how long the command must wait, or 0 if it may proceed.
   [[nodiscard]] std::uint64_t wait_ns(connection_id from, const std::string& name,
                                       std::uint64_t now_ns);
-  /// So there are no more than connections and names that were refused within lasts_ns.
+  /// Removes expired entries, so that only connections and users with a denial in the last
+  /// duration_ns are stored.
   void forget(std::uint64_t now_ns);
 
  private:

@@ -1,4 +1,5 @@
-// Hands what the transport reads to the router: one message per socket read, however many frames.
+// Connects the transport to the router. It sends the router one message per socket read, however
+// many frames the read contains, and logs connection events.
 #pragma once
 
 #include <spdlog/spdlog.h>
@@ -16,11 +17,13 @@ namespace blixard::actors {
 
 class bridge final : public net::transport_handler {
  public:
-  /// `on_disk`: gets connections on which other nodes write copies of disks, or send memory.
+  /// `on_disk` receives the connections on which other nodes write disk replicas or send a
+  /// migrating VM's memory.
   using disk_writer = std::function<void(node_id, net::channel, std::unique_ptr<net::byte_stream>)>;
-  /// `on_end`: this node's cluster has ended, and why.
+  /// `on_end` is called, with the reason, when this node's cluster has been replaced by a recovered
+  /// one.
   using end_fn = std::function<void(const std::string&)>;
-  /// `on_void`: the connections that `on_disk` got from that node are to end.
+  /// `on_void` must close all connections from that node that were passed to `on_disk`.
   using void_fn = std::function<void(node_id)>;
   explicit bridge(const links& to, disk_writer on_disk = {}, end_fn on_end = {},
                   void_fn on_void = {})
@@ -39,13 +42,14 @@ class bridge final : public net::transport_handler {
     if (on_void_) on_void_(peer);
   }
   void on_connected(const net::connection_info& c) override {
-    // Who has no certificate may have nothing at all, and is not to keep a place by saying nothing.
+    // Announce a client without a certificate right away. It may have no credentials at all, and
+    // must not be able to occupy a connection slot by staying silent.
     if (c.shown && !c.shown->holder) post(to_.router, inbound{c.id, c.node, {}, c.shown});
     if (c.node && c.outgoing)
       spdlog::log(level_of(c), "connected to node {}{}", c.node.value(), name_of(c.chan));
   }
   void on_disconnected(const net::connection_info& c, net::close_reason why) override {
-    // What this node closed itself was not lost.
+    // A connection that this node closed is not logged as lost.
     const bool ours = why == net::close_reason::idle || why == net::close_reason::local ||
                       why == net::close_reason::replaced;
     if (c.node && c.outgoing)
@@ -57,14 +61,14 @@ class bridge final : public net::transport_handler {
     if (e.code == errc::conflict && on_end_)
       return on_end_("this node's cluster has been replaced, according to node " + to_string(peer) +
                      ": " + e.message);
-    if (e.code == errc::unauthenticated)  // either of the two
+    if (e.code == errc::unauthenticated)  // either side may have rejected the other
       spdlog::warn("no connection to node {}: {}{}", peer.value(), e.message, hint_of(e));
     else
       spdlog::warn("node {} refused the connection: {}", peer.value(), e.message);
   }
   void on_stranger(const net::address& from, const error& e, std::uint64_t untold) override {
     spdlog::warn("refused {}: {}{}{}", from.to_string(), e.message, hint_of(e),
-                 untold == 0 ? "" : ", and " + std::to_string(untold) + " more like it");
+                 untold == 0 ? "" : ", and " + std::to_string(untold) + " similar connections");
   }
   void on_unreachable(node_id peer, const net::address& where) override {
     spdlog::info("node {} cannot be reached at {} yet", peer.value(), where.to_string());
@@ -72,7 +76,7 @@ class bridge final : public net::transport_handler {
 
  private:
   static std::string hint_of(const error& e) { return e.hint.empty() ? "" : ": " + e.hint; }
-  /// Connections for bulk come and go with what there is to send.
+  /// Bulk connections are opened and closed on demand, so they are logged at debug level.
   static spdlog::level::level_enum level_of(const net::connection_info& c) {
     return c.chan == net::channel::main ? spdlog::level::info : spdlog::level::debug;
   }

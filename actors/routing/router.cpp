@@ -22,13 +22,14 @@ routing::lanes_config lane_bounds() {
   return c;
 }
 
-/// The state that an answer was made from.
+/// Returns the applied index of the state from which an answer was computed.
 log_index index_of(const frame& answer) {
   pb::Answer a;
   return log_index{parse(a, answer.body()) ? a.index() : 0};
 }
 
-// Looks at the bytes: field 1 of pb::Answer comes first and is a small varint.
+// Checks the error code without parsing: field 1 of pb::Answer is encoded first, as a one-byte
+// varint.
 bool says(errc code, const frame& answer) noexcept {
   const auto bytes = answer.body().bytes();
   return bytes.size() >= 2 && bytes[0] == std::byte{0x08} &&
@@ -98,9 +99,10 @@ error router::make_overloaded(std::uint32_t retry_after_ms) {
 }
 
 error router::no_leader(frame_kind asked) {
-  return make_error(errc::no_leader, "the cluster has no leader at the moment",
-                    std::string{"a majority of its members must be up and connected"} +
-                        (asked == frame_kind::query ? "; --stale shows what this node knows" : ""));
+  return make_error(
+      errc::no_leader, "the cluster has no leader at the moment",
+      std::string{"a majority of its members must be up and connected"} +
+          (asked == frame_kind::query ? "; --stale reads this node's local state" : ""));
 }
 
 std::uint64_t router::now() const noexcept {
@@ -111,8 +113,7 @@ std::uint64_t router::deadline_of(const frame_header& h) const noexcept {
   return now() + (h.deadline_ms == 0 ? timeout_ns : h.deadline_ms * std::uint64_t{1'000'000});
 }
 
-// ---------------------------------------------------------------- in
-
+// ---------------------------------------------------------------- incoming frames
 void router::receive(inbound& in) {
   follow_permissions();
   if (in.peer && in.shown && !sift(in)) return;
@@ -139,7 +140,7 @@ void router::enter(arrival a, guest* client) {
     return;
   }
   if (client != nullptr) return enter_from_client(*client, std::move(a));
-  // The class of a request is ours to say: nobody can promote itself.
+  // The router assigns the class of requests, so that a sender cannot raise its own priority.
   const auto cls = is_request(h.kind) ? priority::normal : h.cls;
   if (is_from_member(a)) queue(cls, std::move(a));
 }
@@ -158,7 +159,7 @@ bool router::admit(arrival& a, priority cls) {
   const auto& h = a.frame->header();
   auto credit = admission_.admit(a.connection, cls, now());
   if (!credit.admitted && clients_.due(now())) {
-    expire();  // what is late gives its credit back now, not with the next tick
+    expire();  // reclaim the credits of expired requests without waiting for a tick
     credit = admission_.admit(a.connection, cls, now());
   }
   const auto bytes = a.frame->wire_size();
@@ -240,7 +241,7 @@ void router::dispatch(arrival& a, collected& out) {
     case frame_kind::local:
     case frame_kind::admin: {
       const auto from = origin_of(a);
-      if (from.is_late(now())) break;  // who asked has been told, or has told its own client
+      if (from.is_late(now())) break;  // the caller has already timed out
       dispatch_request(from, std::move(a.frame), out);
       break;
     }
@@ -265,7 +266,7 @@ void router::hand_on(collected& out) {
 void router::dispatch_request(const origin& from, frame_ptr frame, collected& out) {
   const auto& h = frame->header();
   if (stopping_) {
-    // A peer that is told so keeps the request until somebody else leads.
+    // A peer that receives not_leader holds the request until there is a new leader.
     const bool can_wait = from.where == origin::kind::peer && h.kind != frame_kind::local;
     refuse(from, make_error(can_wait ? errc::not_leader : errc::unavailable, "the node is stopping",
                             "ask another node"));
@@ -286,11 +287,12 @@ void router::to_leader(const origin& from, frame_ptr frame, collected& out) {
     hold(from, std::move(frame));
     return;
   }
-  release_held();  // what has waited goes first
+  release_held();  // held requests go first
   if (leader_ != info_.self) {
-    // A peer sent it because it took us for the leader: passing it on could go in circles.
+    // The peer mistook this node for the leader. Forwarding again could create a loop.
     if (from.where == origin::kind::peer)
-      refuse(from, make_error(errc::not_leader, "node " + to_string(leader_) + " leads", ""));
+      refuse(from,
+             make_error(errc::not_leader, "node " + to_string(leader_) + " is the leader", ""));
     else
       forward(from, frame, leader_);
     return;
@@ -323,13 +325,15 @@ bool router::leader_is_reachable() const {
   return leader_ && (leader_ == info_.self || (io_ != nullptr && io_->connected(leader_)));
 }
 
-/// Whether the request has to wait for an earlier command of its connection (doubt_commands).
+/// Returns true if the request must wait for an earlier command from the same connection (see
+/// mark_commands_in_doubt).
 bool router::is_behind(const origin& from, const frame& f) const {
   return !in_doubt_.empty() && f.header().kind == frame_kind::command &&
          from.where == origin::kind::connection && in_doubt_.contains(from.connection);
 }
 
-/// Told before the client gives up, it knows that nothing was done.
+/// Returns when to reject a held request: before the client's deadline, so that the client learns
+/// that the request had no effect.
 std::uint64_t router::held_until(std::uint64_t deadline_ns) const noexcept {
   const auto t = now();
   if (deadline_ns <= t) return t + hold_ns;
@@ -338,7 +342,7 @@ std::uint64_t router::held_until(std::uint64_t deadline_ns) const noexcept {
 }
 
 void router::hold(const origin& from, frame_ptr frame, request_id place) {
-  // A client's is charged as long as it is open, which is longer.
+  // A client's request is already charged for as long as it is open.
   const auto charged = from.where == origin::kind::peer ? frame->wire_size() : 0;
   if (held_.size() >= held_max || (charged > 0 && !charge(routing::inbound_use::held, charged))) {
     overloaded_count_.add();
@@ -381,7 +385,7 @@ void router::forward(const origin& from, const frame_ptr& frame, node_id to) {
                        header.kind == frame_kind::admin;
   header.request = id;
   header.cls = priority::normal;
-  // This node has the state, too: the leader may leave a long answer to it.
+  // This node has the state too, so the leader may delegate a long answer to it.
   if (header.kind == frame_kind::query && !header.target && !info_.witness)
     header.target = info_.self;
   if (io_ == nullptr || !io_->send_to(to, net::channel::main, frame->with_header(header))) {
@@ -429,8 +433,8 @@ void router::start_local(local_request& request) {
 
 void router::deliver_answer(node_id from, const frame_ptr& frame) {
   const auto it = forwarded_.find(frame->header().request);
-  if (it == forwarded_.end()) return;  // expired: its asker was told
-  if (it->second.via != from) return;  // to a former life of this node, by somebody else
+  if (it == forwarded_.end()) return;  // expired and already answered
+  if (it->second.via != from) return;  // meant for a previous incarnation of this node
   const bool went_nowhere =
       says(errc::not_leader, *frame) && it->second.frame->header().kind != frame_kind::local;
   if (went_nowhere && leader_ == from) {
@@ -440,7 +444,8 @@ void router::deliver_answer(node_id from, const frame_ptr& frame) {
   const auto place = it->first;
   auto f = std::move(it->second);
   forwarded_.erase(it);
-  // The node that we took for the leader is not: the request may wait here until we know better.
+  // The node was not the leader after all. Dispatch the request again, or hold it until a leader is
+  // known.
   if (went_nowhere) {
     if (f.in_doubt) {
       hold(f.from, std::move(f.frame), place);
@@ -467,7 +472,7 @@ void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
     if (const auto caller = local_.close(to.ticket)) tell(*caller, answer);
     return;
   }
-  // Whose deadline passed has been told so, and has its credit back.
+  // If the deadline has passed, the client already has its timeout error and its credit.
   if (to.where == origin::kind::connection) {
     const auto asked = clients_.close(to.ticket);
     if (!asked) return;
@@ -510,8 +515,9 @@ void router::set_leader(const leader_changed& change) {
   if (leader_) leave_former_leader();
 }
 
-// A command that was passed on to the former leader may come back undone, and then is sent again.
-// Later commands of its connection wait until that is decided, so that they do not overtake it.
+// A command that was forwarded to the former leader may be returned unexecuted, and is then sent
+// again. Later commands from the same connection wait until that is decided, so that they cannot
+// overtake it.
 void router::doubt_commands() {
   for (auto& [id, f] : forwarded_) {
     if (f.in_doubt || f.frame->header().kind != frame_kind::command ||
@@ -522,7 +528,8 @@ void router::doubt_commands() {
   }
 }
 
-/// The command is decided, or was given up: nothing waits for it any more.
+/// Called when a forwarded command is decided or abandoned. Unblocks the commands that waited for
+/// it.
 void router::settle(const forwarded& f) {
   if (!f.in_doubt) return;
   const auto it = in_doubt_.find(f.from.connection);
@@ -546,8 +553,9 @@ std::vector<router::forwarded> router::take_forwarded(P is_meant) {
   return out;
 }
 
-// The former leader may hang with its connections open. Queries that it has are passed on to the
-// next one at once. Commands are not: it may have carried them out, and gets a while to say so.
+// The former leader may hang with its connections still open. Queries that were forwarded to it are
+// sent to the new leader immediately. Commands are not, because the former leader may have executed
+// them; it gets a short time to report the outcome.
 void router::leave_former_leader() {
   const auto t = now();
   auto reads = take_forwarded([&](forwarded& f) {
@@ -587,23 +595,23 @@ void router::closed(const connection_closed& c) {
     guests_.erase(c.connection);
     return;
   }
-  publish_links();  // whether a member is there is not asked of a view that is a tick old
+  publish_links();  // now, because membership checks must not use a stale view
   if (const auto it = heard_on_.find(c.peer); it != heard_on_.end() && it->second == c.connection)
     heard_on_.erase(it);
-  // What was forwarded over it may or may not have happened.
+  // Requests that were forwarded over this connection may or may not have been executed.
   for (auto& f : take_forwarded([&](const forwarded& each) { return each.via == c.peer; })) {
     if (f.frame->header().kind == frame_kind::query) {
-      hold(f.from, std::move(f.frame));  // asking again changes nothing
+      hold(f.from, std::move(f.frame));  // a query is safe to repeat
       continue;
     }
     const auto lost = "the connection to node " + to_string(f.via) + " was lost before it answered";
     refuse(f.from, f.changes_state ? make_error(errc::connection_lost, lost,
                                                 "the command may or may not have been applied")
-                                   : make_error(errc::unavailable, lost, "ask again"));
+                                   : make_error(errc::unavailable, lost, "try again"));
   }
 }
 
-// Requests whose asker has waited as long as it wanted. They may still be carried out.
+// Answers requests whose deadline has passed with `timeout`. They may still be executed.
 void router::expire() {
   const auto t = now();
   const auto late = make_error(errc::timeout, "no answer before the request's deadline",
@@ -629,10 +637,10 @@ void router::tick() {
     refuse(h.from, no_leader(h.frame->header().kind));
     return true;
   });
-  // An answer that came late may have said that a node does not lead which leads again by now.
+  // A delayed not_leader answer may have cleared leader_ for a node that is the leader again.
   if (!leader_) leader_ = info_.flags->leader();
   expire();
-  release_held();  // a leader that was known but not connected may be by now
+  release_held();  // the leader may have become reachable
   watch_door();
   watch_keys();
   propose_note();

@@ -1,28 +1,33 @@
-// The router actor: every frame of a node passes here, and goes where its 32 header bytes say.
+// The router actor. Every frame that a node receives passes through it and is routed by its 32-byte
+// header.
 //
-//   socket ─► door ─► admission ─► lanes ─► drain ─► to whom its kind says
-//               │         │
-//               └─────────┴─► not allowed (authenticator.hpp), overloaded: back to the client
+//   socket ─► authenticator ─► admission ─► lanes ─► drain ─► destination, by frame kind
+//                  │               │
+//                  └───────────────┴─► error: denied (authenticator.hpp) or overloaded
 //
-//   raft, lease, removed      the raft actor
-//   command, query, admin     the raft actor, or the node that leads
-//   planned                   the cache actor, or the node that leads
-//   local                     the node-state actor, or the node that `target` names
-//   lease_grant               the vm actor
-//   answer                    who asked here
+//   frame kind                destination
+//   raft, lease, removed      the Raft actor
+//   command, query, admin     the Raft actor, or the leader
+//   planned                   the cache actor, or the leader
+//   local                     the node-state actor, or the node in `target`
+//   lease_grant               the VM actor
+//   answer                    the caller on this node
 //
-// A node that does not lead passes a client's frame on with its body untouched, under a request id
-// of its own, and passes the answer back. While no leader is known requests are held (bounded in
-// number, bytes and time) instead of refused, since an election takes a fraction of a second; a
-// held request has gone nowhere, so that its refusal is certain. A long answer to a query does not
-// travel between nodes: the leader says which state it is to be read from, and node-state here
-// makes it, where it can be seen whether the client takes it.
+// A follower forwards a client's frame to the leader with the body untouched and a new request id,
+// and passes the answer back. While no leader is known, requests are held instead of rejected,
+// because an election takes a fraction of a second. Held requests are limited in number, bytes and
+// time. A held request has not been sent anywhere, so if it is rejected, it certainly had no
+// effect.
 //
-// Every request of a client or of an actor of this node is open here until its answer comes or its
-// deadline does, whichever is first; then it is answered, once, and its credit comes back. Who
-// works on it may hang, or answer too late: that answer finds nobody. So the number of requests
-// that a node keeps for its askers is bounded whatever others do. So are the bytes of those that
-// came from other processes: a client's are charged while it is open, a peer's while it is held.
+// Long answers to queries do not travel between nodes. The leader returns only the index to read
+// from, and the follower's node-state actor builds the answer, because only the follower can see
+// whether the client is accepting data.
+//
+// Every request from a client or a local actor stays open until its answer arrives or its deadline
+// passes. It is then answered exactly once, and its credit is returned; a late answer is dropped.
+// The number of open requests is therefore bounded even if other actors or nodes hang. The bytes of
+// requests from other processes are bounded too: a client's request is charged while it is open,
+// and a peer's request while it is held.
 #pragma once
 
 #include <deque>
@@ -48,9 +53,9 @@ namespace blixard::actors {
 
 class router final : public hosted<router_actor::base> {
  public:
-  /// `io` and `loop` may be null in tests: then nothing is sent and time goes by ticks. `remember`
-  /// keeps the members' addresses for the next start of the process. `budget`: of what clients'
-  /// requests may hold, the transport's too; null: no bound.
+  /// `io` and `loop` may be null in tests; then nothing is sent, and ticks advance the time.
+  /// `remember` saves the members' addresses for the next start. `budget` limits the memory held by
+  /// client requests and is shared with the transport; null means unlimited.
   router(caf::actor_config& config, host* where, const links& to, shared_info& info,
          net::loop* loop, net::transport* io,
          std::function<void(const std::vector<member_address>&)> remember,
@@ -61,18 +66,20 @@ class router final : public hosted<router_actor::base> {
   static constexpr std::size_t frames_per_drain = 512;
   static constexpr std::size_t held_max = 4096;
   static constexpr std::uint64_t hold_ns = 3'000'000'000;  // longest wait for a leader
-  static constexpr std::uint64_t answer_ns = 150'000'000;  // for a tick, and an answer's way back
+  /// reserved for one tick and for sending the answer
+  static constexpr std::uint64_t answer_ns = 150'000'000;
   static constexpr std::size_t forwarded_max = 16'384;
-  /// How long a node that leads no more may take to say what became of a command: one that only
-  /// lost an election does so at once, one that hangs never does. Membership changes go through
-  /// the next leader, where the one that is asked removes itself.
+  /// How long to wait for a former leader to report the outcome of a forwarded command. A node that
+  /// merely lost an election reports immediately, and a hung node never does. Membership changes
+  /// get longer, because a leader that removes itself completes the change through its successor.
   static constexpr std::uint64_t last_word_ns = 300'000'000;
   static constexpr std::uint64_t last_word_of_admin_ns = 2'000'000'000;
-  static constexpr std::size_t local_max = 16'384;  // requests of this node's own actors
-  /// With TLS, a node that has not applied what was committed so long ago serves no clients.
+  static constexpr std::size_t local_max = 16'384;  // open requests from local actors
+  /// With TLS, a node stops serving clients if it has not applied entries that were committed this
+  /// long ago.
   static constexpr std::uint64_t lag_max_ns = 5'000'000'000;
   static constexpr std::uint64_t tick_ns = 100'000'000;
-  /// How long a request without a deadline is waited for.
+  /// The timeout for a request that has no deadline.
   static constexpr std::uint64_t timeout_ns = 60'000'000'000;
 
  private:
@@ -80,24 +87,25 @@ class router final : public hosted<router_actor::base> {
     connection_id connection;
     node_id peer;
     frame_ptr frame;
-    routing::request_ticket ticket;  // of a client's request
-    std::uint64_t deadline_ns = 0;   // from when it came, also if it waits in the lanes
-    bool is_admitted = false;        // it has `ticket`
+    routing::request_ticket ticket;  // set for a client's request
+    std::uint64_t deadline_ns = 0;   // counted from arrival, including time in the lanes
+    bool is_admitted = false;        // `ticket` is valid
   };
-  /// A client's connection.
+  /// A client connection and its identity.
   struct guest : visitor {
     connection_id connection;
-    std::uint64_t version = 0;  // door_version_ that it was identified by
-    std::size_t waiting = 0;    // of its requests, in at_door_
-    std::uint64_t look = 0;     // ahead, after which it is in no doubt; 0: it has asked for none
-    std::uint64_t good_ns = 0;  // when it came, or last had something that counts
+    std::uint64_t version = 0;  // auth_version_ when it was last identified
+    std::size_t waiting = 0;    // number of its requests in auth_queue_
+    // the read barrier that settles its identity; 0 if it has not needed one
+    std::uint64_t look = 0;
+    std::uint64_t good_ns = 0;  // when it connected or last had valid credentials
   };
   struct waiting_at_door {
     arrival what;
     state::subject about;
     std::uint64_t until_ns = 0;
   };
-  /// Whose credit it is, and what it is charged with.
+  /// An open client request: the connection whose credit it uses, and the bytes charged for it.
   struct client_request {
     connection_id connection;
     request_id request;
@@ -105,26 +113,26 @@ class router final : public hosted<router_actor::base> {
     bool is_command = false;
   };
   struct local_caller {
-    caf::strong_actor_ptr who;  // null: the door, or a note
+    caf::strong_actor_ptr who;  // null for a read barrier or an audit note
     request_id request;
   };
-  /// A request that another node is working on.
+  /// A request that was forwarded to another node.
   struct forwarded {
     origin from;
-    frame_ptr frame;  // as it came
+    frame_ptr frame;  // as it was received
     node_id via;
     bool changes_state = false;
-    std::uint64_t given_up_ns = 0;  // then, unless `via` has answered; 0: not before the deadline
-    bool in_doubt = false;          // a client's command that was sent before the leader changed
+    std::uint64_t given_up_ns = 0;  // when to stop waiting for `via`; 0 means at the deadline
+    bool in_doubt = false;  // a client's command that was forwarded before the leader changed
   };
   struct held {
     origin from;
     frame_ptr frame;
     std::uint64_t until_ns = 0;
     std::size_t charged = 0;
-    request_id place;  // in the order in which requests are held
+    request_id place;  // sort key that preserves the order of requests
   };
-  /// What one drain collected for each receiver: one message each, however many frames.
+  /// The frames that one drain collected, so that each receiver gets one message per batch.
   struct collected {
     pooled_vector<raft_frames> critical;
     pooled_vector<raft_frames> raft;
@@ -143,13 +151,13 @@ class router final : public hosted<router_actor::base> {
   void to_leader(const origin& from, frame_ptr frame, collected& out);
   [[nodiscard]] bool leader_is_reachable() const;
   [[nodiscard]] bool is_behind(const origin& from, const frame& f) const;
-  /// `place`: that of a request which comes back; 0: behind all.
+  /// `place` is the original position of a request that is held again; 0 appends the request.
   void hold(const origin& from, frame_ptr frame, request_id place = {});
   void release_held();
   void forward(const origin& from, const frame_ptr& frame, node_id to);
   void dispatch_again(reroute& r);
   void deliver_answer(node_id from, const frame_ptr& frame);
-  /// `leader`: who answered in our place, for a client that can reach it itself.
+  /// `leader` is the node that produced the answer, so that the client can connect to it directly.
   void reply(const origin& to, const frame_ptr& answer, node_id leader = {});
   void refuse(const origin& to, const error& why);
   void tell(const local_caller& caller, const frame_ptr& answer);
@@ -159,7 +167,7 @@ class router final : public hosted<router_actor::base> {
   void set_leader(const leader_changed& change);
   void doubt_commands();
   void settle(const forwarded& f);
-  /// Takes out what `is_meant(forwarded&)` is true for.
+  /// Removes and returns the forwarded requests for which `predicate(forwarded&)` is true.
   template <class P>
   std::vector<forwarded> take_forwarded(P is_meant);
   void leave_former_leader();
@@ -183,7 +191,8 @@ class router final : public hosted<router_actor::base> {
   void begin_with_keys();
   void note_keys_of_state();
   void follow_keys(const routing::peer_keys::updates& changed);
-  /// Takes out what does not count, of a peer with a certificate. False: its connection does not.
+  /// Removes the frames that a peer with a certificate is not allowed to send. Returns false if the
+  /// whole connection is rejected.
   [[nodiscard]] bool sift(inbound& in);
   [[nodiscard]] bool is_about_a_key(const inbound& in, const frame& f);
   void doubt_by_configuration();
@@ -223,35 +232,38 @@ class router final : public hosted<router_actor::base> {
   routing::lanes<arrival> lanes_;
   routing::admission admission_;
   routing::inbound_budget* budget_;
-  routing::open_requests<client_request> clients_;  // one credit each
+  routing::open_requests<client_request> clients_;  // each holds one credit
   routing::open_requests<local_caller> local_;
   std::uint64_t ticks_ = 0;
   bool drain_scheduled_ = false;
   bool stopping_ = false;
   node_id leader_;
-  request_id last_forward_;  // begins at random: answers to a former life must find nothing
-  // One element per forwarded request: its memory is used again.
+  /// Starts at a random value, so that answers addressed to a previous incarnation match nothing.
+  request_id last_forward_;
+  // Uses a pooled allocator, because each forwarded request needs one element.
   std::unordered_map<request_id, forwarded, std::hash<request_id>, std::equal_to<>,
                      pooled_allocator<std::pair<const request_id, forwarded>>>
       forwarded_;
-  std::unordered_map<connection_id, std::size_t> in_doubt_;  // how many of its commands are
-  std::deque<held> held_;                                    // in order of `place`
-  bool held_may_go_ = false;  // some of it, as soon as the leader is reachable
+  std::unordered_map<connection_id, std::size_t> in_doubt_;  // commands in doubt, per connection
+  std::deque<held> held_;                                    // sorted by `place`
+  bool held_may_go_ = false;  // some held requests can be sent once the leader is reachable
   std::unordered_map<node_id, std::string> members_;
-  std::unordered_set<node_id> removed_;                  // of these: no members any more
-  std::unordered_map<node_id, connection_id> heard_on_;  // where a peer's frames came in last
+  std::unordered_set<node_id> removed_;  // entries of members_ that have been removed
+  /// the connection on which each peer last sent frames
+  std::unordered_map<node_id, connection_id> heard_on_;
   routing::peer_keys keys_;
-  request_id key_question_;  // of all questions about nodes; no forwarded request has it
+  request_id key_question_;  // request id of all key queries; never used for a forwarded request
   door_info door_;
-  std::uint64_t permissions_version_ = 0;  // shared_info', that door_ has
-  std::uint64_t door_version_ = 1;         // counts up with each change of door_
+  /// shared_info::permissions_version when auth_ was updated
+  std::uint64_t permissions_version_ = 0;
+  std::uint64_t door_version_ = 1;  // incremented whenever auth_ changes
   std::unordered_map<connection_id, guest> guests_;
-  std::deque<waiting_at_door> at_door_;  // at most held_max, in the order in which they came
-  std::uint64_t looks_begun_ = 0;        // one more than looks_done_ while one is under way
+  std::deque<waiting_at_door> at_door_;  // at most held_max, in order of arrival
+  std::uint64_t looks_begun_ = 0;        // barriers_done_ + 1 while a read barrier is in progress
   std::uint64_t looks_done_ = 0;
-  std::optional<log_index> look_index_;  // what that one has found committed
-  bool has_caught_up_ = false;           // once, since the start
-  log_index owed_;                       // what was committed at owed_ns_
+  std::optional<log_index> look_index_;  // the commit index that the current barrier returned
+  bool has_caught_up_ = false;           // at least once since the process started
+  log_index owed_;                       // the commit index at lag_since_ns_
   std::uint64_t owed_ns_ = 0;
   bool lags_ = false;
   slow_lane slow_;

@@ -1,4 +1,5 @@
-// The router's part of the audit: who has asked for a change of members, and notes (audit.hpp).
+// The router's audit methods: they record who requested a membership change, and propose audit
+// notes (audit.hpp).
 #include <spdlog/spdlog.h>
 
 #include <utility>
@@ -11,14 +12,15 @@
 
 namespace blixard::actors {
 
-/// Whatever the client has said of `who` and of the time goes.
+/// Sets `who` and the time in an admin request, overwriting any values from the client.
 frame_ptr router::signed_admin(const pb::Who* who, frame_ptr f) {
   pb::AdminRequest request;
-  if (!parse(request, f->body())) return f;  // the leader says so
+  if (!parse(request, f->body())) return f;  // the leader rejects it
   request.clear_who();
   if (who != nullptr) *request.mutable_who() = *who;
   request.set_time_ms(unix_time_ms());
-  if (request.has_transfer()) leave_note(note_of(request, request.who()));  // no entry tells of it
+  // A leadership transfer writes no log entry, so it needs a note.
+  if (request.has_transfer()) leave_note(note_of(request, request.who()));
   return frame::make(f->header(), to_slice(request));
 }
 
@@ -35,7 +37,7 @@ void router::leave_note(const pb::Event& note) {
   if (info_.witness || info_.level.load(std::memory_order_relaxed) < state::events_level) return;
   const bool had_room = std::exchange(notes_have_room_, notes_.offer(note, now(), unix_time_ms()));
   if (had_room && !notes_have_room_)
-    spdlog::warn("{} notes for the audit wait for the cluster: further ones are lost",
+    spdlog::warn("{} audit notes are waiting to be committed: further notes are dropped",
                  audit_notes::waiting_max);
 }
 

@@ -1,9 +1,12 @@
-// The router's door: whose requests count (authenticator.hpp), and when this node can tell.
+// The router's authentication methods: they decide which requests are accepted (authenticator.hpp),
+// and hold requests until this node can decide.
 //
-// A token or a node's certificate that is not known here may be newer than what this node has
-// applied. Its requests wait for a linearizable read, which says how far that has to be; one read
-// serves all that came before it. A node that has just started, or lags, does not know whose rights
-// have ended: it passes nothing on.
+// An unknown token or node certificate may simply be newer than this node's applied state. Requests
+// with such credentials wait for a read barrier: a linearizable read that returns the index up to
+// which this node must apply. One barrier serves all requests that arrived before it began.
+//
+// A node that has just started, or that lags behind, may have missed revoked permissions, so it
+// passes no client requests on.
 #include <algorithm>
 #include <utility>
 
@@ -19,7 +22,8 @@ namespace {
 
 using state::subject;
 
-// Of who has shown nothing that counts: what it may have waiting, and how long it may stay.
+// Limits for a client without valid credentials: the size of a request that may wait, and how long
+// the client may stay connected.
 constexpr std::size_t stranger_request_max_bytes = 64 * limits::KiB;
 constexpr std::uint64_t stranger_stays_ns = 10'000'000'000;
 
@@ -35,13 +39,13 @@ bool is_about_keys(subject about) {
 
 // ---------------------------------------------------------------- peers
 
-/// Not every peer that gets in is a member here (router_keys.cpp): a new one is not known
-/// everywhere when it comes, and one that was removed has to hear that. What they ask for does not
-/// count.
+/// Rejects requests from peers that are not members. Such peers can still connect
+/// (router_keys.cpp), because a new member is not yet known on every node, and a removed one must
+/// learn of its removal.
 bool router::is_from_member(const arrival& a) {
   if (!is_request(a.frame->header().kind)) return true;
   const bool is_known = io_ == nullptr || io_->is_member(a.peer);
-  const auto* noted = keys_.find(a.peer);  // newer than the state while a log is replayed
+  const auto* noted = keys_.find(a.peer);  // newer than the state during log replay
   if (!is_known || removed_.contains(a.peer) || (noted != nullptr && noted->removed)) {
     invalid_count_.add();
     refuse(origin_of(a), make_error(errc::unavailable,
@@ -50,14 +54,14 @@ bool router::is_from_member(const arrival& a) {
     return false;
   }
   if (!door_.conf.is_witness(a.peer) || !door_.are_permissions_in_force()) return true;
-  refuse(origin_of(a), make_error(errc::unavailable,
-                                  "node " + to_string(a.peer) +
-                                      " is a witness, which does not know who may do what",
-                                  "ask another node"));
+  refuse(origin_of(a),
+         make_error(errc::unavailable,
+                    "node " + to_string(a.peer) + " is a witness and cannot check permissions",
+                    "ask another node"));
   return false;
 }
 
-// ---------------------------------------------------------------- who is known
+// ---------------------------------------------------------------- identities
 
 void router::follow_permissions() {
   const auto version = info_.permissions_version.load(std::memory_order_acquire);
@@ -89,12 +93,12 @@ router::guest& router::up_to_date(guest& g) {
 
 // ---------------------------------------------------------------- clients
 
-/// What clients propose is judged where they are connected: between nodes it is one command among
-/// others.
+/// Validates a client's command. This must happen on the node to which the client is connected,
+/// because a forwarded command looks like any other.
 std::optional<error> router::why_not_proposed(const frame& f, subject about) const {
   const auto kind = f.header().kind;
-  // An entry that fills a frame fits into no append, and nothing behind it would be replicated. A
-  // cas has two values.
+  // An entry that fills a whole frame would not fit into an append message, and would block
+  // replication of all later entries. The limit allows for the two values of a compare-and-swap.
   constexpr auto command_max_bytes = limits::command_max_bytes + limits::value_max_bytes;
   if (f.body().size() > command_max_bytes)
     return make_error(errc::too_large, "the command has " + std::to_string(f.body().size()) +
@@ -139,7 +143,8 @@ bool router::has_to_wait(guest& g, frame_kind kind) {
   if (!g.shown || info_.witness) return false;
   has_caught_up_ = has_caught_up_ || info_.flags->state().initialized != 0;
   if (!has_caught_up_) {
-    // Without a majority it never will: then it shows what it has by the rights that it knows.
+    // Without a majority the node never catches up. It then serves local reads using the
+    // permissions that it has.
     const bool may_catch_up = leader_ || ticks_ * tick_ns < hold_ns / 2;
     const bool has_permissions_to_lose = g.who.node() == 0 && door_.are_permissions_in_force();
     if (kind != frame_kind::local || (may_catch_up && has_permissions_to_lose)) return true;
@@ -164,7 +169,7 @@ void router::let_in(guest& g, arrival a, subject about) {
              info_.level >= state::permissions_level)
       a.frame = signed_by({}, unix_time_ms(), *a.frame);
     if (io_ != nullptr && a.frame->body().size() > io_->frame_max_bytes())
-      return turn_away(a, make_error(errc::too_large, "the request is too long to be passed on"));
+      return turn_away(a, make_error(errc::too_large, "the request is too large to be forwarded"));
   }
   if (a.is_admitted || admit(a, priority::normal)) queue(priority::normal, std::move(a));
 }
@@ -174,14 +179,15 @@ std::optional<error> router::why_not_now(guest& g, const frame& f, subject about
   const bool is_unsure = g.is == visitor::kind::unknown && (g.look == 0 || g.look > looks_done_);
   if (is_unsure && !info_.witness)
     return make_error(errc::unavailable,
-                      "this node does not know this word, and has no leader to ask",
+                      "this node does not know the token, and there is no leader to verify it",
                       "ask another node");
-  // What it has itself a node shows to root, and to anybody where it knows of no rights.
+  // A lagging node still serves local reads to node certificates (root on the host), and to any
+  // client if permissions are not enforced.
   const bool may_look =
       kind == frame_kind::local && (g.who.node() != 0 || !door_.are_permissions_in_force());
   if (lags_ && g.shown && !may_look)
     return make_error(errc::unavailable,
-                      "this node is behind the cluster, and cannot tell who may do what",
+                      "this node is behind the cluster and cannot check permissions",
                       "ask another node");
   if (auto why = why_not(door_, g, f, about)) {
     denied_count_.add();
@@ -193,10 +199,11 @@ std::optional<error> router::why_not_now(guest& g, const frame& f, subject about
   const auto wait_ns = slow_.wait_ns(g.connection, state::name_of(g.who), now());
   if (wait_ns == 0) return std::nullopt;
   overloaded_count_.add();
-  auto e = make_error(errc::overloaded,
-                      "commands of " + state::name_of(g.who) +
-                          " were refused for lack of rights: for 10 s one a second is taken",
-                      "see `whoami`");
+  auto e = make_error(
+      errc::overloaded,
+      "commands from " + state::name_of(g.who) +
+          " were denied for lack of permissions: only one command per second is accepted for 10 s",
+      "see `whoami`");
   e.retry_after_ms = static_cast<std::uint32_t>(wait_ns / 1'000'000 + 1);
   return e;
 }
@@ -213,7 +220,8 @@ void router::note_refusal(connection_id of) {
     slow_.refused(of, state::name_of(it->second.who), now());
 }
 
-/// What nodes do themselves they may, whatever others may. Of their own commands nobody asks that.
+/// Adds this node's identity to a local actor's request, which grants it full access. Commands that
+/// only nodes may propose need no identity.
 frame_ptr router::signed_by_this_node(frame_ptr f) {
   follow_permissions();
   const auto kind = f->header().kind;
@@ -250,7 +258,7 @@ void router::looked_ahead(const frame& answer) {
   if (parse(a, answer.body()) && a.index() != 0)
     look_index_ = log_index{a.index()};
   else
-    --looks_begun_;  // who still waits begins it again
+    --looks_begun_;  // a request that is still waiting starts a new one
   open_door();
 }
 
@@ -261,7 +269,7 @@ void router::open_door() {
   }
   follow_permissions();
   const auto t = now();
-  std::unordered_set<connection_id> stay;  // behind an earlier one
+  std::unordered_set<connection_id> stay;  // connections with an earlier request still waiting
   for (auto all = std::exchange(at_door_, {}); auto& w : all) {
     const auto it = guests_.find(w.what.connection);
     if (it == guests_.end()) continue;

@@ -1,10 +1,13 @@
-// Which peers count (runtime/net/routing/peer_keys.hpp): where the router's notes come from, and
-// what becomes of the others.
+// The router's methods for peer keys (runtime/net/routing/peer_keys.hpp): they keep the table of
+// trusted keys up to date, and filter frames from peers that are not members.
 //
-// The transport asks at each handshake, so a stranger gets no connection. A removed node does, and
-// Raft hears that it was there, but not what it said. A question about a node is a `node_show`
-// without a target, which no request of a client is when it is passed on. The router answers it
-// from its notes; an older program answers it from its state.
+// The transport consults the table during each handshake, so an unknown peer cannot connect. A
+// removed node can connect; the Raft actor is notified of the contact, but does not receive the
+// node's messages.
+//
+// A node asks a peer for another node's key with a `node_show` query that has no target; a
+// forwarded client request always has one. The router answers from its table, and an older version
+// answers from its state.
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
@@ -24,7 +27,8 @@ namespace {
 using routing::peer_keys;
 using routing::peer_standing;
 
-/// What only a member may say. Requests and leases are refused elsewhere, with a reason.
+/// Returns true for frames that only a member may send. Requests and lease renewals are rejected
+/// elsewhere, with an error.
 bool takes_a_member(const frame_ptr& f) {
   const auto kind = f->header().kind;
   return kind == frame_kind::raft || kind == frame_kind::removed || kind == frame_kind::lease_grant;
@@ -32,7 +36,7 @@ bool takes_a_member(const frame_ptr& f) {
 
 }  // namespace
 
-// ---------------------------------------------------------------- notes
+// ---------------------------------------------------------------- the key table
 
 void router::begin_with_keys() {
   if (!door_.has_tls || io_ == nullptr) return;
@@ -40,9 +44,9 @@ void router::begin_with_keys() {
     keys_ = peer_keys::decode(*text, info_.cluster).value_or(peer_keys{});
   io_->judge_peers_by([this](node_id id, const std::string& key) {
     follow_permissions();
-    const auto standing = keys_.standing_of(id, key);
-    if (standing != peer_standing::member || keys_.find(id) == nullptr) keys_.doubt(id);
-    return standing;
+    const auto status = keys_.standing_of(id, key);
+    if (status != peer_standing::member || keys_.find(id) == nullptr) keys_.doubt(id);
+    return status;
   });
 }
 
@@ -59,19 +63,19 @@ void router::note_keys_of_state() {
 void router::follow_keys(const peer_keys::updates& changed) {
   if (!changed.any || io_ == nullptr) return;
   for (const auto id : changed.replaced) io_->key_replaced(id);
-  // Where it fails, the next change tries again; the state has it all, too.
+  // A failed write is retried on the next change. The keys are also in the state.
   (void)write_file(info_.data_dir + routing::peer_keys_file, keys_.encode(info_.cluster), false);
 }
 
 // ---------------------------------------------------------------- frames
 
 bool router::sift(inbound& in) {
-  const auto standing = keys_.standing_of(in.peer, in.shown->key);
-  if (standing == peer_standing::member) {
+  const auto status = keys_.standing_of(in.peer, in.shown->key);
+  if (status == peer_standing::member) {
     std::erase_if(in.frames, [&](const frame_ptr& f) { return is_about_a_key(in, *f); });
     return true;
   }
-  if (standing == peer_standing::stranger) {  // its key was replaced a moment ago
+  if (status == peer_standing::stranger) {  // its key was just replaced
     invalid_count_.add(in.frames.size());
     if (io_ != nullptr) io_->close(in.connection);
     return false;
@@ -81,11 +85,11 @@ bool router::sift(inbound& in) {
   if (dropped == 0) return true;
   invalid_count_.add(dropped);
   keys_.doubt(in.peer);
-  send(to_.raft, raft_frames{in.peer, {}});  // it tells the node that it was removed
+  send(to_.raft, raft_frames{in.peer, {}});  // Raft notifies the node of its removal
   return true;
 }
 
-/// True: it was a question about a node, or the answer to one, and is dealt with.
+/// Returns true if the frame was a key query or the answer to one, and has been handled.
 bool router::is_about_a_key(const inbound& in, const frame& f) {
   const auto& h = f.header();
   if (h.kind == frame_kind::answer && h.request == key_question_) {
@@ -114,9 +118,9 @@ bool router::is_about_a_key(const inbound& in, const frame& f) {
   return true;
 }
 
-// ---------------------------------------------------------------- asking
+// ---------------------------------------------------------------- key queries
 
-/// A witness has no state, but it has the configuration.
+/// A witness has no state, so it uses the Raft configuration to find the keys that need checking.
 void router::doubt_by_configuration() {
   const auto& conf = door_.conf;
   if (conf.voters.empty()) return;
@@ -132,7 +136,8 @@ void router::watch_keys() {
   keys_.leader_is(info_.flags->leader(), now());
   if (info_.witness) doubt_by_configuration();
   if (!keys_.is_time_to_ask(now())) return;
-  // Who is connected has a key that counts. One that has moved is heard, and cannot be dialled.
+  // Every connected peer has a trusted key. A peer whose address has changed may be reachable only
+  // over the connection that it opened.
   std::vector<node_id> connected;
   for (const auto& p : io_->peers())
     if (p.connected) connected.push_back(p.node);

@@ -1,4 +1,5 @@
-// The router's peers: who they are, what is sent to them, and what the node sees of them.
+// The router's methods for peers: they track the members, send frames to them, and publish the
+// state of the connections.
 #include <utility>
 
 #include "actors/routing/router.hpp"
@@ -7,7 +8,8 @@
 namespace blixard::actors {
 namespace {
 
-// A newer heartbeat (or answer to one) of the same node replaces the waiting one.
+// A newer heartbeat, or heartbeat response, replaces the one that is still queued for the same
+// node.
 std::uint64_t supersede_key(const peer_frame& f) noexcept {
   return f.frame->header().request.value();
 }
@@ -20,8 +22,9 @@ void router::send_to_peers(const to_peers& out) {
     send_to_peer(f.to, f.bulk ? net::channel::bulk : net::channel::main, f.frame, supersede_key(f));
 }
 
-// Whom this node cannot dial it answers on the connection that the other one made: a leader that
-// joined, or moved, while this node was away, and whoever has left and is to be told.
+// If this node cannot connect to a peer, it replies over the connection that the peer opened. That
+// happens with a leader that joined or changed its address while this node was down, and with a
+// removed node that must be notified.
 void router::send_to_peer(node_id to, net::channel c, const frame_ptr& f, std::uint64_t key) {
   if (io_->send_to(to, c, f, key) || io_->connected(to)) return;
   if (const auto it = heard_on_.find(to); it != heard_on_.end())
