@@ -1,7 +1,7 @@
-# The programs. blixard_cli_programs holds what needs no node.
+# The programs. blixard_cli_programs holds the subcommands that do not run a node.
 blixard_library(cli_programs HOT histogram.cpp load.cpp
   SOURCES cli/*.cpp
-  LINK blixard_api blixard_client blixard_shell blixard_base blixard_proto)
+  LINK blixard_api blixard_state blixard_stats blixard_client blixard_shell blixard_base blixard_proto)
 target_compile_definitions(blixard_cli_programs PUBLIC BLIXARD_VERSION="${PROJECT_VERSION}" BLIXARD_PROFILE="${BLIXARD_PROFILE}")
 target_link_libraries(blixard_cli_programs PRIVATE nlohmann_json::nlohmann_json)
 

@@ -1,5 +1,6 @@
-// The one binary: picks the program that the first word names, and gives all of them the same
-// ground to stand on: open standard descriptors, one voice for errors, no lost output.
+// The entry point of the `blixard` binary. It runs the subcommand that the first argument names,
+// and gives all subcommands the same guarantees: the standard descriptors are open, errors have one
+// format, and a failure to write the output is reported.
 #include <fcntl.h>
 #include <google/protobuf/stubs/logging.h>
 #include <unistd.h>
@@ -28,28 +29,28 @@ constexpr const char* usage =
     "usage: blixard COMMAND ...\n"
     "\n"
     "  vm list    run a command on a running node; blixard ctl help lists them all\n"
-    "  ctl        the same, or many commands from a script\n"
+    "  ctl        run one such command, or many from a script\n"
     "  repl       open a shell on a running node\n"
-    "  login      keep a word that says who you are; logout forgets it\n"
-    "  init       make this host the first node of a cluster\n"
-    "  join       add this host to a cluster, with an invitation\n"
+    "  login      save an access token; logout removes it\n"
+    "  init       set up this host as the first node of a cluster\n"
+    "  join       add this host to a cluster with a join token\n"
     "  node       run a node\n"
-    "  recover    a majority is lost for good: make a cluster from the host that is left\n"
-    "  restore    make a cluster from a backup (cluster backup)\n"
-    "  guest      make the small Linux that VMs start when they name nothing else\n"
-    "  certs      make certificates to try TLS\n"
-    "  wal        print or verify the log of a node that is stopped\n"
+    "  recover    create a cluster from a surviving node after a majority is lost\n"
+    "  restore    create a cluster from a backup (see cluster backup)\n"
+    "  guest      build the default guest, a small Linux for VMs without an image\n"
+    "  certs      create certificates for testing TLS\n"
+    "  wal        print or verify the log of a stopped node\n"
     "  hotpaths   show what frequent operations cost on a running node\n"
-    "  bench kv   measure a cluster\n"
+    "  bench kv   benchmark a cluster\n"
     "  version    print the version\n"
     "\n"
-    "blixard COMMAND --help explains one. blixard help vm lists the commands for VMs, and\n"
+    "blixard COMMAND --help explains a command. blixard help vm lists the VM commands, and\n"
     "blixard help vm create explains one of them.\n";
 
 int check_node(const node_config& config) {
   if (const auto checked = check_start(config); !checked)
     return report_error(checked.error().code, checked.error().message, {});
-  std::printf("the settings of node %s are right\n", to_string(config.id).c_str());
+  std::printf("the settings of node %s are valid\n", to_string(config.id).c_str());
   return 0;
 }
 
@@ -89,8 +90,9 @@ int run_wal(strings args) {
   return storage::wal_command(args[0] == "verify", json, args[1], stdout, stderr);
 }
 
-/// `blixard vm list` is `blixard ctl vm list`; `blixard node --id 1` stays a node, whose start line
-/// has nothing but flags. Behind a noun a mistyped verb is ctl's to explain.
+/// Returns true if the arguments are a ctl command: `blixard vm list` means `blixard ctl vm list`.
+/// `blixard node --id 1` still starts a node, because only flags follow `node`. A known resource
+/// with a mistyped verb also goes to ctl, which explains the error.
 bool is_cluster_command(const strings& args) {
   if (args.empty() || (args[0] == "node" && (args.size() == 1 || args[1].starts_with("-"))))
     return false;
@@ -100,8 +102,8 @@ bool is_cluster_command(const strings& args) {
   });
 }
 
-/// A command for ctl whose first words are the program's: `blixard vm list --help` asks for help as
-/// every program understands it.
+/// Runs a ctl command that was given without `ctl`. A trailing --help, as in `blixard vm list
+/// --help`, is translated to ctl's `help` command.
 int run_cluster_command(strings args) {
   const bool help = args.size() <= 3 && (args.back() == "--help" || args.back() == "-h");
   if (help) {
@@ -117,8 +119,8 @@ const strings programs{"init",     "join",  "node",    "repl",    "ctl",
 
 int run(const strings& args);
 
-/// `blixard help vm create`, `blixard help recover`. A word that is both is a noun: of a node that
-/// is to be started `blixard node --help` tells.
+/// Handles `blixard help vm create` and `blixard help recover`. A name that is both a subcommand
+/// and a resource is treated as a resource; `blixard node --help` explains how to start a node.
 int run_help(const strings& topic) {
   if (topic.empty()) {
     std::fputs(usage, stdout);
@@ -165,7 +167,7 @@ int run(const strings& args) {
   if (name == "complete") return run_complete(rest);
   if (name == "texts") return run_texts(rest);
   if (name == "version" || name == "--version") {
-    // The release build prints the line that programs have always read.
+    // A release build prints no suffix, because scripts parse this line.
     const std::string profile = build_profile;
     const auto note = profile == "release" ? "" : " (" + profile + " build)";
     std::printf("blixard %s%s\n", version, note.c_str());
@@ -175,15 +177,16 @@ int run(const strings& args) {
   return unknown_program(name);
 }
 
-/// A descriptor 0, 1 or 2 that is closed would be given to the next file or socket, and what is
-/// printed would end up in there. Read-only: printing still fails, and is noticed.
+/// If descriptor 0, 1 or 2 were closed, the next file or socket would get its number and receive
+/// the program's output. /dev/null is opened read-only, so that printing still fails and is
+/// detected.
 void open_standard_descriptors() {
   for (int fd = 0; fd <= 2; ++fd)
     if (::fcntl(fd, F_GETFD) < 0 && errno == EBADF) (void)!::open("/dev/null", O_RDONLY);
 }
 
-/// What the program printed is lost where stdout could not take it: that is no success, and where a
-/// cluster was asked nobody knows what came of it.
+/// Turns a failure to write stdout into an error exit. For a cluster command, the exit code means
+/// "outcome unknown", because the caller never saw the result.
 int check_output(const strings& args, int code) {
   if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return code;
   const auto why = system_text();
@@ -198,11 +201,11 @@ int check_output(const strings& args, int code) {
 
 int main(int argc, char** argv) {
   blixard::apps::open_standard_descriptors();
-  // The guard of a VM is a small single-threaded process: it goes its own way before anything else.
+  // A VM's guard is a small single-threaded process, so it branches off before any other setup.
   if (argc > 1 && std::string(argv[1]) == "guard")
     return blixard::vm::guard_main(argc - 2, argv + 2);
-  // A message that cannot be read is an error value here, with a place; the library's own lines on
-  // stderr would only add noise that a client can cause.
+  // Parse errors are reported as error values with context. Protobuf's own messages on stderr would
+  // only add noise that any client could trigger.
   google::protobuf::SetLogHandler(nullptr);
   const blixard::apps::strings args(argv + 1, argv + argc);
   return blixard::apps::check_output(args, blixard::apps::run(args));

@@ -1,13 +1,13 @@
-// The version that the ready line, the handshake and blixard_build_info tell.
+// The program's version and build profile.
 #pragma once
 
 #include <string_view>
 
 namespace blixard {
 
-/// Of the program, as told to peers, in the ready line and in blixard_build_info.
+/// Reported to peers in the handshake, in the ready line and in blixard_build_info.
 inline constexpr const char* version = BLIXARD_VERSION;
-/// How the program was compiled: release, dev and so on (scripts/build).
+/// The build profile, such as release or dev (scripts/build).
 inline constexpr const char* build_profile = BLIXARD_PROFILE;
 
 }  // namespace blixard

@@ -1,10 +1,13 @@
-// `blixard init`: makes this host the first node of a cluster that signs its own certificates.
+// `blixard init` sets up this host as the first node of a cluster with its own certificate
+// authority (CA).
 //
-//   key, authority, secret of the first word ─► DIR/tls     settings ─► node.toml     start
+//   1. write the node's key, the CA and the first join token's secret to DIR/tls
+//   2. write the settings to node.toml
+//   3. start the service
 //
-// The node puts the authority and the invitation into its log (actors/host/enrollment.hpp). So the
-// word can be printed before the node has ever run, and a node that was alone without TLS keeps all
-// it has.
+// The node later proposes the CA and the join token to its log (actors/host/enrollment.hpp). The
+// token can therefore be printed before the node has ever run, and an existing single node without
+// TLS keeps all its data.
 #include <algorithm>
 #include <cstdio>
 #include <utility>
@@ -23,8 +26,8 @@ namespace {
 constexpr const char* init_usage =
     "usage: blixard init [--address HOST[:PORT]] [FLAG...]\n"
     "\n"
-    "Makes this host the first node of a cluster, with TLS, on the address of its default route.\n"
-    "Starts the service, and prints the command that adds another host. A node that was alone\n"
+    "Sets up this host as the first node of a TLS cluster, on the address of its default route.\n"
+    "Starts the service and prints the command that adds another node. An existing single node\n"
     "keeps its data and its VMs.\n"
     "\n";
 
@@ -50,7 +53,7 @@ class first_host {
   const std::optional<storage::identity> data_;
   const bool has_cluster_;
   node_config config_;
-  std::string word_;  // empty: this run has none
+  std::string word_;  // empty if this run prints no token
 };
 
 or_error<void> first_host::settle() {
@@ -79,23 +82,26 @@ or_error<void> first_host::why_not() const {
                   ", not of node " + id,
               "run it with --id " + to_string(data_->node));
   if (!is_alone() && (!host_.has_tls() || !directory_.public_key()))
-    return no("this host is node " + id + " of a cluster with other members, and has no key of it",
+    return no("this host is node " + id +
+                  " of a cluster with other members, but has no key for that cluster",
               "if it has lost its key, run `blixard node invite --id " + id +
-                  "` on a member and `blixard join WORD` here. Else remove the others first");
+                  "` on a member and `blixard join TOKEN` here. Otherwise remove the other members "
+                  "first");
   if (!has_cluster_ && host_.has_tls() && !directory_.signer())
-    return no("this host has joined a cluster, and its node has not run yet",
-              "start the node; or delete " + directory_.path() + " to make a new cluster here");
+    return no("this host has joined a cluster, but its node has not run yet",
+              "start the node; or delete " + directory_.path() + " to create a new cluster here");
   const auto bind = net::address::parse(to_string(config_.bind));
   if (!bind) return tl::unexpected(bind.error());
   if (host_.running() != 0) return {};
   if (const auto port = net::listen_on(*bind); !port)
-    return no(port.error().message, "name an address of this host and a free port with --address");
+    return no(port.error().message,
+              "choose an address of this host and a free port with --address");
   return {};
 }
 
 or_error<void> first_host::make_files() {
   if (!is_alone()) return {};
-  // Once the cluster has its authority and the first word, `node invite` makes words.
+  // Only the first join token is created here; later ones come from `node invite`.
   const bool is_new = !has_cluster_ || !directory_.signer();
   auto secret = directory_.invitation();
   if (secret.empty() && is_new) secret = net::draw_secret();
@@ -119,7 +125,8 @@ or_error<void> first_host::start(bool has_changed) {
   }
   if (!runs_as_it_should) {
     if (auto started = host_setup::start_service(); !started) return started;
-    host_.settings.erase("bootstrap");  // with a disk that is not mounted it would make another one
+    // With `bootstrap` still set, an unmounted data directory would lead to a second cluster.
+    host_.settings.erase("bootstrap");
     if (auto saved = host_.save(); !saved) return saved;
   }
   return host_.data_owner().map([&](const auto& now) {
@@ -138,11 +145,11 @@ or_error<void> first_host::run() {
              .and_then([&] { return start(!word_.empty() || !had_key || !host_.was_saved()); });
   if (!done) return done;
   if (word_.empty())
-    std::puts("one more host:  `sudo blixard node invite` prints its command");
+    std::puts("to add a node:  `sudo blixard node invite` prints the command to run on its host");
   else
     std::printf(
-        "one more host, within an hour:  sudo blixard join %s\n"
-        "more hosts:  `sudo blixard node invite --count 5` prints their commands\n",
+        "to add a node, run this on its host within an hour:  sudo blixard join %s\n"
+        "to add more nodes:  `sudo blixard node invite --count 5` prints their commands\n",
         word_.c_str());
   return {};
 }
@@ -155,7 +162,7 @@ int run_init(const strings& args) {
   if (!host) return report_error(host.error());
   if (!host->words.empty())
     return report_error(ctl_exit::usage, "blixard init takes only flags",
-                        "`blixard join WORD` uses an invitation; see blixard init --help");
+                        "to use a join token, run `blixard join TOKEN`; see blixard init --help");
   const auto done = host->data_owner().and_then([&](const auto& data) {
     return first_host{std::move(*host), data}.run();
   });

@@ -1,11 +1,12 @@
-// `blixard join WORD`: makes this host a node of the cluster whose invitation that is.
+// `blixard join TOKEN` adds this host to the cluster that issued the join token.
 //
-//   ask: is the word good, and which cluster is it of?           nothing has changed yet
-//   keep a new key in DIR/join.key, listen, ask for a certificate     the word is used
-//   DIR/tls, node.toml, and join.key goes; the node starts, and joins as any other
+//   1. ask whether the token is valid, and for which cluster; nothing has changed yet
+//   2. save a new key in DIR/join.key, listen, and request a certificate; this uses up the token
+//   3. write DIR/tls and node.toml, delete join.key, and start the node, which joins as usual
 //
-// The same word with the same key gives the same id again, so this can die anywhere and be run
-// again. Nothing is deleted: a log that the new node cannot use is moved to DIR/former-N.
+// The same token with the same key yields the same node id, so the command can be interrupted at
+// any point and run again. No data is deleted: a log that the new node cannot use is moved to
+// DIR/former-N.
 #include <unistd.h>
 
 #include <algorithm>
@@ -35,11 +36,10 @@ using namespace std::chrono_literals;
 using steady = std::chrono::steady_clock;
 
 constexpr const char* join_usage =
-    "usage: blixard join WORD [--witness] [--address HOST[:PORT]] [FLAG...]\n"
+    "usage: blixard join TOKEN [--witness] [--address HOST[:PORT]] [FLAG...]\n"
     "\n"
-    "Makes this host a node of a cluster, and starts the service. `blixard init` and `blixard "
-    "node\n"
-    "invite` print such words. Without WORD, or with -, it is read from standard input.\n"
+    "Adds this host to a cluster and starts the service. `blixard init` and `blixard node invite`\n"
+    "print join tokens. If TOKEN is omitted or is -, it is read from standard input.\n"
     "\n"
     "  --witness                  join as a voter that has no data and runs no VMs\n";
 
@@ -53,23 +53,24 @@ tl::unexpected<error> not_so(std::string why, std::string hint) {
 
 or_error<net::word> invitation_in(const strings& words) {
   std::string text;
-  for (const auto& part : words) text += part;  // a terminal may have broken the line
+  for (const auto& part : words) text += part;  // a terminal may have wrapped the line
   if (text.empty() || text == "-") {
     const bool is_typed = ::isatty(STDIN_FILENO) == 1;
-    if (is_typed) std::fputs("the invitation: ", stderr);
+    if (is_typed) std::fputs("join token: ", stderr);
     text.clear();
     for (int c = 0; text.size() < word_max_bytes && (c = std::getchar()) != EOF;) {
       if (is_typed && c == '\n') break;
       text += static_cast<char>(c);
     }
   }
-  // `node invite` prints the whole command.
+  // The user may have pasted the whole command that `node invite` prints.
   if (const auto at = text.find("blx1"); at != std::string::npos) text.erase(0, at);
-  auto word = net::word::parse(text);
-  if (!word || (word->is == net::word::kind::invitation && !word->addresses.empty())) return word;
-  return tl::unexpected(make_error(errc::invalid_argument,
-                                   "this word is a person's token, not an invitation for a host",
-                                   "`blixard login` takes it; an admin can: node invite"));
+  auto token = net::word::parse(text);
+  if (!token || (token->is == net::word::kind::invitation && !token->addresses.empty()))
+    return token;
+  return tl::unexpected(make_error(
+      errc::invalid_argument, "this is an access token, not a join token",
+      "use it with `blixard login`; an admin can create a join token with `node invite`"));
 }
 
 bool may_pass(errc code) {
@@ -79,7 +80,7 @@ bool may_pass(errc code) {
   return std::ranges::find(passing, code) != passing.end();
 }
 
-/// Asks one member after the other, until one gives an answer that will stay.
+/// Asks the members in turn until one returns a success or a permanent error.
 or_error<pb::Answer> ask_members(client::options whom, frame_kind kind, pb::Query q) {
   const auto until = steady::now() + answer_max;
   for (;;) {
@@ -91,7 +92,7 @@ or_error<pb::Answer> ask_members(client::options whom, frame_kind kind, pb::Quer
   }
 }
 
-/// Whether a node that is alone has nothing that anybody would miss.
+/// Returns true if the directory holds a single-node cluster without keys, VMs, disks or images.
 bool is_empty_cluster(const std::string& dir, node_id self) {
   if (std::ranges::any_of(load_peers(dir), [&](const auto& member) { return member.id != self; }))
     return false;
@@ -108,8 +109,8 @@ bool is_empty_cluster(const std::string& dir, node_id self) {
          state.answer(images).images().items().empty();
 }
 
-/// Moves the log to a new folder former-N. The disks of VMs stay: their node finds them again.
-/// Where this has died half way, former.tmp says so.
+/// Moves the log to a new directory former-N. VM disks stay in place, where the node finds them
+/// again. If the move is interrupted, former.tmp remains as a marker.
 or_error<void> set_log_aside(const std::string& dir) {
   const auto half = dir + "/former.tmp";
   if (auto made = make_directory(half); !made) return made;
@@ -123,14 +124,14 @@ or_error<void> set_log_aside(const std::string& dir) {
   const auto to = whole();
   if (::rename(half.c_str(), to.c_str()) != 0)
     return tl::unexpected(system_error("cannot rename to " + to));
-  std::printf("the log of this host's former node is now in %s\n", to.c_str());
+  std::printf("moved the log of this host's previous node to %s\n", to.c_str());
   return sync_path(dir);
 }
 
 class new_host {
  public:
-  new_host(host_setup host, net::word word, std::optional<storage::identity> data)
-      : host_(std::move(host)), word_(std::move(word)), directory_(host_.data_dir), data_(data) {}
+  new_host(host_setup host, net::word token, std::optional<storage::identity> data)
+      : host_(std::move(host)), word_(std::move(token)), directory_(host_.data_dir), data_(data) {}
 
   or_error<void> run();
 
@@ -153,7 +154,7 @@ class new_host {
   const std::string key_path_ = host_.data_dir + "/join.key";
   node_config config_;
   std::string key_;
-  bool keeps_log_ = false;  // it is of that cluster
+  bool keeps_log_ = false;  // the existing log belongs to the cluster being joined
   pb::HostAdmission admission_;
 };
 
@@ -171,10 +172,10 @@ or_error<pb::HostAdmission> new_host::ask(bool only_checks) const {
       .map([](const pb::Answer& a) { return a.admission(); });
 }
 
-/// What is wrong with the settings is said before the word is used.
+/// Validates the settings, so that errors are reported before the token is used up.
 or_error<void> new_host::settle() {
   host_.settings.erase("bootstrap");
-  if (!host_.settings.get("id")) host_.settings.set("id", {"1"});  // until the cluster says which
+  if (!host_.settings.get("id")) host_.settings.set("id", {"1"});  // until the cluster assigns one
   return host_.choose_address(word_.addresses.front())
       .and_then([&] { return host_.config(); })
       .map([&](node_config config) { config_ = std::move(config); });
@@ -187,7 +188,8 @@ bool new_host::has_joined() const {
          net::tls_credentials::load(directory_.files(), config_.id);
 }
 
-/// Finds the key, too: that of an earlier run with this word, else a new one.
+/// Validates the token and chooses the key: the one from an earlier run with this token, or else a
+/// new one.
 or_error<void> new_host::check_word() {
   or_error<pb::HostAdmission> got;
   for (const auto& path : {key_path_, directory_.files().key}) {
@@ -210,30 +212,32 @@ or_error<void> new_host::check_data(cluster_id theirs) {
   if (keeps_log_) return ask(true).map([](const auto&) {});
   const bool is_half_moved = ::access((host_.data_dir + "/former.tmp").c_str(), F_OK) == 0;
   if (is_half_moved || is_empty_cluster(host_.data_dir, data_->node)) return {};
-  return not_so(host_.data_dir + " holds the data of node " + to_string(data_->node) +
-                    " of cluster " + hex_digits(data_->cluster.value()) +
-                    ", and the invitation is of cluster " + hex_digits(theirs.value()),
-                are_generations(data_->cluster, theirs)
-                    ? "one was recovered or restored from the other. Stop this node, delete all "
-                      "but disks and vms from its data directory, and run this command again"
-                    : "stop that node and move its data away, or name another folder with "
-                      "--data-dir. The invitation was not used");
+  return not_so(
+      host_.data_dir + " holds the data of node " + to_string(data_->node) + " of cluster " +
+          hex_digits(data_->cluster.value()) + ", but the join token is for cluster " +
+          hex_digits(theirs.value()),
+      are_generations(data_->cluster, theirs)
+          ? "one was recovered or restored from the other. Stop this node, delete everything "
+            "except disks and vms from its data directory, and run this command again"
+          : "stop that node and move its data away, or choose another directory with --data-dir. "
+            "The join token was not used");
 }
 
 or_error<void> new_host::claim() {
   const auto bind = net::address::parse(to_string(config_.bind));
   if (!bind) return tl::unexpected(bind.error());
-  const auto port = net::listen_on(*bind);  // for the member that dials back
+  const auto port = net::listen_on(*bind);  // a member connects back to this port
   if (!port)
     return not_so(port.error().message,
-                  "name an address of this host and a free port with --address. The invitation "
+                  "choose an address of this host and a free port with --address. The join token "
                   "was not used");
   return host_.as_owner([&] { return write_file(key_path_, key_, true); })
       .and_then([&] { return ask(false); })
       .map([&](pb::HostAdmission got) { admission_ = std::move(got); });
 }
 
-/// With its log, a node that was removed would only hear that again.
+/// Keeps the old log only if the node is still a member. With its old log, a removed node would
+/// only be rejected again.
 or_error<void> new_host::check_is_member() {
   if (!keeps_log_) return {};
   auto done = host_.as_owner([&] { return directory_.enter(key_, admission_.certificate()); });
@@ -297,23 +301,23 @@ or_error<void> new_host::tell_when_ready() const {
                 std::ranges::count_if(got->status().members(), is_member));
     return {};
   }
-  return not_so("node " + id + " runs, but is not ready after a minute; it keeps trying",
-                "`journalctl -u blixard` says what it waits for");
+  return not_so("node " + id + " is running, but is not ready after a minute; it keeps trying",
+                "`journalctl -u blixard` shows what it is waiting for");
 }
 
 or_error<void> new_host::run() {
   if (auto done = settle(); !done) return done;
   if (has_joined()) {
-    std::printf("this host is node %s of that cluster already\n", to_string(config_.id).c_str());
+    std::printf("this host is already node %s of that cluster\n", to_string(config_.id).c_str());
     return {};
   }
   if (auto done = check_word().and_then([&] { return host_.prepare(); }); !done) return done;
   const bool was_running = host_.running() != 0;
-  if (host_.has_service())  // also one that is about to be started again
+  if (host_.has_service())  // even if it is between automatic restarts
     if (auto done = host_setup::service("stop"); !done) return done;
   if (const auto pid = host_.running(); pid != 0)
-    return not_so("a node runs on " + host_.data_dir + ", as process " + std::to_string(pid),
-                  "stop it, and run this command again. The invitation was not used");
+    return not_so("a node is running on " + host_.data_dir + " as process " + std::to_string(pid),
+                  "stop it, and run this command again. The join token was not used");
   if (auto done = claim(); !done) {
     if (was_running && host_.has_service()) (void)host_setup::service("start");
     return done;
@@ -327,10 +331,10 @@ int run_join(const strings& args) {
   if (shows_help(args, join_usage)) return 0;
   auto host = host_setup::of("join", args, {"id", "bind", "bootstrap", "join", "repl"});
   if (!host) return report_error(host.error());
-  auto word = invitation_in(host->words);
-  if (!word) return report_error(word.error());
+  auto token = invitation_in(host->words);
+  if (!token) return report_error(token.error());
   const auto done = host->data_owner().and_then([&](const auto& data) {
-    return new_host{std::move(*host), std::move(*word), data}.run();
+    return new_host{std::move(*host), std::move(*token), data}.run();
   });
   return done ? 0 : report_error(done.error());
 }

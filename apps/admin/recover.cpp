@@ -1,12 +1,12 @@
-// `blixard recover`: a majority is gone for good, and what one survivor has becomes a cluster of
-// its own.
+// `blixard recover` turns the data of one surviving node into a new cluster, after a majority has
+// been permanently lost.
 //
-// The whole log is kept, also what may never have been committed: somebody may have been told that
-// it was, and nobody can tell any more. What the others acknowledged and this node never got is
-// lost. Where several hosts survive, the one with the newest entry (by term, then by index) goes
-// on, and the others join it.
+// The whole log is kept, including entries that may never have been committed: a client may have
+// been told that they were, and there is no way left to find out. Entries that the other members
+// acknowledged but this node never received are lost. If several nodes survive, recover the one
+// with the newest entry (by term, then by index) and let the others join it.
 //
-//   remains ─► do old members answer? ─► the cluster's id, typed ─► consensus::recover
+//   replay the log ─► probe the old members ─► confirm the cluster id ─► consensus::recover
 #include <unistd.h>
 
 #include <algorithm>
@@ -36,17 +36,17 @@ using consensus::remains;
 constexpr const char* recover_usage =
     "usage: blixard recover --data-dir D [--dry-run] [--cluster-id ID] [--others-are-off]\n"
     "\n"
-    "When a majority of the members is lost for good: makes a new cluster from one host that is\n"
-    "left, with its node as the only member. Stop that node first.\n"
+    "Creates a new cluster from one surviving node after a majority of the members is\n"
+    "permanently lost. That node becomes the only member. Stop it first.\n"
     "\n"
-    "  --data-dir D               its data; if several hosts are left, take the newest entry\n"
-    "  --dry-run                  show what it knows, what may be lost, which VMs it could run\n"
+    "  --data-dir D               data directory of the survivor with the newest log entry\n"
+    "  --dry-run                  show its state, what may be lost and which VMs it could run\n"
     "  --cluster-id ID            id of the lost cluster, instead of typing it when asked\n"
-    "  --others-are-off           all other hosts are switched off: VMs start at once\n";
+    "  --others-are-off           all other hosts are off, so VMs can start immediately\n";
 
-constexpr std::size_t shown_max = 50;              // VMs that wait, and members
+constexpr std::size_t shown_max = 50;              // waiting VMs, and unreachable members
 constexpr std::size_t asked_at_once = 32;          // members
-constexpr std::uint32_t probe_timeout_ms = 1'500;  // with each
+constexpr std::uint32_t probe_timeout_ms = 1'500;  // per member
 
 struct recover_flags {
   std::string data_dir;
@@ -74,15 +74,15 @@ int parse_recover_flags(const strings& args, recover_flags& flags) {
   return 0;
 }
 
-// ---------------------------------------------------------------- the others
+// ---------------------------------------------------------------- probing the other members
 
 struct member_word {
   pb::Node node;
-  bool answers = false;  // as a member of the lost cluster, as far as can be told
+  bool answers = false;  // it appears to run as a member of the lost cluster
   std::string says;
 };
 
-/// The client says it of all the addresses that it was given: "... (ADDRESS: why)".
+/// Extracts the reason for `address` from a client error of the form "... (ADDRESS: reason)".
 std::string why_silent(const std::string& said, const std::string& address) {
   const auto at = said.find(address + ": ");
   if (at == std::string::npos || !said.ends_with(')')) return said;
@@ -90,7 +90,8 @@ std::string why_silent(const std::string& said, const std::string& address) {
   return said.substr(begin, said.size() - 1 - begin);
 }
 
-/// Who says hello is there, whatever it answers then: it may have too many clients.
+/// A node that completes the handshake is alive even if the request fails, for example because it
+/// has too many clients.
 void take_word(const client::reply& reply, const client::greeting& from, cluster_id ours,
                member_word& out) {
   const auto why = reply ? std::string{} : why_silent(reply.error().message, out.node.address());
@@ -137,7 +138,7 @@ std::vector<member_word> ask_others(const remains& r,
   return out;
 }
 
-// ---------------------------------------------------------------- what is told
+// ---------------------------------------------------------------- the report
 
 std::string age_text(std::int64_t then_ms) {
   if (then_ms == 0) return "time unknown";
@@ -155,7 +156,7 @@ std::string doubt_text(const remains& r) {
          "succeeded";
 }
 
-void tell(const remains& r, const std::vector<member_word>& others) {
+void print_report(const remains& r, const std::vector<member_word>& others) {
   text_fields head;
   head.add("cluster", hex_digits(r.owner.cluster.value()));
   head.add("node", to_string(r.owner.node));
@@ -179,7 +180,7 @@ void tell(const remains& r, const std::vector<member_word>& others) {
 void tell(const std::vector<consensus::vm_outcome>& vms) {
   const auto runs = std::ranges::count_if(vms, [](const auto& v) { return v.why_not.empty(); });
   const auto waits = static_cast<std::size_t>(vms.size()) - static_cast<std::size_t>(runs);
-  std::printf("\nOf %zu VMs that should run %zu would run here, %zu would wait.\n", vms.size(),
+  std::printf("\n%zu VMs should be running: %zu would run here, %zu would wait.\n", vms.size(),
               static_cast<std::size_t>(runs), waits);
   std::size_t told = 0;
   for (const auto& v : vms) {
@@ -192,7 +193,7 @@ void tell(const std::vector<consensus::vm_outcome>& vms) {
   if (waits > told) std::printf("  and %zu more\n", waits - told);
 }
 
-// ---------------------------------------------------------------- yes or no
+// ---------------------------------------------------------------- confirmation
 
 constexpr const char* risk =
     "\n"
@@ -201,7 +202,7 @@ constexpr const char* risk =
     "merged. Those nodes exit as soon as they reach this one. Make sure that they are off, and\n"
     "stay off.\n";
 
-/// 0: it may go on.
+/// Returns 0 if the user has confirmed the recovery, or else the exit code.
 int confirm_recovery(const recover_flags& flags, cluster_id lost) {
   std::fputs(risk, stderr);
   std::string typed = flags.cluster;
@@ -223,20 +224,20 @@ int refuse_while(const std::vector<member_word>& others) {
   return report_error(
       ctl_exit::failed,
       "node " + std::to_string(one->node.id()) + " at " + one->node.address() +
-          " is not lost: it answers",
+          " is not lost: it responds",
       "a majority that is up needs no recovery. Otherwise stop that node, use --dry-run to see "
       "which of the two has the newest entry, and let the other one join it");
 }
 
-// ---------------------------------------------------------------- on the disk
+// ---------------------------------------------------------------- the data directory
 
 int failed(const std::string& dir, const storage::storage_error& e) {
   const bool full = e.code == storage::storage_errc::no_space;
   return report_error(ctl_exit::failed, e.message,
-                      full ? "make room: " + dir + "/reserve may be deleted, too" : "");
+                      full ? "free some disk space; you can also delete " + dir + "/reserve" : "");
 }
 
-/// Of an examination that changes nothing, and of a node that is stopped.
+/// Examines the data directory without changing it. Fails if a node is running on it.
 storage::result<storage::recovery> look(storage::file_system& fs, const std::string& dir) {
   if (const auto owner = storage::stored_owner(fs, dir); !owner)
     return tl::unexpected(owner.error());
@@ -249,8 +250,8 @@ storage::result<storage::recovery> look(storage::file_system& fs, const std::str
   return storage::store::examine(fs, dir);
 }
 
-/// What is in doubt may place VMs here that run elsewhere. None starts by a lease of the cluster
-/// that has ended, which may last for a minute.
+/// Revokes the old cluster's lease, which may last up to a minute. Possibly uncommitted entries may
+/// assign VMs to this node that run elsewhere, and those must not start under that lease.
 void end_lease(const std::string& dir) {
   if (auto page = vm::lease_page::open(dir + "/lease")) page->revoke();
 }
@@ -268,13 +269,13 @@ int say_done(const std::string& dir, const storage::identity& now, const std::st
   return 0;
 }
 
-/// Why there is nothing to recover; empty: there is.
+/// Returns why the directory cannot be recovered, or an empty string if it can.
 std::string objection(const remains& r) {
   const auto self = r.owner.node;
   if (!r.owner.cluster) return "it has never been part of a cluster";
   if (!may_be_one(r.snapshot_of, r.owner.cluster))
     return "its snapshot belongs to cluster " + hex_digits(r.snapshot_of.value()) +
-           ", but its node.json to cluster " + hex_digits(r.owner.cluster.value());
+           ", but its node.json names cluster " + hex_digits(r.owner.cluster.value());
   if (r.conf.is_witness(self)) return "node " + to_string(self) + " is a witness: it has no data";
   const auto is_other = [&](node_id id) { return id != self; };
   if (r.damage.empty() && std::ranges::none_of(r.conf.voters, is_other) &&
@@ -286,7 +287,7 @@ std::string objection(const remains& r) {
 int recover_cluster(const recover_flags& flags) {
   auto tls = client_tls(flags.tls);
   if (!tls) return report_error(ctl_exit::usage, tls.error().message, tls.error().hint);
-  if (!*tls)  // the others are asked as its node would ask them
+  if (!*tls)  // probe the members with the node's own credentials
     tls = net::tls_credentials::load(net::tls_directory{flags.data_dir}.files(), std::nullopt)
               .value_or(nullptr);
   storage::posix_file_system fs;
@@ -294,11 +295,11 @@ int recover_cluster(const recover_flags& flags) {
   auto found = look(fs, dir);
   if (!found) return failed(dir, found.error());
   if (found->corrupt && !found->corrupt->repairable)
-    return report_error(
-        ctl_exit::failed, dir + "/" + found->corrupt->file + ": " + found->corrupt->what,
-        "the log cannot be read without it. `blixard restore` takes a backup, or the "
-        "newest file in " +
-            dir + "/snap");
+    return report_error(ctl_exit::failed,
+                        dir + "/" + found->corrupt->file + ": " + found->corrupt->what,
+                        "the log cannot be read without it. Run `blixard restore` with a backup, "
+                        "or with the newest file in " +
+                            dir + "/snap");
   auto left = consensus::replay(std::move(*found));
   if (!left) return report_error(ctl_exit::failed, dir + ": " + left.error());
   const auto owner = left->owner;
@@ -312,7 +313,7 @@ int recover_cluster(const recover_flags& flags) {
   if (const auto why = objection(*left); !why.empty())
     return report_error(ctl_exit::failed, dir + ": " + why);
   const auto others = ask_others(*left, *tls);
-  tell(*left, others);
+  print_report(*left, others);
   tell(consensus::outcomes_of_vms(std::move(*left)));
   if (const int no = refuse_while(others); no != 0) return no;
   if (flags.dry_run) return 0;

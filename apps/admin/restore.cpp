@@ -1,8 +1,9 @@
-// `blixard restore`: a backup becomes a cluster of one node, in an empty data directory.
+// `blixard restore` creates a single-node cluster from a backup, in an empty data directory.
 //
-// A backup is a file like those in `snap` (runtime/consensus/storage/README.md), so these can be
-// restored, too. It may also come from the target of a policy (restore_source.hpp). The new cluster
-// has an id of its own: it never mixes with the one that the backup is of.
+// A backup has the same format as the files in `snap` (runtime/consensus/storage/README.md), so
+// those can be restored too. It can also be fetched from a policy's backup target
+// (restore_source.hpp). The new cluster gets a new id, so it never mixes with the cluster from
+// which the backup was taken.
 #include <algorithm>
 #include <array>
 #include <cstdio>
@@ -27,21 +28,20 @@ constexpr const char* restore_usage =
     "usage: blixard restore FILE --data-dir D [--id N] [--others-are-off]\n"
     "       blixard restore --from URL --secrets FILE --data-dir D [...]\n"
     "\n"
-    "Makes a cluster of one node from a backup (blixard ctl cluster backup), or from the state\n"
-    "that a policy has put on its target.\n"
+    "Creates a single-node cluster from a backup file (blixard cluster backup), or from the\n"
+    "cluster state that a policy has saved to a backup target.\n"
     "\n"
-    "  --from URL                 that target\n"
+    "  --from URL                 the backup target\n"
     "  --secrets FILE             file with its passphrase and keys (-: standard input)\n"
-    "  --cluster ID               whose state, if the target has several\n"
-    "  --taken TIME               the one of that time, in UTC, such as 2026-12-26 [newest]\n"
-    "  --data-dir D               empty, or only with the disks and vms of a former node N\n"
+    "  --cluster ID               the cluster to restore, if the target holds several\n"
+    "  --taken TIME               time of the backup, in UTC, such as 2026-12-26 [newest]\n"
+    "  --data-dir D               must be empty, except for disks and vms of a former node N\n"
     "  --id N                     id of the node that will run there [1]\n"
-    "  --others-are-off           all hosts of the backup's cluster are switched off: VMs start "
-    "at\n"
-    "                             once\n";
+    "  --others-are-off           all hosts of the backup's cluster are off, so VMs can start\n"
+    "                             immediately\n";
 
 struct restore_flags {
-  std::string file;  // empty: it comes from `source`
+  std::string file;  // empty if the backup comes from `source`
   restore_source source;
   std::string data_dir;
   std::uint64_t id = 1;
@@ -49,9 +49,9 @@ struct restore_flags {
   bool help = false;
 };
 
-/// Empty: they name one backup.
+/// Returns a usage error, or an empty string if the arguments name exactly one backup.
 std::string problem_with_source(const strings& words, const restore_source& from) {
-  if (words.size() > 1) return "only one file can be restored, not " + words[1] + ", too";
+  if (words.size() > 1) return "only one file can be restored; unexpected argument " + words[1];
   if (!from.url.empty() && !words.empty()) return "a backup comes from a file or --from, not both";
   if (!from.url.empty()) return from.secrets.empty() ? "--from needs --secrets FILE" : "";
   if (!(from.secrets + from.cluster + from.taken).empty())
@@ -90,7 +90,8 @@ int parse_restore_flags(const strings& args, restore_flags& flags) {
   return 0;
 }
 
-/// What is there that a new node must not find; empty: nothing, or no directory.
+/// Returns the name of an entry that must not be in a new node's directory, or an empty string if
+/// there is none or the directory does not exist.
 std::string found_in(const std::string& dir) {
   constexpr std::array<std::string_view, 3> harmless{"disks", "vms", "lost+found"};
   std::error_code failed;
@@ -100,7 +101,7 @@ std::string found_in(const std::string& dir) {
   return {};
 }
 
-/// Of a restore that failed: the next one wants an empty directory again.
+/// Cleans up after a failed restore, because the next attempt needs an empty directory.
 void clear(const std::string& dir) {
   std::error_code ignored;
   for (const char* made : {"node.json", "meta", "snap", "wal", "tls", "LOCK"})
@@ -120,7 +121,8 @@ storage::result<cluster_id> restore(storage::file_system& fs, const restore_flag
   return id;
 }
 
-/// The backup has no authority, but the keys of the nodes that one has signed for.
+/// A backup does not contain the CA, but it does contain the keys of the nodes that the CA
+/// certified.
 bool had_own_authority(const state::machine& machine) {
   bool had = false;
   machine.inventory()->nodes.for_each(
@@ -141,7 +143,7 @@ int found_cluster(const restore_flags& flags, storage::file_system& fs, consensu
       return report_error(ctl_exit::failed, made.error().message);
     }
   std::printf(
-      "%zu keys and %zu VMs of cluster %s are in %s, as cluster %s. Start it:\n"
+      "Restored %zu keys and %zu VMs of cluster %s into %s as cluster %s. Start it:\n"
       "  blixard node --id %llu --data-dir %s\n"
       "The cluster that the backup was taken from must not run any more. %s\n"
       "VMs with a disk wait for the node that has it.\n",
@@ -150,7 +152,7 @@ int found_cluster(const restore_flags& flags, storage::file_system& fs, consensu
       start_of_vms(flags.others_are_off).c_str());
   if (signs)
     std::printf(
-        "The cluster has a new authority: hosts need new invitations, and people new tokens.\n"
+        "The cluster has a new certificate authority: joining nodes and users need new tokens.\n"
         "`sudo blixard init --data-dir %s` starts it as the service, on this host's address.\n",
         dir.c_str());
   return 0;
@@ -164,8 +166,8 @@ int run_from_target(const restore_flags& flags, storage::file_system& fs) {
     return report_error(ctl_exit::failed, fetched.error().message, fetched.error().hint);
   if (const int code = found_cluster(flags, fs, std::move(fetched->state)); code != 0) return code;
   std::printf(
-      "This is the state of %s. Its policies wait for their secrets: see `policy list`.\n"
-      "A VM whose disks are lost comes back from the target, once the node runs:\n"
+      "The backup was taken at %s. Its policies need their secrets again: see `policy list`.\n"
+      "If a VM's disks are lost, start the node and restore the VM from the target:\n"
       "  blixard vm delete VM --now\n"
       "  blixard disk delete DISK    (each one that was attached to it)\n"
       "  blixard backup restore --vm VM --from %s --secrets FILE\n",
@@ -175,7 +177,7 @@ int run_from_target(const restore_flags& flags, storage::file_system& fs) {
 
 int restore_cluster(const restore_flags& flags) {
   if (const auto there = found_in(flags.data_dir); !there.empty())
-    return report_error(ctl_exit::failed, flags.data_dir + " is not empty: it has " + there,
+    return report_error(ctl_exit::failed, flags.data_dir + " is not empty: it contains " + there,
                         "a backup is restored into an empty directory");
   storage::posix_file_system fs;
   if (!flags.source.url.empty()) return run_from_target(flags, fs);

@@ -19,10 +19,10 @@
 namespace blixard::apps {
 namespace {
 
-/// Events, sessions and nodes come on top of what clients may store.
+/// Allows for events, sessions and nodes in addition to the data that clients may store.
 constexpr std::uint64_t state_file_max_bytes = 4 * limits::state_max_bytes;
 
-/// Of several clusters nobody but the user knows which one is lost.
+/// If the target holds several clusters, the user must choose one.
 tl::expected<pb::StoredBackup, error> state_to_take(std::vector<pb::StoredBackup> all,
                                                     const restore_source& from) {
   std::erase_if(all, [&](const pb::StoredBackup& one) {
@@ -32,7 +32,7 @@ tl::expected<pb::StoredBackup, error> state_to_take(std::vector<pb::StoredBackup
     return tl::unexpected(make_error(errc::not_found,
                                      from.url + " has no backup of the state of " +
                                          (from.cluster.empty() ? "a cluster" : "that cluster"),
-                                     "a new cluster can get its VMs from there all the same: see "
+                                     "you can still restore its VMs into a new cluster: see "
                                      "`blixard help backup restore`"));
   std::map<std::uint64_t, std::int64_t> newest;
   for (const auto& one : all) newest[one.store().cluster()] = one.taken_ms();
@@ -41,12 +41,12 @@ tl::expected<pb::StoredBackup, error> state_to_take(std::vector<pb::StoredBackup
     for (const auto& [cluster, taken_ms] : newest)
       list += (list.empty() ? "" : ", ") + hex_digits(cluster) + " (" + format_utc(taken_ms) + ")";
     return tl::unexpected(make_error(errc::conflict,
-                                     from.url + " has the states of several clusters: " + list,
+                                     from.url + " has backups of several clusters: " + list,
                                      "choose one with --cluster ID"));
   }
   return backups::find_backup(all, from.taken).map_error([&](error e) {
-    e.hint = "the oldest is of " + format_utc(all.front().taken_ms()) + ", the newest of " +
-             format_utc(all.back().taken_ms());
+    e.hint = "the oldest backup is from " + format_utc(all.front().taken_ms()) +
+             ", the newest from " + format_utc(all.back().taken_ms());
     return e;
   });
 }

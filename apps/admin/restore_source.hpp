@@ -1,4 +1,4 @@
-// `blixard restore --from`: the state of a cluster, as a policy has put it on a target.
+// `blixard restore --from` fetches a cluster state that a policy has saved to a backup target.
 #pragma once
 
 #include <cstdint>
@@ -13,19 +13,19 @@ namespace blixard::apps {
 
 struct restore_source {
   std::string url;
-  std::string secrets;  // the name of their file
-  std::string cluster;  // the first digits of its id; empty: the target has only one
-  std::string taken;    // the beginning of a time; empty: the newest
+  std::string secrets;  // path of the secrets file
+  std::string cluster;  // prefix of the cluster id; may be empty if the target has only one
+  std::string taken;    // prefix of a timestamp; empty means the newest backup
 };
 
-/// Errors: invalid_argument.
+/// Parses the URL and reads the secrets. Errors: invalid_argument.
 [[nodiscard]] tl::expected<backup_target, error> target_of(const restore_source& from);
 
 struct fetched_state {
   consensus::backup state;
   std::int64_t taken_ms = 0;
 };
-/// Blocks, and leaves no file. The target is only read.
+/// Downloads the state. Blocks, only reads from the target, and leaves no files behind.
 [[nodiscard]] tl::expected<fetched_state, error> fetch_state(const backup_target& target,
                                                              const restore_source& from);
 

@@ -71,12 +71,13 @@ or_error<typed_flags> split_flags(const std::string& command, const strings& arg
       continue;
     }
     const auto equals = at->find('=');
-    const auto flag = at->substr(0, equals);
+    auto flag = at->substr(0, equals);
+    const auto* s = flag.starts_with("--") ? find_setting(flag.substr(2)) : nullptr;
+    if (s != nullptr && flag.substr(2) == s->alias) flag = "--" + std::string(s->name);
     if (std::ranges::find(known, flag) == known.end()) {
       const auto meant = flag == "--bind" ? "did you mean --address?" : did_you_mean(flag, known);
       return wrong("unknown flag " + flag, meant.empty() ? help : meant);
     }
-    const auto* s = find_setting(flag.substr(2));
     std::string value = "true";
     if (equals != std::string::npos)
       value = at->substr(equals + 1);
@@ -95,7 +96,7 @@ or_error<typed_flags> split_flags(const std::string& command, const strings& arg
 
 // ---------------------------------------------------------------- addresses
 
-/// Empty: there is none.
+/// Returns the interface of the default route, or an empty string if there is none.
 std::string link_of_default_route(int family) {
   const bool is_v4 = family == AF_INET;
   std::ifstream in{is_v4 ? "/proc/net/route" : "/proc/net/ipv6_route"};
@@ -131,7 +132,7 @@ std::string host_of_default_route() {
   return out;
 }
 
-/// The kernel chooses it when a connection begins.
+/// Returns the local address that the kernel chooses for a connection to `other`.
 std::string host_towards(const endpoint& other) {
   const auto where = net::address::parse(to_string(other));
   if (!where) return {};
@@ -145,13 +146,13 @@ or_error<endpoint> typed_address(const std::string& text, std::uint16_t port) {
   for (const auto& whole : {text, text + own_port, "[" + text + "]" + own_port})
     if (const auto a = net::address::parse(whole); a && a->port() != 0)
       return parse_endpoint(a->to_string());
-  return wrong("--address: \"" + text + "\" is not an IP address, with a port or without",
+  return wrong("--address: \"" + text + "\" is not an IP address with an optional port",
                "such as --address 10.0.0.1 or --address 10.0.0.1:7001");
 }
 
 // ---------------------------------------------------------------- the service
 
-/// Whether it ended with 0.
+/// Returns true if systemctl exited with code 0.
 bool systemctl(strings words, bool is_silent) {
   words.insert(words.begin(), "systemctl");
   std::vector<char*> argv(words.size() + 1);
@@ -182,7 +183,7 @@ or_error<void> make_writable(const std::string& directory, const char* flag) {
   std::filesystem::create_directories(directory, failed);
   if (!failed && ::access(directory.c_str(), W_OK) == 0) return {};
   auto why = system_error("cannot write in " + directory, failed ? failed.value() : errno);
-  why.hint = std::string{"run this command with sudo, or name another place with "} + flag;
+  why.hint = std::string{"run this command with sudo, or choose another path with "} + flag;
   return tl::unexpected(std::move(why));
 }
 
@@ -202,9 +203,8 @@ or_error<host_setup> host_setup::of(const std::string& command, const strings& a
   if (out.settings.get("tls-cert") || out.settings.get("tls-key"))
     return wrong(
         "this node is set up with your own certificates (tls-cert, tls-key), and `blixard " +
-            command + "` is for a cluster that signs its own",
-        "start it with `blixard node`, or take tls-cert and tls-key out of the flags and "
-        "of " +
+            command + "` is only for clusters with a built-in certificate authority",
+        "start it with `blixard node`, or remove tls-cert and tls-key from the flags and from " +
             out.config_path_);
   out.data_dir = whole_path(out.settings.get("data-dir").value_or(service_data));
   out.settings.set("data-dir", {out.data_dir});
@@ -213,8 +213,8 @@ or_error<host_setup> host_setup::of(const std::string& command, const strings& a
   };
   if (has("/tls/ca.pem") && !out.has_tls() && !has("/join.key"))
     return wrong(
-        out.data_dir + "/tls holds certificates that `blixard " + command + "` has not made",
-        "move that folder away: the cluster's own certificates go there");
+        out.data_dir + "/tls holds certificates that `blixard " + command + "` did not create",
+        "move that directory away: the cluster stores its own certificates there");
   out.has_service_ = out.config_path_ == service_settings &&
                      ::access("/run/systemd/system", F_OK) == 0 &&
                      systemctl({"cat", service_unit}, true);
@@ -257,7 +257,7 @@ or_error<void> host_setup::choose_address(const std::optional<endpoint>& towards
   if (host.empty()) host = host_of_default_route();
   if (host.empty())
     return wrong("this host has no default route, so its address is not known",
-                 "name it with --address, such as --address 10.0.0.1");
+                 "specify it with --address, such as --address 10.0.0.1");
   const auto chosen = typed_address(host, port);
   if (!chosen) return tl::unexpected(chosen.error());
   const auto told = parse_endpoint(settings.get("advertise").value_or(""));
@@ -287,9 +287,10 @@ or_error<void> host_setup::prepare() const {
   const auto* user = ::getpwnam(service_user);  // NOLINT(concurrency-mt-unsafe): one thread
   if (user == nullptr)
     return tl::unexpected(make_error(errc::invalid_state, "the service's user does not exist",
-                                     "systemd-sysusers makes it"));
+                                     "run systemd-sysusers to create it"));
   if (::chown(data_dir.c_str(), user->pw_uid, user->pw_gid) == 0) return {};
-  return tl::unexpected(system_error("cannot give " + data_dir + " to the service's user"));
+  return tl::unexpected(
+      system_error("cannot change the owner of " + data_dir + " to the service's user"));
 }
 
 or_error<void> host_setup::as_owner(const std::function<or_error<void>()>& work) const {
@@ -303,7 +304,7 @@ or_error<void> host_setup::as_owner(const std::function<or_error<void>()>& work)
   return done;
 }
 
-// It has no secret, and the service's user reads it.
+// The file holds no secrets, and the service's user must be able to read it.
 or_error<void> host_setup::save() const {
   return write_file(config_path_, settings.text(), true).and_then([&]() -> or_error<void> {
     if (::chmod(config_path_.c_str(), 0644) == 0) return {};
@@ -315,7 +316,7 @@ or_error<void> host_setup::service(const std::string& verb) {
   if (systemctl({"--quiet", verb, service_unit}, false)) return {};
   return tl::unexpected(
       make_error(errc::invalid_state, "systemctl " + verb + " blixard failed",
-                 "`journalctl -u blixard` says why. Then run this command again"));
+                 "`journalctl -u blixard` shows why. Fix the problem and run this command again"));
 }
 
 or_error<void> host_setup::start_service() {
@@ -324,7 +325,7 @@ or_error<void> host_setup::start_service() {
 
 std::string host_setup::how_to_start() const {
   const auto pid = running();
-  return (pid == 0 ? "start it" : "stop process " + std::to_string(pid) + ", and start it anew") +
+  return (pid == 0 ? "start it" : "stop process " + std::to_string(pid) + " and start it again") +
          ":\n  blixard node --config " + for_a_shell(config_path_) + "\n";
 }
 
@@ -337,7 +338,7 @@ or_error<pb::Answer> ask_once(client::options whom, frame_kind kind, const pb::Q
     if (!reply)
       out = tl::unexpected(reply.error());
     else if (!out->ParseFromArray(reply->data(), static_cast<int>(reply->size())))
-      out = tl::unexpected(make_error(errc::internal, "the answer cannot be read"));
+      out = tl::unexpected(make_error(errc::internal, "the answer cannot be parsed"));
   });
   while (client.outstanding() > 0) client.poll(1000);
   if (!out || out->error() == 0) return out;

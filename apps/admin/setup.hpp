@@ -1,8 +1,9 @@
-// What `blixard init` and `blixard join` share: their flags, the node's settings file, its data
-// directory, and its service.
+// Code shared by `blixard init` and `blixard join`: their flags, the node's settings file, its data
+// directory and its service.
 //
-// Both look at what is there, and do what is missing. So they can be run again after they have
-// died at any point. Flags are the settings of `blixard node`, and end in the file.
+// Both commands inspect the current state and do only the missing steps, so they can be run again
+// after an interruption at any point. Their flags are the settings of `blixard node`, and are saved
+// in the settings file.
 #pragma once
 
 #include <sys/types.h>
@@ -24,53 +25,55 @@ template <class T>
 using or_error = tl::expected<T, error>;
 
 inline constexpr const char* setup_usage =
-    "  --address HOST[:PORT]      where this node listens, and others reach it\n"
-    "  --data-dir DIR             folder for its data [/var/lib/blixard]\n"
-    "  --config FILE              where its settings go [/etc/blixard/node.toml]. With another\n"
-    "                             file, or without systemd, the line that starts the node is "
-    "printed\n"
+    "  --address HOST[:PORT]      address at which this node listens and others reach it\n"
+    "  --data-dir DIR             data directory [/var/lib/blixard]\n"
+    "  --config FILE              settings file [/etc/blixard/node.toml]. With another file, or\n"
+    "                             without systemd, the start command is printed instead of run\n"
     "  --name NAME, --label K=V, --metrics HOST:PORT, ...\n"
-    "                             other settings of `blixard node`: they go into that file\n";
+    "                             other settings of `blixard node`, saved in that file\n";
 
 class host_setup {
  public:
-  /// Reads the flags of `command` and the file that is there; changes nothing. `own`: settings that
-  /// the command does not take. Errors: invalid_argument, and those of the system.
+  /// Parses the flags of `command` and reads the existing settings file; changes nothing. `own`
+  /// lists the settings that the command does not accept. Errors: invalid_argument, and system
+  /// errors.
   [[nodiscard]] static or_error<host_setup> of(const std::string& command, const strings& args,
                                                const strings& own);
 
-  strings words;           // that are no flags
-  settings_file settings;  // as they are going to be
+  strings words;           // positional arguments
+  settings_file settings;  // the settings that save() will write
   std::string data_dir;
 
-  /// Whose data lies there; nothing: nobody's.
+  /// Returns the node and cluster that own the data directory, or nullopt if it has no data.
   [[nodiscard]] or_error<std::optional<storage::identity>> data_owner() const;
-  /// Whether the data directory has certificates of a cluster's own.
+  /// Returns true if the data directory has certificates from a cluster's own CA.
   [[nodiscard]] bool has_tls() const;
-  /// The process that runs on it; 0: none.
+  /// Returns the pid of the node that runs on the data directory, or 0.
   [[nodiscard]] pid_t running() const;
-  /// Settles where the node listens: by --address, else as the file says, else on the address by
-  /// which this host reaches `towards`, or that of its default route.
+  /// Chooses the address to listen on. In order of preference: --address, the settings file, the
+  /// local address from which this host reaches `towards`, and the address of the default route.
   [[nodiscard]] or_error<void> choose_address(const std::optional<endpoint>& towards);
-  /// The settings as a node with the cluster's certificates would take them.
+  /// Returns the configuration that a node with the cluster's certificates would read from the
+  /// settings.
   [[nodiscard]] or_error<node_config> config() const;
 
-  /// Makes the data directory, and the folder for the settings, and sees that both can be written.
+  /// Creates the data directory and the directory of the settings file, and checks that both are
+  /// writable.
   [[nodiscard]] or_error<void> prepare() const;
-  /// Does `work` as the data directory's owner: the node must be able to read what root writes,
-  /// and root must not follow links that the node's user has laid.
+  /// Runs `work` as the owner of the data directory. The node must be able to read the resulting
+  /// files, and root must not follow symlinks that the node's user has created.
   [[nodiscard]] or_error<void> as_owner(const std::function<or_error<void>()>& work) const;
   [[nodiscard]] or_error<void> save() const;
-  /// Whether the file had these settings when this command began.
+  /// Returns true if the file already had these settings when the command started.
   [[nodiscard]] bool was_saved() const { return settings.text() == saved_; }
 
-  /// systemd runs here, and starts the node with this file.
+  /// Returns true if systemd is running and its service starts the node with this settings file.
   [[nodiscard]] bool has_service() const noexcept { return has_service_; }
-  /// `systemctl VERB blixard.service`. A start ends when the node is ready.
+  /// Runs `systemctl VERB blixard.service`. A start returns when the node is ready.
   [[nodiscard]] static or_error<void> service(const std::string& verb);
-  /// Enables the service, and starts it anew.
+  /// Enables the service and restarts it.
   [[nodiscard]] static or_error<void> start_service();
-  /// For who has no service: what to do, with the line that starts the node.
+  /// Returns instructions for starting the node by hand, for hosts without the service.
   [[nodiscard]] std::string how_to_start() const;
 
  private:
@@ -83,14 +86,14 @@ class host_setup {
   bool has_service_ = false;
 };
 
-/// Where others reach that node.
+/// Returns the address at which other nodes reach this node.
 [[nodiscard]] endpoint address_of(const node_config& config);
-/// One question. An answer that is an error is that error.
+/// Sends one query. An answer that holds an error is returned as that error.
 [[nodiscard]] or_error<pb::Answer> ask_once(client::options whom, frame_kind kind,
                                             const pb::Query& q);
-/// Prints it. @returns the exit code that a command of ctl would have.
+/// Prints the error and returns the exit code that `blixard ctl` would use for it.
 int report_error(const error& why);
-/// Prints the usage where the arguments ask for it.
+/// Prints the usage and returns true if the arguments contain --help or -h.
 [[nodiscard]] bool shows_help(const strings& args, const char* usage);
 
 }  // namespace blixard::apps

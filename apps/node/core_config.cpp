@@ -37,8 +37,9 @@ raft::config core_config(const node_config& c, const node_disk& disk) {
   out.repair = disk.repair;
   out.reads = c.lease_reads ? raft::read_mode::lease : raft::read_mode::safe;
   out.clock_drift_percent = c.clock_drift_percent;
-  // Every node promises, whatever its own --reads says: so a leader with lease reads may have any
-  // followers. A tick may be late, the next one on time, and a clock may jump once.
+  // After hearing from a leader, every node promises not to vote for a while, regardless of its own
+  // --reads. A leader with lease reads therefore works with any followers. The slack allows for a
+  // late tick followed by a punctual one, and for one clock jump.
   out.tick_us = c.tick_ms * 1000;
   out.promise_ticks = std::max(1U, limits::promise_max_ms / c.tick_ms);
   out.promise_slack_ticks = 3;

@@ -1,4 +1,4 @@
-// What a node's configuration means for its Raft core.
+// Derives the Raft core's configuration from the node's settings.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,8 @@
 
 namespace blixard::apps {
 
-/// Of all random choices: the one that was given, apart for each node, or one from the kernel.
+/// Returns the seed for all random choices: the configured seed plus the node id, or else a random
+/// seed from the kernel.
 [[nodiscard]] std::uint64_t seed_of(const node_config& config);
 [[nodiscard]] raft::config core_config(const node_config& c, const node_disk& disk);
 

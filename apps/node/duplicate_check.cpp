@@ -21,7 +21,8 @@ slice question(node_id about) {
   return to_slice(q);
 }
 
-/// Where `self` was last, as the members say; nothing: none of them answers within two seconds.
+/// Asks the members for the last address of `self`. Returns nullopt if none answers within two
+/// seconds.
 std::optional<endpoint> last_address_of(node_id self, std::vector<endpoint> members,
                                         const asks_as& as) {
   if (members.empty()) return std::nullopt;
@@ -58,7 +59,7 @@ node_id who_is_at(const endpoint& where, const asks_as& as) {
     client.poll(static_cast<int>(lookup_timeout_ms));
     found = client.connected_node();
   }
-  // It may have no place for another client.
+  // A node with no free client slots rejects the connection, but its greeting still holds its id.
   const auto greeted = client.last_greeting();
   return found || greeted.cluster != as.cluster ? found : greeted.node;
 }
@@ -68,10 +69,10 @@ namespace {
 start_result<void> runs_already(const node_config& config, const endpoint& place) {
   return tl::unexpected(start_error{
       static_cast<int>(exit_code::foreign_data),
-      fmt::format("node {} runs already, at {}: {} holds a copy of its data. Stop that one first, "
-                  "if this one is to take its place; a new node needs an --id of its own and an "
-                  "empty data directory",
-                  config.id.value(), to_string(place), config.data_dir)});
+      fmt::format(
+          "node {} is already running at {}: {} holds a copy of its data. To replace that node, "
+          "stop it first. To add a new node, use another --id and an empty data directory",
+          config.id.value(), to_string(place), config.data_dir)});
 }
 
 }  // namespace
@@ -88,12 +89,12 @@ start_result<void> check_is_alone(const node_config& config, const node_disk& di
                                   const std::vector<actors::member_address>& members,
                                   const std::string& own, const tls_ptr& tls) {
   const asks_as as{disk.cluster, tls};
-  std::vector<endpoint> places;  // of this id
+  std::vector<endpoint> places;  // previous addresses of this id
   std::vector<endpoint> others = config.join;
   for (const auto& m : members)
     if (const auto where = parse_endpoint(m.address))
       (m.id == config.id ? places : others).push_back(*where);
-  // The original may have moved since.
+  // The original may have changed its address since the copy was made.
   if (disk.copy)
     if (const auto last = last_address_of(config.id, std::move(others), as))
       places.push_back(*last);

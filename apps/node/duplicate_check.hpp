@@ -1,9 +1,9 @@
-// Whether this node runs a second time.
+// Checks at startup that this node is not already running elsewhere.
 //
-// A copy of a running node's data directory, or a clone of its machine, has the same id. Two
-// processes with one id would acknowledge for each other what only one of them has. So a node whose
-// data is a copy, or whose address has changed, first asks where its id was before. Whoever answers
-// says in its hello which node it is.
+// A copy of a node's data directory, or a clone of its host, has the same node id. If both
+// processes ran, one could acknowledge entries that only the other has stored. So a node whose data
+// is a copy, or whose address has changed, first connects to its previous address. The handshake
+// reveals the id of any node that runs there.
 #pragma once
 
 #include <string>
@@ -18,15 +18,17 @@ struct asks_as {
   tls_ptr tls;
 };
 
-/// Which node of that cluster answers there within a second; 0: none.
+/// Returns the id of the node of this cluster that responds at `where` within a second, or 0.
 [[nodiscard]] node_id who_is_at(const endpoint& where, const asks_as& as);
 
-/// Before this node listens: where it is to be reached the original may be. Error: as below.
+/// Checks that no process with this node's id runs at its advertised address. Call this before
+/// listening. Fails with exit code 6.
 [[nodiscard]] start_result<void> check_own_place(const node_config& config, const node_disk& disk,
                                                  const tls_ptr& tls);
 
-/// Before this node speaks to others. `members`: as last known, itself included; `own`: where it is
-/// now. Error: a process with its id runs elsewhere (exit 6).
+/// Checks that no process with this node's id runs at one of its previous addresses. Call this
+/// before contacting peers. `members` is the last known member list, including this node, and `own`
+/// is this node's current address. Fails with exit code 6.
 [[nodiscard]] start_result<void> check_is_alone(const node_config& config, const node_disk& disk,
                                                 const std::vector<actors::member_address>& members,
                                                 const std::string& own, const tls_ptr& tls);

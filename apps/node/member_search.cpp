@@ -47,7 +47,7 @@ void member_search::run() {
   } while (wait());
 }
 
-/// Returns whether there is a next look.
+/// Sleeps until the next search. Returns false if the thread should stop.
 bool member_search::wait() {
   std::unique_lock guard(lock_);
   return !changed_.wait_for(guard, search_interval, [this] { return ended_; });
@@ -92,7 +92,7 @@ void member_search::advise(const actors::link_view& links) {
   spdlog::warn(
       "there is no leader, and this node cannot reach {}. Start the nodes that are down. If a node "
       "has moved to another address, restart this node with --join HOST:PORT of any member. If a "
-      "majority is gone for good, see blixard recover --help",
+      "majority is permanently lost, see blixard recover --help",
       missing);
 }
 

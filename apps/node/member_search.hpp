@@ -1,8 +1,9 @@
-// Finds members that have moved.
+// Finds members whose address has changed.
 //
-// Members dial each other where they were last, and tell their address when they are connected. So
-// one that has moved is found as long as it finds one of the others. Where all have moved nobody
-// does: then --join says where somebody may be. Whoever answers there says which node it is.
+// Members connect to each other's last known addresses and then exchange their current ones. A node
+// with a new address is therefore found as long as it can reach one other member. If all addresses
+// have changed, --join supplies addresses to try, and the handshake reveals which node runs at
+// each.
 #pragma once
 
 #include <condition_variable>
@@ -17,15 +18,16 @@
 
 namespace blixard::apps {
 
-/// Looks every two seconds for members that are not connected, in a thread of its own, and says
-/// after ten without a leader what helps.
+/// Searches for disconnected members every two seconds, on its own thread. After ten seconds
+/// without a leader, it logs advice for the operator.
 class member_search {
  public:
   using found_fn = std::function<void(node_id, const net::address&)>;
-  /// `info` outlives this object. `places`: where members may be. `found` is called in the thread.
+  /// `info` must outlive this object. `places` are the addresses to try. `found` is called on the
+  /// search thread.
   member_search(const actors::shared_info& info, std::vector<endpoint> places, asks_as as,
                 found_fn found);
-  /// Returns within a second, mostly at once.
+  /// Blocks for at most a second, and usually not at all.
   ~member_search();
   member_search(const member_search&) = delete;
   member_search& operator=(const member_search&) = delete;
@@ -41,11 +43,11 @@ class member_search {
   const std::vector<endpoint> places_;
   const asks_as as_;
   const found_fn found_;
-  std::uint64_t leaderless_since_ns_ = 0;  // 0: there is a leader
+  std::uint64_t leaderless_since_ns_ = 0;  // 0 while there is a leader
   std::uint64_t advised_ns_ = 0;
   std::mutex lock_;
   std::condition_variable changed_;
-  bool ended_ = false;  // under lock_
+  bool ended_ = false;  // guarded by lock_
   std::thread thread_;
 };
 

@@ -1,10 +1,11 @@
-// Assembles a node: opens the disk, listens, joins, spawns the actors, wires them, and takes it all
-// down again in the reverse order.
+// Assembles a node: opens the data directory, listens, joins the cluster, and spawns and connects
+// the actors. Shutdown happens in reverse order.
 //
-//   main thread     starts everything, then waits for a signal
-//   I/O loop        transport, router, raft, node-state, cache      WAL loop   wal actor
-//   CAF scheduler   planner, vm, repl        supervisor   VMs       exposer    metrics
-//   HTTP loop       the API, the page
+//   main thread     starts everything, then waits for a signal or runs the shell (--repl)
+//   I/O loop        transport; router, Raft, node-state and cache actors
+//   WAL loop        WAL actor
+//   CAF scheduler   planner, VM and REPL actors
+//   other threads   VM supervisor, metrics exposer, HTTP server (API and web UI)
 #include "apps/node/node.hpp"
 
 #include <fmt/format.h>
@@ -79,21 +80,22 @@ constexpr std::uint64_t ms_ns = 1'000'000;
 constexpr std::uint64_t s_ns = 1000 * ms_ns;
 constexpr std::uint64_t hung_after_ns = 10 * s_ns;
 
-/// Members in the order of the documentation; text that is not UTF-8 (a path) is no reason to fail.
+/// Prints one JSON line with its keys in the documented order. Invalid UTF-8, as in a path, is
+/// replaced.
 void print_event(const nlohmann::ordered_json& event) {
   const auto line =
       event.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n";
-  // One write: lines of two threads never mix.
+  // A single write, so that lines from different threads never interleave.
   (void)!::write(STDOUT_FILENO, line.data(), line.size());
 }
 
-/// The end of a node that must not go on. What was acknowledged is durable already.
+/// Exits immediately after a fatal error. Everything that was acknowledged is already durable.
 [[noreturn]] void fatal(int code, const std::string& why) {
   spdlog::critical("{}", why);
   print_event({{"event", "fatal"}, {"code", code}, {"error", why}});
   const bool is_removed = code == static_cast<int>(exit_code::removed);
   if (is_removed) leave_network();
-  // This data directory gets no lease again: its VMs would stay frozen for ever.
+  // This data directory will never get another lease, so its VMs would stay frozen forever.
   if (is_removed || code == static_cast<int>(exit_code::foreign_data)) abandon_vms();
   _exit(code);
 }
@@ -105,8 +107,9 @@ start_result<net::address> to_address(const endpoint& e) {
       start_error{static_cast<int>(exit_code::configuration), parsed.error().message});
 }
 
-/// CAF as it measured best (tests/bench/README.md): stealing burns processor time when idle, a core
-/// is left to the I/O loop, and without a limit per turn a flooded actor keeps its worker.
+/// The CAF settings that performed best (tests/bench/README.md). Work stealing wastes CPU time when
+/// idle, one core is left for the I/O loop, and the throughput limit keeps a flooded actor from
+/// monopolising its worker.
 class system_config : public caf::actor_system_config {
  public:
   system_config() {
@@ -145,30 +148,30 @@ class node {
   const node_config& config_;
   stop_signals& signals_;
   const network_space space_;
-  tls_ptr tls_;  // null: without TLS
+  tls_ptr tls_;  // null without TLS
   node_disk disk_;
   std::string advertise_;
   net::address bound_;
   std::chrono::steady_clock::time_point listens_since_;
-  const std::uint64_t descriptors_ = descriptor_limit();  // before it is raised
+  const std::uint64_t descriptors_ = descriptor_limit();  // before the node raises it
 
-  // Construction order is destruction order reversed: what actors refer to goes last.
+  // Members are destroyed in reverse order, so everything that the actors refer to comes first.
   metrics::registry registry_{version};
   std::unique_ptr<published> flags_;
   actors::shared_info info_;
   actors::links links_;
   routing::buffer_pool pool_;
   std::unique_ptr<routing::inbound_budget> inbound_;
-  http_ptr http_;  // null: there is none
+  http_ptr http_;  // null if HTTP is off
   std::unique_ptr<net::loop> loop_;
-  std::unique_ptr<net::loop> wal_loop_;  // its thread may block in the disk
-  /// When a part last came round; 0: not started.
+  std::unique_ptr<net::loop> wal_loop_;  // its thread may block on disk I/O
+  /// The time of a component's last heartbeat; 0 if the component has not started.
   struct pulse {
     const char* part;
     std::atomic<std::uint64_t> last_ns{0};
   };
   pulse main_pulse_{"main loop"};  // router, raft, node-state, cache
-  pulse log_pulse_{"log's loop"};
+  pulse log_pulse_{"WAL loop"};
   pulse planner_pulse_{"planner actor"};
   pulse vm_pulse_{"vm actor"};
   const std::array<pulse*, 4> pulses_{&main_pulse_, &log_pulse_, &planner_pulse_, &vm_pulse_};
@@ -177,14 +180,14 @@ class node {
                                 .note = [](const std::string& line) { spdlog::info("{}", line); }}};
   actors::bridge bridge_{links_,
                          [this](node_id from, net::channel what, auto stream) {
-                           // Nobody else has disks or memory to send; dropped, it is closed.
+                           // Only members may send disks or memory. Dropping the stream closes it.
                            if (!io_->is_member(from)) return;
                            if (what == net::channel::disk)
                              return receiver_.serve(from, std::move(stream));
                            memory_->serve(from, std::move(stream));
                          },
                          [](const std::string& why) {
-                           // Its VMs run until its lease ends, which nobody renews.
+                           // The VMs run until the lease expires; it is never renewed.
                            fatal(static_cast<int>(exit_code::foreign_data), why);
                          },
                          [this](node_id writer) {
@@ -199,7 +202,7 @@ class node {
   std::unique_ptr<disks::detached_replicator> detached_;
   std::unique_ptr<vm::memory_channel> memory_;
   std::unique_ptr<vm::supervisor> supervisor_;
-  std::unique_ptr<images::image_store> images_;  // makes disks for the supervisor
+  std::unique_ptr<images::image_store> images_;  // creates disks for the supervisor
   std::unique_ptr<backups::service> backups_;
   const std::string lease_path_ = config_.data_dir + "/lease";
   std::optional<vm::lease_page> lease_;
@@ -259,7 +262,7 @@ start_result<void> node::open() {
   bound_ = *bound;
   listens_since_ = std::chrono::steady_clock::now();
   advertise_ = config_.advertise ? to_string(*config_.advertise) : bound_.to_string();
-  if (const auto told = net::address::parse(advertise_); !told || !net::can_be_dialled(*told))
+  if (const auto own = net::address::parse(advertise_); !own || !net::can_be_dialled(*own))
     return tl::unexpected(
         start_error{static_cast<int>(exit_code::configuration), not_dialled(advertise_)});
   for (const auto& [id, where] : config_.dial) {
@@ -344,8 +347,8 @@ start_result<void> node::start_vms() {
     detached_->release(disk);
     return receiver_.release(disk);
   };
-  options.make_disks = [this](auto disks, auto tell) {
-    images_->make_disks(std::move(disks), std::move(tell));
+  options.make_disks = [this](auto disks, auto done) {
+    images_->make_disks(std::move(disks), std::move(done));
   };
   const auto snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); };
   const auto targets = [this] { return backups_->targets(); };
@@ -357,7 +360,7 @@ start_result<void> node::start_vms() {
   return {};
 }
 
-/// The lack of a quorum stops none of these.
+/// Reports the components that hang, for /livez. A lost quorum does not count as a hang.
 metrics::readiness node::liveness() const {
   metrics::readiness r;
   const auto now = net::monotonic_ns();
@@ -366,7 +369,7 @@ metrics::readiness node::liveness() const {
     if (last == 0 || now <= last + hung_after_ns) continue;
     r.reasons.push_back(
         fmt::format("the {} has been stuck for {} s", p->part, (now - last) / s_ns));
-    if (p == &main_pulse_) break;  // it is what asks the others
+    if (p == &main_pulse_) break;  // the main loop sends the others' heartbeats
   }
   return r;
 }
@@ -452,14 +455,14 @@ void node::spawn() {
       [](const auto& why) { fatal(static_cast<int>(exit_code::removed), why); });
   links_.vm = sys.spawn<actors::vm_manager>(links_, info_, *supervisor_, std::move(*lease_));
   links_.images = sys.spawn<actors::image_manager, caf::detached>(links_, info_, *images_);
-  links_.hosts = config_.tls.of_cluster
-                     ? sys.spawn<actors::host_keeper, caf::detached>(links_, info_)
-                     : sys.spawn<actors::host_keeper>(links_, info_);
+  links_.enrollment = config_.tls.of_cluster
+                          ? sys.spawn<actors::host_keeper, caf::detached>(links_, info_)
+                          : sys.spawn<actors::host_keeper>(links_, info_);
   links_.state = actors::spawn_hosted<actors::node_state>(
       sys, *state_host_, links_, info_, std::move(disk_.machine), std::move(self), loop_.get(),
       [io = io_.get()](const actors::caller& who) {
         if (who.peer) return io->takes_answers(who.peer);
-        // For who is gone nothing waits: the router drops the answer.
+        // Never wait for a closed connection; the router drops the answer.
         return io->takes_answers(who.connection) || !io->info(who.connection);
       },
       [io = io_.get()](const state::inventory& now) { io->set_ended(state::ended_clusters(now)); });
@@ -467,9 +470,10 @@ void node::spawn() {
   disk_.raft.snapshot.reset();
 }
 
-/// A node that makes a cluster may have had one before, on a disk that is not mounted. The members
-/// of that one dial it again and again, and it is to hear them before it serves a client: until the
-/// loop runs, all connections wait in the kernel.
+/// A node that bootstraps a cluster may belong to an existing one whose data directory is not
+/// mounted. The members of that cluster keep trying to connect, and the node must notice them
+/// before it serves a client. This function waits one reconnect interval; until the loop runs, all
+/// connections queue in the kernel.
 void node::await_former_members() const {
   const bool is_new = config_.bootstrap && disk_.last_index == log_index{1};
   const std::chrono::milliseconds between_dials{net::transport_config{}.backoff_max_ms};
@@ -479,7 +483,7 @@ void node::await_former_members() const {
 
 void node::start_timers() {
   loop_->every(config_.tick_ms * ms_ns, [this] {
-    keep_heap_in_order();  // of the thread that applies, also while there is nothing to apply
+    keep_heap_in_order();  // on the thread that applies entries, even when it is idle
     actors::post<caf::message_priority::high>(links_.raft, actors::tick_atom::value);
   });
   loop_->every(actors::router::tick_ns,
@@ -488,7 +492,7 @@ void node::start_timers() {
     caf::anon_send(links_.state, actors::tick_atom::value);
     caf::anon_send(links_.vm, actors::tick_atom::value);
     caf::anon_send(links_.images, actors::tick_atom::value);
-    if (config_.tls.of_cluster) caf::anon_send(links_.hosts, actors::tick_atom::value);
+    if (config_.tls.of_cluster) caf::anon_send(links_.enrollment, actors::tick_atom::value);
   });
 }
 
@@ -499,7 +503,7 @@ void node::start_pulses() {
   };
   loop_->every(s_ns, [this, ask] {
     actors::beat({&main_pulse_.last_ns});
-    if (tls_) info_.certificate_ends = tls_->not_after();  // a new one may have taken its place
+    if (tls_) info_.certificate_ends = tls_->not_after();  // it may have been renewed
     ask(links_.planner, planner_pulse_);
     ask(links_.vm, vm_pulse_);
   });
@@ -530,8 +534,9 @@ int node::wait_for_stop() {
       caf::anon_send(repl_, actors::repl_request{r, std::move(done)});
     }};
     shell::shell_options options;
-    options.script_answers_json = true;  // a node's stdout carries JSON lines, but for a person
-    options.stop_fd = signals_.fd();     // a signal ends the shell, too
+    // A node's stdout carries JSON lines, unless the shell is interactive.
+    options.script_answers_json = true;
+    options.stop_fd = signals_.fd();  // a signal also stops the shell
     const int code = shell::run_shell(port, options);
     if (signals_.told()) return 0;
     signals_.tell();
@@ -570,7 +575,7 @@ void node::stop() {
   loop_->post([this] { io_->shutdown(500, [this] { loop_->stop(); }); });
   loop_thread_.join();
   info_.process_ends.store(true, std::memory_order_relaxed);
-  // Hosted actors end on the loop: it runs until their last message was handled.
+  // Hosted actors exit on the loop, so keep running it until they have handled their last message.
   const auto end = [](const auto& actor) {
     if (actor)
       caf::anon_send<caf::message_priority::high>(
@@ -580,7 +585,7 @@ void node::stop() {
   end(repl_);
   end(links_.vm);
   end(links_.images);
-  end(links_.hosts);
+  end(links_.enrollment);
   end(links_.cache);
   end(links_.planner);
   end(links_.state);
@@ -608,9 +613,10 @@ int node::run() {
       return static_cast<int>(exit_code::configuration);
     }
   }
-  // Trying the accelerator takes a while: meanwhile the disk is read and the cluster joined.
+  // Probing the accelerator is slow, so it runs while the node reads its disk and joins the
+  // cluster.
   auto qemu = std::async(std::launch::async, [] { (void)vm::detect_qemu(); });
-  // Joined last: whoever becomes a member is one for the others, also where its own start fails.
+  // Join last: once admitted, the node counts as a member even if the rest of its startup fails.
   for (auto step : {&node::load_certificates, &node::open, &node::open_lease, &node::start_metrics,
                     &node::listen_for_http, &node::start_vms, &node::join_if_needed}) {
     if (auto done = (this->*step)(); !done) {
@@ -649,7 +655,7 @@ int node::run() {
     caf::anon_send(links_.vm, actors::tick_atom::value);
   });
   wait_for_authority(info_, signals_,
-                     [this] { caf::anon_send(links_.hosts, actors::tick_atom::value); });
+                     [this] { caf::anon_send(links_.enrollment, actors::tick_atom::value); });
   announce();
   const auto code = wait_for_stop();
   tell_service_manager("STOPPING=1");
@@ -665,13 +671,13 @@ int run_node(const node_config& config) {
   set_check_handler([](const std::string& what) {
     fatal(static_cast<int>(exit_code::invariant), "an invariant is broken: " + what);
   });
-  std::set_terminate([] {  // a thread, or a callback of a loop, that threw
+  std::set_terminate([] {  // an exception escaped from a thread or a loop callback
     fatal(static_cast<int>(exit_code::invariant),
-          "an exception was not caught: " + actors::text_of(std::current_exception()));
+          "uncaught exception: " + actors::text_of(std::current_exception()));
   });
-  const vm::vm_controllers controllers;  // forks: before there are threads
+  const vm::vm_controllers controllers;  // forks, so it must precede all threads
   if (!controllers.group().empty()) {
-    spdlog::info("VMs are limited by control groups: {} has the controllers", controllers.group());
+    spdlog::info("VM resources are limited by control groups under {}", controllers.group());
     vm::restore_vm_limits(config.data_dir);
   }
   auto space = enter_network_space(config);

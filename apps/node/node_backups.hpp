@@ -1,4 +1,4 @@
-// What takes a node's backups, with its ways to the node's images, its lease and the cluster's log.
+// Creates the node's backup service and connects it to the image store, the lease and the Raft log.
 #pragma once
 
 #include <functional>
@@ -12,7 +12,7 @@
 
 namespace blixard::apps {
 
-/// `to`, `info` and `image_store` outlive its threads.
+/// `to`, `info` and `image_store` must outlive the service's threads.
 [[nodiscard]] std::unique_ptr<backups::service> make_backup_service(
     const node_config& config, const actors::links& to, const actors::shared_info& info,
     images::image_store& image_store,

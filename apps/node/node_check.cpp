@@ -23,13 +23,13 @@
 namespace blixard::apps {
 namespace {
 
-constexpr std::size_t written_bytes = 64 * limits::KiB;  // as much as a start needs, and more
+constexpr std::size_t written_bytes = 64 * limits::KiB;  // more than a start needs
 
 tl::unexpected<start_error> refused(exit_code code, std::string why) {
   return tl::unexpected(start_error{static_cast<int>(code), std::move(why)});
 }
 
-/// The process that runs with this data directory; 0: none does.
+/// Returns the pid of the node that runs on this data directory, or 0.
 pid_t running_node(const std::string& data_dir) {
   const auto page = published_reader::open(data_dir + "/status");
   return page && page->is_writer_alive() ? static_cast<pid_t>(page->pid()) : 0;
@@ -37,7 +37,7 @@ pid_t running_node(const std::string& data_dir) {
 
 // ---------------------------------------------------------------- ports
 
-/// An address as /proc/net/tcp has it: words of the host's byte order in hexadecimal digits.
+/// Formats an address like /proc/net/tcp: 32-bit words in host byte order, in hexadecimal.
 std::string proc_text(const net::address& a) {
   const std::size_t size = a.kind() == net::address::family::v6 ? 16 : 4;
   std::string out;
@@ -48,7 +48,7 @@ std::string proc_text(const net::address& a) {
 
 bool is_any(const std::string& host) { return host.find_first_not_of('0') == std::string::npos; }
 
-/// Sockets that stand in the way of whoever wants to listen there, by inode.
+/// Returns the listening sockets, by inode, that conflict with listening on `where`.
 std::set<std::string> listeners_at(const net::address& where) {
   constexpr std::string_view listens = "0A";
   const auto own = proc_text(where);
@@ -56,7 +56,7 @@ std::set<std::string> listeners_at(const net::address& where) {
   for (const char* table : {"/proc/net/tcp", "/proc/net/tcp6"}) {
     std::ifstream in{table};
     std::string line;
-    std::getline(in, line);  // titles
+    std::getline(in, line);  // header line
     while (std::getline(in, line)) {
       std::istringstream fields{line};
       std::array<std::string, 10> field;
@@ -71,14 +71,14 @@ std::set<std::string> listeners_at(const net::address& where) {
   return out;
 }
 
-/// Whether the process has all of these open. Of one with more rights than this one nobody tells,
-/// or only how many files it has: then they are taken for its own.
+/// Returns true if the process has all of these sockets open. The descriptors of a more privileged
+/// process cannot be read; the sockets are then assumed to be its own.
 bool holds(pid_t pid, std::set<std::string> sockets) {
   std::error_code listing;
   std::filesystem::directory_iterator at{"/proc/" + std::to_string(pid) + "/fd", listing};
   bool is_hidden = static_cast<bool>(listing);
   while (!listing && at != std::filesystem::directory_iterator{}) {
-    std::error_code reading;  // or it was closed meanwhile
+    std::error_code reading;  // also set if the descriptor was just closed
     sockets.erase(std::filesystem::read_symlink(at->path(), reading).string());
     is_hidden = is_hidden || reading == std::errc::permission_denied;
     at.increment(listing);
@@ -94,13 +94,13 @@ start_result<void> check_port(const net::address& where, pid_t node) {
   return refused(exit_code::bind, taken.error().message);
 }
 
-/// Whether one who listens at the first keeps another from listening at the second.
+/// Returns true if listening on `a` prevents listening on `b`.
 bool overlap(const net::address& a, const net::address& b) {
   if (a.port() == 0 || a.port() != b.port() || a.kind() != b.kind()) return false;
   return proc_text(a) == proc_text(b) || is_any(proc_text(a)) || is_any(proc_text(b));
 }
 
-/// The address of metrics is the only one that may have a host's name.
+/// Resolves a host name. Only the metrics address may contain one.
 endpoint resolved(endpoint e) {
   if (net::address::parse(to_string(e))) return e;
   addrinfo hints{};
@@ -152,7 +152,7 @@ start_result<void> check_advertised(const node_config& config) {
 
 // ---------------------------------------------------------------- data directory
 
-/// It, or the folder in which it would be made.
+/// Returns `path` if it exists, or else its nearest existing ancestor.
 std::string existing_part(std::string path) {
   std::error_code ignored;
   while (!path.empty() && path != "/" && !std::filesystem::exists(path, ignored))
@@ -160,7 +160,7 @@ std::string existing_part(std::string path) {
   return path.empty() ? "." : path;
 }
 
-/// Returns whose data it holds; 0: no cluster's yet.
+/// Returns the cluster whose data the directory holds, or 0 if it holds none yet.
 start_result<cluster_id> check_data(const node_config& config) {
   storage::posix_file_system files;
   const auto owner = storage::owner_for(files, config.data_dir, config.id);
@@ -184,7 +184,7 @@ start_result<cluster_id> check_data(const node_config& config) {
 }  // namespace
 
 start_result<void> check_start(const node_config& config) {
-  const bool signs = signs_certificate(config);  // then it has none yet to ask others with
+  const bool signs = signs_certificate(config);  // if so, it has no certificate to present yet
   const auto tls = signs ? tls_ptr{} : read_certificate(config);
   if (!tls) return tl::unexpected(tls.error());
   const auto cluster = check_data(config);

@@ -1,16 +1,16 @@
-// `blixard node --check`: whether a node would start with these settings, so that a reload does not
-// end one that works.
+// `blixard node --check` tests whether a node would start with the given settings, so that a reload
+// does not stop a working node.
 //
-// What a start would do is done, and undone: files are read, one is written, ports are taken, the
-// others are shown the certificate. What this very node holds while it runs is its own: its data
-// directory, and the ports on which it listens.
+// The check performs the startup steps and undoes them: it reads the files, writes a test file,
+// binds the ports, and presents the certificate to the other members. If the node is currently
+// running, its data directory and ports do not count as conflicts.
 #pragma once
 
 #include "apps/node/node_disk.hpp"
 
 namespace blixard::apps {
 
-/// Blocks for three seconds at most, where other members do not answer.
+/// Blocks for at most three seconds if other members do not respond.
 [[nodiscard]] start_result<void> check_start(const node_config& config);
 
 }  // namespace blixard::apps

@@ -33,7 +33,8 @@ tl::unexpected<start_error> fail(const storage::storage_error& e) {
   return tl::unexpected(start_error{storage::exit_code(e.code), e.message});
 }
 
-// The first snapshot of a new cluster: an empty state machine that has applied one empty entry.
+// Writes the first snapshot of a new cluster: an empty state machine that has applied one empty
+// entry.
 start_result<void> bootstrap(const node_config& config, node_disk& disk) {
   disk.cluster = cluster_id{random_bits()};
   if (auto r = disk.store->set_cluster(disk.cluster); !r) return fail(r.error());
@@ -48,11 +49,12 @@ start_result<void> bootstrap(const node_config& config, node_disk& disk) {
   disk.last_index = first.index;
   disk.last_term = first.term;
   disk.raft.snapshot = std::make_shared<const snapshot>(std::move(first));
-  spdlog::info("made a new cluster {:016x}", disk.cluster.value());
+  spdlog::info("created a new cluster {:016x}", disk.cluster.value());
   return {};
 }
 
-// Somebody else is or was a member: by the addresses last known, or by what is left of the log.
+// Returns true if another node is or was a member, according to the saved addresses or the readable
+// part of the log.
 bool knows_others(const node_config& config, const storage::recovery& found) {
   const auto is_other = [&](node_id id) { return id != config.id; };
   if (std::ranges::any_of(load_peers(config.data_dir), is_other, &actors::member_address::id) ||
@@ -66,8 +68,8 @@ bool knows_others(const node_config& config, const storage::recovery& found) {
   });
 }
 
-// A damaged log is the peers' to repair. Where they cannot, nothing is touched, so that a copy of
-// the damaged file can still take its place.
+// Accepts a damaged log if the peers can repair it. Otherwise nothing is modified, so that the
+// damaged file can still be replaced with a copy.
 start_result<void> accept_damage(const node_config& config, storage::store::opened& opened) {
   const auto& found = opened.found;
   const auto what = fmt::format("{} is damaged at offset {}: {}", found.corrupt->file,
@@ -87,7 +89,7 @@ start_result<void> accept_damage(const node_config& config, storage::store::open
   return {};
 }
 
-// Some configuration entry of the log makes this node that.
+// Returns true if a configuration entry in the log applies `op` to this node.
 bool log_makes(node_id self, raft::conf_op op, const storage::recovery& found) {
   return std::ranges::any_of(found.entries, [&](const entry& e) {
     if (e.kind != entry_kind::conf) return false;
@@ -97,7 +99,7 @@ bool log_makes(node_id self, raft::conf_op op, const storage::recovery& found) {
   });
 }
 
-// What a node was made, by its log or snapshot, stays, whatever flags a later start has.
+// The role recorded in the log or snapshot is permanent, regardless of the flags of later starts.
 start_result<bool> is_witness(const node_config& config, const storage::recovery& found) {
   const auto& conf = found.snap.conf;
   if (conf.is_witness(config.id) || log_makes(config.id, raft::conf_op::witness, found))
@@ -107,11 +109,11 @@ start_result<bool> is_witness(const node_config& config, const storage::recovery
                         log_makes(config.id, raft::conf_op::voter, found);
   if (!config.witness || !has_data) return config.witness;
   return fail(exit_code::configuration,
-              "this node is a member with data: it cannot become a witness. Leave --witness out, "
-              "or remove it and join with another id and an empty data directory");
+              "this node is a member with data: it cannot become a witness. Omit --witness, or "
+              "remove the node and join with another id and an empty data directory");
 }
 
-// Whoever made the copy may have gone on with the original.
+// Warns because the original may have kept running after the copy was made.
 void tell_of_copy(const node_config& config, const storage::recovery& found) {
   if (knows_others(config, found))
     spdlog::warn(
@@ -128,14 +130,14 @@ void tell_of_copy(const node_config& config, const storage::recovery& found) {
 
 std::string peers_path(const std::string& data_dir) { return data_dir + "/peers.json"; }
 
-// What came of one question to the members.
+// The result of one request to the members.
 struct attempt {
   std::optional<pb::Answer> answer;
   std::string why;
   errc code = errc::ok;
 };
 
-/// Whom to ask, and as whom.
+/// The addresses to ask, and the credentials to use.
 struct members {
   const std::vector<endpoint>& addresses;
   const tls_ptr& tls;
@@ -157,7 +159,7 @@ attempt query_members(const members& whom, frame_kind kind, const slice& body,
                       if (!reply.error().hint.empty()) out.why += ": " + reply.error().hint;
                     }
                   } else if (!a.ParseFromArray(reply->data(), static_cast<int>(reply->size()))) {
-                    out.why = "an answer that cannot be read";
+                    out.why = "the answer cannot be parsed";
                   } else if (a.error() != 0) {
                     out.why = a.message();
                     out.code = static_cast<errc>(a.error());
@@ -175,14 +177,15 @@ bool lists_as_member(const pb::ClusterStatus& status, node_id id) {
   });
 }
 
-// Whether this id is a member's, or ever was one's; nothing: nobody could say so, see `last`.
+// Returns whether this id is or ever was a member. Returns nullopt if no member could answer;
+// `last` then holds the error.
 std::optional<bool> ask_whether_known(const members& whom, node_id self, attempt& last) {
   pb::Query status;
   status.mutable_cluster_status();
   last = query_members(whom, frame_kind::query, to_slice(status));
   if (!last.answer) return std::nullopt;
   if (lists_as_member(last.answer->status(), self)) return true;
-  // Who left stays in the inventory.
+  // Removed nodes remain in the inventory.
   pb::Query node;
   node.mutable_node_show()->set_id(self.value());
   last = query_members(whom, frame_kind::query, to_slice(node));
@@ -239,12 +242,13 @@ start_result<node_disk> open_disk(const node_config& config) {
                   "snapshot: " + loaded.error().message);
     disk.machine = std::move(loaded->machine);
     const auto whose = loaded->context.cluster;
-    // Parts of two data directories that were put together.
+    // Detects a directory that was assembled from the files of two different clusters.
     if (!may_be_one(whose, disk.cluster))
       return fail(
           exit_code::foreign_data,
-          fmt::format("{}/snap holds the data of cluster {:016x}, {}/node.json says {:016x}",
-                      config.data_dir, whose.value(), config.data_dir, disk.cluster.value()));
+          fmt::format(
+              "{}/snap holds the data of cluster {:016x}, but {}/node.json names cluster {:016x}",
+              config.data_dir, whose.value(), config.data_dir, disk.cluster.value()));
   }
   disk.raft = consensus::take_log(found);
   if (disk.cluster.value() != 0) {
@@ -278,7 +282,7 @@ void save_peers(const std::string& data_dir, const std::vector<actors::member_ad
   if (keep_others)
     for (const auto& m : load_peers(data_dir)) json[to_string(m.id)] = m.address;
   for (const auto& m : members) json[to_string(m.id)] = m.address;
-  // A hint: where it fails, the next change tries again.
+  // The file is only a hint. A failed write is retried on the next change.
   (void)write_file(peers_path(data_dir), json.dump() + "\n", false);
 }
 
@@ -319,7 +323,7 @@ start_result<void> check_witness(const node_config& config) {
   if (!config.witness) return {};
   storage::posix_file_system files;
   const auto found = storage::store::examine(files, config.data_dir);
-  if (!found) return {};  // a running node may have dropped a file meanwhile
+  if (!found) return {};  // a running node may have just deleted a file
   return is_witness(config, *found).map([](bool) {});
 }
 
@@ -359,17 +363,19 @@ start_result<admission_ticket> ask_to_join(const node_config& config, const tls_
   request.mutable_join()->set_level(limits::level);
   if (config.witness) request.mutable_join()->set_disk(disk);
   if (config.witness) request.mutable_join()->set_name(config.name);
-  // Whether this id is known already is asked before anything is changed, and only once: an
-  // admission whose answer was lost must not look like a former life.
+  // Ask whether this id is known only once, before anything is changed. Otherwise an admission
+  // whose answer was lost would look like an earlier membership.
   std::optional<bool> was_member;
   std::string why;
-  // A service goes on: after a power cut the others may be up much later.
+  // A systemd service retries forever, because after a power failure the other nodes may start much
+  // later.
   const bool is_service = ::getenv("NOTIFY_SOCKET") != nullptr;  // NOLINT(concurrency-mt-unsafe)
   const auto began = std::chrono::steady_clock::now();
-  auto refused = std::chrono::steady_clock::time_point::max();  // since when, as a conflict
+  // start of the current run of conflicts
+  auto refused = std::chrono::steady_clock::time_point::max();
   bool is_told = false;
   while (is_service || std::chrono::steady_clock::now() < began + 60s) {
-    // Nobody who starts the service is to wait for as long.
+    // Report readiness after a minute, so that `systemctl start` does not block forever.
     if (is_service && !is_told && std::chrono::steady_clock::now() > began + 60s) {
       tell_service_manager("READY=1\nSTATUS=not admitted yet: " + why);
       is_told = true;
@@ -386,8 +392,8 @@ start_result<admission_ticket> ask_to_join(const node_config& config, const tls_
     why = std::move(got.why);
     if (got.code == errc::unauthenticated)
       return fail(exit_code::tls, "the cluster did not admit this node: " + why);
-    // A host that went down without a word looks for a while as if it were still there.
-    // Nor do several that join at once get in each other's way for long.
+    // Retry conflicts for a while: a host that crashed briefly appears to be still connected, and
+    // nodes that join simultaneously block each other briefly.
     const auto now = std::chrono::steady_clock::now();
     refused = got.code == errc::conflict ? std::min(refused, now)
                                          : std::chrono::steady_clock::time_point::max();

@@ -1,4 +1,5 @@
-// What a node finds, or makes, in its data directory before anything else starts.
+// Opens or creates a node's data directory, and joins the cluster, before the rest of the node
+// starts.
 #pragma once
 
 #include <memory>
@@ -18,7 +19,7 @@
 
 namespace blixard::apps {
 
-/// Why a node cannot start: the exit code and what a person is told.
+/// Why a node cannot start: the exit code and the message for the user.
 struct start_error {
   int code = 0;
   std::string message;
@@ -27,91 +28,96 @@ struct start_error {
 template <class T>
 using start_result = tl::expected<T, start_error>;
 
-/// The recovered (or new) durable state, ready for the core and the state machine.
+/// The recovered or newly created durable state, ready for the Raft core and the state machine.
 struct node_disk {
   std::unique_ptr<storage::file_system> files;
   std::unique_ptr<storage::store> store;
-  cluster_id cluster;  // 0: has yet to join
+  cluster_id cluster;  // 0 if the node has not joined yet
   raft::disk_state raft;
-  state::machine machine;                              // at the snapshot
-  std::optional<storage::incoming_snapshot> incoming;  // what has arrived of a newer snapshot
+  state::machine machine;                              // as of the snapshot
+  std::optional<storage::incoming_snapshot> incoming;  // a partly received newer snapshot
   log_index last_index;
   blixard::term last_term;
   std::uint64_t truncated_bytes = 0;
-  bool witness = false;  // votes, has no data
-  bool copy = false;     // of an older data directory, and not brought up yet
+  bool witness = false;  // votes but stores no data
+  bool copy = false;     // the directory is a copy and has not caught up yet
   std::uint64_t repair =
-      0;  // not 0: the log is damaged, the peers repair it (raft::config::repair)
+      0;  // Non-zero if the log is damaged and the peers must repair it (raft::config::repair).
 };
 
-/// Opens config.data_dir. A fresh directory with --bootstrap becomes a cluster of one: a snapshot
-/// at index 1, term 1, whose configuration is this node. A damaged log is repairable where other
-/// members are known; else, and where term and vote are lost, that is exit code 10 and the
-/// directory stays as it is.
+/// Opens config.data_dir. With --bootstrap, an empty directory becomes a single-node cluster: a
+/// snapshot at index 1, term 1, with this node as the only voter.
+///
+/// A damaged log can be repaired if other members are known. If none are, or if the term and vote
+/// are lost, this fails with exit code 10 and leaves the directory unchanged.
 [[nodiscard]] start_result<node_disk> open_disk(const node_config& config);
 
-/// The members' addresses as last known, in `peers.json`: a hint for a restart, so that a node
-/// finds its peers before it has heard from any. Missing or damaged: empty.
+/// Returns the members' last known addresses from `peers.json`, which lets a restarted node find
+/// its peers. Returns an empty list if the file is missing or damaged.
 [[nodiscard]] std::vector<actors::member_address> load_peers(const std::string& data_dir);
-/// `keep_others`: these are some of the members only.
+/// If `keep_others` is set, `members` is a partial list and the other saved addresses are kept.
 void save_peers(const std::string& data_dir, const std::vector<actors::member_address>& members,
                 bool keep_others = false);
 
-/// The node's certificate, with which it also asks as a client; null: without TLS.
+/// The node's TLS credentials, which it also uses as a client; null without TLS.
 using tls_ptr = std::shared_ptr<net::tls_credentials>;
 
-/// What a node learns when it is admitted.
+/// The information that a node receives when it is admitted.
 struct admission_ticket {
   cluster_id cluster;
   std::vector<actors::member_address> members;
-  /// This id was a member's before it asked, then or once: whatever it had acknowledged and voted
-  /// is lost, in terms up to this one.
+  /// The id is or once was a member. Everything that it acknowledged or voted for, in terms up to
+  /// `term`, is lost.
   bool was_member = false;
   blixard::term term;
   routing::peer_keys keys{};
 };
 
-/// Durably: until it has the cluster's state, and as a witness, a node knows its peers by these.
+/// Saves the members' keys durably. A node identifies its peers by them until it has the cluster
+/// state; a witness always does.
 [[nodiscard]] start_result<void> save_keys(const std::string& data_dir,
                                            const admission_ticket& ticket);
 
-/// For a node that comes back with an empty disk: durably, everything that it once acknowledged or
-/// voted, in terms up to `known`, is lost. It runs as one whose log is damaged, and counts again
-/// when its peers have brought it up (runtime/consensus/raft/core_repair.cpp).
+/// For a node that returns with an empty disk: durably records that everything it acknowledged or
+/// voted for, in terms up to `known`, is lost. The node then runs as if its log were damaged, and
+/// counts towards quorums again once its peers have brought it up to date
+/// (runtime/consensus/raft/core_repair.cpp).
 ///
-/// That is made for disks that still know their vote. Here it is lost, too, which is safe: `known`
-/// is the term of the entry that admits the node, and a majority without it has committed that one
-/// after the loss. Whoever got the lost vote in a higher term, and could still win with it, needs
-/// one more vote from that majority, which refuses a log without the entry; and a majority that was
-/// in a higher term already would not have committed it. The node takes `known` for its own term,
-/// so that no older leader repairs it.
+/// Log repair is designed for disks that still hold their vote. Here the vote is lost too, but that
+/// is safe. `known` is the term of the entry that admits the node, and a majority without this node
+/// committed that entry after the loss. A candidate that got the lost vote in a higher term, and
+/// could still win with it, needs another vote from that majority, which rejects any log that lacks
+/// the entry. And a majority that was already in a higher term would not have committed the entry.
+/// The node adopts `known` as its term, so that no older leader can repair it.
 ///
-/// An id that was removed starts over in the same way: members that were away at that time still
-/// count its vote, and with a node whose empty log refuses nobody they could elect a leader of a
-/// configuration that is over.
+/// A removed id starts over in the same way. Members that missed the removal still count its vote,
+/// and since an empty log would vote for any candidate, they could elect a leader of an obsolete
+/// configuration.
 [[nodiscard]] start_result<void> start_over(node_disk& disk, blixard::term known);
 
-/// A start line may keep its --join. Error: who listens there is of another cluster than the data
-/// of this node (exit 6). That nobody answers is none.
+/// Checks --join on a node that is already a member, which may keep the flag. Fails with exit code
+/// 6 if the node at that address belongs to a different cluster. No response is not an error.
 [[nodiscard]] start_result<void> check_join(const node_config& config, const tls_ptr& tls,
                                             cluster_id ours);
 
-/// Without a lock or a change. Error: a member with data is to become a witness (exit 3).
+/// Fails with exit code 3 if --witness is given for a member that has data. Takes no lock and
+/// changes nothing.
 [[nodiscard]] start_result<void> check_witness(const node_config& config);
 
-/// Of a data directory that was never part of one, where nobody says how it becomes one.
+/// Returns the error message for a data directory without a cluster, when neither --bootstrap nor
+/// --join is given.
 [[nodiscard]] std::string no_cluster_yet(const node_config& config);
-/// Of an advertised address.
+/// Returns the error message for an advertised address that other nodes cannot connect to.
 [[nodiscard]] std::string not_dialled(const std::string& address);
 
-/// Whether the other members take this certificate, or a node without one, as far as one of them
-/// answers. Errors: exit code 14. A member's start does not ask: whoever switches a cluster to or
-/// from TLS has to start one node first.
+/// Checks that the other members accept this certificate, or a node without one. Fails with exit
+/// code 14; passes if no member responds. A normal start skips this check, because switching a
+/// cluster to or from TLS requires starting one node first.
 [[nodiscard]] start_result<void> check_certificate(const node_config& config, const tls_ptr& tls);
 
-/// Asks the members in `config.join` to admit this node, again and again for up to a minute (the
-/// cluster may be starting too). `disk`: pb::Node.disk. Errors: exit code 3 with what the last
-/// member said, at once and 14 where TLS stands between the two.
+/// Asks the members in `config.join` to admit this node. Retries for up to a minute, because the
+/// cluster may also be starting. `disk` is pb::Node.disk. Fails with exit code 3 and the last
+/// member's error, or immediately with exit code 14 if TLS authentication fails.
 [[nodiscard]] start_result<admission_ticket> ask_to_join(const node_config& config,
                                                          const tls_ptr& tls,
                                                          const std::string& advertise,

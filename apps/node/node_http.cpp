@@ -23,7 +23,7 @@ tl::unexpected<start_error> no_http(exit_code code, const std::string& what, con
       static_cast<int>(code), what + why.message + (why.hint.empty() ? "" : ": " + why.hint)});
 }
 
-/// By which people may reach it.
+/// Returns the names and addresses under which users may reach this host.
 std::vector<std::string> names_of_host(const node_config& config) {
   std::array<char, 256> own{};
   (void)::gethostname(own.data(), own.size() - 1);
@@ -41,8 +41,9 @@ tl::expected<std::string, error> text_of_setting(const char* name, const std::st
   });
 }
 
-/// The operator's own; else one that the cluster's authority signs; else the node's. A witness has
-/// no authority, and a host that has just joined gets it in a moment.
+/// Returns the certificate from --http-cert, or else one signed by the cluster's CA. If there is
+/// neither, the result has no chain and the node's certificate is used: a witness has no CA, and a
+/// node that has just joined receives it shortly afterwards.
 tl::expected<api::certificate_texts, error> read_web_certificate(const node_config& config) {
   const auto& tls = config.tls;
   api::certificate_texts out;
@@ -80,8 +81,8 @@ start_result<void> check_http(const node_config& config) {
     return no_http(exit_code::configuration, "http: ", where.error());
   std::error_code ignored;
   if (!http.page_dir.empty() && !std::filesystem::is_directory(http.page_dir, ignored))
-    return no_http(exit_code::configuration,
-                   "page-dir: ", make_error(errc::not_found, http.page_dir + " is not a folder"));
+    return no_http(exit_code::configuration, "page-dir: ",
+                   make_error(errc::not_found, http.page_dir + " is not a directory"));
   if (http.cert.empty()) return {};
   const auto ok = api::web_certificate([&] { return read_web_certificate(config); }).renew();
   return ok ? start_result<void>{} : no_http(exit_code::tls, "", ok.error());
@@ -104,12 +105,13 @@ start_result<http_ptr> open_http(const node_config& config, const tls_ptr& tls,
   for (const auto& f : page::files()) options.page.push_back({f.path, f.content_type, f.bytes});
   auto opened = api::server::open(std::move(options), of_io, io);
   if (opened) {
-    spdlog::info("the API and the web page are at {}", url_of(opened->get(), config));
+    spdlog::info("the API and the web UI are at {}", url_of(opened->get(), config));
     return std::move(*opened);
   }
   if (config.http.is_chosen) return no_http(exit_code::bind, "http: ", opened.error());
-  spdlog::warn("this node has no API and no web page: {}. --http gives it another address",
-               opened.error().message);
+  spdlog::warn(
+      "the API and the web UI are unavailable on this node: {}. Choose another address with --http",
+      opened.error().message);
   return http_ptr{};
 }
 

@@ -1,4 +1,4 @@
-// The node's HTTP server (runtime/api): what it is told of the node, and its certificate.
+// Sets up the node's HTTP server (runtime/api): its options, its certificate and its metrics.
 #pragma once
 
 #include <functional>
@@ -15,14 +15,15 @@ namespace blixard::apps {
 
 using http_ptr = std::unique_ptr<api::server>;
 
-/// Listens. Null: it is off, or the usual address is taken, which is worth a warning only.
+/// Starts listening. Returns null if HTTP is off, or if the default address is in use, which only
+/// causes a warning.
 [[nodiscard]] start_result<http_ptr> open_http(const node_config& config, const tls_ptr& tls,
                                                std::function<node_id()> leader, net::loop& of_io,
                                                net::transport& io);
-/// What keeps a node with these settings from starting, but for a port that is taken.
+/// Validates the HTTP settings. Does not check whether the port is free.
 [[nodiscard]] start_result<void> check_http(const node_config& config);
 
-/// "https://127.0.0.1:7080"; empty without a server.
+/// Returns a URL such as "https://127.0.0.1:7080", or an empty string if there is no server.
 [[nodiscard]] std::string url_of(const api::server* server, const node_config& config);
 [[nodiscard]] std::vector<metrics::registry::binding> bind_http(metrics::registry& registry,
                                                                 const api::server* server);

@@ -1,4 +1,4 @@
-// What keeps a node's images, with its way into the cluster's log.
+// Creates the node's image store and connects it to the Raft log.
 #pragma once
 
 #include <functional>
@@ -12,7 +12,7 @@
 
 namespace blixard::apps {
 
-/// `to` outlives it.
+/// `to` must outlive the store.
 [[nodiscard]] std::unique_ptr<images::image_store> make_image_store(
     const node_config& config, const tls_ptr& tls, const actors::links& to,
     images::snapshot_fn snapshot, images::targets_fn targets,

@@ -95,8 +95,8 @@ tl::expected<std::string, std::string> vm_page(const node_config& config,
     return stats::exposition_of(recorder.all(stats::this_moment())) +
            (of_backups != nullptr ? of_backups->exposition() : "");
   return tl::unexpected<std::string>(
-      "this page would name the VMs of all tenants to everybody who reaches this address; "
-      "the node's setting vm-metrics = \"on\" allows that");
+      "this page would list the VMs of all tenants to anyone who can reach this address; set "
+      "vm-metrics = \"on\" in the node's settings to allow that");
 }
 
 }  // namespace blixard::apps

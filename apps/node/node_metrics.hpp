@@ -1,4 +1,4 @@
-// Numbers that parts of the node keep themselves, bound to the metrics that show them.
+// Binds the counters that the node's components maintain to the metrics that expose them.
 #pragma once
 
 #include <string>
@@ -17,18 +17,18 @@ struct backup_view;
 
 namespace blixard::apps {
 
-/// The bindings end when the vector is destroyed: before the transport and the pool.
+/// Destroying the vector removes the bindings. Destroy it before the transport and the pool.
 [[nodiscard]] std::vector<metrics::registry::binding> bind_io(
     metrics::registry& r, const net::transport& io, const routing::buffer_pool& pool,
     const routing::inbound_budget& inbound);
 
-/// What the data directory's file system has.
+/// Binds the size and free space of the data directory's file system.
 [[nodiscard]] std::vector<metrics::registry::binding> bind_disk(metrics::registry& r,
                                                                 const std::string& data_dir);
 
-/// The text of /metrics/vms, or why it is not shown. That address asks nobody for a name. So unless
-/// the node was told to, it shows VMs only to those who could have `vm list` without one.
-/// `of_backups` may be null.
+/// Returns the text of /metrics/vms, or the reason why it is not served. The metrics endpoint has
+/// no authentication. So unless vm-metrics is "on", VMs are shown only if its clients could also
+/// run `vm list` without credentials. `backups` may be null.
 [[nodiscard]] tl::expected<std::string, std::string> vm_page(const node_config& config,
                                                              const stats::recorder& recorder,
                                                              const state::backup_view* of_backups);

@@ -31,8 +31,8 @@ namespace {
 constexpr std::uint32_t ethernet_mtu = 1500;
 constexpr std::uint32_t least_mtu = 1280;
 
-// For the one way out of the process that has no way back to its parts. Set once, by the main
-// thread, before there are others.
+// For leave_network(), which runs on a fatal exit and has no access to the node object. Set once,
+// by the main thread, during startup.
 std::atomic<network::host_network*> opened{nullptr};
 
 std::string address_text(const sockaddr* address) {
@@ -47,7 +47,8 @@ std::string address_text(const sockaddr* address) {
              : "";
 }
 
-/// What the walls are made of, which a kernel may have for IPv4 alone. Only tried.
+/// The nftables features that the firewall policy uses, which a kernel may support only for IPv4.
+/// These rules are checked but never installed.
 constexpr const char* walls6 = R"(table ip6 blixard_try {
   chain a { type filter hook prerouting priority raw; fib saddr . iif oif missing drop; }
   chain b { type filter hook forward priority filter; reject with icmpv6 type admin-prohibited; }
@@ -56,7 +57,8 @@ constexpr const char* walls6 = R"(table ip6 blixard_try {
 }
 )";
 
-/// Whether the host has it, and the node may tell guests of a router (CAP_NET_RAW).
+/// Returns true if the host supports IPv6 and the node may send router advertisements to guests
+/// (CAP_NET_RAW).
 bool has_ipv6() {
   std::string off;
   std::ifstream{"/proc/sys/net/ipv6/conf/all/disable_ipv6"} >> off;
@@ -65,7 +67,7 @@ bool has_ipv6() {
          network::run_tool({network::find_tool("nft"), "-c", "-f", "-"}, walls6).ok();
 }
 
-/// The MTU of the link that has the address; 0: none of this host has.
+/// Returns the MTU of the interface that has `address`, or 0 if no interface on this host has it.
 std::uint32_t mtu_at(const std::string& address) {
   ifaddrs* all = nullptr;
   if (::getifaddrs(&all) != 0) return 0;
@@ -82,7 +84,7 @@ std::uint32_t mtu_at(const std::string& address) {
   return mtu;
 }
 
-/// What a packet between hosts has in front of a VM's.
+/// Returns the size of the headers that the tunnel between hosts adds to a VM's packet.
 std::uint32_t head_bytes(const network::host& here) {
   const std::uint32_t outer = here.address.find(':') == std::string::npos ? 20 : 40;
   const std::uint32_t wireguard = 8 + 32;
@@ -96,23 +98,23 @@ node_network none(std::string reason) {
   return out;
 }
 
-/// As `none`, for a node that may have had one before.
+/// Like no_network(), but also removes a network that an earlier run created.
 node_network none_any_more(node_id self, std::string reason) {
   if (network::reconciler::clear_away(self))
     spdlog::info("this node has removed its VM network from the host: {}", reason);
   return none(std::move(reason));
 }
 
-/// Where the node's part of the network between the hosts begins. Behind a translated address
-/// others reach it all the same, and it has another one itself.
+/// Returns the local address of the tunnel between hosts. Behind NAT, the advertised address is not
+/// local, so the bind address is used.
 std::string own_address(const std::string& advertised, bool has_it, const std::string& bound) {
   if (has_it) return advertised;
   if (bound != "0.0.0.0" && bound != "::") return bound;
   return advertised.find(':') == std::string::npos ? "0.0.0.0" : "::";
 }
 
-/// By WireGuard where nodes prove who they are: the key of a node is as good as what vouches for
-/// it.
+/// Uses WireGuard only if the cluster has TLS, because a tunnel key is trustworthy only if the node
+/// that registers it is authenticated.
 void connect_hosts(const node_config& config, network::reconciler& reconciler, network::host& here,
                    node_network& out) {
   std::string why = "the cluster has no TLS";
@@ -120,17 +122,18 @@ void connect_hosts(const node_config& config, network::reconciler& reconciler, n
     if (auto key = reconciler.encrypt()) {
       here.has_tunnel = true;
       out.tunnel_key = std::move(*key);
-      out.reason = "between hosts by WireGuard, encrypted";
+      out.reason = "WireGuard between hosts, encrypted";
       return;
     } else {
       why = key.error().message;
     }
   }
-  out.reason = "between hosts by VXLAN, not encrypted: " + why;
-  if (config.tls.configured()) spdlog::warn("the traffic of VMs goes {}", out.reason);
+  out.reason = "VXLAN between hosts, not encrypted: " + why;
+  if (config.tls.configured()) spdlog::warn("VM traffic uses {}", out.reason);
 }
 
-/// Others reach a namespace of the node's own by a port of its host.
+/// Forwards a host port into the node's private namespace, so that other hosts can reach the
+/// tunnel.
 void lead_in(const network::uplink& by, network::host& here, node_network& out) {
   const auto port = static_cast<std::uint16_t>(network::main_port(here));
   std::string why;
@@ -138,15 +141,15 @@ void lead_in(const network::uplink& by, network::host& here, node_network& out) 
     why = "slirp4netns cannot forward IPv6 ports";
   else if (!by.let_in({{port, true}, false}))
     why = "port " + std::to_string(port) + " (UDP) cannot be opened";
-  out.is_relayed = true;  // to those that have no tunnel to it
+  out.is_relayed = true;  // matters to hosts that have no WireGuard tunnel to this one
   out.is_alone = !why.empty();
   here.address = out.is_alone ? "" : "0.0.0.0";
   if (!out.is_alone) return;
   out.reason = "limited to this host: " + why;
-  spdlog::warn("VMs here and those on other hosts do not reach each other: {}", why);
+  spdlog::warn("VMs on this host and on other hosts cannot reach each other: {}", why);
 }
 
-/// Runs it where the VMs' network is.
+/// Runs `what` in the network namespace of the VMs.
 template <class What>
 void go_and(const std::shared_ptr<network::private_namespace>& space, What what) {
   if (!space) return what();
@@ -162,13 +165,13 @@ bool offers(const node_config& config, const char* backend) {
 }
 bool offers_qemu(const node_config& config) { return offers(config, "qemu"); }
 
-/// Whether the node needs no namespace of its own, whatever it had in a former life.
+/// Returns true if the node needs no private namespace, even if an earlier run had one.
 bool has_no_space(const node_config& config) {
   return config.witness || config.network == "off" || config.network == "nat" || ::geteuid() == 0 ||
          may_manage_network();
 }
 
-/// Takes the network, and finds out what can be had there.
+/// Takes control of the host's VM network and detects the available features.
 tl::expected<network::reconciler, error> prepare(const node_config& config, bool alone,
                                                  const std::string& advertise, network::host& here,
                                                  node_network& out) {
@@ -188,7 +191,8 @@ network_space enter_network_space(const node_config& config) {
   if (has_no_space(config)) return nullptr;
   const auto where = config.advertise.value_or(config.bind);
   if (!offers_qemu(config) || (is_loopback(where) && config.network != "routed")) return nullptr;
-  // The node enters the namespace itself, and processes that it runs would lose sudo and groups.
+  // The node itself enters the namespace, so its process workloads would lose sudo and their
+  // groups.
   if (offers(config, "process") && config.network != "routed")
     return tl::unexpected(
         make_error(errc::unsupported,
@@ -201,13 +205,15 @@ network_space enter_network_space(const node_config& config) {
 
 node_network open_network(const node_config& config, const std::string& advertise,
                           const std::vector<std::uint16_t>& ports, const network_space& space) {
-  // Its slirp4netns would keep ports of the host, that of the network between the hosts as well.
+  // Remove an earlier run's namespace. Its slirp4netns would keep host ports open, including the
+  // tunnel's.
   if (space && !*space && has_no_space(config))
     network::private_namespace::clear_away(config.data_dir);
   if (config.witness) return none_any_more(config.id, "a witness runs no VMs");
   if (config.network == "off") return none_any_more(config.id, "--network off");
   if (config.network == "nat") {
-    auto out = none_any_more(config.id, "VMs reach the outside and this host, but not each other");
+    auto out = none_any_more(config.id,
+                             "VMs can reach external networks and this host, but not each other");
     out.has_nat = true;
     return out;
   }
@@ -230,7 +236,7 @@ node_network open_network(const node_config& config, const std::string& advertis
   auto& reconciler = *made;
   if (!reconciler) {
     spdlog::log(config.network == "routed" ? spdlog::level::warn : spdlog::level::info,
-                "VMs have no addresses of their own here: {}", reconciler.error().message);
+                "VMs on this node get no IP addresses: {}", reconciler.error().message);
     return none(reconciler.error().message);
   }
   here.mtu = std::max((mtu == 0 ? ethernet_mtu : std::min(mtu, ethernet_mtu)) - head_bytes(here),
@@ -238,9 +244,9 @@ node_network open_network(const node_config& config, const std::string& advertis
   out.link_mtu = here.mtu;
   if (*space) {
     if (!alone) lead_in((*space)->way_out(), here, out);
-    out.reason += "; in a namespace of the node's own, since it is not root";
+    out.reason += "; in a private network namespace, because the node is not root";
     out.space = (*space)->path();
-    // The routes of the host are not seen from there.
+    // The host's routes are not visible inside the namespace.
     here.cloud_router = network::cloud_router(network::routes_of_host());
   }
   out.host = std::make_unique<network::host_network>(

@@ -1,8 +1,9 @@
-// Whether a node gives its VMs a network of their own, and what keeps it.
+// Decides whether a node gives its VMs a routed network, and sets that network up.
 //
-// By itself a node does where other hosts can reach it: one that listens on loopback alone is
-// somebody's trial, several of which may share a host, and makes no host-wide links. --network says
-// otherwise. Where it cannot be had, `node show` tells why.
+// By default a node does so if other hosts can reach it. A node that listens only on loopback is
+// probably a test setup, possibly one of several on the host, so it creates no host-wide
+// interfaces. --network overrides the default. If the network is unavailable, `node show` gives the
+// reason.
 #pragma once
 
 #include <cstdint>
@@ -16,32 +17,35 @@
 namespace blixard::apps {
 
 struct node_network {
-  std::unique_ptr<network::host_network> host;  // null: VMs have QEMU's user-mode network at most
+  /// Null if VMs have at most QEMU's user-mode network.
+  std::unique_ptr<network::host_network> host;
   std::uint32_t link_mtu = 0;
   bool has_ipv6 = false;
   bool has_nat = false;     // --network nat
-  std::string space;        // where it is (vm::launch_plan); empty: on the host
-  std::string reason;       // for a person
-  std::string tunnel_key;   // others encrypt for it; empty: nothing is
-  bool is_alone = false;    // other hosts do not reach its VMs
+  std::string space;        // network namespace (see vm::launch_plan); empty means the host's
+  std::string reason;       // shown by `node show`
+  std::string tunnel_key;   // WireGuard public key; empty if traffic is not encrypted
+  bool is_alone = false;    // other hosts cannot reach this node's VMs
   bool is_relayed = false;  // pb::Node.relayed
 
   void describe(pb::Node& self) const;
 };
 
-/// What a node without root's rights has instead of the host's network, if it is to have one.
+/// The private network namespace that an unprivileged node uses instead of the host's network.
 using network_space = tl::expected<std::shared_ptr<network::private_namespace>, error>;
 
-/// Null: it needs none. Before there are threads.
+/// Enters the private namespace, or returns null if the node needs none. Must be called before any
+/// thread is started.
 [[nodiscard]] network_space enter_network_space(const node_config& config);
 
-/// `advertise`: host:port; `ports`: on which the node itself listens. The node has its data
-/// directory by now.
+/// `advertise` is host:port, and `ports` are the ports on which the node itself listens. The data
+/// directory must already be open.
 [[nodiscard]] node_network open_network(const node_config& config, const std::string& advertise,
                                         const std::vector<std::uint16_t>& ports,
                                         const network_space& space);
 
-/// Removes what this process has made of networks: the node is no member any more.
+/// Removes the VM network that this process created. Called when the node has been removed from the
+/// cluster.
 void leave_network();
 
 }  // namespace blixard::apps

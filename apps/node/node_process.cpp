@@ -21,10 +21,10 @@ void start_logging(const std::string& level) {
   spdlog::set_level(spdlog::level::from_str(level));
 }
 
-// What is large and brief (a snapshot while it is packed) goes back to the kernel when it is let
-// go. By itself malloc raises this threshold to the size of whatever was freed, and then keeps as
-// much in the heap of every thread that ever held a snapshot. The other two keep their usual
-// hysteresis.
+// Large, short-lived blocks, such as a snapshot during compression, should return to the kernel
+// when they are freed. By default malloc raises its mmap threshold to the size of any freed block,
+// and then retains that much in the heap of every thread that ever held a snapshot. The other two
+// settings preserve the usual hysteresis.
 void return_large_memory() {
   (void)mallopt(M_MMAP_THRESHOLD, 512 * 1024);
   (void)mallopt(M_TRIM_THRESHOLD, 1024 * 1024);
@@ -36,8 +36,8 @@ std::size_t clients_allowed() {
   const auto clients = clients_for(descriptors);
   if (clients < limits::connections_max)
     spdlog::warn(
-        "this process may have {} files open, which is enough for {} clients; {} would be enough "
-        "for all {} (LimitNOFILE, ulimit -n)",
+        "the open file limit is {}, which is enough for {} clients; raise it to {} for the maximum "
+        "of {} clients (LimitNOFILE, ulimit -n)",
         descriptors, clients, descriptors_for_all_clients(), limits::connections_max);
   return clients;
 }

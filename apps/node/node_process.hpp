@@ -1,4 +1,4 @@
-// What a node sets for its whole process: the log, the heap, the number of open files.
+// Process-wide settings of a node: logging, the heap and the open file limit.
 #pragma once
 
 #include <cstddef>
@@ -6,11 +6,11 @@
 
 namespace blixard::apps {
 
-/// On stderr.
+/// Logs to stderr.
 void start_logging(const std::string& level);
-/// Before there is much on the heap.
+/// Makes malloc return large blocks to the kernel. Call this before the heap grows.
 void return_large_memory();
-/// Raises the limit of open files. How many clients the node takes: as many as that is enough for.
+/// Raises the open file limit, and returns the number of clients that the new limit allows.
 [[nodiscard]] std::size_t clients_allowed();
 
 }  // namespace blixard::apps

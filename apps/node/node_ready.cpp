@@ -14,17 +14,17 @@ namespace {
 using namespace std::chrono_literals;
 using clock = std::chrono::steady_clock;
 constexpr auto ready_poll_interval = 10ms;
-constexpr auto alone_max = 500ms;       // without a majority of the members in sight
-constexpr auto leaderless_max = 2s;     // with one: it may take some elections
-constexpr auto unregistered_max = 10s;  // a former life's lease may have to end first
+constexpr auto alone_max = 500ms;       // while no majority is connected
+constexpr auto leaderless_max = 2s;     // with a majority, which may need several elections
+constexpr auto unregistered_max = 10s;  // the previous incarnation's lease may have to expire first
 constexpr std::uint64_t lag_max = 1000;
 
 bool has_lease(const actors::shared_info& info) {
   return net::boottime_ns() < info.lease_ends_ns.load(std::memory_order_relaxed);
 }
 
-/// The only member of a new cluster brings it to its own level at once; a VM that is created before
-/// that has no address.
+/// The only member of a new cluster immediately raises the feature level to its own. A VM created
+/// before that would get no address.
 bool has_its_rules(const actors::shared_info& info) {
   const auto raft = info.raft.load();
   return !raft || raft->conf.voters.size() != 1 ||
@@ -35,7 +35,8 @@ bool can_take_vms(const actors::shared_info& info) {
   return info.registered.load(std::memory_order_acquire) && has_lease(info) && has_its_rules(info);
 }
 
-/// Whether enough voters are connected to elect somebody; of who knows no members yet: anybody.
+/// Returns true if enough voters are connected to elect a leader. If no voters are known yet, any
+/// connected peer is enough.
 bool sees_a_majority(const actors::shared_info& info) {
   const auto raft = info.raft.load();
   const auto view = info.links.load();
@@ -48,7 +49,7 @@ bool sees_a_majority(const actors::shared_info& info) {
   return static_cast<std::size_t>(seen + own) > voters.size() / 2;
 }
 
-/// How many committed entries are not applied yet.
+/// Returns the number of committed entries that are not applied yet.
 std::uint64_t lag_of(const actors::shared_info& info) {
   const auto s = info.flags->read();
   const auto committed =
@@ -81,14 +82,14 @@ metrics::readiness readiness_of(const actors::shared_info& info, const node_conf
   if (!s.raft.leader)
     r.reasons.emplace_back("no leader is known");
   else if (silent_ns > config.election_max_ms * std::uint64_t{1'000'000})
-    r.reasons.emplace_back("the leader was not heard within an election timeout");
+    r.reasons.emplace_back("no message from the leader within the election timeout");
   else if (!info.witness && !info.registered.load(std::memory_order_acquire))
-    r.reasons.emplace_back("not registered with the cluster yet: it is given no VMs");
+    r.reasons.emplace_back("not registered with the cluster yet: this node gets no VMs");
   else if (!info.witness && !has_lease(info))
-    r.reasons.emplace_back("without a lease: this node may not run VMs");
+    r.reasons.emplace_back("no lease: this node may not run VMs");
   if (lag_of(info) > lag_max)
     r.reasons.emplace_back("more than 1000 committed entries are not applied yet");
-  const auto room = storage::look_at_room(config.data_dir, info.room.load());
+  const auto room = storage::look_at_room(config.data_dir, info.data_dir_space.load());
   if (room != storage::free_space::enough || (view && view->disk_full))
     r.reasons.emplace_back("the data directory cannot be written");
   return r;

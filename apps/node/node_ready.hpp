@@ -1,9 +1,10 @@
-// When a node is ready: when the next `vm create` finds it.
+// Node readiness. A node is ready when the next `vm create` can be placed on it.
 //
-// That takes a leader, a registration with it and a lease, some tenths of a second after everything
-// listens. The `ready` line waits for them, but not for what may never come: a member that is
-// started before the others has no leader, one with a damaged log is repaired first, one with a new
-// disk may have gigabytes to get. They say `ready` all the same, and /readyz says what is missing.
+// That requires a leader, a registration and a lease, which take a few tenths of a second after the
+// node starts listening. The `ready` line waits for them, unless the wait could be unbounded: a
+// node that starts before the others has no leader, a damaged log must be repaired first, and a
+// node with a new disk may have gigabytes to receive. Such a node prints `ready` anyway, and
+// /readyz reports what is missing.
 #pragma once
 
 #include <functional>
@@ -15,12 +16,13 @@
 
 namespace blixard::apps {
 
-/// What /readyz says. Any thread.
+/// Returns the result for /readyz. May be called from any thread.
 [[nodiscard]] metrics::readiness readiness_of(const actors::shared_info& info,
                                               const node_config& config);
 
-/// Returns when the node can take VMs, when it is no use to wait for that, or when it is told to
-/// stop. `hurry` is called now and then: what would be done with the next tick may be done at once.
+/// Returns when the node can run VMs, when further waiting is pointless, or when the node is asked
+/// to stop. `send_ticks` is called periodically to trigger work that would otherwise wait for the
+/// next tick.
 void wait_until_ready(const actors::shared_info& info, const stop_signals& signals,
                       const std::function<void()>& hurry);
 

@@ -1,4 +1,4 @@
-// What a node says of itself when it registers.
+// Builds the record with which a node registers in the cluster.
 #pragma once
 
 #include <cstdint>
@@ -13,10 +13,11 @@
 
 namespace blixard::apps {
 
-/// What works on this host, and of that what the configuration names if it names any.
+/// Returns the backends that work on this host, restricted to the configured ones if any are
+/// configured.
 [[nodiscard]] std::vector<vm::backend_kind> offered_backends(const node_config& config);
 
-/// `advertise`: host:port; `disk`: vm::lease_page::disk().
+/// `advertise` is host:port, and `disk` is vm::lease_page::disk().
 [[nodiscard]] std::shared_ptr<const pb::Node> describe_node(const node_config& config,
                                                             const std::string& advertise,
                                                             std::uint64_t disk,

@@ -18,12 +18,12 @@ namespace {
 
 using namespace std::chrono_literals;
 using clock = std::chrono::steady_clock;
-constexpr auto plan_max = 2s;  // to agree on a longer lease, and on the end of one
+constexpr auto plan_max = 2s;  // timeout for extending the lease, and for giving it up
 
 std::atomic<const std::string*> lease_path{nullptr};
 
-/// Asks for a last lease of that length. False: without a leader that agrees in time it is as long
-/// as ever.
+/// Requests a final lease of the given duration. Returns false if no leader grants it in time; the
+/// normal lease then applies.
 bool hold_lease(const stopping_node& node, std::chrono::seconds duration) {
   using actors::stop_plan;
   const auto has = [&](stop_plan p) { return node.info.plan.load(std::memory_order_acquire) == p; };
@@ -35,8 +35,9 @@ bool hold_lease(const stopping_node& node, std::chrono::seconds duration) {
   return has(stop_plan::granted);
 }
 
-/// VMs that can move live go to other nodes, for as long as the cluster allows. The lease comes
-/// first, and is long enough for those that stay: the other hosts may be shutting down, too.
+/// Live-migrates the VMs that support it, for as long as the cluster settings allow. The lease is
+/// requested first and is long enough for the VMs that stay, because the other hosts may be
+/// shutting down too.
 void let_vms_leave(const stopping_node& node) {
   constexpr auto leaderless_max = 5s;
   auto& info = node.info;
@@ -48,7 +49,7 @@ void let_vms_leave(const stopping_node& node) {
     const auto time = info.evacuation_time.load(std::memory_order_acquire);
     node.signals.allow(time + 2 * stop_max);
     ask_for_time(time + 3 * stop_max);
-    spdlog::info("the host shuts down: its VMs have up to {} s to move to other nodes",
+    spdlog::info("the host is shutting down: its VMs have up to {} s to migrate to other nodes",
                  time.count());
     const auto until = clock::now() + time;
     for (auto led = clock::now(); !info.evacuated.load(std::memory_order_acquire) &&
@@ -59,21 +60,22 @@ void let_vms_leave(const stopping_node& node) {
   info.evacuates.store(false, std::memory_order_release);
 }
 
-/// Nobody else needs to wait for the end of the lease once all have ended.
+/// Shuts the VMs down, and then reports the node as down, so that the cluster need not wait for the
+/// lease to expire.
 void let_vms_finish(const stopping_node& node) {
   node.supervisor.report_host_stop();
-  node.supervisor.stop();  // it would start them again
+  node.supervisor.stop();  // or it would restart the VMs
   const vm::stopping_vms vms{node.data_dir};
   node.signals.allow(vms.longest() + 2 * stop_max);
   ask_for_time(vms.longest() + 3 * stop_max);
   const auto longest = std::chrono::ceil<std::chrono::seconds>(vms.longest());
-  spdlog::info("the host shuts down: its VMs ({}) have up to {} s to shut down", vms.count(),
+  spdlog::info("the host is shutting down: its VMs ({}) have up to {} s to shut down", vms.count(),
                longest.count());
   const auto lease = std::clamp<std::chrono::seconds>(longest + stop_max, limits::planned_lease,
                                                       limits::planned_lease_max);
   if (!hold_lease(node, lease) && vms.count() != 0)
     spdlog::warn(
-        "no leader has agreed to a longer lease: VMs are killed when the normal lease expires");
+        "no leader has granted a longer lease: VMs are killed when the normal lease expires");
   if (!vms.wait()) return;
   caf::anon_send(node.links.state, actors::leave_atom::value);
   const auto until = clock::now() + plan_max;

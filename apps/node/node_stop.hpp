@@ -1,9 +1,10 @@
-// What becomes of a node's VMs when it is told to stop.
+// Handles a node's VMs when the node is stopped.
 //
-// SIGTERM means one of two things (runtime/vm/host/host_stop.hpp). A restart, as for an upgrade:
-// the VMs go on, and the next start adopts them. Or the host shuts down: then they move away live,
-// or end in good order and start elsewhere. Either takes longer than a lease lasts, and the other
-// members may be gone meanwhile: so the node asks the cluster for a last one that is long enough.
+// SIGTERM has two meanings (runtime/vm/host/host_stop.hpp). On a restart, as for an update, the VMs
+// keep running and the next process adopts them. On a host shutdown, they are live-migrated, or
+// shut down cleanly and started elsewhere. Both cases take longer than a normal lease, and the
+// other members may stop in the meantime, so the node first requests one final lease that is long
+// enough.
 #pragma once
 
 #include <chrono>
@@ -15,7 +16,8 @@
 
 namespace blixard::apps {
 
-/// Of the 10 s that a stop is promised to take at most, where no VM has to end first.
+/// The time limit for a stop, unless VMs must shut down first. It keeps the stop within the
+/// documented 10 s.
 inline constexpr std::chrono::seconds stop_max{9};
 
 struct stopping_node {
@@ -26,13 +28,15 @@ struct stopping_node {
   std::string data_dir;
 };
 
-/// The path of this process's lease page, once it is open. `path` outlives the process's threads.
+/// Sets the path of this process's lease page, once the page is open. `path` must outlive all
+/// threads.
 void lease_is_at(const std::string& path);
-/// The node is no member any more, and nobody comes back for its VMs: they end with its lease. Any
-/// thread.
+/// Marks the VMs as abandoned, so that they are killed when the lease expires. Called when the node
+/// is no longer a member. May be called from any thread.
 void abandon_vms();
 
-/// Returns when the VMs may be left alone. The actors still run, and go on doing so.
+/// Prepares the VMs for the node's exit, and returns when that is done. The actors must still be
+/// running.
 void leave_vms(const stopping_node& node);
 
 }  // namespace blixard::apps

@@ -34,12 +34,13 @@ start_result<tls_ptr> read_certificate(const node_config& config,
         start_error{storage::exit_code(owner.error().code), owner.error().message});
   if (!net::tls_credentials::load(net::tls_directory{config.data_dir}.files(), std::nullopt))
     why.hint = "if the files are lost, run `blixard node invite --id " + to_string(config.id) +
-               "` on a member and `blixard join WORD` here; on a cluster's only node, `blixard "
-               "init`. The data stays";
+               "` on a member and `blixard join TOKEN` here; on a cluster's only node, run "
+               "`blixard init`. The data is kept";
   return without_certificate(why);
 }
 
-// A wrong --id must not replace the certificate of the node whose data this is.
+// The owner is checked so that a wrong --id cannot replace the certificate of the node that owns
+// the data.
 bool signs_certificate(const node_config& config) {
   storage::posix_file_system files;
   return config.tls.of_cluster && storage::owner_for(files, config.data_dir, config.id) &&

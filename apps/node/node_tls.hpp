@@ -1,4 +1,5 @@
-// The certificate of a node that starts: the users' own, or the cluster's (DIR/tls).
+// Loads a node's certificate at startup: either a user-supplied one, or one from the cluster's
+// certificate authority (CA) in DIR/tls.
 #pragma once
 
 #include <functional>
@@ -9,16 +10,17 @@
 
 namespace blixard::apps {
 
-/// Reads the files, and changes none. Null: the node has no TLS. Errors: exit code 14.
+/// Reads the certificate files without changing them. Returns null if the node has no TLS. Fails
+/// with exit code 14.
 [[nodiscard]] start_result<tls_ptr> read_certificate(const node_config& config,
                                                      net::tls_credentials::event_fn on_event = {});
-/// Whether a start would sign the node's certificate before it reads it.
+/// Returns true if startup would sign a new certificate for the node before reading it.
 [[nodiscard]] bool signs_certificate(const node_config& config);
-/// Does both, and logs what becomes of the files from then on.
+/// Signs a certificate if necessary, reads it, and logs later reloads of the files.
 [[nodiscard]] start_result<tls_ptr> load_certificate(const node_config& config);
 
-/// The first node is ready when the word that `init` has printed works. Waits 10 s at most, and
-/// calls `hurry` meanwhile.
+/// Waits until the cluster has stored its CA and the join token that `init` printed, for at most 10
+/// s. Calls `send_ticks` periodically in the meantime.
 void wait_for_authority(const actors::shared_info& info, const stop_signals& signals,
                         const std::function<void()>& hurry);
 

@@ -1,4 +1,5 @@
-// What a node's supervisor is told by its settings, and whom it reports to.
+// Derives the VM supervisor's options from the node's settings, and routes its reports to the VM
+// actor.
 #pragma once
 
 #include "actors/links.hpp"
@@ -7,7 +8,7 @@
 
 namespace blixard::apps {
 
-/// `links` outlive the supervisor, and may be filled in later.
+/// `links` must outlive the supervisor, and may be filled in later.
 [[nodiscard]] vm::supervisor_options vm_options(const node_config& config,
                                                 const actors::links& links);
 

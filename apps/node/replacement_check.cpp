@@ -19,8 +19,8 @@ namespace {
 using namespace std::chrono_literals;
 constexpr auto succession_poll_interval = 2s;
 constexpr std::uint32_t member_timeout_ms = 400;  // per member
-constexpr std::uint64_t name_every_looks = 32;    // more often at first
-constexpr std::uint32_t names_level = 2;  // from there on members keep the name of a witness
+constexpr std::uint64_t name_every_looks = 32;    // in checks; more often at first
+constexpr std::uint32_t names_level = 2;          // first feature level that stores witness names
 
 struct caller {
   cluster_id cluster;
@@ -110,7 +110,7 @@ void succession_watch::run() {
   }
 }
 
-/// Returns whether there is a next look.
+/// Sleeps until the next check. Returns false if the thread should stop.
 bool succession_watch::wait() {
   std::unique_lock guard(lock_);
   return !changed_.wait_for(guard, succession_poll_interval, [this] { return ended_; });
@@ -118,7 +118,8 @@ bool succession_watch::wait() {
 
 bool succession_watch::is_lonely() const {
   if (info_.witness) {
-    // It never campaigns, so it goes on to believe in a leader of which it hears nothing.
+    // A witness never campaigns, so it never forgets its leader. Use the time of the last contact
+    // instead.
     const auto heard = info_.flags->read().raft.leader_contact_ns;
     const auto now = net::monotonic_ns();
     return std::chrono::nanoseconds(now - std::min(now, heard)) > succession_poll_interval;
@@ -128,7 +129,7 @@ bool succession_watch::is_lonely() const {
 }
 
 std::string succession_watch::ask_members() {
-  // Before anybody is asked: what this node applied up to here had this disk in it.
+  // Read this before querying any member: up to this index, the id was registered from this disk.
   const auto applied = info_.flags->state().applied;
   const auto links = info_.links.load();
   if (!links) return {};
@@ -146,24 +147,25 @@ std::string succession_watch::ask_members() {
     const auto answer = query_member(*where, {info_.cluster, tls_}, question);
     if (!answer) continue;
     if (names_as_left(*answer, info_.self, applied))
-      return "this node was removed from the cluster while it was away";
+      return "this node was removed from the cluster while it was offline";
     if (info_.witness ? names_as_former(*answer, info_.self, disk_)
                       : names_successor(*answer, info_.self, disk_, applied))
       return "node " + to_string(info_.self) +
-             " has started with another data directory while this process was away: this process "
+             " has started with another data directory while this process was offline: this "
+             "process "
              "is no longer a member. " +
              (info_.witness
                   ? "Remove its data directory"
-                  : "The disks of its VMs are still in the folders disks and vms of its data "
-                    "directory. To keep using them, stop the other process, delete everything "
-                    "except these two folders, and start this node with --join");
+                  : "The disks of its VMs are still in the subdirectories disks and vms of its "
+                    "data directory. To keep using them, stop the other process, delete everything "
+                    "except these two subdirectories, and start this node with --join");
     if (names_elsewhere(*answer, info_.self, disk_, address_)) tell_address(*where, question);
   }
   return {};
 }
 
-/// As `cluster join` does. What a member has not applied yet is no reason to: whoever was removed
-/// would be added again.
+/// Updates the address with a join request, as `cluster join` does. A linearizable read comes
+/// first, because acting on a stale state could add a removed node again.
 void succession_watch::tell_address(const endpoint& member, const slice& question) const {
   const caller as{info_.cluster, tls_};
   const auto sure = query_member(member, as, question, frame_kind::query);
@@ -173,10 +175,10 @@ void succession_watch::tell_address(const endpoint& member, const slice& questio
   request.mutable_join()->set_address(address_);
   const auto told = query_member(member, as, to_slice(request), frame_kind::admin);
   if (told && told->error() == 0)
-    spdlog::info("the others know now that this node is at {}", address_);
+    spdlog::info("the cluster has recorded this node's new address {}", address_);
 }
 
-/// By a join, too. That adds no witness again that was removed.
+/// Updates the name with a join request too. Such a request never re-adds a removed witness.
 bool succession_watch::tell_name() const {
   const auto links = info_.links.load();
   if (!links) return false;

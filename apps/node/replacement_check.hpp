@@ -1,37 +1,37 @@
-// Finds out that another data directory has taken over this node's id, or that it was removed.
+// Detects that another data directory has taken over this node's id, or that the node was removed.
 //
-// A node that hangs for longer than its lease is declared down, and then a process with an empty
-// disk may join under its id (actors/README.md). From there on the members speak to that one: what
-// the former one sends is answered to somebody else, and it would look for a leader for ever. So
-// while it knows none it asks the members as a client, who gets the answers on the connection that
-// it made: from which disk is my id registered?
+// A node that hangs for longer than its lease is declared down, and a process with an empty disk
+// may then join under its id (actors/README.md). From then on the members send their replies to the
+// new process, so the old one would search for a leader forever. A node without a leader therefore
+// connects to the members as a client, which gets replies on its own connection, and asks from
+// which disk its id is registered:
 //
-//   here, applied up to i       this id is registered from this disk
-//   a member, applied up to j   it is registered from another one, and j > i
+//   this node, applied up to i   the id is registered from this disk
+//   a member, applied up to j    the id is registered from another disk, and j > i
 //
-// Both are committed states of one log, so the other disk came later, and for good: one answer is
-// enough. An older or equal state, this disk, no answer: nothing is known. VMs need no care: the
-// other disk could register only when the lease of this one had ended (machine::node_register).
+// Both are committed states of the same log, so the other disk registered later and permanently.
+// One such answer is enough. An older or equal state, the same disk or no answer proves nothing.
+// The VMs need no special handling, because the other disk could register only after this one's
+// lease had expired (machine::node_register).
 //
-// The same where the other process is gone by now, as after a start with a file system that was not
-// mounted: the leader speaks to this one, but its log lacks what the other has acknowledged, and it
-// never gets on. So whoever is not registered asks, too.
+// The same applies if the other process has since exited, for example after a start with an
+// unmounted file system. The leader then talks to this process, but its log lacks entries that the
+// other process acknowledged, so it never catches up. A node that is not registered therefore also
+// asks.
 //
-// A witness registers no disk, and has no state to compare with. Its admission brings the disk, and
-// the members keep those that it replaced (`former_disks`): a witness that is named among them was
-// replaced, whatever else the member who says so has missed.
+// A witness registers no disk and has no state to compare. Its disk is recorded when it is
+// admitted, and the members keep the last 16 disks that were replaced (`former_disks`). A witness
+// whose disk is in that list has been replaced, however far behind the answering member is.
 //
-// In the same way a node hears that its id has left the cluster. One that campaigns is told so
-// anyway (consensus::membership::tell_removed); a witness and a learner never do, and would wait
-// for ever.
+// The check has three more purposes:
 //
-// And one that is registered at another address than its own has that changed. Whoever it has
-// dialled knows already (runtime/net/transport/peer_address.hpp); clients and those to come do not.
-//
-// A witness also has its name noted, where the members know it by another one or by none: it was
-// renamed, or has joined before they could keep names.
-//
-// Limits: 16 former disks are kept.
+// - It detects that this node was removed. A node that campaigns is notified anyway
+//   (consensus::membership), but witnesses and learners never campaign and would wait forever.
+// - It corrects this node's registered address. Peers that this node has connected to already have
+//   the new address (runtime/net/transport/peer_address.hpp), but clients and future members do
+//   not.
+// - It corrects a witness's name, if the witness was renamed or joined before the cluster stored
+//   such names.
 #pragma once
 
 #include <condition_variable>
@@ -48,33 +48,35 @@
 
 namespace blixard::apps {
 
-/// Whether a member's answer to "who is this node" says that another disk came after `disk`, which
-/// was registered at `applied` or before.
+/// Returns true if a member's `node_show` answer shows that another disk replaced `disk`, which was
+/// registered at or before `applied`.
 [[nodiscard]] bool names_successor(const pb::Answer& answer, node_id self, std::uint64_t disk,
                                    log_index applied);
 
-/// The same for a witness: whether that answer lists `disk` among those that others have replaced.
+/// The equivalent for a witness: returns true if the answer lists `disk` among the replaced disks.
 [[nodiscard]] bool names_as_former(const pb::Answer& answer, node_id self, std::uint64_t disk);
 
-/// Whether that answer says that this node has left the cluster after `applied`, when it was in it.
-/// One that has applied nothing may have joined again since that.
+/// Returns true if the answer shows that this node left the cluster after `applied`, when it was
+/// still a member. Returns false if the node has applied nothing, because it may have rejoined
+/// since.
 [[nodiscard]] bool names_as_left(const pb::Answer& answer, node_id self, log_index applied);
 
-/// Whether that answer says that this node, with this disk, is a member at another address.
+/// Returns true if the answer lists this node, with this disk, as a member at a different address.
 [[nodiscard]] bool names_elsewhere(const pb::Answer& answer, node_id self, std::uint64_t disk,
                                    const std::string& address);
 
-/// Looks every two seconds, in a thread of its own, and asks at the second look without a leader or
-/// a registration.
+/// Checks every two seconds, on its own thread. Queries the members once two consecutive checks
+/// have found no leader or no registration.
 class succession_watch {
  public:
-  /// `info` outlives this object; `disk` is that of this node's lease page, `address` and `name`
-  /// what others are told. `found` is called in the thread, once, with the reason for a person.
-  /// `tls`: as whom to ask; null: without TLS.
+  /// `info` must outlive this object. `disk` comes from this node's lease page; `address` and
+  /// `name` are the advertised values. `tls` holds the credentials for the queries, and is null
+  /// without TLS. `found` is called at most once, on the check's thread, with a message for the
+  /// user.
   succession_watch(const actors::shared_info& info, std::uint64_t disk, std::string address,
                    std::string name, std::shared_ptr<net::tls_credentials> tls,
                    std::function<void(const std::string&)> found);
-  /// Returns within three seconds, mostly at once.
+  /// Blocks for at most three seconds, and usually not at all.
   ~succession_watch();
   succession_watch(const succession_watch&) = delete;
   succession_watch& operator=(const succession_watch&) = delete;
@@ -83,10 +85,10 @@ class succession_watch {
   void run();
   [[nodiscard]] bool wait();
   [[nodiscard]] bool is_lonely() const;
-  /// Why this node is none any more; empty: nobody says so.
+  /// Returns why this node is no longer a member, or an empty string if no member reports that.
   [[nodiscard]] std::string ask_members();
   void tell_address(const endpoint& member, const slice& question) const;
-  /// False: that is still to be done.
+  /// Returns false if the update must be retried.
   [[nodiscard]] bool tell_name() const;
 
   const actors::shared_info& info_;
@@ -97,7 +99,7 @@ class succession_watch {
   const std::function<void(const std::string&)> found_;
   std::mutex lock_;
   std::condition_variable changed_;
-  bool ended_ = false;  // under lock_
+  bool ended_ = false;  // guarded by lock_
   std::thread thread_;
 };
 

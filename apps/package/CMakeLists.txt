@@ -1,5 +1,5 @@
-# What `cmake --install` lays down, all below its --prefix: the program, the scripts that belong to it,
-# the service with its user and folders, and what people read.
+# The files that `cmake --install` installs, all under its --prefix: the program, its helper scripts, the systemd
+# service with its user and directories, and the documentation.
 include(GNUInstallDirs)
 
 foreach(text blixard.1 blixard-node.8 node.toml)
@@ -19,7 +19,7 @@ install(FILES completion.zsh DESTINATION share/zsh/vendor-completions RENAME _bl
 install(FILES sysusers.conf DESTINATION lib/sysusers.d RENAME blixard.conf)
 install(FILES tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME blixard.conf)
 
-# They name the program with its whole path, which only the installation knows.
+# The units contain the program's absolute path, which is known only at install time.
 install(CODE "
   set(BLIXARD \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}/blixard\")
   foreach(unit blixard blixard-guest)

@@ -1,8 +1,8 @@
-# Completion of blixard for bash: the program itself says what may stand there.
+# Bash completion for blixard. The program itself supplies the candidates.
 _blixard() {
   local line=${COMP_LINE:0:COMP_POINT} word
   mapfile -t COMPREPLY < <("$1" complete "${line#*[[:space:]]}" 2>/dev/null)
-  # Where a word has a colon, bash replaces only what stands behind it.
+  # If a word contains a colon, bash replaces only the text after it.
   word=${line##*[[:space:]]}
   [[ $word != *:* ]] || COMPREPLY=("${COMPREPLY[@]#"${word%:*}:"}")
 }

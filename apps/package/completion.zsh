@@ -1,5 +1,5 @@
 #compdef blixard
-# Completion of blixard for zsh: the program itself says what may stand there.
+# Zsh completion for blixard. The program itself supplies the candidates.
 local -a found
 found=("${(@f)$(${words[1]} complete "${(j: :)words[2,CURRENT]}" 2>/dev/null)}")
 if [[ -n ${found[1]} ]]; then compadd -a found; else _files; fi
