@@ -1,7 +1,9 @@
-// What a node does by itself as time goes on: it registers and says when its disk is full; the one
-// that leads raises the cluster's level, has VMs placed that wait for a node, and looks after the
-// copies of their disks. Written once for the node-state actor (actors/node_state/node_state.hpp)
-// and the simulator. Pure: commands come out, encoded; what became of them shows in the state.
+// Runs the controllers: the periodic work that a node does without a client request. Every node
+// registers itself and reports a full disk. The leader also raises the cluster's feature level,
+// places pending VMs, maintains disk replicas, and handles drains, TTLs, the trash and policies.
+//
+// The node-state actor (actors/node_state/node_state.hpp) and the simulator both use this class. It
+// is pure: it produces encoded commands, and observes their effect in the state.
 #pragma once
 
 #include <cstdint>
@@ -29,32 +31,33 @@ class controllers {
  public:
   class listener {
    public:
-    /// For the leader's log.
+    /// Proposes a command to the leader.
     virtual void propose(duty why, slice command) = 0;
-    /// The planner is to find nodes for them, in this order.
+    /// Asks the planner to find nodes for these VMs, in this order.
     virtual void place(std::vector<place_vm>&& vms) = 0;
 
    protected:
     ~listener() = default;
   };
 
-  /// What this node is at the moment.
+  /// This node's current role.
   struct role {
-    node_id leader;        // 0: nobody is known to lead
-    bool leads = false;    // it does
-    bool witness = false;  // no node of the inventory: it does not register
-    /// With `leads`: witnesses whose programs know this one's level.
+    node_id leader;        // 0 if no leader is known
+    bool leads = false;    // this node is the leader
+    bool witness = false;  // a witness is not in the inventory and does not register
+    /// On a leader: the witnesses that support this version's feature level.
     std::span<const std::uint64_t> vouched;
   };
 
-  /// `copy_timeout_ms`: for so long a copy may be out before another node gets one.
+  /// `replica_timeout_ms` is how long a disk replica may be unavailable before it is replaced on
+  /// another node.
   controllers(listener& to, replica& of, std::int64_t copy_timeout_ms)
       : to_(to), replica_(of), copies_(copy_timeout_ms), disks_(copy_timeout_ms) {}
 
   void tick(const role& r, const registration::moment& at);
-  /// What was asked for a VM's place before it changed does not count.
+  /// Notifies the controllers of changed VMs. This invalidates earlier placement requests for them.
   void changed(const vm_update& vms);
-  /// By a snapshot.
+  /// Call when a snapshot has replaced the state.
   void state_replaced() {
     places_.clear();
     expiries_.state_replaced();

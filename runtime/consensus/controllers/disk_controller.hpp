@@ -1,7 +1,8 @@
-// Disks that no VM has, on the leader: which need another copy, since a node that has one stays
-// away or drains, and which can go to the VM that waits for them.
+// The leader's controller for disks that are not attached to a VM. It replaces replicas whose node
+// is draining or has been unavailable for too long, and attaches a disk to the VM that waits for
+// it.
 //
-// All are looked at in turns, so many at a time, as VMs are (replica_controller.hpp).
+// It scans all such disks round-robin, in batches, as replica_controller.hpp does for VMs.
 #pragma once
 
 #include <cstdint>
@@ -23,13 +24,14 @@ namespace blixard::consensus {
 
 class disk_controller {
  public:
-  static constexpr std::size_t per_tick = 64;  // disks that are looked at
+  static constexpr std::size_t per_tick = 64;  // disks checked per tick
 
-  /// `timeout_ms`: for so long a node may be away before others get copies of what it has.
+  /// `timeout_ms` is how long a node may be unavailable before its replicas are replaced on other
+  /// nodes.
   explicit disk_controller(std::int64_t timeout_ms)
       : timeout_ns_(static_cast<std::uint64_t>(timeout_ms) * 1'000'000) {}
 
-  /// Encoded commands. To be called while this node leads.
+  /// Returns the encoded commands to propose. Call only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,
                                        std::uint64_t now_ns);
 
@@ -39,9 +41,9 @@ class disk_controller {
                              std::int64_t unix_ms, std::uint64_t now_ns) const;
 
   const std::uint64_t timeout_ns_;
-  std::string last_;                                      // where the next tick goes on
-  std::unordered_map<node_id, std::uint64_t> away_;       // since when, as far as this node knows
-  std::unordered_map<std::string, std::uint64_t> asked_;  // when
+  std::string last_;                                      // the next tick continues after this key
+  std::unordered_map<node_id, std::uint64_t> away_;       // when each node was first seen unhealthy
+  std::unordered_map<std::string, std::uint64_t> asked_;  // time of the last proposal per disk
 };
 
 }  // namespace blixard::consensus

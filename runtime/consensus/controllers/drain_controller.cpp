@@ -17,10 +17,10 @@ namespace {
 using shared_vm = std::shared_ptr<const pb::Vm>;
 
 constexpr std::uint64_t ask_again_ns = 2'000'000'000;
-/// What has not come of a request by then was refused, as a rule. If it was only slow, the state
-/// refuses those that would be too many.
+/// A proposal that has had no effect after this time was most likely rejected. If it was only slow,
+/// the state machine rejects any migrations above the limit.
 constexpr std::uint64_t answered_ns = 300'000'000;
-/// What does not come up elsewhere holds up the others no longer.
+/// A VM that is not running on its target after this time stops blocking other migrations.
 constexpr std::int64_t arrives_ms = 600'000;
 
 std::string group_of(const pb::Vm& vm) {
@@ -33,7 +33,8 @@ bool has_arrived(const pb::Vm& vm) {
          (vm.phase() == pb::PHASE_RUNNING || vm.desired() != pb::DESIRED_RUNNING);
 }
 
-/// Those that are to move for that node: its own, or those that it had.
+/// Returns the VMs to migrate for a node: those on it, or, if it is returning, those that were
+/// drained from it.
 std::vector<shared_vm> subjects_of(const state::machine& m, const pb::Node& node) {
   if (!node.returning()) return m.vms_on(node_id{node.id()});
   std::vector<shared_vm> out;
@@ -43,7 +44,7 @@ std::vector<shared_vm> subjects_of(const state::machine& m, const pb::Node& node
   return out;
 }
 
-/// Where the VM is to go now. Neither `to` nor `anywhere`: it stays.
+/// Plans a VM's migration. If the result has neither `to` nor `anywhere`, the VM stays.
 pb::VmMove move_for(const state::inventory& in, const pb::Node& node, const pb::Vm& vm) {
   pb::VmMove out;
   out.set_tenant(vm.spec().tenant());
@@ -83,7 +84,7 @@ void drain_controller::forget_arrivals(const tick& t) {
   });
 }
 
-/// What another leader has begun counts as well.
+/// Tracks migrations that are already in progress, including those that a previous leader started.
 void drain_controller::recall(const tick& t, const pb::Node& node) {
   for (const auto id : node.drained()) {
     const auto vm = t.m.vm(vm_id{id});
@@ -99,7 +100,8 @@ void drain_controller::recall(const tick& t, const pb::Node& node) {
   }
 }
 
-/// That have left, and do not run yet. One that has failed holds up only its own group.
+/// Counts the VMs that have left their node but are not running yet. A failed VM is not counted; it
+/// blocks only its own group.
 std::size_t drain_controller::on_their_way(const state::machine& m, node_id of) const {
   return static_cast<std::size_t>(std::ranges::count_if(departures_, [&](const auto& each) {
     const auto vm = m.vm(each.first);
@@ -138,10 +140,12 @@ void drain_controller::move_some(const tick& t, const pb::Node& node, std::vecto
     c.set_time_ms(t.unix_ms);
     const auto& move = *c.mutable_vm_move() = move_for(*inventory, node, *vm);
     const bool stays = move.to() == 0 && !move.anywhere();
-    // One that stays is not planned again in each tick, and no entry says so again and again.
+    // Record a VM that stays as well, so that it is not planned again on every tick. Nothing is
+    // proposed for it.
     asked_[vm_id{vm->id()}] = t.now_ns - (stays ? std::min(t.now_ns, answered_ns) : 0);
     if (stays) continue;
-    // Its group loses nothing where it has failed already.
+    // A VM that has already failed does not block its group, because migrating it costs no
+    // availability.
     const bool was_down = vm->phase() == pb::PHASE_FAILED;
     departures_[vm_id{vm->id()}] = {node_id{node.id()}, node_id{vm->node()},
                                     was_down ? std::string{} : group_of(*vm), t.now_ns};

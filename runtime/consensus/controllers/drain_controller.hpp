@@ -1,9 +1,10 @@
-// Drains, on the leader: which VMs are to leave a node now, or to come back to it
-// (runtime/state/rules/cluster/drains.hpp). The most important ones go first, a few at a time: the
-// next ones when these run, and never two of one anti-affinity group, from whichever nodes, since
-// together they are a service.
+// The leader's controller for drains (runtime/state/rules/cluster/drains.hpp). It decides which VMs
+// migrate away from a node now, or back to it. VMs migrate in order of priority, a few at a time,
+// and the next ones start when those are running. Two VMs of the same anti-affinity group never
+// migrate at the same time, even from different nodes, because together they provide one service.
 //
-// What is asked for is decided when it is applied, and asked for again while it is not.
+// The state machine validates each proposal when it applies it. The controller repeats a proposal
+// until it takes effect.
 #pragma once
 
 #include <cstddef>
@@ -28,18 +29,18 @@ namespace blixard::consensus {
 
 class drain_controller {
  public:
-  static constexpr std::size_t plans_per_tick = 64;  // of one node's VMs
+  static constexpr std::size_t plans_per_tick = 64;  // VMs planned per node and tick
 
-  /// Encoded commands. To be called while this node leads.
+  /// Returns the encoded commands to propose. Call only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,
                                        std::uint64_t now_ns);
 
  private:
-  /// A VM that was told to move, until it runs where it has gone.
+  /// A migration, tracked from its proposal until the VM runs on the target node.
   struct departure {
-    node_id of;         // whose drain it is
-    node_id from;       // 0: it had left before this node led
-    std::string group;  // with its tenant; empty: it is in none
+    node_id of;         // the node being drained
+    node_id from;       // 0 if the VM had already left when tracking began
+    std::string group;  // anti-affinity group with its tenant; empty if none
     std::uint64_t since_ns = 0;
   };
   struct tick {
@@ -54,7 +55,7 @@ class drain_controller {
   [[nodiscard]] std::size_t on_their_way(const state::machine& m, node_id of) const;
   [[nodiscard]] bool is_of_a_group_on_its_way(const pb::Vm& vm) const;
 
-  std::unordered_map<vm_id, std::uint64_t> asked_;  // when, by the monotonic clock
+  std::unordered_map<vm_id, std::uint64_t> asked_;  // monotonic time of the last proposal
   std::unordered_map<vm_id, departure> departures_;
 };
 

@@ -10,9 +10,10 @@
 namespace blixard::consensus {
 namespace {
 
-constexpr std::int64_t calendar_every_ms = 60'000;  // it may be set meanwhile
+constexpr std::int64_t calendar_every_ms = 60'000;  // the wall clock may be changed
 
-/// 0: there is no such VM, it has no limit, or is being deleted.
+/// Returns the index at which the VM's TTL started. Returns 0 if the VM does not exist, has no TTL
+/// or is being deleted.
 std::uint64_t counts_since(const pb::Vm* vm) {
   return vm == nullptr || vm->desired() == pb::DESIRED_DELETED ? 0 : vm->lifetime().since_index();
 }
@@ -82,7 +83,7 @@ std::vector<slice> expiry_controller::due(const state::machine& m, moment at) {
     auto& expire = *out.emplace_back().mutable_vm_expire();
     expire.set_vm(id.value());
     expire.set_since_index(known.since_index);
-    remember(id, {known.since_index, at.now_ns + again_ns, known.sure_ns});  // it may get lost
+    remember(id, {known.since_index, at.now_ns + again_ns, known.sure_ns});  // retry if lost
   }
   return stamped(std::move(out), at.unix_ms);
 }

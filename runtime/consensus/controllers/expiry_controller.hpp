@@ -1,13 +1,13 @@
-// When the time of a VM is up (`--ttl`), the leader asks for its deletion.
+// Makes the leader propose the deletion of a VM whose TTL (`--ttl`) has expired.
 //
-// The state has that moment by the clock of the node that took the command. Another node's clock
-// may differ, or be set, and a VM must not go early for that. So every member counts the time by
-// itself, on its monotonic clock, from when it applies the command, and a new leader goes on with
-// its own count. Only a member that finds the VM there, at its start or in a snapshot, goes by the
-// calendar, and not before a host that has just booted has had time to set its clock.
+// The state records the expiry time by the clock of the node that accepted the command. Another
+// node's clock may differ or be changed, and that must not delete a VM early. So every member runs
+// its own timer on its monotonic clock, starting when it applies the command, and a new leader
+// continues with its own timer. A member uses the wall clock only for VMs that it finds at startup
+// or in a snapshot, and only after a freshly booted host has had time to set its clock.
 //
-// A member that applies the command late counts late: a VM may go late, by as much as its leader
-// was behind.
+// A member that applies the command late starts its timer late. A VM may therefore be deleted late,
+// by as much as the leader lagged behind.
 #pragma once
 
 #include <cstddef>
@@ -32,12 +32,12 @@ namespace blixard::consensus {
 
 class expiry_controller {
  public:
-  static constexpr std::size_t per_look = 4096;  // VMs that are looked through
-  static constexpr std::size_t at_once = 256;    // that are asked for in one tick
+  static constexpr std::size_t per_look = 4096;  // VMs scanned per tick
+  static constexpr std::size_t at_once = 256;    // maximum deletions proposed per tick
   static constexpr std::uint64_t again_ns = 1'000'000'000;
-  /// What a member applies within this time of first hearing of a leader may be old.
+  /// Entries that a member applies within this time of first seeing a leader may be old.
   static constexpr std::uint64_t catches_up_ns = 2'000'000'000;
-  /// For so long after it has found a VM, a member does not trust its calendar.
+  /// For this long after finding a VM, a member does not trust its wall clock.
   static constexpr std::uint64_t sets_clock_ns = 120'000'000'000;
 
   struct moment {
@@ -46,18 +46,18 @@ class expiry_controller {
   };
 
   void changed(vm_id vm) { changed_.insert(vm); }
-  /// By a snapshot. What is counted goes on.
+  /// Call when a snapshot has replaced the state. Running timers continue.
   void state_replaced();
-  /// With each tick of every member.
+  /// Updates the timers. Every member calls this on each tick.
   void follow(const state::machine& m, bool has_leader, moment at);
-  /// Encoded commands. After follow(), while this node leads.
+  /// Returns the encoded commands to propose. Call after follow(), and only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, moment at);
 
  private:
   struct count {
-    std::uint64_t since_index = 0;  // pb::Lifetime's
-    std::uint64_t due_ns = 0;       // when it is looked at next
-    std::uint64_t sure_ns = 0;      // then its whole time has passed since it was first seen
+    std::uint64_t since_index = 0;  // from pb::Lifetime
+    std::uint64_t due_ns = 0;       // time of the next check
+    std::uint64_t sure_ns = 0;      // by then, the full TTL has passed since the VM was first seen
   };
   void look_at(vm_id id, const pb::Vm* vm, moment at);
   void forget(vm_id id);
@@ -65,10 +65,10 @@ class expiry_controller {
 
   std::map<vm_id, count> counts_;
   std::set<std::pair<std::uint64_t, vm_id>> by_due_;
-  std::set<vm_id> changed_;                     // since the last tick
-  std::optional<vm_id> looked_until_{vm_id{}};  // nothing: all VMs have been looked at
-  std::optional<std::uint64_t> current_ns_;     // from then on this member keeps up with the log
-  std::uint64_t old_until_ = UINT64_MAX;        // entries behind this index are news
+  std::set<vm_id> changed_;                     // VMs changed since the last tick
+  std::optional<vm_id> looked_until_{vm_id{}};  // scan position; empty when the scan is done
+  std::optional<std::uint64_t> current_ns_;     // when this member counts as caught up
+  std::uint64_t old_until_ = UINT64_MAX;        // entries after this index are recent
 };
 
 }  // namespace blixard::consensus

@@ -13,7 +13,8 @@
 namespace blixard::consensus {
 namespace {
 
-/// One that has not begun by then holds up no other: its guard may be of an earlier release.
+/// A verification that has not started within this time stops blocking others. The VM's guard may
+/// be from an earlier release.
 constexpr std::int64_t begins_within_ms = 60'000;
 
 }  // namespace
@@ -54,7 +55,7 @@ void maintenance_controller::compare_copies(const state::machine& m, std::int64_
     const auto good = std::ranges::count_if(copies, [](const auto& c) { return is_good(c); });
     const bool reads = vm->has_verifying() && vm->node() != 0 && good > 1 &&
                        (asked.begun() || unix_ms - asked.since_ms() < begins_within_ms);
-    // The first turn only finds out who is busy.
+    // The first pass only finds out which nodes are busy.
     const bool begins = turn_ != 0 && state::is_due_to_verify(*vm, every_seconds, unix_ms) &&
                         std::ranges::none_of(copies, is_busy);
     if (begins) out.emplace_back().set_verify_due(vm->id());

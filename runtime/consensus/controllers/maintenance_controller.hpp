@@ -1,11 +1,13 @@
-// What the leader sees to as time passes: VMs leave the trash, and copies of disks are compared.
+// The leader's controller for periodic maintenance: it purges VMs from the trash and schedules the
+// verification of disk replicas.
 //
-// A VM leaves the trash when its time is over, or, the oldest first, when a node has promised the
-// space that its files take to other VMs. A regular comparison begins only where no other one is
-// under way on any node that it reads, so that it takes little from the guests.
+// A VM is purged when its retention time is over. VMs are also purged, oldest first, when a node
+// has allocated the space of their files to other VMs. A scheduled verification starts only if no
+// other one is running on any node that it reads from, to limit its impact on guests.
 //
-// All are looked at in turns, so many at a time (replica_controller.hpp). What is asked for is
-// decided when it is applied, and asked for again while it is not.
+// The controller scans round-robin, in batches (see replica_controller.hpp). The state machine
+// validates each proposal when it applies it. The controller repeats a proposal until it takes
+// effect.
 #pragma once
 
 #include <cstdint>
@@ -27,10 +29,10 @@ namespace blixard::consensus {
 
 class maintenance_controller {
  public:
-  static constexpr std::size_t per_look = 256;  // VMs, and VMs in the trash
+  static constexpr std::size_t per_look = 256;  // VMs, and trash entries, per scan step
   static constexpr std::uint64_t look_every_ns = 500'000'000;
 
-  /// Encoded commands. To be called while this node leads.
+  /// Returns the encoded commands to propose. Call only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,
                                        std::uint64_t now_ns);
 
@@ -39,10 +41,10 @@ class maintenance_controller {
   void compare_copies(const state::machine& m, std::int64_t unix_ms, std::vector<pb::Command>& out);
 
   std::uint64_t next_ns_ = 0;
-  std::string last_deleted_;  // where the next look goes on
+  std::string last_deleted_;  // the next scan step continues after this key
   vm_id last_vm_;
-  std::uint64_t turn_ = 0;                           // through all VMs
-  std::unordered_map<node_id, std::uint64_t> busy_;  // the last turn in which it compared
+  std::uint64_t turn_ = 0;                           // number of completed passes over all VMs
+  std::unordered_map<node_id, std::uint64_t> busy_;  // last pass in which each node was verifying
 };
 
 }  // namespace blixard::consensus

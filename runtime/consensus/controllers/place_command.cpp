@@ -58,7 +58,7 @@ std::vector<pb::Command> place_commands(const state::inventory& in,
   std::vector<pb::Command> out;
   state::rehearsal play{in};
   for (const auto& one : wanted) {
-    // With one candidate apply takes that one, as long as it fits.
+    // With a single candidate, the state machine uses that node as long as the VM still fits.
     const auto found =
         state::plan_of_start(play.nodes(), *one.vm, {.listed_max = 1, .rejected_max = 0});
     auto command = place_command(play.nodes(), one, found);

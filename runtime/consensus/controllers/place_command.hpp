@@ -1,7 +1,8 @@
-// What a leader writes of a plan for a VM that waits for a node.
+// Turns the plan for a pending VM into the command that the leader proposes.
 //
-// A place, where there is one. Else why there is none, unless the VM says so already: the state
-// finds the reasons itself when it applies the entry, with the code that has made the plan.
+// The command names a node if the plan found one. Otherwise it records that no node fits, unless
+// the VM already shows that result. The state machine recomputes the reasons when it applies the
+// entry, with the same code that made the plan.
 #pragma once
 
 #include <cstdint>
@@ -15,21 +16,24 @@
 
 namespace blixard::consensus {
 
-/// Options for a decision that goes into the log. It needs no reasons against nodes; without them
-/// it can be brought up to date when the inventory changes (state::ranking).
+/// Returns the planning options for a decision that goes into the log. Such a decision needs no
+/// reasons for rejected nodes. Without them, it can be updated when the inventory changes
+/// (state::ranking).
 [[nodiscard]] state::plan_options as_kept(std::span<const std::uint64_t> avoid = {},
                                           std::span<const std::uint64_t> locations = {},
                                           node_id resident = {});
-/// What of a decision goes into the log: with a few candidates, the best first. Apply checks it
-/// with the same code, and takes another one where something has changed since.
+/// Returns the part of a decision that goes into the log, with the best few candidates in order.
+/// The state machine checks it with the same code, and picks another candidate if the cluster has
+/// changed since.
 [[nodiscard]] pb::Decision kept(const pb::Decision& decision);
 
-/// `decision`: made from `in`. Without the proposer's time.
+/// Returns the command for `decision`, which must have been planned from `in`. The command has no
+/// timestamp yet.
 [[nodiscard]] std::optional<pb::Command> place_command(const state::inventory& in,
                                                        const place_vm& wanted,
                                                        const pb::Decision& decision);
 
-/// Plans for several VMs, in their order: each in the room that those before it have left.
+/// Plans several VMs in order. Each VM gets the capacity that the earlier ones have left.
 [[nodiscard]] std::vector<pb::Command> place_commands(const state::inventory& in,
                                                       std::span<const place_vm> wanted);
 

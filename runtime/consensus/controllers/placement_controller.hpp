@@ -1,8 +1,9 @@
-// VMs that have no node yet, on the leader: for which of them a place is looked for now.
+// The leader's controller for pending VMs. It selects the VMs that the planner should try to place
+// now.
 //
-// One that was asked for is not asked for again before something has changed, or its pause after a
-// failure is over. So many at a time, the highest priority first, in turns: VMs that fit nowhere do
-// not stand before those that do.
+// A VM is not retried until something has changed or its back-off after a failure has ended. VMs
+// are processed round-robin in batches, highest priority first, so that VMs that fit nowhere do not
+// block those that do.
 #pragma once
 
 #include <cstdint>
@@ -25,22 +26,22 @@ class placement_controller {
   [[nodiscard]] std::vector<place_vm> due(const state::machine& m, std::int64_t wall_ms,
                                           std::uint64_t now_ns);
   void changed(vm_id id) { asked_.erase(id); }
-  /// A plan that was refused or lost on the way is asked for again, even if nothing changed.
+  /// Retries all pending VMs even if nothing has changed, in case a plan was rejected or lost.
   void ask_again() {
     for (auto& [id, r] : asked_) r.version = {};
   }
-  /// A node has come or gone: the turns begin with the first one again.
+  /// Restarts the scan with the first VM. Call when a node has been added or removed.
   void from_the_top() noexcept { last_ = nullptr; }
   void clear() { asked_.clear(); }
 
  private:
   struct request {
-    log_index version;  // of the inventory
+    log_index version;  // inventory version at the last attempt
     std::int64_t at_ms = 0;
-    std::uint64_t seen_ns = 0;  // first here, by the monotonic clock
+    std::uint64_t seen_ns = 0;  // monotonic time when the VM was first seen
   };
   std::unordered_map<vm_id, request> asked_;
-  std::shared_ptr<const pb::Vm> last_;  // behind which the next tick goes on
+  std::shared_ptr<const pb::Vm> last_;  // the next tick continues after this VM
 };
 
 }  // namespace blixard::consensus

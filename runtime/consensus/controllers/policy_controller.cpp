@@ -13,9 +13,10 @@
 namespace blixard::consensus {
 namespace {
 
-constexpr std::uint32_t skipped_max = 1000;  // that are counted
+constexpr std::uint32_t skipped_max = 1000;  // limit for counting skipped dates
 
-/// Nothing: the state knows all that the clock says.
+/// Returns the update that the current time requires for a policy, or nothing if the state is up to
+/// date.
 std::optional<pb::PolicyDue> updates_of_clock(const pb::Policy& policy, std::int64_t unix_ms) {
   const bool rewinds = policy.turn_ms() - unix_ms > policy_controller::wrong_clock_ms;
   const bool has_come = policy.next_ms() != 0 && policy.next_ms() <= unix_ms;
@@ -27,7 +28,7 @@ std::optional<pb::PolicyDue> updates_of_clock(const pb::Policy& policy, std::int
   due.set_next_ms(calendar::next_after(when, unix_ms).at_ms);
   due.set_zone_unknown(!calendar::is_known_zone(policy.zone()));
   due.set_rewinds(rewinds);
-  // Another leader, or newer tzdata, may have had another instant for a date.
+  // Another leader or newer tzdata may have mapped the same date to a different instant.
   const auto last = calendar::last_until(when, unix_ms);
   if (!has_come || rewinds || last.date <= policy.date() || last.at_ms < policy.turn_ms())
     return due;
@@ -40,7 +41,8 @@ std::optional<pb::PolicyDue> updates_of_clock(const pb::Policy& policy, std::int
   return due;
 }
 
-/// Starts and stops that were missed come one after the other, so that the latest one holds.
+/// Proposes sweep steps and schedule updates. Missed starts and stops run one after another, oldest
+/// first, so that the latest one wins.
 void follow_clock(const state::machine::tables& t, std::int64_t unix_ms,
                   std::vector<pb::Command>& out) {
   std::optional<pb::PolicyDue> first_switch;
@@ -70,7 +72,8 @@ void policy_controller::give_runs(const state::machine& m, std::int64_t unix_ms,
   const auto& t = m.policies().tables();
   const auto& line = std::get<state::coverage_table>(t.all).line();
   if (line.empty()) return;
-  // Where a run has ended, the first in line may have room now.
+  // If the set of runs changed, restart the scan: there may now be capacity for the first VM in the
+  // queue.
   const auto runs = std::get<state::run_table>(t.all).sum();
   if (std::exchange(runs_, runs) != runs) last_ = {};
   state::run_load load{t};
@@ -79,7 +82,7 @@ void policy_controller::give_runs(const state::machine& m, std::int64_t unix_ms,
     last_ = *it;
     const auto& row = *std::get<state::coverage_table>(t.all).find(it->second);
     const auto next = state::next_run_of(t, row, load, unix_ms);
-    // Until a sweep is through, the line does not show who is first.
+    // The queue order is not final until the policy's sweep has finished.
     if (next.node == 0 || next.policy->has_sweep()) continue;
     load.add(next.node, row.vm_id(), next.policy->url());
     auto& begin = *out.emplace_back().mutable_run_begin();

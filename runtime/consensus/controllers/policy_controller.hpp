@@ -1,8 +1,9 @@
-// The leader's part in policies (runtime/state/rules/data/policies.hpp): it says when a date has
-// come, has each sweep go on, and gives runs to nodes, for the oldest good backup first.
+// The leader's controller for policies (runtime/state/rules/data/policies.hpp). It reports when a
+// scheduled date is due, advances each sweep, and assigns runs to nodes. VMs whose last successful
+// backup is oldest go first.
 //
-// It remembers nothing but how far it has looked. What is asked for is decided when it is applied,
-// and asked for again while it is not.
+// Its only state is its scan position. The state machine validates each proposal when it applies
+// it. The controller repeats a proposal until it takes effect.
 #pragma once
 
 #include <cstddef>
@@ -25,13 +26,13 @@ namespace blixard::consensus {
 
 class policy_controller {
  public:
-  static constexpr std::size_t per_look = 256;  // covers that wait for a run
+  static constexpr std::size_t per_look = 256;  // queued VMs checked per scan step
   static constexpr std::uint64_t look_every_ns = 200'000'000;
-  /// A clock that is put back by more was wrong. By less, the dates that it has seen do not come
-  /// again.
+  /// If the clock is set back by more than this, it is assumed to have been wrong, and the schedule
+  /// rewinds. After a smaller step, dates that have already passed are not repeated.
   static constexpr std::int64_t wrong_clock_ms = 24 * std::int64_t{3'600'000};
 
-  /// Encoded commands. To be called while this node leads.
+  /// Returns the encoded commands to propose. Call only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,
                                        std::uint64_t now_ns);
 
@@ -39,8 +40,8 @@ class policy_controller {
   void give_runs(const state::machine& m, std::int64_t unix_ms, std::vector<pb::Command>& out);
 
   std::uint64_t next_ns_ = 0;
-  std::pair<std::int64_t, std::string> last_;  // in the line: the next look goes on behind it
-  state::hash128 runs_;                        // that were under way then
+  std::pair<std::int64_t, std::string> last_;  // queue position where the scan continues
+  state::hash128 runs_;                        // hash of the active runs at the last scan
 };
 
 }  // namespace blixard::consensus

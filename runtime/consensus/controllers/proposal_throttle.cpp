@@ -23,7 +23,8 @@ std::string key_of(int what, const Parts&... parts) {
   return out;
 }
 
-/// Each change of copies moves the generation on, but for what it says on the way.
+/// Returns the subject name of a replica change. Each change increments the generation and so
+/// starts a new subject. Handover and verification reports do not, and use other keys.
 std::string name_of(const pb::CopiesChange& c) {
   if (c.what() == pb::CopiesChange::HAND_OVER)
     return key_of(static_cast<int>(c.what()), c.vm(), c.vm_generation());
@@ -57,7 +58,7 @@ entry_subject subject_of(const pb::Command& c) {
   if (c.has_verify_due()) return about(c.verify_due());
   if (c.has_vm_expire()) return about(c.vm_expire().vm());
   if (c.has_trash_expire()) return about(c.trash_expire().key());
-  return about();  // the node itself, or the cluster
+  return about();  // the subject is this node or the whole cluster
 }
 
 entry_subject subject_of(const pb::VmReport::One& one) {

@@ -1,16 +1,16 @@
-// How often a node writes into the log by itself, about one thing.
+// Limits how often a node proposes entries about the same subject without a client request.
 //
-// A node says what it has seen, and a leader what is to be done, until the state agrees. Where it
-// never does (two of our own functions differ, or something changes for ever) that would be
-// several entries a second on all disks, for as long as it lasts. So whatever no client asked for
-// passes here: some entries about one subject at once, then ever fewer, until nobody has wanted to
-// write about it for a while.
+// A node reports its observations, and a leader proposes actions, until the state reflects them. If
+// it never does (because two functions disagree, or a value keeps changing), the node would write
+// several entries per second to every disk indefinitely. So every proposal that no client requested
+// passes through this throttle. It allows a burst per subject and then backs off, until the subject
+// has been idle for a while.
 //
-//   wanted   |||||||||||||||||||||||||||||||||||||||||   each tick
-//   written  ||||||||  |  |    |        |              |   at_once, then 1 s, 2 s, ... apart
+//   requested  |||||||||||||||||||||||||||||||||||||||||   each tick
+//   written    ||||||||  |  |    |        |              |   burst_max, then 1 s, 2 s, ... apart
 //
-// Who is refused asks again with its next tick, as for an entry that was lost. What a client's
-// command has changed is another subject: the VM has a new generation.
+// A throttled caller retries on its next tick, as it would for a lost entry. A VM that a client has
+// changed counts as a new subject, because it has a new generation.
 #pragma once
 
 #include <cstddef>
@@ -25,48 +25,49 @@ class VmReport_One;
 
 namespace blixard::consensus {
 
-/// What an entry is about, and how far apart such ones are at most.
+/// The subject of an entry, and the maximum back-off between entries about it.
 struct entry_subject {
   std::string name;
   std::uint64_t longest_ns = 0;
 };
-/// Of a command that a node proposes.
+/// Returns the subject of a command that a node proposes.
 [[nodiscard]] entry_subject subject_of(const pb::Command& c);
-/// Of one VM in a report, which may have many.
+/// Returns the subject of one VM in a report, which can cover many VMs.
 [[nodiscard]] entry_subject subject_of(const pb::VmReport_One& one);
 
 class proposal_throttle {
  public:
   static constexpr std::uint32_t at_once = 32;
   static constexpr std::uint64_t first_ns = 1'000'000'000;
-  static constexpr std::uint64_t usual_ns = 10'000'000'000;    // longest between two entries
-  static constexpr std::uint64_t verdict_ns = 60'000'000'000;  // of why a VM has no place
-  static constexpr std::size_t subjects_max = 65'536;          // all others share one
+  static constexpr std::uint64_t usual_ns = 10'000'000'000;    // default maximum back-off
+  static constexpr std::uint64_t verdict_ns = 60'000'000'000;  // the same for failed placements
+  static constexpr std::size_t subjects_max = 65'536;          // further subjects share one record
 
-  /// Whether an entry may be written now; then it counts. Times are of any monotonic clock.
+  /// Returns true if an entry may be written now, and counts it. `now_ns` can come from any
+  /// monotonic clock.
   template <class What>
   [[nodiscard]] bool admits(const What& what, std::uint64_t now_ns) {
     return admits(subject_of(what), now_ns);
   }
   [[nodiscard]] bool admits(const entry_subject& subject, std::uint64_t now_ns);
-  /// It was not written after all: there was no leader.
+  /// Undoes admits() for an entry that was not written because there was no leader.
   void take_back(const entry_subject& subject);
 
  private:
   struct record {
     std::uint32_t written = 0;
     std::uint64_t longest_ns = 0;
-    std::uint64_t pause_ns = 0;  // after the last one
+    std::uint64_t pause_ns = 0;  // required delay after the last entry
     std::uint64_t written_ns = 0;
     std::uint64_t wanted_ns = 0;
-    /// Nobody has wanted anything for a while.
+    /// Returns true if the subject has been idle long enough to be reset.
     [[nodiscard]] bool is_over(std::uint64_t now_ns) const noexcept {
       return now_ns - wanted_ns > 2 * longest_ns;
     }
   };
   record& find(const std::string& name, std::uint64_t now_ns);
 
-  std::unordered_map<std::uint64_t, record> subjects_;  // by the hash of their names
+  std::unordered_map<std::uint64_t, record> subjects_;  // keyed by the hash of the name
   std::uint64_t swept_ns_ = 0;
 };
 

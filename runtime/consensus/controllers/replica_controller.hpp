@@ -1,8 +1,9 @@
-// Copies of disks, on the leader: which VMs have too few of them, too many, or one that stays away.
-// Moves of drains are asked for with them (drain_controller.hpp).
+// The leader's controller for disk replicas. It finds VMs with too few replicas, too many, or one
+// that has been unavailable for too long. It also runs the drain controller (drain_controller.hpp).
 //
-// All VMs are looked at in turns, so many at a time. What is asked for is decided when it is
-// applied (runtime/state/placement/replica_placement.hpp), and asked for again while it is not.
+// The controller scans all VMs round-robin, in batches. The state machine validates each proposal
+// when it applies it (runtime/state/placement/replica_placement.hpp). The controller repeats a
+// proposal until it takes effect.
 #pragma once
 
 #include <cstdint>
@@ -17,19 +18,19 @@ namespace blixard::consensus {
 
 class replica_controller {
  public:
-  static constexpr std::size_t per_tick = 64;  // VMs that are looked at
+  static constexpr std::size_t per_tick = 64;  // VMs checked per tick
 
-  /// `timeout_ms`: for so long a copy may be out before another node gets one.
+  /// `timeout_ms` is how long a replica may be unavailable before it is replaced on another node.
   explicit replica_controller(std::int64_t timeout_ms) : timeout_ms_(timeout_ms) {}
 
-  /// Encoded commands. To be called while this node leads.
+  /// Returns the encoded commands to propose. Call only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,
                                        std::uint64_t now_ns);
 
  private:
   const std::int64_t timeout_ms_;
-  vm_id last_;                                      // where the next tick goes on
-  std::unordered_map<vm_id, std::uint64_t> asked_;  // when, by the monotonic clock
+  vm_id last_;                                      // the next tick continues after this VM
+  std::unordered_map<vm_id, std::uint64_t> asked_;  // monotonic time of the last proposal
   drain_controller drains_;
 };
 

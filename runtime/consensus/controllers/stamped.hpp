@@ -1,4 +1,5 @@
-// The commands that a leader makes by itself carry its time, since apply reads no clock.
+// Adds the leader's time to the commands that controllers create, because the state machine reads
+// no clock.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +12,7 @@
 
 namespace blixard::consensus {
 
-/// Encoded, with that time.
+/// Sets the command's time and returns its encoding.
 [[nodiscard]] inline slice stamped(pb::Command c, std::int64_t unix_ms) {
   c.set_time_ms(unix_ms);
   return to_slice(c);

@@ -1,7 +1,7 @@
-// Commands that this node has put into the log, and whose outcome nobody knows yet.
+// Tracks the commands that this node has appended to the log and whose outcome is not known yet.
 //
-// An index decides: what is committed there is the command, or another leader's entry took its
-// place and it never will be applied.
+// The entry that is committed at a command's index decides the outcome. Either it is the command,
+// or another leader's entry has replaced the command, which will then never be applied.
 #pragma once
 
 #include <algorithm>
@@ -22,14 +22,15 @@ class waiting_commands {
 
   [[nodiscard]] std::size_t size() const noexcept { return all_.size(); }
 
-  // What an earlier leadership of this node proposed may still wait for its outcome at a higher
-  // index: another leader has cut it from the log, and only what is committed in its place decides.
+  // Inserts in index order. A command from an earlier term of this node may still be waiting at a
+  // higher index: another leader truncated it, but its outcome is open until an entry is committed
+  // there.
   void add(const one& c) {
     all_.insert(std::ranges::upper_bound(all_, c.index, {}, &one::index), c);
   }
 
-  /// `e` is committed. Calls applied(one) for the command that it is, lost(one) for those whose
-  /// place has been taken.
+  /// Handles the commit of `e`. Calls `applied` for the command that `e` holds, and `lost` for
+  /// commands whose entries were replaced.
   template <class Applied, class Lost>
   void settle(const entry& e, const Applied& applied, const Lost& lost) {
     for (; !all_.empty() && all_.front().index <= e.index; all_.pop_front()) {
@@ -40,9 +41,9 @@ class waiting_commands {
         lost(c);
     }
   }
-  /// No log has an entry behind one of a higher term. What still waits stands behind what was
-  /// committed last: of a lower term, it never will be, and nothing more need be committed to know
-  /// it.
+  /// Calls `lost` for all waiting commands with a term below `committed`, the term of the last
+  /// committed entry. These commands follow that entry, and terms never decrease along a log, so
+  /// they can never be committed.
   template <class Lost>
   void settle_overtaken(blixard::term committed, const Lost& lost) {
     if (committed <= committed_term_) return;
@@ -52,15 +53,15 @@ class waiting_commands {
       return c.term < committed;
     });
   }
-  /// Takes out all up to `through`.
+  /// Removes all commands up to index `through` and calls `each` for them.
   template <class Each>
   void forget(log_index through, const Each& each) {
     for (; !all_.empty() && all_.front().index <= through; all_.pop_front()) each(all_.front());
   }
 
  private:
-  std::deque<one> all_;           // ascending by index
-  blixard::term committed_term_;  // the highest that a committed entry had
+  std::deque<one> all_;           // sorted by index
+  blixard::term committed_term_;  // highest term of a committed entry
 };
 
 }  // namespace blixard::consensus

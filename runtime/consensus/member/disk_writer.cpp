@@ -9,7 +9,7 @@ namespace blixard::consensus {
 namespace {
 
 const std::string disk_is_full = "the disk is full: commands are refused until there is space";
-const std::string disk_has_space = "the disk has space again, and takes writes";
+const std::string disk_has_space = "the disk has free space again and accepts writes";
 
 bool is_short(const storage::result<void>& r) {
   return !r && storage::may_be_repeated(r.error().code);
@@ -43,7 +43,7 @@ bool disk_writer::begin(std::uint64_t now_ns) {
   return true;
 }
 
-// What follows the acknowledgement delays the next batch at most.
+// Acknowledges first, so that the remaining work can delay only the next batch.
 void disk_writer::finish(std::uint64_t now_ns) {
   const bool must_sync = std::ranges::any_of(queue_.waiting(), &persist_request::must_sync);
   if (must_sync && !check(disk_->sync())) return;
@@ -63,15 +63,15 @@ void disk_writer::tell_written(bool synced) {
   to_.written(what, last, synced);
 }
 
-// The next segment is made ready in slices, and the mark is written. Without space or a descriptor
-// for it the next write says so.
+// Prepares part of the next segment and writes the durable mark. A lack of space or file
+// descriptors is ignored here, because the next write reports it.
 void disk_writer::keep_house(std::uint64_t now_ns) {
   is_house_late_ = !full_ && now_ns - housekept_ns_ < pace_.housekeeping_ns;
   if (is_house_late_) return;
   housekept_ns_ = now_ns;
   if (const auto more = disk_->prepare(); !more && !storage::may_be_repeated(more.error().code))
     return to_.failed(more.error());
-  tell_space(disk_->room().full, now_ns, disk_is_full);
+  tell_space(disk_->space_state().full, now_ns, disk_is_full);
 }
 
 std::uint64_t disk_writer::pause_ns() const noexcept {
@@ -79,8 +79,8 @@ std::uint64_t disk_writer::pause_ns() const noexcept {
   return is_house_late_ ? pace_.housekeeping_late_ns : 0;
 }
 
-// Nothing of a refused write is on the disk: all of it is tried again, and nothing is acknowledged
-// meanwhile. The member hands leadership over and refuses commands; reads go on.
+// A failed write stores nothing, so all of it is retried, and nothing is acknowledged in the
+// meantime. The member transfers leadership and rejects commands, but still serves reads.
 void disk_writer::wait_for_space(const storage::storage_error& why, std::uint64_t now_ns) {
   const bool no_space = why.code == storage::storage_errc::no_space;
   tell_space(
@@ -90,9 +90,9 @@ void disk_writer::wait_for_space(const storage::storage_error& why, std::uint64_
   refused_ = true;
 }
 
-// The member hears of every change, and again while it could help.
+// Reports every change to the member, and repeats the report while a snapshot could free space.
 void disk_writer::tell_space(bool full, std::uint64_t now_ns, const std::string& why) {
-  const bool wanted = disk_->room().wants_snapshot;
+  const bool wanted = disk_->space_state().wants_snapshot;
   const bool due = wanted && now_ns - space_told_ns_ > pace_.snapshot_wanted_ns;
   const bool is_update = std::exchange(full_, full) != full;
   if (!is_update && !due) return;
@@ -111,8 +111,8 @@ void disk_writer::store_held(storage::held_snapshot&& held) {
     begin_file(std::move(held.own));
 }
 
-// The file is filled away from the log, which goes on meanwhile. On a full disk it is written here
-// and now: what the store frees for it nobody else may take.
+// Normally the file is written in the background while the log continues. On a full disk it is
+// written synchronously, so that no other write can use the space that the store frees for it.
 void disk_writer::begin_file(snapshot&& own) {
   if (full_) return save(std::move(own));
   auto writer = disk_->begin_snapshot(own);

@@ -1,13 +1,13 @@
-// The disk's side of a member: what raft wants durable is written in batches, the node's own
-// snapshots behind it; between them the store is kept in order, and a full disk is waited for.
-// Written once for the WAL actor (actors/raft/wal.hpp) and the simulator; time comes in as an
-// argument.
+// The disk side of a member. It writes Raft's data in batches, followed by the node's own
+// snapshots. Between batches it runs the store's housekeeping, and it retries while the disk is
+// full. The WAL actor (actors/raft/wal.hpp) and the simulator both use it; the caller passes in the
+// time.
 //
 //   add, store ──► waiting ── begin: one write ──► finish: one sync ──► written, stored
 //                     ▲                '── no space ──┐
 //                     '───── after pause_ns() ────────'
 //
-// Between begin() and finish() nothing else is asked of it.
+// Do not call anything else between begin() and finish().
 #pragma once
 
 #include <cstdint>
@@ -22,47 +22,50 @@
 
 namespace blixard::consensus {
 
-/// A snapshot of the node's own state on its way into a file, beside the log.
+/// A snapshot of the node's own state that is being written to a file, in parallel with the log.
 struct snapshot_filing {
   snapshot snap;
   std::unique_ptr<storage::snapshot_writer> writer;
-  storage::result<void> done;  // durable under a temporary name, or why it is not
+  storage::result<void> done;  // success means durable under a temporary name
 
-  /// On any thread, while the log goes on.
+  /// Writes the file. Can run on any thread while the log is being written.
   void fill();
 };
 
 class disk_writer {
  public:
-  /// Who hears what became of it.
+  /// Receives the results of the writer's operations.
   class listener {
    public:
-    /// All of `what` is on the disk, and durable if `synced`.
+    /// All of `what` is written. It is durable if `synced` is true.
     virtual void written(const std::vector<persist_request>& what, persist_seq last,
                          bool synced) = 0;
-    /// `updates`: for a person; empty: it is only said again, while a snapshot could help.
+    /// Reports the state of the disk space. `updates` describes a change for the log. It is empty
+    /// if the report is only repeated because a snapshot could free space.
     virtual void space_is(const disk_space& now, const std::string& updates) = 0;
-    /// Fill it, then place() it.
+    /// The listener must call filing.fill() and then disk_writer::place().
     virtual void file(snapshot_filing&& filing) = 0;
-    /// Of the node's own.
+    /// Reports that a snapshot of the node's own state is stored, or (not_stored) that storing it
+    /// failed.
     virtual void stored(snapshot&& s) = 0;
     virtual void not_stored(log_index index, const storage::storage_error& why) = 0;
-    /// Nothing is known about the disk any more: the process must not go on.
+    /// The state of the disk is unknown, so the process must exit.
     virtual void failed(const storage::storage_error& why) = 0;
 
    protected:
     ~listener() = default;
   };
   struct pace {
-    /// How old the durable commit hint may be while entries come in: it bounds what a torn tail may
-    /// be.
+    /// The maximum age of the durable commit hint while entries arrive. It limits how much of the
+    /// log can be taken for a torn tail.
     std::uint64_t hint_ns = 500'000'000;
-    /// Housekeeping writes the mark of what is durable anew: two writes, for which one sync in
-    /// several is enough under load. The last one of a burst is made up for a little later.
+    /// The minimum interval between housekeeping runs. Each run rewrites the durable mark with two
+    /// writes, which is not necessary after every sync under load. A run that is skipped at the end
+    /// of a burst follows after housekeeping_late_ns.
     std::uint64_t housekeeping_ns = 2'000'000;
     std::uint64_t housekeeping_late_ns = 10'000'000;
-    /// Between attempts while there is no space; and how often a snapshot is asked for that would
-    /// give some back.
+    /// The intervals between write attempts on a full disk, and between requests for a snapshot
+    /// that would free space.
     std::uint64_t retry_ns = 200'000'000;
     std::uint64_t snapshot_wanted_ns = 1'000'000'000;
   };
@@ -71,29 +74,34 @@ class disk_writer {
       : to_(to), disk_(std::move(disk)), pace_(p) {}
 
   void add(persist_request&& request) { queue_.add(std::move(request)); }
-  /// Writes all that waits. True: finish() is to follow. False: there is nothing, or no space.
+  /// Writes all queued requests. Returns true if the caller must call finish(), and false if
+  /// nothing was queued or there is no space.
   [[nodiscard]] bool begin(std::uint64_t now_ns);
   void finish(std::uint64_t now_ns);
-  /// After so long begin() is due although nothing has come; 0: it is not.
+  /// Returns the delay after which begin() must be called even without new requests, or 0 if there
+  /// is no need.
   [[nodiscard]] std::uint64_t pause_ns() const noexcept;
-  /// What waits was refused, and is not tried again before that.
+  /// Returns true if the last write failed for lack of space. Wait for pause_ns() before retrying.
   [[nodiscard]] bool refused() const noexcept { return refused_; }
 
-  /// A snapshot of the node's own state. What it covers was handed in before it, but may still
-  /// wait: a state machine does not wait for this disk. The log must reach the snapshot before its
-  /// file exists.
+  /// Stores a snapshot of the node's own state. The entries that it covers were added earlier but
+  /// may still be queued, because the state machine does not wait for this disk. The snapshot waits
+  /// for them, since the log must reach its index before its file exists.
   void store(snapshot&& own);
   void place(snapshot_filing& filing);
-  /// Without it a restart gets the whole snapshot anew: no reason to stop.
+  /// Stores a chunk of an incoming snapshot. An error is not fatal: after a restart, the whole
+  /// snapshot is transferred again.
   [[nodiscard]] storage::result<void> keep(const keep_chunk& c);
   void compact(log_index through);
-  /// False: there is no space for it. Then the next start repairs once more, which does no harm.
+  /// Clears the damage record after a repair. Returns false if there is no space to do so; the next
+  /// start then repeats the repair, which is harmless.
   bool forget_damage();
-  /// The hint makes the next start quicker; nothing depends on it. The last call.
+  /// Writes the commit hint and closes the store. Must be the last call. The hint only speeds up
+  /// the next start.
   void close();
 
   [[nodiscard]] bool idle() const noexcept { return queue_.empty(); }
-  /// What waits, or is being written.
+  /// Returns the batches that are queued or being written.
   [[nodiscard]] std::span<const storage::persist_batch> batches() { return queue_.batches(); }
   [[nodiscard]] storage::store& disk() noexcept { return *disk_; }
 
@@ -112,8 +120,8 @@ class disk_writer {
   pace pace_;
   storage::write_queue<persist_request> queue_;
   bool refused_ = false;
-  bool full_ = false;           // as was told
-  bool is_house_late_ = false;  // the housekeeping after the last sync was left out
+  bool full_ = false;           // as last reported to the listener
+  bool is_house_late_ = false;  // housekeeping was skipped after the last sync
   std::uint64_t space_told_ns_ = 0;
   std::uint64_t hint_flushed_ns_ = 0;
   std::uint64_t housekept_ns_ = 0;

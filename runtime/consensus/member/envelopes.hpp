@@ -1,5 +1,5 @@
-// What travels between a node's part in the consensus and the rest of the node: small structs of
-// handles. Payloads are behind counted pointers, so that passing one on copies nothing.
+// The messages between the consensus code and the rest of the node. They are small structs of
+// handles. Payloads are reference-counted, so passing a message on copies no data.
 #pragma once
 
 #include <cstdint>
@@ -27,26 +27,27 @@ struct inventory;
 
 namespace blixard::consensus {
 
-/// Who waits for an answer: a client's connection, the peer that forwarded the request, an actor of
-/// this node, or nobody. The request id is the waiter's own.
+/// Identifies the caller that waits for a response: a client connection, the peer that forwarded
+/// the request, a local actor, or none. The caller chooses the request ID.
 struct origin {
   enum class kind : std::uint8_t { nobody, connection, peer, local };
   kind where = kind::nobody;
   connection_id connection;        // kind::connection
   node_id peer;                    // kind::peer
-  request_id request;              // echoed in the answer
-  std::uint64_t deadline_ns = 0;   // loop clock; 0: none. Nobody waits any longer after it.
-  routing::request_ticket ticket;  // the router's own: of its table of who waits here
+  request_id request;              // echoed in the response
+  std::uint64_t deadline_ns = 0;   // by the event loop's clock; 0 if none
+  routing::request_ticket ticket;  // key into the router's table of pending requests
 
-  /// Its asker has been told so and does not count any more: not worth working on.
+  /// Returns true if the deadline has passed. The caller has then received a timeout, so the
+  /// request can be dropped.
   [[nodiscard]] bool is_late(std::uint64_t now_ns) const noexcept {
     return deadline_ns != 0 && deadline_ns < now_ns;
   }
 };
 
-// ---------------------------------------------------------------- in
+// ---------------------------------------------------------------- inputs
 
-/// Raft's messages from one peer, in the order in which they arrived.
+/// Raft messages from one peer, in order of arrival.
 struct raft_frames {
   node_id from;
   pooled_vector<frame_ptr> frames;
@@ -58,7 +59,7 @@ struct proposal {
 struct proposals {
   pooled_vector<proposal> list;
 };
-/// Linearizable queries: each goes on to the state machine once its index is confirmed.
+/// A linearizable query. It is passed to the state machine once its read index is confirmed.
 struct read_request {
   origin from;
   frame_ptr query;
@@ -70,21 +71,21 @@ struct admin_request {
   origin from;
   frame_ptr frame;  // body: pb::AdminRequest
 };
-/// A node asks whether it may go on running VMs (runtime/state/core/lease_table.hpp).
+/// A node's request to renew its lease for running VMs (runtime/state/core/lease_table.hpp).
 struct lease_request {
   node_id node;
   std::uint64_t incarnation = 0;
-  std::uint64_t sent_ns = 0;  // by its clock
+  std::uint64_t sent_ns = 0;  // by the requesting node's clock
 };
-/// The log could not be written for want of space or of a descriptor, or can again.
+/// Reports whether log writes are failing for lack of disk space or file descriptors.
 struct disk_space {
   bool full = false;
-  bool wants_snapshot = false;  // one now would give back space that is short
+  bool wants_snapshot = false;  // space is low, and a snapshot would free some
 };
 
 // ---------------------------------------------------------------- to peers
 
-/// `bulk` frames take the bulk connection.
+/// A frame for a peer. `bulk` frames use the bulk connection.
 struct peer_frame {
   node_id to;
   bool bulk = false;
@@ -96,14 +97,14 @@ struct to_peers {
 
 // ---------------------------------------------------------------- to the disk
 
-/// Names a snapshot under way, and its bytes (raft::snapshot_name).
+/// Identifies a snapshot that is being received, and its exact bytes (raft::snapshot_name).
 struct snapshot_part {
   log_index index;
   blixard::term term;
   std::uint64_t total = 0;  // bytes
   std::uint64_t content = 0;
 };
-/// Entries for whoever lets them go.
+/// A list of entries that releases their buffers in bulk when it is destroyed.
 class entry_batch : public pooled_vector<entry> {
  public:
   entry_batch() = default;
@@ -113,16 +114,17 @@ class entry_batch : public pooled_vector<entry> {
   entry_batch& operator=(entry_batch&&) noexcept = default;
   ~entry_batch() { let_go(*this); }
 };
-/// One Raft output's durable part; the field order is the order on disk.
+/// The part of one Raft output that must be persisted. The fields are in the order in which they
+/// are written.
 struct persist_request {
   persist_seq seq;
   bool must_sync = true;
   std::optional<snapshot> snap;
   entry_batch entries;
   std::optional<hard_state> hard;
-  std::uint64_t asked_ns = 0;  // monotonic; 0: not known
+  std::uint64_t asked_ns = 0;  // monotonic time of the request; 0 if unknown
 };
-/// What has arrived of a snapshot from a peer: kept so that a restart asks for the rest only.
+/// A chunk of a peer's snapshot. It is stored so that the transfer can resume after a restart.
 struct keep_chunk {
   snapshot_part part;
   std::uint64_t offset = 0;
@@ -133,7 +135,7 @@ struct keep_chunk {
 
 struct committed {
   entry_batch entries;
-  // Waiters, ascending by index; an entry without one has no waiter on this node.
+  // The waiting callers, sorted by index. Entries that are not listed have no caller on this node.
   pooled_vector<std::pair<log_index, origin>> origins;
 };
 struct ready_reads {
@@ -143,7 +145,8 @@ struct ready_reads {
 
 // ---------------------------------------------------------------- to the VMs of this node
 
-/// VMs that changed, as of an applied index. `assigned` false: not ours, or not any more.
+/// The VMs that changed, as of an applied index. `assigned` is true if the VM is currently assigned
+/// to this node.
 struct vm_update {
   struct one {
     std::shared_ptr<const pb::Vm> vm;
@@ -151,24 +154,25 @@ struct vm_update {
     bool assigned = false;
   };
   std::vector<one> list;
-  /// Disks that no VM has: those that changed, by key (pb::NamedDisk); null: a VM has it, or
-  /// nobody.
+  /// The unattached disks that changed, by key (pb::NamedDisk). Null means that the disk was
+  /// attached to a VM or deleted.
   std::map<std::string, std::shared_ptr<const pb::NamedDisk>> disks;
-  std::shared_ptr<const pb::Node> node;           // this one, where it has changed
-  std::shared_ptr<const state::inventory> nodes;  // all, where one has changed: their addresses
-  std::uint32_t usual_lease_s = 0;                // with `nodes`: machine::usual_lease_seconds()
+  std::shared_ptr<const pb::Node> node;           // this node, if it changed
+  std::shared_ptr<const state::inventory> nodes;  // all nodes, if any changed; for their addresses
+  std::uint32_t usual_lease_s = 0;  // set with `nodes`: machine::usual_lease_seconds()
 };
-/// A VM of the replicated state that needs a node.
+/// A VM that needs to be placed on a node.
 struct place_vm {
   std::shared_ptr<const pb::Vm> vm;
-  std::int64_t now_ms = 0;  // as the VM's times count it
+  std::int64_t now_ms = 0;  // current time, comparable to the VM's timestamps
 };
-/// All VMs of this node: told when it is registered and whenever a snapshot replaced the state.
+/// All VMs of this node. Sent when the node has registered, and whenever a snapshot replaces the
+/// state.
 struct vm_sync {
-  std::uint64_t incarnation = 0;  // that the cluster knows this process by
+  std::uint64_t incarnation = 0;  // this process's registered incarnation
   std::vector<std::shared_ptr<const pb::Vm>> list;
-  std::shared_ptr<const pb::Node> node;           // this one
-  std::shared_ptr<const state::inventory> nodes;  // all
+  std::shared_ptr<const pb::Node> node;           // this node
+  std::shared_ptr<const state::inventory> nodes;  // all nodes
   std::uint32_t usual_lease_s = 0;                // machine::usual_lease_seconds()
 };
 

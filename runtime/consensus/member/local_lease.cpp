@@ -27,9 +27,10 @@ std::optional<std::uint64_t> local_lease::granted(const grant& g, std::uint64_t 
   const bool was_asked = std::ranges::any_of(
       asked_, [&](const question& q) { return q.leader == g.from && q.sent_ns == g.sent_ns; });
   if (!was_asked) return std::nullopt;
-  // Not from when the answer came (lease_table.hpp).
+  // The lease counts from the request, not from the arrival of the response (lease_table.hpp).
   const auto since = injected(bug::lease_from_arrival) ? now_ns : g.sent_ns;
-  // One that goes on takes no more than usual, so that what it got before it was restarted ends.
+  // A running node accepts at most the normal duration, so that a longer lease from before its
+  // restart expires.
   return since + (stops_ ? g.lease_ns : std::min(g.lease_ns, pace_.usual_ns));
 }
 

@@ -1,10 +1,11 @@
-// This node's side of its lease: until when it may run VMs. The leader's side, and why no VM runs
-// twice, is in runtime/state/core/lease_table.hpp. Written once for the VM actor
-// (actors/host/vm.hpp) and the simulator; times are by the clock of the lease page.
+// This node's side of its lease, which determines until when it may run VMs.
+// runtime/state/core/lease_table.hpp has the leader's side and explains why no VM can run twice.
+// The VM actor (actors/host/vm.hpp) and the simulator both use this class. All times use the clock
+// of the lease page.
 //
-// The node asks the leader again and again; its VMs may run until the last grant's end. After it
-// was declared down, what ran before must be gone before the next grant is asked for: another node
-// may be running it by now.
+// The node renews the lease with the leader periodically, and its VMs may run until the latest
+// grant expires. A node that was declared down must stop its stale VMs before it requests a new
+// grant, because another node may be running them by then.
 #pragma once
 
 #include <algorithm>
@@ -19,42 +20,47 @@ namespace blixard::consensus {
 class local_lease {
  public:
   struct pace {
-    std::uint64_t usual_ns = 0;  // how long one lasts
+    std::uint64_t usual_ns = 0;  // normal lease duration
     std::uint64_t renew_ns = 0;
   };
-  /// What a leader answers.
+  /// The leader's response to a lease request.
   struct grant {
     node_id from;
     std::uint64_t incarnation = 0;
-    std::uint64_t sent_ns = 0;  // as the node had asked
+    std::uint64_t sent_ns = 0;  // echoed from the request
     std::uint64_t lease_ns = 0;
   };
 
   explicit local_lease(pace p) noexcept : pace_(p), least_ns_(p.usual_ns) {}
 
-  /// What an administrator wants; 0: as long as ever.
+  /// Sets the lease duration that the administrator configured. It never drops below the initial
+  /// duration, so 0 selects that one.
   void usual_is(std::uint64_t ns) noexcept { pace_.usual_ns = std::max(ns, least_ns_); }
 
-  /// The cluster has this life of the node as one that may run VMs. With a lease that still runs
-  /// nothing of its own can have been placed elsewhere; without one it may.
+  /// Call when the cluster has registered this incarnation of the node. If the previous lease is
+  /// still valid (`still_runs`), none of the node's VMs can have been placed elsewhere. Otherwise
+  /// they may have been.
   void begin(std::uint64_t incarnation, bool still_runs) noexcept;
-  /// 0: none yet.
+  /// Returns 0 before begin() is called.
   [[nodiscard]] std::uint64_t incarnation() const noexcept { return incarnation_; }
-  /// VMs may run here that another node has by now.
+  /// Returns true if VMs may still be running here that are now assigned to another node.
   [[nodiscard]] bool has_strangers() const noexcept { return has_strangers_; }
   void strangers_are_gone() noexcept { has_strangers_ = false; }
 
-  /// Whether to ask `leader` now.
+  /// Returns true if a lease request should be sent to `leader` now, and records that request.
   [[nodiscard]] bool asks(node_id leader, std::uint64_t now_ns);
-  /// Until when VMs may run; nothing where it is not for this life, or was not asked for.
+  /// Returns the time until which VMs may run. Returns nothing if the grant is for another
+  /// incarnation or matches no request.
   [[nodiscard]] std::optional<std::uint64_t> granted(const grant& g, std::uint64_t now_ns) const;
-  /// The node stops for a moment: it takes as long a lease as it is given.
+  /// Call before a short stop of the node. From then on, it accepts the full duration of each
+  /// grant.
   void hold_longer() noexcept;
   [[nodiscard]] bool holds_longer() const noexcept { return stops_; }
 
  private:
-  /// Only who was asked grants, and the lease counts from then. Those of the time that a lease
-  /// lasts: an older one's grant would be over.
+  /// A lease request that was sent. A grant is valid only from the leader that was asked, and
+  /// counts from the time of the request. Requests are kept for one lease duration, because a grant
+  /// for an older one would already have expired.
   struct question {
     node_id leader;
     std::uint64_t sent_ns = 0;

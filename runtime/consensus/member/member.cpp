@@ -12,7 +12,7 @@
 namespace blixard::consensus {
 namespace {
 
-// So long the others may need to elect a leader; a leader ends the doubt.
+// Gives the other members time to elect a leader, which could then repair this node.
 constexpr std::uint64_t beyond_repair_timeout_ns = 10'000'000'000;
 
 std::size_t wire_bytes(std::span<const frame_ptr> frames) noexcept {
@@ -21,8 +21,8 @@ std::size_t wire_bytes(std::span<const frame_ptr> frames) noexcept {
   return n;
 }
 
-// The output keeps its memory for the next one, and what travels has pooled memory: no allocation
-// per batch.
+// Moves the entries one by one, so that the output keeps its capacity. The destination uses pooled
+// memory, so no batch causes an allocation.
 void take(entry_batch& to, std::vector<entry>& from) {
   to.assign(std::make_move_iterator(from.begin()), std::make_move_iterator(from.end()));
   from.clear();
@@ -36,27 +36,27 @@ error try_later(std::string what, std::string hint, std::uint32_t ms) {
 
 }  // namespace
 
-member::member(member_environment& to, options how, const raft::config& core,
+member::member(member_environment& env, options opts, const raft::config& core,
                const raft::disk_state& disk, log_index applied)
-    : b_(to, std::move(how), core, disk, applied),
-      reads_(b_),
-      snapshots_(b_, disk),
-      membership_(b_),
-      started_ns_(to.boottime_ns()),
-      lost_ticks_(b_.how.tick_ns),
-      lease_reads_(core.reads == raft::read_mode::lease && b_.how.tick_ns != 0),
+    : ctx_(env, std::move(opts), core, disk, applied),
+      reads_(ctx_),
+      snapshots_(ctx_, disk),
+      membership_(ctx_),
+      started_ns_(env.boottime_ns()),
+      lost_ticks_(ctx_.opts.tick_ns),
+      lease_reads_(core.reads == raft::read_mode::lease && ctx_.opts.tick_ns != 0),
       last_(!disk.entries.empty() ? disk.entries.back().index
             : disk.snapshot       ? disk.snapshot->index
                                   : log_index{}) {}
 
 // ---------------------------------------------------------------- inputs
 
-// A payload is a slice of the chunk that the socket was read into, and the log keeps it for long.
-// When much arrives, the chunk is full of such payloads and nothing is wasted. When little does,
-// one small entry would hold a megabyte of heartbeats: then the payload gets a buffer of its own.
+// A payload is a slice of the socket's read buffer, and the log keeps it for a long time. Under
+// heavy load, that buffer is full of payloads and no memory is wasted. Under light load, one small
+// entry could keep a megabyte of heartbeats alive, so the payload is copied to a separate buffer.
 slice member::keep(slice data, std::size_t arrived_bytes) {
   if (arrived_bytes >= sparse_bytes || data.empty()) return data;
-  b_.note(fact::payload_copied);
+  ctx_.note(fact::payload_copied);
   return slice::copy_of(data.bytes());
 }
 
@@ -64,36 +64,36 @@ void member::receive(const raft_frames& in) {
   const auto arrived = wire_bytes(in.frames);
   show_time();
   catch_up();
-  // Who leads is a member, whatever this node has not heard of yet.
-  if (!b_.core.configuration().contains(in.from) && in.from != b_.core.lead())
+  // The leader is always a member, even if this node's configuration does not list it yet.
+  if (!ctx_.core.configuration().contains(in.from) && in.from != ctx_.core.lead())
     membership_.tell_removed(in.from);
   for (const auto& f : in.frames) {
     auto& m = incoming_.msg;
     if (!raft::decode_into(f->body(), incoming_) || m.from != in.from) {
-      b_.note(fact::invalid_frame);
+      ctx_.note(fact::invalid_frame);
       continue;
     }
     for (auto& e : m.entries) e.data = keep(std::move(e.data), arrived);
-    if (m.from == b_.core.lead() && !b_.core.is_leader()) {
+    if (m.from == ctx_.core.lead() && !ctx_.core.is_leader()) {
       if (leader_contact_ns_ != 0)
-        b_.note(fact::leader_heard, m.from, b_.to.now_ns() - leader_contact_ns_);
+        ctx_.note(fact::leader_heard, m.from, ctx_.env.now_ns() - leader_contact_ns_);
       hear_leader(m.commit);
       membership_.leader_heard();
     }
     if (m.type != raft::message_type::snapshot) {
-      (void)b_.core.step(std::move(m));  // a refusal is an old or strange message: nothing to do
+      (void)ctx_.core.step(std::move(m));  // errors are stale or invalid messages; ignore
     } else if (const auto what = m.snapshot; snapshots_.take(incoming_)) {
       hear_leader(what->index);
     }
   }
-  incoming_.msg.entries.clear();  // they would keep the chunk that they arrived in
+  incoming_.msg.entries.clear();  // release the read buffer
   incoming_.msg.snapshot = {};
   incoming_.chunk = {};
-  b_.to.flush_soon();
+  ctx_.env.flush_soon();
 }
 
 void member::hear_leader(log_index commit) {
-  leader_contact_ns_ = b_.to.now_ns();
+  leader_contact_ns_ = ctx_.env.now_ns();
   heard_committed_ = std::max(heard_committed_, commit);
 }
 
@@ -101,66 +101,71 @@ void member::propose(proposals& list) {
   std::size_t arrived = 0;
   for (const auto& p : list.list) arrived += p.frame->wire_size();
   for (auto& p : list.list) propose(p, arrived);
-  b_.to.flush_soon();
+  ctx_.env.flush_soon();
 }
 
 void member::propose(proposal& p, std::size_t arrived_bytes) {
-  if (b_.commands.size() >= limits::proposals_max)
-    return b_.to.refuse(p.from, try_later("the leader has more commands than it can replicate",
-                                          "try again after the delay given in the answer", 50));
-  if (disk_full_ && b_.core.is_leader())
-    return b_.to.refuse(
-        p.from, make_error(errc::disk_full, "the leader's disk takes no writes; nothing was done",
-                           "free space in its data directory (if the cause is something else, its "
-                           "log says so); reads still work"));
-  const auto index = b_.core.propose(keep(p.frame->body(), arrived_bytes));
+  if (ctx_.commands.size() >= limits::proposals_max)
+    return ctx_.env.refuse(p.from,
+                           try_later("the leader has more commands than it can replicate",
+                                     "try again after the delay given in the response", 50));
+  if (disk_full_ && ctx_.core.is_leader())
+    return ctx_.env.refuse(
+        p.from, make_error(errc::disk_full,
+                           "the leader cannot write to its disk; the command was not applied",
+                           "free up space in the leader's data directory, or check its log for "
+                           "another cause; reads still work"));
+  const auto index = ctx_.core.propose(keep(p.frame->body(), arrived_bytes));
   if (!index) return refuse_proposal(p, index.error());
-  if (injected(bug::ack_before_commit)) return b_.to.done(p.from, {});
-  b_.commands.add({*index, b_.core.current_term(), p.from, b_.to.now_ns()});
+  if (injected(bug::ack_before_commit)) return ctx_.env.done(p.from, {});
+  ctx_.commands.add({*index, ctx_.core.current_term(), p.from, ctx_.env.now_ns()});
 }
 
 void member::refuse_proposal(proposal& p, raft::refusal why) {
   switch (why) {
     case raft::refusal::dropped:
-      return b_.to.refuse(p.from, try_later("the leader takes no commands at the moment",
-                                            "leadership is being handed over, or too many entries "
-                                            "are waiting to be committed or written to its disk",
-                                            50));
+      return ctx_.env.refuse(p.from,
+                             try_later("the leader is not accepting commands at the moment",
+                                       "leadership is being transferred, or too many entries "
+                                       "are waiting to be committed or written to its disk",
+                                       50));
     case raft::refusal::no_leader:
     case raft::refusal::not_leader:
-      return b_.to.route(p.from, std::move(p.frame));
+      return ctx_.env.route(p.from, std::move(p.frame));
     case raft::refusal::not_promotable:
     case raft::refusal::conf_refused:
     case raft::refusal::unknown_peer:
     case raft::refusal::invalid:
     case raft::refusal::unsupported:
-      return b_.to.refuse(
+      return ctx_.env.refuse(
           p.from, make_error(errc::invalid_argument, "not a command that can be replicated"));
   }
 }
 
 void member::ask(reads& list) {
   reads_.ask(list);
-  b_.to.flush_soon();
+  ctx_.env.flush_soon();
 }
 
 void member::ask(const lease_request& l) {
-  if (!b_.core.is_leader()) return;
+  if (!ctx_.core.is_leader()) return;
   reads_.ask(l);
-  b_.to.flush_soon();
+  ctx_.env.flush_soon();
 }
 
 void member::administer(const admin_request& request) {
-  if (!b_.core.is_leader()) return b_.to.route(request.from, request.frame);
-  // Before its first commit a leader changes no configuration (thesis section 4.1): a moment later.
-  if (b_.core.log().term_at(b_.core.commit()) != b_.core.current_term() &&
+  if (!ctx_.core.is_leader()) return ctx_.env.route(request.from, request.frame);
+  // A leader cannot change the configuration before its first commit (thesis section 4.1), so defer
+  // the request.
+  if (ctx_.core.log().term_at(ctx_.core.commit()) != ctx_.core.current_term() &&
       early_.size() < limits::client_outstanding_max) {
     early_.push_back(request);
     return;
   }
   pb::AdminRequest r;
   if (!parse(r, request.frame->body()))
-    return b_.to.refuse(request.from, make_error(errc::invalid_argument, "not an admin request"));
+    return ctx_.env.refuse(request.from,
+                           make_error(errc::invalid_argument, "not an admin request"));
   switch (r.op_case()) {
     case pb::AdminRequest::kJoin:
       membership_.join(request.from, r);
@@ -175,42 +180,42 @@ void member::administer(const admin_request& request) {
       snapshots_.ask(request.from);
       break;
     case pb::AdminRequest::OP_NOT_SET:
-      b_.to.refuse(request.from,
-                   make_error(errc::unsupported, "an admin request this node does not know"));
+      ctx_.env.refuse(request.from, make_error(errc::unsupported,
+                                               "this node does not support the admin request"));
       break;
   }
-  b_.to.flush_soon();
+  ctx_.env.flush_soon();
 }
 
 void member::change(const raft::conf_change& c) {
   membership_.change({}, c);
-  b_.to.flush_soon();
+  ctx_.env.flush_soon();
 }
 
 void member::persisted(persist_seq seq) {
   catch_up();
-  b_.core.persisted(seq);
-  b_.out.durable(seq);
-  send_ready();  // acknowledgements do not wait for the flush: the leader's commit depends on them
-  b_.to.flush_soon();
+  ctx_.core.persisted(seq);
+  ctx_.out.durable(seq);
+  send_ready();  // without waiting for the flush: the leader's commit depends on these acks
+  ctx_.env.flush_soon();
 }
 
 void member::applied(log_index index) {
-  b_.applied = index;
-  b_.core.applied(index);
+  ctx_.applied = index;
+  ctx_.core.applied(index);
   reads_.grant_applied();
   snapshots_.maybe_take();
-  b_.to.flush_soon();
+  ctx_.env.flush_soon();
 }
 
 void member::snapshot_stored(snapshot s) {
   snapshots_.stored(std::move(s));
-  b_.to.flush_soon();
+  ctx_.env.flush_soon();
 }
 
 void member::disk_changed(const disk_space& d) {
   disk_full_ = d.full;
-  b_.to.view_changed();
+  ctx_.env.view_changed();
   if (d.full) membership_.hand_over();
   if (d.wants_snapshot) snapshots_.wanted_by_disk();
 }
@@ -223,51 +228,53 @@ void member::stop() {
 
 // ---------------------------------------------------------------- time
 
-// How long acknowledgements take is measured from the flush that sends to the turn that receives.
+// Passes the time to the core, which measures acknowledgement delay from the flush that sends an
+// append to the receipt of its response.
 void member::show_time() {
-  if (b_.how.adaptive_window) b_.core.note_time(b_.to.now_ns() / 1000);
+  if (ctx_.opts.adaptive_window) ctx_.core.note_time(ctx_.env.now_ns() / 1000);
 }
 
-// With lease reads the core's time is the clock's: ticks are lost while the process stands still or
-// its thread is late, and a lease must have run out by the time at which a read is answered from
-// it. What was lost is skipped but for one tick: nobody could have acted meanwhile, so no timer
-// runs out. The clock is one that goes on while the machine sleeps.
+// With lease reads, keeps the core's time in step with the clock. Ticks are lost while the process
+// is paused or its thread is late, and a read must never be served from a lease that has expired in
+// that time. All lost ticks but one are skipped: the node could not act during them, so they should
+// not fire any timer. The clock keeps running while the host is suspended.
 void member::catch_up() {
   if (!lease_reads_) return;
-  const auto due = (b_.to.boottime_ns() - started_ns_) / b_.how.tick_ns;
+  const auto due = (ctx_.env.boottime_ns() - started_ns_) / ctx_.opts.tick_ns;
   if (due <= ticked_) return;
-  b_.core.skip(due - ticked_ - 1);
-  b_.core.tick();
+  ctx_.core.skip(due - ticked_ - 1);
+  ctx_.core.tick();
   ticked_ = due;
 }
 
 void member::run_tick() {
   if (lease_reads_) return catch_up();
-  // A leader's next heartbeat must not be late by what was lost.
-  if (b_.how.tick_ns != 0) b_.core.skip(lost_ticks_.before(b_.to.now_ns()));
-  b_.core.tick();
+  // Lost ticks must not delay a leader's next heartbeat.
+  if (ctx_.opts.tick_ns != 0) ctx_.core.skip(lost_ticks_.before(ctx_.env.now_ns()));
+  ctx_.core.tick();
 }
 
 void member::tick() {
   run_tick();
-  ++b_.ticks;
-  if (b_.core.is_leader()) leader_contact_ns_ = b_.to.now_ns();
+  ++ctx_.ticks;
+  if (ctx_.core.is_leader()) leader_contact_ns_ = ctx_.env.now_ns();
   membership_.on_tick();
   for (const auto& request : std::exchange(early_, {}))
-    if (!request.from.is_late(b_.to.now_ns())) administer(request);
+    if (!request.from.is_late(ctx_.env.now_ns())) administer(request);
   snapshots_.pump();
   snapshots_.shorten_log();
-  if (b_.ticks % 10 == 0) {
-    // Nobody may have been fit to lead the last time, or whoever was asked did not manage.
+  if (ctx_.ticks % 10 == 0) {
+    // Retry the transfer: there may have been no eligible voter, or the chosen one may have failed
+    // to take over.
     if (disk_full_ || stopping_) membership_.hand_over();
     membership_.look_at_voters();
     declare_down();
-    b_.to.view_changed();
+    ctx_.env.view_changed();
     reads_.expire();
     persist_late();
     watch_repair();
   }
-  b_.to.flush_soon();
+  ctx_.env.flush_soon();
 }
 
 // ---------------------------------------------------------------- output
@@ -276,16 +283,16 @@ void member::flush() {
   show_time();
   catch_up();
   reads_.begin();
-  while (b_.core.has_output()) {
-    b_.core.take_output(out_);
+  while (ctx_.core.has_output()) {
+    ctx_.core.take_output(out_);
     hand_out(out_);
   }
-  if (b_.applied >= b_.handed) b_.out.let_notices_go();
+  if (ctx_.applied >= ctx_.handed) ctx_.out.let_notices_go();
   send_ready();
 }
 
 void member::send_ready() {
-  if (!b_.out.empty()) b_.to.send(b_.out.take());
+  if (!ctx_.out.empty()) ctx_.env.send(ctx_.out.take());
 }
 
 void member::hand_out(raft::output& out) {
@@ -294,16 +301,16 @@ void member::hand_out(raft::output& out) {
   if (out.snapshot) install(*out.snapshot);
   if (!out.committed.empty()) hand_committed(out);
   if (out.repaired) {
-    b_.note(fact::repaired, {}, b_.core.log().last().value(), b_.core.was_copy() ? 1 : 0);
-    b_.to.forget_damage();
-    b_.to.view_changed();
+    ctx_.note(fact::repaired, {}, ctx_.core.log().last().value(), ctx_.core.was_copy() ? 1 : 0);
+    ctx_.env.forget_damage();
+    ctx_.env.view_changed();
   }
   send_messages(out);
   reads_.confirmed(out.reads);
   reads_.release();
   if (out.conf) {
     membership_.conf_is(*out.conf);
-    b_.to.view_changed();
+    ctx_.env.view_changed();
   }
 }
 
@@ -324,145 +331,147 @@ void member::persist(raft::output& out) {
   request.hard = out.hard ? out.hard : late_hard_;
   if (injected(bug::hard_state_not_written) && request.entries.empty()) request.hard.reset();
   late_hard_.reset();
-  b_.to.persist(std::move(request));
+  ctx_.env.persist(std::move(request));
 }
 
 void member::persist_late() {
   if (!late_hard_) return;
-  b_.to.persist({.seq = late_seq_, .must_sync = false, .hard = late_hard_});
+  ctx_.env.persist({.seq = late_seq_, .must_sync = false, .hard = late_hard_});
   late_hard_.reset();
 }
 
 void member::install(const snapshot& s) {
-  b_.note(fact::snapshot_installed, {}, s.index.value(), s.data.size());
-  b_.handed = std::max(b_.handed, s.index);
+  ctx_.note(fact::snapshot_installed, {}, s.index.value(), s.data.size());
+  ctx_.handed = std::max(ctx_.handed, s.index);
   snapshots_.received(s);
-  b_.commands.forget(s.index, [this](const waiting_commands::one& c) {
-    b_.to.refuse(c.from, make_error(errc::leadership_lost,
-                                    "leadership was lost before the outcome was known",
-                                    "the command may or may not have been applied"));
-    b_.note(fact::outcome_lost);
+  ctx_.commands.forget(s.index, [this](const waiting_commands::one& c) {
+    ctx_.env.refuse(c.from, make_error(errc::leadership_lost,
+                                       "leadership was lost before the outcome was known",
+                                       "the command may or may not have been applied"));
+    ctx_.note(fact::outcome_lost);
   });
-  b_.commands.settle_overtaken(s.term, [this](const auto& c) { lose(c); });
-  b_.to.install(s);
+  ctx_.commands.settle_overtaken(s.term, [this](const auto& c) { lose(c); });
+  ctx_.env.install(s);
 }
 
 void member::lose(const waiting_commands::one& c) {
-  b_.note(fact::refused);
-  b_.to.refuse(c.from,
-               make_error(errc::not_leader, "this node lost leadership; nothing was applied",
-                          "send the command again"));
+  ctx_.note(fact::refused);
+  ctx_.env.refuse(c.from,
+                  make_error(errc::not_leader, "this node lost leadership; nothing was applied",
+                             "send the command again"));
 }
 
 void member::hand_committed(raft::output& out) {
   committed batch;
-  const auto now = b_.to.now_ns();
+  const auto now = ctx_.env.now_ns();
   snapshots_.handed(out.committed);
   for (const auto& e : out.committed) {
-    if (e.kind == entry_kind::conf) b_.conf_handed = e.index;
-    b_.commands.settle(
+    if (e.kind == entry_kind::conf) ctx_.conf_handed = e.index;
+    ctx_.commands.settle(
         e,
         [&](const waiting_commands::one& c) {
-          b_.note(fact::committed, {}, now - c.accepted_ns);
+          ctx_.note(fact::committed, {}, now - c.accepted_ns);
           batch.origins.emplace_back(e.index, c.from);
         },
         [this](const auto& c) { lose(c); });
   }
   const auto& last = out.committed.back();
-  b_.commands.settle_overtaken(last.term, [this](const auto& c) { lose(c); });
-  b_.handed = last.index;
+  ctx_.commands.settle_overtaken(last.term, [this](const auto& c) { lose(c); });
+  ctx_.handed = last.index;
   take(batch.entries, out.committed);
-  b_.to.apply(std::move(batch));
+  ctx_.env.apply(std::move(batch));
 }
 
 void member::send_messages(raft::output& out) {
   for (auto& m : out.messages) {
     if (m.type == raft::message_type::snapshot)
       snapshots_.send(m);
-    else if (!b_.out.add(m))
-      b_.note(fact::waits_for_disk);
+    else if (!ctx_.out.add(m))
+      ctx_.note(fact::waits_for_disk);
   }
-  if (const auto encoded = b_.out.end_moment(); encoded != 0)
-    b_.note(fact::entries_encoded, {}, encoded);
+  if (const auto encoded = ctx_.out.end_moment(); encoded != 0)
+    ctx_.note(fact::entries_encoded, {}, encoded);
 }
 
-// ---------------------------------------------------------------- who leads
+// ---------------------------------------------------------------- leadership
 
 void member::role_changed() {
-  const auto role = b_.core.role();
-  const auto term = b_.core.current_term();
-  if (role == raft::role::candidate && role_ != role) b_.note(fact::campaigns, {}, term.value());
+  const auto role = ctx_.core.role();
+  const auto term = ctx_.core.current_term();
+  if (role == raft::role::candidate && role_ != role) ctx_.note(fact::campaigns, {}, term.value());
   if (role == raft::role::leader && role_ != role) {
-    b_.note(fact::leads, {}, term.value(),
-            b_.core.recovering() ? b_.core.log().last().prev().value() : 0);
-    b_.leases.lead(b_.to.now_ns(), b_.core.log().last());
-    b_.leading_since_ns = b_.to.now_ns();
+    ctx_.note(fact::leads, {}, term.value(),
+              ctx_.core.recovering() ? ctx_.core.log().last().prev().value() : 0);
+    ctx_.leases.lead(ctx_.env.now_ns(), ctx_.core.log().last());
+    ctx_.leading_since_ns = ctx_.env.now_ns();
   }
   if (role != raft::role::leader && role_ == raft::role::leader) {
-    b_.note(fact::leads_no_more, {}, term.value());
-    b_.leases.stop_leading();
+    ctx_.note(fact::leads_no_more, {}, term.value());
+    ctx_.leases.stop_leading();
     reads_.stop_leading();
     snapshots_.stop_leading();
-    b_.heard.clear();
+    ctx_.contacts.clear();
     if (injected(bug::fail_when_unknown))
-      b_.commands.forget(log_index{UINT64_MAX}, [this](const auto& c) { lose(c); });
+      ctx_.commands.forget(log_index{UINT64_MAX}, [this](const auto& c) { lose(c); });
   }
   role_ = role;
-  if (b_.core.lead() == leader_ && term == term_) return;
-  leader_ = b_.core.lead();
+  if (ctx_.core.lead() == leader_ && term == term_) return;
+  leader_ = ctx_.core.lead();
   term_ = term;
-  if (leader_) leader_contact_ns_ = b_.to.now_ns();
-  b_.to.leader_changed(leader_, term_);
+  if (leader_) leader_contact_ns_ = ctx_.env.now_ns();
+  ctx_.env.leader_changed(leader_, term_);
   membership_.leader_is(leader_);
-  b_.to.view_changed();
+  ctx_.env.view_changed();
 }
 
 std::vector<raft::peer_status> member::peers(std::uint64_t silent_ns) {
-  auto s = b_.core.status();
-  b_.heard.complete(s, b_.to.now_ns(), silent_ns, b_.leading_since_ns);
+  auto s = ctx_.core.status();
+  ctx_.contacts.complete(s, ctx_.env.now_ns(), silent_ns, ctx_.leading_since_ns);
   return std::move(s.peers);
 }
 
 void member::declare_down() {
-  if (!b_.core.is_leader()) return;
-  for (const auto& n : b_.leases.take_expired(b_.to.now_ns(), b_.applied)) {
+  if (!ctx_.core.is_leader()) return;
+  for (const auto& n : ctx_.leases.take_expired(ctx_.env.now_ns(), ctx_.applied)) {
     pb::Command c;
-    c.set_time_ms(b_.to.unix_ms());
+    c.set_time_ms(ctx_.env.unix_ms());
     c.mutable_node_down()->set_node(n.id.value());
     c.mutable_node_down()->set_incarnation(n.incarnation);
-    if (!b_.core.propose(to_slice(c))) {
-      b_.leases.retry(n.id);
+    if (!ctx_.core.propose(to_slice(c))) {
+      ctx_.leases.retry(n.id);
       continue;
     }
-    b_.note(fact::node_down, n.id, n.incarnation, b_.core.configuration().contains(n.id) ? 1 : 0);
+    ctx_.note(fact::node_down, n.id, n.incarnation,
+              ctx_.core.configuration().contains(n.id) ? 1 : 0);
   }
 }
 
-// A node whose log was damaged: the protocol is the core's
-// (runtime/consensus/raft/core_repair.cpp); here a person is told when it cannot be done.
+// Stops the node with a message for the operator if its log cannot be repaired. The repair protocol
+// itself is in runtime/consensus/raft/core_repair.cpp.
 void member::watch_repair() {
-  if (b_.core.is_left_over())
-    return b_.to.end(
+  if (ctx_.core.is_left_over())
+    return ctx_.env.end(
         static_cast<int>(exit_code::foreign_data),
         "the cluster was restored from older copies, and this node has writes that are newer than "
         "those copies, so it cannot follow the leader. Keep a copy of its data directory if you "
         "still need those writes. Then delete everything in it except disks and vms, and start the "
         "node with --join HOST:PORT of a member");
-  if (!b_.core.beyond_repair()) {
+  if (!ctx_.core.beyond_repair()) {
     beyond_repair_ns_ = 0;
     return;
   }
   if (beyond_repair_ns_ == 0) {
-    beyond_repair_ns_ = b_.to.now_ns();
-    b_.note(fact::beyond_repair, {}, 0, b_.core.was_copy() ? 1 : 0);
+    beyond_repair_ns_ = ctx_.env.now_ns();
+    ctx_.note(fact::beyond_repair, {}, 0, ctx_.core.was_copy() ? 1 : 0);
   }
-  if (b_.to.now_ns() - beyond_repair_ns_ < beyond_repair_timeout_ns) return;
+  if (ctx_.env.now_ns() - beyond_repair_ns_ < beyond_repair_timeout_ns) return;
   const std::string what =
-      b_.core.was_copy() ? "this node runs on a copy of its data directory, which may be outdated, "
-                           "and too many other members also run on copies or have damaged logs"
-                         : "the log of this node is damaged, and too many other members also have "
-                           "damaged logs or run on old copies";
-  b_.to.end(
+      ctx_.core.was_copy()
+          ? "this node runs on a copy of its data directory, which may be outdated, "
+            "and too many other members also run on copies or have damaged logs"
+          : "the log of this node is damaged, and too many other members also have "
+            "damaged logs or run on old copies";
+  ctx_.env.end(
       static_cast<int>(exit_code::corruption),
       what +
           ". The intact members cannot elect a leader, and electing one of the others could lose "

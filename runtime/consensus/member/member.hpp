@@ -1,14 +1,13 @@
-// One member of the cluster: what a node does around its Raft core, written once for the running
-// node (actors/raft/raft.hpp) and for the simulator (tests/sim/driver/driver.hpp). Pure: the clock,
-// the disk, the state machine and the network are behind `member_environment`.
+// One member of the cluster: the logic that drives a node's Raft core. The running node
+// (actors/raft/raft.hpp) and the simulator (tests/sim/driver/driver.hpp) both use it. The code is
+// pure: it reaches the clock, disk, state machine and network only through `member_environment`.
 //
-//   frames, commands, reads, ticks ─► core ─┬─► persist ─► disk ─► persisted() ─┐
-//                                  ▲        ├─► messages: at once, or when what they promise is
-//                                  durable └────────┼──────────────────────────────────◄┘
-//                                           └─► committed, confirmed reads ─► state machine
+//   frames, commands, ──► core ─┬─► persist ──► disk ──► persisted(), back to the core
+//   reads, ticks                ├─► messages: immediately, or once what they promise is durable
+//                               └─► committed entries, confirmed reads ──► state machine
 //
-// Everything that arrived before a flush is in one output of the core: the commands of one moment
-// are one batch on the disk and one append per follower.
+// All input that arrives before a flush goes into one output of the core. Commands that arrive
+// together thus become one batch on disk and one append per follower.
 #pragma once
 
 #include <cstdint>
@@ -25,50 +24,53 @@ namespace blixard::consensus {
 
 class member {
  public:
-  /// Payloads of batches below this size are copied before the log keeps them.
+  /// If a batch is smaller than this, its payloads are copied before they are stored in the log.
   static constexpr std::size_t sparse_bytes = 4 * limits::KiB;
 
-  member(member_environment& to, options how, const raft::config& core,
+  member(member_environment& env, options opts, const raft::config& core,
          const raft::disk_state& disk, log_index applied);
 
-  // --- what arrives. All return at once; consequences leave with flush(), those of persisted() now
+  // --- inputs. None of these blocks. flush() sends their results; persisted() sends immediately.
   void receive(const raft_frames& in);
   void propose(proposals& list);
   void ask(reads& list);
   void ask(const lease_request& l);
   void administer(const admin_request& request);
-  /// A change that is more than a request to join or to remove.
+  /// Proposes a configuration change other than a plain join or removal.
   void change(const raft::conf_change& c);
   void told_removed(node_id by) { membership_.told_removed(by); }
-  /// Who can hold a lease, by the replicated state.
+  /// Sets the nodes that can hold a lease, according to the replicated state.
   void leaseholders(const std::vector<state::leaseholder>& list) {
-    b_.leases.set_nodes(list, b_.to.now_ns());
+    ctx_.leases.set_nodes(list, ctx_.env.now_ns());
   }
 
-  /// Who may vote, by the same.
+  /// Sets the wanted number of voters and the members' locations, according to the replicated
+  /// state.
   void voter_set_is(voter_set e) { membership_.set_voter_set(std::move(e)); }
 
   void persisted(persist_seq seq);
   void applied(log_index index);
-  /// Empty: it could not be stored.
+  /// An empty snapshot means that storing it failed.
   void snapshot_stored(snapshot s);
   void disk_changed(const disk_space& d);
 
   void tick();
   void flush();
-  /// The node is stopping: somebody else may lead.
+  /// Call when the node is stopping. Transfers leadership if this node has it.
   void stop();
 
-  // --- what it knows
-  [[nodiscard]] const raft::core& core() const noexcept { return b_.core; }
+  // --- accessors
+  [[nodiscard]] const raft::core& core() const noexcept { return ctx_.core; }
   [[nodiscard]] log_index last() const noexcept { return last_; }
-  [[nodiscard]] std::size_t commands_waiting() const noexcept { return b_.commands.size(); }
+  [[nodiscard]] std::size_t commands_waiting() const noexcept { return ctx_.commands.size(); }
   [[nodiscard]] bool disk_full() const noexcept { return disk_full_; }
-  /// When a leader was heard, or when this node led; 0: never.
+  /// Returns when this node last received a message from a leader or was the leader itself; 0 if
+  /// never.
   [[nodiscard]] std::uint64_t leader_contact_ns() const noexcept { return leader_contact_ns_; }
-  /// The highest index that a leader called committed, also while this node's log ends before it.
+  /// Returns the highest commit index received from a leader, even if it is beyond this node's log.
   [[nodiscard]] log_index heard_committed() const noexcept { return heard_committed_; }
-  /// On a leader: the members, `recent_active` if they have answered within `silent_ns`.
+  /// On a leader, returns the members' status. `recent_active` is set for those that responded
+  /// within `silent_ns`.
   [[nodiscard]] std::vector<raft::peer_status> peers(std::uint64_t silent_ns);
 
  private:
@@ -92,17 +94,17 @@ class member {
   void declare_down();
   void watch_repair();
 
-  member_context b_;
+  member_context ctx_;
   read_rounds reads_;
   snapshots snapshots_;
   membership membership_;
 
-  raft::output out_;  // scratch, as the next
+  raft::output out_;  // reused buffer, like incoming_
   raft::decoded_message incoming_;
 
   std::uint64_t started_ns_;
-  std::uint64_t ticked_ = 0;  // with lease reads: ticks since then that the core had or skipped
-  lost_ticks lost_ticks_;     // without them
+  std::uint64_t ticked_ = 0;  // with lease reads: ticks run or skipped since started_ns_
+  lost_ticks lost_ticks_;     // used without lease reads
   bool lease_reads_;
 
   raft::role role_ = raft::role::follower;
@@ -111,15 +113,15 @@ class member {
   std::uint64_t leader_contact_ns_ = 0;
   log_index heard_committed_;
 
-  log_index last_;  // of the log
-  /// A commit index that no sync is worth: goes to the disk with the next entries, or some ticks
-  /// later.
+  log_index last_;  // last index of the log
+  /// A new commit index that is not worth a write of its own. It is written with the next entries,
+  /// or a few ticks later.
   std::optional<hard_state> late_hard_;
   persist_seq late_seq_;
   bool disk_full_ = false;
   bool stopping_ = false;
-  std::uint64_t beyond_repair_ns_ = 0;  // since when nobody can repair this log; 0: somebody can
-  std::vector<admin_request> early_;    // of a leader without a commit in its term
+  std::uint64_t beyond_repair_ns_ = 0;  // since when the log is beyond repair; 0 if it is not
+  std::vector<admin_request> early_;    // deferred until the leader's first commit in its term
 };
 
 }  // namespace blixard::consensus

@@ -1,4 +1,5 @@
-// What the parts of a member stand on: the core, the node around it, and how far things have got.
+// The state that the components of a member share: the options, the Raft core, the environment and
+// the apply progress.
 #pragma once
 
 #include <cstdint>
@@ -22,54 +23,59 @@ namespace blixard::consensus {
 
 struct options {
   cluster_id cluster;
-  bool witness = false;  // this node votes and has no data
+  bool witness = false;  // this node votes but stores no data
   std::uint64_t tick_ns = 0;
   std::uint32_t election_ticks = 0;                   // the longest election timeout of any member
-  std::uint64_t voter_timeout_ns = 15'000'000'000;    // until a silent voter is replaced
-  std::uint64_t transfer_timeout_ns = 5'000'000'000;  // for another one to take over
-  /// Who has been removed is told so often, and believes it after so long.
+  std::uint64_t voter_timeout_ns = 15'000'000'000;    // until an unresponsive voter is replaced
+  std::uint64_t transfer_timeout_ns = 5'000'000'000;  // for a leadership transfer
+  /// The interval between removal notices to a removed node, and how long a node must keep
+  /// receiving them before it exits.
   std::uint64_t notice_every_ns = 500'000'000;
   std::uint64_t notice_span_ns = 2'000'000'000;
-  bool adaptive_window = false;  // tell the core the time, so that windows adapt
+  bool adaptive_window = false;  // pass the time to the core, so that its windows adapt
   raft::encoder::buffer_source buffers = &buffer::make;
 
-  std::uint64_t lease_ns = 0;  // of a node that runs VMs, and how much longer a leader waits
+  /// The duration of a node's lease for running VMs, and the extra time that a leader waits before
+  /// it treats a lease as expired.
+  std::uint64_t lease_ns = 0;
   std::uint64_t lease_margin_ns = 0;
 
-  std::uint64_t snapshot_entries = 0;  // take one after so many applied entries; 0: never for that
+  /// Take a snapshot after this many applied entries; 0 disables this trigger.
+  std::uint64_t snapshot_entries = 0;
   std::uint64_t snapshot_log_bytes = limits::snapshot_log_bytes;
-  std::uint64_t snapshot_rate = 0;           // bytes per second to all peers together; 0: no limit
-  std::uint32_t snapshot_retry_ticks = 100;  // after one that could not be stored
+  std::uint64_t snapshot_rate = 0;           // bytes per second to all peers; 0 means unlimited
+  std::uint32_t snapshot_retry_ticks = 100;  // delay after a snapshot could not be stored
   raft::chunk_limits chunks;
-  /// What a former process received of a snapshot.
+  /// The partial snapshot that was received before the last restart.
   std::optional<storage::incoming_snapshot> incoming;
 
-  /// What the log keeps in memory is bounded, with a snapshot or without one. Entries are kept for
-  /// a follower that is a little late, and for one that is being brought up: a leader under full
-  /// load writes a million in ten seconds. The least is the buffer that is being filled, and one
+  /// Limits on the in-memory log, which apply with or without a snapshot. Entries are kept for
+  /// followers that lag slightly or are catching up; a leader under full load writes a million
+  /// entries in ten seconds. The minimum size covers the buffer that is being filled, plus one
   /// more.
   raft::log_limits log{.keep = {.always = 10'000, .most = 1'000'000},
                        .most_bytes = 256 * limits::MiB,
                        .least_bytes = 2 * limits::MiB};
   raft::log_meter log_marks = raft::log_meter();
-  /// A member that has not answered for so long may never be back.
+  /// A member that has not responded for this long is treated as possibly gone for good.
   std::uint64_t silent_ns = 3'000'000'000;
 };
 
-/// Whom this leader has heard, and when: the core forgets at every check of its quorum.
+/// Records when this leader last had a response from each peer. The core resets that information at
+/// every quorum check.
 class peer_times {
  public:
   void clear() noexcept { heard_ns_.clear(); }
-  /// Marks those as active that have answered within `silent_ns`. Who never has, counts as heard at
-  /// `presumed_ns`; 0: as silent.
+  /// Sets `recent_active` for the peers that responded within `silent_ns`. A peer that has never
+  /// responded is treated as if it had at `presumed_ns`, or as inactive if that is 0.
   void complete(raft::status& s, std::uint64_t now_ns, std::uint64_t silent_ns,
                 std::uint64_t presumed_ns = 0) {
     for (auto& p : s.peers) {
       if (p.recent_active) heard_ns_[p.id] = now_ns;
-      const auto heard = heard_ns_.find(p.id);
-      const bool ever = heard != heard_ns_.end();
+      const auto last = heard_ns_.find(p.id);
+      const bool ever = last != heard_ns_.end();
       p.recent_active =
-          (ever || presumed_ns != 0) && now_ns - (ever ? heard->second : presumed_ns) < silent_ns;
+          (ever || presumed_ns != 0) && now_ns - (ever ? last->second : presumed_ns) < silent_ns;
     }
   }
 
@@ -80,35 +86,36 @@ class peer_times {
 struct member_context {
   member_context(member_environment& node, options o, const raft::config& config,
                  const raft::disk_state& disk, log_index applied_before)
-      : how(std::move(o)),
-        to(node),
+      : opts(std::move(o)),
+        env(node),
         core(config, disk, applied_before, disk.snapshot),
-        out(how.buffers),
-        leases(how.lease_ns, how.lease_margin_ns),
+        out(opts.buffers),
+        leases(opts.lease_ns, opts.lease_margin_ns),
         handed(applied_before),
         applied(applied_before) {}
 
-  options how;
-  member_environment& to;
+  options opts;
+  member_environment& env;
   raft::core core;
   outbox out;
   waiting_commands commands;
   state::lease_table leases;
-  peer_times heard;
+  peer_times contacts;
 
   std::uint64_t leading_since_ns = 0;
   std::uint64_t ticks = 0;
-  log_index handed;       // last committed index given to the state machine
-  log_index applied;      // last index that it reported
-  log_index conf_handed;  // of the last change of members among them
+  log_index handed;       // last committed index passed to the state machine
+  log_index applied;      // last index that the state machine has applied
+  log_index conf_handed;  // last configuration entry passed to the state machine
 
   void note(fact what, node_id who = {}, std::uint64_t a = 0, std::uint64_t b = 0) {
-    to.note(what, who, a, b);
+    env.note(what, who, a, b);
   }
-  /// What the core knows of its peers, with those as active that have answered lately.
+  /// Returns the core's status, with `recent_active` set for the peers that responded within
+  /// options::silent_ns.
   [[nodiscard]] raft::status status() {
     auto s = core.status();
-    heard.complete(s, to.now_ns(), how.silent_ns);
+    contacts.complete(s, env.now_ns(), opts.silent_ns);
     return s;
   }
 };

@@ -1,7 +1,7 @@
-// What a member of the cluster asks of the node around it: its clock, its disk, its state machine,
-// the way to others. A running node answers with messages to its actors (actors/raft/raft.hpp), the
-// simulation with events of its own (tests/sim/driver/driver.hpp). Nothing here waits, and nothing
-// here calls the member back before it returns.
+// The services that a member needs from its node: the clock, disk, state machine and network. A
+// running node implements them with messages to its actors (actors/raft/raft.hpp), and the
+// simulator with simulated events (tests/sim/driver/driver.hpp). No function here may block or call
+// back into the member before it returns.
 #pragma once
 
 #include <cstdint>
@@ -13,97 +13,101 @@
 
 namespace blixard::consensus {
 
-/// What has happened, for metrics, the log and traces: nothing else depends on it. What happens
-/// with every command or message stands before what is worth a word.
+/// Events for metrics, the log and traces; no behavior depends on them. `who`, `a` and `b` are the
+/// arguments of note(). Frequent events (per command or message) are listed before those that are
+/// worth logging.
 enum class fact : std::uint8_t {
-  // Of commands and reads
+  // Commands and reads
   payload_copied,
-  committed,       // a: how long after it was accepted here, in ns
-  refused,         // surely not applied
-  outcome_lost,    // nobody knows whether it is applied
-  reads_by_lease,  // a: how many
-  reads_by_round,  // a: how many
-  round_begins,    // a: its context
-  round_ends,      // a: its context, b: the index that it confirmed
-  // Of messages
+  committed,       // a: ns since the command was accepted here
+  refused,         // the command was definitely not applied
+  outcome_lost,    // the command may or may not have been applied
+  reads_by_lease,  // a: number of reads
+  reads_by_round,  // a: number of reads
+  round_begins,    // a: the round's context
+  round_ends,      // a: the round's context, b: the confirmed index
+  // Messages
   invalid_frame,
   waits_for_disk,
-  entries_encoded,  // a: how many
-  leader_heard,     // a: how long after the last time, in ns
-  // Of this node
+  entries_encoded,  // a: number of entries
+  leader_heard,     // a: ns since the leader's previous message
+  // This node
   campaigns,
-  leads,          // a: the term, b: where a copy of all voters' copies ended; 0: as ever
+  leads,          // a: the term, b: the last restored index if all voters were restored, else 0
   leads_no_more,  // a: the term
-  repaired,       // a: up to which entry, b: 1 if it was an older copy
-  beyond_repair,  // too many logs are damaged or older copies, b: 1 if this one is a copy
-  // Of snapshots
+  repaired,       // a: last repaired index, b: 1 if the disk was restored from a backup
+  beyond_repair,  // too many logs are damaged or restored; b: 1 if this one is restored
+  // Snapshots
   snapshot_taken,
   snapshot_installed,
-  snapshot_begins,   // to `who`, a: its index, b: its bytes
-  snapshot_resumes,  // to `who`, a: bytes that are there, b: of how many
-  chunk_sent,        // to `who`, a: its bytes
-  snapshot_ends,     // to `who`, a: 1 if it is there
-  // Of others
-  votes,          // `who` has caught up, and becomes a voter
-  votes_no_more,  // `who` becomes a learner: others vote
-  node_down,      // the lease of `who` has ended, a: its incarnation, b: 1 for a member
+  snapshot_begins,   // to `who`; a: index, b: size in bytes
+  snapshot_resumes,  // to `who`; a: bytes already received, b: total bytes
+  chunk_sent,        // to `who`; a: size in bytes
+  snapshot_ends,     // to `who`; a: 1 on success
+  // Other members
+  votes,          // `who` has caught up and becomes a voter
+  votes_no_more,  // `who` is demoted to a learner
+  node_down,      // the lease of `who` expired; a: its incarnation, b: 1 if it is a member
 };
 
 class member_environment {
  public:
   [[nodiscard]] virtual std::uint64_t now_ns() const = 0;
-  /// Goes on while the machine sleeps.
+  /// Returns a time that keeps advancing while the host is suspended.
   [[nodiscard]] virtual std::uint64_t boottime_ns() const = 0;
-  /// For people: nothing is decided by it.
+  /// Returns the wall-clock time. It is informational; no decision depends on it.
   [[nodiscard]] virtual std::int64_t unix_ms() const = 0;
-  /// Call member::flush() soon, once for all that has arrived by then.
+  /// Schedules one call of member::flush() for all input that arrives until then.
   virtual void flush_soon() = 0;
 
   // --- the disk
-  /// Write in order; then member::persisted().
+  /// Writes the requests in order, and then calls member::persisted().
   virtual void persist(persist_request&& request) = 0;
-  /// A durable snapshot covers the entries up to `through`.
+  /// Compacts the log on disk. A durable snapshot covers the entries up to `through`.
   virtual void compact(log_index through) = 0;
-  /// Promises nothing.
+  /// Stores a chunk of an incoming snapshot, on a best-effort basis.
   virtual void keep(keep_chunk&& chunk) = 0;
-  /// What a damaged log had lost is back and durable.
+  /// Clears the store's damage record, because the lost entries are durable again.
   virtual void forget_damage() = 0;
 
   // --- the state machine
-  /// Apply in order; then member::applied().
+  /// Applies the batches in order, and then calls member::applied().
   virtual void apply(committed&& batch) = 0;
   virtual void install(const snapshot& s) = 0;
-  /// Its reads come behind what was handed out before them.
+  /// Evaluates the reads after all batches that were passed to apply() earlier.
   virtual void read(ready_reads&& r) = 0;
-  /// Take a snapshot, store it; then member::snapshot_stored().
+  /// Takes and stores a snapshot, and then calls member::snapshot_stored().
   virtual void take_snapshot(const conf_state& conf) = 0;
-  /// Where a stored one lies, for a person.
+  /// Returns the location of a stored snapshot as human-readable text.
   [[nodiscard]] virtual std::string describe(const snapshot& s) const = 0;
 
-  // --- others
+  // --- other nodes
   virtual void send(to_peers&& frames) = 0;
-  /// `asked` may run VMs for so long from when it asked; 0: its state is not one that may.
+  /// Grants a lease of `lease_ns`, counted from the time of the request. 0 means that the node's
+  /// state does not allow it to run VMs.
   virtual void grant(const lease_request& asked, std::uint64_t lease_ns) = 0;
-  /// Peers that are connected; where nobody knows yet, everybody.
+  /// Returns true if the peer is connected, or if no connection information is available yet.
   [[nodiscard]] virtual bool is_there(node_id id) const = 0;
-  /// Who is at this address now; 0: nobody. An error: nobody can be.
+  /// Returns the node that currently has this address, or 0 if there is none. Returns an error if
+  /// the address is not usable.
   [[nodiscard]] virtual tl::expected<node_id, error> who_is_at(
       const std::string& address) const = 0;
-  /// Which rules the cluster follows (runtime/state/core/level.hpp).
+  /// Returns the cluster's feature level (runtime/state/core/level.hpp).
   [[nodiscard]] virtual std::uint32_t level() const = 0;
 
-  // --- whoever asked
+  // --- responses to callers
   virtual void refuse(const origin& to, const error& why) = 0;
   virtual void done(const origin& to, const std::string& message) = 0;
-  /// This node is not the one that can answer it: find out who is.
+  /// Routes a request that this node cannot serve to a node that can.
   virtual void route(const origin& from, frame_ptr frame) = 0;
 
-  // --- what becomes of this node
+  // --- notifications about this node
   virtual void leader_changed(node_id leader, blixard::term term) = 0;
-  /// The configuration has changed, or who answers, or what this node can do.
+  /// Called when the configuration, the set of responsive peers or this node's condition has
+  /// changed.
   virtual void view_changed() = 0;
   virtual void note(fact what, node_id who, std::uint64_t a, std::uint64_t b) = 0;
-  /// The process must not go on; `code` is its exit code (runtime/base/config/config.hpp).
+  /// Terminates the process with exit code `code` (runtime/base/config/config.hpp).
   virtual void end(int code, const std::string& why) = 0;
 
  protected:

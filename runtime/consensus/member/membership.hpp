@@ -1,6 +1,6 @@
-// Who belongs to the cluster, as far as one member has a say in it: a leader admits nodes, makes
-// voters of those that have caught up, removes members, hands leadership over; and everybody finds
-// out that it has been removed itself.
+// Cluster membership. On a leader, this class admits nodes, promotes learners that have caught up,
+// removes members and transfers leadership. On every node, it detects that the node itself has been
+// removed.
 #pragma once
 
 #include <cstdint>
@@ -19,42 +19,46 @@ namespace blixard::consensus {
 
 class membership {
  public:
-  explicit membership(member_context& b);
+  explicit membership(member_context& ctx);
 
-  // --- what administrators ask of the leader
+  // --- administrative requests to the leader
   void join(const origin& from, const pb::AdminRequest& request);
   void remove(const admin_request& request, node_id id);
   void transfer(const origin& from, node_id target);
   void change(const origin& from, const raft::conf_change& change);
 
-  /// The voter that is furthest ahead takes over without waiting for an election timeout. False:
-  /// there is none, or leadership is being handed over already.
+  /// Transfers leadership to the most up-to-date voter, which takes over without waiting for an
+  /// election timeout. Returns false if there is no such voter or a transfer is already in
+  /// progress.
   bool hand_over();
   void on_tick();
-  /// Now and then: who votes.
+  /// Promotes learners and demotes voters as needed. Called periodically.
   void look_at_voters();
   void set_voter_set(voter_set e) { voter_set_ = std::move(e); }
   void leader_is(node_id leader);
   void conf_is(const conf_state& conf);
 
-  // --- of who has been removed
-  /// `node` is not a member that this node knows, and asks for votes for ever if nobody tells it.
+  // --- removal notices
+  /// Notifies `node`, which is not in this node's configuration, that it was removed. Otherwise it
+  /// would request votes forever.
   void tell_removed(node_id node);
-  /// The member `by` says that this node is none any more.
+  /// Handles a notice from member `by` that this node has been removed.
   void told_removed(node_id by);
   void leader_heard() { notices_.clear(); }
 
  private:
-  [[nodiscard]] bool is_there(node_id id) const { return id == b_.core.id() || b_.to.is_there(id); }
+  [[nodiscard]] bool is_there(node_id id) const {
+    return id == ctx_.core.id() || ctx_.env.is_there(id);
+  }
   [[nodiscard]] std::optional<error> why_not_join(const pb::AdminRequest& request) const;
   [[nodiscard]] std::optional<error> why_not_remove(node_id id) const;
   void leave();
   void remove_member(const origin& from, const frame& request, node_id id);
 
-  member_context& b_;
+  member_context& ctx_;
   voter_set voter_set_;
-  log_index last_proposed_;  // change of the configuration
-  /// When learners were last looked at, so much was committed; none: they were not.
+  log_index last_proposed_;  // index of the last proposed configuration change
+  /// The commit index at the previous check of the learners; UINT64_MAX before the first check.
   std::uint64_t committed_before_ = UINT64_MAX;
   struct {
     origin from;
@@ -63,19 +67,19 @@ class membership {
   } transfer_;
   struct {
     origin from;
-    frame_ptr frame;  // null: nobody asked
+    frame_ptr frame;  // null if there is no pending request
     std::uint64_t until_tick = 0;
-  } leaving_;  // this leader is to be removed, once somebody else leads
+  } leaving_;  // a request to remove this leader; waits for the leadership transfer
 
   bool was_member_;
   bool removed_ = false;
-  std::uint32_t removed_ticks_ = 0;                        // since then, as a follower
-  std::unordered_map<node_id, std::uint64_t> told_at_ns_;  // notices sent, to whom and when
+  std::uint32_t removed_ticks_ = 0;                        // ticks as a follower since the removal
+  std::unordered_map<node_id, std::uint64_t> told_at_ns_;  // time of the last notice per recipient
   struct notice_span {
     std::uint64_t first_ns = 0;
     std::uint64_t last_ns = 0;
   };
-  std::unordered_map<node_id, notice_span> notices_;  // received, by whom
+  std::unordered_map<node_id, notice_span> notices_;  // received notices, by sender
 };
 
 }  // namespace blixard::consensus

@@ -30,8 +30,9 @@ priority class_of(raft::message_type t) noexcept {
   return priority::critical;
 }
 
-// Heartbeats and their answers are true in the newest version only; the transport replaces an older
-// one that still waits. For frames between nodes the request id has no other use.
+// Only the newest heartbeat or heartbeat response matters, so the transport replaces a queued frame
+// that has the same key. The key is sent as the request ID, which frames between nodes do not
+// otherwise use.
 request_id supersede_key(raft::message_type t) noexcept {
   return t == raft::message_type::heartbeat || t == raft::message_type::heartbeat_resp
              ? request_id{static_cast<std::uint64_t>(t) + 1}

@@ -1,5 +1,6 @@
-// What a member sends to its peers, and the persist gate: a message leaves when the writes that it
-// speaks of are durable (raft::message::after), in the order in which it was made.
+// Queues a member's outgoing messages and enforces the persist gate: a message is released only
+// when the writes that it depends on are durable (raft::message::after). Waiting messages are
+// released in the order in which they were created.
 #pragma once
 
 #include <cstdint>
@@ -15,21 +16,23 @@ class outbox {
  public:
   explicit outbox(raft::encoder::buffer_source buffers) : encoder_(std::move(buffers)) {}
 
-  /// False: it waits for the disk.
+  /// Encodes and queues a message. Returns false if it must wait for the disk.
   bool add(raft::message& m);
   void add(peer_frame f) { ready_.frames.push_back(std::move(f)); }
-  /// A chunk of a snapshot (`bulk`), or the answer to one: answers do not wait behind chunks.
+  /// Queues a snapshot chunk (`bulk` is true) or the response to one. Responses use the main
+  /// connection, so they do not wait behind chunks.
   void add(const raft::message& m, const raft::snapshot_chunk& chunk, bool bulk);
-  /// Writes up to `seq` are durable.
+  /// Releases the messages that waited for writes up to `seq`.
   void durable(persist_seq seq);
-  /// Messages that carry a commit index and nothing else (raft::message::notice) may go: the
-  /// answers to the clients whose commands it commits are on their way.
+  /// Releases the messages that carry only a commit index (raft::message::notice). Call it once the
+  /// responses to the clients whose commands were committed have been sent.
   void let_notices_go();
 
   [[nodiscard]] bool empty() const noexcept { return ready_.frames.empty(); }
-  /// What may leave now.
+  /// Takes the messages that can be sent now.
   [[nodiscard]] to_peers take() { return std::exchange(ready_, {}); }
-  /// The moment is over, see raft::encoder. Returns how many entries were encoded in it.
+  /// Ends the encoder's current batch (see raft::encoder). Returns the number of entries encoded in
+  /// it.
   std::uint64_t end_moment() noexcept;
 
  private:
@@ -38,10 +41,10 @@ class outbox {
     peer_frame frame;
   };
   raft::encoder encoder_;
-  std::vector<slice> chunks_;  // scratch
+  std::vector<slice> chunks_;  // reused buffer
   std::uint64_t assembled_ = 0;
   persist_seq durable_;
-  std::deque<gated> gated_;  // ascending by `after`
+  std::deque<gated> gated_;  // sorted by `after`
   pooled_vector<peer_frame> notices_;
   to_peers ready_;
 };

@@ -12,7 +12,7 @@ void read_rounds::ask(reads& list) {
     if (waiting_ >= limits::reads_max) {
       auto e = make_error(errc::overloaded, "this node has more waiting reads than it can queue");
       e.retry_after_ms = 20;
-      b_.to.refuse(r.from, e);
+      ctx_.env.refuse(r.from, e);
       continue;
     }
     next_.queries.push_back(std::move(r));
@@ -22,22 +22,22 @@ void read_rounds::ask(reads& list) {
 
 void read_rounds::begin() {
   if (next_.queries.empty() && next_.leases.empty()) return;
-  if (injected(bug::lease_without_quorum) && b_.core.is_leader())
+  if (injected(bug::lease_without_quorum) && ctx_.core.is_leader())
     grant(std::exchange(next_.leases, {}));
   const auto context = ++last_context_;
-  if (!b_.core.is_leader() || !b_.core.read_index(context)) {
+  if (!ctx_.core.is_leader() || !ctx_.core.read_index(context)) {
     route(next_);
     next_ = {};
     return;
   }
-  b_.note(fact::round_begins, {}, context);
+  ctx_.note(fact::round_begins, {}, context);
   rounds_.emplace(context, std::exchange(next_, {}));
 }
 
-/// This node cannot answer them.
+/// Routes a round's reads elsewhere, because this node cannot serve them.
 void read_rounds::route(round& r) {
   waiting_ -= r.queries.size();
-  for (auto& q : r.queries) b_.to.route(q.from, std::move(q.query));
+  for (auto& q : r.queries) ctx_.env.route(q.from, std::move(q.query));
 }
 
 void read_rounds::confirmed(const std::vector<raft::read_state>& states) {
@@ -46,8 +46,8 @@ void read_rounds::confirmed(const std::vector<raft::read_state>& states) {
     if (it == rounds_.end()) continue;
     auto done = std::move(it->second);
     rounds_.erase(it);
-    b_.note(fact::round_ends, {}, s.context, s.index.value());
-    b_.note(s.by_lease ? fact::reads_by_lease : fact::reads_by_round, {}, done.queries.size());
+    ctx_.note(fact::round_ends, {}, s.context, s.index.value());
+    ctx_.note(s.by_lease ? fact::reads_by_lease : fact::reads_by_round, {}, done.queries.size());
     if (!done.queries.empty()) reads_.emplace_back(s.index, std::move(done.queries));
     if (!done.leases.empty()) leases_.emplace_back(s.index, std::move(done.leases));
   }
@@ -55,16 +55,16 @@ void read_rounds::confirmed(const std::vector<raft::read_state>& states) {
 }
 
 void read_rounds::release() {
-  while (!reads_.empty() && reads_.front().first <= b_.handed) {
+  while (!reads_.empty() && reads_.front().first <= ctx_.handed) {
     auto& [index, list] = reads_.front();
     waiting_ -= list.size();
-    b_.to.read({index, std::move(list)});
+    ctx_.env.read({index, std::move(list)});
     reads_.pop_front();
   }
 }
 
 void read_rounds::grant_applied() {
-  while (!leases_.empty() && leases_.front().first <= b_.applied) {
+  while (!leases_.empty() && leases_.front().first <= ctx_.applied) {
     grant(leases_.front().second);
     leases_.pop_front();
   }
@@ -72,13 +72,13 @@ void read_rounds::grant_applied() {
 
 void read_rounds::grant(const std::vector<lease_request>& list) {
   for (const auto& l : list) {
-    const bool member = b_.core.configuration().contains(l.node);
-    b_.to.grant(l, member ? b_.leases.grant(l.node, l.incarnation, b_.to.now_ns()) : 0);
+    const bool member = ctx_.core.configuration().contains(l.node);
+    ctx_.env.grant(l, member ? ctx_.leases.grant(l.node, l.incarnation, ctx_.env.now_ns()) : 0);
   }
 }
 
 void read_rounds::expire() {
-  const auto given_up = [now = b_.to.now_ns()](const read_request& q) {
+  const auto given_up = [now = ctx_.env.now_ns()](const read_request& q) {
     return q.from.is_late(now);
   };
   for (auto& [context, r] : rounds_) {

@@ -1,9 +1,9 @@
-// Linearizable reads and node leases: both need a quorum that confirms, after they were asked, that
-// this node still leads.
+// Serves linearizable reads and node lease requests. For both, a quorum must confirm, after the
+// request arrived, that this node is still the leader.
 //
 //   ask ──► next round ── begin ──► rounds ── confirmed at index i ──► waits for i ──► read, grant
 //
-// Everything that asked before a flush is one round.
+// All requests that arrive before a flush share one round.
 #pragma once
 
 #include <cstdint>
@@ -18,22 +18,22 @@ namespace blixard::consensus {
 
 class read_rounds {
  public:
-  explicit read_rounds(member_context& b) noexcept : b_(b) {}
+  explicit read_rounds(member_context& ctx) noexcept : ctx_(ctx) {}
 
-  /// At most limits::reads_max wait; more are refused.
+  /// Queues reads. At most limits::reads_max can wait; further reads are rejected.
   void ask(reads& list);
   void ask(const lease_request& l) { next_.leases.push_back(l); }
   void begin();
-  /// The core's answers.
+  /// Handles the read indexes that the core has confirmed.
   void confirmed(const std::vector<raft::read_state>& states);
-  /// Hands out the reads whose index has been handed out.
+  /// Passes on the reads whose index has been passed to the state machine.
   void release();
-  /// Gives the leases whose index has been applied.
+  /// Grants the leases whose index has been applied.
   void grant_applied();
-  /// Reads of which everybody in a round has given up are worth no memory. The leases in it are
-  /// still wanted.
+  /// Frees the reads of each round in which all reads have timed out. Keeps the round's lease
+  /// requests.
   void expire();
-  /// Others answer now.
+  /// Routes the unconfirmed reads to the next leader and drops the pending lease requests.
   void stop_leading();
 
  private:
@@ -44,8 +44,8 @@ class read_rounds {
   void route(round& r);
   void grant(const std::vector<lease_request>& list);
 
-  member_context& b_;
-  std::size_t waiting_ = 0;  // queries in the three that follow together
+  member_context& ctx_;
+  std::size_t waiting_ = 0;  // number of queries in next_, rounds_ and reads_
   round next_;
   std::map<std::uint64_t, round> rounds_;  // by context
   std::deque<std::pair<log_index, std::vector<read_request>>> reads_;

@@ -21,8 +21,8 @@ cluster_id named(const state::recovery& how, std::uint64_t random) {
                                                       : next_generation(how.former, random);
 }
 
-/// Durably replaces what `disk` has by `machine`, as the first snapshot of a cluster whose only
-/// member is `how.member`. `known`: the highest term that the disk has seen.
+/// Durably replaces the contents of `disk` with `machine`, as the first snapshot of a cluster whose
+/// only member is `how.member`. `known` is the highest term that the disk has seen.
 storage::result<void> found_cluster(storage::store& disk, state::machine machine,
                                     const state::recovery& how, cluster_id id, term known) {
   machine.begin_cluster(how);
@@ -41,11 +41,12 @@ storage::result<void> found_cluster(storage::store& disk, state::machine machine
       .seq = persist_seq{1}, .snap = &first, .entries = {}, .hard = hard};
   if (auto done = disk.write({&batch, 1}); !done) return done;
   if (auto done = disk.sync(); !done) return done;
-  // What was lost of the former log does not matter any more.
+  // Entries lost from the old log no longer matter.
   return disk.repaired();
 }
 
-/// The others are of another cluster now: their addresses would only be dialled in vain.
+/// Writes node.json. Also deletes peers.json, because the former peers now belong to a different
+/// cluster.
 storage::result<storage::identity> name_owner(storage::file_system& fs, const std::string& dir,
                                               const storage::identity& now) {
   const auto peers = dir + "/peers.json";

@@ -1,11 +1,11 @@
-// A cluster that is made of what is left of another one, or of its backup: what `blixard recover`
-// and `blixard restore` do to a data directory.
+// Creates a new cluster from a surviving node's data or from a backup. These are the changes that
+// `blixard recover` and `blixard restore` make to a data directory.
 //
 //   recover   log and snapshot ─► replay ─► first snapshot of the new cluster ─► node.json
 //   restore   backup ─────────────────────► the same, in an empty directory ───► node.json
 //
-// node.json comes last. A recovery that ends before it leaves a snapshot of another cluster than
-// node.json names, with which no node starts; the next one finishes it.
+// node.json is written last. If a recovery is interrupted before that, the snapshot and node.json
+// name different clusters, and the node refuses to start. The next recovery completes the work.
 #pragma once
 
 #include <cstdint>
@@ -18,20 +18,20 @@
 namespace blixard::consensus {
 
 struct recovery_info {
-  std::uint64_t random = 0;     // bits that nobody can guess: for the new cluster's id
-  std::uint64_t salt = 0;       // as storage::store_options
-  std::int64_t unix_ms = 0;     // now
-  bool others_are_off = false;  // as state::founding
+  std::uint64_t random = 0;     // unpredictable bits for the new cluster's ID
+  std::uint64_t salt = 0;       // see storage::store_options
+  std::int64_t unix_ms = 0;     // the current time
+  bool others_are_off = false;  // see state::recovery
 };
 
-/// Makes a cluster of its own of what a stopped node has in `dir`; `owner` is whose that is now.
-/// Returns whose it is from here on.
+/// Creates a single-node cluster from the data of a stopped node in `dir`. `owner` is the
+/// directory's current owner. Returns the new owner.
 [[nodiscard]] storage::result<storage::identity> recover(storage::file_system& fs,
                                                          const std::string& dir,
                                                          const storage::identity& owner,
                                                          const recovery_info& info);
 
-/// Whether a recovery was interrupted, and what it has left to do.
+/// Returns true if a recovery was interrupted. finish_recovery() completes it.
 [[nodiscard]] bool is_half_recovered(const remains& r) noexcept;
 [[nodiscard]] storage::result<storage::identity> finish_recovery(storage::file_system& fs,
                                                                  const std::string& dir,
@@ -39,14 +39,15 @@ struct recovery_info {
 
 struct backup {
   state::machine machine;
-  cluster_id cluster;  // that it is of
+  cluster_id cluster;  // the cluster that was backed up
 };
-/// Also takes a file from `snap` of a data directory. Errors: as storage::read_snapshot.
+/// Reads a backup, or a file from the `snap` directory of a node. Errors: as for
+/// storage::read_snapshot.
 [[nodiscard]] storage::result<backup> read_backup(storage::file_system& fs,
                                                   const std::string& file);
 
-/// Makes a cluster of it on the disk of `self`, its only member. `disk` is a new directory, of no
-/// cluster yet; one that this fails on is of no use.
+/// Creates a cluster from a backup, with `self` as its only member. `disk` must be a new directory
+/// that belongs to no cluster. After an error, that directory is unusable.
 [[nodiscard]] storage::result<cluster_id> restore(storage::store& disk, node_id self, backup from,
                                                   const recovery_info& info);
 

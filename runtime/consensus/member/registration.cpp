@@ -16,7 +16,8 @@ namespace blixard::consensus {
 bool registration::follow(const state::machine& m) {
   const auto known = m.node(node_id{self_->id()});
   const auto state = known ? known->state() : pb::NODE_LEFT;
-  // What may have stood in the way of another life is over.
+  // Once the node is declared down, nothing blocks a new incarnation, so register again without
+  // delay.
   if (state == pb::NODE_DOWN) register_sent_ns_ = 0;
   const bool alive = incarnation_ != 0 && state != pb::NODE_DOWN && state != pb::NODE_LEFT &&
                      state != pb::NODE_JOINING && known->incarnation() == incarnation_ &&
@@ -24,8 +25,9 @@ bool registration::follow(const state::machine& m) {
   return !std::exchange(registered_, alive) && alive;
 }
 
-/// What is left of the longer lease that this node had when it was stopped, rounded up; 0: no more
-/// than any lease has. Guards hold to the page, whatever has become of the node since.
+/// Returns the remainder, in seconds and rounded up, of the longer lease that this node held when
+/// it stopped. Returns 0 if the remainder does not exceed a normal lease. Guards follow the lease
+/// page regardless of what has happened to the node since.
 std::uint32_t registration::former_lease_seconds(const moment& at,
                                                  std::uint32_t usual_seconds) const noexcept {
   const auto usual_ns =
@@ -34,9 +36,9 @@ std::uint32_t registration::former_lease_seconds(const moment& at,
   return static_cast<std::uint32_t>((at.lease_ends_ns - at.boottime_ns) / 1'000'000'000 + 1);
 }
 
-// A node that is registered does it again where the others need not wait any longer for it than for
-// others, where somebody made the default guest, or deleted it (placement has to know), and where
-// something on the host is in the way of its VMs' network, or no longer.
+// A registered node registers again when its longer lease has run out, when the default guest was
+// created or deleted (placement depends on it), when its certificate's expiry changed, or when a
+// network conflict on the host appeared or was resolved.
 slice registration::register_node(const state::machine& m, const moment& at) {
   const auto known = m.node(node_id{self_->id()});
   const auto usual = m.usual_lease_seconds();
@@ -52,7 +54,8 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   if (register_sent_ns_ != 0 && at.now_ns - register_sent_ns_ < pace_.register_ns) return {};
   register_sent_ns_ = at.now_ns;
   registered_ = false;
-  // Higher than any that the state knows of this node: the wall clock, or one more than the last.
+  // The incarnation must exceed any that the state has for this node: use the wall clock, or the
+  // last one plus one.
   const auto last = known ? known->incarnation() : 0;
   if (incarnation_ <= last)
     incarnation_ = std::max(static_cast<std::uint64_t>(at.unix_ms), last + 1);
@@ -67,14 +70,14 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   node.set_certificate_ends(at.certificate_ends);
   node.set_network_reason(network.network_reason());
   *node.mutable_troubles() = network.troubles();
-  // This state may be behind: where the usual lease has become shorter since, the page still holds
-  // one of the former length.
+  // The local state may be out of date. If the normal lease has been shortened since, the lease
+  // page still holds a lease of the former length.
   node.set_lease_seconds(injected(bug::lowered_lease_forgotten) ? lease : std::max(lease, usual));
   return to_slice(c);
 }
 
-// That this node's disk is full goes to the log on the others' disks. While all are full nobody
-// learns it, nor can do anything.
+// The report that this node's disk is full is committed on the other nodes' disks. If all disks are
+// full, it cannot be committed, but then no node could act on it anyway.
 slice registration::disk_report(const state::machine& m, const moment& at) {
   const auto known = m.node(node_id{self_->id()});
   const bool read_only = at.read_only && m.inventory()->level >= state::read_only_level;

@@ -1,6 +1,6 @@
-// This node as one of those that the replicated state knows: what it tells the cluster about
-// itself, and what a leader says for all of them. Pure: commands come out, encoded; what became of
-// them shows in the state.
+// Keeps this node's record in the replicated state up to date. On a leader, it also raises the
+// cluster's feature level. The class is pure: it returns encoded commands, and observes their
+// effect in the state.
 #pragma once
 
 #include <cstdint>
@@ -27,51 +27,53 @@ class registration {
  public:
   struct pace {
     std::uint64_t usual_lease_ns = 0;
-    /// That a cluster may give whose settings nobody here knows.
+    /// The longest lease that a cluster with unknown settings may grant.
     std::uint64_t longest_lease_ns =
         static_cast<std::uint64_t>(std::chrono::nanoseconds(limits::longest_lease).count());
-    std::uint64_t register_ns = 2'000'000'000;  // what was not heard is said again after so long
+    std::uint64_t register_ns = 2'000'000'000;  // retry interval for registration
     std::uint64_t report_ns = 1'000'000'000;
   };
-  /// What the node finds around it.
+  /// The current time and the node's local conditions.
   struct moment {
     std::uint64_t now_ns = 0;
     std::uint64_t boottime_ns = 0;
     std::int64_t unix_ms = 0;
     cluster_id cluster;
-    std::uint64_t lease_ends_ns = 0;  // by boottime; 0: it has none
+    std::uint64_t lease_ends_ns = 0;  // by boottime; 0 if there is no lease
     bool disk_full = false;
-    bool read_only = false;             // with disk_full: there is space, and it cannot be written
-    std::int64_t certificate_ends = 0;  // unix time; 0: it has none
-    std::string
-        guest_missing;  // why VMs that name nothing to boot cannot run here; empty: they can
-    std::string network_reason;                 // why its network is what it is
-    std::vector<std::string> network_problems;  // what others on its host have in the way
+    bool read_only = false;             // with disk_full: there is space, but writes fail
+    std::int64_t certificate_ends = 0;  // Unix time; 0 if there is no certificate
+    std::string guest_missing;          // why the default guest cannot run here; empty if it can
+    std::string network_reason;         // why the node uses its network mode
+    std::vector<std::string> network_problems;  // conflicts with other software on the host
   };
 
-  /// `self`: id, name, address, capacity, backends, labels, version, disk.
+  /// `self` provides the ID, name, address, capacity, backends, labels, version and disk.
   registration(std::shared_ptr<const pb::Node> self, pace p) : self_(std::move(self)), pace_(p) {}
 
-  /// The state's nodes have changed. True: from now on it has this life of the node as one that can
-  /// take VMs.
+  /// Call when the nodes in the state have changed. Returns true if this incarnation of the node
+  /// has just become registered and can take VMs.
   bool follow(const state::machine& m);
-  /// The state was replaced: follow() says anew how things are.
+  /// Call when a snapshot has replaced the state, so that follow() reports the registration again.
   void forget() noexcept { registered_ = false; }
   [[nodiscard]] bool registered() const noexcept { return registered_; }
-  /// That the cluster knows this process by; 0: none yet.
+  /// Returns the incarnation under which this process registers, or 0 if it has none yet.
   [[nodiscard]] std::uint64_t incarnation() const noexcept { return incarnation_; }
 
-  // Each gives an encoded command; empty: there is nothing to say.
+  // Each of the following returns an encoded command, or an empty slice if there is nothing to
+  // propose.
   [[nodiscard]] slice register_node(const state::machine& m, const moment& at);
   [[nodiscard]] slice disk_report(const state::machine& m, const moment& at);
-  /// The node stops for a moment, and its VMs should outlive that. Only a life that the state knows
-  /// may ask, and it registers no more: an entry on its way that says less would let others take
-  /// its VMs too early (runtime/state/core/lease_table.hpp). `evacuate`: pb::Node.evacuating.
+  /// Requests a longer lease, so that the node's VMs survive a short stop of the node. Only a
+  /// registered incarnation may request one, and it does not register again afterwards. A
+  /// registration in flight with a shorter lease would let other nodes take over its VMs too early
+  /// (runtime/state/core/lease_table.hpp). `evacuate` sets pb::Node.evacuating.
   [[nodiscard]] slice longer_lease(std::uint32_t seconds, const moment& at, bool evacuate = false);
-  /// Nothing runs here any more: as a leader would say, once the lease has ended.
+  /// Declares this node down once no VM runs here any more. A leader would propose the same command
+  /// after the lease expired.
   [[nodiscard]] slice departure(const moment& at);
-  /// For a leader: once all members' programs know them, the newer rules hold. `vouched`:
-  /// witnesses, which do not register, of whom that is known.
+  /// For a leader: raises the feature level once all members support it. Witnesses do not register,
+  /// so `vouched` lists the witnesses that are known to support it.
   [[nodiscard]] slice level(const state::machine& m, std::span<const std::uint64_t> vouched,
                             const moment& at);
 

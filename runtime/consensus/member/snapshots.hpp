@@ -1,8 +1,8 @@
-// Snapshots as one member sees them: when one of its own state is taken, how much of the log stays
-// behind it, and those that travel.
+// Manages a member's snapshots: when to take one, how much of the log to keep, and transfers to and
+// from peers.
 //
-// What goes next and what has arrived is the business of runtime/consensus/raft/snapshots.hpp.
-// Chunks are sub-slices of the snapshot: nothing is copied on the sending side.
+// runtime/consensus/raft/snapshots.hpp implements the chunk protocol. Chunks are sub-slices of the
+// snapshot, so the sender copies nothing.
 #pragma once
 
 #include <cstdint>
@@ -15,42 +15,43 @@ namespace blixard::consensus {
 
 class snapshots {
  public:
-  snapshots(member_context& b, const raft::disk_state& disk);
+  snapshots(member_context& ctx, const raft::disk_state& disk);
 
-  // --- of this node's own state
-  /// Takes one if it is due, or if somebody asks.
+  // --- snapshots of this node's state
+  /// Takes a snapshot if one is due or has been requested.
   void maybe_take();
-  /// Refused where too many ask already.
+  /// Requests a snapshot for a caller. Rejects the request if too many are already waiting.
   void ask(const origin& from);
-  /// Empty: it could not be stored.
+  /// An empty snapshot means that storing it failed.
   void stored(snapshot s);
-  /// One would give back space that is short on the disk.
+  /// Call when disk space is low and a snapshot would free some.
   void wanted_by_disk();
   void received(const snapshot& s);
 
-  // --- the log behind them
-  /// What is written, and what is handed to the state machine.
+  // --- log size
+  /// Count the entries that are written to disk, and those that are passed to the state machine.
   void appended(const std::vector<entry>& entries);
   void handed(const std::vector<entry>& entries);
   void shorten_log();
 
-  // --- on the way
+  // --- transfers
   void send(raft::message& m);
   void pump();
-  /// A chunk, or the answer to one. Returns whether it is a leader's.
+  /// Handles a chunk or the response to one. Returns true if it was an accepted chunk from a
+  /// leader.
   bool take(raft::decoded_message& d);
   void stop_leading() { leaving_.clear(); }
 
  private:
   [[nodiscard]] log_index first_to_keep(log_index taken);
 
-  member_context& b_;
-  log_index newest_;    // applied when the last one was taken, or tried
-  log_index sendable_;  // the newest that the core has
+  member_context& ctx_;
+  log_index newest_;    // applied index at the last snapshot attempt
+  log_index sendable_;  // index of the core's newest snapshot
   std::uint64_t bytes_ = 0;
   bool taking_ = false;
-  bool needed_ = false;           // by who answers and is behind the log, or by the disk
-  std::uint64_t not_before_ = 0;  // tick, after one that could not be stored
+  bool needed_ = false;           // a lagging member or the disk needs a snapshot
+  std::uint64_t not_before_ = 0;  // earliest tick for a retry after a failure
   std::vector<origin> callers_;
   raft::log_meter marks_;
   raft::log_growth growth_;

@@ -9,10 +9,11 @@
 namespace blixard::consensus {
 namespace {
 
-/// A new leader needs a moment before it counts the time of nodes that are away.
+/// Allows time for an election, since a new leader only then starts the timeout of unreachable
+/// nodes.
 constexpr std::uint64_t election_seconds = 4;
 
-/// It is to run, and nothing says that it cannot.
+/// Returns true if the VM should run, is not up yet, and has no known obstacle.
 bool is_on_its_way_up(const pb::Vm& vm) {
   if (vm.desired() != pb::DESIRED_RUNNING) return false;
   if (vm.phase() == pb::PHASE_PENDING) return vm.fixes().empty() && vm.gave_up().empty();
@@ -77,7 +78,7 @@ void start_order::look_again(const state::machine& m, std::vector<vm_id>& change
   }
 }
 
-/// The first of those that it waits for; empty: none.
+/// Returns the name of the first VM that `vm` must wait for, or an empty string.
 std::string start_order::awaited_by(const state::machine& m, const pb::Vm& vm, bool doubts) const {
   for (const auto& name : vm.spec().after()) {
     const auto other = m.vm(vm.spec().tenant(), name);

@@ -1,14 +1,14 @@
-// Which VMs of this node wait with their start for others (`--after`).
+// Determines which VMs of this node must wait for other VMs before they start (`--after`).
 //
-// It is an order, not a condition: a VM waits for one that is on its way up, and for none that
-// runs, is stopped, cannot run or is not there. One with a health check is up when it has passed
-// that. The node's supervisor hears the name with the VM (pb::Vm.waits_for) and holds back whatever
-// start comes: after a failure, a boot or a crash. It waits five minutes at most
-// (runtime/vm/host/lifecycle.hpp).
+// `--after` sets an order, not a requirement. A VM waits only for a VM that is starting up, not for
+// one that is running, is stopped, cannot run or does not exist. A VM with a health check is up
+// once it has passed the check. The node's supervisor receives the awaited name with the VM
+// (pb::Vm.waits_for) and delays every start, whether after a failure, a boot or a crash. It waits
+// at most five minutes (runtime/vm/host/lifecycle.hpp).
 //
-// After a power cut the state still says that all VMs run. So a node that has just registered does
-// not believe that of a VM until there is news of it, or until its node would have been declared
-// down. VMs that have lived on are not touched by any of this.
+// After a power failure, the state still shows all VMs as running. A node that has just registered
+// therefore distrusts that status until the VM is updated, or until the VM's node would have been
+// declared down. VMs that kept running are not affected.
 #pragma once
 
 #include <cstdint>
@@ -27,23 +27,24 @@ namespace blixard::consensus {
 class start_order {
  public:
   using vm_ptr = std::shared_ptr<const pb::Vm>;
-  static constexpr std::uint64_t ticks_per_second = 4;  // of node-state
+  static constexpr std::uint64_t ticks_per_second = 4;  // tick rate of the node-state actor
 
   explicit start_order(node_id self) noexcept : self_(self) {}
 
-  /// The node has registered, or has another state: all its VMs, the highest priority first.
+  /// Call when the node has registered or its state was replaced. Returns all its VMs, highest
+  /// priority first.
   [[nodiscard]] std::vector<vm_ptr> begin(const state::machine& m);
-  /// Those VMs have changed. Adds the VMs of this node that wait for something else because of it.
+  /// Handles the VMs in `changed`, and appends the local VMs whose awaited VM changed as a result.
   void follow(const state::machine& m, std::vector<vm_id>& changed);
-  /// True: follow() has news, though nothing has changed.
+  /// Returns true if follow() must be called even though no VM has changed.
   [[nodiscard]] bool tick() noexcept;
-  /// The VM as the supervisor is to hear of it.
+  /// Returns the VM with `waits_for` filled in, for the supervisor.
   [[nodiscard]] vm_ptr told(vm_ptr vm) const;
 
  private:
   struct waiter {
     std::string waits_for;
-    bool doubts = false;  // the state had it on this node, past its start, at begin()
+    bool doubts = false;  // at begin(), the VM was on this node and past the scheduled phase
   };
 
   [[nodiscard]] std::string awaited_by(const state::machine& m, const pb::Vm& vm,
@@ -51,12 +52,12 @@ class start_order {
   void look_again(const state::machine& m, std::vector<vm_id>& changed);
 
   const node_id self_;
-  std::map<vm_id, waiter> waiters_;                        // VMs of this node with `after`
-  std::set<std::pair<std::string, std::string>> awaited_;  // by any of them: tenant, name
+  std::map<vm_id, waiter> waiters_;                        // local VMs that have `after`
+  std::set<std::pair<std::string, std::string>> awaited_;  // tenant and name of each awaited VM
   log_index begun_at_;
-  std::uint64_t doubt_ticks_ = 0;  // that are left
-  std::set<vm_id> heard_of_;       // awaited VMs that have changed while there is doubt
-  bool is_behind_ = false;         // `waits_for` of some may be wrong
+  std::uint64_t doubt_ticks_ = 0;  // remaining ticks in which "running" is distrusted
+  std::set<vm_id> heard_of_;       // awaited VMs that were updated during that time
+  bool is_behind_ = false;         // some `waits_for` values may be out of date
 };
 
 }  // namespace blixard::consensus

@@ -1,4 +1,5 @@
-// What a node begins with, of what is on its disk: the state of a snapshot, and the log behind it.
+// Builds a node's initial state from its disk: the state machine from a snapshot, and the log that
+// follows it.
 #pragma once
 
 #include <tl/expected.hpp>
@@ -14,14 +15,14 @@ struct loaded_state {
   state::machine machine;
   state::snapshot_context context;
 };
-/// `data`: of a snapshot, as files and leaders have it.
+/// Loads a state machine from snapshot data, in the form in which it is stored and transferred.
 [[nodiscard]] tl::expected<loaded_state, error> load_state(const slice& data);
 
-/// Log, votes and snapshot, taken out of `found`.
+/// Moves the log, hard state and snapshot out of `found`.
 [[nodiscard]] raft::disk_state take_log(storage::recovery& found);
 
-/// The disk is empty, and its node was a member that nobody knows the promises of: the others have
-/// to bring it up before it votes.
+/// For a former member that starts with an empty disk. Its earlier votes and acknowledgements are
+/// lost, so a leader must repair it before it votes.
 [[nodiscard]] storage::result<void> start_over(storage::store& disk, term known, hard_state& hard);
 
 }  // namespace blixard::consensus

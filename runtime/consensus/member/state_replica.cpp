@@ -33,7 +33,7 @@ void replica::apply(committed&& batch) {
     std::swap(entries[0].data, entries[1].data);
   auto waiting = batch.origins.begin();
   for (const auto& e : entries) {
-    if (e.index <= machine_.applied_index()) continue;  // a snapshot was quicker
+    if (e.index <= machine_.applied_index()) continue;  // covered by a snapshot
     apply_one(e);
     while (waiting != batch.origins.end() && waiting->first < e.index) ++waiting;
     if (waiting != batch.origins.end() && waiting->first == e.index) answer(waiting->second, e);
@@ -56,7 +56,7 @@ void replica::apply_one(const entry& e) {
 void replica::answer(const origin& to, const entry& e) {
   if (to.where == origin::kind::nobody) return;
   if (e.kind != entry_kind::normal || !e.data.empty()) return to_.answer(to, e, *result_.answer);
-  // Raft made an empty entry of a membership change that it refused.
+  // Raft replaced a rejected membership change with an empty entry.
   to_.refuse(to,
              make_error(errc::conflict, "another membership change is in progress", "try again"));
 }
@@ -68,7 +68,7 @@ void replica::end_batch() {
   to_.state_applied(machine_.applied_index());
 }
 
-// ---------------------------------------------------------------- what changed
+// ---------------------------------------------------------------- change notifications
 
 void replica::tell_changes() {
   if (std::exchange(inventory_changed_, false)) to_.new_inventory();
@@ -82,7 +82,8 @@ void replica::tell_changes() {
 
 void replica::tell_nodes() {
   std::vector<state::leaseholder> holders;
-  // Whatever this state says of their leases: it may be older than the last settings.
+  // Assume the longest lease for the former cluster's nodes, because this state may predate their
+  // last lease settings.
   if (machine_.former_nodes_may_run())
     holders.push_back({.id = {}, .incarnation = 1, .lease_ns = longest_lease_ns_});
   machine_.inventory()->nodes.for_each([&](const state::node_usage& n) {
@@ -153,7 +154,8 @@ void replica::loaded(state::machine& m) {
 
 // ---------------------------------------------------------------- reads
 
-// Raft sends them behind the entries that they have to see; a leader elsewhere may be ahead.
+// Local Raft delivers reads after the entries that they must see, but an index from a remote leader
+// may be ahead of this state.
 void replica::read(const ready_reads& r) {
   if (machine_.applied_index() < r.index)
     early_.push_back({r, ticks_ + early_ticks});

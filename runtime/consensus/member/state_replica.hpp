@@ -1,10 +1,10 @@
-// The replicated state on this node: what is committed is applied in order, whoever waits for it is
-// answered, and the rest of the node hears what has changed. Written once for the node-state actor
-// (actors/node_state/node_state.hpp) and the simulator.
+// This node's replica of the cluster state. It applies committed entries in order, responds to
+// waiting callers, and notifies the rest of the node of changes. The node-state actor
+// (actors/node_state/node_state.hpp) and the simulator both use it.
 //
-//   committed ──► entries ──► answers ──► what changed: inventory, nodes, own VMs ──► applied
-//   snapshot  ──► is loaded elsewhere; what is committed meanwhile waits behind it
-//   reads     ──► now, or when the state that they have to see is here
+//   committed ──► entries ──► responses ──► changes: inventory, nodes, local VMs ──► applied
+//   snapshot  ──► loaded in the background; entries committed meanwhile wait for it
+//   reads     ──► evaluated now, or once the state reaches their index
 #pragma once
 
 #include <cstdint>
@@ -25,42 +25,44 @@ class start_order;
 
 class replica {
  public:
-  /// The rest of the node. What is called for one batch, in this order:
+  /// The interface to the rest of the node. For each batch, the functions are called in the order
+  /// listed.
   class listener {
    public:
-    /// One more entry is applied: the state is that of its index.
+    /// Called after each entry. The state is exactly at that entry's index.
     virtual void entry_applied(const entry& e) = 0;
-    /// Somebody waits for it.
+    /// Called for an entry that a caller is waiting for.
     virtual void answer(const origin& to, const entry& e, pb::Answer& result) = 0;
     virtual void refuse(const origin& to, const error& why) = 0;
-    /// That was all, or a snapshot has taken the place of the state.
+    /// Called at the end of the batch, or after a snapshot has replaced the state.
     virtual void new_state() = 0;
     virtual void new_inventory() = 0;
-    /// Also when something else holds for all of them: another level, other settings.
+    /// Called when nodes changed, and also when the feature level or cluster-wide settings changed.
     virtual void new_nodes(std::vector<state::leaseholder>&& holders, voter_set&& voters) = 0;
     virtual void all_vms(vm_sync&& all) = 0;
     virtual void some_vms(vm_update&& changed) = 0;
-    /// Behind what raft has to know of the state for it: who holds a lease.
+    /// Called after new_nodes(), so that Raft already has the leaseholders for this index.
     virtual void state_applied(log_index index) = 0;
 
-    /// Make a state machine of it, then call loaded().
+    /// The listener must build a state machine from the snapshot and then call loaded().
     virtual void load(const snapshot& s) = 0;
-    /// The state that they have to see is here.
+    /// Called when the state has reached the reads' index.
     virtual void evaluate(const ready_reads& r) = 0;
-    /// It does not come soon.
+    /// Called if the state does not reach the read's index in time, so another node should serve
+    /// it.
     virtual void ask_elsewhere(read_request& r) = 0;
 
    protected:
     ~listener() = default;
   };
 
-  /// `self`: as registration's.
+  /// For `self`, see the constructor of registration.
   replica(listener& to, state::machine m, std::shared_ptr<const pb::Node> self,
           registration::pace p);
   ~replica();
 
   [[nodiscard]] const state::machine& state() const noexcept { return machine_; }
-  /// Of the entry that was applied last.
+  /// Returns the result of the last applied entry.
   [[nodiscard]] const state::applied_result& result() const noexcept { return result_; }
   [[nodiscard]] consensus::registration& registration() noexcept { return registration_; }
   [[nodiscard]] const consensus::registration& registration() const noexcept {
@@ -68,13 +70,13 @@ class replica {
   }
 
   void apply(committed&& batch);
-  /// Until it is loaded the old state answers stale reads.
+  /// Installs a snapshot. The old state serves stale reads until the snapshot is loaded.
   void install(const snapshot& s);
-  /// Leaves the state that it replaces in `m`.
+  /// Swaps in the loaded state. Afterwards, `m` holds the old state.
   void loaded(state::machine& m);
   void read(const ready_reads& r);
   void tick();
-  /// The state goes with the process.
+  /// Moves the state out when the process is exiting.
   [[nodiscard]] state::machine take_state() noexcept { return std::move(machine_); }
 
  private:
@@ -93,13 +95,13 @@ class replica {
   consensus::registration registration_;
   const std::unique_ptr<start_order> start_order_;
   state::applied_result result_;
-  /// What came while a snapshot was being loaded, in order.
+  /// Batches and snapshots that arrived while a snapshot was being loaded, in order.
   std::vector<std::variant<committed, snapshot>> behind_;
   bool loading_ = false;
   std::vector<vm_id> changed_vms_;
   std::vector<std::string> changed_disks_;
   bool nodes_changed_ = true;
-  /// What holds for all nodes, as the others know it.
+  /// The cluster-wide settings, as last reported to the listener.
   struct agreed {
     std::uint32_t level = 0;
     std::uint32_t voters = 0;
@@ -109,7 +111,7 @@ class replica {
   };
   agreed agreed_;
   bool inventory_changed_ = true;
-  std::shared_ptr<const pb::Node> told_node_;  // this one, as was told with the VMs
+  std::shared_ptr<const pb::Node> told_node_;  // this node, as last reported with the VMs
   struct early {
     ready_reads reads;
     std::uint64_t last_tick = 0;

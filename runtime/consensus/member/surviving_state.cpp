@@ -22,21 +22,21 @@ std::int64_t newest_time(const std::vector<entry>& entries) {
 
 std::string damage_in(const storage::recovery& found) {
   if (found.corrupt) return found.corrupt->file + " is damaged: " + found.corrupt->what;
-  if (found.repair_to) return "its log was damaged, and the others have not repaired it";
+  if (found.repair_to) return "its log was damaged, and the other nodes have not repaired it";
   return {};
 }
 
-/// The one that the members would have, had they applied all of it.
+/// Returns the configuration after applying entry `e`.
 conf_state follow(conf_state conf, const entry& e) {
   const auto change = raft::decode_conf_change(e.data);
   if (!change) return conf;
   auto next = raft::apply_change(conf, *change);
-  return next ? std::move(*next) : conf;  // a refused one changes nothing
+  return next ? std::move(*next) : conf;  // an invalid change has no effect
 }
 
-class rehearsal {
+class recovery_dry_run {
  public:
-  explicit rehearsal(remains r) : self_(r.owner.node), machine_(std::move(r.machine)) {}
+  explicit recovery_dry_run(remains r) : self_(r.owner.node), machine_(std::move(r.machine)) {}
 
   std::vector<vm_outcome> run() {
     others_end();
@@ -147,7 +147,7 @@ std::vector<pb::Node> others_in(const remains& r) {
 std::vector<vm_outcome> outcomes_of_vms(remains r) {
   r.machine.begin_cluster(
       {.former = r.owner.cluster, .member = r.owner.node, .keeps_directory = true});
-  return rehearsal{std::move(r)}.run();
+  return recovery_dry_run{std::move(r)}.run();
 }
 
 }  // namespace blixard::consensus

@@ -1,5 +1,5 @@
-// What is left of a cluster in the data directory of one node, and what would become of its VMs if
-// that node went on alone. Reads, and changes nothing.
+// Reads the cluster state that survives in one node's data directory, and predicts what would
+// happen to the VMs if that node continued alone. Nothing on disk is changed.
 #pragma once
 
 #include <cstdint>
@@ -13,33 +13,35 @@
 namespace blixard::consensus {
 
 struct remains {
-  storage::identity owner;  // as node.json says
-  cluster_id snapshot_of;   // 0: it does not say, or there is none
-  state::machine machine;   // with the whole log applied, whoever else has it
-  conf_state conf;          // the same
-  log_index last;           // that this node has
+  storage::identity owner;  // from node.json
+  cluster_id snapshot_of;   // the cluster named in the snapshot; 0 if unknown
+  state::machine machine;   // with the whole log applied, committed or not
+  conf_state conf;          // also with the whole log applied
+  log_index last;           // last index of this node's log
   blixard::term last_term;
-  log_index commit;          // known to be committed; of what is behind it nobody here can tell
-  std::int64_t last_ms = 0;  // when the newest command was proposed, unix ms; 0: no entry says it
-  std::string damage;        // why there may once have been more; empty: the log is whole
+  log_index commit;          // later entries may or may not be committed
+  std::int64_t last_ms = 0;  // Unix time of the newest command in ms; 0 if unknown
+  std::string damage;        // why entries may be missing; empty if the log is intact
 };
 
-/// Applies what a restart has found. Errors: why this program cannot load it.
+/// Applies the snapshot and log that were found on disk. On failure, returns the reason why this
+/// version cannot load them.
 [[nodiscard]] tl::expected<remains, std::string> replay(storage::recovery found);
 
-/// The other nodes that are members, or were and may still hold a lease, with their addresses.
+/// Returns the other nodes, with their addresses, that are members or may still hold a lease as
+/// former members.
 [[nodiscard]] std::vector<pb::Node> others_in(const remains& r);
 
-/// What becomes of a VM that should run.
+/// The predicted outcome for a VM that should be running.
 struct vm_outcome {
   std::string tenant;
   std::string name;
-  std::string why_not;  // it does not run; empty: it does
+  std::string why_not;  // why the VM would not run; empty if it would
   std::string fix;
 };
 
-/// By the state machine's own rules: all other nodes are gone, `r.owner.node` is back. In order of
-/// names. Uses the machine up.
+/// Predicts the outcomes with the state machine's own rules, assuming that all other nodes are gone
+/// and `r.owner.node` is back. The result is sorted by name. Consumes the state machine.
 [[nodiscard]] std::vector<vm_outcome> outcomes_of_vms(remains r);
 
 }  // namespace blixard::consensus

@@ -18,12 +18,13 @@ using raft::peer_status;
 
 std::uint64_t hash_of(std::string_view text) noexcept { return text.empty() ? 0 : hash_text(text); }
 
-/// The voters as they would be, and how they are spread.
+/// A tentative set of voters, and its distribution over zones and hosts.
 class spread {
  public:
   spread(const voter_set& who, const conf_state& conf) : who_(who), voters_(conf.voters) {}
 
-  /// With how many others a member shares its place: a zone counts more than a host.
+  /// Scores how many other voters share a member's location. A shared zone weighs more than a
+  /// shared host.
   [[nodiscard]] std::size_t crowd_of(node_id id) const {
     const auto own = slot_of(id);
     std::size_t zone = 0;
@@ -49,7 +50,8 @@ class spread {
   std::vector<node_id> voters_;
 };
 
-/// Whose place would be the least crowded, the lowest id of several; null: `from` is empty.
+/// Returns the best member to promote: the lowest colocation score, then the lowest ID. Returns
+/// null if `from` is empty.
 const peer_status* best(const spread& now, const std::vector<const peer_status*>& from) {
   const auto it = std::ranges::min_element(from, {}, [&](const peer_status* p) {
     return std::pair{now.crowd_of(p->id), p->id};
@@ -57,7 +59,8 @@ const peer_status* best(const spread& now, const std::vector<const peer_status*>
   return it == from.end() ? nullptr : *it;
 }
 
-/// Who can be spared first: the silent, then the crowded, the highest id of several.
+/// Returns the best voter to demote: unresponsive first, then the highest colocation score, then
+/// the highest ID.
 const peer_status* worst(const spread& now, const std::vector<const peer_status*>& from) {
   const auto it = std::ranges::max_element(from, {}, [&](const peer_status* p) {
     return std::tuple{!p->recent_active, now.crowd_of(p->id), p->id};
@@ -68,7 +71,8 @@ const peer_status* worst(const spread& now, const std::vector<const peer_status*
 }  // namespace
 
 voter_set voter_set_of(const state::machine& m) {
-  // Members of the first release make voters of all learners, whenever one of them leads.
+  // At feature level 0, every member votes, because a leader running the first release promotes all
+  // learners anyway.
   const bool all_know = m.inventory()->level != 0;
   voter_set out{.wanted = all_know ? m.voters_wanted() : voter_set::everybody, .slots = {}};
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
@@ -87,7 +91,7 @@ raft::conf_change next_change(const voter_set& who, const conf_state& conf,
                               std::span<const peer_status> peers, node_id leader,
                               log_index enough) {
   std::vector<const peer_status*> ready;
-  std::vector<const peer_status*> voting;  // of those that could do without
+  std::vector<const peer_status*> voting;  // voters that may be demoted
   for (const auto& p : peers) {
     const bool is_there = p.recent_active && p.state == raft::progress_state::replicate;
     if (p.learner && is_there && !p.recovering && p.match >= enough) ready.push_back(&p);

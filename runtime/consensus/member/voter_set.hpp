@@ -1,13 +1,13 @@
-// Who votes. Each write waits for a majority of the voters, so that a large cluster has few of
-// them: the others are learners, which have the log, run VMs and take a lost voter's place.
+// Chooses which members vote. Each write waits for a majority of the voters, so a large cluster has
+// only a few. The other members are learners: they receive the log, run VMs and can replace a lost
+// voter.
 //
-//   fewer than wanted    learners that have caught up become voters
-//   more than wanted     voters become learners: silent ones first, then where several are together
-//   as many              a learner takes the place of a voter that has been silent
-//                        for long, or of one that shares its zone, or its host,
-//                        with more voters than the learner would
+//   too few voters    promote learners that have caught up
+//   too many voters   demote voters: unresponsive ones first, then those that share a location
+//   the right number  replace a voter with a learner if the voter has long been unresponsive, or
+//                     if it shares its zone or host with more voters than the learner would
 //
-// Pure: the leader looks now and then, and changes one thing at a time.
+// The code is pure. The leader calls it periodically and makes one change at a time.
 #pragma once
 
 #include <cstdint>
@@ -26,20 +26,21 @@ namespace blixard::consensus {
 
 struct voter_set {
   static constexpr std::uint32_t everybody = UINT32_MAX;
-  /// Where a member is: hashes of its label `zone` and of its host's address; 0: not known.
+  /// A member's location: hashes of its `zone` label and its host address. 0 means unknown.
   struct slot {
     node_id id;
     std::uint64_t zone = 0;
     std::uint64_t host = 0;
   };
   std::uint32_t wanted = everybody;
-  std::vector<slot> slots;  // ascending by id
+  std::vector<slot> slots;  // sorted by ID
 };
 
 [[nodiscard]] voter_set voter_set_of(const state::machine& m);
 
-/// The next change, for `leader`; without changes: none. `peers` as it sees them, with those as
-/// active that have answered lately; a learner is ready when it has `enough`.
+/// Returns the next configuration change for `leader` to propose; it is empty if none is needed. In
+/// `peers`, `recent_active` marks the members that responded recently. A learner is ready once its
+/// log reaches index `enough`.
 [[nodiscard]] raft::conf_change next_change(const voter_set& who, const conf_state& conf,
                                             std::span<const raft::peer_status> peers,
                                             node_id leader, log_index enough);

@@ -10,14 +10,14 @@ namespace blixard::raft {
 namespace {
 
 constexpr std::uint64_t ns_per_second = 1'000'000'000;
-// A pause of the sender is caught up with, but not more than this: a burst would be what the limit
-// is there to prevent.
+// After a pause, the sender may catch up by at most this much time. A longer burst would defeat the
+// rate limit.
 constexpr std::uint64_t burst_ns = 20'000'000;
 
 constexpr std::size_t samples = 64;
 constexpr std::size_t sample_bytes = 1 * limits::KiB;
 
-// FNV-1a over 8 bytes at a time, with a final mix: tells apart what differs by accident.
+// FNV-1a over 8 bytes at a time, with an extra mixing step. Detects accidental differences only.
 std::uint64_t mix(std::uint64_t h, std::span<const std::byte> bytes) noexcept {
   while (!bytes.empty()) {
     std::uint64_t word = 0;
@@ -48,7 +48,7 @@ snapshot_name name_of(const snapshot& s) noexcept {
 void byte_rate::spend(std::uint64_t bytes, std::uint64_t now_ns) noexcept {
   if (per_second_ == 0) return;
   const auto earliest = now_ns - std::min(now_ns, burst_ns);
-  // Bytes are those of one chunk, so that the product fits.
+  // `bytes` is the size of one chunk, so the product cannot overflow.
   free_at_ns_ = std::max(free_at_ns_, earliest) + bytes * ns_per_second / per_second_;
 }
 
@@ -77,7 +77,8 @@ std::optional<snapshot_chunk> snapshot_sender::next(std::uint64_t now_ns) {
 void snapshot_sender::answered(std::uint64_t received, bool gap, std::uint64_t now_ns) {
   if (received > name_.total) return;
   if (gap) {
-    // Others that were in flight say the same; one chunk is on its way to close the gap.
+    // The other chunks that were in flight report the same gap. A chunk that closes it has already
+    // been sent.
     if (!open_ && received == acked_) return;
     acked_ = sent_ = received;
     asked_ = open_ = false;

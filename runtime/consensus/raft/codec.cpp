@@ -193,7 +193,7 @@ bool read_meta(reader r, snapshot& s) {
   return !r.failed();
 }
 
-// ---------------------------------------------------------------- the small fields of a message
+// ---------------------------------------------------------------- scalar fields of a message
 
 template <class Visit>
 void each_scalar(const message& msg, const Visit& visit) {
@@ -225,7 +225,7 @@ std::size_t scalars_size(const message& msg) {
   return size;
 }
 
-// Everything about the chunk except its data.
+// Returns the encoded size of a chunk's fields, excluding its data.
 std::size_t chunk_size(const message& msg, const snapshot_chunk& chunk) {
   if (msg.snapshot == nullptr) return 0;
   const std::size_t meta = meta_size(*msg.snapshot);
@@ -244,7 +244,7 @@ void write_chunk(writer& w, const message& msg, const snapshot_chunk& chunk) {
   if (!chunk.data.empty()) w.prefix(no(m::snapshot_data), chunk.data.size());
 }
 
-// What entries take in all, and how much of it goes into the head buffer.
+// The encoded size of a list of entries: the bytes that go into the head buffer, and the total.
 struct entries_size {
   std::size_t heads = 0;
   std::size_t all = 0;
@@ -270,7 +270,7 @@ snapshot_chunk whole(const message& msg) {
   return {0, msg.snapshot->data.size(), msg.snapshot->data};
 }
 
-// Cuts the head buffer into pieces, with data slices between them.
+// Builds the output list: ranges of the head buffer, with data slices between them.
 class assembler {
  public:
   assembler(ref<buffer> head, std::vector<slice>& pieces)
@@ -439,21 +439,22 @@ void read_composite(reader& r, incoming& in) {
 tl::expected<void, error> check_decoded(const decoded_message& d) {
   const message& msg = d.msg;
   const bool has_entries = msg.type == message_type::append || msg.type == message_type::propose;
-  if (!has_entries && !msg.entries.empty()) return garbage("entries in a message without entries");
+  if (!has_entries && !msg.entries.empty())
+    return garbage("this message type cannot carry entries");
   if ((msg.type == message_type::snapshot) != (msg.snapshot != nullptr))
-    return garbage("a snapshot message without a snapshot, or the other way round");
+    return garbage("a snapshot is required in snapshot messages and not allowed in others");
   if (d.chunk.data.size() > d.chunk.total || d.chunk.offset > d.chunk.total - d.chunk.data.size())
-    return garbage("a snapshot chunk beyond the snapshot's end");
+    return garbage("a chunk extends beyond the end of its snapshot");
   if (msg.type != message_type::append) return {};
   log_index expected = msg.log_index.next();
   for (const entry& e : msg.entries) {
-    if (e.index != expected) return garbage("entries that do not follow each other");
+    if (e.index != expected) return garbage("the entries are not contiguous");
     expected = expected.next();
   }
   return {};
 }
 
-// Runs `write` over a buffer of exactly `size` bytes.
+// Allocates a buffer of exactly `size` bytes and fills it with `write`.
 template <class Write>
 slice written(std::size_t size, const Write& write) {
   if (size == 0) return {};

@@ -1,14 +1,15 @@
-// Raft messages and configuration changes to and from their wire form (messages/schema/raft.proto).
+// Encodes and decodes Raft messages and configuration changes (messages/schema/raft.proto).
 //
-// Encoding assembles: the small fields of a message and the head of each entry are written by hand
-// into one buffer, and between them stand the entries' data slices as they are. Concatenated, the
-// pieces are a valid pb::RaftMessage. Small data (codec_inline_max_bytes) is copied into the head
-// buffer, since a gather element costs more than the copy.
+// Encoding avoids copying entry data. The scalar fields of a message and the header of each entry
+// are written by hand into one head buffer. The output is a list of slices in which parts of that
+// buffer alternate with the entries' own data slices. Concatenated, the slices form a valid
+// pb::RaftMessage. Small data (codec_inline_max_bytes) is copied into the head buffer, because an
+// extra gather element costs more than the copy.
 //
 //   [type..| e1 head] [e1 data] [e2 head] [e2 data] [rest]
 //    '--- one head buffer ---'--------'------'
 //
-// Decoding gives entries whose data are sub-slices of the received body: nothing is copied.
+// Decoding copies nothing: the data of each entry is a sub-slice of the received body.
 #pragma once
 
 #include <cstddef>
@@ -29,84 +30,86 @@ namespace blixard::raft {
 /// Entry data up to this size is copied into the head buffer.
 inline constexpr std::size_t codec_inline_max_bytes = 512;
 
-/// A part of a snapshot as it travels: bytes [offset, offset + data.size()) of `total`. The meta
-/// data (index, term, conf) stands in the message that carries it.
+/// One chunk of a snapshot: bytes [offset, offset + data.size()) of `total`. The metadata (index,
+/// term, configuration) is in the message that carries the chunk.
 struct snapshot_chunk {
   std::uint64_t offset = 0;
   std::uint64_t total = 0;
   slice data;
 };
 
-/// What was received: the message, and for message_type::snapshot the chunk it carries
-/// (message.snapshot then has the meta data and empty data).
+/// A received message. For message_type::snapshot, `chunk` holds the data, and message.snapshot
+/// holds only the metadata.
 struct decoded_message {
   message msg;
   snapshot_chunk chunk;
 };
 
-/// Bytes of the head buffer that encode() needs for `m`.
+/// Returns the size of the head buffer that encode() needs for `m`.
 [[nodiscard]] std::size_t head_size(const message& m);
 
-/// Appends the wire form of `m` to `pieces`; returns its size in bytes. `head` is an unshared
-/// buffer of at least head_size(m) bytes (from a pool, say); null: one is made. A snapshot goes
-/// whole, as a single chunk. `pieces` keeps its capacity if the caller clears it.
+/// Appends the wire form of `m` to `slices` and returns its size in bytes. `head` is an unshared
+/// buffer of at least head_size(m) bytes, for example from a pool; if it is null, a buffer is
+/// allocated. A snapshot is encoded as a single chunk. The caller can clear and reuse `slices` to
+/// keep its capacity.
 std::size_t encode(const message& m, std::vector<slice>& pieces, ref<buffer> head = nullptr);
 
-/// As encode(), for one chunk of a snapshot message.
+/// Like encode(), but for one chunk of a snapshot message.
 std::size_t encode_chunk(const message& m, const snapshot_chunk& chunk, std::vector<slice>& pieces);
 
-/// Encodes what a node sends at one moment to several others. Entries that one append after another
-/// carries are assembled once: the later ones refer to those bytes, and only the small fields are
-/// their own. That two appends carry the same entries is told by the first and last index, the term
-/// of the last (log matching property, Raft section 5.3) and the bytes in all (a witness gets terms
-/// without data). One thread.
+/// Encodes a batch of messages to several peers. If consecutive appends carry the same entries, the
+/// entries are encoded once: the later appends share those bytes, and only their scalar fields are
+/// encoded separately. Two appends carry the same entries if they agree in first index, last index,
+/// last term (Log Matching Property, Raft section 5.3) and total size (a witness receives entries
+/// without data). Not thread-safe.
 class encoder {
  public:
-  /// Gives an unshared buffer of at least so many bytes.
+  /// Returns an unshared buffer of at least the given size.
   using buffer_source = std::function<ref<buffer>(std::size_t bytes)>;
 
   explicit encoder(buffer_source source = &buffer::make) : source_(std::move(source)) {}
 
-  /// As the function encode().
+  /// Behaves like the free function encode().
   std::size_t encode(const message& m, std::vector<slice>& pieces);
-  /// The moment is over: lets go of the entries' bytes.
+  /// Ends the batch and releases the cached entry bytes.
   void forget() noexcept;
-  /// Entries that were assembled since this object was made.
+  /// Returns the number of entries encoded since construction. Shared entries count once.
   [[nodiscard]] std::uint64_t assembled() const noexcept { return assembled_; }
 
  private:
   struct run {
     log_index first, last;
     blixard::term last_term;
-    std::size_t bytes = 0;  // of the heads and the data
+    std::size_t bytes = 0;  // entry headers plus data
     friend bool operator==(const run&, const run&) = default;
   };
 
   buffer_source source_;
   run known_;
-  std::vector<slice> block_;  // of known_; empty: nothing
+  std::vector<slice> block_;  // the encoded entries of known_; empty if nothing is cached
   std::uint64_t assembled_ = 0;
 };
 
-/// Reads one message. errc::invalid_argument for anything that is not a well-formed message with
-/// known enum values and contiguous entries. Unknown fields are skipped, as Protobuf does.
+/// Decodes one message. Returns errc::invalid_argument unless the message is well-formed, its enum
+/// values are known and its entries are contiguous. Skips unknown fields, as Protobuf does.
 [[nodiscard]] tl::expected<decoded_message, error> decode(const slice& body);
-/// As decode(), into `out`, whose entry list keeps its capacity. After an error `out` is
-/// unspecified.
+/// Like decode(), but writes into `out` and reuses the capacity of its entry list. After an error,
+/// `out` is unspecified.
 [[nodiscard]] tl::expected<void, error> decode_into(const slice& body, decoded_message& out);
 
-/// pb::ConfChange.
+/// Encodes and decodes a pb::ConfChange.
 [[nodiscard]] slice encode_conf_change(const conf_change& change);
 [[nodiscard]] tl::expected<conf_change, error> decode_conf_change(const slice& data);
 
-/// pb::Entry, for the disk and for proposals: the head (fields before the data) and how long it is.
-/// The data follows the head verbatim. `out` has room for entry_head_max_bytes.
+/// encode_entry_head() writes the header of a pb::Entry (the fields before the data), for the disk
+/// and for proposals, and returns its length. The data follows the header verbatim. `out` must have
+/// space for entry_head_max_bytes.
 inline constexpr std::size_t entry_head_max_bytes = 32;
 std::size_t encode_entry_head(const entry& e, std::byte* out) noexcept;
-/// Reads a pb::Entry; its data is a sub-slice of `body`.
+/// Decodes a pb::Entry. Its data is a sub-slice of `body`.
 [[nodiscard]] tl::expected<entry, error> decode_entry(const slice& body);
 
-/// pb::ConfState.
+/// Encodes and decodes a pb::ConfState.
 [[nodiscard]] slice encode_conf_state(const conf_state& conf);
 [[nodiscard]] tl::expected<conf_state, error> decode_conf_state(const slice& body);
 

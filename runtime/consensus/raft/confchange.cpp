@@ -30,7 +30,8 @@ void make_voter(conf_state& conf, node_id id) {
 
 void make_learner(conf_state& conf, node_id id) {
   drop(conf.voters, id);
-  // While it still votes in the old half it cannot be a learner: it becomes one on leaving.
+  // A node cannot be a learner while it still votes in the outgoing half. It becomes a learner when
+  // the joint configuration is left.
   add(has(conf.outgoing, id) ? conf.learners_next : conf.learners, id);
 }
 
@@ -45,8 +46,8 @@ void remove(conf_state& conf, node_id id) {
   drop(conf.learners_next, id);
 }
 
-// Who has no data cannot become a member that should have it, nor the other way round: what a
-// member has of the log would not be what its place in the configuration says.
+// Returns an error text if the change would turn a witness into a member with data, or vice versa.
+// The member's log would then not match its role in the configuration.
 const char* wrong_kind(const conf_state& conf, const conf_change::single& change) {
   const bool wants_data = change.op == conf_op::voter || change.op == conf_op::learner;
   if (wants_data && conf.is_witness(change.node))
@@ -58,7 +59,7 @@ const char* wrong_kind(const conf_state& conf, const conf_change::single& change
 
 conf_result apply_singles(conf_state conf, std::span<const conf_change::single> changes) {
   for (const auto& change : changes) {
-    if (!change.node) continue;  // nobody: a change that was taken back
+    if (!change.node) continue;  // node 0 marks a withdrawn change
     if (const char* why = wrong_kind(conf, change)) return invalid_change(why);
     switch (change.op) {
       case conf_op::voter:
@@ -111,9 +112,9 @@ tl::expected<void, std::string> check_conf(const conf_state& conf) {
   if (!disjoint(conf.witnesses, conf.learners) || !disjoint(conf.witnesses, conf.learners_next))
     return invalid_change("a witness is a learner");
   if (!std::ranges::includes(conf.outgoing, conf.learners_next))
-    return invalid_change("a coming learner is not an outgoing voter");
+    return invalid_change("a node in learners_next is not an outgoing voter");
   if (!disjoint(conf.learners_next, conf.voters))
-    return invalid_change("a coming learner is an incoming voter");
+    return invalid_change("a node in learners_next is an incoming voter");
   if (!conf.joint() && conf.auto_leave) return invalid_change("auto_leave without a joint half");
   return {};
 }

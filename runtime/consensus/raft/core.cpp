@@ -1,4 +1,4 @@
-// The core's frame: start from the disk, time, and which message goes where.
+// The core's startup, tick handling and message dispatch.
 #include "runtime/consensus/raft/core.hpp"
 
 #include <algorithm>
@@ -11,7 +11,7 @@
 namespace blixard::raft {
 namespace {
 
-// These four are meant whatever the term: they carry none.
+// Returns false for the four message types that are valid in any term and therefore carry none.
 bool carries_term(message_type type) noexcept {
   return type != message_type::propose && type != message_type::read_index &&
          type != message_type::read_index_resp && type != message_type::transfer;
@@ -26,9 +26,9 @@ bool comes_from_leader(message_type type) noexcept {
          type == message_type::snapshot;
 }
 
-// The entries are consecutive behind the previous one, their terms do not fall, none is above the
-// sender's.
-bool entries_fit(const message& m) noexcept {
+// Returns true if the entries directly follow the previous entry without gaps, and their terms
+// neither decrease nor exceed the sender's term.
+bool entries_are_valid(const message& m) noexcept {
   log_index expected = m.log_index.next();
   term low = m.log_term;
   for (const entry& e : m.entries) {
@@ -39,11 +39,11 @@ bool entries_fit(const message& m) noexcept {
   return true;
 }
 
-// No log and no clock of elections gets so far; and what is behind it could not be counted on.
+// No real index or term reaches this value. Rejecting larger values prevents overflow.
 constexpr std::uint64_t bound = std::uint64_t{1} << 62;
 
-bool is_possible(const message& m) noexcept {
-  // A power of two: all are below it if all of their bits together are.
+bool is_within_bounds(const message& m) noexcept {
+  // The bound is a power of two, so all values are below it if their bitwise OR is.
   const std::uint64_t bits = m.term.value() | m.log_term.value() | m.log_index.value() |
                              m.commit.value() | m.match.value() | m.rejected.value();
   return bits < bound &&
@@ -51,9 +51,9 @@ bool is_possible(const message& m) noexcept {
 }
 
 bool is_well_formed(const message& m) noexcept {
-  if (!is_possible(m)) return false;
+  if (!is_within_bounds(m)) return false;
   if (carries_term(m.type) && !m.term) return false;
-  if (m.type == message_type::append) return entries_fit(m);
+  if (m.type == message_type::append) return entries_are_valid(m);
   if (m.type == message_type::snapshot)
     return m.snapshot != nullptr && !m.snapshot->empty() && check_conf(m.snapshot->conf);
   return true;
@@ -65,8 +65,8 @@ const std::shared_ptr<const snapshot>& newer(const std::shared_ptr<const snapsho
   return a->index < b->index ? b : a;
 }
 
-// The snapshot that the log stands on: the disk's, or, where the log was compacted further, the
-// newest.
+// Returns the snapshot that the log builds on: the disk's snapshot, or the newest one if the log
+// was compacted beyond the disk's.
 std::shared_ptr<const snapshot> base_snapshot(const disk_state& disk,
                                               const std::shared_ptr<const snapshot>& latest) {
   const log_index base = disk.snapshot ? disk.snapshot->index : log_index{};
@@ -131,8 +131,8 @@ void core::load(const disk_state& disk, log_index applied) {
   if (snap) log_.restore(snap->index, snap->term);
   latest_snapshot_ = newer(latest_snapshot_, snap);
 
-  // An entry at the snapshot's index with another term, or one behind it with a lower term: the
-  // whole log is of a history that lost.
+  // The whole log belongs to a superseded history if the entry at the snapshot's index has a
+  // different term, or if a later entry has a lower term.
   const term base_term = log_.term_at(log_.base());
   const bool diverged = std::ranges::any_of(disk.entries, [&](const entry& e) {
     return e.index == log_.base() ? e.term != base_term
@@ -146,14 +146,15 @@ void core::load(const disk_state& disk, log_index applied) {
   term_ = disk.hard.term;
   vote_ = disk.hard.vote;
   if (config_.repair != 0) floor_ = disk.hard.floor;
-  // A crash can leave entries or a snapshot without the hard state that came with them. A node that
-  // never had a term boots from a snapshot that somebody made: it starts below the snapshot's term.
+  // A crash can leave entries or a snapshot without the hard state that was written with them, so
+  // raise the term to match. The exception is a node that never had a term and bootstraps from a
+  // prepared snapshot: it starts below the snapshot's term.
   const term seen = log_.last() > log_.base() || term_ ? log_.last_term() : term{};
   const bool raised = seen > term_;
   if (raised) {
     term_ = seen;
     vote_ = {};
-    gate_.vote_changed();  // nothing may be promised in this term before the disk knows it
+    gate_.vote_changed();  // make no promise in this term until the term is durable
   }
   applied_ = handed_ = std::max(applied, log_.base());
   CHECK_LE(applied_, log_.last());
@@ -169,7 +170,7 @@ message& core::send(message_type type, node_id to) {
   message& m = messages_.emplace_back(type, config_.id, to);
   if (carries_term(type)) m.term = term_;
   m.repair = repair_;
-  m.copy = is_copy();
+  m.copy = is_restored();
   return m;
 }
 
@@ -183,7 +184,8 @@ void core::tick() {
     return;
   }
   if (election_elapsed_ < election_timeout_) return;
-  // Who cannot campaign goes on counting: its promise to the leader (in_lease) must run out.
+  // A node that cannot campaign keeps counting, so that its promise to the leader (in_lease)
+  // expires.
   if (may_campaign())
     (void)campaign();
   else if (recovering())
@@ -210,7 +212,7 @@ void core::tick_leader() {
     learners_due_ = replicate_wanted_ = true;
   if (election_elapsed_ >= config_.election_min_ticks) {
     election_elapsed_ = 0;
-    // A transfer that takes longer than an election has failed: proposals go on here.
+    // A transfer that takes longer than an election timeout has failed. Accept proposals again.
     transferee_ = {};
     if (config_.check_quorum && !is_heard_by_quorum()) {
       become_follower(term_, {});
@@ -239,31 +241,33 @@ tl::expected<void, refusal> core::step(message&& m) {
   return dispatch(m);
 }
 
-// Compares terms (section 5.1). False: the message is dealt with.
+// Compares the message's term with this node's (section 5.1). Returns false if the message needs no
+// further handling.
 bool core::settle_term(const message& m) {
   if (m.term < term_) {
     answer_stale(m);
     return false;
   }
   if (m.term == term_) return true;
-  // Whoever hears from a leader does not help to depose it (thesis section 4.2.3).
+  // A node with a live leader ignores vote requests (thesis section 4.2.3).
   if (asks_for_vote(m.type) && !m.force && in_lease()) return false;
-  // A pre-vote and its grant name a term that nobody is in yet.
+  // A pre-vote request and its grant carry a term that no node has entered yet.
   if (m.type == message_type::prevote || (m.type == message_type::prevote_resp && !m.reject))
     return true;
   const bool waits = m.type == message_type::vote && !is_leader();
   const auto elapsed = election_elapsed_;
   const auto timeout = election_timeout_;
   become_follower(m.term, comes_from_leader(m.type) ? m.from : node_id{});
-  // Only a granted vote makes a node wait anew (section 5.2): others that campaign in vain, their
-  // logs being behind, could keep one waiting for ever whose clock is slow or whose rank is worse.
+  // Only a granted vote resets the election timer (section 5.2). Otherwise, candidates that cannot
+  // win because their logs are out of date could forever delay a node with a slow clock or a lower
+  // priority.
   if (!waits) return true;
   election_elapsed_ = elapsed;
   election_timeout_ = timeout;
   return true;
 }
 
-// Tells a sender of an older term about ours, so that it does not go on.
+// Responds to a message from an older term with the current term, so that the sender steps down.
 void core::answer_stale(const message& m) {
   switch (m.type) {
     case message_type::vote:
@@ -296,7 +300,7 @@ void core::answer_stale(const message& m) {
 }
 
 tl::expected<void, refusal> core::dispatch(message& m) {
-  // Two leaders in one term cannot be (section 5.2): not from a peer that runs this protocol.
+  // A term cannot have two leaders (section 5.2), so the sender violates the protocol.
   if (is_leader() && comes_from_leader(m.type)) return tl::unexpected(refusal::invalid);
   switch (m.type) {
     case message_type::vote:
@@ -361,7 +365,7 @@ tl::expected<void, refusal> core::report(node_id peer, report_kind what) {
   if (p->state != progress_state::snapshot) return {};
   if (what == report_kind::snapshot_failed) p->pending_snapshot = {};
   p->become_probe();
-  // It has to say something first: its acknowledgement of the snapshot, or of a heartbeat.
+  // Pause until the peer acknowledges the snapshot or a heartbeat.
   p->probe_sent = true;
   return {};
 }

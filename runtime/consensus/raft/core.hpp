@@ -1,20 +1,21 @@
-// The Raft consensus core: pure, deterministic, driven from outside.
+// The Raft consensus core: a pure, deterministic state machine.
 //
-// No thread, clock, entropy, disk or socket in here. The driver (raft actor, simulator, raftlab)
-// feeds ticks, messages, proposals and acknowledgements of its disk; take_output() hands out what
-// has to be persisted, sent and applied. Whoever feeds the same inputs in the same order gets the
-// same outputs.
+// The core uses no threads, clocks, entropy, disks or sockets. A driver (the raft actor, the
+// simulator or raftlab) feeds it ticks, messages, proposals and disk acknowledgements.
+// take_output() returns the data that the driver must persist, send and apply. The same inputs in
+// the same order always produce the same outputs.
 //
 //      tick, step, propose, read_index ...          persisted(seq), applied(index)
 //                     |                                      ^
 //                     v                                      |
-//                 +-------- core --------+   take_output   +-- driver --+
-//                 | log  tracker  reads  | --------------> | disk, net, |
-//                 +----------------------+                 | state m.   |
-//                                                          +------------+
+//                 +-------- core --------+   take_output   +---- driver ----+
+//                 | log  tracker  reads  | --------------> | disk, network, |
+//                 +----------------------+                 | state machine  |
+//                                                          +----------------+
 //
-// Sources: Ongaro & Ousterhout 2014 ("section n"), Ongaro's thesis 2014 ("thesis section n").
-// The persist gate (what may leave before what is durable) is in runtime/consensus/raft/README.md.
+// Sources: Ongaro & Ousterhout 2014 ("section n") and Ongaro's 2014 thesis ("thesis section n").
+// runtime/consensus/raft/README.md describes the persist gate, which holds back a message until the
+// state that it depends on is durable.
 #pragma once
 
 #include <cstdint>
@@ -36,84 +37,92 @@ namespace blixard::raft {
 
 class core {
  public:
-  /// Starts or restarts a node from what its disk holds. `applied` is what the state machine
-  /// already has: entries up to it are not handed out again. `latest_snapshot` is what a leader may
-  /// send to followers that are too far behind; null: the disk's own. A single node that bootstraps
-  /// a cluster starts with a snapshot at index 1, term 1 and conf {voters: [self]}.
+  /// Starts or restarts a node from its disk state. `applied` is the last index that the state
+  /// machine already has; entries up to that index are not output again. `latest_snapshot` is the
+  /// snapshot that a leader sends to followers that are too far behind; null means the one in
+  /// `disk`. A single node that bootstraps a cluster starts with a snapshot at index 1, term 1 and
+  /// configuration {voters: [self]}.
   core(const config& conf, const disk_state& disk, log_index applied,
        std::shared_ptr<const snapshot> latest_snapshot = nullptr);
 
   core(const core&) = delete;
   core& operator=(const core&) = delete;
 
-  // --- inputs. All return at once; consequences are in the next take_output().
+  // --- inputs. None of these blocks; their effects appear in the next take_output().
 
-  /// One unit of logical time has passed.
+  /// Advances logical time by one tick.
   void tick();
 
-  /// So many ticks went by in which nobody could call tick(): the process was stopped, or its
-  /// thread late. What others promised this node ends that much earlier, and what it owes them, a
-  /// leader's heartbeat, is due that much earlier; nothing that it waits for or promised is over.
+  /// Accounts for ticks that the driver missed because the process was stopped or its thread was
+  /// late. The missed ticks shorten a leader's lease and bring its next heartbeat forward. They do
+  /// not count toward this node's election timeout or its own promise not to vote.
   void skip(std::uint64_t ticks) noexcept;
 
-  /// What the driver's monotonic clock shows, in microseconds, not 0. Only to measure how long
-  /// acknowledgements take (window.hpp): without it the limits of config are the windows.
+  /// Sets the current time of the driver's monotonic clock, in microseconds (not 0). The time is
+  /// used only to measure acknowledgement delays (window.hpp). If the driver never calls this, the
+  /// in-flight windows stay at the limits in `config`.
   void note_time(std::uint64_t us) noexcept { clock_us_ = us; }
 
-  /// Times out now: pre-vote first where enabled. A leader ignores it. Errors: not_promotable.
+  /// Starts an election immediately, with a pre-vote if enabled. A leader ignores the call. Errors:
+  /// not_promotable.
   tl::expected<void, refusal> campaign();
 
-  /// Appends a command to the log (leader) and returns its index, or forwards it (follower with
-  /// config::forward) and returns index 0. Emits nothing by itself: batches form in take_output().
-  /// Errors: dropped, no_leader, not_leader.
+  /// On a leader, appends a command to the log and returns its index. On a follower with
+  /// config::forward, forwards the command and returns index 0. Sends nothing by itself:
+  /// take_output() forms the batches. Errors: dropped, no_leader, not_leader.
   tl::expected<log_index, refusal> propose(slice data);
 
-  /// As propose(), for a configuration change. One change is in flight at a time, and none before
-  /// the leader committed in its term; a change that is refused becomes an empty normal entry (look
-  /// at log().at(index).kind tells).
+  /// Like propose(), but for a configuration change. Only one change may be in flight, and none
+  /// before the leader has committed an entry of its own term. A rejected change is appended as an
+  /// empty normal entry; check log().at(index).kind to detect that.
   tl::expected<log_index, refusal> propose_conf(const conf_change& change);
 
-  /// A message from a peer. The entries are moved out of `m`. Errors: unknown_peer for answers of
-  /// nodes that are not members; invalid for one that is not for this node; as propose() for a
-  /// forwarded proposal.
+  /// Handles a message from a peer and moves the entries out of `m`. Errors: unknown_peer for a
+  /// response from a non-member; invalid for a message that is malformed or not addressed to this
+  /// node.
   tl::expected<void, refusal> step(message&& m);
 
-  /// Asks for an index that is safe for a linearizable read; the answer is in output::reads. May be
-  /// lost with a leader change: the driver repeats it, and where the context is the same, what was
-  /// asked with it before is not answered any more. Errors: no_leader.
+  /// Requests an index that is safe for a linearizable read. The result appears in output::reads. A
+  /// leader change can lose the request, so the driver must retry. A retry with the same context
+  /// cancels the earlier request. Errors: no_leader.
   tl::expected<void, refusal> read_index(std::uint64_t context);
 
-  /// Hands leadership over (thesis section 3.10). Errors: no_leader, not_leader, unknown_peer.
+  /// Transfers leadership to `target` (thesis section 3.10). Errors: no_leader, not_leader,
+  /// unknown_peer.
   tl::expected<void, refusal> transfer(node_id target);
 
-  /// A follower forgets its leader, so that it grants votes at once. Ignored by a leader.
+  /// Makes a follower forget its leader, so that it can grant votes immediately. A leader ignores
+  /// the call.
   void forget_leader();
 
-  /// What the transport saw. Errors: unknown_peer.
+  /// Reports a transport event: the peer is unreachable, or its snapshot transfer succeeded or
+  /// failed. Errors: unknown_peer.
   tl::expected<void, refusal> report(node_id peer, report_kind what);
 
-  /// The newest snapshot that the leader may send. Older than the current one: ignored.
+  /// Sets the snapshot that a leader sends to followers. Ignores a snapshot that is older than the
+  /// current one.
   void set_snapshot(std::shared_ptr<const snapshot> snap);
 
-  /// Forgets entries below `first`. Errors: invalid if first > applied + 1 or no output has handed
-  /// them out yet. A member that still needs one of them gets nothing before set_snapshot() has
-  /// come with a snapshot that reaches the log.
+  /// Discards the entries below `first`. Errors: invalid if first > applied + 1, or if an output
+  /// has not yet included those entries. A member that still needs one of them receives nothing
+  /// until set_snapshot() provides a snapshot that covers the discarded entries.
   tl::expected<void, refusal> compact(log_index first);
 
-  /// Everything in outputs up to `seq` is durable. Idempotent; may skip.
+  /// Reports that all outputs up to `seq` are durable. Idempotent; the driver may skip sequence
+  /// numbers.
   void persisted(persist_seq seq);
 
-  /// Committed entries up to `index` are applied, configuration entries included. Returns the new
-  /// configuration where it changed, else null (valid until the next call).
+  /// Reports that committed entries up to `index`, including configuration entries, are applied.
+  /// Returns the new configuration if it changed (valid until the next call), otherwise null.
   const conf_state* applied(log_index index);
 
   // --- output
 
   [[nodiscard]] bool has_output() const noexcept;
-  /// Fills `out` (cleared first) and considers it accepted.
+  /// Clears `out` and moves the pending output into it. The driver must then process all of it.
   void take_output(output& out);
 
-  // --- cheap views
+  // --- cheap accessors
 
   [[nodiscard]] node_id id() const noexcept { return config_.id; }
   [[nodiscard]] raft::role role() const noexcept { return role_; }
@@ -122,38 +131,43 @@ class core {
   [[nodiscard]] blixard::term current_term() const noexcept { return term_; }
   [[nodiscard]] log_index commit() const noexcept { return commit_; }
   [[nodiscard]] log_index applied() const noexcept { return applied_; }
-  /// What waits for this node's disk, in memory (config::max_unsynced_bytes).
+  /// Returns the size of the entries that are in memory but not yet durable on this node
+  /// (config::max_unsynced_bytes).
   [[nodiscard]] std::uint64_t unsynced_bytes() const noexcept { return gate_.unsynced_bytes(); }
   [[nodiscard]] const conf_state& configuration() const noexcept { return tracker_.conf(); }
-  /// This node lost acknowledged entries and has not got them back from a leader (config::repair):
-  /// it grants no vote, does not campaign and counts for no commit. Ends with output::repaired.
+  /// Returns true if this node lost acknowledged entries and a leader has not yet replaced them
+  /// (config::repair). A recovering node grants no vote, does not campaign and does not count
+  /// toward a commit. output::repaired signals the end of recovery.
   [[nodiscard]] bool recovering() const noexcept { return repair_ != 0; }
-  /// This node was started with an older copy of its disk, and recovers or did so.
+  /// Returns true if this node started from a disk that was restored from an older backup or
+  /// snapshot. Stays true after recovery.
   [[nodiscard]] bool was_copy() const noexcept { return static_cast<bool>(floor_); }
-  /// A leader lacks what this node knows to be committed: its voters were put back from copies, and
-  /// this node was not. It follows nobody any more.
+  /// Returns true if a leader lacks entries that this node has committed. That happens when the
+  /// voters were restored from backups and this node was not. This node can then never follow a
+  /// leader again.
   [[nodiscard]] bool is_left_over() const noexcept { return left_over_; }
-  /// Recovering, without a leader, and too many voters have said that they are, too: those that are
-  /// whole cannot elect a leader, nor do all have copies. May become false again; to be believed
-  /// after a while.
+  /// Returns true if this node is recovering, has no leader, and no leader can be elected: too many
+  /// voters have reported that they are recovering too, and not all of them are restored nodes. The
+  /// result can become false again, so act on it only after it has been true for a while.
   [[nodiscard]] bool beyond_repair() const;
-  /// This node votes and keeps terms, but no data.
+  /// Returns true if this node votes and stores entry terms, but no data.
   [[nodiscard]] bool is_witness() const noexcept { return tracker_.conf().is_witness(config_.id); }
-  /// What this node's answers promise a leader (config::promise_ticks).
+  /// Returns the duration for which this node's responses promise not to vote for another candidate
+  /// (config::promise_ticks).
   [[nodiscard]] std::uint64_t promise_us() const noexcept;
-  /// The log in memory: for tests, tools and the driver's bookkeeping.
+  /// Returns the in-memory log, for tests, tools and the driver's bookkeeping.
   [[nodiscard]] const entry_log& log() const noexcept { return log_; }
-  /// Sets the running election timeout, until it is drawn anew at the next reset.
+  /// Overrides the current election timeout until the next reset draws a new one.
   void set_election_timeout(std::uint32_t ticks) noexcept { election_timeout_ = ticks; }
 
-  /// Everything at once, for people and tests. Allocates.
+  /// Returns a full status report for display and tests. Allocates.
   [[nodiscard]] raft::status status() const;
 
  private:
-  // Who asked for a read that a quorum round has to confirm first.
+  // A read that is waiting for a quorum to acknowledge a heartbeat round.
   struct waiting_read {
     std::uint64_t round = 0;  // acknowledgements of this round or a later one confirm it
-    node_id from;             // this node, or the follower that asked
+    node_id from;             // this node, or the follower that forwarded the read
     std::uint64_t context = 0;
     std::uint64_t nonce = 0;
     log_index index;
@@ -166,23 +180,24 @@ class core {
     node_id from;
     bool granted = false;
   };
-  // What a node said of its disk.
+  // The disk condition that a peer reported.
   struct disk_word {
     node_id from;
     bool damaged = false;
     bool copy = false;
   };
-  // In lease mode: when a round was sent, so that its acknowledgement dates a promise.
+  // In lease mode, records when a round was sent. The promises in the responses to that round count
+  // from this tick.
   struct sent_round {
     std::uint64_t round = 0;
     std::uint64_t at = 0;
   };
 
-  // What an append is for: its entries, to learn whether earlier ones arrived, or to tell the
-  // commit index alone, which needs no answer.
-  enum class carries : std::uint8_t { entries, question, notice };
+  // The purpose of an append: to carry entries, to check whether earlier entries arrived, or only
+  // to announce the commit index (which needs no response).
+  enum class carries : std::uint8_t { entries, ping, notice };
 
-  // core.cpp: start, time, dispatch
+  // core.cpp: startup, time, dispatch
   void load(const disk_state& disk, log_index applied);
   [[nodiscard]] bool is_heard_by_quorum() const;
   void tick_leader();
@@ -199,7 +214,7 @@ class core {
   [[nodiscard]] bool uses_leases() const noexcept {
     return config_.reads == read_mode::lease && config_.check_quorum;
   }
-  /// For how long this node promises not to vote, after it heard from a leader.
+  /// Returns for how many ticks this node promises not to vote after a message from a leader.
   [[nodiscard]] std::uint32_t promise_ticks() const noexcept;
   [[nodiscard]] bool in_lease() const noexcept;
   [[nodiscard]] blixard::term next_term() const;
@@ -234,9 +249,9 @@ class core {
   void repeat_repair(const progress& p, message& m) const;
 
   // core_restored_disk.cpp
-  [[nodiscard]] bool is_copy() const noexcept { return repair_ != 0 && floor_; }
+  [[nodiscard]] bool is_restored() const noexcept { return repair_ != 0 && floor_; }
   [[nodiscard]] bool copies_may_vote() const noexcept {
-    return is_copy() && now_ >= copies_vote_at_;
+    return is_restored() && now_ >= copies_vote_at_;
   }
   void wait_for_whole_members() noexcept;
   [[nodiscard]] blixard::term next_term_of_copy() const;
@@ -315,56 +330,60 @@ class core {
   entry_log log_;
   raft::tracker tracker_;
   persist_gate gate_;
-  std::uint64_t random_;  // state of the generator behind the timeouts
+  std::uint64_t random_;  // state of the random number generator for election timeouts
 
   blixard::term term_;
   node_id vote_;
   log_index commit_;
   blixard::term floor_;
-  log_index applied_;  // as the driver said
-  log_index handed_;   // handed out to be applied
+  log_index applied_;  // as reported by the driver
+  log_index handed_;   // last index that was output to be applied
 
   raft::role role_ = raft::role::follower;
   node_id lead_;
   std::uint64_t now_ = 1;       // ticks since the start; 0 means never
-  std::uint64_t clock_us_ = 0;  // as the driver said; 0: it never did
-  // No vote before this tick, since a leader may count on it.
+  std::uint64_t clock_us_ = 0;  // from note_time(); 0 if the driver never called it
+  // This node grants no vote before this tick, because a leader's lease may depend on it.
   std::uint64_t promised_until_ = 0;
   std::uint32_t election_elapsed_ = 0;
   std::uint32_t heartbeat_elapsed_ = 0;
   std::uint32_t election_timeout_ = 0;
 
-  std::uint64_t repair_ = 0;                // 0: the log is whole
-  log_index agreed_;                        // the log is the present leader's, up to here
-  std::optional<log_index> repair_target_;  // what agreed_ has to reach
-  std::vector<disk_word> disk_words_;       // while this node is being repaired
-  std::uint64_t copies_vote_at_ = 0;        // from this tick on, unless somebody whole is heard
+  std::uint64_t repair_ = 0;                // ID of the current repair; 0 if the log is intact
+  log_index agreed_;                        // the log matches the current leader's up to this index
+  std::optional<log_index> repair_target_;  // the repair ends when agreed_ reaches this index
+  std::vector<disk_word> disk_words_;       // collected while this node is recovering
+  /// Restored nodes may hold an election from this tick on. Contact with a leader or an intact
+  /// candidate postpones it.
+  std::uint64_t copies_vote_at_ = 0;
   bool left_over_ = false;
 
   std::vector<vote_record> votes_;
-  persist_seq self_vote_after_;  // our own vote counts when this is durable; 0: counted or none
+  /// This node's own vote counts once this write is durable; 0 if there is no vote to count.
+  persist_seq self_vote_after_;
 
-  // Leaders only.
-  log_index term_start_;  // the empty entry of our term
+  // Leader state.
+  log_index term_start_;  // index of the empty entry that starts this leader's term
   node_id transferee_;
   bool timeout_now_sent_ =
-      false;           // someone may campaign with force: no lease in this term any more
-  log_index removal_;  // the applied change that removed us; 0: none
+      false;           // a transferee may force an election, so the lease is void for this term
+  log_index removal_;  // index of the applied change that removed this node; 0 if none
   std::uint64_t uncommitted_bytes_ = 0;
   bool replicate_wanted_ = false;
-  bool learners_due_ = false;  // to get what has come since the last time
+  /// True if learners are due to receive the entries appended since their last batch.
+  bool learners_due_ = false;
   std::shared_ptr<const snapshot> latest_snapshot_;
 
-  std::uint64_t round_ = 0;                // the newest read round; never reused
-  bool round_wanted_ = false;              // something waits for the round after `round_`
-  ring<waiting_read> reads_;               // ascending in round
-  std::vector<waiting_read> early_reads_;  // before the first commit of the term
+  std::uint64_t round_ = 0;    // the newest read round; never reused
+  bool round_wanted_ = false;  // a read or a removal is waiting for the round after `round_`
+  ring<waiting_read> reads_;   // sorted by round
+  std::vector<waiting_read> early_reads_;  // received before the first commit of the term
   ring<sent_round> sent_rounds_;
   std::vector<forwarded_read> forwarded_reads_;
   std::uint64_t next_nonce_;
   std::uint64_t newest_context_ = 0;
 
-  // Gathered for the next output.
+  // Pending data for the next output.
   std::vector<message> messages_;
   std::vector<read_state> answered_reads_;
   std::shared_ptr<const snapshot> installed_;
@@ -372,10 +391,10 @@ class core {
   bool repaired_ = false;
   hard_state taken_hard_;
   soft_state taken_soft_;
-  std::vector<std::vector<entry>> spares_;  // emptied entry lists of sent messages
+  std::vector<std::vector<entry>> spares_;  // empty entry lists of sent messages, kept for reuse
 };
 
-/// Nothing if a core can be started from these. For what comes from outside.
+/// Checks that a core can be constructed from these arguments. Use it to validate external input.
 [[nodiscard]] tl::expected<void, std::string> check_start(
     const config& conf, const disk_state& disk, log_index applied,
     const std::shared_ptr<const snapshot>& latest = nullptr);

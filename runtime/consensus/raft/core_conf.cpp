@@ -1,5 +1,5 @@
-// Configuration changes (thesis chapter 4): effective when applied, one in flight, none before the
-// leader has committed in its own term.
+// Configuration changes (thesis chapter 4). A change takes effect when it is applied. Only one
+// change is in flight at a time, and none before the leader has committed an entry of its own term.
 #include <algorithm>
 #include <utility>
 
@@ -12,20 +12,22 @@
 namespace blixard::raft {
 
 bool core::conf_change_allowed(const conf_change& change) const {
-  // A change that is not applied yet would be decided in a configuration that nobody uses; and one
-  // before the first commit of the term could overtake another leader's (the 2015 erratum on
-  // single-server changes).
+  // While an earlier change is unapplied, a new one would be validated against a configuration that
+  // is about to be replaced. Before the first commit of the term, a new change could overtake a
+  // change by another leader (the 2015 erratum on single-server changes).
   if (log_.last_conf() > applied_ && !injected(bug::change_while_pending)) return false;
   if (!committed_in_term()) return false;
   const auto next = apply_change(tracker_.conf(), change);
   return next && data_stays(*next);
 }
 
-// How far the log may be committed, or told to a witness. Where witnesses vote, a quorum may hold
-// an entry's place alone. Its data must then be where somebody can lead from: so this leader's own
-// disk counts, always, and some voter with data in each half. From a configuration entry on, until
-// it is effective, somebody with data who stays must have it, too: whoever is removed may be the
-// only one that has.
+// Returns the highest index that may be committed or sent to a witness.
+//
+// With witnesses, a quorum may hold an entry's index and term without its data. The data must be on
+// a node that can become leader. So the entry must be durable on this leader and on at least one
+// voter with data in each half of the configuration. From a pending configuration entry onward, it
+// must also be durable on a voter with data that remains after the change. Otherwise the removed
+// node could be the only one that has the data.
 log_index core::data_limit() const {
   const conf_state& conf = tracker_.conf();
   if (conf.witnesses.empty() || injected(bug::witness_has_data)) return log_.last();
@@ -44,8 +46,9 @@ log_index core::data_limit() const {
   return log_index{std::min(sure, std::max(data_index(*next, reached), change.prev().value()))};
 }
 
-// A change that would wait for data, and with it everything behind it, is refused: somebody with
-// data who stays has what is committed, and was heard of lately.
+// Returns true if a voter with data in `next` has all committed entries and responded recently.
+// Without such a voter the change is rejected, because it would block itself and all later entries
+// (see data_limit()).
 bool core::data_stays(const conf_state& next) const {
   if (next.witnesses.empty()) return true;
   const auto ready = [&](node_id id) -> std::uint64_t {
@@ -56,8 +59,8 @@ bool core::data_stays(const conf_state& next) const {
   return data_index(next, ready) != 0;
 }
 
-// A change that is refused still takes its place in the log, as an empty entry: the proposer sees
-// at its index that it came to nothing.
+// A rejected change is appended as an empty entry, so that the proposer can see the rejection at
+// that index.
 log_index core::append_conf(const conf_change& change, slice encoded) {
   if (!conf_change_allowed(change)) return append_own(entry_kind::normal, {});
   return append_own(entry_kind::conf, std::move(encoded));
@@ -92,7 +95,8 @@ bool core::apply_conf_entry(log_index index) {
   const auto change = decode_conf_change(log_.at(index).data);
   if (!change) return false;
   auto next = apply_change(tracker_.conf(), *change);
-  // Every leader checks before it appends; whatever still does not fit is skipped by all alike.
+  // The leader validates a change before appending it. If it is invalid anyway, every node skips it
+  // in the same way.
   if (!next || *next == tracker_.conf()) return false;
   use_conf(std::move(*next));
   return true;
@@ -105,19 +109,19 @@ void core::use_conf(conf_state conf) {
 
 void core::after_conf_applied(log_index change) {
   if (!is_leader()) {
-    // Who is no voter any more cannot win what it asked for.
+    // A candidate that is no longer a voter cannot win its election.
     if (role_ != raft::role::follower && !tracker_.is_voter(config_.id)) become_follower(term_, {});
     return;
   }
   replicate_wanted_ = true;
   if (transferee_ && !tracker_.is_voter(transferee_)) transferee_ = {};
   if (!tracker_.is_voter(config_.id) && config_.step_down_on_removal) {
-    // We still lead until a quorum of those who stay knows that the change is committed: before
-    // that, they could be unable to elect anybody without us.
+    // Keep leading until a quorum of the remaining voters has learned that the change is committed.
+    // Before that, they might be unable to elect a leader without this node.
     removal_ = change;
     round_wanted_ = true;
   }
-  // A smaller quorum may hold more than the old one did.
+  // The new quorum may already have acknowledged more than the old one.
   maybe_commit();
   answer_confirmed_reads();
 }

@@ -7,12 +7,12 @@
 
 namespace blixard::raft {
 namespace {
-// A voter that answered in so many intervals one after the other is there to stay.
+// A voter counts as stable after responding in this many consecutive intervals.
 constexpr std::uint32_t settled_intervals = 10;
 }  // namespace
 
 std::uint32_t core::draw_timeout() {
-  // splitmix64: one multiplication chain per draw, any seed is good.
+  // splitmix64: cheap, and works with any seed.
   random_ += 0x9E3779B97F4A7C15ULL;
   std::uint64_t z = random_;
   z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9ULL;
@@ -23,8 +23,8 @@ std::uint32_t core::draw_timeout() {
          static_cast<std::uint32_t>(z % span + span * config_.election_rank);
 }
 
-// A voter with a whole log, data included, whose configuration is the newest that it knows to be
-// committed.
+// A node may campaign if it is a voter with an intact log, is not a witness, and has applied all
+// configuration changes that it has committed.
 bool core::may_campaign() const {
   return (!recovering() || copies_may_vote()) && tracker_.is_voter(config_.id) &&
          (!is_witness() || injected(bug::witness_leads)) &&
@@ -48,10 +48,10 @@ bool core::in_lease() const noexcept {
   return config_.check_quorum && lead_ && election_elapsed_ < config_.election_min_ticks;
 }
 
-// A leader appends a change of the configuration only when it has applied the one before. So all
-// such entries of a log but the newest are committed, also where a crash kept the entries and lost
-// the commit index that came with them. Without this, a node could win with a majority of a
-// configuration that two later changes left behind.
+// A leader appends a configuration change only after applying the previous one. So every
+// configuration entry in a log except the newest is committed, even if a crash kept the entries and
+// lost the commit index. Without this inference, a node could win with a majority of a
+// configuration that is two changes out of date.
 void core::learn_commit_from_log() {
   const auto unsure = log_.confs(commit_, log_.last());
   if (unsure.size() > 1) commit_to(unsure[unsure.size() - 2]);
@@ -68,10 +68,10 @@ tl::expected<void, refusal> core::campaign() {
   return {};
 }
 
-// A node that boots from a snapshot has no term of its own yet: its first is not below the
+// A node that bootstraps from a snapshot has no term yet. Its first term must not be below the
 // snapshot's.
 term core::next_term() const {
-  return std::max(is_copy() ? next_term_of_copy() : term_.next(), log_.last_term());
+  return std::max(is_restored() ? next_term_of_copy() : term_.next(), log_.last_term());
 }
 
 void core::start_prevote() {
@@ -82,7 +82,7 @@ void core::start_prevote() {
   election_elapsed_ = 0;
   election_timeout_ = draw_timeout();
   request_votes(message_type::prevote, false, {});
-  // Nothing is promised by a pre-vote: our own counts at once.
+  // A pre-vote promises nothing, so this node's own pre-vote counts immediately.
   record_vote(config_.id, true);
 }
 
@@ -91,8 +91,8 @@ void core::start_election(bool force) {
   role_ = raft::role::candidate;
   vote_ = config_.id;
   note_vote_among_copies();
-  // Whoever grants us a vote trusts our term, our vote and the log that we advertise: all of it
-  // must survive a crash of ours. The same holds for our own vote.
+  // Voters rely on the candidate's term, vote and advertised log, so all three must be durable
+  // before the requests are sent. The candidate's own vote counts only from then on, too.
   self_vote_after_ = std::max(gate_.for_vote(), gate_.for_log(log_.last()));
   const bool ungated = injected(bug::vote_request_not_gated);
   request_votes(message_type::vote, force, ungated ? persist_seq{} : self_vote_after_);
@@ -108,7 +108,7 @@ void core::request_votes(message_type type, bool force, persist_seq after) {
     m.force = force;
     m.after = after;
   };
-  if (is_copy()) {
+  if (is_restored()) {
     for (const node_id id : all_known_voters()) ask(id);
     return;
   }
@@ -123,10 +123,10 @@ vote_result core::vote_of(node_id id) const {
 }
 
 void core::record_vote(node_id from, bool granted) {
-  // The first answer counts: a repeated message changes nothing.
+  // Only a voter's first response counts; duplicates are ignored.
   if (std::ranges::find(votes_, from, &vote_record::from) != votes_.end()) return;
   votes_.push_back({from, granted});
-  const auto result = is_copy()
+  const auto result = is_restored()
                           ? tally_of_copies()
                           : tally(tracker_.conf(), [this](node_id id) { return vote_of(id); });
   switch (result) {
@@ -168,24 +168,26 @@ void core::on_vote_request(const message& m) {
   if (!pre && !injected(bug::vote_not_gated)) r.after = gate_.for_vote();
 }
 
-// Whoever is asked for a vote says what it knows to be committed. Without this, a voter could be
-// left alone with a committed change of the configuration that it cannot know to be committed:
-// those who know are no voters any more, so they do not campaign, and their logs are longer, so
-// they do not vote for it. Or they do vote for it, since its log is longer than theirs, and that is
-// no majority of the configuration that it believes in. That an entry is committed is true in any
-// term.
+// Advances the commit index from a vote response, which carries the sender's commit index.
+// Commitment holds in any term, so the response's term does not matter.
+//
+// Without this, a voter could be stuck with a committed configuration change and no way to learn
+// that it is committed. The nodes that have that information are no longer voters, so they do not
+// campaign. If their logs are longer, they reject the stuck voter. If their logs are shorter, they
+// vote for it, but do not form a majority of the old configuration that it still uses.
 void core::learn_commit(const message& m) {
   const bool vote = m.type == message_type::vote_resp || m.type == message_type::prevote_resp;
   if (!vote || is_leader() || m.commit <= commit_) return;
   if (!log_.matches(m.commit, m.log_term)) return;
   commit_to(m.commit);
-  // The campaign was for votes of a configuration that may be over.
+  // The campaign counted votes of a configuration that may have been replaced.
   if (role_ != raft::role::follower && !may_campaign()) become_follower(term_, {});
 }
 
-// Who refuses us may be the only one whose log can win, and not know that it is a voter: its last
-// leader is gone, and with it who could tell that the change is committed. We know. It will not
-// answer that, since it knows no more than we do.
+// Sends this node's commit index to a peer that rejected the vote and has not yet committed a
+// configuration change. That peer may be the only node whose log can win, but it may be unaware
+// that it is a voter, because its leader failed before announcing the commit. The peer does not
+// reply in turn, since its commit index is not higher than this node's.
 void core::tell_of_change(const message& m) {
   if (!m.reject || !m.commit || m.commit >= commit_ || log_.confs(m.commit, commit_).empty())
     return;
@@ -198,7 +200,8 @@ void core::tell_of_change(const message& m) {
 void core::on_vote_response(const message& m) {
   const bool pre = m.type == message_type::prevote_resp;
   const bool expected = role_ == (pre ? raft::role::precandidate : raft::role::candidate);
-  // A grant of an older pre-vote names another term than the one that we would campaign for.
+  // A grant from an older pre-vote carries a term other than the one that this node would campaign
+  // for.
   const bool of_this_round = !pre || m.reject || m.term == next_term();
   if (expected) tell_of_change(m);
   if (expected && of_this_round) record_vote(m.from, !m.reject);
@@ -244,8 +247,8 @@ void core::clear_leadership() {
 }
 
 void core::become_follower(blixard::term t, node_id lead) {
-  // Requests of a campaign that is over, and that have not left: the log that they advertise may be
-  // cut before it is durable.
+  // Drop unsent vote requests of the abandoned campaign. The log that they advertise may be
+  // truncated before it is durable.
   if (role_ != raft::role::follower)
     std::erase_if(messages_, [](const message& m) { return asks_for_vote(m.type); });
   enter_term(t);
@@ -257,7 +260,7 @@ void core::follow(node_id lead) {
   if (role_ != raft::role::follower) become_follower(term_, lead);
   lead_ = lead;
   disk_words_.clear();
-  if (is_copy()) wait_for_whole_members();
+  if (is_restored()) wait_for_whole_members();
   election_elapsed_ = 0;
   promised_until_ = std::max(promised_until_, now_ + promise_ticks());
 }
@@ -272,7 +275,7 @@ void core::become_leader() {
   self.become_replicate();
   self.acknowledge(gate_.durable());
   uncommitted_bytes_ = log_.bytes(commit_.next(), log_.last());
-  // Entries of earlier terms commit with this one (section 5.4.2).
+  // Entries of earlier terms are committed together with this one (section 5.4.2).
   term_start_ = append_own(entry_kind::normal, {});
 }
 
@@ -290,7 +293,8 @@ tl::expected<void, refusal> core::start_transfer(node_id target) {
   const progress* p = tracker_.find(target);
   if (p == nullptr) return tl::unexpected(refusal::unknown_peer);
   if (target == config_.id) {
-    // Called back: whoever was to lead may still try, and proposals go on here.
+    // A transfer to the leader itself cancels the current transfer. The leader accepts proposals
+    // again, although the previous target may still campaign.
     transferee_ = {};
     return {};
   }
@@ -310,7 +314,8 @@ void core::finish_transfer_if_caught_up(const progress& p) {
   send(message_type::timeout_now, p.id);
 }
 
-// Election priority: who has a better rank leads, once it has proved to be there to stay.
+// Implements election priority: transfers leadership to the voter with the best (lowest) rank once
+// that voter has proved stable.
 void core::yield_to_better_rank() {
   if (config_.election_rank == 0 || transferee_) return;
   const progress* best = nullptr;
@@ -323,8 +328,9 @@ void core::yield_to_better_rank() {
   if (best != nullptr) (void)start_transfer(best->id);
 }
 
-// The others commit without our disk, and what it has not written fills our memory. As a follower
-// we are sent no more than we acknowledge.
+// Transfers leadership if this node's disk falls behind. The followers commit without the leader's
+// disk, so unwritten entries pile up in the leader's memory. A follower has no such problem,
+// because its acknowledgements throttle what it receives.
 void core::yield_to_quicker_disk() {
   const std::uint64_t limit = config_.max_unsynced_bytes;
   if (limit == 0 || gate_.unsynced_bytes(commit_) < limit / 2) return;
@@ -338,7 +344,7 @@ void core::yield_to_quicker_disk() {
 }
 
 void core::forget_leader() {
-  // Our promise to the leader is what makes its lease reads right.
+  // Keep the leader if this node makes promises: the leader's lease reads depend on them.
   if (!is_leader() && promise_ticks() == 0) lead_ = {};
 }
 

@@ -1,4 +1,4 @@
-// What leaves the core, and what the disk says to it.
+// Builds the core's output and status report, and handles disk acknowledgements.
 #include <algorithm>
 #include <utility>
 
@@ -7,7 +7,7 @@
 
 namespace blixard::raft {
 namespace {
-// Emptied entry lists that are kept for the next messages.
+// Maximum number of empty entry lists that are kept for reuse in later messages.
 constexpr std::size_t spares_max = 64;
 }  // namespace
 
@@ -78,7 +78,7 @@ void core::persisted(persist_seq seq) {
   finish_repair();
   if (is_leader()) {
     progress* self = tracker_.find(config_.id);
-    // A witness hears of entries that this disk has.
+    // Entries are sent to a witness only once they are durable on the leader.
     if (!tracker_.conf().witnesses.empty()) replicate_wanted_ = true;
     if (self != nullptr && self->acknowledge(gate_.durable()) && self->match > commit_)
       maybe_commit();

@@ -1,8 +1,9 @@
 // Linearizable reads (thesis section 6.4) and the heartbeats that confirm them.
 //
-// A read gets the commit index of its arrival and waits for a round: heartbeats with a round number
-// above all earlier ones. Once a quorum acknowledged that round, this node was still leading after
-// the read arrived. All reads that came since the last round share the next one.
+// A read records the commit index at its arrival and waits for a round: a set of heartbeats with a
+// number higher than all earlier ones. Once a quorum has acknowledged that round, this node was
+// provably still the leader after the read arrived. All reads that arrived since the last round
+// share the next one.
 #include <algorithm>
 
 #include "runtime/base/faults/injected_bugs.hpp"
@@ -12,7 +13,8 @@ namespace blixard::raft {
 
 tl::expected<void, refusal> core::read_index(std::uint64_t context) {
   if (!is_leader() && !lead_) return tl::unexpected(refusal::no_leader);
-  // Whoever counts its contexts up never asks again, and pays nothing for those who may.
+  // A context higher than all earlier ones cannot be a retry, so callers with increasing contexts
+  // skip the search for an earlier request.
   if (context > newest_context_)
     newest_context_ = context;
   else
@@ -28,8 +30,9 @@ tl::expected<void, refusal> core::read_index(std::uint64_t context) {
   return {};
 }
 
-// Asked again: only the answer to the new question counts. What was committed between the two may
-// be missing from the other one, and who gets an answer cannot tell them apart.
+// Cancels earlier reads with this context, because only the response to the retry is valid. An
+// earlier response may miss entries that were committed between the two requests, and the caller
+// cannot distinguish the responses.
 void core::forget_read(std::uint64_t context) {
   const auto same = [context](const auto& r) { return r.context == context; };
   const auto ours = [&](const waiting_read& r) { return r.from == config_.id && same(r); };
@@ -53,8 +56,9 @@ std::vector<core::forwarded_read>::const_iterator core::question_of(const messag
   });
 }
 
-// A leader may have become a member behind what this node has applied: it was asked, so its answer
-// counts.
+// Returns true for a read response that matches no request. A matching response is accepted even
+// from an unknown peer, because the leader may have joined through a change that this node has not
+// applied yet.
 bool core::is_unasked(const message& m) const {
   return m.type == message_type::read_index_resp && question_of(m) == forwarded_reads_.end();
 }
@@ -67,8 +71,8 @@ void core::on_read_response(const message& m) {
 }
 
 void core::admit_read(const waiting_read& read) {
-  // Before the first commit of the term our commit index may be behind what earlier leaders
-  // answered.
+  // Before the first commit of the term, this leader's commit index may be lower than an index that
+  // an earlier leader returned.
   if (!committed_in_term() && !injected(bug::read_before_commit)) {
     early_reads_.push_back(read);
     return;
@@ -96,8 +100,9 @@ void core::answer_read(const waiting_read& read, bool by_lease) {
   m.nonce = read.nonce;
 }
 
-// A quorum heard from us so recently that none of them votes for another leader yet, whatever the
-// clocks do within the declared drift.
+// Returns true if a quorum has received messages from this leader so recently that none of its
+// members can vote for another candidate yet, as long as clock drift stays within the configured
+// bound.
 bool core::lease_valid() const {
   if (!uses_leases()) return false;
   if (timeout_now_sent_ && !injected(bug::lease_after_transfer)) return false;
@@ -106,11 +111,12 @@ bool core::lease_valid() const {
   return until >= now_;
 }
 
-// It got what left at tick `since` (0: none is known) and promised so much from then on, by its
-// clock. Which of our ticks are surely before the end of that?
+// Extends the lease from peer `p`. The peer received a message that was sent at tick `since` (0 if
+// unknown) and promised not to vote for `promise_us` from then on, by its own clock. The lease ends
+// at the last local tick that is certain to fall within that promise.
 void core::extend_lease(progress& p, std::uint64_t since, std::uint64_t promise_us) const noexcept {
   if (!uses_leases() || since == 0 || promise_us == 0) return;
-  // More than any election timeout is not meant, and could not be multiplied.
+  // Cap the promise to prevent overflow below. No election timeout is this long.
   const std::uint64_t promise = std::min<std::uint64_t>(promise_us, std::uint64_t{1} << 40);
   const std::uint64_t ticks =
       promise * 100 / (std::uint64_t{config_.tick_us} * (100 + config_.clock_drift_percent));
@@ -138,8 +144,9 @@ void core::send_heartbeats() {
   }
 }
 
-// An acknowledgement does not say which message it answers. But who has an entry of our term has
-// got it from us, and not before we sent it for the first time.
+// An acknowledgement does not identify the message that it responds to. However, a peer that has an
+// entry of this term got it from this leader, and no earlier than its first transmission. The
+// promise counts from that time.
 void core::extend_lease(progress& p, inflights::arrival sent,
                         std::uint64_t promise_us) const noexcept {
   if (sent.last > p.sent_before && sent.last >= term_start_) extend_lease(p, sent.at, promise_us);

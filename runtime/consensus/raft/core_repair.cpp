@@ -1,23 +1,26 @@
-// Repair of a node whose disk lost entries that it had acknowledged (after Alagappan et al.,
+// Repairs a node whose disk lost entries that it had acknowledged (based on Alagappan et al.,
 // "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018).
 //
-// Any of the lost entries may be committed on a quorum that needed this node. Until they are back
-// it must not help to elect a leader that lacks them: it grants no vote, does not campaign, and
-// what it acknowledges tells its leader where to go on, but counts for nothing.
+// Any lost entry may have been committed by a quorum that depended on this node. Until the node has
+// the entries again, it must not help to elect a leader that lacks them. It therefore grants no
+// vote and does not campaign. Its acknowledgements show the leader where to continue, but do not
+// count toward a commit.
 //
-// They are back when the log is, through its last entry, that of a leader whose term is not below
-// our own, as that log was at some moment after our restart:
-//   - what we acknowledged in earlier terms and is committed stands in it (section 5.4.3);
-//   - what we acknowledged in that leader's own term came out of it, and it only grows.
-// "After our restart" is what the repair's number proves: we say it in every answer, the leader
-// repeats it beside its last index. An append from before the crash does not carry it. Nothing
-// needs to be known about how much was lost. Term and vote must not be: that is the disk's to say.
+// The repair is complete when the node holds a leader's entire log, as of some moment after the
+// node's restart, and that leader's term is at least the node's own. This is sufficient because:
+// - committed entries that the node acknowledged in earlier terms are in that log (section 5.4.3);
+// - entries that it acknowledged in that leader's term came from that log, which only grows.
 //
-//   damaged                                   leader
-//      |--- answers, repair = 42 ---------------->|  forgets what it knew of us, probes our log
-//      |<-- append, repair = 42, its last = 97 ---|
-//      |    ... until our log is its, durable, through 97
-//      |--- acknowledges 97, no repair ---------->|  we count again
+// The repair ID proves "after the restart". The node includes the ID in every response, and the
+// leader echoes it together with its last index. An append sent before the crash cannot carry the
+// ID. The protocol works however many entries were lost. It does require that term and vote
+// survive, which is the storage layer's responsibility.
+//
+//   damaged node                                  leader
+//      |--- response, repair = 42 ------------------>|  resets the node's progress and probes it
+//      |<-- append, repair = 42, last index = 97 ----|
+//      |    ... until the node durably has the leader's log through index 97
+//      |--- acknowledges 97, repair = 0 ------------>|  the node counts toward commits again
 #include <algorithm>
 
 #include "runtime/base/faults/injected_bugs.hpp"
@@ -41,8 +44,8 @@ log_index core::known_to_agree() const noexcept {
 void core::finish_repair() {
   if (repair_ == 0 || !lead_) return;
   if (is_leader()) {
-    // Elected by copies (core_restored_disk.cpp): whole when its disk has the beginning of its
-    // term.
+    // This node was elected by restored nodes (core_restored_disk.cpp). Its log counts as intact
+    // once the first entry of its term is durable.
     if (gate_.durable() < term_start_) return;
   } else if (!repair_target_ || std::min(agreed_, gate_.durable()) < *repair_target_) {
     return;
@@ -52,8 +55,8 @@ void core::finish_repair() {
   if (!is_leader()) acknowledge(lead_, agreed_);
 }
 
-// The configuration at the end of what is left of the log, committed or not: whoever may be a voter
-// is asked. The one that is in force is as old as the snapshot.
+// Returns the configuration at the end of the surviving log, whether committed or not, so that
+// every possible voter is contacted. The active configuration may be as old as the snapshot.
 conf_state core::newest_known_conf() const {
   conf_state conf = tracker_.conf();
   for (const log_index at : log_.confs(applied_, log_.last()))
@@ -62,7 +65,8 @@ conf_state core::newest_known_conf() const {
   return conf;
 }
 
-// Nobody leads. A question that nobody grants: its answers say who else is damaged.
+// Called when a recovering node has no leader. Sends pre-vote requests that no peer will grant; the
+// responses show which other nodes are damaged.
 void core::ask_for_damage() {
   lead_ = {};
   election_elapsed_ = 0;
@@ -95,15 +99,16 @@ bool core::beyond_repair() const {
     return damaged ? vote_result::lost : vote_result::won;
   };
   if (tally(conf, whole) != vote_result::lost) return false;
-  // Copies wait for each other, until one of them turns out to be none.
-  return !is_copy() || std::ranges::any_of(disk_words_, [&](const disk_word& w) {
+  // Restored nodes wait for each other, unless a voter reports that it is not a restored node.
+  return !is_restored() || std::ranges::any_of(disk_words_, [&](const disk_word& w) {
     return !w.copy && conf.is_voter(w.from);
   });
 }
 
-// ---------------------------------------------------------------- its leader
+// ---------------------------------------------------------------- the leader
 
-// What it once acknowledged it may have lost: all of that is forgotten, and its log is probed anew.
+// Tracks a peer's repair ID. A peer that starts a repair may have lost entries that it
+// acknowledged, so the leader resets its progress and probes its log again.
 void core::track_repair(progress& p, std::uint64_t repair) {
   if (p.repair == repair) return;
   p.repair = repair;

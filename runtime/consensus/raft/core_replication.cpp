@@ -1,4 +1,4 @@
-// Log replication (Raft sections 5.3, 5.4): proposals, appends and their answers, commit.
+// Log replication (Raft sections 5.3, 5.4): proposals, appends, their responses, and commit.
 #include <algorithm>
 #include <utility>
 
@@ -12,8 +12,9 @@ namespace blixard::raft {
 // ---------------------------------------------------------------- proposals
 
 tl::expected<log_index, refusal> core::may_append(std::size_t bytes) const {
-  // A leader that was removed only waits until the others know; one that hands over stands still,
-  // so that the target can catch up. One that became a learner and is to stay leads like any other.
+  // A removed leader accepts no proposals; it only waits until the others have learned of its
+  // removal. Neither does a leader during a transfer, so that the target can catch up. A leader
+  // that was demoted to learner but does not step down leads as usual.
   if (removal_ || !tracker_.conf().contains(config_.id) || transferee_)
     return tl::unexpected(refusal::dropped);
   const std::uint64_t limit = config_.max_uncommitted_bytes;
@@ -53,8 +54,8 @@ tl::expected<log_index, refusal> core::propose(slice data) {
   return log_index{};
 }
 
-// A proposal that cannot be accepted here is lost, like a message: it is not passed on, so that two
-// nodes that take each other for the leader do not play ball with it.
+// A forwarded proposal that cannot be accepted is dropped, like a lost message. Forwarding it again
+// could bounce it between two nodes that each consider the other the leader.
 void core::on_forwarded_proposals(message& m) {
   if (!is_leader()) return;
   for (entry& e : m.entries) {
@@ -77,13 +78,14 @@ tl::expected<void, refusal> core::on_append(message& m) {
   follow(m.from);
   learn_repair_target(m);
   if (m.log_index < commit_) {
-    // Old, or a duplicate: what is committed is the same on both sides.
+    // The append is stale or a duplicate. Committed entries are the same on both nodes.
     agree_with(m.from, commit_);
     return {};
   }
   if (!log_.matches(m.log_index, m.log_term)) {
-    // The newest place where the logs can still agree: not behind our end, not with a term above
-    // the leader's there. Below our commit index they do agree.
+    // Find the highest index at which the logs can still match: it lies within the local log, and
+    // its term is not above the leader's term at m.log_index. The logs always match up to the
+    // commit index.
     const log_index agree =
         std::max(log_.newest_with_term_at_most(m.log_index, m.log_term), commit_);
     message& r = send(message_type::append_resp, m.from);
@@ -95,19 +97,20 @@ tl::expected<void, refusal> core::on_append(message& m) {
   }
   const log_index last_new = store_entries(m);
   commit_to(std::min(m.commit, last_new));
-  // To answer a notice would tell the leader nothing that it was not told.
+  // A response to a notice would normally give the leader no new information.
   if (!m.notice || last_new > agreed_ || recovering()) agree_with(m.from, last_new);
   return {};
 }
 
-// Our log is the leader's up to `index`.
+// Records and acknowledges that the local log matches the leader's up to `index`.
 void core::agree_with(node_id leader, log_index index) {
   agreed_ = std::max(agreed_, index);
   acknowledge(leader, index);
   finish_repair();
 }
 
-// Appends what is not there yet; the first entry with another term ends our version of the log.
+// Appends the entries that are missing locally and returns the index of the message's last entry.
+// The first entry with a conflicting term truncates the local log.
 log_index core::store_entries(message& m) {
   log_index last_new = m.log_index;
   for (entry& e : m.entries) {
@@ -128,8 +131,8 @@ log_index core::store_entries(message& m) {
   return last_new;
 }
 
-// Entries from `first` on are gone. What acknowledges them to an earlier leader and has not left
-// yet must not: they never become durable.
+// Called when the entries from `first` on are discarded. Drops unsent acknowledgements of those
+// entries to an earlier leader, because the entries will never become durable.
 void core::retract_acknowledgements(log_index first) {
   std::erase_if(messages_, [&](const message& m) {
     return m.type == message_type::append_resp && !m.reject && m.match >= first;
@@ -137,7 +140,7 @@ void core::retract_acknowledgements(log_index first) {
 }
 
 void core::acknowledge(node_id to, log_index match) {
-  // Acknowledgements of one batch melt into one.
+  // Merge the acknowledgements of one batch into one message.
   const bool same = !messages_.empty() && messages_.back().type == message_type::append_resp &&
                     messages_.back().to == to && messages_.back().term == term_ &&
                     !messages_.back().reject;
@@ -152,15 +155,16 @@ void core::on_heartbeat(const message& m) {
   follow(m.from);
   learn_repair_target(m);
   finish_repair();
-  // The leader says no more than we acknowledged. If it is more than we have, our disk lost it:
-  // then we do not know that our log is the committed one.
+  // The leader's commit index never exceeds what this node acknowledged. If it is beyond the local
+  // log, the disk lost entries, and the remaining log may not be the committed one.
   if (m.commit <= known_to_agree()) commit_to(m.commit);
   message& r = send(message_type::heartbeat_resp, m.from);
   r.context = m.context;
   r.rank = config_.election_rank;
   r.after = gate_.for_commit();
   r.promise_us = promise_us();
-  // A promise must be seen by a restart: somebody was followed, so there is a term.
+  // A promise must survive a restart. A durable term shows the restarted node that it may have
+  // followed a leader.
   if (r.promise_us != 0) r.after = std::max(r.after, gate_.for_vote());
 }
 
@@ -173,7 +177,7 @@ void core::on_snapshot(const message& m) {
 void core::install(const std::shared_ptr<const snapshot>& snap) {
   if (snap->index <= commit_) return;
   if (log_.matches(snap->index, snap->term)) {
-    // We have all of it as entries, and maybe more: it only tells us what is committed.
+    // The log already contains every entry of the snapshot, so only advance the commit index.
     commit_to(snap->index);
     return;
   }
@@ -186,7 +190,7 @@ void core::install(const std::shared_ptr<const snapshot>& snap) {
   set_snapshot(snap);
 }
 
-// ---------------------------------------------------------------- answers
+// ---------------------------------------------------------------- responses
 
 void core::on_append_response(const message& m) {
   progress& p = *tracker_.find(m.from);
@@ -195,9 +199,9 @@ void core::on_append_response(const message& m) {
     if (m.match <= log_.last()) on_accepted(p, m);
     return;
   }
-  // Both sides skip by term: the follower named its newest candidate, we go back to our newest
-  // entry whose term is not above that one's. A divergent tail costs one probe per term, not per
-  // entry.
+  // Both sides backtrack by term. The follower named its highest possible match, and the leader
+  // goes back to its own newest entry whose term is not above that entry's. A divergent tail costs
+  // one probe per term, not one per entry.
   const log_index agree = log_.newest_with_term_at_most(m.log_index, m.log_term);
   if (p.reject(m.rejected, agree)) replicate_wanted_ = true;
 }
@@ -228,7 +232,7 @@ void core::on_heartbeat_response(const message& m) {
   progress& p = *tracker_.find(m.from);
   p.recent_active = true;
   p.rank = m.rank;
-  // It is there, so an append without an answer may be lost: try again.
+  // The peer is reachable, so an unanswered append may have been lost. Allow a retry.
   p.probe_sent = false;
   if (p.state == progress_state::probe || p.match < log_.last()) {
     p.ping = true;
@@ -242,15 +246,17 @@ void core::on_heartbeat_response(const message& m) {
 void core::commit_to(log_index index) {
   if (index <= commit_) return;
   CHECK_LE(index, log_.last());
-  // A restarted node must not fall back behind a configuration that others rely on it to know.
+  // Other nodes rely on this node having committed the configuration, so a restart must not forget
+  // the commit.
   if (!log_.confs(commit_, index).empty()) gate_.commit_must_sync();
   if (is_leader() && config_.max_uncommitted_bytes != 0)
     uncommitted_bytes_ -= std::min(uncommitted_bytes_, log_.bytes(commit_.next(), index));
   commit_ = index;
 }
 
-// The largest index that a quorum holds, if it is of our own term (section 5.4.2). We are one voice
-// of the quorum, as far as our disk is; the others can be enough without us.
+// Commits the highest index that a quorum holds, if that entry is from the current term (section
+// 5.4.2). The leader counts as one member of the quorum, up to its durable index. The followers can
+// form a quorum without it.
 void core::maybe_commit() {
   const log_index held{
       tracker_.quorum_of([](const progress& p) { return p.repair == 0 ? p.match.value() : 0; })};
@@ -273,7 +279,8 @@ void core::replicate() {
   learners_due_ = false;
 }
 
-// One that is far behind is brought up without a pause.
+// Returns true if `p` is a learner whose entries can wait for the next batch. A learner that is far
+// behind receives entries without delay.
 bool core::may_wait(const progress& p) const {
   constexpr std::uint64_t behind_max = 4096;
   return config_.learner_ticks != 0 && p.learner && !learners_due_ &&
@@ -294,21 +301,23 @@ void core::replicate_to(progress& p) {
   const log_index end = sendable_to(p);
   while (p.state == progress_state::replicate && p.next <= end && !p.window.full())
     send_append(p, carries::entries);
-  // Nothing to send, or no room: the commit index still gets through, and a lost append is noticed.
+  // If there is nothing to send or the window is full, send an empty append. It delivers the commit
+  // index and detects a lost append.
   const bool lost_maybe = p.ping && p.match.next() < p.next;
   if (p.state == progress_state::replicate && p.next == before &&
       (lost_maybe || p.commit_sent < commit_))
-    send_append(p, lost_maybe ? carries::question : carries::notice);
+    send_append(p, lost_maybe ? carries::ping : carries::notice);
   p.ping = false;
 }
 
-// A place without data must not outlive the data: a witness that knows it would refuse its vote to
-// everybody who is left.
+// A witness must not store an entry's index and term before the data is safe. If the data were
+// lost, the witness would refuse its vote to every surviving node.
 log_index core::sendable_to(const progress& p) const {
   return p.witness ? data_limit() : log_.last();
 }
 
-// What a witness gets: places and terms, and the configurations. Returns the bytes that are left.
+// Prepares entries for a witness, which receives only indexes, terms and configuration entries.
+// Returns the number of data bytes that remain.
 std::uint64_t core::leave_out_data(std::vector<entry>& entries) {
   std::uint64_t bytes = 0;
   for (entry& e : entries) {
@@ -352,8 +361,8 @@ std::uint64_t core::send_append(progress& p, carries what) {
 void core::send_snapshot(progress& p) {
   const bool usable = latest_snapshot_ && latest_snapshot_->index >= log_.base();
   if (!usable || !p.recent_active) {
-    // None that fits yet, or nobody there who would take it: one that is begun now would be old
-    // when the peer is back. Ask again when it next shows signs of life.
+    // Either no suitable snapshot exists yet, or the peer is not responding, and a snapshot sent
+    // now would be out of date when it returns. Retry after the peer's next response.
     p.become_probe();
     p.probe_sent = true;
     return;

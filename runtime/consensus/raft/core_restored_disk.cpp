@@ -1,24 +1,25 @@
-// A node whose disk is an older copy of itself, put back from a backup or a snapshot.
+// Handles a restored node: a node whose disk was restored from an older backup or snapshot.
 //
-// It has forgotten what it acknowledged and voted for since the copy was made, so it is repaired
-// like one whose log is damaged (core_repair.cpp). But its log has no gaps: it is the log of an
-// earlier moment. So where all voters are copies, as after a whole cluster was restored, nobody
-// knows more than they do, and they vote anew:
+// A restored node has forgotten the entries that it acknowledged and the votes that it cast since
+// the backup. It is therefore repaired like a node with a damaged log (core_repair.cpp). Unlike a
+// damaged log, though, its log has no gaps; it is merely old. If all voters are restored nodes, for
+// example after the whole cluster was restored, no voter has newer data, and they hold a special
+// election:
 //
-//   - The winner needs the votes of all voters, each of them a copy. So its log is the newest of
-//     all and holds whatever one of them knows to be committed (section 5.4.3: what they hold are
-//     moments of one history).
-//   - Its term is `lost_terms` above theirs, and so above whatever there was in the lost time:
-//     no entry of that has the term of a new one (Log Matching,
-//     section 5.3).
-//   - Then it is whole, and repairs the others. They may be needed before they are: with the vote
-//     each notes its term as hard_state::floor, and from then on votes for whole candidates, too,
-//     whose logs end in that term or later. Such a log comes from a leader that was elected after
-//     this node had come back, so that it lacks nothing that was committed before.
+// - The winner needs the votes of all voters, and each must be a restored node. The winner's log is
+//   then the newest and contains every entry that any of them has committed (section 5.4.3: their
+//   logs are different moments of one history).
+// - The winner's term is `lost_terms` higher than theirs, and so higher than any term since the
+//   backup. No lost entry can then share a term with a new entry (Log Matching, section 5.3).
+// - The winner then counts as intact and repairs the others. Their votes may be needed before that
+//   repair finishes. So each node records the term of its vote as hard_state::floor, and from then
+//   on also votes for intact candidates whose logs end in that term or later. Such a log comes from
+//   a leader that was elected after this node was restored, so it lacks no entry that was committed
+//   before.
 //
-// Members that are whole have some time to speak up first: the copy may be so old that it does not
-// know them. One that was away, and is no voter, has entries of the lost time: it can follow nobody
-// any more, and must say so.
+// Restored nodes first wait for intact members to contact them, because the backup may be too old
+// to list those members. An intact non-voter that was offline may hold entries from after the
+// backup. It can never follow a leader again and must report that (has_diverged()).
 #include <algorithm>
 
 #include "runtime/base/faults/injected_bugs.hpp"
@@ -26,9 +27,10 @@
 
 namespace blixard::raft {
 namespace {
-// More elections than there were between a copy and its return.
+// Higher than the number of elections that can take place between a backup and its restore.
 constexpr std::uint64_t lost_terms = 1'000'000;
-// Longest election timeouts without a word of a leader, or of a whole candidate with a newer log.
+// Restored nodes wait this many maximum election timeouts for a message from a leader, or from an
+// intact candidate with a newer log.
 constexpr std::uint64_t timeout_timeouts = 10;
 }  // namespace
 
@@ -40,7 +42,8 @@ term core::next_term_of_copy() const {
   return floor_ == no_floor ? term_.plus(lost_terms) : term_.next();
 }
 
-// In force, and at the end of the log: a change that nobody here knows to be committed may be.
+// Returns the voters of both the active configuration and the configuration at the end of the log.
+// A change may have been committed even if no restored node recorded the commit.
 std::vector<node_id> core::all_known_voters() const {
   std::vector<node_id> all;
   for (const conf_state& conf : {tracker_.conf(), newest_known_conf()})
@@ -64,7 +67,7 @@ vote_result core::tally_of_copies() const {
 }
 
 bool core::may_vote_as_copy(const message& m) noexcept {
-  if (!is_copy()) return false;
+  if (!is_restored()) return false;
   if (m.copy) return copies_may_vote();
   if (m.repair != 0) return false;
   if (m.log_term >= floor_) return true;
@@ -72,9 +75,10 @@ bool core::may_vote_as_copy(const message& m) noexcept {
   return false;
 }
 
-// What is committed stands in the log of every leader (section 5.4.3), but for this.
+// Returns true if an append conflicts with a locally committed entry. Every leader has all
+// committed entries (section 5.4.3), unless it was elected after a restore.
 bool core::is_of_another_history(const message& m) const {
-  if (m.term.value() < lost_terms) return false;  // no leader has come from copies yet
+  if (m.term.value() < lost_terms) return false;  // no restored node has become leader yet
   const auto differs = [&](log_index at, term t) {
     return at <= commit_ && log_.knows_term(at) && log_.term_at(at) != t;
   };
@@ -83,7 +87,7 @@ bool core::is_of_another_history(const message& m) const {
 }
 
 void core::note_vote_among_copies() noexcept {
-  if (is_copy()) floor_ = std::min(floor_, term_);
+  if (is_restored()) floor_ = std::min(floor_, term_);
 }
 
 }  // namespace blixard::raft

@@ -34,7 +34,7 @@ persist_seq persist_gate::take(log_index last) {
   last_ = last_.next();
   if (vote_dirty_) vote_seq_ = last_;
   if (commit_dirty_) commit_seq_ = last_;
-  // A write without log (only a vote, say) claims nothing new about the log.
+  // A write without entries (a vote, for example) does not extend the durable log.
   const bool carries_log = untaken_ <= last || snapshot_dirty_;
   writes_.push_back({last_, carries_log ? last : log_index{}, std::exchange(untaken_bytes_, 0)});
   untaken_ = std::max(untaken_, last.next());

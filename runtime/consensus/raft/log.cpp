@@ -13,7 +13,7 @@ bool entry_log::is_up_to_date(term other_last_term, log_index other_last) const 
 
 log_index entry_log::newest_with_term_at_most(log_index index, term t) const {
   index = std::min(index, last());
-  // The last run that begins at or before `index` with a term that is low enough.
+  // Find the last run that begins at or before `index` and whose term is at most `t`.
   const auto too_new =
       std::ranges::find_if(runs_, [&](const run& r) { return r.begin > index || r.term > t; });
   if (too_new != runs_.end() && too_new->begin <= index) index = too_new->begin.prev();
@@ -47,7 +47,7 @@ void entry_log::compact(log_index first) {
     entries_.pop_front();
     base_ = base_.next();
   }
-  // The run that `first` is in goes on, from there.
+  // Keep the run that contains `first`, and let it begin there.
   const auto next_run = std::ranges::find_if(runs_, [&](const run& r) { return r.begin > first; });
   const bool inside = !entries_.empty();
   const auto keep = inside ? next_run - 1 : runs_.end();

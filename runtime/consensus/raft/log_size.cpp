@@ -38,7 +38,7 @@ log_index first_to_keep(log_index taken, std::span<const peer_status> peers,
   };
   log_index needed = back(keep.always);
   for (const auto& p : peers) {
-    if (!p.recent_active && !p.pending_snapshot) continue;  // nobody knows when it will be back
+    if (!p.recent_active && !p.pending_snapshot) continue;  // may be offline indefinitely
     if (p.state == progress_state::probe && !p.match) continue;
     needed = std::min(needed, std::max(p.match, p.pending_snapshot));
   }
@@ -52,7 +52,7 @@ shortened_log shorten(const status& s, const log_meter& bytes, const log_info& o
   });
   shortened_log out{.first = bytes.reach(limits.most_bytes),
                     .snapshot_needed = somebody_waits && own.sendable.next() < s.first};
-  if (!somebody_waits) {  // else a snapshot is on its way, and the log goes on where it ends
+  if (!somebody_waits) {  // otherwise keep the entries that follow the snapshot being sent
     const auto enough = std::clamp(own.snapshot_bytes, limits.least_bytes, limits.most_bytes);
     const auto needed =
         first_to_keep(own.applied, s.peers, {.always = 0, .most = limits.keep.most});

@@ -1,4 +1,4 @@
-// Names of the enums, as they stand in logs, in raftlab and in `cluster status`.
+// The enum names that appear in logs, in raftlab and in `cluster status`.
 #include "runtime/consensus/raft/message.hpp"
 #include "runtime/consensus/raft/types.hpp"
 

@@ -1,4 +1,4 @@
-// Majorities, also of joint configurations (thesis section 4.3: both halves must agree).
+// Majority calculations. In a joint configuration, both halves must agree (thesis section 4.3).
 #pragma once
 
 #include <algorithm>
@@ -16,16 +16,17 @@ namespace blixard::raft {
 
 enum class vote_result : std::uint8_t { pending, won, lost };
 
-/// The quorum_index() of nobody: an empty half of a configuration never holds the other one back.
+/// The quorum_index() of an empty voter set, so that an empty half of a configuration never holds
+/// back the other half.
 inline constexpr std::uint64_t unbounded = std::numeric_limits<std::uint64_t>::max();
 
-/// The largest number that a majority of `voters` has reached, where `reached(id)` is how far one
-/// got; `unbounded` for no voters.
+/// Returns the highest value that a majority of `voters` has reached, where `reached(id)` is one
+/// voter's value. Returns `unbounded` if there are no voters.
 template <class Reached>
 [[nodiscard]] std::uint64_t quorum_index(std::span<const node_id> voters, const Reached& reached) {
   const std::size_t n = voters.size();
   if (n == 0) return unbounded;
-  // Ascending, a majority stands at or behind position (n - 1) / 2.
+  // In ascending order, the values from position (n - 1) / 2 onward form a majority.
   const std::size_t middle = (n - 1) / 2;
   std::array<std::uint64_t, 16> few;
   if (n > few.size()) {
@@ -43,7 +44,7 @@ template <class Reached>
   return few[middle];
 }
 
-/// quorum_index() of both halves of a configuration.
+/// Returns the lower quorum_index() of the two halves of a configuration.
 template <class Reached>
 [[nodiscard]] std::uint64_t quorum_index(const conf_state& conf, const Reached& reached) {
   const std::uint64_t in = quorum_index(std::span{conf.voters}, reached);
@@ -51,8 +52,9 @@ template <class Reached>
   return std::min(in, quorum_index(std::span{conf.outgoing}, reached));
 }
 
-/// The largest number that some voter with data has reached in each half of a configuration; what
-/// only witnesses have reached is lost with the leader. `unbounded` for an empty half.
+/// Returns the highest value that at least one voter with data has reached in each half of a
+/// configuration. Witnesses do not count, because an entry that only they share with the leader is
+/// lost if the leader fails. An empty half counts as `unbounded`.
 template <class Reached>
 [[nodiscard]] std::uint64_t data_index(const conf_state& conf, const Reached& reached) {
   const auto best_of = [&](const std::vector<node_id>& voters) {
@@ -64,8 +66,8 @@ template <class Reached>
   return std::min(best_of(conf.voters), best_of(conf.outgoing));
 }
 
-/// The outcome of a vote, where `vote(id)` is vote_result::won for yes, lost for no and pending for
-/// not heard of. Won for no voters.
+/// Returns the outcome of a vote. `vote(id)` returns vote_result::won for yes, lost for no, and
+/// pending if the voter has not responded. With no voters, the vote is won.
 template <class Vote>
 [[nodiscard]] vote_result tally(std::span<const node_id> voters, const Vote& vote) {
   if (voters.empty()) return vote_result::won;

@@ -1,5 +1,5 @@
-// A double-ended queue in one power-of-two array that keeps its capacity: pushing and popping in
-// the steady state allocates nothing. Popped slots are reset, so that what they held is released.
+// A double-ended queue in a single power-of-two array. It keeps its capacity, so pushing and
+// popping allocate nothing in the steady state. Popped slots are reset to release their contents.
 #pragma once
 
 #include <cstddef>
@@ -51,7 +51,7 @@ class ring {
   [[nodiscard]] std::size_t slot(std::size_t position) const noexcept {
     return (begin_ + position) & (capacity_ - 1);
   }
-  // Out of the way: inlined, it would cost every push the registers that it needs.
+  // Not inlined, because that would make every push pay for the registers that growing needs.
   [[gnu::noinline]] void grow() {
     std::vector<T> bigger(capacity_ == 0 ? 8 : capacity_ * 2);
     for (std::size_t i = 0; i < size_; ++i) bigger[i] = std::move((*this)[i]);
@@ -61,7 +61,7 @@ class ring {
   }
 
   std::vector<T> slots_;
-  std::size_t capacity_ = 0;  // of slots_: zero or a power of two. A vector's size is a division.
+  std::size_t capacity_ = 0;  // slots_.size(), cached to avoid a division; zero or a power of two
   std::size_t begin_ = 0;
   std::size_t size_ = 0;
 };

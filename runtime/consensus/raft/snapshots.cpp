@@ -48,7 +48,7 @@ snapshots_in::taken snapshots_in::take(const core& self, const decoded_message& 
   out.answer.snapshot = std::make_shared<const snapshot>(snapshot{meta.index, meta.term, {}, {}});
   out.state.total = d.chunk.total;
   if (meta.index <= self.commit() && !self.recovering()) {
-    out.state.offset = d.chunk.total;  // it has come another way
+    out.state.offset = d.chunk.total;  // this node has already committed that index
     return out;
   }
   auto got = receiver_.take(out.name, d.chunk);

@@ -1,13 +1,13 @@
-// All snapshots that one node sends and receives, on top of chunks.hpp. Pure: what owns the
-// connections and the disk (the raft actor, the simulation) moves the bytes.
+// Manages all snapshot transfers of one node, on top of chunks.hpp. The code is pure: the driver
+// (the raft actor or the simulator) owns the connections and the disk, and moves the bytes.
 //
-//   core's snapshot message -> start() -> pump(): chunks, within one limit of bytes
-//   a chunk                 -> take()  -> what to answer, what to keep for a restart, and at last
-//                                         the whole
-//   its answer              -> answered(), then pump() again
+//   snapshot message from the core -> start(), pump(): sends chunks under a shared rate limit
+//   chunk                          -> take(): returns the response, the bytes to store for a
+//                                     restart, and finally the complete snapshot
+//   response to a chunk            -> answered(), then pump() again
 //
-// An answer is a snapshot message with `reject`: its offset is what the receiver has, `notice` says
-// that the chunk did not follow it.
+// A response is a snapshot message with `reject` set. Its offset is the number of bytes that the
+// receiver has. `notice` means that the chunk was not contiguous with those bytes.
 #pragma once
 
 #include <map>
@@ -21,16 +21,18 @@ namespace blixard::raft {
 /// The leader's side: one snapshot per follower at a time.
 class snapshots_out {
  public:
-  /// `bytes_per_second` of all together; 0: no limit.
+  /// `bytes_per_second` limits all transfers together; 0 means unlimited.
   explicit snapshots_out(std::uint64_t bytes_per_second, const chunk_limits& limits = {})
       : limits_(limits), rate_(bytes_per_second) {}
 
   [[nodiscard]] bool empty() const noexcept { return all_.empty(); }
-  /// A snapshot message of the core; another one to the same follower is forgotten. False: this
-  /// very one is on its way already. Precondition: m.snapshot is not null.
+  /// Starts a transfer for a snapshot message from the core, replacing any other transfer to that
+  /// follower. Returns false if the same snapshot is already being sent. Precondition: m.snapshot
+  /// is not null.
   bool start(message m, std::uint64_t now_ns);
-  /// Calls send(const message&, const snapshot_chunk&) for each chunk that may go now. Where the
-  /// limit does not allow a chunk for each follower, they have their turns snapshot by snapshot.
+  /// Calls send(const message&, const snapshot_chunk&) for each chunk that may be sent now. If the
+  /// rate limit does not allow a chunk for every follower, the followers take turns, one whole
+  /// snapshot at a time.
   template <class Send>
   void pump(std::uint64_t now_ns, const Send& send) {
     for (bool any = !all_.empty(); any;) {
@@ -48,11 +50,11 @@ class snapshots_out {
       }
     }
   }
-  /// An answer to a chunk. The transfer that it is about, if that goes on at another place than it
-  /// would have: before a gap, or behind what a former process received; else null.
+  /// Handles the response to a chunk. Returns the transfer if its offset jumps, either back to a
+  /// gap or forward past data that the follower received before a restart. Otherwise returns null.
   const snapshot_sender* answered(const decoded_message& d, std::uint64_t now_ns);
-  /// Forgets those that are over, and calls tell(node_id, report_kind) for each. Returns whether
-  /// there was one.
+  /// Removes completed and stalled transfers and calls report(node_id, report_kind) for each.
+  /// Returns true if it removed any.
   template <class Tell>
   bool finish(std::uint64_t now_ns, const Tell& tell) {
     return std::erase_if(all_, [&](const auto& item) {
@@ -64,20 +66,20 @@ class snapshots_out {
              return true;
            }) != 0;
   }
-  /// Who leads no more sends none.
+  /// Cancels all transfers. Called when this node stops leading.
   void clear() noexcept { all_.clear(); }
 
  private:
   struct one {
-    message head;  // of each chunk
+    message head;  // the message that is sent with each chunk
     snapshot_sender sender;
   };
   chunk_limits limits_;
   byte_rate rate_;
   std::map<node_id, one> all_;
-  /// The follower behind it comes first, until it has its snapshot. Shared chunk by chunk, a low
-  /// limit lets all transfers time out; with a fixed order, the last follower may never get a
-  /// chunk.
+  /// The follower whose transfer completed last. The next follower has priority until it has its
+  /// snapshot. Sharing a low rate limit chunk by chunk would let all transfers time out, and a
+  /// fixed order could starve the last follower.
   node_id completed_last_;
 };
 
@@ -85,25 +87,27 @@ class snapshots_out {
 class snapshots_in {
  public:
   struct taken {
-    message answer;        // to be sent back as a chunk: encode_chunk(answer, state)
-    snapshot_chunk state;  // without data
-    /// What of it was new, to be kept for a restart; empty: nothing. Begins at `offset`.
+    message answer;        // the response; send it with encode_chunk(answer, state)
+    snapshot_chunk state;  // offset and total only, no data
+    /// `fresh` holds the new bytes of snapshot `name`, starting at `offset`, and may be empty.
+    /// Store them so that the transfer can resume after a restart.
     snapshot_name name;
     std::uint64_t offset = 0;
     slice fresh;
-    /// Everything, once: for the core, as one message.
+    /// The complete snapshot, set once at the end. Pass it to the core as one message.
     std::optional<slice> whole;
   };
 
-  /// Whether memory is taken for a chunk of this message: what the core would refuse is not worth
-  /// it, nor is a stranger. A member that was away while others came and went does not know its
-  /// leader, except that it follows it; a damaged log may have forgotten who the members are.
-  /// `known`: something else than the configuration says that there is such a node.
+  /// Returns true if memory should be allocated for this message's snapshot. Rejects messages that
+  /// the core would reject, and messages from unknown peers. Two cases accept a sender that is not
+  /// in the configuration: a member that missed membership changes accepts its current leader, and
+  /// a recovering node accepts any sender, because its damaged log may have lost the member list.
+  /// `known` is true if a source other than the configuration lists the sender.
   [[nodiscard]] static bool is_believable(const core& self, const message& m, bool known);
-  /// A chunk. Preconditions: d.msg is a snapshot message without `reject`, it is believable, and
-  /// its total is one that memory can be taken for.
+  /// Handles a chunk. Preconditions: d.msg is a snapshot message without `reject`,
+  /// is_acceptable_sender() holds, and the total size is small enough to allocate.
   [[nodiscard]] taken take(const core& self, const decoded_message& d);
-  /// Goes on with what a former process received.
+  /// Resumes a transfer that was in progress before a restart.
   void resume(const snapshot_name& name, ref<buffer> data, std::uint64_t received) {
     receiver_.resume(name, std::move(data), received);
   }

@@ -52,7 +52,7 @@ void progress::forget_sent() {
 
 void progress::become_probe() {
   forget_sent();
-  // Behind a snapshot that arrived, the entry after it is what is missing.
+  // After a successful snapshot, continue with the entry that follows the snapshot.
   const bool behind_snapshot = state == progress_state::snapshot;
   next = behind_snapshot ? std::max(match.next(), pending_snapshot.next()) : match.next();
   state = progress_state::probe;
@@ -114,7 +114,8 @@ void tracker::set_conf(conf_state conf, log_index next) {
     for (const node_id id : *list) {
       if (find(id) != nullptr) continue;
       progress fresh(id, next, limits_);
-      // It had no time to answer yet: the next check of the quorum must not count it as silent.
+      // A new member has had no time to respond, so the next quorum check must not count it as
+      // inactive.
       fresh.recent_active = true;
       peers_.insert(std::ranges::lower_bound(peers_, id, {}, &progress::id), std::move(fresh));
     }

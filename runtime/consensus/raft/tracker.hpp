@@ -1,9 +1,10 @@
-// What a node knows about the members: the active configuration and, on a leader, how far each
-// one's log is known to agree, what is on its way to it, and when it last proved to follow.
+// Tracks the members: the active configuration and, on a leader, each member's progress. Progress
+// covers how far the member's log matches, which appends are in flight, and when the member last
+// responded. A member is in one of three states:
 //
-//   probe      agreement unknown: one append at a time, until one is accepted
-//   replicate  appends are pipelined up to the in-flight window
-//   snapshot   what it needs is compacted: nothing is sent until the snapshot arrived or failed
+//   probe      the match is unknown: send one append at a time until one is accepted
+//   replicate  pipeline appends up to the in-flight window
+//   snapshot   the needed entries are compacted: send nothing until the snapshot arrives or fails
 #pragma once
 
 #include <cstdint>
@@ -18,12 +19,13 @@
 
 namespace blixard::raft {
 
-/// Appends that were sent and not acknowledged, bounded by messages and by bytes: by limits, and
-/// within them by a window that adapts (window.hpp).
+/// The appends that were sent but not yet acknowledged. Their number and size are bounded by fixed
+/// limits and, within those limits, by an adaptive window (window.hpp).
 class inflights {
  public:
   using limits = flight_window::amount;
-  /// Ticks for what is promised, microseconds for what is measured (0: no clock).
+  /// A point in time: ticks for lease promises, and microseconds for delay measurements (0 if there
+  /// is no clock).
   struct moment {
     std::uint64_t tick = 0;
     std::uint64_t us = 0;
@@ -36,10 +38,10 @@ class inflights {
   [[nodiscard]] const flight_window& window() const noexcept { return window_; }
   void add(log_index last, std::uint64_t bytes, moment now);
   struct arrival {
-    log_index last;        // of the newest append that has arrived; 0: none
-    std::uint64_t at = 0;  // the tick at which it was sent
+    log_index last;        // last index of the newest acknowledged append; 0 if none
+    std::uint64_t at = 0;  // the tick at which that append was sent
   };
-  /// All up to `match` have arrived.
+  /// Frees all appends up to `match`, which the peer has acknowledged.
   arrival free_to(log_index match, moment now);
   void clear();
 
@@ -55,46 +57,46 @@ class inflights {
   ring<sent> sent_;
 };
 
-/// One member, as its leader sees it. Invariant: match < next.
+/// The leader's view of one member. Invariant: match < next.
 struct progress {
   progress(node_id who, log_index next_index, inflights::limits limits)
       : id(who), next(next_index), window(limits) {}
 
   node_id id;
   progress_state state = progress_state::probe;
-  log_index match;  // known to be durable there
+  log_index match;  // highest index known to be durable on the member
   log_index next;   // the next entry to send
   inflights window;
-  bool probe_sent = false;     // probe: wait for an answer
-  bool ping = false;           // replicate: something may be lost, send an append to find out
-  bool recent_active = false;  // answered in this interval (an election timeout of its leader)
-  std::uint32_t active_intervals = 0;  // so many before it, without a break
-  std::uint32_t rank = 0;              // its election rank, as it says
+  bool probe_sent = false;     // probe state: waiting for a response
+  bool ping = false;           // replicate state: an append may be lost; send an empty one to check
+  bool recent_active = false;  // responded in the current interval (one election timeout)
+  std::uint32_t active_intervals = 0;  // consecutive earlier intervals with a response
+  std::uint32_t rank = 0;              // the election rank that the member reported
   bool learner = false;                //
-  bool witness = false;                // gets entries and snapshots without their data
-  log_index pending_snapshot;          // snapshot: what was sent
-  log_index commit_sent;               // newest commit index it was told in an append
-  log_index newest_sent;               // in an append or a snapshot, in this term
-  log_index sent_before;               // the same when `window` was cleared last
-  std::uint64_t probe_at = 0;     // tick of the first append since `window` was cleared; 0: none
-  std::uint64_t lease_until = 0;  // through this tick it surely votes for nobody else
-  std::uint64_t round = 0;        // newest read round it acknowledged
-  std::uint64_t repair = 0;       // it is being repaired, under this number: it counts for nothing
-  std::uint64_t removal_round = 0;  // the round that told it about our removal; 0: none yet
+  bool witness = false;                // receives entries and snapshots without their data
+  log_index pending_snapshot;          // snapshot state: index of the snapshot being sent
+  log_index commit_sent;               // highest commit index sent in an append
+  log_index newest_sent;               // highest index sent in this term, by append or snapshot
+  log_index sent_before;               // value of newest_sent when `window` was last cleared
+  std::uint64_t probe_at = 0;     // tick of the first append since `window` was cleared; 0 if none
+  std::uint64_t lease_until = 0;  // the member votes for no other node through this tick
+  std::uint64_t round = 0;        // newest read round that the member acknowledged
+  std::uint64_t repair = 0;       // repair ID; if not 0, the member does not count toward commits
+  std::uint64_t removal_round = 0;  // the round that announced the leader's removal; 0 if none yet
   bool knows_removal = false;
 
   [[nodiscard]] bool paused() const noexcept;
   void become_probe();
   void become_replicate();
   void become_snapshot(log_index index);
-  /// What is on its way is not known any more, and may still arrive.
+  /// Stops tracking the appends in flight. They may still arrive.
   void forget_sent();
-  /// It lost part of its log: nothing is known of it. `probe` is the first entry to try.
+  /// Resets the progress of a member that lost part of its log. `probe` is the first entry to try.
   void start_over(log_index probe);
-  /// It acknowledged `match`; false if that is no news.
+  /// Records an acknowledgement. Returns false if it does not advance `match`.
   bool acknowledge(log_index acked);
-  /// It refused an append behind `rejected`; `agree` is where both might agree. False: an old
-  /// answer.
+  /// Records that the member rejected the append that follows index `rejected`. `agree` is the
+  /// highest index at which the logs might match. Returns false if the rejection is stale.
   bool reject(log_index rejected, log_index agree);
 };
 
@@ -103,11 +105,11 @@ class tracker {
   explicit tracker(inflights::limits limits) noexcept : limits_(limits) {}
 
   [[nodiscard]] const conf_state& conf() const noexcept { return conf_; }
-  /// Makes `conf` active; members that stay keep their progress, new ones start probing at `next`.
+  /// Activates `conf`. Existing members keep their progress; new members start probing at `next`.
   void set_conf(conf_state conf, log_index next);
-  /// An interval of check_quorum is over.
+  /// Starts the next check_quorum interval.
   void start_interval() noexcept;
-  /// A new leader knows nothing yet.
+  /// Resets all progress when this node becomes leader.
   void reset(log_index next);
 
   [[nodiscard]] progress* find(node_id id) noexcept;
@@ -115,16 +117,16 @@ class tracker {
   [[nodiscard]] std::vector<progress>& all() noexcept { return peers_; }
   [[nodiscard]] const std::vector<progress>& all() const noexcept { return peers_; }
   [[nodiscard]] bool is_voter(node_id id) const noexcept { return conf_.is_voter(id); }
-  /// `id` alone decides.
+  /// Returns true if `id` is the only voter.
   [[nodiscard]] bool is_only_voter(node_id id) const noexcept {
     return !conf_.joint() && conf_.voters.size() == 1 && conf_.voters.front() == id;
   }
-  /// quorum_index() over a member of progress.
+  /// Returns the quorum_index() of a progress field.
   template <class Field>
   [[nodiscard]] std::uint64_t quorum_of(const Field& field) const {
     return quorum_index(conf_, [&](node_id id) { return field(*find(id)); });
   }
-  /// data_index() over a member of progress.
+  /// Returns the data_index() of a progress field.
   template <class Field>
   [[nodiscard]] std::uint64_t data_of(const Field& field) const {
     return data_index(conf_, [&](node_id id) { return field(*find(id)); });
@@ -133,7 +135,7 @@ class tracker {
  private:
   inflights::limits limits_;
   conf_state conf_;
-  std::vector<progress> peers_;  // sorted by id; every member of conf_
+  std::vector<progress> peers_;  // one per member of conf_, sorted by ID
 };
 
 }  // namespace blixard::raft

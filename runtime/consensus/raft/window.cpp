@@ -6,8 +6,8 @@ namespace blixard::raft {
 namespace {
 
 constexpr std::uint64_t gain = 2;
-// Rates are per microsecond, times this. A window is at most 2^34 bytes, a delay that counts 2^24
-// microseconds: products stay below 2^60.
+// Rates are per microsecond, multiplied by this scale. A window is at most 2^34 bytes and delays
+// are capped at 2^24 microseconds, so products stay below 2^60.
 constexpr std::uint64_t scale = 1 << 16;
 constexpr std::uint64_t rate_max = std::uint64_t{1} << 36;
 constexpr std::uint64_t delay_max_us = 1 << 24;
@@ -35,7 +35,8 @@ void flight_window::recent_max::add(std::uint64_t value, std::uint64_t round) no
   best = std::max(best, value);
 }
 
-// The first burst must not fill the limits: its acknowledgements would tell the delay of a queue.
+// Start at the floor. If the first burst filled the limits, its acknowledgements would measure
+// queueing delay.
 flight_window::mark flight_window::sent(amount on_its_way, std::uint64_t now_us) noexcept {
   if (now_us == 0) return {};
   if (++sent_ == 1) allowed_ = lowest();
@@ -50,7 +51,7 @@ void flight_window::acknowledged(amount arrived, const mark& newest,
   if (newest.sent_us == 0 || now_us < newest.sent_us || arrived.messages == 0) return;
   const auto delay_us = std::clamp<std::uint64_t>(now_us - newest.sent_us, 1, delay_max_us);
   const bool turns = learn_delay(delay_us, now_us);
-  const bool filled = full_at_ >= newest.number;  // by it, or behind it while it was on its way
+  const bool filled = full_at_ >= newest.number;  // by this message or a later one
   if (filled) learn_rate(newest, newest.sent_us + delay_us);
   if (filled || turns) settle();
 }
@@ -67,7 +68,7 @@ bool flight_window::learn_delay(std::uint64_t delay_us, std::uint64_t now_us) no
     measured_us_ = 0;
     return true;
   }
-  // What was sent before the window closed tells about the queue, not about the route.
+  // Messages sent before the window shrank measure the queue, not the path.
   if (now_us - delay_us < closed_since_us_) return false;
   measured_us_ = measured_us_ == 0 ? delay_us : std::min(measured_us_, delay_us);
   if (now_us < closed_since_us_ + 2 * measured_us_) return false;
@@ -79,7 +80,8 @@ bool flight_window::learn_delay(std::uint64_t delay_us, std::uint64_t now_us) no
 
 void flight_window::learn_rate(const mark& newest, std::uint64_t now_us) noexcept {
   if (newest.delivered.messages >= round_ends_at_) {
-    // It left after the last round had ended: this one ends, too.
+    // This message was sent after the previous round ended, so its acknowledgement ends the current
+    // round.
     ++round_;
     round_ends_at_ = delivered_.messages;
   }

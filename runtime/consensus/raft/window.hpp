@@ -1,23 +1,25 @@
-// How much may be on its way to one follower: bandwidth times delay, as its acknowledgements show
-// (after Cardwell et al., "BBR: Congestion-Based Congestion Control", 2016).
+// An adaptive limit on the data in flight to one follower. It estimates the bandwidth-delay product
+// from acknowledgements (based on Cardwell et al., "BBR: Congestion-Based Congestion Control",
+// 2016).
 //
-// Two numbers say all about a route with a disk at its end: the greatest rate at which it has
-// delivered lately, and the shortest delay that an acknowledgement has taken lately (the network
-// both ways and one sync). Their product fills the pipe. Twice that may be on its way: a disk that
-// syncs in groups lets an entry wait for the group that is running, and then for its own. And a
-// little more, so that a route that gets better is found out: as long as more on its way makes more
-// arrive, the window grows. What is beyond it would wait in a queue at the follower, where it costs
-// memory and a message each; at the leader it waits just as long and joins a larger append.
+// Two values describe a path with a disk at its end: the highest recent delivery rate, and the
+// shortest recent acknowledgement delay (one network round trip plus one sync). Their product fills
+// the pipe. The window is twice that product, because with group commit an entry waits first for
+// the running sync and then for its own. A small margin on top detects a path that has become
+// faster: the window grows as long as sending more increases the delivery rate. Anything beyond the
+// window would only queue at the follower, where it costs memory and a message each. At the leader
+// it waits just as long, but joins a larger append.
 //
-//   sent           |--a--|--b--|--c--|            a was sent with 0 delivered, acknowledged with 3:
-//   acknowledged            |--a--|--b--|--c--|   rate = 3 in the time between, delay = that time
+//   sent           |--a--|--b--|--c--|            a was sent at 0 delivered, acknowledged at 3:
+//   acknowledged            |--a--|--b--|--c--|   delay = the time between, rate = 3 / delay
 //
-// A rate counts for ten round trips, a delay for ten seconds. When no shorter one has come for so
-// long, the window closes to its floor for one round trip, so that the queue that this window
-// itself keeps is not taken for the route. A sender that has less to send than it may proves
-// nothing by it: its rates do not count.
+// A rate sample is valid for ten round trips, and a delay sample for ten seconds. If no shorter
+// delay is seen in that time, the window shrinks to its floor for one round trip. That drains the
+// queue caused by the window itself, so that it is not mistaken for path delay. Rate samples are
+// ignored while the sender does not fill the window.
 //
-// Pure: moments come in as numbers. Who names none keeps the limits.
+// The class is pure: the caller passes in the time. Without timestamps, the window stays at the
+// fixed limits.
 #pragma once
 
 #include <algorithm>
@@ -32,38 +34,41 @@ class flight_window {
     std::uint64_t messages = 0;
     std::uint64_t bytes = 0;
   };
-  /// The window begins with these, and is never below them, or the limits where those are lower.
-  /// Also what is allowed beyond twice the pipe.
+  /// The initial and minimum window, unless the limits are lower. Also the margin that is added to
+  /// twice the bandwidth-delay product.
   static constexpr amount floor{4, 64 << 10};
   static constexpr std::uint64_t rounds_kept = 10;
   static constexpr std::uint64_t delay_kept_us = 10'000'000;
 
-  /// What is remembered of a message while it is on its way.
+  /// The state that is recorded for a message while it is in flight.
   struct mark {
-    std::uint64_t sent_us = 0;  // 0: no clock
-    amount delivered;           // in all, when it left
-    std::uint64_t number = 0;   // of the message
+    std::uint64_t sent_us = 0;  // 0 if there is no clock
+    amount delivered;           // total delivered when the message was sent
+    std::uint64_t number = 0;   // sequence number of the message
   };
 
-  /// 0 in `limits`: no limit, and none comes about.
+  /// A 0 in `limits` means unlimited; that dimension then does not adapt either.
   explicit flight_window(amount limits) noexcept : limits_(limits), allowed_(limits) {}
 
-  /// What may be on its way; 0: no limit.
+  /// Returns how much may be in flight; 0 means unlimited.
   [[nodiscard]] amount allowed() const noexcept { return allowed_; }
-  /// Nothing more may be sent with so much on its way. One message may pass the limit of bytes.
+  /// Returns true if nothing more may be sent with `in_flight` outstanding. One message may
+  /// overshoot the byte limit.
   [[nodiscard]] bool is_full(amount on_its_way) const noexcept {
     return (allowed_.messages != 0 && on_its_way.messages >= allowed_.messages) ||
            (allowed_.bytes != 0 && on_its_way.bytes >= allowed_.bytes);
   }
-  /// A message leaves; with it, so much is on its way. `now_us` 0: no clock.
+  /// Records that a message is sent. `in_flight` includes that message. `now_us` is 0 if there is
+  /// no clock.
   [[nodiscard]] mark sent(amount on_its_way, std::uint64_t now_us) noexcept;
-  /// So much has arrived, as one answer says; `newest` is the mark of the last message of it.
+  /// Records a response that acknowledges `arrived`. `newest` is the mark of the last acknowledged
+  /// message.
   void acknowledged(amount arrived, const mark& newest, std::uint64_t now_us) noexcept;
-  /// The shortest delay of an acknowledgement lately; 0: none known.
+  /// Returns the shortest recent acknowledgement delay, or 0 if none has been measured.
   [[nodiscard]] std::uint64_t shortest_us() const noexcept { return shortest_us_; }
 
  private:
-  // The greatest of what came in each of the last rounds.
+  // The maximum of the samples from the last `rounds_kept` rounds.
   class recent_max {
    public:
     void add(std::uint64_t value, std::uint64_t round) noexcept;
@@ -78,7 +83,8 @@ class flight_window {
   [[nodiscard]] amount lowest() const noexcept {
     return {std::min(floor.messages, limits_.messages), std::min(floor.bytes, limits_.bytes)};
   }
-  /// True: the window opens or closes by it.
+  /// Records a delay sample. Returns true if the window shrinks to its floor or reopens as a
+  /// result.
   bool learn_delay(std::uint64_t delay_us, std::uint64_t now_us) noexcept;
   void learn_rate(const mark& newest, std::uint64_t now_us) noexcept;
   void settle() noexcept;
@@ -88,14 +94,14 @@ class flight_window {
   amount delivered_;
   recent_max messages_rate_;
   recent_max bytes_rate_;
-  std::uint64_t sent_ = 0;     // messages, since a clock was shown
-  std::uint64_t full_at_ = 0;  // the message that filled the window last
+  std::uint64_t sent_ = 0;     // number of messages sent with a timestamp
+  std::uint64_t full_at_ = 0;  // number of the message that last filled the window
   std::uint64_t round_ = 0;
-  std::uint64_t round_ends_at_ = 0;  // when so many messages in all have been delivered
+  std::uint64_t round_ends_at_ = 0;  // the round ends when this many messages are delivered
   std::uint64_t shortest_us_ = 0;
   std::uint64_t shortest_at_us_ = 0;
-  std::uint64_t closed_since_us_ = 0;  // measures the delay anew; 0: does not
-  std::uint64_t measured_us_ = 0;      // while closed: the shortest so far; 0: none
+  std::uint64_t closed_since_us_ = 0;  // when the window shrank to remeasure the delay; 0 if open
+  std::uint64_t measured_us_ = 0;      // shortest delay since the window shrank; 0 if none
 };
 
 }  // namespace blixard::raft

@@ -24,7 +24,7 @@ std::uint64_t reader::raw_varint() {
   for (unsigned shift = 0; shift < 64; shift += 7) {
     if (left() == 0) break;
     const auto b = static_cast<std::uint64_t>(*at_++);
-    // The tenth byte has room for one bit.
+    // The tenth byte can hold only one bit.
     if (shift == 63 && b > 1) break;
     v |= (b & 0x7F) << shift;
     if (b < 0x80) return v;

@@ -1,4 +1,4 @@
-// The Protobuf wire format by hand, as far as the codec needs it: varints, fixed64 and
+// A hand-written subset of the Protobuf wire format for the codec: varints, fixed64 and
 // length-delimited fields. Internal to runtime/consensus/raft.
 #pragma once
 
@@ -26,18 +26,18 @@ static_assert(std::endian::native == std::endian::little, "fixed64 is copied as 
   return (static_cast<std::size_t>(std::bit_width(v | 1)) + 6) / 7;
 }
 
-/// Size of a field with a varint value; nothing for zero, as proto3 has it.
+/// Returns the size of a varint field. As in proto3, a zero value is omitted and has size 0.
 [[nodiscard]] constexpr std::size_t field_size(std::uint32_t field, std::uint64_t v) noexcept {
   return v == 0 ? 0 : varint_size(tag(field, kind::varint)) + varint_size(v);
 }
 
-/// Size of tag and length of a length-delimited field.
+/// Returns the size of the tag and length of a length-delimited field.
 [[nodiscard]] constexpr std::size_t prefix_size(std::uint32_t field,
                                                 std::uint64_t length) noexcept {
   return varint_size(tag(field, kind::bytes)) + varint_size(length);
 }
 
-/// Writes forward into memory that is large enough.
+/// Writes fields sequentially. The caller must provide enough memory.
 class writer {
  public:
   explicit writer(std::byte* at) noexcept : at_(at) {}
@@ -71,16 +71,16 @@ class writer {
   std::byte* at_;
 };
 
-/// Reads fields one after the other. Once something does not fit, failed() stays true and next()
-/// gives false.
+/// Reads fields sequentially. After the first malformed field, failed() stays true and next()
+/// returns false.
 class reader {
  public:
-  /// `body` must outlive it.
+  /// `body` must outlive the reader.
   explicit reader(const slice& body) noexcept : reader(body.owner(), body.bytes()) {}
   explicit reader(slice&&) = delete;
 
-  /// The next field; false at the end or on an error. The value is then read or skipped by the
-  /// caller through exactly one of the functions below.
+  /// Advances to the next field; returns false at the end or on an error. The caller must then read
+  /// or skip the value with exactly one of the functions below.
   bool next();
   [[nodiscard]] std::uint32_t field() const noexcept { return field_; }
   [[nodiscard]] kind wire_kind() const noexcept { return kind_; }
@@ -88,13 +88,14 @@ class reader {
   [[nodiscard]] std::uint64_t varint();
   [[nodiscard]] std::uint64_t fixed64();
   [[nodiscard]] slice bytes();
-  /// The fields inside this one; no reference to the buffer is counted for them.
+  /// Returns a reader for the nested message in this field, without taking a reference to the
+  /// buffer.
   [[nodiscard]] reader fields() { return {owner_, raw_bytes()}; }
   void skip();
   void fail() noexcept { failed_ = true; }
   [[nodiscard]] bool failed() const noexcept { return failed_; }
 
-  /// A repeated uint64, packed or one by one.
+  /// Reads a repeated uint64 field, packed or unpacked.
   template <class Id>
   void repeated(std::vector<Id>& out) {
     if (kind_ == kind::varint) {

@@ -1,4 +1,5 @@
-// Little-endian integers in byte arrays: what every format of this folder is made of.
+// Reads and writes little-endian integers in byte arrays. All on-disk formats in this directory use
+// them.
 #pragma once
 
 #include <bit>

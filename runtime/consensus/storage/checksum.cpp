@@ -11,8 +11,9 @@
 namespace blixard::storage {
 namespace {
 
-// isa-l folds blocks of 256 bytes; below that it takes 18 to 54 ns, where the plain instruction
-// takes 3 to 29. A record has a header of 48 bytes and up to 7 of padding.
+// isa-l folds blocks of 256 bytes. On shorter input it takes 18 to 54 ns, while the plain
+// instruction takes 3 to 29 ns. Short input is common: a record has a 48-byte header and up to 7
+// bytes of padding.
 constexpr std::size_t folded_from = 256;
 
 #if defined(__x86_64__)
@@ -37,7 +38,7 @@ Word take(const unsigned char*& at) noexcept {
   return crc;
 }
 
-// Whoever asks before this is set gets the same from isa-l.
+// A call during static initialization, before this is set, uses isa-l and gets the same result.
 const bool has_instruction = __builtin_cpu_supports("sse4.2") != 0;
 
 #endif
@@ -50,7 +51,7 @@ std::uint32_t crc32c(std::uint32_t so_far, const void* data, std::size_t size) n
 #if defined(__x86_64__)
   if (size < folded_from && has_instruction) return by_instruction(so_far, bytes, size);
 #endif
-  // It takes a pointer to non-const, and only reads.
+  // crc32_iscsi() takes a non-const pointer but only reads from it.
   return crc32_iscsi(const_cast<unsigned char*>(bytes), static_cast<int>(size), so_far);
 }
 

@@ -1,5 +1,4 @@
-// CRC32C (Castagnoli) over the pieces of a record, by the processor's own instructions where it has
-// them.
+// Incremental CRC32C (Castagnoli), using CPU instructions where available.
 #pragma once
 
 #include <cstddef>
@@ -9,8 +8,8 @@ namespace blixard::storage {
 
 inline constexpr std::uint32_t crc_start = 0xFFFFFFFF;
 
-/// Continues a checksum: crc32c(crc32c(crc_start, a), b) is the one over a and b together. The
-/// value is stored as it is, without the final inversion of RFC 3720. Any thread.
+/// Continues a checksum: crc32c(crc32c(crc_start, a), b) is the checksum of a followed by b. The
+/// value is stored without the final inversion of RFC 3720. Thread-safe.
 [[nodiscard]] std::uint32_t crc32c(std::uint32_t so_far, const void* data,
                                    std::size_t size) noexcept;
 

@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::uint64_t packed_magic = 0x314B434150584C42;  // "BLXPACK1"
 constexpr std::size_t packed_head_bytes = 16;
-// Most calls take little or give nothing yet: room is cleared before it is filled.
+// Start small: the output space is zeroed before use, and most calls produce little or no output.
 constexpr std::size_t first_room_bytes = 4096;
 
 bool is_packed(const slice& data) noexcept {
@@ -71,13 +71,13 @@ result<slice> unpack(const slice& data) {
   if (!is_packed(data)) return data;
   const auto raw = raw_size(data);
   if (raw > limits::snapshot_max_bytes)
-    return fail(storage_errc::corrupt, "a packed snapshot exceeds the maximum size");
+    return fail(storage_errc::corrupt, "a compressed snapshot exceeds the maximum size");
   auto out = buffer::make(std::max<std::uint64_t>(raw, 1));
   const auto size =
       ZSTD_decompressDCtx(lent_decompressor{}.get(), out->data(), raw,
                           data.data() + packed_head_bytes, data.size() - packed_head_bytes);
   if (ZSTD_isError(size) || size != raw)
-    return fail(storage_errc::corrupt, "a packed snapshot is damaged");
+    return fail(storage_errc::corrupt, "a compressed snapshot is damaged");
   if (raw == 0) return slice{};
   const auto* begin = out->data();
   return slice{std::move(out), begin, raw};

@@ -1,10 +1,11 @@
-// Snapshot data, packed: what a node keeps in memory, on its disk and sends is one zstd frame.
+// Snapshot compression. A node keeps a snapshot as one zstd frame in memory, on disk and on the
+// wire.
 //
-// A state of a million keys is hundreds of megabytes in large parts alike. Packed once, on the
-// thread that encodes it, it costs nobody else anything: the chunks that go to a follower are parts
-// of the packed bytes, and so is what lies on the disk.
+// A state with a million keys takes hundreds of megabytes and is highly repetitive. It is
+// compressed once, on the thread that encodes it, so no other thread pays for compression. The file
+// on disk and the chunks sent to followers use the compressed bytes directly.
 //
-//   BLXPACK1 | raw bytes, 8 | one zstd frame with a checksum of the raw bytes
+//   BLXPACK1 | uncompressed size, 8 bytes | one zstd frame with a checksum of the uncompressed data
 #pragma once
 
 #include <cstdint>
@@ -17,7 +18,7 @@
 
 namespace blixard::storage {
 
-/// Packs bytes as they come.
+/// Compresses a stream of bytes.
 class packer {
  public:
   explicit packer(int level = 1);
@@ -26,7 +27,7 @@ class packer {
   ~packer();
 
   void add(std::span<const std::byte> bytes);
-  /// All that was added. Nothing can be added afterwards.
+  /// Returns the compressed data. Do not call add() afterwards.
   [[nodiscard]] slice finish();
 
  private:
@@ -38,11 +39,12 @@ class packer {
   std::uint64_t raw_bytes_ = 0;
 };
 
-/// How many raw bytes it has, as it says itself.
+/// Returns the uncompressed size that the header declares, or the size of `data` if it is not
+/// compressed.
 [[nodiscard]] std::uint64_t raw_size(const slice& data) noexcept;
 
-/// The raw bytes. What is not packed (it does not begin with the mark) comes back as it is. Error
-/// corrupt: it begins with the mark and is not whole, or is larger than limits::snapshot_max_bytes.
+/// Decompresses `data`. Data that does not start with the magic number is returned unchanged.
+/// Errors: corrupt if the compressed data is damaged or expands beyond limits::snapshot_max_bytes.
 [[nodiscard]] result<slice> unpack(const slice& data);
 
 }  // namespace blixard::storage

@@ -33,7 +33,7 @@ std::optional<node_json> parse(const std::vector<std::byte>& content) {
   const auto format = json.find("format");
   if (format == json.end() || !format->is_number_integer()) return std::nullopt;
   node_json found{format->get<int>(), {}};
-  if (found.format > format_version) return found;  // the rest is not ours to judge
+  if (found.format > format_version) return found;  // a newer format may have other fields
   const auto node = json.find("node_id");
   const auto cluster = json.find("cluster_id");
   if (node == json.end() || !node->is_number_unsigned()) return std::nullopt;
@@ -63,7 +63,8 @@ result<identity> stored_owner(file_system& fs, const std::string& dir) {
   if (!content) return tl::unexpected(content.error());
   const auto found = parse(*content);
   if (!found)
-    return fail(storage_errc::corrupt, file + " is damaged: it does not say whose data this is");
+    return fail(storage_errc::corrupt,
+                file + " is damaged: cannot read the node ID and cluster ID");
   if (found->format > format_version)
     return fail(storage_errc::too_new, file + " has format " + std::to_string(found->format) +
                                            ", but this version supports only " +

@@ -71,8 +71,9 @@ storage_error system_error(int sys, std::string_view what, std::string_view path
   message.append(what).append(" ").append(path).append(": ");
   message.append(std::generic_category().message(sys));
   if (code == storage_errc::no_space) message += "; free some space on this file system";
-  if (code == storage_errc::no_files) message += "; allow more of them (LimitNOFILE, ulimit -n)";
-  if (code == storage_errc::read_only) message += "; the node must be able to write there";
+  if (code == storage_errc::no_files)
+    message += "; raise the limit on open files (LimitNOFILE, ulimit -n)";
+  if (code == storage_errc::read_only) message += "; the node needs write access to this path";
   return {code, sys, std::move(message)};
 }
 

@@ -38,7 +38,7 @@ constexpr std::uint32_t high_half(std::uint64_t v) noexcept { return low_half(v 
 
 }  // namespace
 
-// The finalizer of SplitMix64: every bit of the result depends on all of both.
+// Uses the SplitMix64 finalizer, so every bit of the result depends on all bits of both inputs.
 std::uint64_t incarnation_of(std::uint64_t salt, std::uint64_t sequence) noexcept {
   if (salt == 0) return std::uint64_t{crc_start} << 32 | low_half(sequence);
   std::uint64_t x = salt + sequence * 0x9E3779B97F4A7C15;

@@ -1,11 +1,13 @@
-// The bytes of a log segment: one header, then records. README.md is the normative description.
+// The byte format of a log segment: one header, followed by records. README.md is the normative
+// description.
 //
-// A record is checked on its own (its checksum covers all of it) and in its place: it names the
-// segment life that it was written in (a recycled file keeps older records, and a client's value
-// may hold the bytes of any record that somebody can think of), the checksum of the record before
-// it, and how far the log was known to be durable when it was written. The last one tells, for
-// something unreadable in front of a good record, whether it was lost with a power cut (never
-// acknowledged) or damaged later.
+// A record's checksum covers the whole record. Three more fields tie the record to its position:
+// - The segment's incarnation. A recycled file still contains older records, and a client's value
+//   may contain bytes that look like a record.
+// - The checksum of the previous record.
+// - How far the log was durable when the record was written. If unreadable data precedes a valid
+//   record, this mark shows whether the data was lost in a power failure (and never acknowledged)
+//   or was damaged later.
 #pragma once
 
 #include <array>
@@ -21,7 +23,8 @@
 
 namespace blixard::storage {
 
-/// A place in the log: bytes into a segment. Grows with every write, whatever the index does.
+/// A position in the log: a segment and a byte offset. It grows with every write, even if the index
+/// goes back.
 struct wal_position {
   std::uint64_t segment = 0;  // sequence number, from 1
   std::uint64_t offset = 0;   // below 4 GiB
@@ -38,7 +41,8 @@ inline constexpr std::size_t record_header_bytes = 48;
 inline constexpr std::size_t record_align = 8;
 inline constexpr std::uint32_t record_magic = 0x52584C42;  // "BLXR"
 inline constexpr std::uint64_t segment_max_bytes = std::uint64_t{2} << 30;
-/// Payload of one record. Far above any command; keeps a damaged length from being believed.
+/// Maximum payload of one record. Far larger than any command; it guards against a damaged length
+/// field.
 inline constexpr std::size_t record_max_payload = 64 * limits::MiB;
 static_assert(limits::command_max_bytes < record_max_payload);
 static_assert(segment_header_bytes % record_align == 0 && record_header_bytes % record_align == 0);
@@ -46,32 +50,33 @@ static_assert(segment_header_bytes % record_align == 0 && record_header_bytes % 
 enum class record_type : std::uint8_t {
   normal = 1,    // an entry of the Raft log
   conf = 2,      // an entry that changes the configuration
-  snapshot = 3,  // a snapshot was installed: the log starts again behind (index, term); no payload
+  snapshot = 3,  // a snapshot was installed; the log restarts after (index, term); no payload
 };
 
-/// What tells the records of one life of a segment from all others, and from whatever clients can
-/// make up: the low half stands in each record, the high half is what its checksum begins with.
-/// `salt` is that of the data directory, which nobody else knows; 0: one of format 1 has none.
+/// Returns a segment's incarnation, which distinguishes its records from those of earlier uses of
+/// the file and from anything that a client could forge. Each record stores the low half; the high
+/// half is the initial value of its checksum. `salt` is the data directory's secret salt, or 0 for
+/// format 1, which has none.
 [[nodiscard]] std::uint64_t incarnation_of(std::uint64_t salt, std::uint64_t sequence) noexcept;
 
 /// The fixed part of a record, in host representation.
 struct record_header {
-  std::uint32_t length = 0;  // of the payload, without padding
+  std::uint32_t length = 0;  // payload size, without padding
   record_type type = record_type::normal;
-  std::uint64_t incarnation = 0;  // of the segment: incarnation_of()
-  std::uint32_t previous = 0;     // checksum of the record before, across segments
+  std::uint64_t incarnation = 0;  // the segment's incarnation_of()
+  std::uint32_t previous = 0;     // checksum of the previous record, even across segments
   log_index index;
   blixard::term term;
-  wal_position durable;  // everything before this was durable when the record was written
+  wal_position durable;  // the log was durable up to here when the record was written
 };
 
 /// The fixed part of a segment, in host representation.
 struct segment_header {
   std::uint64_t sequence = 0;
   node_id node;
-  wal_position end;            // where the segment before ends: what is behind that is not log
-  std::uint32_t previous = 0;  // checksum of the last record before
-  log_index last_index;        // tail of the log before this segment
+  wal_position end;            // end of the log in the previous segment; later bytes are ignored
+  std::uint32_t previous = 0;  // checksum of the last record in the previous segment
+  log_index last_index;        // last index of the log before this segment
   blixard::term last_term;
 };
 
@@ -82,18 +87,18 @@ struct segment_header {
   return record_header_bytes + padded(payload);
 }
 
-/// Writes the header of a record whose payload is `payload` to `at`; returns the checksum, which
-/// the next record carries as `previous`.
+/// Writes the header of a record with `payload` to `at`. Returns the checksum, which the next
+/// record stores as `previous`.
 std::uint32_t encode_record(std::byte* at, const record_header& head,
                             std::span<const std::byte> payload) noexcept;
 
-/// A header as it stands at `at` (record_header_bytes), unchecked but for magic, type and life.
+/// Decodes the record_header_bytes at `at`. Checks only the magic number, type and incarnation.
 [[nodiscard]] std::optional<record_header> decode_record(const std::byte* at,
                                                          std::uint64_t incarnation) noexcept;
-/// The checksum stored in a header.
+/// Returns the checksum stored in a record header.
 [[nodiscard]] std::uint32_t stored_checksum(const std::byte* at) noexcept;
-/// The checksum that a header, its payload and the padding ought to have; record_bytes(head.length)
-/// in all stand at `at`.
+/// Computes the checksum of a record's header, payload and padding. `at` must point to
+/// record_bytes(head.length) bytes.
 [[nodiscard]] std::uint32_t record_checksum(const std::byte* at,
                                             const record_header& head) noexcept;
 
@@ -102,7 +107,7 @@ using segment_header_block = std::array<std::byte, segment_header_bytes>;
 
 enum class segment_state : std::uint8_t {
   valid,
-  foreign,  // not a header of this sequence number: a spare or recycled file, or damage
+  foreign,  // no valid header for this sequence number: a spare or recycled file, or damage
   too_new,
 };
 struct decoded_segment {
@@ -112,7 +117,7 @@ struct decoded_segment {
 [[nodiscard]] decoded_segment decode_segment(std::span<const std::byte> block,
                                              std::uint64_t expected_sequence) noexcept;
 
-/// "000000000000002a.wal" for 42, and back.
+/// Converts between a sequence number and a file name: 42 is "000000000000002a.wal".
 [[nodiscard]] std::string segment_name(std::uint64_t sequence);
 [[nodiscard]] std::optional<std::uint64_t> segment_sequence(const std::string& name) noexcept;
 

@@ -1,4 +1,4 @@
-// See free_space.hpp.
+// Checks the free bytes and inodes of the data directory with statvfs(). See free_space.hpp.
 #include "runtime/consensus/storage/free_space.hpp"
 
 #include <sys/statvfs.h>
@@ -7,7 +7,7 @@
 namespace blixard::storage {
 namespace {
 
-// A VM takes about a dozen files.
+// A VM needs about a dozen files.
 constexpr fsfilcnt_t full_below_inodes = 16;
 constexpr fsfilcnt_t enough_from_inodes = 64;
 
@@ -18,8 +18,8 @@ free_space look_at_room(const std::string& data_dir, free_space before) {
   if (::access(data_dir.c_str(), W_OK) != 0 || ::statvfs(data_dir.c_str(), &fs) != 0)
     return free_space::read_only;
   const fsfilcnt_t wanted = before == free_space::full ? enough_from_inodes : full_below_inodes;
-  if (fs.f_files != 0 && fs.f_favail < wanted) return free_space::full;  // 0: it has no such limit
-  if (fs.f_blocks == 0) return free_space::enough;                       // it does not say
+  if (fs.f_files != 0 && fs.f_favail < wanted) return free_space::full;  // 0: no inode limit
+  if (fs.f_blocks == 0) return free_space::enough;                       // no size reported
   return room_with(std::uint64_t{fs.f_bavail} * fs.f_frsize, before);
 }
 

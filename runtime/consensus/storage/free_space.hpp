@@ -1,8 +1,8 @@
-// Whether the data directory takes more: what /readyz says of it, and what the cluster is told, so
-// that no new VM comes to a node that could not keep its disk.
+// Checks whether the data directory has free space. The result appears in /readyz and is reported
+// to the cluster, so that no new VM is placed on a node that cannot store its disk.
 //
-// The log notices late: its segments are there before they are needed. Between the two bounds
-// nothing changes, so that a disk near its end is not full and not full in turns.
+// The log itself would detect a full disk late, because its segments are preallocated. The two
+// thresholds provide hysteresis, so that a nearly full disk does not flap between states.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@ namespace blixard::storage {
 enum class free_space : std::uint8_t {
   enough,
   full,
-  read_only,  // for another reason than a lack of space
+  read_only,  // not writable for a reason other than lack of space
 };
 
 inline constexpr std::uint64_t full_below_bytes = 4 * limits::MiB;
@@ -26,7 +26,7 @@ inline constexpr std::uint64_t enough_from_bytes = 16 * limits::MiB;
   return free_bytes < wanted ? free_space::full : free_space::enough;
 }
 
-/// Of the file system as it is now. `before`: what was said of it the last time.
+/// Returns the current state of the file system. `before` is the previous result.
 [[nodiscard]] free_space look_at_room(const std::string& data_dir, free_space before);
 
 }  // namespace blixard::storage

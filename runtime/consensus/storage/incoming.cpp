@@ -117,7 +117,7 @@ void incoming_file::drop() {
   if (!file_ && !name_.index) return;
   file_.reset();
   name_ = {};
-  (void)fs_.unlink(path_);  // one that stays is replaced by the next
+  (void)fs_.unlink(path_);  // if this fails, the next transfer overwrites the file
 }
 
 }  // namespace blixard::storage

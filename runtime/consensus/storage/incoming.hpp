@@ -1,11 +1,10 @@
-// The part of a snapshot that has arrived from a peer, so that a restarted receiver asks for the
-// rest only.
+// Stores a partially received snapshot, so that a restarted receiver needs only the remainder.
 //
-//   snap/incoming      a head with the snapshot's name, then the chunks as they came
+//   snap/incoming      a header with the snapshot's name, then the chunks in order
 //
-// A cache and nothing more: it is never synced, each chunk is under a checksum that continues the
-// one before, and what a crash left is good up to the first one that is not. README.md has the
-// layout.
+// The file is only a cache and is never synced. Each chunk has a checksum that continues the
+// previous one, so after a crash the file is valid up to the first bad chunk. README.md describes
+// the layout.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +19,7 @@
 
 namespace blixard::storage {
 
-/// Which snapshot, and which bytes (raft::snapshot_name).
+/// Identifies a snapshot and its exact bytes (raft::snapshot_name).
 struct incoming_name {
   log_index index;
   blixard::term term;
@@ -30,7 +29,8 @@ struct incoming_name {
   friend bool operator==(const incoming_name&, const incoming_name&) = default;
 };
 
-/// What a start finds: the first `received` bytes of `data`, which has room for all.
+/// A partial snapshot found at startup. `data` is large enough for the whole snapshot, and its
+/// first `received` bytes are valid.
 struct incoming_snapshot {
   incoming_name name;
   ref<buffer> data;
@@ -42,17 +42,17 @@ class incoming_file {
   incoming_file(file_system& fs, const std::string& snap_dir)
       : fs_(fs), path_(snap_dir + "/incoming") {}
 
-  /// What is whole of it; later chunks are added there. Nothing: there is none, or it cannot be
-  /// read.
+  /// Loads the valid prefix of the file; later chunks are appended to it. Returns nothing if the
+  /// file is missing or unreadable.
   [[nodiscard]] std::optional<incoming_snapshot> load();
-  /// Adds the bytes at `offset`. Offset 0 begins anew; bytes that do not follow what is there are
-  /// passed over. After an error the file is gone.
+  /// Adds the bytes at `offset`. Offset 0 starts a new file. Bytes that are not contiguous with the
+  /// stored data are ignored. An error deletes the file.
   [[nodiscard]] result<void> add(const incoming_name& name, std::uint64_t offset,
                                  std::span<const std::byte> bytes);
   /// Removes the file, if there is one.
   void drop();
 
-  /// Of what is kept; index 0: nothing is.
+  /// Returns the name of the stored snapshot. Its index is 0 if nothing is stored.
   [[nodiscard]] const incoming_name& name() const noexcept { return name_; }
 
  private:
@@ -64,8 +64,8 @@ class incoming_file {
   std::unique_ptr<file> file_;
   incoming_name name_;
   std::uint64_t received_ = 0;
-  std::uint64_t end_ = 0;  // of the file
-  std::uint32_t crc_ = 0;  // of the last chunk
+  std::uint64_t end_ = 0;  // file offset of the next chunk
+  std::uint32_t crc_ = 0;  // checksum of the last chunk
 };
 
 }  // namespace blixard::storage

@@ -9,19 +9,19 @@ namespace blixard::storage {
 namespace {
 
 constexpr std::size_t chunk_bytes = 256 * limits::KiB;
-/// How far a file behind the log is searched for remains of the log.
+/// How many bytes of each file after the end of the log are searched for leftover records.
 constexpr std::uint64_t spare_search_bytes = 64 * limits::KiB;
 
-/// A segment's bytes in counted chunks: a record lies within one chunk, and its payload is a slice
-/// of that.
+/// Reads a segment in reference-counted chunks. Each record lies within one chunk, and its payload
+/// is a slice of that chunk.
 class segment_bytes {
  public:
   segment_bytes(std::unique_ptr<file> f, std::uint64_t size) : file_(std::move(f)), size_(size) {}
 
   [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
-  /// The disk refused to read a part of what was asked for; that part counts as zeros.
+  /// Returns true if the disk failed to read some sectors. They are treated as zeros.
   [[nodiscard]] bool unreadable() const noexcept { return unreadable_; }
-  /// `n` bytes at `offset`, or null where the file is shorter.
+  /// Returns `n` bytes at `offset`, or null if the file is too short.
   result<const std::byte*> at(std::uint64_t offset, std::uint64_t n) {
     if (offset + n > size_) return nullptr;
     if (offset < start_ || offset + n > start_ + filled_) {
@@ -30,14 +30,15 @@ class segment_bytes {
     }
     return chunk_->data() + (offset - start_);
   }
-  /// What is at hand from `offset` on, at least a record's header; empty at the end of the file.
+  /// Returns the buffered bytes from `offset` on: at least a record header, or nothing at the end
+  /// of the file.
   result<std::span<const std::byte>> window(std::uint64_t offset) {
     const auto head = at(offset, record_header_bytes);
     if (!head) return tl::unexpected(head.error());
     if (*head == nullptr) return std::span<const std::byte>{};
     return std::span{*head, static_cast<std::size_t>(start_ + filled_ - offset)};
   }
-  /// The same as a slice. Precondition: at(offset, n) has just succeeded.
+  /// Returns `n` bytes at `offset` as a slice. Precondition: at(offset, n) has just succeeded.
   [[nodiscard]] slice share(std::uint64_t offset, std::size_t n) const {
     if (n == 0) return {};
     return {chunk_, chunk_->data() + (offset - start_), n};
@@ -81,19 +82,19 @@ struct found_file {
 };
 
 enum class reading : std::uint8_t {
-  good,     // checksum and life are right
-  nothing,  // no record of this life begins here
-  pieces,   // begins like one, but is not whole
+  good,     // the checksum and incarnation are correct
+  nothing,  // no record of this incarnation starts here
+  pieces,   // starts like a record, but is incomplete or damaged
 };
 
 struct read_record {
   reading state = reading::nothing;
   record_header head;
   std::uint32_t checksum = 0;
-  std::uint64_t bytes = 0;  // of the record; for pieces: what it claims, within the file
+  std::uint64_t bytes = 0;  // record size; if partial, the declared size capped at the file's end
 };
 
-/// Looks at one place.
+/// Reads and checks the record at `offset`.
 result<read_record> read_at(found_file& f, std::uint64_t offset) {
   segment_bytes& in = *f.bytes;
   read_record found;
@@ -114,14 +115,15 @@ result<read_record> read_at(found_file& f, std::uint64_t offset) {
   return found;
 }
 
-/// What lies behind a place where reading stopped.
+/// The records found after the position where the scan stopped.
 struct remains {
-  std::uint64_t end = 0;     // of the last piece; 0: nothing
-  bool later_write = false;  // a good record, written when the place was durable already
+  std::uint64_t end = 0;     // end offset of the last complete or partial record; 0 if none
+  bool later_write = false;  // a valid record was written after that position became durable
   log_index highest;
 };
 
-/// Searches [from, to) of one file for records of its life. `found` may be empty.
+/// Searches [from, to) of one file for records of its incarnation. The callback `found` is
+/// optional.
 result<void> search(found_file& f, wal_position stopped, std::uint64_t from, std::uint64_t to,
                     remains& out, const std::function<void(const seen_record&)>& found = {}) {
   segment_bytes& in = *f.bytes;
@@ -154,7 +156,7 @@ result<void> search(found_file& f, wal_position stopped, std::uint64_t from, std
   return {};
 }
 
-/// One walk; a member function per step.
+/// Performs one scan of the log.
 class walker {
  public:
   walker(file_system& fs, const std::string& dir, const known_log& log,
@@ -212,14 +214,14 @@ class walker {
     return {};
   }
 
-  /// The header of the segment after i, if it is there and valid.
+  /// Returns the header of the segment after segment i, or null if it is missing or invalid.
   [[nodiscard]] const segment_header* successor(std::size_t i) const {
     if (i + 1 >= files_.size() || files_[i + 1].sequence != files_[i].sequence + 1) return nullptr;
     const auto& header = files_[i + 1].header;
     return header.state == segment_state::valid ? &header.head : nullptr;
   }
 
-  /// Reads the records of segment i. Returns whether the log goes on in the next.
+  /// Reads the records of segment i. Returns true if the log continues in the next segment.
   result<bool> read_segment(std::size_t i) {
     found_file& f = files_[i];
     if (i == 0) out_.previous = f.header.head.previous;
@@ -240,7 +242,7 @@ class walker {
     return !out_.corrupt;
   }
 
-  /// Takes the record at the end, if it is the next one.
+  /// Consumes the record at the current end, if it is the next record of the log.
   result<bool> take_record(found_file& f) {
     const auto record = read_at(f, out_.end.offset);
     if (!record) return tl::unexpected(record.error());
@@ -260,7 +262,8 @@ class walker {
     return true;
   }
 
-  /// Decides what the end in file i is, and sorts the files behind it.
+  /// Decides whether the end in file i is clean, torn or damaged, and classifies the later files as
+  /// spares or junk.
   result<void> judge_end(std::size_t i) {
     bool later_write = false;
     bool unreadable = false;
@@ -271,7 +274,8 @@ class walker {
       const std::uint64_t from = last ? out_.end.offset : 0;
       const std::uint64_t to = last ? f.bytes->size() : spare_search_bytes;
       if (auto done = search(f, out_.end, from, to, rest); !done) return done;
-      // A valid header behind the end: the segment in front of it is missing or its header is bad.
+      // A valid header after the end means that the preceding segment is missing or has a bad
+      // header.
       if (!last && f.header.state == segment_state::valid) later_write = true;
       later_write |= rest.later_write;
       unreadable |= f.bytes->unreadable();
@@ -307,7 +311,7 @@ class walker {
     return {};
   }
 
-  /// The file ends within a record's header. Returns where, or 0 if there is no such header.
+  /// Returns the file size if the file ends in the middle of a record header, otherwise 0.
   static result<std::uint64_t> broken_header(found_file& f, std::uint64_t from) {
     const std::uint64_t size = f.bytes->size();
     if (from >= size || size - from >= record_header_bytes) return 0;
@@ -364,7 +368,8 @@ std::string log_image::add(const seen_record& record) {
   }
   if (!head.index || head.index > last_index().next()) return "an entry is missing before this one";
   if (head.index <= base_index_) {
-    // Replaces entries of which only the tail is known (first segment after a compaction).
+    // The record overwrites entries that precede the first segment, which happens after a
+    // compaction.
     entries_.clear();
     base_index_ = head.index.prev();
     base_term_ = blixard::term{};

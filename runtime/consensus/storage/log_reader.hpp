@@ -1,16 +1,18 @@
-// Reads a log from its files: which records are good, where it ends, and whether that end is
-// honest.
+// Reads the log from its segment files, and determines which records are valid, where the log ends
+// and whether it is damaged.
 //
-// The walk goes through the segments in order and stops at the first thing that is not the next
-// record. Three explanations are told apart:
-//   nothing there      zeros, or a record of an earlier life of a recycled file: the log ends here
-//   a torn tail        a record (or several) of the last write, which a power cut left in pieces:
-//                      never acknowledged, may be cut
-//   damage             something that was durable is not readable any more
-// It is damage if the segment goes on (its successor says where it ends), if a good record behind
-// it was written when this place was durable already, or if it lies below the durable mark of
-// `meta`. Good records of the same unsynced write prove nothing: disks persist the sectors of one
-// write in any order.
+// The scan reads the segments in order and stops at the first position that does not hold the next
+// record. It distinguishes three causes:
+//
+//   clean end   zeros, or a record from an earlier incarnation of a recycled file
+//   torn tail   records of the last write that a power failure left incomplete; they were never
+//               acknowledged and can be truncated
+//   damage      data that was durable is no longer readable
+//
+// It is damage if the segment should continue (the next segment's header records its end), if a
+// later valid record was written after this position became durable, or if the position is below
+// the durable mark in `meta`. Valid records from the same unsynced write prove nothing, because
+// disks persist the sectors of a write in any order.
 #pragma once
 
 #include <functional>
@@ -30,22 +32,23 @@ namespace blixard::storage {
 struct live_segment {
   std::uint64_t sequence = 0;
   std::uint64_t file_bytes = 0;
-  log_index before;     // last index of the log in front of this segment
-  log_index max_index;  // highest index of an entry in it; 0: none
+  log_index before;     // last index of the log before this segment
+  log_index max_index;  // highest entry index in the segment; 0 if none
 };
 
-/// Where the log ends and what else lies around.
+/// The result of a scan: where the log ends, and which other files exist.
 struct log_walk {
   std::vector<live_segment> live;
-  wal_position end;            // the next record goes here; offset 0: into a segment not begun
-  wal_position settled;        // up to here it was durable when the last record was written
+  wal_position end;            // position of the next record; offset 0 means a new segment
+  wal_position settled;        // highest durable mark among the records
   std::uint32_t previous = 0;  // checksum of the last record
-  bool cut = false;            // remains of a torn tail lie behind the end
+  bool cut = false;            // a torn tail follows the end
   std::uint64_t torn_bytes = 0;
-  log_index highest_seen;  // also of readable records behind damage
+  log_index highest_seen;  // includes readable records after the damage
   std::optional<damage> corrupt;
-  std::vector<std::uint64_t> spares;  // files behind the log, without any of its records
-  std::vector<std::uint64_t> junk;    // files behind the log with remains of it
+  /// Files after the end of the log that hold none of its records.
+  std::vector<std::uint64_t> spares;
+  std::vector<std::uint64_t> junk;  // files after the end of the log that hold leftover records
 };
 
 struct seen_record {
@@ -54,33 +57,35 @@ struct seen_record {
   slice payload;  // refers to the buffer that the file was read into
 };
 
-/// Who listens to a walk. The returned text is why the record cannot be here (empty: it can).
+/// Callbacks for a scan. `segment` and `record` return an empty string to accept the item, or the
+/// reason why it is invalid at this position.
 struct log_listener {
   std::function<std::string(const segment_header&)> segment;
   std::function<std::string(const seen_record&)> record;
-  /// May be empty: the whole records behind damage, which are no part of the log any more.
+  /// Optional. Receives the valid records that follow damage, which are no longer part of the log.
   std::function<void(const seen_record&)> behind = {};
 };
 
-/// What `meta` tells about a log.
+/// The information about the log that comes from `meta`.
 struct known_log {
   node_id node;
-  std::uint64_t salt = 0;  // life_of()
-  wal_position durable;    // everything before it was durable
+  std::uint64_t salt = 0;  // see incarnation_of()
+  wal_position durable;    // the log was durable up to here
 };
 
-/// Walks the segments in `dir`. Changes nothing. Errors: io, too_new, other_owner.
+/// Scans the segments in `dir` without changing anything. Errors: io, too_new, other_owner.
 [[nodiscard]] result<log_walk> walk_log(file_system& fs, const std::string& dir,
                                         const known_log& log, const log_listener& listener);
 
-/// The Raft log that a walk amounts to: appends, overwrites and snapshot marks replayed.
+/// Rebuilds the Raft log from a scan by replaying appends, overwrites and snapshot marks.
 class log_image {
  public:
-  /// The log in front of the first segment is unknown but for its tail.
+  /// Checks that a segment continues the log. For the first segment, takes the preceding index and
+  /// term from its header.
   [[nodiscard]] std::string begin_segment(const segment_header& head);
   [[nodiscard]] std::string add(const seen_record& record);
-  /// Applies a stored snapshot: drops entries up to it, or all where they disagree.
-  /// Returns whether all was dropped, so that the log must start again behind the snapshot.
+  /// Applies a stored snapshot: drops the entries up to its index, or all entries if the log does
+  /// not match it. Returns true in the second case; the log must then restart after the snapshot.
   bool install(log_index index, blixard::term term);
 
   [[nodiscard]] std::vector<entry>& entries() noexcept { return entries_; }
@@ -92,7 +97,7 @@ class log_image {
  private:
   std::vector<entry> entries_;  // contiguous, from base_index_ + 1
   log_index base_index_;
-  blixard::term base_term_;  // 0: unknown
+  blixard::term base_term_;  // 0 if unknown
   bool started_ = false;
 };
 

@@ -86,7 +86,7 @@ result<loaded_meta> meta_file::load(file_system& fs, const std::string& dir, nod
   const auto here = (*handle)->identity();
   std::array<unsigned, 2> bad_of_slot{};
   for (std::size_t i = 0; i < copies; ++i) {
-    // A sector that cannot be read is a bad copy like any other.
+    // An unreadable sector counts as a bad copy.
     block bytes{};
     std::optional<copy> c;
     const auto got = (*handle)->pread(bytes, i * copy_distance);
@@ -118,7 +118,7 @@ result<meta_file> meta_file::make(file_system& fs, const std::string& dir, node_
 }
 
 result<void> meta_file::renew(file_system& fs, const std::string& dir, const meta_state& state) {
-  // Versions go on from the file before: a block of that one must not look newer.
+  // Continue the old file's version numbers, so that a block from that file never looks newer.
   const auto content = [&](file& into) {
     identity_ = into.identity();
     std::vector<std::byte> bytes(file_bytes);

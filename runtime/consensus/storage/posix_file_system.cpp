@@ -1,4 +1,5 @@
-// The real file system: libc calls, each error turned into a storage_error with the path.
+// The real file system. Wraps libc calls and converts each error into a storage_error that includes
+// the path.
 #include <dirent.h>
 #include <fcntl.h>
 #include <sys/file.h>
@@ -28,9 +29,10 @@ namespace blixard::storage {
 namespace {
 
 constexpr std::uint64_t fill_chunk_bytes = 1 << 20;
-constexpr std::uint64_t fill_max_bytes = 64 * fill_chunk_bytes;  // in one call: others wait for it
+constexpr std::uint64_t fill_max_bytes = 64 * fill_chunk_bytes;  // per call, which blocks
 
-/// A child holds the lock of a node that was killed until it runs a program of its own.
+/// How long to wait for the lock. A forked child of a killed node holds the lock until it calls
+/// exec.
 constexpr std::chrono::seconds lock_wait{2};
 constexpr std::chrono::milliseconds lock_retry{20};
 
@@ -56,7 +58,7 @@ class posix_file final : public file {
   }
 
   result<void> pwritev(std::span<const iovec> pieces, std::uint64_t offset) override {
-    std::size_t skip = 0;  // bytes of the first piece that are written already
+    std::size_t skip = 0;  // bytes of the first buffer that are already written
     while (!pieces.empty()) {
       if (skip == pieces.front().iov_len) {
         pieces = pieces.subspan(1);
@@ -94,12 +96,12 @@ class posix_file final : public file {
       if (errno != EOPNOTSUPP && errno != ENOSYS) return fail_sys("allocate", path_);
     } else {
       struct stat now {};
-      constexpr std::uint64_t block_bytes = 512;  // of st_blocks
+      constexpr std::uint64_t block_bytes = 512;  // the unit of st_blocks
       if (::fstat(fd_.get(), &now) == 0 &&
           static_cast<std::uint64_t>(now.st_blocks) * block_bytes >= size)
         return {};
-      // ZFS says yes and keeps nothing.
-      if (::ftruncate(fd_.get(), static_cast<off_t>(at)) != 0) return fail_sys("cut", path_);
+      // On ZFS, fallocate() succeeds without reserving any space.
+      if (::ftruncate(fd_.get(), static_cast<off_t>(at)) != 0) return fail_sys("truncate", path_);
     }
     return fill(at, std::min(size, at + fill_max_bytes));
   }
@@ -109,7 +111,7 @@ class posix_file final : public file {
     return static_cast<std::uint64_t>(st.st_size);
   }
   void start_writeback(std::uint64_t offset, std::uint64_t size) override {
-    // Only a hint: the sync that counts reports the errors.
+    // This is only a hint; the later sync reports any errors.
     (void)::sync_file_range(fd_.get(), static_cast<off_t>(offset), static_cast<off_t>(size),
                             SYNC_FILE_RANGE_WRITE);
   }
@@ -119,7 +121,7 @@ class posix_file final : public file {
   static int batch(std::size_t pieces) {
     return static_cast<int>(std::min<std::size_t>(pieces, IOV_MAX));
   }
-  /// With bytes that no file system makes smaller.
+  /// Fills the range with incompressible bytes.
   result<void> fill(std::uint64_t from, std::uint64_t to) {
     std::vector<std::uint64_t> noise(fill_chunk_bytes / sizeof(std::uint64_t));
     std::mt19937_64 next{from};
@@ -165,16 +167,16 @@ int flags_of(open_mode mode) {
   return O_RDONLY;
 }
 
-// Below this a file is gone in less time than it takes to wake a thread.
+// Freeing a smaller file takes less time than waking a thread.
 constexpr off_t slow_to_free_bytes = 1 << 20;
-// So much is freed at once: a sync of another file waits for it (ext4), 0.3 ms a mebibyte.
+// Bytes freed per step. On ext4, syncs of other files wait for the step, 0.3 ms per MiB.
 constexpr off_t freed_at_once_bytes = 2 << 20;
 constexpr std::chrono::milliseconds between_frees{2};
 
 }  // namespace
 
-// A file whose name is gone lives on until it is closed: that is what takes long. Any thread may
-// hand one in; the thread starts with the first.
+// Frees unlinked files in the background. An unlinked file exists until it is closed, and closing
+// it is the slow part. close_later() is thread-safe and starts the thread on first use.
 class posix_file_system::remover {
  public:
   remover() = default;
@@ -192,7 +194,7 @@ class posix_file_system::remover {
   void close_later(unique_fd file) {
     const std::lock_guard guard(lock_);
     if (!thread_.joinable()) start();
-    if (!thread_.joinable()) return;  // closed here
+    if (!thread_.joinable()) return;  // no thread: the file is closed here
     files_.push_back(std::move(file));
     changed_.notify_one();
   }
@@ -202,7 +204,7 @@ class posix_file_system::remover {
     try {
       thread_ = std::thread([this] { run(); });
     } catch (const std::system_error&) {
-      // No thread to be had now: perhaps the next time.
+      // The thread could not be created. The next call tries again.
     }
   }
   void run() {
@@ -218,10 +220,11 @@ class posix_file_system::remover {
       guard.lock();
     }
   }
-  // To nothing, bit by bit; at once when this object ends, or where it cannot be done.
+  // Truncates the file step by step. If truncation fails or this object is being destroyed, closing
+  // the file frees the rest.
   void shrink(const unique_fd& file) {
     struct stat st {};
-    if (::fstat(file.get(), &st) != 0 || st.st_nlink != 0) return;  // it has another name
+    if (::fstat(file.get(), &st) != 0 || st.st_nlink != 0) return;  // has another hard link
     for (off_t left = st.st_size - freed_at_once_bytes; left > 0; left -= freed_at_once_bytes) {
       if (::ftruncate(file.get(), left) != 0) return;
       std::unique_lock guard(lock_);
@@ -308,10 +311,10 @@ result<void> posix_file_system::make_dir(const std::string& path) {
     const std::string part = path.substr(0, end);
     const bool made = ::mkdir(part.c_str(), 0750) == 0;
     struct stat st {};
-    // Where it exists, mkdir may also say that the file system is read-only.
+    // For an existing directory, mkdir can also return EROFS.
     if (!made && (errno == EEXIST || errno == EROFS) && ::stat(part.c_str(), &st) == 0) continue;
-    if (!made) return fail_sys("make the directory", part);
-    // A new directory is as lost as its content if its own name is not durable.
+    if (!made) return fail_sys("create the directory", part);
+    // Sync the parent. Otherwise a crash could lose the new directory with all its contents.
     const auto slash = part.rfind('/');
     const std::string parent = slash == std::string::npos ? "." : part.substr(0, slash + 1);
     if (auto done = sync_dir(parent); !done) return done;

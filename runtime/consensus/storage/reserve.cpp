@@ -14,7 +14,7 @@ void reserve::keep(std::uint64_t bytes, std::uint64_t free) {
   if (file_->allocate(bytes))
     size_ = file_->size().value_or(bytes);
   else
-    (void)file_->truncate(size_);  // a part of it may be there
+    (void)file_->truncate(size_);  // undo a partial allocation
 }
 
 void reserve::give_up() {

@@ -1,8 +1,9 @@
-// Space that is kept for the day on which there is none: the file `reserve`.
+// The `reserve` file holds back space for recovering from a full disk.
 //
-// A full disk takes no entries, so no snapshot that covers them, so no segment of the log can go:
-// a node whose own log has filled the disk would never get out of that. What it takes to get out
-// fits into this file, which is given up for that alone.
+// A full disk accepts no entries. Without new entries there is no new snapshot, and without a
+// snapshot no log segment can be deleted. A node whose own log filled the disk could therefore
+// never recover. The reserve is large enough for the snapshot that breaks this cycle, and is
+// released only for that purpose.
 #pragma once
 
 #include <cstdint>
@@ -15,19 +16,19 @@ namespace blixard::storage {
 
 class reserve {
  public:
-  /// Finds what a former process left. Nothing here is an error: without it a full disk waits for
-  /// somebody to make space, that is all.
+  /// Opens or creates the file. Errors are ignored: without a reserve, an operator has to free
+  /// space on a full disk.
   reserve(file_system& fs, const std::string& dir);
 
-  /// Makes it `bytes` large if it is smaller and there is twice what that takes.
+  /// Grows the file to `bytes` if it is smaller and the free space is at least twice the growth.
   void keep(std::uint64_t bytes, std::uint64_t free);
-  /// Its space is free when this returns.
+  /// Releases the reserve. Its space is free when this returns.
   void give_up();
-  /// 0: it was given up, or there was no space for it yet.
+  /// Returns 0 if the reserve was released or could not be allocated yet.
   [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
 
  private:
-  std::unique_ptr<file> file_;  // stays open: a descriptor may be what is lacking, too
+  std::unique_ptr<file> file_;  // kept open, because file descriptors may run out too
   std::uint64_t size_ = 0;
 };
 

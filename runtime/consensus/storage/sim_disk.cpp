@@ -1,7 +1,6 @@
-// How the simulation works: a file has two images, what reads see and what the platter holds.
-// Writes change the first at once and are queued for the second; a sync moves a file's queue over;
-// a crash moves some of it and forgets the rest. Name changes have a queue of their own per
-// directory entry.
+// Each simulated file has two images: the content that reads see, and the durable content. A write
+// changes the first immediately and is queued for the second. A sync applies the file's queue; a
+// crash applies part of it and drops the rest. Name changes have a separate queue.
 #include "runtime/consensus/storage/sim_disk.hpp"
 
 #include <algorithm>
@@ -23,10 +22,10 @@ constexpr std::uint64_t sector = limits::sector_bytes;
 struct data_op {
   std::uint64_t order = 0;
   bool resize = false;
-  std::uint64_t offset = 0;  // or the new size
+  std::uint64_t offset = 0;  // for a resize, the new size
   bytes data;
 
-  /// A write counts once per sector that it touches, a resize once.
+  /// Returns the number of sectors that a write touches, or 1 for a resize.
   [[nodiscard]] std::size_t units() const {
     if (resize || data.empty()) return 1;
     return static_cast<std::size_t>((offset + data.size() - 1) / sector - offset / sector + 1);
@@ -34,7 +33,7 @@ struct data_op {
 };
 
 struct inode {
-  std::uint64_t born = 0;  // tells it from its copies
+  std::uint64_t born = 0;  // birth time; distinguishes the file from its copies
   bytes live;
   bytes durable;
   std::deque<data_op> queue;
@@ -45,8 +44,8 @@ struct name_op {
   std::uint64_t order = 0;
   std::string dir;
   std::string path;
-  inode_ptr target;    // null: unlink
-  std::string remove;  // the old name of a rename, else empty
+  inode_ptr target;    // null for an unlink
+  std::string remove;  // the old name of a rename, otherwise empty
 };
 
 std::string dir_of(const std::string& path) {
@@ -54,7 +53,7 @@ std::string dir_of(const std::string& path) {
   return slash == std::string::npos ? std::string{"."} : path.substr(0, slash);
 }
 
-/// Puts the sectors of `op` for which `keep(i)` holds into `image`.
+/// Applies the sectors of `op` for which `keep(i)` is true to `image`.
 template <class Keep>
 void settle(bytes& image, const data_op& op, Keep keep) {
   if (op.resize) {
@@ -74,7 +73,7 @@ void settle(bytes& image, const data_op& op, Keep keep) {
   }
 }
 
-/// The whole of it.
+/// Applies all of `op` to `image`.
 void settle(bytes& image, const data_op& op) {
   if (op.resize) return image.resize(op.offset);
   if (op.data.empty()) return;
@@ -104,7 +103,7 @@ struct sim_disk::state {
   std::uint64_t random = 0;
   std::uint64_t order = 0;
   std::uint64_t files_made = 0;
-  std::uint64_t incarnation = 0;  // open files of an earlier one are dead
+  std::uint64_t incarnation = 0;  // files opened in an earlier incarnation are invalid
   std::uint64_t fail_sync_in = 0;
   std::uint64_t fail_write_in = 0;
   int fail_sync_sys = 0;
@@ -114,8 +113,8 @@ struct sim_disk::state {
   std::uint64_t writes = 0;
   std::uint64_t bytes_written = 0;
   std::uint64_t lies = 0;
-  std::uint64_t power_lost_in = 0;  // calls
-  std::uint64_t lose_write_in = 0;  // sectors
+  std::uint64_t power_lost_in = 0;  // countdown in calls
+  std::uint64_t lose_write_in = 0;  // countdown in sectors
   std::uint64_t misdirect_in = 0;
   bool powerless = false;
 
@@ -143,7 +142,7 @@ struct sim_disk::state {
     settle_name(names, op);
     name_queue.push_back(std::move(op));
   }
-  /// Every file that exists in either view, once, in an order that does not depend on addresses.
+  /// Returns each file in either image once, in an order that does not depend on memory addresses.
   [[nodiscard]] std::vector<inode_ptr> files() const {
     std::vector<inode_ptr> all;
     const auto add = [&all](const inode_ptr& node) {
@@ -154,12 +153,13 @@ struct sim_disk::state {
     for (const auto& op : name_queue) add(op.target);
     return all;
   }
-  /// Counts a call that changes or syncs something. True: the power fails, or failed, in it.
+  /// Counts a call that changes or syncs something. Returns true if the power fails now or has
+  /// already failed.
   bool power_fails() {
     if (power_lost_in != 0 && --power_lost_in == 0) powerless = true;
     return powerless;
   }
-  /// The errno that this sync is to fail with; 0: it may go on.
+  /// Returns the errno that this sync must fail with, or 0 if it succeeds.
   int sync_fault() {
     if (power_fails()) return EIO;
     if (fail_sync_in != 0 && --fail_sync_in == 0) return fail_sync_sys;
@@ -175,7 +175,8 @@ struct sim_disk::state {
   void restart_from_durable();
 };
 
-/// Changes what reads see, and queues what the platter gets: whole, in part or somewhere else.
+/// Changes the content that reads see, and queues the write for the durable image. Injected faults
+/// may drop or misdirect sectors.
 void sim_disk::state::write(inode& node, data_op op) {
   settle(node.live, op);
   op.order = ++order;
@@ -205,7 +206,7 @@ void sim_disk::state::write(inode& node, data_op op) {
   }
 }
 
-/// A failed sync: some of the sectors were written, nobody will try the others again.
+/// Simulates a failed sync: some sectors are written, and the others are never retried.
 void sim_disk::state::forget(inode& node) {
   for (const auto& op : node.queue)
     settle(node.durable, op, [this](std::size_t) {
@@ -264,7 +265,7 @@ class sim_file final : public file {
     ++disk_->writes;
     disk_->bytes_written += op.data.size();
     if (const int sys = write_fault(op); sys != 0) {
-      // A part of it arrives, as with a real disk.
+      // Part of the data is written, as on a real disk.
       op.data.resize(disk_->next() % op.data.size());
       if (!op.data.empty()) disk_->write(*node_, std::move(op));
       return tl::unexpected(system_error(sys, "write", path_));
@@ -330,7 +331,7 @@ class sim_file final : public file {
 
 namespace {
 
-/// Gives the lock back, unless the process that held it has died in between.
+/// Releases the lock on destruction, unless the simulated process that took it has died.
 class sim_lock final : public file_lock {
  public:
   explicit sim_lock(std::function<void()> release) : release_(std::move(release)) {}
@@ -429,7 +430,7 @@ result<disk_size> sim_disk::space(const std::string&) {
 }
 
 result<void> sim_disk::make_dir(const std::string& path) {
-  // Directories are durable at once: nothing here depends on losing one.
+  // Directories are durable immediately, because no test depends on losing one.
   for (std::string part = path; !state_->dirs.contains(part); part = dir_of(part))
     state_->dirs.insert(part);
   return {};
@@ -473,7 +474,7 @@ std::size_t sim_disk::pending() const noexcept {
 void sim_disk::crash_keeping_first(std::size_t n) {
   struct step {
     std::uint64_t order;
-    inode_ptr node;  // null: a name change
+    inode_ptr node;  // null for a name change
     std::size_t at;
   };
   std::vector<step> steps;
@@ -534,8 +535,8 @@ void sim_disk::kill_process() {
   ++state_->incarnation;
 }
 
-/// Changes both images. What is still queued would write over the damage at the next sync, so that
-/// the damage is queued behind it.
+/// Corrupts both images. Queued writes would overwrite the damage at the next sync, so the damage
+/// is also queued after them.
 void sim_disk::state::spoil(inode& node, data_op op) {
   settle(node.live, op);
   const std::uint64_t end = op.resize ? op.offset : op.offset + op.data.size();
@@ -576,7 +577,7 @@ bool sim_disk::rot(const std::string& dir) {
   std::erase_if(candidates, [this](const std::string& path) { return content(path).empty(); });
   if (candidates.empty()) return false;
   const auto& path = candidates[state_->next() % candidates.size()];
-  // One after the other: in which order arguments are evaluated differs between compilers.
+  // Use separate statements, because the order of argument evaluation differs between compilers.
   const auto bit = static_cast<unsigned>(state_->next() % 8);
   const auto offset = state_->next() % content(path).size();
   flip_bit(path, offset, bit);

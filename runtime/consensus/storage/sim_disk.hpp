@@ -1,7 +1,8 @@
-// A disk in memory that does what real disks do to data that was not synced, and worse.
+// An in-memory disk for tests. It loses unsynced data as real disks do, and can inject other
+// faults.
 //
-// Deterministic: everything follows from the seed and the calls. Copying the disk copies its whole
-// state, so that a test can try every possible crash from one point:
+// The disk is deterministic: its behavior depends only on the seed and the calls. Copying it copies
+// its whole state, so a test can try every possible crash from one point:
 //
 //   for (std::size_t n = 0; n <= disk.pending(); ++n) {
 //     sim_disk after = disk;
@@ -9,7 +10,8 @@
 //     ... recover from `after` ...
 //   }
 //
-// One thread. Paths are plain strings; directories exist once made.
+// Not thread-safe. Paths are plain strings, and directories are durable as soon as they are
+// created.
 #pragma once
 
 #include <cstdint>
@@ -23,23 +25,23 @@
 
 namespace blixard::storage {
 
-/// How often the disk misbehaves by itself, in parts per million of the calls; 0 is never.
+/// The rates of random faults, in parts per million of the calls; 0 means never.
 struct disk_faults {
-  std::uint32_t sync_error_ppm = 0;  // sync fails with EIO, the data stays unsynced
-  /// A failed sync of a file forgets what it could not write: reads still see it, later syncs
-  /// succeed without it, as the page cache of Linux does (Rebello et al. 2020).
+  std::uint32_t sync_error_ppm = 0;  // sync fails with EIO; the data stays unsynced
+  /// A failed file sync drops the data that it could not write. Reads still see the data, but later
+  /// syncs succeed without writing it, as with the Linux page cache (Rebello et al. 2020).
   bool failed_sync_forgets = false;
-  std::uint32_t write_error_ppm = 0;        // pwritev fails with EIO after a part of it
-  std::uint32_t lost_write_ppm = 0;         // a sector write is acknowledged and never happens
-  std::uint32_t misdirected_write_ppm = 0;  // a sector lands on another sector of the same file
-  std::uint64_t capacity_bytes = 0;         // ENOSPC above so many bytes in all files; 0: no limit
-  std::uint64_t taken_bytes = 0;            // of these, by files of somebody else
+  std::uint32_t write_error_ppm = 0;        // pwritev fails with EIO after a partial write
+  std::uint32_t lost_write_ppm = 0;         // a sector write is acknowledged but lost
+  std::uint32_t misdirected_write_ppm = 0;  // a sector is written elsewhere in the same file
+  std::uint64_t capacity_bytes = 0;         // ENOSPC above this total; 0 means unlimited
+  std::uint64_t taken_bytes = 0;            // capacity used by other programs' files
 };
 
 class sim_disk final : public file_system {
  public:
   explicit sim_disk(std::uint64_t seed = 1);
-  /// Copies are independent. Open files and locks stay with the disk that they were opened on.
+  /// The copy is independent. Open files and locks stay with the original.
   sim_disk(const sim_disk& other);
   sim_disk& operator=(const sim_disk&) = delete;
   ~sim_disk() override;
@@ -55,56 +57,60 @@ class sim_disk final : public file_system {
   result<void> sync_dir(const std::string& dir) override;
 
   void set_faults(const disk_faults& faults);
-  /// The nth call from now (1: the next) fails with this errno; 0 disarms. Syncs of files and of
-  /// directories count alike.
+  /// Makes the nth call from now (1 is the next; 0 disarms) fail with errno `sys`. File syncs and
+  /// directory syncs both count.
   void fail_sync(std::uint64_t nth, int sys);
   void fail_write(std::uint64_t nth, int sys);
-  /// From now on nothing can be opened (0: again), as without a free descriptor; nor can a folder
-  /// be synced, which has to be opened for that.
+  /// Makes every open fail with errno `sys`, as if no file descriptor were free; 0 disarms.
+  /// Directory syncs fail too, because they open the directory.
   void fail_opens(int sys);
 
-  /// The power fails in the middle of the nth call from now that changes or syncs something (1: the
-  /// next; 0 disarms): it and all later calls fail with EIO, and of a write a part is queued. A
-  /// crash makes the disk usable again.
+  /// Cuts the power during the nth call from now that changes or syncs something (1 is the next; 0
+  /// disarms). That call and all later ones fail with EIO, and an interrupted write is partially
+  /// queued. A crash makes the disk usable again.
   void lose_power_in(std::uint64_t nth);
   [[nodiscard]] bool has_power() const noexcept;
-  /// The nth sector that is written from now on (1: the next; 0 disarms) is acknowledged and never
-  /// reaches the platter, or lands on another sector of the same file.
+  /// The nth sector written from now on (1 is the next; 0 disarms) is acknowledged, but is lost or
+  /// written to another sector of the same file.
   void lose_write(std::uint64_t nth);
   void misdirect_write(std::uint64_t nth);
 
-  /// Unsynced sector writes, truncations and name changes, oldest first.
+  /// Returns the number of unsynced sector writes, truncations and name changes.
   [[nodiscard]] std::size_t pending() const noexcept;
-  /// Power cut: of what is unsynced, exactly the first `n` survive. Open files and locks are dead.
+  /// Simulates a power failure in which exactly the first `n` unsynced operations survive.
+  /// Invalidates open files and locks.
   void crash_keeping_first(std::size_t n);
-  /// Power cut: every unsynced sector survives or not by the seed; name changes keep a prefix.
+  /// Simulates a power failure. The seed decides which unsynced sectors survive; a prefix of the
+  /// name changes survives.
   void crash();
-  /// Another, empty disk in the place of this one, without power as after a crash: nothing is left.
+  /// Simulates a power failure and the replacement of the disk by an empty one.
   void replace();
-  /// An older state of a disk in the place of this one, without power as after a crash: all that
-  /// was durable on `older`, in files that were made anew.
+  /// Simulates a power failure and a restore from backup. The disk then holds everything that was
+  /// durable on `older`, in newly created files.
   void put_back(const sim_disk& older);
-  /// The process dies, the machine does not: nothing is lost, open files and locks are dead.
+  /// Simulates a process crash: no data is lost, but open files and locks become invalid.
   void kill_process();
 
-  // Damage behind the back of the file system, to the content as reads see it. Precondition: the
-  // file exists and the range lies within it.
+  // These functions corrupt a file's content, bypassing the file system. Precondition: the file
+  // exists and the range lies within it.
   void flip_bit(const std::string& path, std::uint64_t offset, unsigned bit);
   void overwrite(const std::string& path, std::uint64_t offset, std::span<const std::byte> bytes);
   void zero(const std::string& path, std::uint64_t offset, std::uint64_t size);
   void cut(const std::string& path, std::uint64_t size);
-  /// One random bit of one random file below `dir`; false if there is no byte.
+  /// Flips a random bit in a random file below `dir`. Returns false if all those files are empty.
   bool rot(const std::string& dir);
 
-  /// The files whose paths begin like this, sorted, and the bytes in all files, as reads see them.
+  /// paths() returns the sorted paths that start with `prefix`. used() returns the total size of
+  /// all files, including unsynced data.
   [[nodiscard]] std::vector<std::string> paths(const std::string& prefix) const;
   [[nodiscard]] std::uint64_t used() const;
-  /// The content of a file as reads see it; empty if there is none.
+  /// Returns a file's content, including unsynced data; empty if the file does not exist.
   [[nodiscard]] std::span<const std::byte> content(const std::string& path) const;
-  [[nodiscard]] std::uint64_t syncs() const noexcept;          // successful, of files
+  [[nodiscard]] std::uint64_t syncs() const noexcept;          // successful file syncs
   [[nodiscard]] std::uint64_t bytes_written() const noexcept;  // by pwritev
   [[nodiscard]] std::uint64_t writes() const noexcept;         // calls of pwritev
-  /// Sector writes that were acknowledged and lost, misdirected or forgotten by a failed sync.
+  /// Returns the number of sector writes that were acknowledged but lost, misdirected or dropped by
+  /// a failed sync.
   [[nodiscard]] std::uint64_t lies() const noexcept;
 
  private:

@@ -20,14 +20,14 @@ namespace {
 
 constexpr std::uint64_t snapshot_magic = 0x3150414E53584C42;  // "BLXSNAP1"
 constexpr std::uint32_t snapshot_format = 1;
-constexpr std::size_t header_bytes = 64;  // the lists of ids follow
+constexpr std::size_t header_bytes = 64;  // followed by the lists of node IDs
 constexpr std::size_t block_header_bytes = 16;
 constexpr std::size_t block_max_bytes = limits::snapshot_chunk_bytes;
 constexpr std::size_t bytes_per_sync = 4 * limits::MiB;
 constexpr std::uint32_t ids_max = 1U << 16;
 constexpr std::uint32_t kind_plain = 0;
 constexpr std::uint32_t kind_zstd = 1;
-constexpr std::uint32_t kind_end = 2;  // raw bytes of all blocks, 8 bytes
+constexpr std::uint32_t kind_end = 2;  // holds the total uncompressed size, 8 bytes
 
 using bytes = std::vector<std::byte>;
 
@@ -69,7 +69,8 @@ bytes encode_header(const blixard::snapshot& s) {
   return out;
 }
 
-/// Header and lists; the data stays empty. Nothing if they are not whole.
+/// Decodes the header and the ID lists, leaving the data empty. Returns nothing if they are
+/// incomplete or damaged.
 std::optional<blixard::snapshot> decode_header(std::span<const std::byte> in, std::size_t& size) {
   const std::byte* at = in.data();
   if (in.size() < header_bytes || get<std::uint64_t>(at) != snapshot_magic) return std::nullopt;
@@ -104,7 +105,7 @@ class file_writer final : public snapshot_writer {
   file_writer& operator=(const file_writer&) = delete;
   ~file_writer() override {
     file_.reset();
-    if (!placed_) (void)fs_.unlink(temporary());  // what is left goes at the next start
+    if (!placed_) (void)fs_.unlink(temporary());  // if this fails, the next start removes it
   }
 
   result<void> start(const blixard::snapshot& meta) {
@@ -127,7 +128,7 @@ class file_writer final : public snapshot_writer {
     return {};
   }
 
-  /// Rename and directory sync.
+  /// Renames the file to its final name and syncs the directory.
   result<void> place() {
     CHECK(finished_);
     if (const auto fault = BLIXARD_FAULT("snap.before_rename"); fault.error != 0)
@@ -151,8 +152,8 @@ class file_writer final : public snapshot_writer {
       return short_write(what.first(fault.short_bytes));
     if (auto done = file_->pwrite(what, offset_); !done) return done;
     offset_ += what.size();
-    // Small syncs on the way: one of hundreds of megabytes at the end would hold up those of the
-    // log, on the same disk, for as long as it takes.
+    // Sync in small steps. One sync of hundreds of megabytes at the end would block the log's syncs
+    // on the same disk until it finished.
     if (offset_ - synced_ < bytes_per_sync) return {};
     synced_ = offset_;
     return file_->sync();
@@ -168,7 +169,7 @@ class file_writer final : public snapshot_writer {
   snapshot_encoder encoder_;
   std::unique_ptr<file> file_;
   std::uint64_t offset_ = 0;
-  std::uint64_t synced_ = 0;  // up to there
+  std::uint64_t synced_ = 0;  // offset of the last sync
   bool finished_ = false;
   bool placed_ = false;
 };
@@ -179,13 +180,13 @@ struct block_view {
   std::span<const std::byte> stored;
 };
 
-/// What a person is told of a file that is not whole.
+/// A value, or a human-readable description of how the file is damaged.
 template <class T>
 using whole = tl::expected<T, const char*>;
-constexpr tl::unexpected<const char*> ends_early{"it ends too early"};
+constexpr tl::unexpected<const char*> ends_early{"it is truncated"};
 constexpr tl::unexpected<const char*> was_changed{"its content is not what was written"};
 
-/// The block at the front of `rest`, which is then cut off it.
+/// Checks the first block of `rest`, removes it from `rest` and returns it.
 whole<block_view> take_block(std::span<const std::byte>& rest, std::uint32_t& crc) {
   if (rest.size() < block_header_bytes) return ends_early;
   const std::byte* at = rest.data();
@@ -200,7 +201,8 @@ whole<block_view> take_block(std::span<const std::byte>& rest, std::uint32_t& cr
   return b;
 }
 
-/// Walks the blocks behind the header; `take` may be empty. Returns the raw size.
+/// Checks the blocks after the header and passes each to the optional `take`. Returns the
+/// uncompressed size.
 whole<std::uint64_t> walk_blocks(std::span<const std::byte> rest, std::uint32_t crc,
                                  const std::function<bool(const block_view&)>& take) {
   std::uint64_t raw = 0;
@@ -281,8 +283,9 @@ std::string snapshot_name(log_index index, blixard::term term) {
 
 namespace {
 
-/// By its first bytes and its size: a person may name a disk by mistake, which no memory has room
-/// for. Null: it may be one.
+/// Checks the magic number and file size before the file is read into memory, because a user may
+/// name a whole disk by mistake. Returns the reason why it is not a snapshot, or null if it may be
+/// one.
 result<const char*> why_no_snapshot(file_system& fs, const std::string& path) {
   constexpr std::uint64_t file_max_bytes = std::uint64_t{UINT32_MAX} + 64 * limits::MiB;
   auto opened = fs.open(path, open_mode::read);
@@ -372,7 +375,8 @@ result<void> snapshots::tidy(const std::vector<std::string>& bad) {
   for (const auto& name : bad) {
     if (auto done = fs_->rename(dir_ + "/" + name, dir_ + "/" + name + ".bad"); !done) return done;
   }
-  // Also where nothing changed: a name that was found may be one that no sync has reached yet.
+  // Sync even if nothing changed here, because the previous process may not have synced an existing
+  // name.
   return fs_->sync_dir(dir_);
 }
 
@@ -399,7 +403,7 @@ result<void> snapshots::save(const blixard::snapshot& snap) {
   return commit(std::move(*writer));
 }
 
-/// Removes all but the newest `keep`.
+/// Removes all but the newest `keep` snapshots.
 result<void> snapshots::retire(std::size_t keep) {
   const auto names = fs_->list(dir_);
   if (!names) return tl::unexpected(names.error());

@@ -1,11 +1,12 @@
-// Snapshot files: written beside the log, put in place by a rename, read back whole.
+// Snapshot files. They are written in parallel with the log, installed by a rename, and read back
+// in full.
 //
-//   snap/<index>-<term>.snap       in place
+//   snap/<index>-<term>.snap       complete
 //   snap/<index>-<term>.snap.tmp   being written; removed at the next start
 //
-// A file is a header, blocks of at most 1 MiB (zstd where that is smaller) and an end; every byte
-// is under a checksum, and each block's continues the one before. README.md has the layout. The
-// newest two are kept.
+// A file consists of a header, data blocks of at most 1 MiB (zstd-compressed if that is smaller),
+// and an end block. Checksums cover every byte, and each block's checksum continues the previous
+// one. README.md describes the layout. The two newest snapshots are kept.
 #pragma once
 
 #include <cstdint>
@@ -25,19 +26,19 @@ namespace blixard::storage {
 inline constexpr std::size_t snapshots_kept = 2;
 
 struct found_snapshots {
-  blixard::snapshot newest;      // the newest that is whole; empty(): none
-  log_index oldest_kept;         // 0: none
-  std::vector<std::string> bad;  // names of files that are not whole, newer than `newest`
+  blixard::snapshot newest;      // the newest valid snapshot; empty() if there is none
+  log_index oldest_kept;         // 0 if there is none
+  std::vector<std::string> bad;  // names of damaged files that are newer than `newest`
 };
 
-/// "0000000000000064-0000000000000003.snap" for index 100 of term 3.
+/// Returns the file name: "0000000000000064-0000000000000003.snap" for index 100 and term 3.
 [[nodiscard]] std::string snapshot_name(log_index index, blixard::term term);
 
-/// Reads one file. Error corrupt, if any byte of it is not what was written; too_new; io.
+/// Reads one snapshot file. Errors: corrupt (any byte differs from what was written), too_new, io.
 [[nodiscard]] result<blixard::snapshot> read_snapshot(file_system& fs, const std::string& path);
 
-/// Makes the bytes of such a file, piece by piece as they come: for the disk, or for whoever keeps
-/// one elsewhere, as a backup. Returns what `sink` does.
+/// Encodes a snapshot file incrementally, for the data directory or for a backup. Passes the output
+/// to `sink` and returns its errors.
 class snapshot_encoder {
  public:
   using sink_fn = std::function<result<void>(std::span<const std::byte>)>;
@@ -45,7 +46,7 @@ class snapshot_encoder {
   snapshot_encoder(int compression_level, sink_fn sink)
       : level_(compression_level), sink_(std::move(sink)) {}
 
-  /// `meta.data` is not looked at.
+  /// Ignores `meta.data`.
   [[nodiscard]] result<void> start(const blixard::snapshot& meta);
   [[nodiscard]] result<void> append(std::span<const std::byte> chunk);
   [[nodiscard]] result<void> finish();
@@ -68,23 +69,23 @@ class snapshots {
   snapshots(file_system& fs, std::string dir, int compression_level)
       : fs_(&fs), dir_(std::move(dir)), level_(compression_level) {}
 
-  /// Finds the newest whole snapshot; changes nothing.
+  /// Finds the newest valid snapshot without changing any file.
   [[nodiscard]] result<found_snapshots> load();
-  /// Removes temporary files, sets damaged ones (`bad`) aside as *.bad and makes the names that are
-  /// there durable.
+  /// Removes temporary files, renames the damaged files in `bad` to *.bad, and syncs the directory.
   [[nodiscard]] result<void> tidy(const std::vector<std::string>& bad);
 
   [[nodiscard]] result<std::unique_ptr<snapshot_writer>> begin(const blixard::snapshot& meta);
-  /// Precondition: the writer is one of begin()'s and finished.
+  /// Installs a snapshot file. Precondition: the writer came from begin() and has finished.
   [[nodiscard]] result<void> commit(std::unique_ptr<snapshot_writer> writer);
   [[nodiscard]] result<void> save(const blixard::snapshot& snap);
 
-  /// Removes all others. Without a second one, damage to the newest is the peers' to repair.
+  /// Removes all snapshots but the newest. If that one is then damaged, the peers must repair the
+  /// node.
   [[nodiscard]] result<void> keep_newest_only() { return retire(1); }
 
-  /// Bytes of the newest one, about.
+  /// Returns the approximate size of the newest snapshot.
   [[nodiscard]] std::uint64_t newest_bytes() const noexcept { return newest_bytes_; }
-  /// Index of the oldest file that is kept; 0: none.
+  /// Returns the index of the oldest snapshot that is kept, or 0 if there is none.
   [[nodiscard]] log_index oldest_kept() const noexcept { return oldest_kept_; }
 
  private:

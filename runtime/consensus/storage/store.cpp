@@ -1,5 +1,5 @@
-// Puts directory, meta, log and snapshots together: the order of writing, and what a restart makes
-// of what it finds.
+// Implements the store on top of the data directory, meta file, log and snapshots. This file
+// defines the order of writes and the recovery at startup.
 #include "runtime/consensus/storage/store.hpp"
 
 #include <algorithm>
@@ -16,32 +16,35 @@
 namespace blixard::storage {
 namespace {
 
-/// What a start should find free.
+/// If less space than this is free at startup, the reserve is released.
 constexpr std::uint64_t start_min_bytes = 1 * limits::MiB;
 
-/// What the three kinds of files hold, and what they amount to together.
+/// The contents of the meta file, the log and the snapshots, and the state that they yield
+/// together.
 struct findings {
   loaded_meta meta;
   log_walk walk;
   log_image log;
   found_snapshots snaps;
-  bool restart_log = false;   // the log in the files is superseded by the snapshot
-  log_index file_tail_index;  // last entry as the files have it
+  bool restart_log = false;   // the snapshot supersedes the log on disk
+  log_index file_tail_index;  // last entry in the segment files
   blixard::term file_tail_term;
   recovery found;
 };
 
 void report_error(findings& f, std::string file, std::string what, bool repairable = true) {
-  // The first is told, but for one that no peer can repair: that decides.
+  // Report the first problem, unless a later one is unrepairable: that one takes precedence.
   if (f.found.corrupt && (repairable || !f.found.corrupt->repairable)) return;
   f.found.corrupt = damage{std::move(file), 0, std::move(what), repairable};
 }
 
-/// The newest whole snapshot and the log must meet.
+/// Checks that there is no gap between the newest valid snapshot and the log, and applies the
+/// snapshot to the log.
 void join_snapshot(findings& f) {
   auto& snap = f.snaps.newest;
   for (const auto& name : f.snaps.bad)
-    f.found.warnings.push_back("snap/" + name + " is damaged; an older one and the log replace it");
+    f.found.warnings.push_back("snap/" + name +
+                               " is damaged; using an older snapshot and the log instead");
   if (snap.index < f.log.base_index()) {
     report_error(f, "snap",
                  "no readable snapshot reaches the log, which begins at " +
@@ -53,30 +56,31 @@ void join_snapshot(findings& f) {
   f.restart_log |= f.log.install(snap.index, snap.term);
 }
 
-/// Term, vote and commit against the log.
+/// Checks the term, vote and commit index against the log.
 void join_meta(findings& f) {
   auto& found = f.found;
   if (f.meta.damaged)
     report_error(f, "meta",
-                 "term and vote are unreadable: this node may have voted and not know it", false);
+                 "term and vote are unreadable, so this node may have lost a vote that it cast",
+                 false);
   else if (f.meta.bad_copies != 0)
     found.warnings.push_back("meta: " + std::to_string(f.meta.bad_copies) +
-                             " of 4 copies were damaged and are written again");
+                             " of 4 copies were damaged and will be rewritten");
   found.hard = f.meta.state.hard;
   if (found.hard.commit > found.last_index)
     report_error(f, "wal",
                  "entries up to " + to_string(found.hard.commit) +
-                     " were committed, the log ends at " + to_string(found.last_index));
+                     " were committed, but the log ends at " + to_string(found.last_index));
   found.hard.commit = std::clamp(found.hard.commit, found.snap.index, found.last_index);
-  // A lost record may have replaced entries that are still there: then those are not the committed
-  // ones. Nothing but the snapshot is known to be.
+  // A lost record may have overwritten entries that are still readable, in which case those are not
+  // the committed entries. Only the snapshot is certain to be committed.
   if (found.corrupt) found.hard.commit = found.snap.index;
   if (found.last_term > found.hard.term)
     found.hard = {found.last_term, {}, found.hard.commit, found.hard.floor};
 }
 
-/// Whoever copied it may have gone on with the original: entries and votes may be missing. The log
-/// has no gaps, unless there were some before.
+/// Marks a copied directory as needing repair. The original may have kept running after the copy
+/// was made, so entries and votes may be missing. The log has no gaps, unless it had some before.
 void join_copy(findings& f) {
   auto& found = f.found;
   if (!found.repair_to || found.corrupt) found.hard.floor = {};
@@ -87,11 +91,11 @@ void join_copy(findings& f) {
   found.repair_to = std::max({found.repair_to, found.last_index, log_index{1}});
 }
 
-/// Where to look and what is known about it.
+/// The directory to scan, and its owner.
 struct place {
   const std::string& dir;
   identity owner;
-  bool fresh = false;  // there is no node.json
+  bool fresh = false;  // node.json does not exist
 };
 
 result<findings> look(file_system& fs, const place& at, snapshots& snaps) {
@@ -112,10 +116,11 @@ result<findings> look(file_system& fs, const place& at, snapshots& snaps) {
   f.found.truncated_bytes = f.walk.torn_bytes;
   const bool has_data = !f.walk.live.empty() || !f.snaps.newest.empty();
   if (at.fresh && has_data)
-    return fail(storage_errc::corrupt,
-                at.dir + " holds data, but no node.json that says which node it belongs to");
+    return fail(
+        storage_errc::corrupt,
+        at.dir + " contains data, but no node.json to identify the node that it belongs to");
   if (!at.fresh && f.meta.missing)
-    report_error(f, "meta", "the file with term and vote is missing", false);
+    report_error(f, "meta", "the file that stores the term and vote is missing", false);
   f.file_tail_index = f.log.last_index();
   f.file_tail_term = f.log.last_term();
   join_snapshot(f);
@@ -131,7 +136,7 @@ result<findings> look(file_system& fs, const place& at, snapshots& snaps) {
   return f;
 }
 
-/// Which term the entries of the written log have: one item per change of term.
+/// Maps indexes of the written log to terms. Stores one item per term.
 class term_map {
  public:
   void reset(log_index base, blixard::term term) { runs_ = {{base, term}}; }
@@ -139,12 +144,12 @@ class term_map {
     while (!runs_.empty() && runs_.back().first >= index) runs_.pop_back();
     if (runs_.empty() || runs_.back().second != term) runs_.emplace_back(index, term);
   }
-  /// The term at an index between base and tail; 0 where it is unknown.
+  /// Returns the term at an index between base and tail, or 0 if it is unknown.
   [[nodiscard]] blixard::term at(log_index index) const {
     const auto next = std::ranges::upper_bound(runs_, index, {}, &run::first);
     return next == runs_.begin() ? blixard::term{} : std::prev(next)->second;
   }
-  /// Forgets what lies below an index.
+  /// Discards the terms below `index`.
   void drop_before(log_index index) {
     const auto next = std::ranges::upper_bound(runs_, index, {}, &run::first);
     if (next - runs_.begin() > 1) runs_.erase(runs_.begin(), std::prev(next));
@@ -174,7 +179,7 @@ class disk_store final : public store {
   result<bool> prepare() override;
   result<void> flush_hint() override;
   result<void> close() override;
-  disk_room room() const noexcept override { return room_; }
+  disk_room space_state() const noexcept override { return room_; }
   result<void> compact(log_index first) override;
   log_index first_index() const noexcept override;
   log_index last_index() const noexcept override { return tail_; }
@@ -199,15 +204,16 @@ class disk_store final : public store {
   [[nodiscard]] result<void> make_ready(const findings& f);
   [[nodiscard]] result<void> set_aside(log_walk& walk);
   [[nodiscard]] result<void> install(const blixard::snapshot& snap);
-  /// `from`: the first batch that is not on the disk.
+  /// `from` is the first batch that is not yet written; it is updated as the write proceeds.
   [[nodiscard]] result<void> write_from(std::span<const persist_batch> batches, std::size_t& from);
   [[nodiscard]] result<void> flush(std::span<const persist_batch> staged);
   void stage(std::span<const entry> entries);
   [[nodiscard]] bool vote_changed() const noexcept {
     return hard_.term != durable_meta_.hard.term || hard_.vote != durable_meta_.hard.vote;
   }
-  /// A configuration entry is known to be committed: a restart must not fall behind it, or it would
-  /// campaign and count votes in a configuration that the others have left.
+  /// Returns true if a configuration entry was committed since the commit hint was last synced. A
+  /// restart must not forget that commit, or the node would campaign and count votes in an outdated
+  /// configuration.
   [[nodiscard]] bool conf_committed() const noexcept {
     return !confs_.empty() && confs_.front() <= std::min(hard_.commit, kept_tail_);
   }
@@ -216,7 +222,7 @@ class disk_store final : public store {
   [[nodiscard]] meta_state wanted_meta() const;
   [[nodiscard]] result<void> write_meta_durably(const meta_state& wanted);
   [[nodiscard]] tl::unexpected<storage_error> refuse() const {
-    return fail(storage_errc::corrupt, dir_.path() + " is damaged and not repaired");
+    return fail(storage_errc::corrupt, dir_.path() + " is damaged and has not been repaired");
   }
 
   file_system& fs_;
@@ -226,23 +232,23 @@ class disk_store final : public store {
   std::optional<reserve> reserve_;
   disk_room room_;
   incoming_file incoming_;
-  std::unique_ptr<findings> damaged_;  // set: nothing is written before accept_damage()
+  std::unique_ptr<findings> damaged_;  // if set, nothing is written before accept_damage()
   std::optional<meta_file> meta_;
   std::optional<wal> log_;
   term_map terms_;
-  hard_state hard_;          // as handed in
-  meta_state durable_meta_;  // what a power cut leaves at least
+  hard_state hard_;          // the latest value passed to write()
+  meta_state durable_meta_;  // the state that is certain to survive a power failure
   log_index tail_;           // last index written
-  log_index staged_tail_;    // with what is added and not flushed
+  log_index staged_tail_;    // last index, including staged entries
   log_index durable_tail_;   // last index synced
-  log_index kept_tail_;      // of that, what no unsynced write replaces
+  log_index kept_tail_;      // last synced index that no unsynced write overwrites
   log_index snapshot_index_;
   log_index repair_to_;
   std::uint64_t salt_ = 0;
   std::vector<log_index> confs_;  // configuration entries above the durable commit, ascending
-  std::optional<std::pair<log_index, blixard::term>> mark_;  // precedes the next record
+  std::optional<std::pair<log_index, blixard::term>> mark_;  // snapshot mark to write next
   bool mark_staged_ = false;
-  std::size_t kept_of_refused_ = 0;  // batches of a refused write that are on the disk already
+  std::size_t kept_of_refused_ = 0;  // leading batches of a failed write that did succeed
   std::uint64_t snapshots_saved_ = 0;
   mutable store_stats stats_;
 };
@@ -277,8 +283,8 @@ result<recovery> disk_store::recover() {
   return answer;
 }
 
-/// Opens everything for writing. What was found becomes durable first: it may have been read from
-/// the page cache that a process left which died before its sync.
+/// Opens all files for writing. First makes the recovered data durable, because it may have been
+/// read from the page cache after the previous process died before its sync.
 result<void> disk_store::make_ready(const findings& f) {
   if (options_.reserve_bytes != 0) {
     reserve_.emplace(fs_, dir_.path());
@@ -299,13 +305,13 @@ result<void> disk_store::make_ready(const findings& f) {
 
 meta_state disk_store::wanted_meta() const {
   meta_state wanted{hard_, log_->durable(), durable_tail_, repair_to_, salt_};
-  // A leader may commit on the others' disks before its own: the hint never runs ahead of the log,
-  // nor does it vouch for synced entries whose successors at the same index are not synced yet.
+  // A leader can commit an entry before its own disk has it. The hint must not exceed the durable
+  // log, or cover synced entries that an unsynced write has overwritten.
   wanted.hard.commit = std::min(hard_.commit, kept_tail_);
   return wanted;
 }
 
-/// Adds entries, behind the mark that restarts the log where one is due.
+/// Stages entries for the next flush, preceded by a pending snapshot mark if there is one.
 void disk_store::stage(std::span<const entry> entries) {
   if (mark_ && !mark_staged_) {
     log_->add_snapshot_mark(mark_->first, mark_->second);
@@ -319,13 +325,13 @@ void disk_store::stage(std::span<const entry> entries) {
   }
 }
 
-/// An entry takes the place of everything from its index on.
+/// Tracks configuration entries. A new entry replaces all entries from its index on.
 void disk_store::note_conf(const entry& e) {
   while (!confs_.empty() && confs_.back() >= e.index) confs_.pop_back();
   if (e.kind == entry_kind::conf) confs_.push_back(e.index);
 }
 
-/// Writes what is staged; only then does the state in memory follow.
+/// Writes the staged records, and updates the in-memory state only on success.
 result<void> disk_store::flush(std::span<const persist_batch> staged) {
   auto done = log_->flush();
   if (!done) {
@@ -366,7 +372,7 @@ result<void> disk_store::write(std::span<const persist_batch> batches) {
 result<void> disk_store::write_from(std::span<const persist_batch> batches, std::size_t& from) {
   for (std::size_t i = from; i < batches.size(); ++i) {
     if (batches[i].snap != nullptr) {
-      // What precedes the snapshot is durable before it: a crash leaves a prefix.
+      // Earlier batches must be durable before the snapshot, so that a crash leaves a prefix.
       if (auto done = flush(batches.subspan(from, i - from)); !done) return done;
       from = i;
       if (auto done = log_->sync(); !done) return done;
@@ -379,10 +385,10 @@ result<void> disk_store::write_from(std::span<const persist_batch> batches, std:
   return flush(batches.subspan(from));
 }
 
-/// A snapshot from a peer: its file first, then (with the next flush) the restart of the log.
+/// Installs a peer's snapshot. The file is stored first; the next flush restarts the log.
 result<void> disk_store::install(const blixard::snapshot& snap) {
-  if (snap.index < snapshot_index_) return {};  // our own, overtaken by a peer's while it was made
-  // It is stored, and only its mark in the log found no space.
+  if (snap.index < snapshot_index_) return {};  // a local snapshot that a peer's superseded
+  // On a retry, the snapshot is already stored; only its log mark failed for lack of space.
   if (mark_ && *mark_ == std::pair{snap.index, snap.term}) return {};
   if (const auto fault = BLIXARD_FAULT("snap.install"); fault.error != 0)
     return tl::unexpected(system_error(fault.error, "install a snapshot in", dir_.snap_dir()));
@@ -418,7 +424,8 @@ result<void> disk_store::sync() {
   if (!ready()) return refuse();
   if (auto done = log_->sync(); !done) return done;
   durable_tail_ = kept_tail_ = tail_;
-  // Log first, then term and vote (store.hpp). The commit hint alone can wait for prepare().
+  // Sync the log first, then the term and vote (store.hpp). A change to the commit hint alone can
+  // wait for prepare().
   if (vote_changed() || conf_committed()) return write_meta_durably(wanted_meta());
   return {};
 }
@@ -432,14 +439,15 @@ result<void> disk_store::flush_hint() {
 
 result<void> disk_store::close() {
   if (!ready()) return refuse();
-  if (vote_changed() || conf_committed()) return {};  // nobody waits for it any more
+  if (vote_changed() || conf_committed()) return {};  // the unsynced state was never acknowledged
   return meta_->renew(fs_, dir_.path(), wanted_meta());
 }
 
 result<bool> disk_store::prepare() {
   if (!ready()) return tl::unexpected(refuse().value());
   look_at_space();
-  // Not worth a sync: it outlives the process, and after a power cut an older one will do.
+  // The hint needs no sync. It survives a process crash, and after a power failure an older hint is
+  // still valid.
   const meta_state wanted = wanted_meta();
   if (!vote_changed() && !conf_committed() && wanted != meta_->written())
     if (auto done = meta_->write(wanted); !done) return tl::unexpected(done.error());
@@ -457,8 +465,8 @@ result<void> disk_store::compact(log_index first) {
   return log_->compact(is_short ? covered.next() : std::min(first, covered.next()), !is_short);
 }
 
-/// The reserve holds a snapshot. An early one is asked for well before there is no space, where it
-/// is worth more than it takes.
+/// Sizes the reserve to hold a snapshot. Requests an early snapshot well before the disk is full,
+/// if that would free more space than it uses.
 void disk_store::look_at_space() {
   if (!reserve_) return;
   const auto disk = fs_.space(dir_.path());
@@ -467,7 +475,7 @@ void disk_store::look_at_space() {
   const std::uint64_t reserved = std::min(disk->total / 16, options_.reserve_bytes + 2 * snapshot);
   reserve_->keep(reserved, disk->free);
   room_.full = reserve_->size() == 0 && disk->free < 2 * reserved;
-  // Seconds of a busy log; of a small disk a share.
+  // A margin of a few seconds of heavy logging, or a fraction of a small disk.
   const std::uint64_t early =
       std::max(2 * options_.segment_bytes, std::min(disk->total / 8, 2 * limits::segment_bytes));
   const bool low = disk->free < 2 * reserved + early;
@@ -487,7 +495,7 @@ result<void> disk_store::save_snapshot(const blixard::snapshot& snap) {
   return {};
 }
 
-// The log may have space for a long time yet: its next segment is there before it is needed.
+// A snapshot can run out of space long before the log does, because log segments are preallocated.
 bool disk_store::free_reserve_for(const blixard::snapshot& snap) {
   if (!ready() || !reserve_ || snap.index < snapshot_index_) return false;
   if (reserve_->size() <= snaps_.newest_bytes()) return false;
@@ -513,8 +521,9 @@ result<blixard::snapshot> disk_store::latest_snapshot() {
   return std::move(found->newest);
 }
 
-/// Renames the damaged segment and what follows it. The readable part of the damaged one is written
-/// anew: what lies behind it must not be found again, nor the bad place be written again.
+/// Renames the damaged segment and all later ones to *.bad, and copies the readable prefix of the
+/// damaged segment to a new file. The records after the damage must not reappear, and the bad
+/// sector must not be written again.
 result<void> disk_store::set_aside(log_walk& walk) {
   const std::string dir = dir_.wal_dir();
   const auto names = fs_.list(dir);
@@ -547,7 +556,7 @@ result<void> disk_store::accept_damage() {
   f.walk.junk.clear();
   repair_to_ = std::max({f.meta.state.repair_to, f.meta.state.hard.commit, f.meta.state.last_index,
                          f.walk.highest_seen, log_index{1}});
-  // That entries are missing is durable before the files that show it are out of the way.
+  // Record durably that entries are missing before renaming the files that show the damage.
   meta_state known = f.meta.state;
   known.hard = hard_;
   known.repair_to = repair_to_;
@@ -558,7 +567,7 @@ result<void> disk_store::accept_damage() {
   if (auto done = set_aside(f.walk); !done) return done;
   if (auto done = make_ready(f); !done) return done;
   damaged_.reset();
-  // Also that the log starts anew, where it does, is so from now on.
+  // If the log restarts after a snapshot, make that durable now too.
   if (mark_) stage({});
   if (auto done = flush({}); !done) return done;
   return log_->sync();
@@ -569,7 +578,7 @@ result<void> disk_store::start_over(term known) {
   CHECK_EQ(tail_, log_index{});
   CHECK_GE(known, hard_.term);
   hard_ = {known, {}, {}};
-  if (!injected(bug::repair_forgotten)) repair_to_ = log_index{1};  // how much it was nobody knows
+  if (!injected(bug::repair_forgotten)) repair_to_ = log_index{1};  // extent unknown
   return write_meta_durably(wanted_meta());
 }
 

@@ -1,14 +1,14 @@
-// The durable side of a node behind one door: what Raft wants persisted goes in, and after sync()
-// it survives.
+// The interface to a node's durable storage. Raft writes its state here, and after sync() that
+// state survives a crash.
 //
-// The WAL actor is a loop around it (one thread, this object is not shared):
+// The WAL actor owns the store and uses it from one thread, in this loop:
 //
-//   collect batches from the mailbox -> write(batches) -> sync() -> tell raft persisted(last seq)
-//   -> prepare()                                                    // one slice of housekeeping
+//   collect batches from the mailbox -> write(batches) -> sync() -> report persisted(last seq)
+//   -> prepare()                                                    // one step of housekeeping
 //
-// Within one batch the order on disk is snapshot, entries, hard state; a crash leaves a prefix of
-// the batches, and of the last one a prefix of this order. Payloads are written from where they
-// are: no copy, no allocation per entry.
+// Within a batch, the order on disk is snapshot, entries, hard state. A crash leaves a prefix of
+// the batches, and a prefix of that order for the last one. Payloads are written directly from
+// their buffers, with no copy or allocation per entry.
 #pragma once
 
 #include <cstdint>
@@ -26,59 +26,60 @@
 
 namespace blixard::storage {
 
-/// What one output of the Raft core needs durable. A view: the caller keeps what it refers to alive
-/// until write() returns.
+/// The data that one output of the Raft core needs persisted. This is a view: the caller must keep
+/// the data alive until write() returns.
 struct persist_batch {
   persist_seq seq;
-  const blixard::snapshot* snap = nullptr;  // null: none. Drops the log up to it, or all
-  std::span<const entry> entries;           // contiguous; the first replaces what is at its index
+  const blixard::snapshot* snap = nullptr;  // optional; drops the log up to its index, or all of it
+  std::span<const entry> entries;           // contiguous; may overwrite the end of the log
   std::optional<hard_state> hard;
-  bool must_sync = true;  // false: may be lost whole (only the commit hint moved)
+  bool must_sync = true;  // false if only the commit hint changed, so the batch may be lost
 };
 
 struct store_options {
   identity owner;
   std::size_t segment_bytes = limits::segment_bytes;
-  int compression_level = 1;  // zstd, of snapshots
-  /// Drawn at random, for a directory that is made now: with it clients cannot know what a record
-  /// of this log looks like, and no value of theirs is taken for one (life_of()).
+  int compression_level = 1;  // zstd level for snapshots
+  /// A random value, used only if the directory is being created. It keeps clients from predicting
+  /// what a record of this log looks like, so that a client's value is never mistaken for a record
+  /// (incarnation_of()).
   std::uint64_t salt = 0;
-  /// Kept for a full disk (reserve.hpp), beside twice the newest snapshot. 0: there is no reserve,
-  /// and room() says nothing.
+  /// Space reserved for a full disk (reserve.hpp), in addition to twice the size of the newest
+  /// snapshot. 0 disables the reserve, and space_state() then reports nothing.
   std::uint64_t reserve_bytes = 0;
 };
 
-/// Damage that must not be passed over: what was found is not all that was acknowledged, or nobody
-/// can tell. The node may not vote, acknowledge or lead until it is repaired from its peers.
+/// Damage that cannot be ignored, because acknowledged data is or may be missing. The node must not
+/// vote, acknowledge or lead until its peers have repaired it.
 struct damage {
-  std::string file;          // path below the data directory
-  std::uint64_t offset = 0;  // bytes into it
-  std::string what;          // for a person
-  bool repairable = true;    // by the peers; false: term and vote are lost, too (exit 10)
+  std::string file;          // path relative to the data directory
+  std::uint64_t offset = 0;  // byte offset in the file
+  std::string what;          // human-readable description
+  bool repairable = true;    // false if the term and vote are lost too (exit code 10)
 };
 
-/// What a restart finds. `entries` refer to the buffers that the segments were read into.
+/// The state found at startup. `entries` refer to the buffers that the segments were read into.
 struct recovery {
   identity owner;
-  /// Its commit lies within [snap.index, last_index]; where something is corrupt it is snap.index.
-  /// Its term is at least the last entry's.
+  /// The commit index lies within [snap.index, last_index], and equals snap.index if there is
+  /// damage. The term is at least that of the last entry.
   hard_state hard;
-  blixard::snapshot snap;      // empty(): none
+  blixard::snapshot snap;      // empty() if there is none
   std::vector<entry> entries;  // contiguous, from snap.index + 1
-  log_index last_index;        // snap.index where there are no entries
+  log_index last_index;        // snap.index if there are no entries
   blixard::term last_term;
-  std::uint64_t truncated_bytes = 0;  // of a torn tail that was cut: never acknowledged
+  std::uint64_t truncated_bytes = 0;  // size of a torn tail, which was never acknowledged
   bool fresh = false;                 // the directory was empty
-  std::optional<damage> corrupt;      // what precedes it is valid
-  /// The node once lost acknowledged entries and has not got them back (0: it has lost nothing). It
-  /// must not vote before a leader has repaired it (raft::config::repair). The index is the highest
-  /// that it is known to have had. Survives restarts until repaired().
+  std::optional<damage> corrupt;      // the data before the damage is valid
+  /// Non-zero if the node lost acknowledged entries and has not recovered them yet. The value is
+  /// the highest index that it is known to have had. The node must not vote until a leader has
+  /// repaired it (raft::config::repair). Persists across restarts until repaired().
   log_index repair_to;
-  /// The directory is a copy, maybe an old one, and this is its first start: repair_to and
-  /// hard.floor say from here on that it may have forgotten acknowledged entries and votes.
+  /// True at the first start of a copied (and possibly outdated) directory. From then on, repair_to
+  /// and hard.floor record that acknowledged entries and votes may be missing.
   bool copied = false;
-  std::vector<std::string> warnings;  // damage that redundancy made good; to be logged
-  /// What had arrived of a snapshot from a peer, newer than `snap`; not of examine().
+  std::vector<std::string> warnings;  // damage that redundancy repaired; to be logged
+  /// A partially received snapshot that is newer than `snap`. Not set by examine().
   std::optional<incoming_snapshot> incoming;
 };
 
@@ -86,27 +87,29 @@ struct recovery {
 struct store_stats {
   std::uint64_t syncs = 0;
   std::uint64_t writes = 0;    // gathered writes to the log
-  std::uint64_t entries = 0;   // records of entries written
+  std::uint64_t entries = 0;   // entry records written
   std::uint64_t bytes = 0;     // written to the log, headers included
-  std::uint64_t segments = 0;  // now on disk, spare ones included
-  std::uint64_t recycled = 0;  // segments used again
+  std::uint64_t segments = 0;  // currently on disk, including spares
+  std::uint64_t recycled = 0;  // segments reused
   std::uint64_t snapshots_saved = 0;
 };
 
-/// What the disk has left for the log.
+/// The state of the disk space available to the log.
 struct disk_room {
-  /// Less than the reserve (reserve.hpp): nothing new should be taken before there is more.
+  /// Too little space is free for the reserve (reserve.hpp). The node should accept no new work
+  /// until there is more.
   bool full = false;
-  /// The log takes space that is short: a snapshot now, and compact(), would set some of it free.
+  /// Space is low, and a snapshot followed by compact() would free some of the log's space.
   bool wants_snapshot = false;
 };
 
-/// Fills a snapshot file from chunks, away from the log. May be used on another thread than the
-/// store, by one thread at a time. A writer that is dropped leaves nothing.
+/// Writes a snapshot file in chunks, independently of the log. It may run on a different thread
+/// than the store, but on only one thread at a time. Destroying an uncommitted writer removes its
+/// file.
 class snapshot_writer {
  public:
   virtual ~snapshot_writer() = default;
-  /// The next bytes of the snapshot's data. Errors: no_space, io.
+  /// Appends the next bytes of the snapshot's data. Errors: no_space, io.
   [[nodiscard]] virtual result<void> append(std::span<const std::byte> chunk) = 0;
   /// Makes the content durable under a temporary name; nothing can be appended afterwards.
   [[nodiscard]] virtual result<void> finish() = 0;
@@ -116,79 +119,85 @@ class store {
  public:
   struct opened;
 
-  /// Opens or makes the data directory `dir`, checks who owns it, and recovers. Damage is not an
-  /// error here: it is reported as recovery::corrupt, and write() refuses until accept_damage().
-  /// Errors: as data_dir::open, and too_new, io, no_space. `fs` must outlive the store.
+  /// Opens or creates the data directory `dir`, checks its owner, and recovers its state. Damage is
+  /// not an error here: it is reported in recovery::corrupt, and write() fails until
+  /// accept_damage() is called. Errors: those of data_dir::open, plus too_new, io and no_space.
+  /// `fs` must outlive the store.
   [[nodiscard]] static result<opened> open(file_system& fs, const std::string& dir,
                                            const store_options& options);
 
-  /// What open() would find, without a lock and without changing anything. For tools and tests;
-  /// beside a running node the answer may be torn. Errors: as open.
+  /// Returns what open() would find, without locking or changing anything. For tools and tests. If
+  /// a node is running, the result may be inconsistent. Errors: as for open().
   [[nodiscard]] static result<recovery> examine(file_system& fs, const std::string& dir);
 
-  /// Hands batches to the disk in one gathered write. Nothing is durable before sync(). On no_space
-  /// and no_files none of the batches may be taken as written; the same call, with more behind it
-  /// or not, may be repeated later. Errors: no_space, no_files, io (fatal), corrupt (see open).
-  /// Preconditions: entries do not leave a gap behind the log or the snapshot; term does not
-  /// shrink.
+  /// Writes the batches with one gathered write. Nothing is durable before sync(). After no_space
+  /// or no_files, none of the batches counts as written, and the call can be retried later,
+  /// optionally with more batches appended. Errors: no_space, no_files, io (fatal), corrupt (see
+  /// open()). Preconditions: the entries leave no gap after the log or the snapshot, and the term
+  /// does not decrease.
   [[nodiscard]] virtual result<void> write(std::span<const persist_batch> batches) = 0;
-  /// Makes everything that was written durable: one fdatasync of the log, and one of the term /
-  /// vote copies if those changed. Any error is fatal for the process (exit 12).
+  /// Makes all earlier writes durable with one fdatasync of the log, plus one of `meta` if the term
+  /// or vote changed. Any error is fatal for the process (exit code 12).
   [[nodiscard]] virtual result<void> sync() = 0;
-  /// True if something that must be durable was written since the last sync().
+  /// Returns true if data that must be durable was written since the last sync().
   [[nodiscard]] virtual bool dirty() const noexcept = 0;
 
-  /// Housekeeping in slices of about a millisecond: writes the commit hint and the mark of what is
-  /// durable (without a sync), zero-fills the segment that is needed next. Call after each sync(),
-  /// behind the acknowledgement of what it made durable, and when idle. Returns whether more is to
-  /// be done; errors as write().
+  /// Does about a millisecond of housekeeping: writes the commit hint and the durable mark (without
+  /// a sync), and zero-fills the next segment. Call it when idle, and after each sync() once the
+  /// synced data has been acknowledged. Returns true if more work remains. Errors: as for write().
   [[nodiscard]] virtual result<bool> prepare() = 0;
-  /// Makes the commit hint durable now (one small write and sync). For an idle moment: a few times
-  /// per second is plenty, and once at the end. Does nothing when it is durable already.
+  /// Makes the commit hint durable with one small write and sync, unless it is durable already.
+  /// Call it when idle; a few times per second and once at shutdown is enough.
   [[nodiscard]] virtual result<void> flush_hint() = 0;
-  /// The same as the last call of an orderly end. What was copied while this process ran is known
-  /// for a copy from here on, also where its bytes are put into the files of the original.
+  /// Like flush_hint(), as the last call of a clean shutdown. It also renews the identity of
+  /// `meta`, so a copy taken while this process ran is recognized as a copy, even if it is written
+  /// over the original files.
   [[nodiscard]] virtual result<void> close() = 0;
 
-  /// As of the last write() and prepare(). While the disk is full, a snapshot that is saved or
-  /// written takes the space of the reserve, and drops what it makes superfluous.
-  [[nodiscard]] virtual disk_room room() const noexcept = 0;
+  /// Returns the space state as of the last write() or prepare(). While the disk is full, a
+  /// snapshot that is saved or written uses the reserve and deletes the data that it supersedes.
+  [[nodiscard]] virtual disk_room space_state() const noexcept = 0;
 
-  /// Entries below `first` are needed no more. Drops whole segments; keeps what the older of the
-  /// kept snapshots needs to be of use, or, where space is short, the newer, and that one alone.
+  /// Declares that entries below `first` are no longer needed. Deletes only whole segments, and
+  /// keeps the entries that follow the older of the kept snapshots. If space is low, keeps only the
+  /// newest snapshot and the entries after it.
   [[nodiscard]] virtual result<void> compact(log_index first) = 0;
-  /// No entry below this one is on disk (last_index + 1 where there is none at all).
+  /// Returns the lowest index that may be on disk, or last_index + 1 if there are no entries.
   [[nodiscard]] virtual log_index first_index() const noexcept = 0;
   [[nodiscard]] virtual log_index last_index() const noexcept = 0;
 
-  /// Stores a snapshot of the node's own state: durable on return. The log stays as it is.
+  /// Stores a snapshot of the node's own state; durable on return. Does not change the log.
   [[nodiscard]] virtual result<void> save_snapshot(const blixard::snapshot& snap) = 0;
-  /// Frees the reserve for one that found no space. False: it would not help, or came too late.
+  /// Releases the reserve for a snapshot that failed for lack of space. Returns false if that would
+  /// not help or the snapshot is already superseded.
   [[nodiscard]] virtual bool free_reserve_for(const blixard::snapshot& snap) = 0;
-  /// Starts one that is filled by chunks; `meta.data` is not looked at.
+  /// Starts a snapshot that is written in chunks. Ignores `meta.data`.
   [[nodiscard]] virtual result<std::unique_ptr<snapshot_writer>> begin_snapshot(
       const blixard::snapshot& meta) = 0;
-  /// Puts a finished snapshot in place (rename, directory sync): durable on return.
+  /// Installs a finished snapshot (rename and directory sync); durable on return.
   [[nodiscard]] virtual result<void> commit_snapshot(std::unique_ptr<snapshot_writer> writer) = 0;
-  /// Reads the newest valid snapshot back. empty() where there is none.
+  /// Reads the newest valid snapshot. The result is empty() if there is none.
   [[nodiscard]] virtual result<blixard::snapshot> latest_snapshot() = 0;
 
-  /// Keeps what has arrived of a peer's snapshot for a restart (incoming.hpp), until one is
-  /// installed. Promises nothing. Errors: no_space, io, after which nothing is kept.
+  /// Stores a chunk of a peer's snapshot, so that the transfer can resume after a restart
+  /// (incoming.hpp). The chunks are kept until a snapshot is installed, but are not guaranteed to
+  /// be durable. Errors: no_space, io; either one discards all stored chunks.
   [[nodiscard]] virtual result<void> keep_incoming(const incoming_name& name, std::uint64_t offset,
                                                    std::span<const std::byte> bytes) = 0;
 
-  /// Remembers the cluster once it is known; durable on return.
+  /// Stores the cluster ID once it is known; durable on return.
   [[nodiscard]] virtual result<void> set_cluster(cluster_id cluster) = 0;
-  /// After recovery::corrupt: sets the damaged files aside (*.bad), keeps the valid part and goes
-  /// on from there. Durable on return, with recovery::repair_to for the restarts to come. Errors:
-  /// corrupt if the damage is not repairable, io, no_space; then the store is to be opened anew.
+  /// Call after recovery::corrupt. Renames the damaged files to *.bad and continues with the valid
+  /// prefix of the log. Durable on return; later restarts report recovery::repair_to. Errors:
+  /// corrupt (the damage is not repairable), io, no_space. After an error, the store must be
+  /// reopened.
   [[nodiscard]] virtual result<void> accept_damage() = 0;
-  /// For the empty disk of a node that had one before: what it acknowledged is missing, its vote in
-  /// terms up to `known` is not known. Durable on return, with recovery::repair_to for the restarts
-  /// to come. Precondition: nothing was written yet.
+  /// For a member that returns with an empty disk. Records that its acknowledged entries are
+  /// missing and that its votes in terms up to `known` are unknown. Durable on return; later
+  /// restarts report recovery::repair_to. Precondition: nothing has been written yet.
   [[nodiscard]] virtual result<void> start_over(term known) = 0;
-  /// The log has again all that was lost: the node is a full member. Durable on return.
+  /// Records that all lost entries have been recovered, so the node is a full member again. Durable
+  /// on return.
   [[nodiscard]] virtual result<void> repaired() = 0;
 
   [[nodiscard]] virtual const store_stats& stats() const noexcept = 0;

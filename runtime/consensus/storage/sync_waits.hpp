@@ -1,12 +1,12 @@
-// Counts how many syncs an entry waits for: the one that carries it, and what was left of the one
-// that was running when it came.
+// Measures how many syncs an entry waits for: the sync that writes it, plus the remainder of the
+// sync that was running when it arrived.
 //
-//      sync n          sync n+1              an entry that comes on an idle disk waits for 1,
-//   |---------x-----|---------------|        one that comes at a random moment of a sync (x) for
-//             '--- 0.4 + 1 ---------'        1.5 on average
+//      sync n          sync n+1              An entry that arrives while the disk is idle waits
+//   |---------x-----|---------------|        for 1 sync. One that arrives at a random moment of a
+//             '--- 0.4 + 1 ---------'        sync (x) waits for 1.5 on average.
 //
-// More than that, on average, says that something waits for the disk that need not. Pure: the
-// moments come in as numbers.
+// A higher average indicates unnecessary waiting for the disk. The class is pure: the caller passes
+// in the time.
 #pragma once
 
 #include <algorithm>
@@ -16,23 +16,24 @@ namespace blixard::storage {
 
 class sync_waits {
  public:
-  /// In millionths of a sync.
+  /// One sync. Results are in millionths of a sync.
   static constexpr std::uint64_t one = 1'000'000;
 
-  /// What an entry that came at `arrived_ns` waits for in all, if the next sync carries it.
+  /// Returns the total wait of an entry that arrived at `arrived_ns` and is written by the next
+  /// sync.
   [[nodiscard]] std::uint64_t of(std::uint64_t arrived_ns) const noexcept {
     if (arrived_ns >= ended_ns_ || ended_ns_ == started_ns_) return one;
     const auto left = ended_ns_ - std::max(arrived_ns, started_ns_);
     return one + left * one / (ended_ns_ - started_ns_);
   }
-  /// A sync has ended; `started_ns` includes the writing before it.
+  /// Records a completed sync. `started_ns` is the start of the write that preceded it.
   void synced(std::uint64_t started_ns, std::uint64_t ended_ns) noexcept {
     started_ns_ = started_ns;
     ended_ns_ = std::max(started_ns, ended_ns);
   }
 
  private:
-  std::uint64_t started_ns_ = 0;  // of the newest sync
+  std::uint64_t started_ns_ = 0;  // start of the latest sync
   std::uint64_t ended_ns_ = 0;
 };
 

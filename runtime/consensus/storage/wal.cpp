@@ -12,12 +12,12 @@
 namespace blixard::storage {
 namespace {
 
-/// Zeroed at the first start, before anything is written.
+/// Bytes that are zero-filled at the first start, before anything is written.
 constexpr std::uint64_t first_fill_bytes = 1 * limits::MiB;
 constexpr std::uint64_t slice_bytes = 256 * limits::KiB;
-/// Recycled files kept ready; more are removed.
+/// Maximum number of recycled files to keep; others are removed.
 constexpr std::uint64_t spares_max = 2;
-/// Header of a record and the padding of the one before.
+/// Space for a record's header plus the previous record's padding.
 constexpr std::size_t head_room = record_header_bytes + record_align;
 
 constexpr std::array<std::byte, 64 * limits::KiB> zeros{};
@@ -25,7 +25,7 @@ constexpr std::array<std::byte, 64 * limits::KiB> zeros{};
 iovec piece(const void* data, std::size_t size) { return {const_cast<void*>(data), size}; }
 
 tl::unexpected<storage_error> refuse() {
-  return fail(storage_errc::io, "the log had an error before and is not used any more");
+  return fail(storage_errc::io, "the log cannot be written after an earlier error");
 }
 
 }  // namespace
@@ -61,7 +61,7 @@ result<wal> wal::open(file_system& fs, const std::string& dir, const wal_options
     const auto size = (*handle)->size();
     if (!size) return tl::unexpected(size.error());
     if (*size < segment_header_bytes) {
-      // A piece of a header, maybe. With zeros behind it, it would be a whole one.
+      // The file may hold a partial header, which zero-filling would turn into a valid one.
       if (auto done = fs.unlink(w.path(sequence)); !done) return tl::unexpected(done.error());
       continue;
     }
@@ -81,10 +81,10 @@ result<wal> wal::open(file_system& fs, const std::string& dir, const wal_options
   return w;
 }
 
-/// What was found may have been read from the page cache that a process left. After a failed sync
-/// such pages count as clean, and no later sync writes them (Rebello et al. 2020, "Can applications
-/// recover from fsync failures?"): what the log itself does not know to be durable is written
-/// again.
+/// Rewrites and syncs the part of the log after the last durable mark. It may have been read from
+/// the page cache of a previous process. After a failed sync, the kernel treats such pages as
+/// clean, and no later sync writes them (Rebello et al. 2020, "Can applications recover from fsync
+/// failures?").
 result<void> wal::settle(wal_position settled) {
   const std::uint64_t end = end_.offset;
   std::vector<std::byte> again;
@@ -141,7 +141,8 @@ result<void> wal::flush() {
   return done;
 }
 
-/// Appends the pieces of one record: padding of the one before and this header, then the payload.
+/// Appends the buffers of one record: the previous record's padding plus this header, and then the
+/// payload.
 void wal::gather(std::span<const std::byte> head, const pending& record) {
   chunks_.push_back(piece(head.data(), head.size()));
   if (!record.payload.empty())
@@ -183,7 +184,8 @@ result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
   else if (fault.short_bytes < total)
     return write_short(fault.short_bytes, new_segment);
   file& f = new_segment ? *spares_.front().handle : *current_;
-  // Where the disk takes a part of it, the new segment's header says that the log goes on there.
+  // Even a partial write can store the new segment's header, so the log must continue in that
+  // segment.
   if (new_segment && !injected(bug::refused_segment_forgotten)) rotate_ = true;
   if (auto done = f.pwritev(chunks_, new_segment ? 0 : end_.offset); !done) return done;
   if (const auto fault = BLIXARD_FAULT("wal.after_write"); fault.error != 0)
@@ -191,7 +193,7 @@ result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
   return {};
 }
 
-/// A fault point's doing: the disk takes only the first bytes.
+/// Simulates a short write for a fault point: only the first `bytes` are written.
 result<void> wal::write_short(std::size_t bytes, bool new_segment) {
   file& f = new_segment ? *spares_.front().handle : *current_;
   std::uint64_t at = new_segment ? 0 : end_.offset;
@@ -205,7 +207,7 @@ result<void> wal::write_short(std::size_t bytes, bool new_segment) {
   return tl::unexpected(system_error(EIO, "write all of", dir_));
 }
 
-/// The write has happened: everything in memory follows.
+/// Updates the in-memory state after a successful write.
 void wal::commit_pending(bool new_segment) {
   const std::uint64_t total = pending_bytes();
   if (new_segment) {
@@ -244,7 +246,8 @@ result<void> wal::sync() {
   }();
   if (!done) {
     failed_ = true;
-    // A full disk must not be taken for a lesser problem here: what was written may be gone.
+    // A failed sync is fatal even if the cause is a full disk, because the written data may be
+    // lost.
     done.error().code = storage_errc::io;
     return done;
   }
@@ -266,8 +269,8 @@ result<void> wal::make_spare() {
   return {};
 }
 
-/// The names of the files are durable. Without a descriptor for the folder they are not yet, and no
-/// segment is begun before.
+/// Makes the file names durable. This fails if no file descriptor is available for the directory,
+/// and no segment is started until it succeeds.
 result<void> wal::settle_names() {
   if (!names_unsynced_) return {};
   if (auto done = fs_->sync_dir(dir_); !done) return done;
@@ -289,13 +292,13 @@ result<void> wal::fill(file& f, std::uint64_t& filled, std::uint64_t to) {
 
 result<bool> wal::prepare() {
   if (failed_) return refuse();
-  // The next write begins the next segment, which may have a header and records already: they stand
-  // until others take their place, or a power cut could bring back what zeros had hidden.
+  // The next write starts the next segment, which may already hold a header and records. Do not
+  // zero them: a power failure could bring them back. They stay until new records overwrite them.
   if (rotate_) return false;
   const std::uint64_t slice = std::max(slice_bytes, 2 * last_write_bytes_);
   const std::uint64_t size = options_.segment_bytes;
-  // The whole segment at once, a slice per sync: while the file does not grow, a sync has no inode
-  // to write. Recycled segments are full from the start.
+  // Fill the whole segment right away, one slice per sync. Once the file stops growing, a sync has
+  // no inode to write. Recycled segments already have their full size.
   if (current_ && filled_ < size) {
     if (auto done = fill(*current_, filled_, std::min(size, filled_ + slice)); !done)
       return tl::unexpected(done.error());
@@ -335,7 +338,7 @@ result<void> wal::compact(log_index bound, bool keep_spares) {
       } else if (handle.error().code != storage_errc::no_files) {
         return tl::unexpected(handle.error());
       } else if (auto done = fs_->unlink(path(sequence)); !done) {
-        return done;  // no spare without a descriptor for it
+        return done;  // a spare that cannot be opened is removed
       }
     } else if (auto done = fs_->unlink(path(old.sequence)); !done) {
       return done;

@@ -1,12 +1,12 @@
-// The log on disk, for writing: gathers records, writes them with one call, syncs, rotates and
-// recycles segments. Reading is log_reader.hpp's, the format is format.hpp's.
+// Writes the on-disk log: gathers records into one write call, syncs them, and rotates and recycles
+// segments. log_reader.hpp reads the log, and format.hpp defines its format.
 //
-// A write never spans segments: where it does not fit, the segment in use is made durable and the
-// write opens the next one, whose header says where its predecessor ended. Segments are made of
-// zeros ahead of time (a sync of space that is already there moves no metadata) and used again once
-// the log in them is not needed any more.
+// A write never spans segments. If it does not fit, the current segment is synced and the write
+// starts the next one, whose header records where the previous segment ended. Segments are
+// zero-filled in advance, because syncing already allocated space updates no metadata. They are
+// reused once their entries are no longer needed.
 //
-// One thread. After an io error the object refuses everything.
+// Not thread-safe. After an I/O error, every operation fails.
 #pragma once
 
 #include <deque>
@@ -26,35 +26,38 @@ namespace blixard::storage {
 struct wal_options {
   node_id node;
   std::size_t segment_bytes = limits::segment_bytes;
-  std::uint64_t salt = 0;  // life_of()
+  std::uint64_t salt = 0;  // see incarnation_of()
 };
 
 class wal {
  public:
-  /// Continues behind a walk that found no damage. `tail`: last entry of the log there.
-  /// What was read is made durable first, so that nothing stands on unsynced data.
+  /// Opens the log for writing after a scan that found no damage. `tail_index` and `tail_term`
+  /// identify its last entry. The scanned data is made durable first, so that no new record depends
+  /// on unsynced data.
   [[nodiscard]] static result<wal> open(file_system& fs, const std::string& dir,
                                         const wal_options& options, const log_walk& walk,
                                         log_index tail_index, blixard::term tail_term);
 
-  /// Adds to the next flush(). The payload is not copied: it must live until then.
+  /// Adds an entry to the next flush(). The payload is not copied and must stay alive until then.
   void add(const entry& e);
-  /// The log starts again behind a snapshot.
+  /// Adds a record that restarts the log after a snapshot.
   void add_snapshot_mark(log_index index, blixard::term term);
-  /// One gathered write of what was added. On an error nothing of it counts as written.
+  /// Writes all added records with one gathered write. After an error, none of them counts as
+  /// written.
   [[nodiscard]] result<void> flush();
   [[nodiscard]] result<void> sync();
   [[nodiscard]] bool dirty() const noexcept { return durable_ != end_; }
 
-  /// One slice of zero-filling; true if there is more to do now.
+  /// Does one step of zero-filling. Returns true if more work remains.
   [[nodiscard]] result<bool> prepare();
-  /// Drops the segments with entries below `bound` only; some are kept to be used again.
+  /// Drops the segments whose entries are all below `bound`. With `keep_spares`, some are kept for
+  /// reuse.
   [[nodiscard]] result<void> compact(log_index bound, bool keep_spares);
 
   [[nodiscard]] wal_position durable() const noexcept { return durable_; }
   [[nodiscard]] log_index last_index() const noexcept { return tail_index_; }
   [[nodiscard]] log_index first_index() const noexcept;
-  /// Of the segments that the log does not go on in: a snapshot can make them superfluous.
+  /// Returns the size of all live segments except the current one. A snapshot can free that space.
   [[nodiscard]] std::uint64_t old_bytes() const noexcept;
   [[nodiscard]] std::uint64_t file_count() const noexcept { return live_.size() + spares_.size(); }
   [[nodiscard]] const store_stats& counters() const noexcept { return counters_; }
@@ -68,7 +71,7 @@ class wal {
   };
   struct spare {
     std::uint64_t sequence = 0;
-    std::uint64_t filled = 0;  // bytes of the file
+    std::uint64_t filled = 0;  // current file size
     std::unique_ptr<file> handle;
     bool ready = false;  // filled and synced
   };
@@ -93,21 +96,21 @@ class wal {
   std::string dir_;
   wal_options options_;
   std::deque<live_segment> live_;
-  std::unique_ptr<file> current_;  // null: the first write makes or takes a segment
-  std::uint64_t filled_ = 0;       // bytes of the current file
-  std::deque<spare> spares_;       // sequences follow the last live one
+  std::unique_ptr<file> current_;  // null until the first write starts a segment
+  std::uint64_t filled_ = 0;       // size of the current file
+  std::deque<spare> spares_;       // numbered consecutively after the last live segment
   wal_position end_;
   wal_position durable_;
   std::uint32_t previous_ = 0;
-  std::uint32_t next_previous_ = 0;  // checksum of the last record of the write under way
+  std::uint32_t next_previous_ = 0;  // checksum of the last record of the current write
   log_index tail_index_;
   blixard::term tail_term_;
-  bool rotate_ = false;          // remains of a torn tail lie behind the end
-  bool names_unsynced_ = false;  // files were made, renamed or removed since sync_dir
+  bool rotate_ = false;          // a torn tail follows the end, so start a new segment
+  bool names_unsynced_ = false;  // files were created, renamed or removed since sync_dir
   bool failed_ = false;
   std::uint64_t last_write_bytes_ = 0;
 
-  // Reused from write to write.
+  // Buffers that are reused across writes.
   std::vector<pending> pending_;
   std::vector<std::byte> heads_;
   std::vector<iovec> chunks_;

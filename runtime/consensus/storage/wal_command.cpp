@@ -37,10 +37,10 @@ record_info info_of(const seen_record& r) {
           {}};
 }
 
-/// A node that runs here writes and removes files while they are read: segments shrink once their
-/// names are gone, records are seen half written. So damage counts when another look finds it at
-/// the same place, and a file that is gone is looked for again; after so many looks what was seen
-/// last counts.
+/// A running node writes and removes files while they are read: unlinked segments shrink, and
+/// records appear half written. So damage counts only if a second scan finds it at the same
+/// position, and a missing file triggers a new scan. After this many scans, the last result is
+/// used.
 constexpr int looks_max = 10;
 
 class inspector {
@@ -88,15 +88,15 @@ class inspector {
     say(info);
   }
 
-  /// What one look at the log found; its sound records were said.
+  /// The result of one scan of the log. Its valid records have already been reported.
   struct look {
     log_walk walk;
     log_index last;
-    std::vector<record_info> broken_segment;  // at most one, where the walk ended
-    std::vector<record_info> behind;          // the damage
+    std::vector<record_info> broken_segment;  // at most one: where the scan ended
+    std::vector<record_info> behind;          // valid records after the damage
   };
 
-  /// A record is said by the first look that reaches it.
+  /// Reports a record unless an earlier scan has already reported it.
   void say_once(wal_position at, const record_info& info) {
     if (said_up_to_ && at <= *said_up_to_) return;
     said_up_to_ = at;
@@ -125,7 +125,7 @@ class inspector {
         },
         [&](const seen_record& r) {
           const auto why = image.add(r);
-          // What is complained about here is reported once, as the damage that ends the walk.
+          // A rejected record is reported later, as the damage that ends the scan.
           if (why.empty()) say_once(r.at, info_of(r));
           return why;
         },
@@ -184,7 +184,7 @@ class inspector {
     }
   }
 
-  /// A snapshot from a peer may be in place before the log has restarted behind it.
+  /// A peer's snapshot may be installed before the log has restarted after it.
   bool image_is_behind_snapshot(const log_image& image) {
     const auto found = snapshots{fs_, dir_ + "/snap", 1}.load();
     return found && found->newest.index > image.last_index();
@@ -198,7 +198,7 @@ class inspector {
       const std::string file = "snap/" + name;
       const auto snap = read_snapshot(fs_, dir_ + "/" + file);
       const auto there = fs_.exists(dir_ + "/" + file);
-      if (!snap && there && !*there) continue;  // removed meanwhile: a newer one is there
+      if (!snap && there && !*there) continue;  // replaced by a newer snapshot meanwhile
       if (!snap && snap.error().code != storage_errc::corrupt) return tl::unexpected(snap.error());
       record_info info{file, 0, 0, {}, {}, "snapshot_file", snap.has_value(), {}};
       if (snap) {
@@ -216,7 +216,7 @@ class inspector {
   file_system& fs_;
   const std::string& dir_;
   const visitor& visit_;
-  std::optional<wal_position> said_up_to_;  // of the log
+  std::optional<wal_position> said_up_to_;  // last log position reported
   verify_result out_;
 };
 

@@ -1,9 +1,9 @@
-// `blixard wal dump|verify [--json] DATA_DIR`: a log looked at from outside, without a running
-// node.
+// `blixard wal dump|verify [--json] DATA_DIR`: inspects a node's log offline.
 //
-// Reads only; takes no lock, so that it also works beside a node. The last records may then be seen
-// half written, and are said to be the tail; and files may be removed while they are read, so
-// damage is reported only when a second look finds it at the same place.
+// The command only reads and takes no lock, so it also works while the node is running. In that
+// case the last records may be half written, and are reported as a torn tail. Files may also be
+// removed while they are read, so damage is reported only if a second scan finds it at the same
+// position.
 #pragma once
 
 #include <cstdint>
@@ -16,35 +16,35 @@
 
 namespace blixard::storage {
 
-/// One record, or one place that should hold one.
+/// Describes one record, or a position that should hold one.
 struct record_info {
-  std::string file;  // below the data directory
+  std::string file;  // relative to the data directory
   std::uint64_t offset = 0;
-  std::uint64_t length = 0;  // header, payload and padding, bytes; 0 where it cannot be known
+  std::uint64_t length = 0;  // bytes of header, payload and padding; 0 if unknown
   log_index index;
   blixard::term term;
   std::string type;  // normal, conf, snapshot, segment, meta, snapshot_file, tail, damaged
   bool ok = true;
-  std::string note;  // why not ok; of a good record: that it lies behind damage
+  std::string note;  // the problem, or a remark such as that a valid record follows damage
 };
 
 struct verify_result {
   std::uint64_t records = 0;
   std::uint64_t damaged = 0;
-  std::uint64_t tail_bytes = 0;  // of a torn tail, which a start would cut
+  std::uint64_t tail_bytes = 0;  // size of a torn tail, which the next start truncates
 };
 
-/// Walks everything durable below `dir` in the order of the log; behind damage, whole records are
-/// still shown. `visit` may be empty.
+/// Visits all durable data in `dir` in log order, including valid records that follow damage.
+/// `visit` is optional.
 [[nodiscard]] result<verify_result> inspect(file_system& fs, const std::string& dir,
                                             const std::function<void(const record_info&)>& visit);
 
-/// The command. `verify` prints damage and a summary, otherwise every record; with `json` one JSON
-/// object per line. Returns 0 (sound; a torn tail is), 1 (damage found, or the files cannot be
-/// read) or 3 (no data directory there).
+/// Runs the command. With `verify` it prints only damage and a summary, otherwise every record.
+/// With `json` it prints one JSON object per line. Returns 0 (no damage; a torn tail is not
+/// damage), 1 (damage found, or the files cannot be read) or 3 (`dir` is not a data directory).
 int wal_command(file_system& fs, bool verify, bool json, const std::string& dir, std::FILE* out,
                 std::FILE* err);
-/// The same on the real file system.
+/// Runs the command on the real file system.
 int wal_command(bool verify, bool json, const std::string& dir, std::FILE* out, std::FILE* err);
 
 }  // namespace blixard::storage

@@ -1,14 +1,15 @@
-// What waits for the log's disk: writes in order, and behind them at times a snapshot of the node's
-// own state, since the log must reach a snapshot before its file exists.
+// The queue of writes that wait for the log's disk. A snapshot of the node's own state waits behind
+// them, because the log must reach a snapshot's index before the snapshot file exists.
 //
 //   raft ── add ──► [ write ][ write ][ write ] ── batches ──► store::write, sync ──► written
 //   node-state ── hold ──► own snapshot              refused ◄── no space
 //
-// A full disk turns that round. A node applies what is committed also where its own disk is late,
-// or full; and where others go on meanwhile it gets their snapshot. Either brings space, and so
-// must not wait for the entries that it covers.
+// A full disk reverses that order. A node applies committed entries even if its own disk is slow or
+// full, so it can take a snapshot of entries that it has not written. It may also receive a
+// snapshot from a peer. Either snapshot frees space, so it must not wait for the entries that it
+// covers.
 //
-// Pure: the WAL actor and the simulator drive the same one.
+// The queue is pure. The WAL actor and the simulator both use it.
 #pragma once
 
 #include <algorithm>
@@ -22,9 +23,9 @@
 
 namespace blixard::storage {
 
-/// Takes out of `waiting` (in order; each with `entries`) what the log need not hold behind the
-/// node's own snapshot at `covered`. An entry replaces everything from its index on, so that of the
-/// writes before the last one that begins within the snapshot nothing is left.
+/// Removes from `waiting` (an ordered list of writes with `entries`) the entries that the node's
+/// own snapshot at index `covered` makes unnecessary. An entry replaces all entries from its index
+/// on. So all writes before the last one that starts within the snapshot lose all their entries.
 template <class Writes>
 void leave_out(Writes& waiting, log_index covered) {
   bool replaced = false;
@@ -40,9 +41,9 @@ void leave_out(Writes& waiting, log_index covered) {
   }
 }
 
-/// The same for a peer's snapshot, which is among them (`snap`): with it raft forgot all entries of
-/// before. Their hard state waits for it, too: a commit index without the entries that it speaks of
-/// would vouch for those that they were to replace.
+/// Removes the entries that precede a peer's snapshot (`snap`) in the queue; Raft discarded them
+/// when it installed that snapshot. Their hard state moves to the snapshot's write. Otherwise its
+/// commit index would mark as committed the old entries on disk that they were meant to overwrite.
 template <class Writes>
 void leave_out_before_snapshot(Writes& waiting) {
   auto write = waiting.rbegin();
@@ -56,24 +57,24 @@ void leave_out_before_snapshot(Writes& waiting) {
   }
 }
 
-/// A snapshot of the node's own state that has waited for writes.
+/// A snapshot of the node's own state that was held until earlier writes finished.
 struct held_snapshot {
   snapshot own;
-  bool is_stored = false;  // it was one of them
+  bool is_stored = false;  // it was already stored as one of those writes
 };
 
-/// `Write` has the members of persist_batch, but owns what they refer to; `snap` is optional.
+/// `Write` has the members of persist_batch, but owns the data; its `snap` is a std::optional.
 template <class Write>
 class write_queue {
  public:
   void add(Write write) { waiting_.push_back(std::move(write)); }
   [[nodiscard]] const std::vector<Write>& waiting() const noexcept { return waiting_; }
   [[nodiscard]] bool empty() const noexcept { return waiting_.empty(); }
-  /// Whether a snapshot is among them.
+  /// Returns true if a queued write contains a snapshot.
   [[nodiscard]] bool has_snapshot() const noexcept {
     return std::ranges::any_of(waiting_, [](const Write& w) { return w.snap.has_value(); });
   }
-  /// All of them, for store::write. Good until the queue changes.
+  /// Returns all queued writes, for store::write. Valid until the queue changes.
   [[nodiscard]] std::span<const persist_batch> batches() {
     batches_.clear();
     for (const auto& w : waiting_)
@@ -85,14 +86,15 @@ class write_queue {
     return batches_;
   }
 
-  /// The disk has no space for them: the next attempt needs less of it, where a snapshot can help.
+  /// Call when the disk had no space for the writes. If a snapshot is available, shrinks the writes
+  /// so that the next attempt needs less space.
   void refused() {
     leave_out_before_snapshot(waiting_);
     put_own_first();
   }
 
-  /// Takes a snapshot of the node's own state where writes precede it. False: none does, and it can
-  /// be stored now. `full`: the disk is.
+  /// Holds a snapshot of the node's own state until the queued writes finish. Returns false if the
+  /// queue is empty, so the snapshot can be stored immediately. `full` is true if the disk is full.
   [[nodiscard]] bool hold(snapshot& own, bool full) {
     if (waiting_.empty()) return false;
     own_ = std::move(own);
@@ -100,7 +102,7 @@ class write_queue {
     return true;
   }
 
-  /// All of them are on the disk. What was held is due now.
+  /// Call when all queued writes are on disk. Returns the held snapshot, if any.
   std::optional<held_snapshot> written() {
     waiting_.clear();
     const bool is_stored = std::exchange(own_is_first_, false);
@@ -109,8 +111,9 @@ class write_queue {
   }
 
  private:
-  // The log cannot reach the snapshot that would give it space. So it starts again behind it, as if
-  // it were a peer's: what is covered need not be written any more.
+  // The log has no space to reach the snapshot that would free space. So write the snapshot first
+  // and restart the log after it, as for a peer's snapshot. The entries that it covers are not
+  // written.
   void put_own_first() {
     if (!own_ || has_snapshot()) return;
     leave_out(waiting_, own_->index);

@@ -1,9 +1,9 @@
-// zstd's working memory: each thread keeps one context for packing and one for unpacking.
+// Caches zstd contexts: each thread keeps one for compression and one for decompression.
 //
-// To make a context is dear where it is made for every snapshot of some kilobytes: it asks what the
-// processor can do (CPUID, which in a virtual machine only the host can answer: tens of
-// microseconds), takes memory and clears tables. A used one goes on with what it has and gives the
-// same bytes. Who needs a second one meanwhile makes it; it is kept where there is none.
+// Creating a context for every snapshot is expensive if snapshots are only a few kilobytes. It
+// allocates memory, clears tables and runs CPUID, which in a virtual machine traps to the host and
+// takes tens of microseconds. A reused context avoids that and produces the same output. If the
+// cached context is in use, a second one is created; it is cached on release if the cache is empty.
 #pragma once
 
 #include <zstd.h>
@@ -20,7 +20,8 @@ struct free_zstd {
   void operator()(ZSTD_DCtx* c) const noexcept { ZSTD_freeDCtx(c); }
 };
 
-/// A context as new, back to the thread that lets it go.
+/// Borrows a reset context. The destructor returns it to the cache of the thread that runs the
+/// destructor.
 template <class Context>
 class lent_context {
  public:
