@@ -1,4 +1,4 @@
-# The Raft core on standard input and output: the very library that the node ships.
+# raftlab drives the Raft core over standard input and output. It links the same library as the node.
 blixard_library(raftlab SOURCES json.cpp lab*.cpp LINK blixard_raft blixard_base nlohmann_json::nlohmann_json)
 add_executable(raftlab main.cpp)
 target_link_libraries(raftlab PRIVATE blixard_raftlab)

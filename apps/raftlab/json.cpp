@@ -12,7 +12,7 @@ namespace {
 
 [[noreturn]] void refuse(const std::string& why) { throw bad_request(why); }
 
-// The position of a name in a list of names.
+// Returns the position of `name` in `names`, or throws bad_request.
 template <std::size_t N>
 std::size_t choice(const std::array<std::string_view, N>& names, const std::string& name,
                    const char* what) {
@@ -27,7 +27,7 @@ constexpr std::array<std::string_view, 2> kinds{"normal", "conf"};
 
 slice bytes(const std::string& s) { return slice::copy_of(std::string_view{s}); }
 
-// [term, index]
+// Returns the array [term, index].
 json position(term t, log_index i) { return json::array({t.value(), i.value()}); }
 
 std::pair<term, log_index> read_position(const json& from, const char* key) {
@@ -56,7 +56,7 @@ std::vector<node_id> read_ids(const json& from, const char* key) {
   return out;
 }
 
-// Two numbers in one opaque string, "a:b"; zeros if it is not that.
+// Parses two numbers from the opaque string "a:b". Returns zeros for any other input.
 std::pair<std::uint64_t, std::uint64_t> read_pair(const std::string& x) {
   std::uint64_t a = 0;
   std::uint64_t b = 0;
@@ -134,7 +134,7 @@ json to_json(const conf_state& conf) {
            {"learners", ids_json(conf.learners)},
            {"learners_next", ids_json(conf.learners_next)},
            {"auto_leave", conf.auto_leave}};
-  // Beyond the protocol page: only where there are any.
+  // This field is an extension of the protocol, so write it only if there are witnesses.
   if (!conf.witnesses.empty()) out["witnesses"] = ids_json(conf.witnesses);
   return out;
 }
@@ -345,7 +345,8 @@ config read_config(node_id id, const json& from) {
   c.election_max_ticks = c.election_min_ticks == 0 ? 0 : 2 * c.election_min_ticks - 1;
   c.heartbeat_ticks = small("heartbeat_ticks", 1);
   c.election_rank = small("election_rank", 0);
-  // A driver may give all nodes one seed: equal timeouts would split every vote.
+  // Mix in the node ID. A driver may give all nodes the same seed, and equal timeouts would split
+  // every vote.
   c.seed = number(f, "seed") ^ (id.value() * 0xD6E8FEB86659FD93ULL);
   c.prevote = flag(f, "prevote");
   c.check_quorum = flag(f, "check_quorum");
@@ -357,8 +358,8 @@ config read_config(node_id id, const json& from) {
   c.max_committed_bytes = number(f, "max_committed_bytes");
   c.max_uncommitted_bytes = number(f, "max_uncommitted_bytes");
   c.step_down_on_removal = flag(f, "step_down_on_removal");
-  // As `hello` says. The core need not know of async_persist: it takes any number of outstanding
-  // writes, also one.
+  // commit_persisted matches what `hello` reports. async_persist is only validated, because the
+  // core supports any number of outstanding writes, including one.
   (void)flag(f, "async_persist");
   c.commit_persisted = true;
   return c;

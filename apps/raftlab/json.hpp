@@ -1,8 +1,8 @@
-// The types of the raft lab protocol to and from JSON.
+// Converts the types of the raftlab protocol to and from JSON.
 //
-// Keys keep the order of the protocol page, so that the same input gives the same bytes. Reading is
-// lenient about what is missing (zero, empty, false) and strict about what is there but wrong:
-// bad_request.
+// Keys are written in the order of the protocol specification, so the same input produces the same
+// bytes. When reading, a missing value defaults to zero, empty or false, and an invalid value
+// throws bad_request.
 #pragma once
 
 #include <cstdint>
@@ -18,17 +18,19 @@ namespace blixard::raft::lab {
 
 using json = nlohmann::ordered_json;
 
-/// The request makes no sense.
+/// Thrown for an invalid request.
 struct bad_request : std::runtime_error {
   using std::runtime_error::runtime_error;
 };
 
-/// Read contexts: any JSON value outside, a number inside the core.
+/// Maps read contexts between the protocol, where they are any JSON value, and the core, where they
+/// are numbers.
 class contexts {
  public:
   [[nodiscard]] std::uint64_t intern(const json& value);
   [[nodiscard]] const json& value(std::uint64_t context) const;
-  /// The core's own read rounds, in the kind of value that the driver uses for contexts.
+  /// Converts one of the core's read rounds to the JSON type (number or string) that the driver
+  /// uses for contexts.
   [[nodiscard]] json round(std::uint64_t round) const;
 
  private:
@@ -36,11 +38,11 @@ class contexts {
   std::vector<json> values_{json(nullptr)};
 };
 
-/// The unsigned number at `key`; `otherwise` if it is not there.
+/// Returns the unsigned number at `key`, or `otherwise` if it is missing.
 [[nodiscard]] std::uint64_t number(const json& from, const char* key, std::uint64_t otherwise = 0);
 [[nodiscard]] bool flag(const json& from, const char* key, bool otherwise = false);
 [[nodiscard]] std::string string(const json& from, const char* key, const char* otherwise = "");
-/// The object or array at `key`; null if it is not there.
+/// Returns the object or array at `key`, or null if it is missing.
 [[nodiscard]] const json& part(const json& from, const char* key);
 
 [[nodiscard]] json to_json(const conf_state& conf);

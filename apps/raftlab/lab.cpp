@@ -9,14 +9,14 @@
 namespace blixard::raft::lab {
 namespace {
 
-// A CHECK fired inside a core.
+// Thrown when a CHECK fails inside a core.
 struct check_fired : std::runtime_error {
   using std::runtime_error::runtime_error;
 };
 
 void throw_check(const std::string& what) { throw check_fired(what); }
 
-// The core said no.
+// Thrown when the core rejects a call.
 struct refused {
   refusal why;
   node_id lead;
@@ -34,14 +34,14 @@ T granted(tl::expected<T, refusal> result, const core& raft) {
   if constexpr (!std::is_void_v<T>) return *result;
 }
 
-// Nothing on this disk came from a leader: it was made to boot from.
+// Returns true if this is a bootstrap disk, which holds nothing that came from a leader.
 bool looks_fresh(const disk_state& disk) {
   const term boot = disk.snapshot ? disk.snapshot->term : term{};
   return !disk.hard.vote && disk.entries.empty() && disk.hard.term <= boot;
 }
 
 json index_or_nothing(log_index index) {
-  // A forwarded proposal has no index here.
+  // A forwarded proposal has no local index.
   return index ? json{{"index", index.value()}} : nothing();
 }
 
@@ -79,7 +79,7 @@ std::string laboratory::answer(const std::string& line) {
   json id = nullptr;
   json out;
   try {
-    // What is answered is written by recursion.
+    // Limit the depth, because the response is serialized recursively.
     if (nests_too_deeply(line)) throw bad_request("the request nests too deeply");
     const json request = json::parse(line);
     if (!request.is_object()) throw bad_request("a request is an object");
@@ -99,7 +99,7 @@ std::string laboratory::answer(const std::string& line) {
   } catch (const std::exception& e) {
     out = failure(id, "invalid", e.what());
   }
-  // What was not UTF-8 in the request may stand in the error's text.
+  // The error text may quote invalid UTF-8 from the request.
   return out.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
@@ -111,7 +111,7 @@ json laboratory::run(const json& request) {
   try {
     return (this->*found->second)(request);
   } catch (const check_fired&) {
-    // Its invariants are broken: that node is lost, the others are not touched.
+    // The core's invariants are broken. Remove that node and leave the others running.
     nodes_.erase(number(request, "node"));
     throw;
   }
@@ -123,7 +123,7 @@ laboratory::hosted& laboratory::node_of(const json& request) {
   return found->second;
 }
 
-// ---------------------------------------------------------------- life
+// ---------------------------------------------------------------- lifecycle
 
 json laboratory::hello(const json&) {
   return {{"proto", 1},
@@ -202,7 +202,7 @@ json laboratory::propose(const json& r) {
 json laboratory::propose_conf(const json& r) {
   core& raft = *node_of(r).raft;
   const conf_change change = read_change(part(r, "change"));
-  // The old form names exactly one node and takes effect in one step.
+  // A legacy change names exactly one node and takes effect in one step.
   if (flag(r, "legacy") &&
       (change.changes.size() != 1 || change.transition != conf_transition::automatic))
     throw bad_request("a legacy change has one change and no transition");
@@ -212,8 +212,8 @@ json laboratory::propose_conf(const json& r) {
 json laboratory::step(const json& r) {
   core& raft = *node_of(r).raft;
   message m = read_message(part(r, "msg"), contexts_);
-  // The protocol has no field for what lease reads are promised: an answer counts for what its
-  // sender promises, and where that is not in this laboratory, for what the receiver would.
+  // The protocol has no field for lease promises. Use the sender's promise, or the receiver's if
+  // the sender does not run in this lab.
   const auto sender = nodes_.find(m.from.value());
   const bool known = sender != nodes_.end() && sender->second.raft != nullptr;
   m.promise_us = (known ? *sender->second.raft : raft).promise_us();

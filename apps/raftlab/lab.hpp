@@ -1,7 +1,7 @@
-// The raft lab: any number of cores in one process, driven by one JSON request per line.
+// The Raft lab: runs any number of cores in one process, driven by one JSON request per line.
 //
-// The lab adds nothing to the cores: each operation is one call. What the protocol calls `fatal` is
-// a fired CHECK, which the lab turns into the loss of that one node.
+// The lab adds no logic to the cores: each operation is one call. The protocol's `fatal` error
+// means that a CHECK failed. The lab then removes only the affected node.
 #pragma once
 
 #include <map>
@@ -15,17 +15,17 @@ namespace blixard::raft::lab {
 
 class laboratory {
  public:
-  /// Answers one line; the answer has no line end.
+  /// Handles one request line and returns the response, without a newline.
   [[nodiscard]] std::string answer(const std::string& line);
-  /// `bye` was said.
+  /// Returns true once `bye` has been received.
   [[nodiscard]] bool finished() const noexcept { return finished_; }
 
  private:
   struct hosted {
     std::unique_ptr<core> raft;
     output out;
-    persist_seq newest;  // handed out
-    log_index handed;    // may be applied
+    persist_seq newest;  // highest sequence number returned by `ready`
+    log_index handed;    // highest index that the driver may report as applied
   };
   using handler = json (laboratory::*)(const json&);
 
@@ -62,7 +62,7 @@ class laboratory {
   bool finished_ = false;
 };
 
-/// The `unit` operation: quorum arithmetic and configuration changes without a node.
+/// Runs the `unit` operation: quorum arithmetic and configuration changes that need no node.
 [[nodiscard]] json run_unit(const json& request);
 
 }  // namespace blixard::raft::lab

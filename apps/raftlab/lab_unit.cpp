@@ -20,7 +20,7 @@ std::vector<node_id> read_voters(const json& request, const char* key) {
   return voters;
 }
 
-// An object with node ids as keys.
+// Parses a JSON object whose keys are node IDs.
 template <class Read>
 auto read_by_node(const json& from, const Read& read) {
   std::map<node_id, decltype(read(from))> out;
@@ -49,7 +49,7 @@ json committed(const json& r) {
     const auto at = acked.find(id);
     return at == acked.end() ? 0 : at->second;
   });
-  // Nobody's agreement is needed: no index is the largest.
+  // Without voters, the committed index is unbounded, which is reported as null.
   return {{"index", index == unbounded ? json(nullptr) : json(index)}};
 }
 

@@ -1,8 +1,8 @@
-// raftlab: drives the Raft core that the node ships, over standard input and output.
+// raftlab: drives the node's Raft core over standard input and output.
 //
-// One JSON request per line in, one JSON answer per line out, in order, until `bye` or the end of
-// the input. No clock, no threads, no randomness: the same input gives the same output, byte by
-// byte.
+// It reads one JSON request per line and writes one JSON response per line, in order, until `bye`
+// or the end of the input. It uses no clock, threads or entropy, so the same input always produces
+// the same output, byte for byte.
 #include <iostream>
 #include <string>
 
@@ -14,7 +14,7 @@ int main() {
   std::string line;
   while (!lab.finished() && std::getline(std::cin, line)) {
     if (line.find_first_not_of(" \t\r") == std::string::npos) continue;
-    // Whoever drives us waits for each answer.
+    // Flush, because the driver waits for each response.
     std::cout << lab.answer(line) << '\n' << std::flush;
   }
   return 0;
