@@ -1,4 +1,5 @@
-// The state machine's front: one entry in, one answer out. See machine.hpp.
+// The entry points of the state machine: applies entries, dispatches commands and queries to their
+// rules, and computes the digest. See machine.hpp.
 #include "runtime/state/tables/machine.hpp"
 
 #include <algorithm>
@@ -32,10 +33,11 @@ applied_result& applied_result::operator=(applied_result&&) noexcept = default;
 
 namespace {
 
-// The latest time that a command may carry, in the year 287396: sums of such times do not overflow.
+// The latest time that a command may carry (the year 287396), so that sums of times cannot
+// overflow.
 constexpr std::int64_t time_max_ms = std::int64_t{1} << 53U;
-// The heap is put in order once in so many entries (os/heap.hpp): a snapshot's thread frees
-// little in between.
+// The heap is tidied once per this many entries (os/heap.hpp). The snapshot thread frees little
+// memory in between.
 constexpr std::uint64_t entries_per_order = 16;
 
 template <class Ids>
@@ -51,16 +53,16 @@ void reset(applied_result& r) {
   r.duplicate = false;
 }
 
-/// The texts of an answer that is remembered. They are no part of the state, so that a member with
-/// another program may have other ones.
+/// Encodes the message and hint of a remembered answer. They are not part of the digest, so they
+/// may differ between versions.
 std::string answer_text(const pb::Answer& answer) {
-  pb::Answer words;
-  words.set_message(bounded(answer.message(), limits::remembered_text_max_bytes));
-  words.set_hint(bounded(answer.hint(), limits::remembered_text_max_bytes));
-  return words.SerializeAsString();
+  pb::Answer texts;
+  texts.set_message(bounded(answer.message(), limits::remembered_text_max_bytes));
+  texts.set_hint(bounded(answer.hint(), limits::remembered_text_max_bytes));
+  return texts.SerializeAsString();
 }
 
-/// What is no part of the state, and of no answer that is remembered.
+/// Adds the derived text that is neither in the state nor in a remembered answer.
 void complete(const inventory& in, pb::Answer& answer) {
   if (answer.has_vm() || answer.has_decision()) describe::put_words(answer, names_of(in));
   if (answer.error() != 0 && !answer.decision().fix().empty())
@@ -70,7 +72,8 @@ void complete(const inventory& in, pb::Answer& answer) {
   show_conditions({}, answer);
 }
 
-/// For sessions; 0: none. Root is the same on all hosts.
+/// Hashes the caller's name for its session; 0 if there is no caller. Root on any node has the same
+/// hash.
 std::uint64_t hash_of_name(const pb::Who& who) {
   if (who.name().empty() && who.node() == 0) return 0;
   return hash_of(object_kind::session, 0, who.name()).low | 1;
@@ -146,7 +149,7 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
       return;
     case session_table::verdict::repeated:
       CHECK(answer.ParseFromString(*known.answer));
-      if (known.words) CHECK(answer.MergeFromString(*known.words));
+      if (known.texts) CHECK(answer.MergeFromString(*known.texts));
       out.duplicate = true;
       if (injected(access_bug::event_for_repeat)) is_judged = !view_kv_put(e.data);
       break;
@@ -157,7 +160,7 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
              "nothing was done now; each command needs a sequence of its own");
       break;
     case session_table::verdict::forgotten:
-      // Not invalid_state: that would say that the command never happened, and it may have.
+      // Not invalid_state, which would imply that the command never ran. It may have.
       refuse(answer, errc::internal,
              "sequence " + std::to_string(seq) + " of client " + quote(client) +
                  " is too old: answers up to " + std::to_string(known.floor) +
@@ -228,7 +231,8 @@ hash128 machine::tables::counters_hash() const {
                                               in.summary_version.value(),
                                               in.round_robin.value(),
                                               in.level};
-  // Level 0 is not told: there is none in the first release, whose digests are the same.
+  // Level 0 is not hashed, so that the digest matches that of the first release, which has no
+  // level.
   const std::size_t told = counters.size() - (in.level == 0 ? 1 : 0);
   return hash_of(object_kind::counters, 0,
                  {reinterpret_cast<const char*>(counters.data()), told * sizeof counters[0]});
@@ -250,7 +254,7 @@ hash128 machine::tables::digest_from_scratch() const {
 
 namespace {
 
-/// What all nouns bring, by number.
+/// The rules of all rule sets, indexed by field number.
 struct rule_book {
   static constexpr std::size_t numbers = 256;
   std::array<const command_rule*, numbers> commands{};
@@ -334,7 +338,7 @@ std::unique_ptr<listing> machine::tables::list(const pb::Query& query,
     return rule == nullptr || rule->list == nullptr ? nullptr : rule->list(*this, query, options);
   }
   const auto* rule = rule_of_names(static_cast<std::uint32_t>(query.complete().what()));
-  // Of what a newer version knows there is nothing here.
+  // A kind of name that only a newer version supports gets an empty list.
   return rule == nullptr ? std::make_unique<name_listing>(std::string{})
                          : rule->list(*this, query.complete().prefix(), options.of_caller);
 }

@@ -12,8 +12,8 @@ constexpr std::uint64_t ns(Duration d) {
   return static_cast<std::uint64_t>(std::chrono::nanoseconds(d).count());
 }
 
-/// Of a VM what its place depends on (state::shape_of): the rest may be a megabyte, and a decision
-/// that is kept keeps this.
+/// Returns only the fields of the spec that affect placement (state::shape_of). A cached decision
+/// keeps its spec, and the other fields may take a megabyte.
 pb::VmSpec placed_part(const pb::VmSpec& spec) {
   pb::VmSpec out;
   out.set_name(spec.name());
@@ -26,17 +26,17 @@ pb::VmSpec placed_part(const pb::VmSpec& spec) {
   out.set_cpu(spec.cpu());
   out.set_firmware(spec.firmware());
   out.set_tpm(spec.tpm());
-  if (!state::boots_default_guest(spec)) out.set_image("any");  // what it boots does not matter
+  if (!state::boots_default_guest(spec)) out.set_image("any");  // any name will do
   *out.mutable_placement() = spec.placement();
   *out.mutable_ports() = spec.ports();
   *out.mutable_devices() = spec.devices();
   return out;
 }
 
-/// For some 1,300 shapes in a large cluster, where an entry has 12 KiB of ranked nodes.
+/// Enough for about 1,300 shapes in a large cluster, where an entry has 12 KiB of ranked nodes.
 constexpr std::size_t placements_max_bytes = 16 * limits::MiB;
 
-/// Peers have no version: what counts is only how old a record is.
+/// Peer entries have no version; only their age matters.
 constexpr log_index no_version{};
 
 }  // namespace

@@ -1,8 +1,8 @@
-// The three caches of a node (README.md): resource summaries, placement decisions, peers.
+// A node's three caches (README.md): resource summaries, placement decisions and peer connections.
 //
-// Each is a versioned_cache with its key, its version and its bound. Summaries and decisions are
-// computed from the immutable inventory that the caller passes in, so that the version of a result
-// is always the version of what it was computed from.
+// Each is a versioned_cache with its own key, version and limits. Summaries and decisions are
+// computed from an immutable inventory that the caller passes in, so a result always has the
+// version of its input.
 #pragma once
 
 #include <cstdint>
@@ -28,13 +28,14 @@ class VmSpec;
 
 namespace blixard::cache {
 
-/// Totals of the cluster (node 0) or of one node; version: the inventory's summary_version.
+/// Caches the totals of the cluster (node 0) or of one node, by the inventory's summary_version.
 class summary_cache {
  public:
   using value = std::shared_ptr<const pb::Summary>;
 
   summary_cache();
-  /// The summary at this inventory, or null if the node is not known (not kept).
+  /// Returns the summary for this inventory. Returns null, and caches nothing, if the node is
+  /// unknown.
   [[nodiscard]] value get(const state::inventory& in, node_id node, std::uint64_t now_ns);
   [[nodiscard]] const cache_stats& stats() const noexcept { return cache_.stats(); }
   [[nodiscard]] std::size_t capacity() const noexcept { return cache_.capacity(); }
@@ -43,14 +44,14 @@ class summary_cache {
   versioned_cache<node_id, value> cache_;
 };
 
-/// A placement that has to be planned, by whoever has the time: it holds all that it needs.
+/// A placement that missed the cache. It owns all its inputs, so it can be planned elsewhere.
 class plan_job {
  public:
   plan_job(std::shared_ptr<const state::inventory> in, const pb::VmSpec& spec,
            const state::plan_options& options);
   ~plan_job();
 
-  /// What `state::plan` says, in a form that can move on. Pure; any thread.
+  /// Computes the result of `state::plan` as an updatable ranking. Pure; any thread may call it.
   [[nodiscard]] std::shared_ptr<state::ranking> run() const;
 
  private:
@@ -58,32 +59,34 @@ class plan_job {
   std::string shape_;
   std::shared_ptr<const state::inventory> in_;
   std::unique_ptr<const pb::VmSpec> spec_;
-  std::vector<std::uint64_t> avoid_;      // what options_.avoid refers to
-  std::vector<std::uint64_t> locations_;  // what options_.homes refers to
+  std::vector<std::uint64_t> avoid_;      // storage for options_.avoid
+  std::vector<std::uint64_t> locations_;  // storage for options_.locations
   state::plan_options options_;
-  ticket flight_;  // 0: outside the flights
+  ticket flight_;  // 0 if no other caller can join this job
   waiter_id owner_ = 0;
 };
 
-/// Decisions by request shape; version: the inventory's version. One of an older version is moved
-/// on by the nodes that have changed since (placement/ranking.hpp). A miss is planned elsewhere, so
-/// that nobody waits behind a scan of all nodes; who asks meanwhile waits for the same one.
+/// Caches decisions by request shape and inventory version. An older entry is updated by rescoring
+/// the nodes that have changed (placement/ranking.hpp). A miss is planned elsewhere, so that other
+/// requests do not wait for a scan of all nodes. Callers that ask for the same shape meanwhile
+/// share that scan.
 class placement_cache {
  public:
-  /// Moved on by this cache alone, once it was given to `finish`. One that was asked for with
-  /// reasons against nodes never moves on: any thread may read it.
+  /// After `finish`, only this cache may update the ranking. A ranking that includes reasons
+  /// against nodes is never updated, so any thread may read it.
   using value = std::shared_ptr<state::ranking>;
   using job = std::shared_ptr<const plan_job>;
-  /// The decision, as it is until the next `ask`; or the job that is to be run and finished; or: it
-  /// is being planned. In the last two cases `finish` names the waiter.
+  /// The result of `ask`: a decision that is valid until the next `ask`, a job that the caller must
+  /// run and pass to `finish`, or `joined` if such a job is already running. In the last two cases
+  /// `finish` returns the waiter.
   using answer = std::variant<value, job, joined>;
 
   placement_cache();
-  /// `in` and what `options` refers to are needed during the call only.
+  /// `in` and the data that `options` points to are needed only during the call.
   [[nodiscard]] answer ask(const std::shared_ptr<const state::inventory>& in,
                            const pb::VmSpec& spec, const state::plan_options& options,
                            waiter_id waiter, std::uint64_t now_ns);
-  /// Keeps what the job found; everybody who waits for it, who asked first is the first.
+  /// Stores the job's result. Returns all its waiters, starting with the one that created the job.
   [[nodiscard]] std::vector<waiter_id> finish(const plan_job& done, value found,
                                               std::uint64_t now_ns);
   [[nodiscard]] const cache_stats& stats() const noexcept { return cache_.stats(); }
@@ -93,7 +96,7 @@ class placement_cache {
   versioned_cache<std::string, value> cache_;
 };
 
-/// How good a connection is, by its round trip.
+/// The quality of a connection, by its round-trip time.
 enum class link_quality : std::uint8_t { disconnected, poor, fair, good, excellent };
 
 [[nodiscard]] std::string_view to_string(link_quality q) noexcept;
@@ -108,14 +111,14 @@ struct peer_link {
   friend bool operator==(const peer_link&, const peer_link&) = default;
 };
 
-/// What is known of the connection to each peer; bound 5 s. There is nothing to compute: what is
-/// older than the bound is unknown.
+/// Caches the latest measurement of the connection to each peer for 5 s. Nothing is computed on a
+/// miss: an older measurement counts as unknown.
 class peer_cache {
  public:
   peer_cache();
   /// Records what the transport measured.
   void record(node_id peer, bool connected, std::uint32_t rtt_us, std::uint64_t now_ns);
-  /// The last record, or null if there is none younger than the bound. Good until the next call.
+  /// Returns the latest measurement, or null if it has expired. Valid until the next call.
   [[nodiscard]] const peer_link* get(node_id peer, std::uint64_t now_ns);
   void invalidate(node_id peer) { cache_.invalidate(peer); }
   [[nodiscard]] const cache_stats& stats() const noexcept { return cache_.stats(); }
@@ -125,7 +128,7 @@ class peer_cache {
   versioned_cache<node_id, peer_link> cache_;
 };
 
-/// Appends one row for a cache to an answer to `cache stats`.
+/// Appends one cache's row to the answer for `cache stats`.
 void append_stats(std::string_view name, const cache_stats& stats, std::size_t capacity,
                   pb::CacheStats& out);
 

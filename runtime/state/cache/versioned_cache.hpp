@@ -1,21 +1,20 @@
-// A bounded cache that cannot serve a stale answer.
+// A bounded cache that cannot return a stale value.
 //
-// Every entry belongs to one version of what it was computed from (a log index). A lookup names the
-// version that it needs: an entry of another one is a miss, whatever its age, and is dropped. The
-// time to live is only an upper bound on top. Bounded by number and bytes, least recently used goes
-// first.
+// Every entry is tagged with the version (a log index) of the data that it was computed from. A
+// lookup names the version that it needs. An entry of any other version is a miss, regardless of
+// its age, and an older one is dropped. The TTL is only an additional limit. The cache is bounded
+// by entries and by bytes, and evicts the least recently used entry first.
 //
-// An owner that can bring a value to a newer version for less than it takes to compute it says how
-// (`renew`): then an entry that is behind is a hit, too. It grows old all the same, from the day it
-// was computed.
+// If updating a value is cheaper than recomputing it, the owner passes a `renew` function. An older
+// entry then counts as a hit too. Its TTL still runs from the time it was first computed.
 //
-// Single flight: the first miss gets a ticket and computes; later ones for the same key and version
-// join it and are told when it is done. Nothing blocks here: the owner keeps the waiters' ids and
-// answers them itself. When too many wait, the next one computes for itself, and its result is as
-// good.
+// Single flight: the first miss gets a ticket and computes the value. Later lookups for the same
+// key and version join that computation. Nothing blocks: `complete` returns the waiters' ids, and
+// the owner answers them. If there are too many waiters, the next caller computes the value itself.
 //
-// One thread owns a cache; the counters may be read by any (relaxed atomics: each is exact, they
-// are not one snapshot). Times are nanoseconds of any one monotonic clock.
+// One thread owns a cache. Any thread may read the counters, which are relaxed atomics: each is
+// exact, but together they are not a consistent snapshot. Times are nanoseconds of one monotonic
+// clock.
 #pragma once
 
 #include <atomic>
@@ -35,8 +34,8 @@
 
 namespace blixard::cache {
 
-/// A number with one writer (the cache's owner) and any number of readers. Relaxed: it orders
-/// nothing.
+/// A counter with one writer (the cache's owner) and any number of readers. It uses relaxed
+/// ordering.
 class stat {
  public:
   void add(std::uint64_t n = 1) noexcept { set(get() + n); }
@@ -50,39 +49,39 @@ class stat {
   std::atomic<std::uint64_t> value_{0};
 };
 
-/// What a cache did. Monotonic except in_flight and size.
+/// The statistics of a cache. All are monotonic except in_flight and size.
 struct cache_stats {
   stat hits;
-  stat renewals;       // of the hits: those whose value was brought to a newer version first
-  stat misses;         // lookups that had to be computed, by whoever asked
-  stat evictions;      // pushed out by the bound
-  stat invalidations;  // dropped: another version was asked for, too old, or on request
-  stat in_flight;      // computations that are under way
-  stat waited;         // lookups that joined one
+  stat renewals;       // hits whose value was first updated to a newer version
+  stat misses;         // lookups whose value had to be computed
+  stat evictions;      // entries removed because of a size limit
+  stat invalidations;  // entries dropped as outdated, expired, or on request
+  stat in_flight;      // computations in progress
+  stat waited;         // lookups that joined a computation
   stat size;           // entries
 };
 
-/// Who waits for a computation; made up by the owner.
+/// Identifies a caller that waits for a computation. The owner chooses the ids.
 using waiter_id = std::uint64_t;
-/// Names one computation under way; never 0, never reused.
+/// Identifies a computation in progress; never 0, never reused.
 using ticket = strong_id<struct ticket_tag>;
 
-/// The caller computes, then calls `complete` with the ticket. Ticket 0: this one is computed
-/// outside the flights (too many of them, or too many waiters); `put` its result.
+/// A miss: the caller computes the value and passes it to `complete` with the ticket. The ticket is
+/// 0 if there are too many computations or waiters; the caller then stores the value with `put`.
 struct miss_compute {
   cache::ticket ticket;
 };
-/// Somebody computes it: the waiter comes out of `complete`.
+/// The value is already being computed, and `complete` will return this waiter.
 struct joined {
   cache::ticket ticket;
 };
 
 struct cache_limits {
   std::size_t entries_max = 1;
-  std::size_t bytes_max = SIZE_MAX;  // of what callers say that their values take
+  std::size_t bytes_max = SIZE_MAX;  // total of the sizes that callers report
   std::size_t waiters_max = 1;       // per computation
-  std::size_t in_flight_max = 1;     // beyond it a miss is computed without a flight
-  std::uint64_t ttl_ns = 0;          // 0: no bound besides the version
+  std::size_t in_flight_max = 1;     // beyond this, a miss gets ticket 0
+  std::uint64_t ttl_ns = 0;          // 0 means no TTL
 };
 
 template <class Key, class Value, class Hash = std::hash<Key>>
@@ -94,8 +93,8 @@ class versioned_cache {
     CHECK_GT(limits.entries_max, std::size_t{0});
   }
 
-  /// The value for the key at exactly that version and not older than the bound, or who computes
-  /// it.
+  /// Returns the value for the key at exactly that version, unless it has expired. Otherwise starts
+  /// or joins a computation.
   [[nodiscard]] result lookup(const Key& key, log_index version, std::uint64_t now_ns,
                               waiter_id waiter) {
     return lookup(key, version, now_ns, waiter, never_renew);
@@ -114,20 +113,20 @@ class versioned_cache {
     return start(key, version);
   }
 
-  /// The value if it is there (counted as a hit), else null and nothing is counted. Good until the
-  /// next call.
+  /// Returns the value and counts a hit, or returns null and counts nothing. The pointer is valid
+  /// until the next call.
   [[nodiscard]] const Value* get(const Key& key, log_index version, std::uint64_t now_ns) {
     return get(key, version, now_ns, never_renew);
   }
-  /// The same, where `renew(Value&)` may bring a value of an older version to this one; if it
-  /// returns false, the entry is dropped.
+  /// Like the overload above, but calls `renew(Value&)` to update an older value to this version.
+  /// If that returns false, the entry is dropped.
   template <class Renew>
   [[nodiscard]] const Value* get(const Key& key, log_index version, std::uint64_t now_ns,
                                  Renew&& renew) {
     const auto it = index_.find(key);
     if (it == index_.end()) return nullptr;
     auto& found = *it->second;
-    // An entry of a version that is ahead of the caller's serves others yet: it stays.
+    // An entry that is newer than the caller's version is kept for other callers.
     if (found.version > version) return nullptr;
     const bool behind = found.version < version;
     if (expired(found, now_ns) || (behind && !renew(found.value))) {
@@ -141,8 +140,8 @@ class versioned_cache {
     return &it->second->value;
   }
 
-  /// Ends a computation: keeps the value and returns who waited. A ticket that is not under way any
-  /// more (invalidated meanwhile) keeps nothing, its waiters are returned all the same.
+  /// Finishes a computation: stores the value and returns the waiters. If the key was invalidated
+  /// meanwhile, the value is discarded, but the waiters are still returned.
   std::vector<waiter_id> complete(ticket t, Value value, std::uint64_t now_ns,
                                   std::size_t bytes = 0) {
     auto ended = end(t);
@@ -150,7 +149,8 @@ class versioned_cache {
     return std::move(ended.waiters);
   }
 
-  /// Keeps a value computed outside a flight. An older version never replaces a newer one.
+  /// Stores a value that was computed without a ticket. An older version never replaces a newer
+  /// one.
   void put(const Key& key, log_index version, Value value, std::uint64_t now_ns,
            std::size_t bytes = 0) {
     if (const auto it = index_.find(key); it != index_.end()) {
@@ -170,10 +170,10 @@ class versioned_cache {
     stats_.size.set(index_.size());
   }
 
-  /// Counts a lookup through `get` that found nothing and will be computed on the spot.
+  /// Counts a miss of `get` whose value the caller computes immediately.
   void count_miss() noexcept { stats_.misses.add(); }
 
-  /// Drops the key; a computation under way will keep nothing.
+  /// Drops the key. The result of a computation in progress will not be stored.
   void invalidate(const Key& key) {
     if (const auto it = index_.find(key); it != index_.end()) drop(it);
     auto open = open_.lower_bound({key, log_index{}});
@@ -191,13 +191,13 @@ class versioned_cache {
     Value value;
     std::size_t bytes;
   };
-  using target = std::pair<Key, log_index>;  // what a computation is for
+  using target = std::pair<Key, log_index>;  // the key and version being computed
   struct flight {
     target what;
     std::vector<waiter_id> waiters;
   };
   struct ended_flight {
-    std::optional<Key> key;  // where the value is to be kept
+    std::optional<Key> key;  // unset if the value must not be stored
     log_index version;
     std::vector<waiter_id> waiters;
   };
@@ -205,7 +205,7 @@ class versioned_cache {
   using index = std::unordered_map<Key, typename list::iterator, Hash>;
 
   static bool never_renew(const Value&) noexcept { return false; }
-  // What nobody will get any more is let go two by two as others come, least recently used first.
+  // Each insertion removes up to two expired entries, least recently used first.
   void drop_expired(std::uint64_t now_ns) {
     for (int i = 0; i < 2 && !lru_.empty() && expired(lru_.back(), now_ns); ++i)
       drop(index_.find(lru_.back().key));
@@ -257,9 +257,9 @@ class versioned_cache {
   cache_stats stats_;
   list lru_;  // most recently used first
   index index_;
-  std::size_t bytes_ = 0;                       // of all entries
-  std::unordered_map<ticket, flight> flights_;  // under way
-  std::map<target, ticket> open_;  // those that may be joined: not invalidated meanwhile
+  std::size_t bytes_ = 0;                       // total size of all entries
+  std::unordered_map<ticket, flight> flights_;  // computations in progress
+  std::map<target, ticket> open_;               // those that can be joined: not invalidated
   std::uint64_t last_ticket_ = 0;
 };
 

@@ -26,14 +26,14 @@ bool has_same_addresses(const pb::Vm& a, const pb::Vm& b) {
          a.spec().uuid() == b.spec().uuid();
 }
 
-/// What it has, and what it gets with its next start, which is nobody else's either.
+/// Visits the VM's current NICs and those for its next start, whose addresses are reserved too.
 template <class F>
 void each_nic(const pb::Vm& vm, F&& f) {
   for (const auto& nic : vm.nics()) f(nic);
   for (const auto& nic : vm.next().nics()) f(nic);
 }
 
-/// The others are as different as the addresses that they are made of.
+/// A MAC address derived from an IP address is unique already and needs no index entry.
 bool is_noted(const pb::Nic& nic) { return nic.address().empty() || !nic.made_mac().empty(); }
 
 vm_id owner_in(const std::map<std::string, vm_id>& all, const std::string& key) {
@@ -55,7 +55,7 @@ void address_book::update(const pb::Vm* old, const pb::Vm* now) {
   if (now != nullptr) add(*now);
 }
 
-/// That two VMs have one address is a made-up log's, and then the first keeps it.
+/// Two VMs can share an address only in a fabricated log. The first VM then keeps it.
 void address_book::add(const pb::Vm& vm) {
   const vm_id id{vm.id()};
   for (const auto& network : networks_of(vm)) ++vms_[network];

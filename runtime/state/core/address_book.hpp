@@ -1,4 +1,5 @@
-// Which VM has which address, and which port of all nodes: derived from the VMs (fleet.hpp).
+// An index from IP addresses, MAC addresses, UUIDs and published ports to the VMs that own them. It
+// is derived from the VM table (fleet.hpp).
 #pragma once
 
 #include <cstdint>
@@ -17,20 +18,21 @@ class address_book {
  public:
   using taken = std::map<ipv4, vm_id>;
 
-  /// A VM was created (`old` null), has changed, or is gone (`now` null).
+  /// Updates the index for one VM. `old` is null for a new VM; `now` is null for a deleted one.
   void update(const pb::Vm* old, const pb::Vm* now);
 
-  /// Of that network.
+  /// Returns the addresses that are in use on the network.
   [[nodiscard]] const taken& addresses(std::string_view network) const;
-  /// How many VMs are on it, also on one whose addresses others give.
+  /// Counts the VMs on the network, even if their addresses are assigned externally.
   [[nodiscard]] std::uint64_t vms_on(std::string_view network) const;
-  /// Whether a VM has it and it is not made of the VM's address.
+  /// Returns true if a VM has this MAC address. MAC addresses derived from an IP address are not
+  /// indexed.
   [[nodiscard]] bool has_mac(const std::string& mac) const { return macs_.contains(mac); }
-  /// Which one. No VM: none.
+  /// Returns the VM that has this MAC address, or id 0.
   [[nodiscard]] vm_id with_mac(const std::string& mac) const;
-  /// By pb::VmSpec.uuid.
+  /// Returns the VM whose pb::VmSpec.uuid matches, or id 0.
   [[nodiscard]] vm_id with_given_uuid(const std::string& uuid) const;
-  /// Who publishes it; no VM: nobody.
+  /// Returns the VM that publishes the port, or id 0.
   [[nodiscard]] vm_id publisher_of(const pb::PublishedPort& port) const;
 
  private:

@@ -8,7 +8,7 @@
 namespace blixard::state {
 namespace {
 
-/// Its VMs run, or may.
+/// Returns true if VMs can be running on a node in this condition.
 bool is_there(condition c) noexcept {
   return is_healthy(c) || c == condition::disk_full || c == condition::read_only ||
          c == condition::recovering;

@@ -1,9 +1,10 @@
-// What a node is by now, in one word: lists, the cluster's status, its sums and the metrics all ask
-// here, so that no two of them say different things of one node.
+// The condition of a node: its status as a single value. Node lists, `cluster status`, totals and
+// metrics all compute it here, so that they never disagree.
 //
-// The replicated state learns that a node is gone when its lease has ended, and without a majority
-// never. Whoever answers a question has seen more of it: that it does not answer, that its log is
-// being repaired. That comes in as `node_sight`.
+// The replicated state records that a node is down only after its lease has expired, and never
+// without a majority. The node that answers a query has more recent information, for example that a
+// peer is unreachable or that its log is being repaired. That information is passed in as a
+// `node_observation`.
 #pragma once
 
 #include <array>
@@ -20,7 +21,7 @@ class Answer;
 
 namespace blixard::state {
 
-/// The first ones are those of pb::NodeState.
+/// The first values match pb::NodeState.
 enum class condition : std::uint8_t {
   joining,
   ready,
@@ -29,49 +30,51 @@ enum class condition : std::uint8_t {
   left,
   down,
   disk_full,
-  read_only,    // its data directory cannot be written, though there is space
-  stopping,     // for a moment, as it said itself
-  leaving,      // it was removed, and its lease may not have ended
-  recovering,   // its log is damaged or an old copy, and is being repaired
-  unreachable,  // it does not answer, and its lease may not have ended
-  cut_off,      // of the node that answers: it has no lease
+  read_only,    // the data directory has free space but cannot be written
+  stopping,     // the node has announced a short stop
+  leaving,      // removed, but its lease may still be valid
+  recovering,   // its log is damaged or out of date, and is being repaired
+  unreachable,  // not responding, but its lease may still be valid
+  cut_off,      // the node that answers the query has no lease
 };
 inline constexpr std::size_t condition_count = 13;
 
-/// "disk_full"; as metrics and programs know it.
+/// Returns the name used in metrics and JSON, such as "disk_full".
 [[nodiscard]] std::string_view to_string(condition c) noexcept;
 
-/// What whoever answers sees of a node, beside the state.
+/// What the answering node has observed about a node, in addition to the replicated state.
 struct node_sight {
   bool answers = true;
-  bool linked = false;   // its program is there, whether its log goes on or not
-  bool witness = false;  // it votes and has no data: it does not register
+  bool linked = false;   // its process is connected, even if its log is not advancing
+  bool witness = false;  // it votes but stores no data, and never registers
   bool recovering = false;
-  bool disk_full = false;  // as it says itself, maybe without a disk that takes it
+  bool disk_full = false;  // reported by the node itself, possibly not yet in the log
   bool cut_off = false;
   bool votes = false;
 };
-/// Null: nobody looks.
+/// Returns the observation for a node. May be null if no observations are available.
 using eyes = std::function<node_sight(node_id)>;
 
-/// One whose disk is full may be behind with all that its log has to take, and runs its VMs.
+/// Returns true if the node is responsive. A connected node with a full disk counts as responsive:
+/// its log may lag, but it still runs its VMs.
 [[nodiscard]] bool does_answer(const pb::Node& node, const node_sight& seen);
 
 [[nodiscard]] condition condition_of(const pb::Node& node, const node_sight& seen);
 
-/// It does all that it is there for.
+/// Returns true if the node is fully functional.
 [[nodiscard]] bool is_healthy(condition c) noexcept;
 
-/// All nodes by what they are, and what those have that are there. O(nodes).
+/// The number of nodes in each condition, and the resources of the nodes that can run VMs.
+/// Computing it is O(nodes).
 struct census {
   std::array<std::uint64_t, condition_count> nodes{};
-  std::uint64_t healthy = 0;  // members
-  resources capacity;         // without the free space of a disk that cannot be written
+  std::uint64_t healthy = 0;  // healthy members
+  resources capacity;         // excludes free space on disks that cannot be written
   resources allocated;
 };
 [[nodiscard]] census count_nodes(const inventory& in, const eyes& see);
 
-/// Says of each node in the answer what it is.
+/// Sets the condition of every node in the answer.
 void show_conditions(const eyes& see, pb::Answer& answer);
 
 }  // namespace blixard::state

@@ -1,24 +1,25 @@
-// An ordered map whose copies are free: a B+tree with reference-counted nodes, copied on write.
+// An ordered map that is copied in constant time: a copy-on-write B+tree with reference-counted
+// nodes.
 //
-// Copying a tree copies one pointer. A change walks from the root to a leaf; nodes that only this
-// tree refers to are changed in place, nodes that a copy shares are cloned first. So the owner pays
-// nothing while no copy exists, and O(height) clones per change while one does: a consistent view
-// for a snapshot of a million entries is taken in nanoseconds and read by another thread at
-// leisure.
+// Copying a tree copies one pointer. A change walks from the root to a leaf. Nodes that only this
+// tree refers to are changed in place; nodes shared with a copy are cloned first. So the owner pays
+// nothing while no copy exists, and O(height) clones per change while one does. A consistent view
+// of a million entries takes nanoseconds, and another thread can then write it to a snapshot.
 //
 //            [ 17 | 42 ]                 inner: separator i is <= every key of child i+1
 //           /     |     \                and > every key of child i
 //     [3 9 11] [17 20] [42 57 60]        leaves: items in order, no links between leaves
 //
-// Deletion frees a node when it is empty and does not merge half-empty ones ("free-at-empty",
-// Johnson & Shasha 1993): simpler, and as good for any mix with as many inserts as deletes.
+// Deletion frees a node when it is empty and does not merge half-empty nodes ("free-at-empty",
+// Johnson & Shasha 1993). This is simpler, and as good for any workload with at least as many
+// inserts as deletes.
 //
-// Where memory is not in the cache, a search costs the lines that it touches. So leaves keep a byte
-// of each key and inner nodes the heads of their separators (key_heads.hpp) where `Order` gives
-// them, and the pointers to items and children by themselves.
+// On cold memory, the cost of a search is the number of cache lines it touches. If `Order` supports
+// it, leaves therefore store a one-byte tag of each key, and inner nodes store the first bytes of
+// their separators (key_heads.hpp). Both are kept apart from the pointers to items and children.
 //
-// Thread rule: a tree object has one owner; copies may live on any thread, since nodes that are
-// shared are never written.
+// Threads: a tree object has one owner. Copies may live on any thread, because shared nodes are
+// never written.
 #pragma once
 
 #include <algorithm>
@@ -39,14 +40,15 @@
 
 namespace blixard::state {
 
-/// `Order` gives: `key_type` (owned, what inner nodes keep), `key_of(item)` and
-/// `compare(probe, key or item's key)` as a three-way ordering for every probe type used.
+/// `Order` must provide `key_type` (an owning key, stored in inner nodes), `key_of(item)`, and a
+/// three-way `compare(probe, key)` for every probe type used.
 ///
-/// Where the key of an item lies behind a pointer, every step of a binary search in a leaf is a
-/// cache miss. Then `Order` may also give `tag_of(probe)`, a byte that equal keys share: a leaf
-/// keeps them side by side, and only an item with that byte is looked at; and `fetch(item)`, which
-/// asks memory for what a comparison and a reference will touch. Where keys are texts, compared as
-/// unsigned bytes, `text_of(probe or key)` gives them.
+/// If an item's key is behind a pointer, every step of a binary search in a leaf is a cache miss.
+/// To avoid that, `Order` may also provide:
+/// - `tag_of(probe)`: a byte that is equal for equal keys. A leaf stores the tags contiguously and
+///   compares only the items whose tag matches.
+/// - `fetch(item)`: prefetches the memory that a comparison or a reference count will touch.
+/// - `text_of(probe or key)`: the key as a string, if keys are compared as unsigned bytes.
 template <class Item, class Order>
 class cow_tree {
   static constexpr std::size_t fanout = 32;
@@ -60,7 +62,7 @@ class cow_tree {
     explicit node(bool is_leaf) noexcept : leaf(is_leaf) {}
     void add_ref() const noexcept { refs.fetch_add(1, std::memory_order_relaxed); }
     void release() const noexcept {
-      // acq_rel: whoever frees or reuses the node must see all reads of the others finished.
+      // acq_rel: reads by other threads must complete before the node is freed or reused.
       if (refs.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
       if (leaf)
         delete static_cast<const leaf_node*>(this);
@@ -70,7 +72,7 @@ class cow_tree {
     [[nodiscard]] bool unique() const noexcept { return refs.load(std::memory_order_acquire) == 1; }
 
     mutable std::atomic<std::uint32_t> refs{1};
-    std::uint16_t count = 0;  // items, or children
+    std::uint16_t count = 0;  // number of items or children
     const bool leaf;
   };
   struct leaf_node : node {
@@ -80,7 +82,7 @@ class cow_tree {
   };
   struct inner_node : node {
     inner_node() noexcept : node(false) {}
-    /// To be called when separators have changed.
+    /// Must be called after the separators have changed.
     void read_heads() {
       if constexpr (has_heads)
         heads.read(this->count - 1U, [&](std::size_t i) { return Order::text_of(keys[i + 1]); });
@@ -101,15 +103,15 @@ class cow_tree {
     size_ = 0;
   }
 
-  /// clear(), calling `between()` after each leaf that nobody else holds: what only this tree still
-  /// holds may be much, and freeing it at once takes long.
+  /// Like clear(), but calls `between()` after each leaf that it frees. Freeing a large tree
+  /// without pauses would take too long.
   template <class Between>
   void let_go(Between&& between) {
     let_go_below(root_, between);
     size_ = 0;
   }
 
-  /// The item with that key, or null. Good until this tree is changed.
+  /// Returns the item with that key, or null. The pointer is valid until this tree is changed.
   template <class Probe>
   [[nodiscard]] const Item* find(const Probe& key) const {
     const node* n = root_.get();
@@ -124,17 +126,17 @@ class cow_tree {
     return found ? &lf.items[at] : nullptr;
   }
 
-  /// Inserts the item or puts it in the place of the one with its key, which is returned through
-  /// `replaced` where that is not null. True if it is new.
+  /// Inserts the item, or replaces the item with the same key and moves that one into `replaced`
+  /// (may be null). Returns true if the key is new.
   bool put(Item item, Item* replaced = nullptr) {
     const auto& key = Order::key_of(item);
     const auto where = descend(key);
     return put_at(where, std::move(item), replaced);
   }
 
-  /// A put in steps, for a caller that has something else to do while memory comes: descend() finds
-  /// the leaf, look() what may be the item with that key, put_at() puts the item with that key.
-  /// Nothing else may happen to the tree in between.
+  /// The position of a put that is done in steps, so that the caller can do other work while memory
+  /// is prefetched. descend() finds the leaf, look() prefetches the item that may have the key, and
+  /// put_at() stores the new item. The tree must not be used in between.
   class spot {
     friend class cow_tree;
     leaf_node* leaf_ = nullptr;
@@ -183,8 +185,8 @@ class cow_tree {
     return true;
   }
 
-  /// Removes the item with that key into `removed` (may be null). False if there is none; then
-  /// nothing was changed or copied.
+  /// Removes the item with that key and moves it into `removed` (may be null). Returns false,
+  /// without changing or cloning anything, if the key does not exist.
   template <class Probe>
   bool erase(const Probe& key, Item* removed = nullptr) {
     if (find(key) == nullptr) return false;
@@ -203,23 +205,21 @@ class cow_tree {
     if (root_) visit(*root_, f);
   }
 
-  /// Calls `f(item)` in order from the first item whose key is not below `key`, while it returns
-  /// true.
+  /// Calls `f(item)` in order, starting at the first key that is >= `key`, until `f` returns false.
   template <class Probe, class F>
   void for_each_from(const Probe& key, F&& f) const {
     if (root_) (void)visit_from(*root_, key, f);
   }
 
-  /// Copies of one tree are equal while neither was changed: O(1). Trees that came to the same
-  /// items in other ways are not.
+  /// Compares by identity, in O(1): two copies of a tree are equal until either is changed. Trees
+  /// that were built separately are never equal, even if they hold the same items.
   friend bool operator==(const cow_tree& a, const cow_tree& b) noexcept {
     return a.root_ == b.root_;
   }
 
-  /// Calls `f(item of before, item of now)` for each key of what differs between two copies of one
-  /// tree, in order, while it returns true; null where one of them does not have it. It takes as
-  /// long as what was changed: nodes that both share are passed over. Of the others each item is
-  /// told, changed or not.
+  /// Compares two copies of one tree. Calls `f(old item, new item)` in key order until `f` returns
+  /// false; an argument is null if that tree lacks the key. Shared nodes are skipped, so the time
+  /// is proportional to the changes. Every item of an unshared leaf is reported, changed or not.
   template <class F>
   static void compare(const cow_tree& before, const cow_tree& now, F&& f) {
     rest was{before.root_.get()};
@@ -245,18 +245,18 @@ class cow_tree {
   }
 
  private:
-  /// What of a tree is still to come, for compare().
+  /// A position in a tree, for compare().
   class rest {
    public:
     explicit rest(const node* root) {
       if (root != nullptr) nodes_.push_back(root);
     }
     [[nodiscard]] bool at_end() const noexcept { return nodes_.empty(); }
-    /// All that is below the next node is to come in both.
+    /// Two cursors are equal if both are at the same position in the same node.
     friend bool operator==(const rest& a, const rest& b) noexcept {
       return !a.at_end() && !b.at_end() && a.nodes_.back() == b.nodes_.back() && a.at_ == b.at_;
     }
-    /// False: the next one is a leaf, or nothing.
+    /// Replaces the next node by its children. Returns false at a leaf or at the end.
     bool descend() {
       if (at_end() || nodes_.back()->leaf) return false;
       const auto& from = as_inner(*nodes_.back());
@@ -264,7 +264,7 @@ class cow_tree {
       for (std::size_t i = from.count; i-- > 0;) nodes_.push_back(from.children[i].get());
       return true;
     }
-    /// Of a leaf; null at the end.
+    /// Returns the current item, or null at the end. The next node must be a leaf.
     [[nodiscard]] const Item* item() const noexcept {
       return at_end() ? nullptr : &as_leaf(*nodes_.back()).items[at_];
     }
@@ -277,8 +277,8 @@ class cow_tree {
     }
 
    private:
-    std::vector<const node*> nodes_;  // in order, the next one last
-    std::size_t at_ = 0;              // of its items, where it is a leaf
+    std::vector<const node*> nodes_;  // the remaining nodes; the next one is last
+    std::size_t at_ = 0;              // index of the current item, if the next node is a leaf
   };
 
   static const leaf_node& as_leaf(const node& n) { return static_cast<const leaf_node&>(n); }
@@ -298,7 +298,7 @@ class cow_tree {
     if constexpr (requires { Order::fetch(i); }) Order::fetch(i);
   }
 
-  /// The child that holds `key` if any does: the last one whose separator is not above it.
+  /// Returns the child that would hold `key`: the last one whose separator is <= `key`.
   template <class Probe>
   static std::size_t child_for(const inner_node& n, const Probe& key) {
     std::size_t lo = 0;
@@ -318,7 +318,7 @@ class cow_tree {
     return lo;
   }
 
-  /// The first item from `at` on that has the tag, or n.count.
+  /// Returns the index of the first item at or after `at` that has the tag, or n.count.
   static std::size_t next_tagged(const leaf_node& n, std::uint8_t tag, std::size_t at) {
     const auto* from = n.tags.data();
     const auto* hit = std::memchr(from + at, tag, n.count - at);
@@ -327,7 +327,7 @@ class cow_tree {
   }
 
   struct place {
-    std::size_t at;  // of the first item that is not below the key
+    std::size_t at;  // index of the first item that is >= the key
     bool found;
   };
   template <class Probe>
@@ -354,8 +354,8 @@ class cow_tree {
     return {lo, false};
   }
 
-  /// The node behind `r`, cloned first if a copy of the tree shares it. Each thing that the clone
-  /// refers to is counted, which touches it: all of them are asked for first.
+  /// Returns the node that `r` points to, cloning it first if a copy of the tree shares it. Cloning
+  /// increments the reference count of every item or child, so these are prefetched first.
   static node& own(ref<node>& r) {
     if (r->unique()) return *r;
     if (r->leaf) {
@@ -379,7 +379,7 @@ class cow_tree {
     return *r;
   }
 
-  /// The leaf where a new key belongs, with room for it: nodes that are full are split on the way.
+  /// Returns the leaf for a new key, with a free slot in it. Splits full nodes on the way down.
   template <class Probe>
   leaf_node& split_down_to(const Probe& key) {
     if (root_->count == fanout) grow_root();
@@ -405,7 +405,7 @@ class cow_tree {
     split_child(*top, 0);
   }
 
-  /// Splits the full child `c` of an owned node that has room for one more.
+  /// Splits the full child `c` of `parent`, which must be unshared and have a free slot.
   static void split_child(inner_node& parent, std::size_t c) {
     node& left = own(parent.children[c]);
     key_type separator{};
@@ -429,7 +429,8 @@ class cow_tree {
     separator = separator_of(from.items[half - 1], n->items[0]);
     return ref<node>::adopt(n);
   }
-  /// Above `low`, not above `high`: of texts the shortest, which mostly needs no memory of its own.
+  /// Returns a key that is > `low` and <= `high`. For strings it is the shortest such key, which
+  /// usually needs no heap allocation.
   static key_type separator_of(const Item& low, const Item& high) {
     if constexpr (has_heads) {
       const std::string_view a = Order::text_of(Order::key_of(low));
@@ -466,7 +467,7 @@ class cow_tree {
     a[count - 1] = {};
   }
 
-  /// Removes a key that is there; empties `r` when nothing is left below it.
+  /// Removes a key that exists. Resets `r` if its subtree becomes empty.
   template <class Probe>
   static void erase_below(ref<node>& r, const Probe& key, Item* removed) {
     node& n = own(r);
@@ -495,7 +496,7 @@ class cow_tree {
   template <class Between>
   static void let_go_below(ref<node>& r, Between& between) {
     if (!r) return;
-    const bool mine = r->unique();  // nobody can get hold of it any more
+    const bool mine = r->unique();  // no other thread can obtain a reference
     const bool leaf = r->leaf;
     if (mine && !leaf)
       for (std::size_t i = 0; i < r->count; ++i) let_go_below(as_inner(*r).children[i], between);

@@ -10,7 +10,7 @@
 namespace blixard::state {
 namespace {
 
-/// Kind and number mixed into a seed: distinct pairs give unrelated hash functions.
+/// Mixes kind and number into a seed, so that different pairs give unrelated hash functions.
 std::uint64_t seed_of(object_kind kind, std::uint64_t number) noexcept {
   return (number + (static_cast<std::uint64_t>(kind) << 56)) * 0x9E3779B97F4A7C15ULL;
 }
@@ -26,7 +26,7 @@ hash128 hash_of(object_kind kind, std::uint64_t number, std::string_view bytes) 
 hash128 hash_of(object_kind kind, std::uint64_t number, std::string_view a, std::string_view b) {
   const hash128 first = hash_of(kind, number, a);
   const hash128 second = hash_of(kind, number, b);
-  // Hashed again together: where the first string ends is fixed by its own hash.
+  // Hashing the two hashes keeps the boundary between the strings unambiguous.
   std::array<std::uint64_t, 4> both{first.low, first.high, second.low, second.high};
   return from_xxh(XXH3_128bits_withSeed(both.data(), sizeof both, seed_of(kind, a.size())));
 }

@@ -1,10 +1,10 @@
-// The rolling digest: one 128-bit number that stands for a whole set of objects.
+// The rolling digest: a 128-bit checksum of a set of objects.
 //
-// Each object (a key, a VM, a node, a remembered answer) is hashed with what kind it is and which
-// one; the digest is the sum of these hashes modulo 2^128. Addition does not care about order, so
-// that a change costs one subtraction and one addition, whatever the size of the state, and two
-// nodes agree exactly if their sets do. It detects divergence, not attack: XXH3 is not a
-// cryptographic hash.
+// Each object (a key, a VM, a node, a remembered answer) is hashed together with its kind and its
+// identity. The digest is the sum of these hashes modulo 2^128. Addition is commutative, so a
+// change costs one subtraction and one addition regardless of the size of the state, and two nodes
+// with the same objects have the same digest. The digest detects divergence, not tampering: XXH3 is
+// not a cryptographic hash.
 #pragma once
 
 #include <cstdint>
@@ -31,7 +31,8 @@ struct hash128 {
   friend bool operator==(hash128, hash128) noexcept = default;
 };
 
-/// What an object is; part of its hash, so that equal bytes of two kinds do not cancel.
+/// The kind is part of an object's hash, so that objects of different kinds with equal bytes hash
+/// differently.
 enum class object_kind : std::uint8_t {
   kv = 1,
   vm = 2,
@@ -39,16 +40,16 @@ enum class object_kind : std::uint8_t {
   session = 4,
   result = 5,
   counters = 6,
-  named = 7  // of a named_table
+  named = 7  // a row of a named_table
 };
 
-/// The hash of one object: its kind, a number (version, id) and its bytes.
+/// Hashes one object: its kind, a number (version or id) and its bytes.
 [[nodiscard]] hash128 hash_of(object_kind kind, std::uint64_t number, std::string_view bytes);
-/// The same over two strings, unambiguous about where the first ends.
+/// Hashes an object that consists of two strings. The boundary between them affects the hash.
 [[nodiscard]] hash128 hash_of(object_kind kind, std::uint64_t number, std::string_view a,
                               std::string_view b);
 
-/// A byte that stands for a key where keys are searched for. Not part of any format.
+/// Returns a one-byte hash of a key, to speed up searches. It is not part of any stored format.
 [[nodiscard]] std::uint8_t tag_of(std::string_view key) noexcept;
 
 /// 32 lower-case hex digits, most significant first.

@@ -18,7 +18,7 @@ tl::unexpected<error> bad_check(std::string message, std::string hint = {}) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
-/// The path goes into a request as it is.
+/// The path is inserted into an HTTP request without escaping.
 bool is_request_path(const std::string& path) {
   return path.starts_with('/') &&
          std::ranges::all_of(path, [](char c) { return c > ' ' && c < 0x7f; });
@@ -41,27 +41,28 @@ tl::expected<void, error> check_health(const pb::VmSpec& spec) {
   const auto& c = spec.health();
   if (c.kind() == health_check::NONE || !health_check::Kind_IsValid(c.kind()))
     return bad_check("the VM has no health check",
-                     "give it one: --health http:80/path, tcp:5432, agent or exec:CMD");
+                     "add one with --health http:80/path, tcp:5432, agent or exec:CMD");
   const bool has_port = c.kind() == health_check::HTTP || c.kind() == health_check::TCP;
   if (has_port && (c.port() == 0 || c.port() > UINT16_MAX))
-    return bad_check("the port of a health check is 1 to 65535");
+    return bad_check("the port of a health check must be between 1 and 65535");
   if (!has_port && spec.backend() == pb::BACKEND_PROCESS)
-    return bad_check("a process has no guest, and no agent that could check it",
-                     "check a port of it: --health tcp:PORT or http:PORT/path");
+    return bad_check("the process backend has no guest agent to run this health check",
+                     "check a port instead: --health tcp:PORT or http:PORT/path");
   if (std::max(c.path().size(), c.command().size()) > health_limits::text_bytes)
-    return bad_check("the path or the command of a health check has at most " +
+    return bad_check("the path or command of a health check is limited to " +
                      std::to_string(health_limits::text_bytes) + " bytes");
   if (c.kind() == health_check::HTTP && !is_request_path(c.path()))
-    return bad_check("path " + describe::quote(c.path()) + " cannot stand in an HTTP request",
-                     "begin with '/', and write %20 for a space");
+    return bad_check("path " + describe::quote(c.path()) + " is not valid in an HTTP request",
+                     "start it with '/', and write %20 for a space");
   if (c.kind() == health_check::EXEC &&
       (c.command().empty() || c.command().find('\0') != std::string::npos))
-    return bad_check("the command of a health check is empty, or has a zero byte");
+    return bad_check("the command of a health check is empty or contains a zero byte");
   if (c.interval_seconds() > health_limits::interval_seconds ||
       c.timeout_seconds() > health_limits::timeout_seconds ||
       c.threshold() > health_limits::threshold || c.boot_seconds() > health_limits::boot_seconds)
-    return bad_check("a time or the threshold of the health check is too large",
-                     "see `help vm create`");
+    return bad_check(
+        "the interval, timeout, boot time or threshold of the health check is too large",
+        "see `help vm create`");
   return {};
 }
 
@@ -82,16 +83,16 @@ void change_health(pb::VmSpec& to, const pb::VmSet& request) {
 void forget_other_health(const pb::Vm& before, pb::Vm& vm, const moment& now) {
   if (now.level < health_level || asks_the_same(before.spec().health(), vm.spec().health())) return;
   clear_health(vm);
-  // Reports about the former check are refused, and the node reports anew.
+  // The new generation invalidates reports about the old check and makes the node report again.
   if (vm.phase() == pb::PHASE_RUNNING) vm.set_generation(vm.generation() + 1);
 }
 
-void note_health(pb::Vm& vm, const moment& now, const pb::VmReport::One& said) {
+void note_health(pb::Vm& vm, const moment& now, const pb::VmReport::One& report) {
   if (now.level < health_level || !has_health_check(vm.spec())) return;
-  // A newer report may have taken the place of the one that said so first.
-  const bool ended_unhealthy = says_unhealthy(said.why());
-  const auto health = ended_unhealthy ? pb::HEALTH_UNWELL : said.health();
-  auto why = ended_unhealthy ? said.why() : said.health_why();
+  // The report that first marked the VM unhealthy may have been replaced by a newer one.
+  const bool ended_unhealthy = says_unhealthy(report.why());
+  const auto health = ended_unhealthy ? pb::HEALTH_UNWELL : report.health();
+  auto why = ended_unhealthy ? report.why() : report.health_why();
   why.clear_then();
   const bool is_open = health == pb::HEALTH_UNKNOWN || health == pb::HEALTH_STARTING;
   const bool counts = health == pb::HEALTH_UNWELL ? vm.phase() != pb::PHASE_STOPPED

@@ -1,9 +1,9 @@
-// Health checks in the replicated state: which are valid, what `vm set` makes of one, and what a
-// node's report says of a VM's health. Internal to the state machine.
+// Health checks in the replicated state: validating a check, changing it with `vm set`, and
+// applying the health that a node reports. Internal to the state machine.
 //
-// A node judges one run of a VM. The state knows more: a VM that was unwell stays so while it is
-// restarted and moved, until a check passes or somebody stops it. So an alert does not end with
-// each restart.
+// A node evaluates only the current run of a VM. The replicated state spans runs: an unhealthy VM
+// stays unhealthy across restarts and migrations, until a check passes or the VM is stopped. This
+// keeps an alert from clearing on every restart.
 #pragma once
 
 #include <cstdint>
@@ -16,22 +16,22 @@
 
 namespace blixard::state {
 
-/// From there on a VM may have a health check.
+/// From this feature level on, a VM can have a health check.
 inline constexpr std::uint32_t health_level = 2;
 
 [[nodiscard]] tl::expected<void, error> check_health(const pb::VmSpec& spec);
 
-/// What is given takes the place of what was; the rest stays.
+/// Applies the health check settings in `request`. Settings that it omits keep their values.
 void change_health(pb::VmSpec& to, const pb::VmSet& request);
-/// After `vm set`: what was found by another check counts no more.
+/// Discards the VM's health if `vm set` has changed what the check tests.
 void forget_other_health(const pb::Vm& before, pb::Vm& vm, const moment& now);
 
-/// Of a report that is taken; `vm` has its phase already.
-void note_health(pb::Vm& vm, const moment& now, const pb::VmReport::One& said);
-/// `vm` has entered another phase.
+/// Applies the health from an accepted report. `vm` must already have the reported phase.
+void note_health(pb::Vm& vm, const moment& now, const pb::VmReport::One& report);
+/// Must be called when `vm` has entered a new phase.
 void health_follows_phase(pb::Vm& vm);
 
-/// Since when a VM that runs does so well; nothing: it does not.
+/// Returns the time since which the VM has been running and healthy, or nullopt if it is not.
 [[nodiscard]] std::optional<std::int64_t> well_since_ms(const pb::Vm& vm) noexcept;
 
 }  // namespace blixard::state

@@ -21,7 +21,8 @@ std::uint64_t back_off_ms(const pb::RestartPolicy& policy, std::uint32_t doublin
   return std::min(wait, most);
 }
 
-/// In hundredths, and one; 0 for a score that no plan gives (it comes from an entry).
+/// Encodes a score as hundredths plus one. Returns 0 for an out-of-range score, which is possible
+/// because the score comes from a log entry.
 std::uint64_t score_number(double score) {
   constexpr double most = 1e9;
   return score >= 0 && score < most ? static_cast<std::uint64_t>(score * 100 + 0.5) + 1 : 0;
@@ -45,21 +46,22 @@ pb::VmEvent& add_event(pb::Vm& vm, const moment& now) {
   return e;
 }
 
-/// Somebody else's words may be long.
+/// Truncates text quoted from other programs, which may be long.
 void shorten(reason& why) {
   if (why.said().size() > limits::vm_event_max_bytes)
     why.set_said(bounded(why.said(), limits::vm_event_max_bytes));
   if (why.has_because()) shorten(*why.mutable_because());
 }
 
-/// Where a new chapter begins. So does one with what an earlier level has left.
+/// Returns true for a command or a placement: repeats are not merged across these. The same applies
+/// to a text-only event from an earlier feature level.
 bool is_turn(const pb::VmEvent& event) noexcept {
   const auto code = event.why().code();
   return code == reason::NOTHING || code == reason::PLACED || code == reason::TOLD_TO_MOVE_LIVE ||
          (code >= reason::CREATED && code <= reason::TOLD_TO_MOVE);
 }
 
-/// Without what differs each time: the process, and how its node goes on.
+/// Strips the details that differ between repeats: the process id and the node's next step.
 reason kind_of(reason why) {
   why.clear_then();
   if (why.has_because()) why.mutable_because()->clear_then();
@@ -75,7 +77,8 @@ void note(pb::Vm& vm, const moment& now, reason why) {
     return event.set_text(bounded(describe::say(why, now.level), limits::vm_event_max_bytes));
   shorten(why);
   *event.mutable_why() = std::move(why);
-  // What the command does next to the VM, such as to place it, is the cluster's doing.
+  // Only an entry's first event names the caller. Later ones, such as placement, are the cluster's
+  // own actions.
   const int count = vm.events_size();
   const bool is_first = count == 1 || vm.events(count - 2).index() != now.index.value();
   if (!is_first || now.who == nullptr) return;
@@ -151,7 +154,7 @@ reason placed(const pb::VmSpec& spec, const pb::Decision& decision, node_id chos
 
 reason observed(const pb::Vm& before, const pb::Vm& now) {
   const auto why = why_of(now);
-  // In another process, but the same guest.
+  // After a live migration the process id changes, but the guest is the same.
   const bool has_come_live = before.pid() == 0 && !before.events().empty() &&
                              before.events().rbegin()->why().code() == reason::MOVED_LIVE;
   const bool entered =
@@ -168,7 +171,7 @@ reason observed(const pb::Vm& before, const pb::Vm& now) {
       return because(make_reason(reason::STOPPED), why);
     case pb::PHASE_FAILED:
       return because(make_reason(reason::FAILED), why);
-    case pb::PHASE_SCHEDULED:  // it was up and waits for something; the way up says nothing
+    case pb::PHASE_SCHEDULED:  // recorded only with a new reason; a normal start has none
     case pb::PHASE_STOPPING:
       return says_more ? why : reason{};
     case pb::PHASE_STARTING:

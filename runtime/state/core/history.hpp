@@ -1,9 +1,9 @@
-// What a VM went through, kept with it for a person: why it is where it is, and why it restarted.
+// The history of a VM, as `vm show` prints it: why the VM is on its node, and why it restarted.
 //
-// The last `limits::vm_events_max` events, each a reason with the log index and the proposer's time
-// of the entry that brought it. They are part of the replicated state, so that they survive nodes,
-// failovers and snapshots. The same events are in the cluster's stream (events.hpp), which also has
-// those that are about no VM.
+// Each VM keeps its last `limits::vm_events_max` events. An event is a reason, plus the log index
+// and the proposer's time of the entry that caused it. The history is part of the replicated state,
+// so it survives node failures and snapshots. The same events are in the cluster's event stream
+// (events.hpp), together with events that concern no VM.
 #pragma once
 
 #include <cstdint>
@@ -18,33 +18,37 @@ namespace blixard::state {
 struct moment {
   log_index index;
   std::int64_t time_ms = 0;      // the proposer's clock
-  std::uint32_t level = 0;       // which rules hold (level.hpp)
-  const pb::Who* who = nullptr;  // whose command it is; null, or empty: nobody's
+  std::uint32_t level = 0;       // the cluster's feature level (level.hpp)
+  const pb::Who* who = nullptr;  // the caller; null or empty if the entry has none
 };
 
-/// Appends an event; the oldest goes where there are too many, long words are cut.
+/// Appends an event to the VM's history. Drops the oldest event if the history is full, and
+/// truncates long text.
 void note(pb::Vm& vm, const moment& now, describe::reason why);
 void note(pb::Vm& vm, const moment& now, describe::reason::Code code);
 
-/// The same for what a node saw, which may be the same again and again: since the last placement or
-/// command each kind of it has one event, that says how often.
+/// Appends an event that a node has observed. Repeats of the same observation since the last
+/// placement or command are merged into one event with a count.
 void note_seen(pb::Vm& vm, const moment& now, describe::reason why);
 
-/// Enters a phase, if it is another one.
+/// Sets the VM's phase, unless it is already in that phase.
 void enter(pb::Vm& vm, const moment& now, pb::Phase phase);
 
-/// A node gave the VM up: counts it, and says when that node may be tried again. The first back-off
-/// of the spec comes when a node has it for the second time in a row, and doubles from there.
+/// Records that the VM's node gave up on running it, and sets the time at which that node may be
+/// tried again. The spec's initial back-off applies before a node gets the VM for a second time,
+/// and doubles from then on.
 void count_give_up(pb::Vm& vm, const moment& now);
 
-/// It ran well, or somebody asked for it anew: no node is held against it any more.
+/// Clears the list of nodes that gave up on the VM. Used after a long enough run, or when the user
+/// starts or restarts the VM.
 void forgive(pb::Vm& vm);
 
-/// PLACED: where, by which strategy, how well it fits.
+/// Builds the PLACED reason: the chosen node, the strategy and the score.
 [[nodiscard]] describe::reason placed(const pb::VmSpec& spec, const pb::Decision& decision,
                                       node_id chosen);
 
-/// What a node's report tells of the VM's run, where it says something new; none where it does not.
+/// Returns the event that a node's report adds to the history, or an empty reason if the report
+/// contains nothing new.
 [[nodiscard]] describe::reason observed(const pb::Vm& before, const pb::Vm& now);
 
 }  // namespace blixard::state

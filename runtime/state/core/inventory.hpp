@@ -1,12 +1,13 @@
-// What placement and summaries look at: an immutable value, true at one log index.
+// The inventory: the nodes and their resource usage at one log index. It is the input to placement
+// and to summaries.
 //
-// The state machine keeps it up to date entry by entry; `machine::inventory()` hands out a copy
-// that shares its tree with the machine (cow_tree.hpp), so that publishing it costs the same for
-// three nodes and for ten thousand. Any thread may read a copy for as long as it likes.
+// The state machine updates it with every entry. `machine::inventory()` returns an immutable copy
+// that shares its trees with the machine (cow_tree.hpp), so publishing it costs the same for three
+// nodes as for ten thousand. Any thread may read a copy for any length of time.
 //
-// Two versions, both log indexes: `version` moves when a placement could come out differently
-// (nodes, capacity, allocation, labels, groups, the round-robin position); `summary_version` moves
-// when a summary could (the same, and phases of VMs).
+// It has two versions, both log indexes. `version` changes when a placement could have a different
+// result (nodes, capacity, allocation, labels, groups, the round-robin position). `summary_version`
+// changes when a summary could: in the same cases, and when a VM changes phase.
 #pragma once
 
 #include <array>
@@ -28,10 +29,10 @@ class Summary;
 
 namespace blixard::state {
 
-inline constexpr std::size_t phase_count = 9;       // of pb::Phase
-inline constexpr std::size_t node_state_count = 7;  // of pb::NodeState
+inline constexpr std::size_t phase_count = 9;       // number of pb::Phase values
+inline constexpr std::size_t node_state_count = 7;  // number of pb::NodeState values
 
-/// Amounts of what a VM needs and a node has. Memory and disk are bytes.
+/// The resources that a VM needs or a node provides.
 struct resources {
   std::uint64_t vcpus = 0;
   std::uint64_t memory_bytes = 0;
@@ -52,7 +53,7 @@ struct resources {
   friend bool operator==(const resources&, const resources&) noexcept = default;
 };
 
-/// It is there: its lease is alive, whatever keeps new VMs away from it.
+/// Returns true if the node's lease is valid, even if the node accepts no new VMs.
 [[nodiscard]] bool is_healthy(const pb::Node& n) noexcept;
 
 [[nodiscard]] resources from_proto(const pb::Resources& r);
@@ -60,15 +61,15 @@ void to_proto(const resources& r, pb::Resources& out);
 
 using phase_counts = std::array<std::uint32_t, phase_count>;
 
-/// A node and what its VMs take of it. Plain values: copying one is cheap. What two versions of one
-/// differ in comes first: it is compared for all of a leaf.
+/// A node and the resources that its VMs use. Cheap to copy. The fields that differ between
+/// versions come first, because they are compared for every item of a leaf.
 struct node_usage {
   node_id id;
   std::shared_ptr<const pb::Node> info;  // as registered; its `allocated` is not set
-  resources allocated;                   // by all VMs assigned to the node, whatever their phase
-  resources capacity;                    // of facts
-  phase_counts vms{};                    // assigned to the node, by phase
-  hash128 info_hash;                     // of facts, for the digest; placement ignores it
+  resources allocated;                   // by all VMs assigned to the node, in any phase
+  resources capacity;                    // copied from `info`
+  phase_counts vms{};                    // number of assigned VMs in each phase
+  hash128 info_hash;                     // hash of `info`, for the digest
 };
 
 struct node_order {
@@ -79,7 +80,7 @@ struct node_order {
 
 /// How many VMs of one anti-affinity group a node holds.
 struct group_usage {
-  std::string group;  // tenant '/' name: groups of two tenants are two groups
+  std::string group;  // "tenant/name": groups are per tenant
   node_id node;
   std::uint32_t vms = 0;
 };
@@ -106,26 +107,26 @@ struct group_order {
   }
 };
 
-/// A node as it was before placement saw a change, and the change before that one.
+/// The state of a node before a change that affects placement. The changes form a linked list.
 struct node_change {
-  log_index at;               // the version that brought the change
-  node_usage before;          // without facts: it was not there
-  std::string group;          // anti-affinity group of the VM that came or went; empty: none
-  std::uint32_t members = 0;  // VMs of that group on the node, before
+  log_index at;               // the inventory version that made the change
+  node_usage before;          // `info` is null if the node did not exist
+  std::string group;          // anti-affinity group of the VM that was added or removed, if any
+  std::uint32_t members = 0;  // VMs of that group on the node before the change
   std::shared_ptr<const node_change> earlier;
 };
 
-/// The latest changes. Who knows what an older version said of all nodes finds those that it has to
-/// ask again without comparing any. Copies share what they have in common.
+/// The most recent changes to nodes. A caller that has scored all nodes at an older version uses it
+/// to find the nodes that need rescoring. Copies share their common entries.
 class recent_changes {
  public:
-  static constexpr std::size_t kept = 128;  // at least, and at most twice as many
+  static constexpr std::size_t kept = 128;  // the list holds up to twice as many
 
-  /// Of what was before `version` nothing is known.
+  /// Starts an empty list. Changes before `version` are unknown.
   explicit recent_changes(log_index version = {}) noexcept : complete_since_(version) {}
   void add(node_change change);
-  /// Calls `f(change)` for all since `version`, the newest first, while it returns true. False if
-  /// it did not, or if not all of them are known any more.
+  /// Calls `f(change)` for each change after `version`, newest first. Returns false if `f` returned
+  /// false, or if some of these changes have already been dropped.
   template <class F>
   [[nodiscard]] bool for_each_since(log_index version, F&& f) const {
     if (version < complete_since_) return false;
@@ -138,50 +139,50 @@ class recent_changes {
   }
 
  private:
-  std::shared_ptr<const node_change> newest_;  // `count_` of them
-  std::shared_ptr<const node_change> older_;   // `kept` of them, or none
+  std::shared_ptr<const node_change> newest_;  // `count_` changes
+  std::shared_ptr<const node_change> older_;   // `kept` changes, or null
   std::size_t count_ = 0;
   log_index complete_since_;
 };
 
 /// Sums over the whole cluster, kept incrementally.
 struct totals {
-  std::uint64_t nodes = 0;          // members: all that are known and were not removed
-  std::uint64_t nodes_healthy = 0;  // of these: there, their lease is alive
-  std::uint64_t nodes_leaving = 0;  // removed, their lease may be alive
-  resources capacity;               // of the healthy nodes
-  resources allocated;              // on all nodes
+  std::uint64_t nodes = 0;          // members: all known nodes that were not removed
+  std::uint64_t nodes_healthy = 0;  // members with a valid lease
+  std::uint64_t nodes_leaving = 0;  // removed nodes whose lease may still be valid
+  resources capacity;               // sum over the healthy nodes
+  resources allocated;              // sum over the nodes that are not down and have not left
   std::array<std::uint64_t, phase_count> vms{};
   std::array<std::uint64_t, node_state_count> nodes_by_state{};
 
   friend bool operator==(const totals&, const totals&) noexcept = default;
 };
 
-/// See the head of this file. The members are for the state machine and for tests that make one up.
+/// See the comment at the top of this file. The members are public for the state machine and tests.
 struct inventory {
   log_index version;
   log_index summary_version;
-  node_id round_robin;      // the node that round robin chose last; 0: none yet
-  std::uint32_t level = 0;  // which rules hold (level.hpp)
+  node_id round_robin;      // the node that round robin chose last; 0 if none
+  std::uint32_t level = 0;  // the cluster's feature level (level.hpp)
   totals sums;
   cow_tree<node_usage, node_order> nodes;
   cow_tree<group_usage, group_order> groups;
   recent_changes recent;
 
-  /// The node, or null. The pointer is good as long as this value is.
+  /// Returns the node, or null. The pointer is valid as long as this inventory is unchanged.
   [[nodiscard]] const node_usage* find(node_id id) const { return nodes.find(id); }
-  /// VMs of that anti-affinity group on the node.
+  /// Counts the VMs of that anti-affinity group on the node.
   [[nodiscard]] std::uint32_t group_count(std::string_view group, node_id node) const;
-  /// To be called before anything of the node changes that placement looks at. `at`: the version to
-  /// come; `group`: that of the VM that comes or goes.
+  /// Records the node's current state in `recent`. Must be called before any change that affects
+  /// placement. `at` is the new version; `group` is the group of the VM being added or removed.
   void remember(node_id node, log_index at, std::string group = {});
 };
 
-/// The name under which a tenant's anti-affinity group is counted.
+/// Returns the key under which a tenant's anti-affinity group is counted.
 [[nodiscard]] std::string group_name(std::string_view tenant, std::string_view group);
 
-/// Totals of the cluster (node 0) or of one node, from aggregates: O(1) in nodes and VMs. False if
-/// the node is not known; `out` is then unchanged.
+/// Writes the totals of one node, or of the cluster if `node` is 0, in O(1). Returns false and
+/// leaves `out` unchanged if the node is unknown.
 [[nodiscard]] bool summarize(const inventory& in, node_id node, pb::Summary& out);
 
 }  // namespace blixard::state

@@ -1,15 +1,14 @@
-// What a search in an inner node reads of its separators where they are texts.
+// Speeds up the search in an inner node of a cow_tree whose keys are strings.
 //
-// A separator is a string of its own, perhaps with its bytes elsewhere: a binary search over 32 of
-// them touches five objects in memory. Separators that stand beside each other mostly begin alike,
-// so the node keeps their common prefix once, and of each the eight bytes behind it as a number.
-// Big-endian, these numbers are in the order of the texts: four cache lines, read one after the
-// other, decide nearly every search. Only separators whose number is that of the key itself are
-// compared in full.
+// Each separator is a separate string, possibly on the heap, so a binary search over 32 of them
+// touches five objects in memory. Adjacent separators usually share a prefix. The node therefore
+// stores the common prefix once, and the next eight bytes of each separator (its "head") as a
+// big-endian number. These numbers sort like the strings, so four consecutive cache lines decide
+// almost every search. Only separators whose head equals the key's head are compared in full.
 //
 //   bench/10422   ┐ prefix "bench/1"     heads "0422" "0835" "2407"
 //   bench/10835   ├
-//   bench/12407   ┘ a key below "bench/1": before all; above it: behind all
+//   bench/12407   ┘ a key without the prefix sorts before or after all of them
 #pragma once
 
 #include <algorithm>
@@ -23,25 +22,25 @@
 
 namespace blixard::state {
 
-/// Of at most `max` texts in order.
+/// The heads of at most `max` sorted strings.
 template <std::size_t max>
 class key_heads {
  public:
-  /// The texts before `first` are not above the key, those from `last` on are above it; what is
-  /// between begins like the key and has to be compared.
+  /// Strings before `first` are <= the key, and strings from `last` on are > the key. Those in
+  /// between have the same head as the key and must be compared in full.
   struct range {
     std::size_t first;
     std::size_t last;
   };
 
-  /// Reads `count` texts; `text(i)` is the one at i.
+  /// Rebuilds the heads from `count` strings; `text(i)` returns string i.
   template <class Text>
   void read(std::size_t count, const Text& text) {
     count_ = static_cast<std::uint8_t>(count);
     prefix_size_ = 0;
     heads_.fill(std::numeric_limits<std::uint64_t>::max());
     if (count == 0) return;
-    // In order: what the first and the last share, all share.
+    // The strings are sorted, so a prefix of the first and the last is a prefix of all.
     const std::string_view low = text(0);
     const std::string_view high = text(count - 1);
     const std::size_t longest = std::min({low.size(), high.size(), prefix_.size()});
@@ -59,15 +58,15 @@ class key_heads {
     const std::uint64_t head = head_of(key.substr(prefix_size_));
     std::size_t below = 0;
     for (const auto h : heads_)
-      below += h < head ? 1 : 0;  // no branch to guess; unused are maximal
+      below += h < head ? 1 : 0;  // branch-free; unused heads hold the maximum
     std::size_t last = below;
     while (last < count_ && heads_[last] == head) ++last;
     return {below, last};
   }
 
  private:
-  /// The first eight bytes as a number, big-endian, zeros where the text ends. Unequal ones are in
-  /// the order of their texts.
+  /// Returns the first eight bytes as a big-endian number, padded with zeros. If two heads differ,
+  /// they sort like their strings.
   static std::uint64_t head_of(std::string_view text) noexcept {
     std::uint64_t out = 0;
     if (text.size() >= sizeof out) {
@@ -80,7 +79,7 @@ class key_heads {
 
   std::uint8_t count_ = 0;
   std::uint8_t prefix_size_ = 0;
-  std::array<char, 54> prefix_{};  // with the node's own header a cache line
+  std::array<char, 54> prefix_{};  // fills one cache line, with the node's header
   std::array<std::uint64_t, max> heads_{};
 };
 

@@ -1,10 +1,13 @@
-// Versions side by side: which rules hold.
+// Feature levels: how different versions of Blixard apply the same log.
 //
-// While a cluster is updated, members with an older program apply the same entries. So what apply
-// does follows a number in the replicated state, never the program's own version: the `level`,
-// raised by an entry once the programs of all members know its rules, also of those that are away.
-// From then on whoever knows only the older ones is refused at the handshake. README.md, "Versions
-// side by side", says what this asks of a change.
+// During a rolling update, members that run an older version apply the same entries as newer ones.
+// The behaviour of `apply` therefore depends on a number in the replicated state, the feature
+// level, and never on the version of the program. A log entry raises the level once all members
+// support it, including members that are offline. From then on, nodes that support only lower
+// levels are rejected in the handshake. See README.md, "Versions side by side", before you change a
+// rule.
+//
+// Each constant below is the first level at which the described behaviour applies.
 #pragma once
 
 #include <cstdint>
@@ -17,88 +20,87 @@
 
 namespace blixard::state {
 
-/// From there on `vm delete` leaves the disks that were attached to the VM.
+/// `vm delete` keeps the disks that were attached to the VM.
 inline constexpr std::uint32_t attached_stay_level = 2;
 
-/// From there on an image can go once all disks of it are made: each is a copy of its own.
+/// An image can be deleted once all disks based on it are created, because each is a full copy.
 inline constexpr std::uint32_t own_copies_level = 2;
 
-/// From there on a network may be one VLAN of a LAN: programs before it would put its VMs on what
-/// is untagged there.
+/// A network can be one VLAN of a LAN. Older versions would put its VMs on the untagged LAN.
 inline constexpr std::uint32_t vlan_level = 2;
 
-/// From there on a VM that begins as an image has a seed for its first boot, whatever was asked
-/// for. Without one cloud-init switches itself off, and the guest has neither network nor keys.
+/// A VM created from an image always gets a cloud-init seed for its first boot. Without one,
+/// cloud-init disables itself, and the guest has neither a network nor SSH keys.
 inline constexpr std::uint32_t seed_level = 2;
 
-/// From there on a VM of a backup is the same machine again, where no other one is.
+/// A VM restored from a backup keeps its machine identity, unless another VM has that identity.
 inline constexpr std::uint32_t restored_level = 2;
 
-/// From there on a VM that begins as an image boots what is on that, or what it was told to, and
-/// never the default guest instead.
+/// A VM created from an image boots that image, or what its spec names, and never falls back to
+/// the default guest.
 inline constexpr std::uint32_t own_system_level = 2;
 
-/// From there on `vm set` changes whatever `vm create` takes, and what only a start brings waits
-/// for the next one (messages/domain/vm_pending.hpp).
+/// `vm set` can change every setting of `vm create`. Changes that need a restart wait for the next
+/// start (messages/domain/vm_pending.hpp).
 inline constexpr std::uint32_t set_all_level = 2;
 
-/// From there on a node that was declared down has those of its VMs back that nobody has taken
-/// since.
+/// A node that returns after being declared down gets back those of its VMs that no other node has
+/// taken over.
 inline constexpr std::uint32_t give_back_level = 2;
 
-/// From there on a cluster can say how soon VMs of a lost node start elsewhere.
+/// The cluster can configure how soon the VMs of a failed node start elsewhere.
 inline constexpr std::uint32_t failover_level = 2;
 
-/// From there on the folder that a VM left behind on a node can be deleted, also where that node
-/// has a copy of its disk.
+/// The directory that a VM left behind on a node can be deleted, even if that node has a replica of
+/// the VM's disk.
 inline constexpr std::uint32_t left_directories_level = 2;
 
-/// From there on a snapshot can have the name of its VM in its own.
+/// A snapshot's name can include the name of its VM.
 inline constexpr std::uint32_t named_with_vm_level = 2;
 
-/// From there on a node says whether its data directory is full, or cannot be written.
+/// A node reports whether its data directory is full or read-only.
 inline constexpr std::uint32_t read_only_level = 2;
 
-/// From this level on, a VM records which of its addresses the guest does not have.
+/// A VM records which of its addresses the guest does not have.
 inline constexpr std::uint32_t missing_addresses_level = 3;
 
-/// From there on copies of a VM's disk that were all put back from backups show which is the
+/// If all replicas of a VM's disk were restored from file backups, the nodes determine which is the
 /// newest.
 inline constexpr std::uint32_t doubt_level = 2;
 
-/// From there on a command says who has given it, and names have roles.
+/// A command records its caller, and users have roles.
 inline constexpr std::uint32_t permissions_level = 2;
 
-/// From there on drains and moves say how they began, and the jobs of nodes are tasks.
+/// Drains and migrations record how they were started, and node jobs are listed as tasks.
 inline constexpr std::uint32_t tasks_level = 2;
 
-/// From there on a VM gets a processor model and a machine type that all nodes have.
+/// A VM gets a CPU model and a machine type that all nodes support.
 inline constexpr std::uint32_t machines_level = 2;
 
-/// From there on a VM can have a TPM, and be made for Windows.
+/// A VM can have a TPM, and can be configured for Windows.
 inline constexpr std::uint32_t tpm_level = 2;
 
-/// From there on a drain remembers its VMs: it waits until they run, and can bring them back.
+/// A drain tracks its VMs: it waits until they are running elsewhere, and can bring them back.
 inline constexpr std::uint32_t drains_level = 2;
 
-/// From there on VMs have CD drives, watchdogs, devices of their hosts, and limits for their disks.
+/// VMs can have CD drives, watchdogs, host devices and disk I/O limits.
 inline constexpr std::uint32_t devices_level = 2;
 
-/// From there on a VM moves with its memory where it can.
+/// A VM is migrated live when possible.
 inline constexpr std::uint32_t live_moves_level = 2;
 
-/// From there on a VM can have UEFI.
+/// A VM can have UEFI firmware.
 inline constexpr std::uint32_t firmware_level = 2;
 
-/// From that level on (level.hpp) a VM can start after others, and a group be spread over zones.
+/// A VM can start after other VMs, and a group can be spread over zones.
 inline constexpr std::uint32_t start_order_level = 2;
 
-/// Members whose programs do not know the rules of `level`, by id. A witness does not register: it
-/// counts as one of them unless it is among `vouched`, which its hello has to say.
+/// Returns the members that do not support `level`, in order of id. Witnesses do not register, so a
+/// witness is included unless it is in `vouched`: the witnesses whose handshake reported support.
 [[nodiscard]] std::vector<node_id> members_behind(const inventory& in, std::uint32_t level,
                                                   std::span<const std::uint64_t> vouched = {});
 
-/// What to tell a person whose program is older than the data.
+/// Returns the error message for a program that is too old for data of that level.
 [[nodiscard]] std::string too_new(std::uint32_t level);
 
 }  // namespace blixard::state

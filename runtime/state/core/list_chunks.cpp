@@ -12,7 +12,7 @@ namespace {
 using google::protobuf::internal::WireFormatLite;
 using google::protobuf::io::CodedOutputStream;
 
-constexpr std::size_t least_bytes = 4 * limits::KiB;  // of a buffer
+constexpr std::size_t least_bytes = 4 * limits::KiB;  // buffer size
 constexpr std::size_t most_bytes = 64 * limits::KiB;
 
 std::uint32_t tag_of_bytes(int field) noexcept {

@@ -1,16 +1,15 @@
-// The long answers: lists of VMs, keys and nodes, and names for completion, made in pieces.
+// Long answers that are built in steps: lists of VMs, keys and nodes, and names for completion.
 //
-// An answer of 10,000 VMs takes milliseconds, and a filter that matches little looks at a million
-// of them. Whoever has others to serve does a little of it at a time (go_on) and is told when it is
-// whole. Meanwhile the state goes on; the answer is of the moment at which it was asked for, since
-// it reads copies of the tables, which cost nothing (cow_tree.hpp). Objects are encoded from where
-// they stand straight into the answer's bytes.
+// Listing 10,000 VMs takes milliseconds, and a selective filter may visit a million. So that other
+// requests are not delayed, the caller builds the answer one short step at a time. The state keeps
+// changing meanwhile, but the answer reflects the moment of the query, because the listing reads
+// O(1) copies of the tables (cow_tree.hpp). Objects are encoded directly into the answer's bytes.
 //
-//   start ─► go_on ─► go_on ─► ... ─► take: | head | VM | VM | ... | truncated, next |
+//   start ─► step ─► step ─► ... ─► take: | head | VM | VM | ... | truncated, next |
 //
-// Every list has pages. `next` names the last object of an answer; the question that has it as
-// `after` goes on behind it, whatever came and went meanwhile: nothing that stayed is left out or
-// comes twice.
+// Every list is paginated. `next` names the last object of a page, and a query that passes it as
+// `after` continues from there. An object that exists throughout is never skipped or repeated, even
+// if others are created or deleted between pages.
 #pragma once
 
 #include <cstddef>
@@ -37,31 +36,32 @@ class listing {
   listing(const listing&) = delete;
   listing& operator=(const listing&) = delete;
 
-  /// Looks at some more objects, for some ten microseconds. False: that was all.
+  /// Runs one step, which takes tens of microseconds. Returns false when the answer is complete.
   [[nodiscard]] virtual bool go_on() = 0;
-  /// Of the answer so far.
+  /// Returns the size of the answer so far.
   [[nodiscard]] virtual std::size_t bytes() const noexcept = 0;
-  /// The whole answer in its wire form; its pieces are for whoever sends it to put together.
-  /// `head`: the fields beside the result. Once, when go_on() has returned false.
+  /// Returns the encoded answer as chunks, which the sender concatenates. `head` holds the fields
+  /// other than the result. Call it once, after the last step.
   [[nodiscard]] virtual std::vector<slice> take(const pb::Answer& head) = 0;
 
  protected:
   listing() = default;
 };
 
-/// What whoever asks is told beside the state.
+/// Information from the answering node that a listing shows in addition to the replicated state.
 struct list_options {
-  /// VMs of a node without a lease are shown as what they are. 0: none.
+  /// A node without a lease, whose VMs are shown as not running; 0 if there is none.
   node_id without_lease;
-  std::int64_t since_ms = 0;  // that its lease ended (unix time); 0: not known
-  eyes see;                   // what nodes are
-  permissions of_caller;      // the machine fills it in, by pb::Query.who
-  std::int64_t now_ms = 0;    // the answering node's clock (unix time); 0: not known
+  std::int64_t since_ms = 0;  // when that lease expired (Unix time); 0 if unknown
+  eyes see;                   // observations of the nodes
+  permissions of_caller;      // set by the state machine from pb::Query.who
+  std::int64_t now_ms = 0;    // the answering node's clock (Unix time); 0 if unknown
 };
 
-/// Without a majority nothing tells the log that a node's VMs stand still without its lease.
+/// Shows the VM as frozen or not running, because its node has no lease. Without a majority, this
+/// cannot be recorded in the log.
 void show_without_lease(pb::Vm& vm, std::int64_t since_ms);
-/// Its node does not answer: it may run, or not.
+/// Shows that the VM's node is unreachable, so the VM may or may not be running.
 void show_silent(pb::Vm& vm, const describe::namer& names);
 
 }  // namespace blixard::state

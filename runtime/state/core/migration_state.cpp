@@ -28,7 +28,7 @@ tl::expected<void, error> may_hand_over(const pb::Vm& vm, const pb::CopiesChange
       vm.generation() == change.vm_generation() || injected(replication_bug::handed_over_late);
   if (vm.node() != change.node() || !may_be_handed_over(vm) || vm.move_to() != change.copy() ||
       !is_that_try)
-    return no(errc::conflict, "that try to move it has ended");
+    return no(errc::conflict, "that migration attempt has ended");
   if (!vm.disks().empty() && vm.disks_open() && !injected(replication_bug::handed_over_open))
     return no(errc::invalid_state, "its disks are open");
   if (!is_ready_to_move(vm) && !injected(replication_bug::handed_to_old_copy))
@@ -66,7 +66,8 @@ void end_arrival(pb::Vm& vm, pb::Moved::Outcome outcome) {
 }
 
 void follow_move(const pb::Vm* old, pb::Vm& now) {
-  // One that waits for a node would find its own room, ports and group taken on the target.
+  // Otherwise a pending VM would conflict with its own reservation (resources, ports and group) on
+  // the target.
   if (now.node() == 0 && now.has_move()) now.clear_move_to();
   if (now.move_to() == 0) {
     now.clear_move();

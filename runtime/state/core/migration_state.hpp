@@ -1,13 +1,13 @@
-// A live move as the cluster sees it: the rules for one VM. The commands are in migrations.hpp,
-// what the nodes do in runtime/disks/replication/migration.hpp.
+// The state of one VM's live migration in the replicated state. The commands are in migrations.hpp,
+// and the work of the nodes is in runtime/disks/replication/migration.hpp.
 //
-//   `vm move` ─► a good copy there ─► a try ─► hand-over ─► arrival ─► the target says that it runs
-//                                     ▲  │
-//                                     └──┴─ failed: once more; after the last it stays, or goes
-//                                     cold
+//   `vm migrate` ─► target's replica in sync ─► attempt ─► handover ─► arrival ─► target reports
+//                                               ▲  │
+//                                               └──┴─ failed: retry; after the last attempt,
+//                                                     the VM stays or migrates cold
 //
-// A try is named by the VM's generation. Whatever ends one raises that, so of a hand-over and
-// anything that contradicts it the first holds.
+// An attempt is identified by the VM's generation, and anything that ends an attempt increments the
+// generation. If a handover and a conflicting entry race, the first one in the log wins.
 #pragma once
 
 #include <cstdint>
@@ -20,21 +20,21 @@ namespace blixard::state {
 
 inline constexpr std::uint32_t move_tries_max = 3;
 
-/// Errors: conflict (that is not the try that is under way), invalid_state (its disks are open, or
-/// not good there).
+/// Checks a handover. Errors: conflict (this is not the current attempt), invalid_state (the disks
+/// are still open, or the target's replica is not in sync).
 [[nodiscard]] tl::expected<void, error> may_hand_over(const pb::Vm& vm,
                                                       const pb::CopiesChange& change);
-/// The VM is its target's. Its guest is the same one, so all else is as it was.
+/// Assigns the VM to the target node. The guest keeps running, so the phase is unchanged.
 void hand_over(pb::Vm& vm, const pb::CopiesChange& change);
 
-/// True: that was the last one.
+/// Records a failed attempt. Returns true if that was the last attempt.
 [[nodiscard]] bool end_try(pb::Vm& vm);
 
-/// The first that the target says: the guest goes on, or it has lost its memory.
+/// Records the target's first report: the guest either continued or lost its memory.
 void end_arrival(pb::Vm& vm, pb::Moved::Outcome outcome);
 
-/// What follows for its move from any change of a VM, so that no command can forget it.
-/// `old`: null of a new one.
+/// Updates the migration state after any change to a VM. It is called centrally, so that no command
+/// can omit it. `old` is null for a new VM.
 void follow_move(const pb::Vm* old, pb::Vm& now);
 
 }  // namespace blixard::state

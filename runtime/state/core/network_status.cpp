@@ -17,7 +17,7 @@ constexpr std::array words{
     word{"local", {node::REACH_HERE, true}}, word{"local (IPv4)", {node::REACH_HERE, false}},
     word{"restricted", {node::REACH_NONE, false}}};
 
-/// In network_reason, in front of what is in the way.
+/// Separates the reason from the problems in network_reason.
 constexpr std::string_view in_the_way = "; but ";
 
 }  // namespace

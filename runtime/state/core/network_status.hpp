@@ -1,9 +1,10 @@
-// Whether a node's VMs have their addresses there, who reaches them, and what others on that host
-// have in the way: pb::Node.reach, has_ipv6 and troubles.
+// The status of a node's VM network: whether VMs have their addresses on that node, from where they
+// are reachable, and which other software on the host interferes. See the fields `reach`,
+// `has_ipv6` and `troubles` of pb::Node.
 //
-// Programs of levels 0 and 1 say it in words, in Node.network and behind Node.network_reason, and
-// so do nodes to them: as long as one of them is a member, and in answers, which their clients
-// read. Only network_status.cpp knows these words.
+// Versions with feature levels 0 and 1 store this as text, in Node.network and at the end of
+// Node.network_reason. Nodes use the same text while such a version is a member, and in answers,
+// which older clients read. Only network_status.cpp reads and writes that text.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +17,7 @@ namespace blixard::state {
 
 struct node_reach {
   pb::Node::Reach who = pb::Node::REACH_NONE;
-  bool has_ipv6 = false;  // its VMs have their IPv6 addresses as well
+  bool has_ipv6 = false;  // the VMs also have their IPv6 addresses
 
   friend bool operator==(const node_reach&, const node_reach&) = default;
 };
@@ -24,15 +25,16 @@ struct node_reach {
 [[nodiscard]] node_reach reach_of(const pb::Node& node);
 void set_reach(pb::Node& node, node_reach reach);
 
-/// One sentence each; none: nothing is in the way.
+/// Returns the node's network problems, one sentence each.
 [[nodiscard]] std::vector<std::string> problems_of(const pb::Node& node);
-/// What a node registers with in a cluster of that level. `reason`: why its network is what it is.
+/// Sets the network status for a node's registration, in the format of that feature level. `reason`
+/// explains the node's network mode.
 void set_troubles(pb::Node& node, const std::string& reason,
                   const std::vector<std::string>& problems, std::uint32_t level);
-/// For an answer: the reason names them, too.
+/// Appends the problems to the node's network reason, for an answer.
 void name_problems(pb::Node& shown);
 
-/// With "; " between them.
+/// Joins the sentences with "; ".
 [[nodiscard]] std::string joined(const std::vector<std::string>& sentences);
 
 }  // namespace blixard::state

@@ -1,4 +1,4 @@
-// What sentences call the nodes of a cluster: by the names that they were given.
+// The names by which messages refer to nodes.
 #pragma once
 
 #include "runtime/describe/reasons.hpp"
@@ -6,7 +6,8 @@
 
 namespace blixard::state {
 
-/// As they are now, for as long as it lives.
+/// Returns a function that maps a node id to the node's name, or to its number if it has no usable
+/// name. The function keeps the names as they are at this call.
 [[nodiscard]] describe::namer names_of(const inventory& in);
 
 }  // namespace blixard::state

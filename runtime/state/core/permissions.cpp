@@ -10,13 +10,13 @@
 namespace blixard::state {
 namespace {
 
-/// As it is typed in a shell.
+/// Quotes the name if a shell would need that.
 std::string typed(std::string_view name) {
   return is_dns_label(name) ? std::string{name} : quote(name);
 }
 
-std::string with_article(pb::Role role) {
-  return (role == pb::ROLE_VIEWER ? "a " : "an ") + std::string{role_name(role)};
+std::string requires_text(pb::Role role) {
+  return " requires the " + std::string{role_name(role)} + " role";
 }
 
 std::string is_text(pb::Role role) {
@@ -24,8 +24,8 @@ std::string is_text(pb::Role role) {
 }
 
 std::string how_to_get(const pb::Who& who, pb::Role role, const std::string& tenant) {
-  if (who.node() != 0) return "use the certificate of a member, a client's, or a token";
-  return "an admin of " + tenant + " can: access grant " +
+  if (who.node() != 0) return "use a member node's certificate, a client certificate or a token";
+  return "an admin of " + tenant + " can run: access grant " +
          typed(who.name().empty() ? anybody : who.name()) + " " + std::string{role_name(role)} +
          " --tenant " + tenant;
 }
@@ -81,7 +81,7 @@ void judge::takes(pb::Role role, std::string_view tenant, std::string_view what)
   refuse(make_error(errc::permission_denied,
                     name_of(who_) + is_text(has) + " in " + typed(tenant) +
                         (is_all ? " (all tenants)" : "") + ", and " + std::string{what} +
-                        " takes " + with_article(role) + (is_all ? " there" : ""),
+                        requires_text(role) + (is_all ? " there" : ""),
                     how_to_get(who_, role, typed(tenant))));
 }
 
@@ -91,7 +91,7 @@ void judge::takes_somewhere(pb::Role role, std::string_view what) {
   lacks_ = {has, role, {}};
   refuse(make_error(errc::permission_denied,
                     name_of(who_) + is_text(has) + (has == pb::ROLE_NONE ? "" : " at most") +
-                        ", and " + std::string{what} + " takes " + with_article(role),
+                        ", and " + std::string{what} + requires_text(role),
                     how_to_get(who_, role, "TENANT")));
 }
 

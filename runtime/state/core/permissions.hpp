@@ -1,11 +1,12 @@
-// What somebody may do, by the replicated tables alone: no cache, no clock.
+// Permission checks. They depend only on the replicated tables, never on a cache or a clock.
 //
-//   door ── who ──► command, query ──► needs(...) ──► judge ──► carried out, or refused
+//   authenticator ── caller ──► command or query ──► required role ──► executed or refused
 //
-// The node that a client is connected to says who it is. Whether it may is decided where the
-// command is applied or the query is answered, so that the order of the log decides, the same on
-// every member. What belongs to no tenant and is asked too often for that (keys) or never reaches
-// the state (membership) the door decides by a copy of the same tables: rights_view.
+// The node that a client is connected to identifies the caller. Permissions are checked when the
+// command is applied or the query is answered, so log order decides, and every member reaches the
+// same result. There are two exceptions, which the authenticator checks against a copy of the same
+// tables (`permissions_view`): key operations, which belong to no tenant and are too frequent, and
+// membership changes, which are not commands of the state machine.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +20,8 @@
 
 namespace blixard::state {
 
-/// As a name: who has no row of its own. As a tenant: all of them, and what belongs to none.
+/// As a user name, "*" applies to every user without a row. As a tenant, it covers all tenants and
+/// everything that belongs to no tenant.
 inline constexpr std::string_view anybody = "*";
 inline constexpr std::string_view everywhere = "*";
 
@@ -28,17 +30,17 @@ inline constexpr std::string_view everywhere = "*";
 /// "alice", "node 2", "anybody".
 [[nodiscard]] std::string name_of(const pb::Who& who);
 
-/// The roles of one name. A small value; any thread may read it.
+/// The roles of one user. A small value that any thread may read.
 class permissions {
  public:
-  /// Admin everywhere.
+  /// Creates the permissions of an admin of all tenants.
   permissions() = default;
   explicit permissions(std::shared_ptr<const pb::Access> row) noexcept : row_(std::move(row)) {}
   [[nodiscard]] static permissions none();
 
-  /// In that tenant, or `everywhere`.
+  /// Returns the role in that tenant, which may be `everywhere`.
   [[nodiscard]] pb::Role in(std::string_view tenant) const noexcept;
-  /// The highest that it has in any tenant.
+  /// Returns the highest role in any tenant.
   [[nodiscard]] pb::Role somewhere() const noexcept;
   [[nodiscard]] bool sees(std::string_view tenant) const noexcept {
     return in(tenant) >= pb::ROLE_VIEWER;
@@ -49,34 +51,35 @@ class permissions {
   [[nodiscard]] pb::Access grants() const;
 
  private:
-  std::shared_ptr<const pb::Access> row_;  // null: admin everywhere
+  std::shared_ptr<const pb::Access> row_;  // null means admin of all tenants
 };
 
-/// A role that somebody lacks.
+/// A required role that the caller does not have.
 struct lacking_role {
   pb::Role has = pb::ROLE_NONE;
-  pb::Role takes = pb::ROLE_NONE;  // ROLE_NONE: none is lacking
-  std::string tenant;              // empty: in whichever
+  pb::Role takes = pb::ROLE_NONE;  // the required role; ROLE_NONE if none is missing
+  std::string tenant;              // empty if any tenant would do
 };
 
-/// Hears what a command or a query takes, and keeps the first thing that is lacking.
+/// Checks the requirements of one command or query, and keeps the first one that fails.
 class judge {
  public:
-  /// `who` outlives it.
+  /// `who` must outlive this object.
   judge(const pb::Who& who, permissions has) noexcept : who_(who), has_(std::move(has)) {}
 
-  /// `what`, as in "`vm delete`", takes that role in that tenant.
+  /// Requires `role` in `tenant`. `what` names the operation in the error, such as "`vm delete`".
   void takes(pb::Role role, std::string_view tenant, std::string_view what);
-  /// The same, in whichever tenant.
+  /// Requires `role` in at least one tenant.
   void takes_somewhere(pb::Role role, std::string_view what);
-  /// For another reason; or as what is not there, where it may not be seen.
+  /// Refuses with a specific error, for example not_found for an object that the caller may not
+  /// see.
   void refuse(error why);
 
   [[nodiscard]] const pb::Who& who() const noexcept { return who_; }
   [[nodiscard]] const permissions& has() const noexcept { return has_; }
-  /// Nothing: it may.
+  /// Returns the first error, or nullopt if the operation is permitted.
   [[nodiscard]] const std::optional<error>& refusal() const noexcept { return refusal_; }
-  /// Where that is the reason of the refusal.
+  /// Returns the missing role, if that is the reason for the refusal.
   [[nodiscard]] const lacking_role& lacks() const noexcept { return lacks_; }
 
  private:

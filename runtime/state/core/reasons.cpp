@@ -9,7 +9,7 @@
 namespace blixard::state {
 namespace {
 
-// Of a node's reason: its size beside what it quotes, and how deep one stands in the other.
+// Limits on a reason from a node: its size without the quoted text, and its nesting depth.
 constexpr std::size_t code_max_bytes = 512;
 constexpr int nested_max = 4;
 

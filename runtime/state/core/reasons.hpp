@@ -1,5 +1,6 @@
-// Reasons in the replicated state: codes from level 2 on, before that the sentences of the released
-// programs (runtime/describe), which every member has to write alike.
+// Stores reasons in the replicated state. From feature level 2 on they are codes. At levels 0 and 1
+// they are the sentences of the released versions (runtime/describe), which every member must write
+// identically.
 #pragma once
 
 #include <cstdint>
@@ -20,24 +21,25 @@ using describe::said;
 [[nodiscard]] bool is_same(const reason& a, const reason& b);
 [[nodiscard]] bool is_same(const reasons& a, const reasons& b);
 
-/// Why the VM is as it is. Where an earlier level has left a sentence: that.
+/// Returns the reason for the VM's current state. If an earlier level stored a sentence, the reason
+/// wraps that sentence.
 [[nodiscard]] reason why_of(const pb::Vm& vm);
 void set_why(pb::Vm& vm, const moment& now, reason why);
 void clear_why(pb::Vm& vm);
 
-/// What a node reports of its VM: its sentence where the code is longer, or deeper, than any that
-/// nodes make.
+/// Returns the reason in a node's report. Falls back to the report's sentence below level 2, and if
+/// the code is larger or more deeply nested than any that a node produces.
 [[nodiscard]] reason reported(const pb::VmReport::One& one, std::uint32_t level);
-/// The same of a reason that comes without a sentence: its code alone.
+/// Applies the same limits to a reason without a sentence. Falls back to the bare code.
 [[nodiscard]] reason as_reported(const reason& why);
 
 void add_reason(pb::NodeReason& to, const reason& why, std::uint32_t level);
-/// As the state of that level has it, and answers that are remembered.
+/// Converts a decision to the form that the state and remembered answers have at that level.
 [[nodiscard]] pb::Decision in_level(pb::Decision decision, std::uint32_t level);
-/// Why it fits nowhere; `verdict` is in_level().
+/// Stores why the VM fits on no node. `verdict` must come from in_level().
 void set_verdict(pb::Vm& vm, const pb::Decision& verdict);
 void clear_verdict(pb::Vm& vm);
-/// The VM has that verdict already.
+/// Returns true if the VM already has that verdict.
 [[nodiscard]] bool has_verdict(const pb::Vm& vm, const pb::Decision& verdict, std::uint32_t level);
 
 }  // namespace blixard::state

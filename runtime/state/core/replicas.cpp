@@ -20,7 +20,7 @@ tl::unexpected<error> refused(errc code, std::string why) {
 
 std::string copy_label(std::uint64_t node) { return "the copy on node " + std::to_string(node); }
 
-/// All disks of a VM have their copies on the same nodes, in the same state.
+/// All disks of a VM have their replicas on the same nodes and in the same state.
 template <class Change>
 void change_on(pb::Vm& vm, std::uint64_t node, Change&& change) {
   for (auto& disk : *vm.mutable_disks())
@@ -35,14 +35,14 @@ void set_copy_state(copy& c, pb::Disk::CopyState state, std::int64_t now_ms) {
   c.clear_percent();
 }
 
-/// Good ones on other nodes than that.
+/// Returns true if a node other than `node` has an in-sync replica.
 bool has_good_copy_beside(const pb::Vm& vm, std::uint64_t node) {
   return !vm.disks().empty() && std::ranges::any_of(vm.disks(0).copies(), [node](const copy& c) {
     return c.node() != node && is_good(c);
   });
 }
 
-/// A new generation, which the files that were stamped for it prove from now on.
+/// Starts a new generation, and records which replica files were stamped with it.
 void raise_generation(pb::Vm& vm, const pb::CopiesChange& change) {
   vm.set_copies_generation(vm.copies_generation() + 1);
   for (const auto node : change.stamped())
@@ -51,8 +51,8 @@ void raise_generation(pb::Vm& vm, const pb::CopiesChange& change) {
     });
 }
 
-/// What an earlier guest has written last may be on some copies and not on others: the one that it
-/// starts from counts.
+/// If the disks were not closed cleanly, the last writes may have reached only some replicas. The
+/// replica that the VM starts from then becomes the only one in sync.
 tl::expected<void, error> open(pb::Vm& vm, const pb::CopiesChange& change, std::int64_t now_ms) {
   if (vm.disks_open() && !injected(replication_bug::open_keeps_copies))
     for (const auto& c : vm.disks(0).copies())
@@ -71,7 +71,7 @@ tl::expected<void, error> mark_copy_out(pb::Vm& vm, std::uint64_t node, std::int
   return {};
 }
 
-/// Of a copy that is not in sync.
+/// Advances the state of a replica that is not in sync.
 tl::expected<void, error> bring_up(pb::Vm& vm, std::uint64_t node, pb::Disk::CopyState to,
                                    std::int64_t now_ms) {
   if (is_good(*copy_on(vm, node_id{node})))
@@ -80,8 +80,9 @@ tl::expected<void, error> bring_up(pb::Vm& vm, std::uint64_t node, pb::Disk::Cop
   return {};
 }
 
-/// Between two relays of one guest: what the one before says of its disks must not be taken for a
-/// word about others, so it has closed them. A VM without copies has no relay.
+/// The set of disks changes between two relays of the same guest. The old relay must have closed
+/// the disks, so that its reports cannot be mistaken for reports about the new set. A VM without
+/// replication has no relay.
 tl::expected<void, error> refit_copies(const pb::Vm& vm) {
   const bool has_relay =
       !vm.disks().empty() && vm.disks(0).image().empty() && (is_copied(vm) || !can_be_copied(vm));
@@ -120,8 +121,8 @@ bool is_about_one_copy(pb::CopiesChange::What what) noexcept {
          what != pb::CopiesChange::REFIT;
 }
 
-/// What was found in a copy stays known while comparisons leave that copy out: when it catches up,
-/// it gets only what it has missed.
+/// Keeps the problems found in a replica while later verifications skip that replica.
+/// Resynchronisation does not fix them, because it sends only the missed writes.
 void keep_unsettled(const pb::Vm& vm, const pb::Verified& before, pb::Verified& now) {
   const auto is_left_out = [&](std::uint64_t node) {
     return node != now.node() && copy_on(vm, node_id{node}) != nullptr &&
@@ -140,7 +141,7 @@ void keep_unsettled(const pb::Vm& vm, const pb::Verified& before, pb::Verified& 
     if (is_left_out(found.node())) {
       keep(found, found.node(), other);
     } else if (found.node() == now.node() && found.differing() != 0 && is_left_out(other)) {
-      found.clear_unreadable();  // the VM has moved to the copy that differed
+      found.clear_unreadable();  // the VM has migrated to the replica that differed
       keep(found, other, now.node());
     }
   }
@@ -150,14 +151,15 @@ void keep_unsettled(const pb::Vm& vm, const pb::Verified& before, pb::Verified& 
   keep(unread, before.node(), 0);
 }
 
-/// What a comparison says changes no copy, and holds whatever has been decided since.
+/// Records the progress or result of a verification. This changes no replica, so the generation is
+/// not checked.
 tl::expected<void, error> take_updates(pb::Vm& vm, const pb::CopiesChange& change,
                                        std::int64_t now_ms) {
   const auto& updates = change.verified();
   if (vm.verifying().id() != updates.id())
-    return refused(errc::conflict, "that comparison of its copies has ended");
+    return refused(errc::conflict, "that verification of the VM's replicas has ended");
   if (static_cast<std::uint32_t>(updates.copies_size()) > copies_max)
-    return refused(errc::invalid_argument, "it has not so many copies");
+    return refused(errc::invalid_argument, "the result lists too many replicas");
   if (updates.copies().empty()) {
     vm.mutable_verifying()->set_begun(true);
     vm.mutable_verifying()->set_percent(std::min(change.percent(), std::uint32_t{100}));
@@ -211,9 +213,9 @@ tl::expected<void, error> change_copies(pb::Vm& vm, const pb::CopiesChange& chan
 }
 
 bool take_copy_out(pb::Vm& vm, node_id node, std::int64_t now_ms) {
-  if (is_unsure_of_copies(vm)) return false;  // its file says what it is worth
+  if (is_unsure_of_copies(vm)) return false;  // the replica's file decides whether it is valid
   if (!mark_copy_out(vm, node.value(), now_ms)) return false;
-  // What is on its way about that copy was about another file.
+  // Invalidates entries in flight about that replica, which refer to the lost file.
   vm.set_copies_generation(vm.copies_generation() + 1);
   return true;
 }
@@ -224,8 +226,9 @@ void doubt_copies(pb::Vm& vm, std::uint64_t generation) {
   vm.set_disks_opener(former_cluster);
   for (auto& disk : *vm.mutable_disks())
     for (auto& c : *disk.mutable_copies())
-      // The second copy of a VM that is to have one is of a move. Alone it would start, whatever
-      // its file says: then nothing asks that.
+      // If the VM is configured with one replica, a second one belongs to a migration. It must not
+      // be marked in sync: if it were the only one left, the VM would start from it without any
+      // check of its file.
       if (vm.spec().copies() > 1 || is_good(c)) set_copy_state(c, pb::Disk::COPY_IN_SYNC, 0);
 }
 
@@ -239,8 +242,8 @@ tl::expected<void, error> place_copy(pb::Vm& vm, const pb::CopyPlace& request,
   const bool adds = request.add() != 0 && copy_on(vm, node_id{request.add()}) == nullptr;
   if (adds && static_cast<std::uint32_t>(vm.disks(0).copies_size()) > copies_max)
     return refused(errc::invalid_state, "it has enough copies");
-  // What was said about a copy that is gone must not hold for one that takes its place. The stamps
-  // are as they were.
+  // Entries about a removed replica must not apply to one that replaces it. The stamps are
+  // unchanged.
   if (!injected(replication_bug::place_keeps_generation))
     vm.set_copies_generation(vm.copies_generation() + 1);
   for (auto& disk : *vm.mutable_disks()) {

@@ -1,17 +1,16 @@
-// Which copies of a VM's disks are good, and who may say so.
+// Tracks which replicas of a VM's disks are in sync, and checks which node may change that.
 //
-// The node that runs the VM is the only one that writes, so it alone knows which copies have every
-// write (runtime/disks/replication/README.md); what it decides holds once the entry is applied.
-// Each entry names the generation that it is about and raises it: of two that contradict each other
-// the first holds, and the other is refused.
+// Only the node that runs the VM writes to its disks, so only that node can determine which
+// replicas have every write (runtime/disks/replication/README.md). Its decisions take effect when
+// the entry is applied. Each entry names the replica generation that it refers to, and increments
+// it. If two entries conflict, the first is applied and the second is refused.
 //
-//                     out                 rewrite
-//        in sync ───────────► out ──────────────────► rewritten
-//           ▲                  │ in sync (it had everything)  │ in sync
-//           └──────────────────┴─────────────────────────────┘
+//                   OUT                      REWRITE
+//        in sync ───────────► out ──────────────────────────► rewritten
+//           ▲                  │ IN_SYNC (it missed nothing)      │ IN_SYNC
+//           └──────────────────┴──────────────────────────────────┘
 //
-// A VM starts from a copy in sync and from no other one. At least one stays in sync, whatever is
-// asked for.
+// A VM starts only from an in-sync replica. No request can take the last in-sync replica out.
 #pragma once
 
 #include <cstdint>
@@ -25,26 +24,26 @@
 
 namespace blixard::state {
 
-/// Nodes that may have a VM's disks.
+/// The maximum number of replicas that a VM can be configured with.
 inline constexpr std::uint32_t copies_max = 3;
 
-/// What the node that runs the VM has decided. Errors leave the VM as it was: conflict (another
-/// generation, another node runs it), invalid_state (it would have no good copy any more, or the
-/// copy is not in a state for that).
+/// Applies a decision of the node that runs the VM. An error leaves the VM unchanged: conflict (the
+/// generation differs, or another node runs the VM), invalid_state (no in-sync replica would
+/// remain, or the replica is in the wrong state).
 [[nodiscard]] tl::expected<void, error> change_copies(pb::Vm& vm, const pb::CopiesChange& change,
                                                       std::int64_t now_ms);
 
-/// The copy on that node is gone, which nobody's stamp says. False, and the VM is as it was: no
-/// other one is good.
+/// Marks the replica on that node as out of date because its file is gone, which no stamp records.
+/// Returns false and leaves the VM unchanged if no other replica is in sync.
 bool take_copy_out(pb::Vm& vm, node_id node, std::int64_t now_ms);
 
-/// The VM's cluster was made of an older state of another one: which copy has become the newest
-/// since the copies have to show. `generation` lies behind all that the other one may have given
-/// out.
+/// Used when a cluster is recovered from an old state of another cluster. Any replica may have
+/// become the newest since then, so the replica files must be compared. `generation` must be higher
+/// than any that the former cluster may have assigned.
 void doubt_copies(pb::Vm& vm, std::uint64_t generation);
 
-/// A node gets a copy, which is out until it has been brought up to date, or has none any more.
-/// Errors: as above.
+/// Adds a replica on one node, removes one from another, or both. A new replica is out of date
+/// until it is resynchronised. Errors: as for change_replicas().
 [[nodiscard]] tl::expected<void, error> place_copy(pb::Vm& vm, const pb::CopyPlace& request,
                                                    std::int64_t now_ms);
 

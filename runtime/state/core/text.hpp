@@ -1,4 +1,4 @@
-// What refusals are made of: the names and amounts of runtime/describe.
+// Helpers for the state machine's error messages, mostly imported from runtime/describe.
 #pragma once
 
 #include <string>
@@ -17,7 +17,7 @@ using describe::size_text;
 
 inline std::string vm_label(const pb::Vm& vm) { return "VM " + quote(vm.spec().name()); }
 
-/// pb::Task.key of a task with an id.
+/// Returns the pb::Task.key for a task id: zero-padded, so that keys sort numerically.
 [[nodiscard]] inline std::string task_key(std::uint64_t id) {
   constexpr std::size_t digits = 20;
   auto text = std::to_string(id);

@@ -10,12 +10,12 @@
 namespace blixard::state {
 namespace {
 
-/// Where a new chapter begins.
+/// Returns true for a command or a placement: repeats are not merged across these.
 bool is_turn_text(std::string_view text) noexcept {
   return text.starts_with("told to ") || text.starts_with("placed on ") || text == "created";
 }
 
-/// Without what differs each time: the process, and how the restart policy goes on.
+/// Strips the details that differ between repeats: the process id and the next restart.
 std::string kind_of_text(std::string_view text) {
   constexpr std::string_view process = " as process ";
   std::string out{text.substr(0, std::min(text.find(" ("), text.find(" [")))};
@@ -24,7 +24,7 @@ std::string kind_of_text(std::string_view text) {
   return out;
 }
 
-/// "... [3 times]" says 3, anything else is once.
+/// Returns 3 for "... [3 times]", and 1 for text without a count.
 std::uint64_t times_of(std::string_view text) noexcept {
   constexpr std::string_view end = " times]";
   const auto at = text.rfind(" [");

@@ -1,5 +1,6 @@
-// Events of clusters of levels 0 and 1, which are sentences: how often a node saw the same stands
-// at their end, and is read back from there, as the released programs do. Goes with these levels.
+// VM history at feature levels 0 and 1, where events are stored as sentences. The repeat count is
+// appended to the sentence and parsed back from it, as in the released versions. Delete this file
+// when support for these levels is dropped.
 #pragma once
 
 #include <string>
@@ -9,11 +10,11 @@
 
 namespace blixard::state {
 
-/// The event that says the same since the last command or placement; -1: there is none.
+/// Returns the index of an equivalent event since the last command or placement, or -1.
 [[nodiscard]] int find_same_text(const pb::Vm& vm, std::string_view text);
-/// The text once more than the event has it.
+/// Returns `text` with a repeat count that is one higher than the event's.
 [[nodiscard]] std::string once_more(const pb::VmEvent& event, std::string_view text);
-/// What an event says of a VM that has finished, by its node's words.
+/// Returns the event text for a VM that has finished, given the reason that its node reported.
 [[nodiscard]] std::string finished_text(const std::string& reason);
 
 }  // namespace blixard::state

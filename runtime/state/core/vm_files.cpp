@@ -25,7 +25,7 @@ std::uint64_t big_endian(std::string_view eight_bytes) {
   return out;
 }
 
-// What to make an id from: what it is for, the VM's number, its created_index.
+// The inputs for deriving an id: its purpose, the VM's id and its created_index.
 constexpr std::size_t recipe_bytes = 1 + 8 + 8;
 
 std::string recipe(const pb::Vm& vm, made_for what) {
@@ -53,8 +53,8 @@ bool contains(const Ids& ids, std::uint64_t id) {
 
 pb::Disk::CopyState state_of(const pb::Disk::Copy& c) { return c.state(); }
 
-/// Of the copies that are out the one that was good for the longest; null: there is none. One that
-/// was being rewritten is a mixture.
+/// Returns the out-of-date replica that was in sync most recently, or null. A replica that was
+/// being rewritten is inconsistent and is not considered.
 const pb::Disk::Copy* newest_old_copy(const pb::Disk& disk) {
   const pb::Disk::Copy* best = nullptr;
   for (const auto& c : disk.copies())
@@ -75,7 +75,7 @@ bool was_used(const pb::Vm& vm) {
   return std::ranges::any_of(vm.disks(), [](const auto& d) { return !d.format().empty(); });
 }
 
-/// What does not fit stays with the nodes as files that somebody gave up.
+/// If the list is full, the oldest id is dropped, and its files remain on the nodes as set aside.
 void remember_file(pb::Vm& vm, std::string id) {
   auto& files = *vm.mutable_given_up_files();
   if (static_cast<std::size_t>(files.size()) >= traces_max) files.erase(files.begin());
@@ -115,11 +115,11 @@ std::string made_disk_id(log_index at, std::int64_t time_ms, std::string_view wh
 std::vector<std::uint64_t> locations_of(const pb::Vm& vm, std::uint32_t level) {
   std::vector<std::uint64_t> out;
   if (level == 0 || injected(bug::disk_binds_nobody)) return out;
-  if (vm.disks().empty()) {  // none, or of the first release
+  if (vm.disks().empty()) {  // no disk, or a VM from the first release
     if (has_disk(vm.spec()) && vm.node() != 0) out.push_back(vm.node());
     return out;
   }
-  // All disks of a VM have their copies on the same nodes.
+  // All disks of a VM have their replicas on the same nodes.
   for (const auto& copy : vm.disks(0).copies())
     if (copy.state() == pb::Disk::COPY_IN_SYNC) out.push_back(copy.node());
   std::ranges::sort(out);
@@ -141,7 +141,8 @@ node_id slot_of(const pb::Vm& vm) noexcept {
   if (vm.node() != 0 || vm.disks().empty() || vm.disks(0).copies().empty())
     return node_id{vm.node()};
   const auto& copies = vm.disks(0).copies();
-  // Several that wait for one node with room for some of them would stand in each other's way.
+  // Prefer the VM's former node. If several waiting VMs reserved one node that can hold only some
+  // of them, they would block each other.
   if (const node_id lost{vm.left_behind().node()}; lost && is_good_on(copies, lost)) return lost;
   const auto good = std::ranges::find(copies, pb::Disk::COPY_IN_SYNC, state_of);
   return node_id{good == copies.end() ? 0 : good->node()};
@@ -185,7 +186,7 @@ void note_formats(pb::Vm& vm, std::string_view image_format, bool runs) {
 void leave_files(pb::Vm& vm, bool untouched) {
   adopt_disks(vm);
   settle(vm);
-  if (untouched && !was_used(vm)) {  // whatever the nodes remember of it
+  if (untouched && !was_used(vm)) {  // regardless of what the nodes have recorded
     for (const auto node : nodes_with_files(vm)) remember_trace(vm, node.value());
     for (auto& disk : *vm.mutable_disks()) disk.clear_copies();
   }
@@ -204,7 +205,7 @@ given_up give_up_copies(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_in
       for (auto& c : *disk.mutable_copies())
         if (c.node() == node.value()) {
           c.set_state(pb::Disk::COPY_IN_SYNC);
-          c.set_stamp(0);  // whatever its file says: there is no better one
+          c.set_stamp(0);  // accept the file with any stamp: there is no better replica
         }
     return {given_up::result::older, node};
   }
@@ -216,7 +217,7 @@ given_up give_up_copies(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_in
     remember_file(vm, disk.id().empty() ? recipe(vm, made_for::disk) : disk.id());
     disk.set_id(next_id(vm, disk.id(), at, made_for::disk));
   }
-  // A process writes into its folder, which goes by this id.
+  // A process writes into its directory, which is named after this id.
   if (vm.backend() == pb::BACKEND_PROCESS) {
     remember_file(vm, vm.uuid().empty() ? recipe(vm, made_for::machine) : vm.uuid());
     vm.set_uuid(next_id(vm, vm.uuid(), at, made_for::machine));
@@ -245,7 +246,7 @@ std::vector<std::string> file_ids(const pb::Vm& vm) {
   std::vector<std::string> out;
   out.push_back(vm.uuid().empty() ? recipe(vm, made_for::machine) : vm.uuid());
   for (const auto& disk : vm.disks())
-    if (disk.image().empty() && !outlives(vm, disk))  // else it is the user's own file, or stays
+    if (disk.image().empty() && !outlives(vm, disk))  // an image file is the user's
       out.push_back(disk.id().empty() ? recipe(vm, made_for::disk) : disk.id());
   out.insert(out.end(), vm.given_up_files().begin(), vm.given_up_files().end());
   return out;

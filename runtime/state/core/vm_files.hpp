@@ -1,16 +1,17 @@
-// Which nodes have files of a VM, and what that means for its place.
+// Tracks which nodes have files of a VM, and how that restricts its placement.
 //
-// A disk binds: what the guest has written is on some nodes, and the VM runs on one of them or not
-// at all, unless its owner gives it up. From the first assignment on that node has a copy of the
-// disk (pb::Disk.copies), and others may get one (replicas.hpp); the VM goes to any whose copy is
-// in sync. A work folder alone does not bind: it stays behind, and pb::Vm.traces says where, so
-// that deleting the VM finds it.
+// A disk binds a VM: the VM runs only on a node that has its data, unless the user gives up that
+// data. The first node that the VM is assigned to gets a replica of the disk (pb::Disk.copies), and
+// other nodes may get one later (replicas.hpp). The VM can run on any node whose replica is in
+// sync. A working directory does not bind a VM. It stays behind, and pb::Vm.traces records where,
+// so that it can be deleted with the VM.
 //
-//   created          copies: none                         may go anywhere
-//   assigned to 3    copies: 3                            goes back to 3
-//   3 gave it up, never having opened it    copies: none  may go anywhere
-//   3 is down, `vm start --accept-loss`     copies: none  a new id, an empty disk anywhere; or the
-//                                                         newest of the copies that are out
+//   event                                  replicas    the VM runs
+//   created                                none        on any node
+//   assigned to node 3                     3           on node 3
+//   3 gave up without opening the disk     none        on any node
+//   3 is down, `vm start --accept-loss`    none        from the newest out-of-date replica, or else
+//                                                      on any node, with an empty disk and a new id
 #pragma once
 
 #include <cstdint>
@@ -25,76 +26,78 @@
 
 namespace blixard::state {
 
-/// Nodes remembered in pb::Vm.traces; what older ones keep is listed there and not removed with it.
+/// The maximum number of nodes in pb::Vm.traces. Files on older nodes are listed as set aside, and
+/// are not deleted with the VM.
 inline constexpr std::size_t traces_max = 16;
 
 [[nodiscard]] bool has_disk(const pb::VmSpec& spec) noexcept;
-/// One that it was created with, and that goes by its name.
+/// Returns true if the VM has the disk that it was created with, which is named after the VM.
 [[nodiscard]] bool has_own_disk(const pb::Vm& vm) noexcept;
 
-/// The VM's disks, on no node yet: the one of `disk_bytes` first, then the user's image. `id` is
-/// the first one's; none of 16 bytes: nodes make it (messages/uuid.hpp).
+/// Adds the VM's disks, without replicas: first the disk of `disk_bytes`, then the user's image
+/// file. `id` is the id of the first disk. If it is not 16 bytes long, the nodes derive an id
+/// (messages/uuid.hpp).
 void make_disks(pb::Vm& vm, std::string_view id);
 
-/// An id for a disk that an entry makes: there is one of that index, and `what` tells its disks
-/// apart.
+/// Derives an id for a disk that the entry at index `at` creates. `what` distinguishes several
+/// disks of one entry.
 [[nodiscard]] std::string made_disk_id(log_index at, std::int64_t time_ms, std::string_view what);
 
-/// The nodes that have a good copy of its disks, ascending: it runs on one of them. None: anywhere.
-/// At level 0 no disk binds.
+/// Returns the nodes with an in-sync replica of the VM's disks, in ascending order. The VM must run
+/// on one of them. Empty means any node, which is always the case at feature level 0.
 [[nodiscard]] std::vector<std::uint64_t> locations_of(const pb::Vm& vm, std::uint32_t level);
-/// The same, for whoever looks for a place now: where any copy may be the newest, and not all of
-/// their nodes are there, it is at home on those that are missing.
+/// Returns the locations for placing the VM now. If it is uncertain which replica is the newest and
+/// some of the nodes are down, only those nodes are returned, so that the VM waits for them.
 [[nodiscard]] std::vector<std::uint64_t> locations_of(const pb::Vm& vm, const inventory& in);
 
-/// The node that keeps a place for it: the one that it is assigned to, else one with a good copy of
-/// its disk, so that it finds room when it comes back: the node that it has lost, or the first. 0:
-/// none.
+/// Returns the node on which the VM's resources are reserved, or 0. This is its assigned node. For
+/// an unassigned VM it is a node with an in-sync replica, preferably the one it last ran on, so
+/// that the VM still fits when that node returns.
 [[nodiscard]] node_id slot_of(const pb::Vm& vm) noexcept;
 
-/// A VM of the first release has its disks where it is, and has written there if it ever came up.
-/// To be called before its node or phase change.
+/// Adds disk records to a VM from the first release. Its disks are on its current node, and count
+/// as written if it ever started. Must be called before the VM's node or phase changes.
 void adopt_disks(pb::Vm& vm);
 
-/// Of a VM of the first release: the ids that nodes make for its files are known to the state, too.
+/// Stores the file ids of a VM from the first release, derived in the same way as on the nodes.
 void name_files(pb::Vm& vm, cluster_id cluster);
 
-/// The VM has been assigned to its node, and has its disks there from now on.
+/// Records that the VM's disks are on the node to which it has just been assigned.
 void settle(pb::Vm& vm);
 
-/// Keeps what a report says of the disks. A format means that somebody has written there: from then
-/// on the disk is where its copies are, or lost, and no node makes a new one.
+/// Records the disk formats from a report. A known format means that the disk has been written to.
+/// From then on no node creates the disk again: it is either in its replicas or lost.
 void note_formats(pb::Vm& vm, std::string_view image_format, bool runs);
 
-/// That node may keep a folder of it.
+/// Records that the node may still have a directory of the VM.
 void remember_trace(pb::Vm& vm, std::uint64_t node);
 
-/// The VM is about to lose its node, which keeps the files. `untouched`: it never opened the disks.
+/// Called before the VM loses its node, which keeps the files. `untouched` means that the node
+/// never opened the disks.
 void leave_files(pb::Vm& vm, bool untouched);
 
-/// What has become of a disk whose owner does without its good copies.
+/// The outcome of giving up a disk's in-sync replicas.
 struct given_up {
   enum class result : std::uint8_t {
-    nothing,  // there is another good copy, or there was none
-    older,    // it goes on from an older copy, on `node`
-    empty,    // the disk is a new one, with an id made from the old one and `at`, so that the old
-              // one is never taken for it
+    nothing,  // another replica is in sync, or the disk had no replicas
+    older,    // the VM continues from an out-of-date replica on `node`
+    empty,    // a new disk; its id differs, so that the old files are never reused
   } disk = result::nothing;
   node_id node;
 };
 given_up give_up_copies(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_index at);
 
-/// The nodes that may have files of it, but for `except`.
+/// Returns the nodes that may have files of the VM, other than `except`.
 [[nodiscard]] std::vector<node_id> nodes_with_files(const pb::Vm& vm, node_id except = {});
 
-/// The ids that its files go by on each of these nodes, as in pb::Node.removals. For VMs of the
-/// first release, whose ids are made from the cluster's, it is what to make them from.
+/// Returns the ids of the VM's files, as used in pb::Node.removals. For a VM from the first
+/// release, whose ids depend on the cluster id, it returns the inputs from which to derive them.
 [[nodiscard]] std::vector<std::string> file_ids(const pb::Vm& vm);
-/// Whether the disk stays when the VM is deleted.
+/// Returns true if the disk is kept when the VM is deleted.
 [[nodiscard]] bool outlives(const pb::Vm& vm, const pb::Disk& disk) noexcept;
 
-/// The id of files that a removal names, as in messages/domain/removals.hpp; empty where it names
-/// none.
+/// Returns the file id that a removal refers to (messages/domain/removals.hpp), or an empty string
+/// if the removal is malformed.
 [[nodiscard]] std::string id_of_removal(std::string_view removal, cluster_id cluster);
 
 }  // namespace blixard::state

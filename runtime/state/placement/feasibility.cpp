@@ -30,16 +30,16 @@ bool has_backend(const pb::Node& n, pb::Backend wanted) {
   return std::find(has.begin(), has.end(), static_cast<int>(wanted)) != has.end();
 }
 
-/// Of so many VMs on the node those that are not the request's own.
+/// Subtracts the VM itself from `all`, a count of VMs on the node.
 std::uint32_t without(const request& r, const node_usage& n, std::uint32_t all) {
   return n.id == r.resident && all > 0 ? all - 1 : all;
 }
 
-/// Collects objections, or only finds out that there is one.
+/// Collects all objections, or only records that there is one.
 class collector {
  public:
   explicit collector(std::vector<objection>* out) noexcept : out_(out) {}
-  /// True if there is no need to look further.
+  /// Returns true if the caller can stop checking.
   bool add(const objection& o) {
     clean_ = false;
     if (out_ != nullptr) out_->push_back(o);
@@ -58,8 +58,8 @@ objection of_kind(objection_kind kind) {
   return o;
 }
 
-/// Only the admission of a witness brings a disk without a registration. Up to level 1 it counts as
-/// a node that is joining.
+/// Only a witness has a disk id without having registered. At feature levels 0 and 1 a witness
+/// counts as a joining node.
 bool is_witness(const request& r, const pb::Node& node) {
   return r.in.level >= codes_level && node.state() == pb::NODE_JOINING && node.incarnation() == 0 &&
          node.disk() != 0;
@@ -68,7 +68,7 @@ bool is_witness(const request& r, const pb::Node& node) {
 bool check_identity(const request& r, const node_usage& n, collector& c) {
   if (r.names_no_node && c.add(of_kind(objection_kind::unnamed))) return true;
   if (r.pinned && n.id != r.pinned && c.add(of_kind(objection_kind::pinned))) return true;
-  // Whoever has its disk there is not new to the node.
+  // A cordon does not keep out a VM whose disk is already on the node.
   const bool comes_home = !r.locations.empty() && n.info->state() == pb::NODE_CORDONED;
   if ((n.info->state() != pb::NODE_READY && !comes_home) || n.info->removed()) {
     objection o = of_kind(objection_kind::state);
@@ -180,7 +180,7 @@ reason backend_reason(const request& r, const pb::Node& n) {
   return out;
 }
 
-/// Why a node takes nobody. Up to level 1 there are fewer words for it.
+/// Explains why a node accepts no VMs. Feature levels 0 and 1 distinguish fewer cases.
 reason state_reason(const request& r, const pb::Node& node, const objection& o) {
   if (o.removed && o.state != pb::NODE_LEFT) return make_reason(reason::NODE_LEAVES);
   if (o.witness) return make_reason(reason::NODE_STATE, {pb::NODE_JOINING, 1});
@@ -241,8 +241,8 @@ reason reason_of(const request& r, const node_usage& n, const objection& o) {
   return {};
 }
 
-// What it takes to remove an objection, by kind: a command, a change of the request, hardware.
-// Steps are far apart, so that a shortage's size decides only between equals.
+// The effort to remove an objection, in increasing order: a command, a change of the request, new
+// hardware. The steps are large, so that the size of a shortage only breaks ties.
 constexpr std::uint64_t step = 10'000'000;
 
 std::uint64_t effort(const objection& o) {
@@ -279,7 +279,8 @@ std::uint64_t effort(const objection& o) {
   return 0;
 }
 
-/// Of a node that has never registered nothing else is known yet.
+/// For a node that has never registered, objections about its resources and features are
+/// meaningless.
 bool matters(const node_usage& n, const objection& o) {
   const bool unknown = n.info->state() == pb::NODE_JOINING && n.info->incarnation() == 0;
   return !unknown || o.kind == objection_kind::state || o.kind == objection_kind::pinned ||
@@ -298,7 +299,7 @@ void count_zones(request& r) {
   });
 }
 
-/// What the VM's owner may say where no node that has its disk is there.
+/// The fix of last resort, `vm start --accept-loss`, for when no node with the VM's disk is up.
 reason do_without(const pb::VmSpec& spec) {
   return make_reason(reason::DO_WITHOUT, {}, {spec.name(), spec.tenant()});
 }
@@ -375,7 +376,8 @@ resources used_without(const request& r, const node_usage& n) noexcept {
   if (n.id == r.resident)
     used -= r.needs;
   else if (!r.locations.empty() && is_home(r, n.id))
-    used.disk_bytes -= std::min(used.disk_bytes, r.needs.disk_bytes);  // its copy takes it already
+    // its replica is already counted
+    used.disk_bytes -= std::min(used.disk_bytes, r.needs.disk_bytes);
   return used;
 }
 
@@ -395,7 +397,7 @@ bool is_out_of_sight(const request& r, const node_usage& n) noexcept {
 
 bool find_objections(const request& r, const node_usage& n, std::vector<objection>* out) {
   collector c{out};
-  if (!is_home(r, n.id)) {  // whatever else there may be
+  if (!is_home(r, n.id)) {  // other objections are irrelevant
     (void)c.add(of_kind(objection_kind::away));
     return false;
   }
@@ -412,7 +414,7 @@ void describe(const request& r, const node_usage& n, const std::vector<objection
 }
 
 void cheapest_fix::offer(node_id node, const std::vector<objection>& against) {
-  if (std::ranges::any_of(against, &objection::witness)) return;  // nothing helps
+  if (std::ranges::any_of(against, &objection::witness)) return;  // a witness never runs VMs
   std::uint64_t sum = 0;
   for (const auto& o : against) sum += effort(o);
   if (node_ && sum >= effort_) return;
@@ -451,7 +453,7 @@ reasons fixes_where_pinned(const inventory& in, const pb::Vm& vm, node_id reside
   std::vector<objection> against;
   if (find_objections(r, *node, &against)) return {};
   const std::array only{r.pinned.value()};
-  r.locations = only;  // no other node helps
+  r.locations = only;  // makes the fixes refer to this node only
   cheapest_fix fix;
   fix.offer(r.pinned, against);
   return fix.fixes(r);

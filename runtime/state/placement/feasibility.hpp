@@ -1,5 +1,5 @@
-// What can stand against placing a VM on a node, and the least effort that would change it.
-// Internal to placement, but for fix_as_pinned().
+// Finds the reasons why a VM cannot be placed on a node, and the cheapest way to remove them.
+// Internal to placement, except for fix_as_pinned().
 #pragma once
 
 #include <cstdint>
@@ -18,64 +18,66 @@
 
 namespace blixard::state {
 
-/// Who wants one port of its host is counted like an anti-affinity group of that name, which is all
-/// tenants'.
+/// Returns the group name for a host port. VMs that forward the port are counted like an
+/// anti-affinity group that spans all tenants.
 [[nodiscard]] std::string port_name(std::uint32_t host_port);
-/// The same of a device of its host.
+/// Returns the group name for a host device, which is counted like a port.
 [[nodiscard]] std::string device_name(std::string_view device);
 
-/// Whether a virtual machine of it boots the default guest: it names nothing else.
+/// Returns true if the VM boots the default guest, because its spec names nothing else to boot.
 [[nodiscard]] bool boots_default_guest(const pb::VmSpec& spec) noexcept;
 
-/// A port of its host that a VM wants.
+/// A host port that the VM forwards.
 struct wanted_port {
   std::uint32_t port;
-  std::string name;  // port_name
+  std::string name;  // from port_name()
 };
 
-/// A request with what is looked up once and not per node.
+/// A placement request, with the values that are computed once instead of for each node.
 struct request {
   const state::inventory& in;
   const pb::VmSpec& spec;
   resources needs;
   pb::Strategy strategy;
-  node_id pinned;      // 0: any
-  bool names_no_node;  // manual without a node
-  bool needs_guest;    // the default one, where it becomes a virtual machine
-  std::string group;   // anti-affinity; empty: none
+  node_id pinned;      // 0 if the VM is not pinned
+  bool names_no_node;  // manual placement without a node
+  bool needs_guest;    // needs the default guest if it runs in QEMU
+  std::string group;   // anti-affinity group; empty if none
   std::uint32_t max_per_node;
   bool soft;
   std::vector<wanted_port> ports;
-  std::span<const std::uint64_t> avoid;      // nodes that gave the VM up
-  std::span<const std::uint64_t> locations;  // nodes that have its disk; none: any may take it
+  std::span<const std::uint64_t> avoid;      // nodes that gave up on the VM
+  std::span<const std::uint64_t> locations;  // nodes that have its disk; empty means any node
   node_id resident;
-  node_id leaves;  // out of sight
+  node_id leaves;  // the node that the VM is leaving; never a candidate
   std::uint64_t seed;
-  /// Of the group on the node that is asked about, where it is not as the inventory says.
+  /// Overrides the inventory's count of the group's VMs on the node being checked.
   std::optional<std::uint32_t> members;
-  /// The label by whose values the group is spread; empty: it is not.
+  /// The label whose values define the zones over which the group is spread; empty if it is not.
   std::string_view spread = {};
-  /// By those values, the group's other VMs on nodes that are up.
+  /// The number of the group's other VMs in each zone, on nodes that are up.
   std::map<std::string_view, std::uint32_t> zones = {};
 };
 
 [[nodiscard]] request make_request(const inventory& in, const pb::VmSpec& spec,
                                    const plan_options& options);
 
-/// What others use of the node: without the VM itself where it is counted already.
+/// Returns the resources in use on the node, excluding the VM itself.
 [[nodiscard]] resources used_without(const request& r, const node_usage& n) noexcept;
-/// Members of the request's group on the node, without the VM itself.
+/// Counts the VMs of the request's group on the node, excluding the VM itself.
 [[nodiscard]] std::uint32_t group_members(const request& r, const node_usage& n);
-/// The node's value of that label. Nodes without it are one zone, as for copies of disks.
+/// Returns the node's value of that label. Nodes without the label form one zone, as they do for
+/// replica placement.
 [[nodiscard]] std::string_view zone_of(const pb::Node& node, std::string_view label) noexcept;
-/// Members of the request's group in the node's zone, without the VM itself.
+/// Counts the VMs of the request's group in the node's zone, excluding the VM itself.
 [[nodiscard]] std::uint32_t zone_members(const request& r, const node_usage& n) noexcept;
-/// Says of each candidate of a decision about that VM which zone it is in, and who else is there.
+/// Adds to each candidate in the decision its zone and the number of the group's VMs in that zone.
 void explain_zones(const inventory& in, const pb::Vm& vm, pb::Decision& decision);
-/// Whether the VM's disk is there, or nowhere yet.
+/// Returns true if the VM's disk is on the node, or is not on any node yet.
 [[nodiscard]] bool is_home(const request& r, node_id node) noexcept;
-/// The node that the VM is to leave. One that has left is not worth a word, unless the request
-/// names it or it has the disk.
+/// Returns true if the node is left out of the decision entirely. This applies to the node that the
+/// VM is leaving, and to a node that has left the cluster, unless the VM is pinned to it or has its
+/// disk there.
 [[nodiscard]] bool is_out_of_sight(const request& r, const node_usage& n) noexcept;
 
 enum class objection_kind : std::uint8_t {
@@ -84,36 +86,36 @@ enum class objection_kind : std::uint8_t {
   state,
   backend,
   firmware,
-  guest,  // there is nothing to boot
-  cpu,    // the model that the VM names
+  guest,  // the node lacks the default guest
+  cpu,    // the node lacks the requested CPU model
   label,
   tpm,  // the node lacks swtpm
   vcpus,
   memory,
   disk,
   group,
-  port,    // another VM there has it
-  device,  // of the host: it has none, or another VM has it
+  port,    // another VM on the node uses the port
+  device,  // the node lacks the host device, or another VM uses it
   away,    // the VM's disk is on another node
 };
 
 /// One reason against a node.
 struct objection {
   objection_kind kind;
-  int constraint = 0;       // of a label, of a device: which one
-  std::uint64_t need = 0;   // of a resource; of a group: members here; of a port: which one
-  std::uint64_t free = 0;   // of a resource; of a group: the limit
-  std::uint64_t total = 0;  // of a resource: the node's capacity
+  int constraint = 0;       // label, device: its index in the spec
+  std::uint64_t need = 0;   // resource: the amount; group: VMs on the node; port: its number
+  std::uint64_t free = 0;   // resource: the free amount; group: the limit
+  std::uint64_t total = 0;  // resource: the node's capacity
   pb::NodeState state = pb::NODE_READY;
-  bool removed = false;  // with `state`: it is no member any more
-  bool witness = false;  // with `state`: it will never register
+  bool removed = false;  // state: the node is no longer a member
+  bool witness = false;  // state: the node is a witness and will never register
 };
 
-/// True if nothing stands against the node. With `out`: collects every objection, else stops at the
-/// first.
+/// Returns true if the VM fits on the node. If `out` is not null, collects every objection;
+/// otherwise stops at the first.
 bool find_objections(const request& r, const node_usage& n, std::vector<objection>* out);
 
-/// Writes the objections down.
+/// Converts the objections to reasons in `out`.
 void describe(const request& r, const node_usage& n, const std::vector<objection>& against,
               pb::NodeReason& out);
 
@@ -121,7 +123,8 @@ void describe(const request& r, const node_usage& n, const std::vector<objection
 class cheapest_fix {
  public:
   void offer(node_id node, const std::vector<objection>& against);
-  /// All that it takes; if no node was offered, what to do about that.
+  /// Returns the fixes for all objections against that node, or a general fix if no node was
+  /// offered.
   [[nodiscard]] describe::reasons fixes(const request& r) const;
 
  private:
@@ -130,12 +133,11 @@ class cheapest_fix {
   std::vector<objection> against_;
 };
 
-/// The fixes for a VM that is there already and pinned: nothing changes that, so what stands
-/// against its own node has to go. None: it is not pinned, or nothing does. `resident`: as
-/// plan_options'.
+/// Returns the fixes for an existing VM that is pinned: only those for the node that it is pinned
+/// to. Empty if the VM is not pinned or fits there. `resident` is as in plan_options.
 [[nodiscard]] describe::reasons fixes_where_pinned(const inventory& in, const pb::Vm& vm,
                                                    node_id resident);
-/// Puts those in the place of a decision's, where there are any.
+/// Replaces the decision's fixes by those of fixes_where_pinned(), if there are any.
 void fix_as_pinned(const inventory& in, const pb::Vm& vm, node_id resident, pb::Decision& out);
 
 }  // namespace blixard::state

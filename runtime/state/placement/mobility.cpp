@@ -24,7 +24,7 @@ bool lists(const google::protobuf::RepeatedPtrField<std::string>& names, const s
 
 bool has_network(const pb::Node& node) { return reach_of(node).who != pb::Node::REACH_NONE; }
 
-/// What holds wherever it goes.
+/// Returns a reason that prevents live migration to any node.
 reason why_never_live(const pb::Vm& vm, const pb::Node& from) {
   if (vm.backend() == pb::BACKEND_PROCESS || vm.spec().backend() == pb::BACKEND_PROCESS)
     return make_reason(reason::COLD_PROCESS);
@@ -66,7 +66,8 @@ reason why_not_the_same(const pb::Machine& has, const pb::Node& from, const pb::
 
 bool is_named_model(const std::string& cpu) { return !cpu.empty() && cpu != host_cpu; }
 
-/// The nodes to which the VM could move from `home` one day, also those that are away.
+/// Returns the QEMU capabilities of `home` and of all nodes to which the VM could migrate from it,
+/// including nodes that are down.
 std::vector<const pb::QemuOffer*> peers_of(const inventory& in, const pb::Node& home,
                                            const pb::VmSpec& spec) {
   std::vector<const pb::QemuOffer*> out{&home.qemu()};
@@ -83,7 +84,8 @@ std::vector<const pb::QemuOffer*> peers_of(const inventory& in, const pb::Node& 
   return out;
 }
 
-/// Of what the first of them offers, the best that all do; if there is none, its own best.
+/// Returns the first peer's best option that all peers support, or its best option if they have
+/// none in common.
 template <class Names>
 std::string best_of_all(const std::vector<const pb::QemuOffer*>& peers, Names names_in) {
   const auto& own = names_in(*peers.front());

@@ -1,9 +1,10 @@
-// Which VMs can move with their memory, and the processor and machine that make it possible.
+// Decides which VMs can be migrated live, and chooses a CPU model and machine type that allow it.
 //
-// QEMU compares nothing: a guest that arrives on a lesser processor crashes at its next use of what
-// is missing. So nodes register what their QEMU offers (pb::QemuOffer), and a VM is started with
-// the best model and the newest machine type that all nodes of a kind have. Nodes are of one kind
-// if they have the same accelerator and vendor: memory never moves between the others.
+// QEMU does not check CPU compatibility: a guest that migrates to a less capable CPU crashes when
+// it next uses a missing feature. Nodes therefore register what their QEMU supports
+// (pb::QemuOffer), and a VM starts with the best CPU model and the newest machine type that all
+// compatible nodes support. Nodes are compatible if they have the same accelerator and CPU vendor.
+// Live migration between other nodes is never attempted.
 #pragma once
 
 #include <cstdint>
@@ -17,27 +18,29 @@
 
 namespace blixard::state {
 
-/// Why the VM, which is on `from`, could go to `to` only by ending and starting there; no reason:
-/// it can move live. Whether `to` has room, and a copy of its disks, is not looked at.
+/// Returns the reason why the VM can only be migrated cold from `from` to `to`, or an empty reason
+/// if live migration is possible. Does not check the capacity of `to` or its replicas.
 [[nodiscard]] describe::reason why_not_live(const pb::Vm& vm, const pb::Node& from,
                                             const pb::Node& to, std::uint32_t level);
-/// The same of a VM that has a node, without the reason.
+/// Returns true if the VM can be migrated live from its current node to `to`. The VM must have a
+/// node.
 [[nodiscard]] bool can_move_live(const inventory& in, const pb::Vm& vm, node_id to);
-/// False: whatever the other node has, it moves cold.
+/// Returns false if the VM can only be migrated cold, regardless of the target.
 [[nodiscard]] bool can_ever_move_live(const pb::Vm& vm, const pb::Node& from, std::uint32_t level);
 
-/// Whether the node has what pb::VmSpec.cpu asks for. Only a named model can be missing.
+/// Returns true if the node supports pb::VmSpec.cpu. Only a named model can be unsupported.
 [[nodiscard]] bool has_cpu(const pb::Node& node, const std::string& wanted);
-/// The reason against one that has not.
+/// Builds the LACKS_CPU reason for a node that does not support the model.
 [[nodiscard]] describe::reason lacks_cpu(const pb::Node& node, const std::string& wanted);
 
-/// The VM is to start on its node: it keeps its pb::Vm.machine as far as that node has it, and gets
-/// the rest as all nodes have it on which it may run. O(nodes) where something is chosen.
+/// Sets pb::Vm.machine before the VM starts on its node. Keeps the CPU model and machine type if
+/// that node supports them; otherwise chooses the best that all eligible nodes support, in
+/// O(nodes).
 void fit_machine(const inventory& in, pb::Vm& vm, const moment& now);
-/// Keeps what a node says of the machine of its run.
+/// Records the CPU model and machine type with which the node has started the VM.
 void note_started_as(pb::Vm& vm, const pb::VmReport::One& said);
 
-/// Whether the node can give a VM its firmware.
+/// Returns true if the node has the firmware that the VM needs.
 [[nodiscard]] bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept;
 
 }  // namespace blixard::state

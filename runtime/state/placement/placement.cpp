@@ -1,5 +1,4 @@
-// See placement.hpp. What can stand against a node is in feasibility.cpp,
-// scores and their order are in scoring.cpp.
+// See placement.hpp. The feasibility checks are in feasibility.cpp, and the scores in scoring.cpp.
 #include "runtime/state/placement/placement.hpp"
 
 #include <algorithm>
@@ -72,9 +71,10 @@ bool fits(const inventory& in, const pb::VmSpec& spec, node_id node, const plan_
 }
 
 std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
-  // Where a disk is away, what would help names the VM.
+  // If the VM has a disk, the suggested fix may contain the VM's name.
   const std::string_view name = options.locations.empty() ? std::string_view{} : spec.name();
-  // Lengths before what has one, so that no two shapes run together. Groups are counted per tenant.
+  // The lengths come first, so that the encoding is unambiguous. The tenant is included because
+  // groups are counted per tenant.
   const std::array<std::uint64_t, 16> head{options.resident.value(),
                                            options.leaves.value(),
                                            options.seed,
@@ -92,7 +92,7 @@ std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
                                            static_cast<std::uint64_t>(spec.ports_size()),
                                            spec.tenant().size()};
   const auto& placement = spec.placement();
-  const auto placement_bytes = placement.ByteSizeLong();  // once: it remembers the sizes inside
+  const auto placement_bytes = placement.ByteSizeLong();  // also caches the nested sizes
   std::string out;
   out.reserve(sizeof head + options.avoid.size_bytes() + options.locations.size_bytes() +
               name.size() + spec.tenant().size() + placement_bytes);

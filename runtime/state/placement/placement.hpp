@@ -1,19 +1,19 @@
-// Placement: which node a VM is to run on, and, in plain words, why not on the others.
+// Placement: chooses the node for a VM, and explains why the other nodes were rejected.
 //
-// A pure function of (inventory at a log index, request, options). The leader's planner, the apply
-// of the entry and `vm explain` call the same code, so that they never disagree. Feasibility first
-// (every reason against a node is collected, not only the first), then a score per feasible node in
-// integers, so that every build computes the same:
+// It is a pure function of the inventory at one log index, the request and the options. The
+// leader's planner, `apply` and `vm explain` call the same code, so they never disagree. It first
+// checks feasibility, collecting every reason against a node. It then scores each feasible node, in
+// integers, so that every build computes the same result:
 //
-//   most_available    mean free share of the resources after placement: spreads
-//   least_available   largest used share after placement: packs
+//   most_available    mean free share of the resources after placement: spreads VMs
+//   least_available   largest used share after placement: packs VMs
 //   round_robin       the first feasible node after the one chosen last
 //   manual            the named node or none
 //
-// A VM with a disk runs where that is (vm_files.hpp): only nodes that have it are candidates.
+// If the VM has a disk, only nodes that have the disk are candidates (vm_files.hpp).
 //
-// A soft anti-affinity group that is full there puts a node behind all others that fit, having
-// given the VM up puts it behind those.
+// A node on which a soft anti-affinity group is full ranks below all other candidates. A node that
+// has given up on the VM ranks lower still.
 #pragma once
 
 #include <cstddef>
@@ -36,65 +36,66 @@ class VmSpec;
 namespace blixard::state {
 
 struct plan_options {
-  /// Ids of nodes that gave the VM up, the last one last: chosen only if no other one fits, the
-  /// first of them first. Must outlive the call.
+  /// Ids of the nodes that gave up on the VM, oldest first. They are chosen, in that order, only if
+  /// no other node fits. Must outlive the call.
   std::span<const std::uint64_t> avoid;
-  /// Ids of the nodes that have the VM's disk, ascending; none: any may take it. Must outlive the
+  /// Ids of the nodes that have the VM's disk, ascending; empty means any node. Must outlive the
   /// call.
   std::span<const std::uint64_t> locations;
-  /// The node that the VM is counted on already: its own needs are not held against it. 0: none.
+  /// The node on which the VM is already counted, so that it is not counted twice; 0 if none.
   node_id resident;
-  /// A node that the VM is to leave, which is no candidate. 0: none.
+  /// The node that the VM is leaving, which is not a candidate; 0 if none.
   node_id leaves;
-  /// Order among equal scores: 0 is by node id, anything else a permutation made from it.
+  /// Breaks ties between equal scores: 0 orders by node id, and any other value seeds a
+  /// permutation.
   std::uint64_t seed = 0;
-  /// How many candidates and how many rejected nodes are listed; the choice is not affected, nor
-  /// the fix where nothing fits.
+  /// The maximum numbers of candidates and of rejected nodes to list. They affect neither the
+  /// choice nor the suggested fix.
   std::size_t listed_max = std::numeric_limits<std::size_t>::max();
   std::size_t rejected_max = std::numeric_limits<std::size_t>::max();
 };
 
-/// Where the VM should run. `node` is 0 if it fits nowhere; then `rejected` and `fix` say why and
-/// what would help with the least effort. Candidates are best first, rejected nodes by id,
-/// those that have the VM's disk before the others.
-/// Expects a spec with its defaults filled in.
+/// Chooses a node for the VM. If the VM fits nowhere, `node` is 0, `rejected` has the reasons and
+/// `fixes` has the cheapest remedy. Candidates are listed best first. Rejected nodes are listed by
+/// id, starting with those that have the VM's disk. The spec must have its defaults filled in.
 [[nodiscard]] pb::Decision plan(const inventory& in, const pb::VmSpec& spec,
                                 const plan_options& options = {});
 
-/// The best of the candidates that a decision lists, as `plan` would order them by now; those that
-/// do not fit any more are left out. `node` is 0 where none fits. O(candidates), whatever the
-/// inventory's size. How many nodes fit is as of the decision.
+/// Re-ranks the candidates of an earlier decision against the current inventory, and drops those
+/// that no longer fit. `node` is 0 if none fits. O(candidates), regardless of the inventory's size.
+/// The count of fitting nodes is copied from `planned`.
 [[nodiscard]] pb::Decision choose_again(const inventory& in, const pb::VmSpec& spec,
                                         const pb::Decision& planned,
                                         const plan_options& options = {});
 
-/// What to avoid for a VM; refers to it.
+/// Returns the nodes that gave up on the VM, for plan_options::avoid. The span points into `vm`.
 [[nodiscard]] std::span<const std::uint64_t> gave_up(const pb::Vm& vm) noexcept;
 
-/// Whether a pending VM may go to the node that was planned for it, or has to wait: nodes that gave
-/// it up get it back only after its back-off. `now_ms`: see `time_of_back_off`.
+/// Returns true if a pending VM may be placed on the planned node now. A node that gave up on the
+/// VM gets it again only after the back-off. `now_ms` comes from time_of_back_off().
 [[nodiscard]] bool may_place(const pb::Vm& vm, node_id planned, std::int64_t now_ms) noexcept;
 
-/// The time by which a pending VM's back-off is measured. Its times are of the clock of the node
-/// that gave it up: where the planner's, `wall_ms`, is behind that one or has gone back, it is at
-/// least as late as the planner itself has seen the VM wait.
+/// Returns the current time for checking a pending VM's back-off. The VM's timestamps come from the
+/// clock of the node that gave up on it, and the planner's clock (`wall_ms`) may be behind or may
+/// have been set back. The result therefore includes at least `waited_ms`, the waiting time that
+/// the planner has measured itself.
 [[nodiscard]] std::int64_t time_of_back_off(const pb::Vm& vm, std::int64_t wall_ms,
                                             std::int64_t waited_ms) noexcept;
 
-/// Whether `node` could take the VM: exactly if `plan` would list it as a candidate.
+/// Returns true if `plan` would list the node as a candidate.
 [[nodiscard]] bool fits(const inventory& in, const pb::VmSpec& spec, node_id node,
                         const plan_options& options = {});
 
-/// What of a request decides its placement, as bytes: two requests with equal shapes get equal
-/// decisions from equal inventories (the seed included). Key of the placement cache.
+/// Encodes everything in a request that affects its placement, including the seed. Two requests
+/// with equal shapes get equal decisions from equal inventories. This is the placement cache's key.
 [[nodiscard]] std::string shape_of(const pb::VmSpec& spec, const plan_options& options);
 
-/// Fills in the defaults of a VM where the spec says nothing: those of that level
-/// (level.hpp). Idempotent.
+/// Fills in the unset fields of the spec with the defaults of that feature level (level.hpp).
+/// Idempotent.
 void fill_defaults(pb::VmSpec& spec, std::uint32_t level = 0);
 
-/// Checks names and ranges of a spec with its defaults by the rules of that level;
-/// errc::invalid_argument or too_large says what is wrong.
+/// Validates the names and ranges in a spec, whose defaults are filled in, by the rules of that
+/// feature level. Errors: invalid_argument, too_large.
 [[nodiscard]] tl::expected<void, error> validate(const pb::VmSpec& spec, std::uint32_t level);
 
 }  // namespace blixard::state

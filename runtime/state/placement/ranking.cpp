@@ -45,7 +45,7 @@ std::size_t ranking::bytes() const {
          ranked_.size() * sizeof(scored);
 }
 
-/// `all` is in order of id, and is left so in round robin.
+/// `all` is sorted by id, and stays so for round robin.
 void ranking::keep_best(std::vector<scored>& all) {
   const auto kept = std::min(ranked_max, all.size());
   const auto end = static_cast<std::ptrdiff_t>(kept);
@@ -65,7 +65,7 @@ void ranking::keep_best(std::vector<scored>& all) {
 }
 
 std::uint64_t ranking::turn_of(node_id id) const noexcept {
-  return id.value() - last_.value() - 1;  // around: the one whose turn it was comes last
+  return id.value() - last_.value() - 1;  // wraps around: the node chosen last comes last
 }
 
 bool ranking::precedes(const scored& a, const scored& b) const noexcept {
@@ -88,7 +88,7 @@ bool ranking::advance(const inventory& to) {
   return write();
 }
 
-/// A node may have changed more than once: what it was before the first of these counts.
+/// If a node has changed several times, its state before the earliest change is used.
 bool ranking::find_changes(const inventory& to, std::string_view group) {
   changed_.clear();
   return to.recent.for_each_since(version_, [&](const node_change& c) {
@@ -103,7 +103,7 @@ bool ranking::find_changes(const inventory& to, std::string_view group) {
   });
 }
 
-/// Those who have had their turn go to the end of the round.
+/// Moves the nodes that have had their turn to the end of the round.
 bool ranking::turn_to(node_id last) {
   if (last == last_) return true;
   const auto passed = turn_of(last);
@@ -119,7 +119,7 @@ bool ranking::turn_to(node_id last) {
 }
 
 std::deque<scored>::iterator ranking::place_of(const scored& one) noexcept {
-  // Mostly it is one of the ends: who gets a VM was the best, and is the worst for it.
+  // Check the ends first: the node that receives a VM was usually the best and is now the worst.
   if (ranked_.empty() || !precedes(ranked_.front(), one)) return ranked_.begin();
   if (precedes(ranked_.back(), one)) return ranked_.end();
   return std::ranges::lower_bound(ranked_, one,
@@ -156,8 +156,8 @@ bool ranking::write() {
   return true;
 }
 
-/// A turn is a score above 0, what pushes a node behind the others takes it to 0 or below: as soon
-/// as enough are not pushed, nobody whose turn is later is better.
+/// A node's turn adds a positive score, and any penalty makes the total 0 or less. Once enough
+/// nodes without a penalty are found, no node with a later turn can be better.
 bool ranking::write_by_turn(std::size_t listed) {
   first_.clear();
   std::size_t not_pushed = 0;

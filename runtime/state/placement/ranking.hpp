@@ -1,22 +1,27 @@
-// A decision that moves on with the inventory: what `plan` would say, without asking every node.
+// A placement decision that is updated incrementally: it gives the same result as `plan` without
+// scoring every node.
 //
-// A burst of creates of one shape changes one node each. An inventory knows the latest changes and
-// what the nodes were before (inventory.hpp), so only those are scored anew, as they were and as
-// they are now. Of all candidates the best few hundred are kept in order, and a bound that the
-// others are not above:
+// In a burst of identical `vm create` requests, each request changes one node. The inventory
+// records its latest changes and the previous state of these nodes (inventory.hpp), so only these
+// nodes are rescored, in their old and new state. The ranking keeps the best few hundred candidates
+// in order, and an upper bound for the rest:
 //
 //     best ◄──────────── in order ───────────► worst kept
 //                                                         ▲
 //     no candidate that is not kept is better than the bound ┘
 //
-// A node that falls below the bound is forgotten, one that rises above it is kept, and how many fit
-// is counted. So the first ones are exactly those of a full scan, until too few are left in order:
-// then somebody scans again, once in some hundred creates. Round robin keeps those whose turn comes
-// next: a turn moves the bound, not the scores.
+// A node that falls below the bound is dropped, a node that rises above it is added, and the number
+// of fitting nodes is tracked. The first candidates therefore equal those of a full scan until too
+// few are left. The caller must then scan again, about once in several hundred requests. For round
+// robin the ranking keeps the nodes whose turn is next, and each turn moves the bound instead of
+// the scores.
 //
-// Does not move on: where reasons are wanted of nodes that do not fit, or nothing fits (what would
-// help may depend on any node), or more has changed than the inventory knows or a scan is worth, or
-// a VM on one node changes the scores of its whole zone (`--spread`).
+// A ranking cannot be updated, and needs a full scan, if:
+// - the caller wants the reasons against rejected nodes;
+// - no node fits, because the suggested fix may depend on any node;
+// - there are more changes than the inventory records, or so many that a scan is cheaper;
+// - the VM forwards host ports or uses host devices;
+// - the group is spread over zones (`--spread`), so one VM changes the scores of a whole zone.
 #pragma once
 
 #include <cstddef>
@@ -39,65 +44,67 @@ class VmSpec;
 
 namespace blixard::state {
 
-/// Candidates kept in order, of 24 bytes. Of as many nodes none is ever forgotten.
+/// The maximum number of candidates kept in order, at 24 bytes each.
 inline constexpr std::size_t ranked_max = 512;
-/// Nodes scored anew in one step: some 20 us, a tenth of a scan of the nodes of a large cluster.
+/// The maximum number of nodes rescored in one update. That takes about 20 us, a tenth of a full
+/// scan of a large cluster.
 inline constexpr std::size_t rescored_max = 128;
 
 class ranking {
  public:
-  /// Asks every node: `decision` is that of `plan`.
+  /// Scans all nodes. `decision()` then equals the result of `plan`.
   ranking(const inventory& in, const pb::VmSpec& spec, const plan_options& options);
   ~ranking();
   ranking(const ranking&) = delete;
   ranking& operator=(const ranking&) = delete;
 
-  /// What `plan` says of the inventory that it has moved to last. Changed by `advance`.
+  /// Returns the result of `plan` for the latest inventory. `advance` changes it.
   [[nodiscard]] const pb::Decision& decision() const noexcept { return *decision_; }
 
-  /// Memory that it takes.
+  /// Returns the memory used by the ranking.
   [[nodiscard]] std::size_t bytes() const;
 
-  /// Moves on to a newer inventory of the same cluster. False: it is to be made anew, and
-  /// `decision` means nothing any more.
+  /// Updates the ranking to a newer inventory of the same cluster. If it returns false,
+  /// `decision()` is invalid and the caller must build a new ranking.
   [[nodiscard]] bool advance(const inventory& to);
 
  private:
   struct changed_node {
     node_id id;
-    const node_usage* before;              // without facts: it was not there
-    std::optional<std::uint32_t> members;  // of the group before, where that has changed
+    const node_usage* before;              // `info` is null if the node did not exist
+    std::optional<std::uint32_t> members;  // the group's previous count, if it has changed
   };
 
-  /// Whether `a` is to stand before `b`.
+  /// Returns true if `a` ranks before `b`.
   [[nodiscard]] bool precedes(const scored& a, const scored& b) const noexcept;
-  /// How long until the node's turn comes, in round robin.
+  /// Returns the node's distance from the current round-robin position.
   [[nodiscard]] std::uint64_t turn_of(node_id id) const noexcept;
-  /// Whether all that fit are kept, so that the bound means nothing.
+  /// Returns true if every fitting node is kept, in which case the bound is unused.
   [[nodiscard]] bool has_all() const noexcept { return ranked_.size() == fitting_; }
   void keep_best(std::vector<scored>& all);
   [[nodiscard]] bool find_changes(const inventory& to, std::string_view group);
   [[nodiscard]] bool turn_to(node_id last);
-  /// Where it stands, or would stand.
+  /// Returns the position that the candidate has, or would have, in `ranked_`.
   [[nodiscard]] std::deque<scored>::iterator place_of(const scored& one) noexcept;
   void take_out(const scored& was);
   void put_in(const scored& is);
   [[nodiscard]] bool write();
   [[nodiscard]] bool write_by_turn(std::size_t listed);
 
-  log_index version_;  // of the inventory
+  log_index version_;  // the inventory's version
   std::unique_ptr<const pb::VmSpec> spec_;
-  std::vector<std::uint64_t> avoid_;      // what options_.avoid refers to
-  std::vector<std::uint64_t> locations_;  // what options_.homes refers to
+  std::vector<std::uint64_t> avoid_;      // storage for options_.avoid
+  std::vector<std::uint64_t> locations_;  // storage for options_.locations
   plan_options options_;
   bool by_turn_;
-  node_id last_;  // whose turn it was
+  node_id last_;  // the node that round robin chose last
   std::unique_ptr<pb::Decision> decision_;
   std::size_t fitting_ = 0;
-  // The best first. A node that gets a VM often goes from one end to the other: that moves few.
+  // Best first. A node that receives a VM often moves from one end to the other, which is cheap in
+  // a deque.
   std::deque<scored> ranked_;
-  scored bound_;                       // means something unless has_all()
-  std::vector<changed_node> changed_;  // of one step; kept for their memory
+  scored bound_;                       // valid unless has_all()
+  std::vector<changed_node> changed_;  // scratch space, reused between updates
   std::vector<scored> first_;
 };
 

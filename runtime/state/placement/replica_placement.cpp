@@ -20,12 +20,12 @@
 namespace blixard::state {
 namespace {
 
-/// Of thousands of nodes that many are weighed against each other: this is part of applying an
-/// entry.
+/// The maximum number of candidates to compare. This code runs inside `apply`, and a cluster may
+/// have thousands of nodes.
 constexpr std::size_t candidates_max = 64;
 
-/// Calls `f(node)` for nodes from somewhere on, round to where it began, while it returns true.
-/// Each VM begins elsewhere.
+/// Calls `f(node)` for each node until it returns false. Starts at a position derived from `seed`
+/// and wraps around, so that each VM starts at a different node.
 template <class F>
 void for_each_in_turn(const inventory& in, std::uint64_t seed, F&& f) {
   const auto members = std::max<std::uint64_t>(1, in.nodes.size());
@@ -36,8 +36,9 @@ void for_each_in_turn(const inventory& in, std::uint64_t seed, F&& f) {
     in.nodes.for_each_from(node_id{}, [&](const node_usage& n) { return n.id < begin && f(n); });
 }
 
-/// What a node has set aside of this very disk may be newer than the copies that there are: it is
-/// never written over. A full list may leave it out; then it counts that the VM was there.
+/// A set-aside file of this disk may be newer than the current replicas, so it must never be
+/// overwritten. If the node's list is full, the file may be missing from it; any node on which the
+/// VM once ran is then assumed to have one.
 bool keeps_file_of(const pb::Node& node, const pb::Vm& vm) {
   const auto& traces = vm.traces();
   if (static_cast<std::size_t>(node.kept_size()) >= limits::kept_files_max &&
@@ -49,8 +50,8 @@ bool keeps_file_of(const pb::Node& node, const pb::Vm& vm) {
   });
 }
 
-/// What a node must have to take the disk, and to run the VM one day. That it runs nothing of it
-/// yet is left to that day: processors, memory, ports, and the node that it is pinned to.
+/// Returns the requirements for a node to store the disk and to run the VM later. CPUs, memory,
+/// ports and pinning are omitted: they are checked when the VM is placed there.
 pb::VmSpec needs_of_copy(const pb::VmSpec& spec) {
   pb::VmSpec out;
   out.set_tenant(spec.tenant());
@@ -69,7 +70,7 @@ bool has_left(const inventory& in, const pb::Disk::Copy& copy) {
   return n == nullptr || n->info->state() == pb::NODE_LEFT;
 }
 
-/// Copies of a VM's disk, as somebody sees them who wants the right number in the right places.
+/// Determines whether a VM has too few or too many replicas, and which one to remove.
 class copy_plan {
  public:
   copy_plan(const inventory& in, const pb::Vm& vm)
@@ -82,8 +83,9 @@ class copy_plan {
   }
 
   [[nodiscard]] bool lacks_one() const noexcept { return staying_ < vm_.spec().copies(); }
-  /// One that can go, with every copy good that is to stay; null: there is none. On a node that
-  /// drains rather than elsewhere, out rather than good, and rather where the VM has been.
+  /// Returns a replica that can be removed without leaving too few in sync, or null. It prefers a
+  /// replica on a draining node, then one that is out of date, then one on a node that the VM has
+  /// left.
   [[nodiscard]] const pb::Disk::Copy* spare() const {
     const pb::Disk::Copy* out = nullptr;
     for (const auto& c : vm_.disks(0).copies())
@@ -92,7 +94,7 @@ class copy_plan {
   }
 
  private:
-  /// Where it runs or goes is left to the move.
+  /// The replicas on the VM's node and on its migration target are never removed here.
   [[nodiscard]] bool is_in_use(const pb::Disk::Copy& c) const noexcept {
     return c.node() == vm_.node() || c.node() == vm_.move_to();
   }
@@ -115,11 +117,11 @@ class copy_plan {
   const pb::Vm& vm_;
   const std::uint32_t wanted_;
   std::uint32_t staying_ = 0;
-  std::uint32_t good_ = 0;  // of these
+  std::uint32_t good_ = 0;  // the staying replicas that are in sync
 };
 
-/// Puts the best candidate first that can take the VM live. Not one that its group would rather
-/// avoid: each such reason takes at least 1 from a score.
+/// Moves the best candidate that allows live migration to the front. It is not moved ahead of a
+/// node with a smaller anti-affinity penalty; each penalty lowers the score by at least 1.
 void prefer_live(const inventory& in, const pb::Vm& vm, plan_options options, pb::Decision& out) {
   options.listed_max = SIZE_MAX;
   options.rejected_max = 0;
@@ -163,7 +165,7 @@ node_id node_for_copy(const inventory& in, const pb::Vm& vm) {
         n.capacity.disk_bytes - std::min(n.capacity.disk_bytes, n.allocated.disk_bytes);
     const std::tuple score{
         std::ranges::find(zones, zone_of(*n.info, zone_label)) == zones.end(),
-        // What it keeps of the VM from before may be all that is left of something.
+        // Avoid nodes with old files of the VM, which may be the last copy of some data.
         std::find(traces.begin(), traces.end(), n.id.value()) == traces.end(),
         n.capacity.disk_bytes == 0 ? 0 : share(free, n.capacity.disk_bytes)};
     if (!best || score > best_score) {
@@ -203,7 +205,7 @@ std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm
     request.set_drop(spare->node());
     return request;
   }
-  // It was there when the move began, and the entry that takes it away was on its way.
+  // The target had a replica when the migration began, but an entry already in flight removed it.
   if (const auto* target = in.find(node_id{vm.move_to()});
       target != nullptr && is_healthy(*target->info) && copy_on(vm, target->id) == nullptr) {
     request.set_add(vm.move_to());
@@ -232,7 +234,7 @@ bool is_about_leaving(const inventory& in, const pb::Vm& vm, const pb::VmExplain
 pb::Decision plan_of_move(const inventory& in, const pb::Vm& vm, plan_options options) {
   options.leaves = node_id{vm.node()};
   auto locations = locations_of(vm, in);
-  std::erase_if(locations, [&](std::uint64_t home) {  // who moves a VM anywhere does not mean these
+  std::erase_if(locations, [&](std::uint64_t home) {  // skip cordoned nodes
     const auto* n = in.find(node_id{home});
     return home == vm.node() || n == nullptr || n->info->cordoned() ||
            (in.level >= drains_level && n->info->state() == pb::NODE_CORDONED);
@@ -251,7 +253,7 @@ pb::Decision plan_of_move(const inventory& in, const pb::Vm& vm, plan_options op
   auto by_copy = locations.empty() ? pb::Decision{} : among(locations);
   if (by_copy.node() != 0 && !is_cold(by_copy)) return by_copy;
   auto out = among({});
-  // A whole disk is copied rather than a guest is ended.
+  // Copying a whole disk is preferable to restarting the guest.
   if (by_copy.node() != 0) return out.node() != 0 && !is_cold(out) ? out : by_copy;
   if (out.node() != 0 || !vm.outgrown()) return out;
   auto as_it_was = as_it_runs_here(vm);

@@ -1,4 +1,4 @@
-// Where a VM's disks get their copies.
+// Chooses the nodes for the replicas of a VM's disks, and the target of a migration.
 #pragma once
 
 #include <cstdint>
@@ -11,34 +11,35 @@
 
 namespace blixard::state {
 
-/// The node for one more copy: one on which the VM could run and that has room for its disk; in
-/// another zone than the copies that there are (label `zone`), where that is possible; of these the
-/// one with the largest share of its disk space free. None that has set files of that disk aside.
-/// Looks at some of very many. 0: none.
+/// Chooses the node for an additional replica, or returns 0. The node must be able to run the VM
+/// and have space for its disks. It prefers a zone (label `zone`) without a replica, then the
+/// largest share of free disk space. Nodes with set-aside files of that disk are excluded. In a
+/// large cluster, only a sample of the nodes is considered.
 [[nodiscard]] node_id node_for_copy(const inventory& in, const pb::Vm& vm);
 
-/// Adds copies, which are out until they have been brought up to date, until there are as many as
-/// its owner wants or no node is left for one.
+/// Adds replicas until the VM has the configured number or no suitable node is left. New replicas
+/// are out of date until they are resynchronised.
 void add_copies(const inventory& in, pb::Vm& vm, std::int64_t now_ms);
 
-/// Whether the VM has a guard that makes and drops copies now: it runs, or is paused.
+/// Returns true if the VM is running or paused, so that its guard can add and remove replicas.
 [[nodiscard]] bool copies_can_change(const pb::Vm& vm, std::uint32_t level) noexcept;
 
-/// What the leader asks for, of such a VM: one more copy where there are too few, not counting
-/// those on nodes that drain; another one instead of one that has been out for `timeout_ms`, or
-/// whose node has left for good; one less where there are too many, as after a move. Nothing: it is
-/// as it should be, or no node is left.
+/// Returns the replica change that the leader should propose for the VM:
+/// - add a replica if there are too few, not counting those on draining nodes;
+/// - replace a replica that has been out of date for `timeout_ms`, or whose node has left;
+/// - remove a replica if there are too many, as after a migration.
+///
+/// Returns nullopt if no change is needed or no suitable node is left.
 [[nodiscard]] std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm,
                                                          std::int64_t now_ms,
                                                          std::int64_t timeout_ms);
 
-/// Whether `vm explain` is about where the VM could go from its node, as of one that drains; else
-/// it is about where it would be placed now.
+/// Returns true if `vm explain` should show where the VM could migrate to, as for a VM on a
+/// draining node. Otherwise it shows where the VM would be placed now.
 [[nodiscard]] bool is_about_leaving(const inventory& in, const pb::Vm& vm, const pb::VmExplain& q);
 
-/// Where a VM could go from the node that it is on: to one that has a good copy of its disks and
-/// takes VMs, or else to any other; but rather to one that can take it live. `options`: what is to
-/// be listed.
+/// Chooses a migration target. It prefers a node to which the VM can migrate live, then a node that
+/// has an in-sync replica and accepts VMs. `options` limits what the decision lists.
 [[nodiscard]] pb::Decision plan_of_move(const inventory& in, const pb::Vm& vm,
                                         plan_options options);
 

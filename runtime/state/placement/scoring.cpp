@@ -10,10 +10,10 @@
 namespace blixard::state {
 namespace {
 
-// Scores are counted in millionths, so that every build orders them the same.
+// Scores are in millionths, so that every build orders them identically.
 constexpr std::int64_t one = 1'000'000;
-constexpr std::int64_t last_resort = 1'000'000 * one;  // a node that gave the VM up
-constexpr std::int64_t zone_members_max = 999;         // more weigh no more
+constexpr std::int64_t last_resort = 1'000'000 * one;  // penalty for a node that gave up on the VM
+constexpr std::int64_t zone_members_max = 999;         // caps the zone penalty
 
 struct pair_of_amounts {
   std::uint64_t used_after;
@@ -46,7 +46,8 @@ std::int64_t dominant_share(const request& r, const node_usage& n) noexcept {
   return most;
 }
 
-/// A permutation of the ids made from the seed (a bijection: odd multiplier, xor); 0: by id.
+/// Permutes node ids by the seed (xor and an odd multiplier form a bijection). Seed 0 keeps the
+/// order.
 std::uint64_t tie_of(node_id id, std::uint64_t seed) noexcept {
   return seed == 0 ? id.value() : (id.value() ^ seed) * 0x9E3779B97F4A7C15ULL;
 }
@@ -57,7 +58,7 @@ std::int64_t base_score(const request& r, const node_usage& n) noexcept {
       return mean_free_share(r, n);
     case pb::STRATEGY_LEAST_AVAILABLE:
       return dominant_share(r, n);
-    case pb::STRATEGY_ROUND_ROBIN:  // by position, once all candidates are known
+    case pb::STRATEGY_ROUND_ROBIN:  // scored later, by score_by_turn()
       return 0;
     case pb::STRATEGY_MANUAL:
       return one;
@@ -68,11 +69,11 @@ std::int64_t base_score(const request& r, const node_usage& n) noexcept {
   return 0;
 }
 
-/// What pushes a node behind the others that fit: below zero, however good its score.
+/// Returns the penalty that ranks a node below the other candidates, however good its base score.
 std::int64_t penalty(const request& r, const node_usage& n) noexcept {
   const auto gave_up = std::ranges::find(r.avoid, n.id.value());
   std::int64_t out = gave_up == r.avoid.end() ? 0 : last_resort * (gave_up - r.avoid.begin() + 1);
-  // Sharing a node is worse than sharing a zone, with however many.
+  // Sharing a node is worse than sharing a zone with any number of VMs.
   const std::int64_t zone_weight = r.spread.empty() ? 1 : zone_members_max + 1;
   if (r.soft && !r.group.empty()) {
     const auto here = group_members(r, n);
@@ -119,7 +120,7 @@ std::vector<scored> score_all(const request& r, std::size_t rejected_max, pb::De
   } else {
     for (const auto id : r.locations)
       if (const auto* n = r.in.find(node_id{id})) judge(*n);
-    // The others are only to be listed.
+    // The other nodes cannot be chosen, and are only listed as rejected.
     if (has_room())
       r.in.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
         if (!is_home(r, n.id)) judge(n);

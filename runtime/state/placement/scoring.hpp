@@ -1,5 +1,5 @@
-// Scores of the nodes that fit a request, and their order. Internal to placement and ranking, which
-// are to agree to the last bit: integers only.
+// Scores and orders the nodes that fit a request. Internal to placement and ranking, whose results
+// must be identical, so it uses only integers.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +18,7 @@ namespace blixard::state {
 
 struct request;
 
-/// A node that fits. Scores are counted in millionths. No two nodes have the same tie.
+/// A node that fits. Scores are in millionths. `tie` is unique per node.
 struct scored {
   node_id node;
   std::int64_t score = 0;
@@ -29,28 +29,30 @@ struct scored {
   return a.score != b.score ? a.score > b.score : a.tie < b.tie;
 }
 
-/// part / whole in millionths; whole > 0.
+/// Returns part / whole in millionths. Precondition: whole > 0.
 [[nodiscard]] std::int64_t share(std::uint64_t part, std::uint64_t whole) noexcept;
 
-/// Nothing if the node does not fit. Round robin scores by turn, once all candidates are known:
-/// here it is 0 or what pushes the node behind the others, which is below 0.
+/// Returns nullopt if the node does not fit. For round robin the score is 0 or a negative penalty;
+/// score_by_turn() adds the rest once all candidates are known.
 [[nodiscard]] std::optional<scored> score(const request& r, const node_usage& n);
-/// Of a node that fits.
+/// Scores a node that is known to fit.
 [[nodiscard]] scored score_fitting(const request& r, const node_usage& n) noexcept;
 
-/// The full scan: all that fit, in order of id. Writes down why the others do not, of at most that
-/// many, and if there are no candidates what would help with the least effort.
+/// Scans all nodes and returns those that fit, in order of id. Writes the reasons against at most
+/// `rejected_max` other nodes to `out`, and the cheapest fix if no node fits.
 [[nodiscard]] std::vector<scored> score_all(const request& r, std::size_t rejected_max,
                                             pb::Decision& out);
 
-/// Gives candidates, which are in order of id, their turn: the first after `last` scores highest.
+/// Adds round-robin scores to `candidates`, which must be in order of id. The first node after
+/// `last` scores highest.
 void score_by_turn(std::vector<scored>& candidates, node_id last);
 
-/// Sorts the first `listed` of them, one at least, and leaves the rest in any order. No two compare
-/// equal, so the result is that of sorting all.
+/// Sorts the best `listed` candidates (at least one) to the front, and leaves the rest unordered.
+/// No two candidates compare equal, so the result matches a full sort.
 void put_best_first(std::vector<scored>& candidates, std::size_t listed);
 
-/// Makes the first of them the choice, and lists at most that many. They are best first that far.
+/// Writes the first candidate to `out` as the choice, and lists at most `listed_max`. `best` must
+/// be sorted that far.
 void choose(std::span<const scored> best, std::size_t listed_max, pb::Decision& out);
 
 }  // namespace blixard::state

@@ -13,7 +13,7 @@ enum wire_type : std::uint32_t { varint = 0, fixed64 = 1, bytes = 2 };
 
 constexpr std::uint32_t tag(std::uint32_t field, wire_type type) { return field << 3 | type; }
 
-/// Reads Protobuf wire elements; after the first that does not fit, `ok()` is false.
+/// Reads Protobuf wire elements. `ok()` is false after the first malformed one.
 class reader {
  public:
   explicit reader(std::string_view data) noexcept : data_(data) {}
@@ -31,7 +31,7 @@ class reader {
     }
     return fail();
   }
-  /// A tag that fits 32 bits, as Protobuf demands.
+  /// Reads a tag, which Protobuf requires to fit in 32 bits.
   std::uint32_t next_tag() noexcept {
     const auto n = number();
     return n > UINT32_MAX ? static_cast<std::uint32_t>(fail()) : static_cast<std::uint32_t>(n);
@@ -64,7 +64,7 @@ class reader {
 };
 
 constexpr std::uint32_t first_operation = pb::Command::kKvPutFieldNumber;
-constexpr int fields_max = 16;  // a command has four; each more would only cost time
+constexpr int fields_max = 16;  // a command has four; this bounds the parsing time
 
 bool is_for_clients(frame_kind kind, const command_rule* rule) noexcept {
   if (rule == nullptr) return false;
@@ -88,7 +88,7 @@ std::optional<raw_put> read_put(std::string_view data) {
   std::uint32_t last = 0;
   while (r.more()) {
     const auto t = r.next_tag();
-    if (t <= last) return std::nullopt;  // repeated or out of order: not what an encoder writes
+    if (t <= last) return std::nullopt;  // repeated or out of order; no encoder writes that
     last = t;
     if (t == tag(1, bytes))
       out.key = r.text();
@@ -120,7 +120,7 @@ std::optional<kv_put_view> view_kv_put(const slice& command) {
     else if (t == tag(2, varint))
       out.seq = r.number();
     else if (t == tag(3, varint))
-      (void)r.number();  // time_ms: a put does not look at it
+      (void)r.number();  // time_ms, which a put ignores
     else if (t == tag(10, bytes))
       put = read_put(r.text());
     else
@@ -137,7 +137,7 @@ std::optional<kv_put_view> view_kv_put(const slice& command) {
   return out;
 }
 
-// Of several operations Protobuf takes the last: each of them must be allowed.
+// If a command has several operations, Protobuf uses the last one, so each must be allowed.
 errc judge_client_command(frame_kind kind, const slice& command, std::uint32_t level) noexcept {
   reader r{command.text()};
   bool says_what = false;
@@ -163,7 +163,8 @@ errc judge_client_command(frame_kind kind, const slice& command, std::uint32_t l
   return known ? errc::ok : errc::unsupported;
 }
 
-// With two operations it would be about one thing here, and about another where it is read.
+// A request with two operations is rejected, because it could be classified as one and executed as
+// the other.
 subject subject_of(frame_kind kind, const slice& body) noexcept {
   using c = pb::Command;
   using q = pb::Query;

@@ -1,10 +1,11 @@
-// A put read straight from the entry's bytes: the hot command, without a Protobuf object between.
+// Reads commands directly from their encoded bytes, without building a Protobuf object.
 //
-// Decodes a pb::Command whose operation is kv_put into views of its bytes. Whatever is not plainly
-// that (another operation, unknown or repeated fields, text that Protobuf would have to check)
-// gives nothing, and the caller parses it the ordinary way: the two agree wherever both answer.
+// `view_kv_put` decodes a kv_put, the hottest command, into views of the entry's bytes. It returns
+// nullopt for anything unusual: another operation, unknown or repeated fields, or text that
+// Protobuf would have to validate. The caller then parses the command with Protobuf. Both ways give
+// the same result.
 //
-// And who may propose a command, by its outermost tags alone.
+// The other functions classify a request by its outermost tags, to decide who may send it.
 #pragma once
 
 #include <cstdint>
@@ -28,21 +29,23 @@ struct kv_put_view {
 
 [[nodiscard]] std::optional<kv_put_view> view_kv_put(const slice& command);
 
-/// Whether a client may send this command in a frame of that kind (command or planned). What nodes
-/// say of themselves and of each other (a registration, a report, who is down) and where a VM goes
-/// are not a client's to say: permission_denied. No command: invalid_argument. One that not all
-/// members know at the cluster's level (level.hpp): unsupported. Else ok.
+/// Checks whether a client may send this command in a frame of that kind (command or planned).
+/// Returns ok, or:
+/// - permission_denied for commands reserved to nodes, such as registrations, reports, declaring a
+///   node down and placement decisions;
+/// - invalid_argument if the bytes are not a command;
+/// - unsupported if the command needs a higher feature level (level.hpp).
 [[nodiscard]] errc judge_client_command(frame_kind kind, const slice& command,
                                         std::uint32_t level) noexcept;
 
-/// What a command or a query is about, as far as the door looks.
+/// The categories of commands and queries that the authenticator distinguishes.
 enum class subject : std::uint8_t {
   key_read,
   key_write,
-  permissions,  // gives or takes them
-  invitation,   // what a host that has one asks
-  forged,       // says itself who asks
-  unreadable,   // to its end; or is about two things
+  permissions,  // grants or revokes permissions
+  invitation,   // a request from a host that has a join token
+  forged,       // the client has set the `who` field itself
+  unreadable,   // malformed, or contains two operations
   other
 };
 [[nodiscard]] subject subject_of(frame_kind kind, const slice& body) noexcept;

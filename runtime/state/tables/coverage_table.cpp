@@ -8,7 +8,8 @@
 namespace blixard::state {
 namespace {
 
-/// By its last good run a VM whose target hangs would be the first of its node each night.
+/// If rows were ordered only by their last successful run, a VM whose backup target hangs would be
+/// first on its node every night.
 coverage_table::place turn_of_cover(const pb::Cover& row) {
   constexpr auto behind_all = std::numeric_limits<std::int64_t>::max() / 2;
   if (row.failure().code() != pb::Why::RUN_OVERDUE) return {row.good_ms(), row.key()};

@@ -1,5 +1,6 @@
-// What policies have done for each VM (policies.hpp), with what is derived from that: who is next,
-// who is in trouble, and how many are as they should be. So nobody has to look through the rows.
+// The coverage table has one row for each pair of policy and VM, with the results of the policy's
+// runs (policies.hpp). It also maintains the queue of pending runs, the set of VMs with problems
+// and the counts per policy, so that callers need not scan the rows.
 #pragma once
 
 #include <cstdint>
@@ -20,13 +21,13 @@ const rule_set& coverage_rules();
 class coverage_table {
  public:
   using rows = named_table<pb::Cover, &pb::Cover::key, coverage_rules>;
-  /// The time of its last good run, and its key: who has gone without for the longest is first.
-  /// Those whose last attempt has used up its time are behind all others.
+  /// A position in the queue: the time of the last successful run, and the row's key. The VM that
+  /// has waited longest comes first. VMs whose last attempt hit its time limit come last.
   using place = std::pair<std::int64_t, std::string>;
-  /// Of the VMs of one policy.
+  /// Totals over the VMs of one policy.
   struct tally {
     pb::Policy::Counts counts;
-    std::set<std::string> troubled;  // keys
+    std::set<std::string> troubled;  // keys of the rows with a problem
   };
 
   [[nodiscard]] const pb::Cover* find(std::string_view key) const { return rows_.find(key); }
@@ -34,11 +35,11 @@ class coverage_table {
   void put(pb::Cover row);
   void erase(const std::string& key);
 
-  /// Those for which a run is under way or still to begin.
+  /// Returns the rows whose run is pending or in progress, in queue order.
   [[nodiscard]] const std::set<place>& line() const noexcept { return line_; }
   [[nodiscard]] const tally& of(std::string_view policy) const;
 
-  // What every table has (table.hpp).
+  // The table interface (table.hpp).
   using copy = rows::copy;
   [[nodiscard]] copy frozen() const { return rows_.frozen(); }
   [[nodiscard]] restored restore(const pb::SnapshotRecord& record);
@@ -57,7 +58,7 @@ class coverage_table {
 
 [[nodiscard]] std::string cover_key(std::string_view policy, std::uint64_t vm);
 [[nodiscard]] pb::Cover::Standing standing_of(const pb::Cover& row) noexcept;
-/// It is late or failing, or its last test has failed.
+/// Returns true if the row is late or failing, or its last test failed.
 [[nodiscard]] bool is_troubled(const pb::Cover& row) noexcept;
 
 }  // namespace blixard::state

@@ -10,7 +10,8 @@
 namespace blixard::state {
 namespace {
 
-/// Nothing for an empty one: levels without events have the digests of their released programs.
+/// An empty page hashes to zero, so that digests at feature levels without events match those of
+/// the released versions.
 hash128 hash_of_page(const pb::EventPage& page) {
   if (page.count() == 0) return {};
   const std::array<std::uint64_t, 4> numbers{page.count(), page.before(), page.last(),
@@ -32,7 +33,7 @@ void event_table::end_entry(log_index index, std::int64_t time_ms, std::size_t c
 }
 
 void event_table::close_page() {
-  auto page = std::make_shared<const pb::EventPage>(open_);  // a copy has no room to spare
+  auto page = std::make_shared<const pb::EventPage>(open_);  // copying drops spare capacity
   const auto hash = hash_of_page(*page);
   full_count_ += page->count();
   full_bytes_ += page->events().size();

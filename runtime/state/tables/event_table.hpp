@@ -1,10 +1,10 @@
-// The stream of events as the state keeps it: encoded, in pages, of which the oldest go.
+// Stores the cluster's event stream as pages of encoded events. The oldest page is dropped first.
 //
-//   [ full ][ full ][ full ][ open …        full pages never change, and copies share them
-//     ▲ goes when there are too many        the open one is copied, and hashed when somebody asks
+//   [ full ][ full ][ full ][ open …        full pages are immutable and shared between copies
+//     ▲ dropped at the limit                the open page is copied, and hashed on demand
 //
-// So an event costs what it takes to encode it, and no memory beside its bytes. Where pages end is
-// part of the state: every member forgets the same events with the same entry.
+// An event therefore costs only its encoding time and its encoded size. Page boundaries are part of
+// the state, so every member drops the same events at the same entry.
 #pragma once
 
 #include <compare>
@@ -27,7 +27,7 @@ class event_table {
  public:
   static constexpr std::size_t events_max = 100'000;
   static constexpr std::size_t bytes_max = std::size_t{32} << 20U;
-  /// A page is full with the entry that brings it to so many bytes.
+  /// A page is closed after the entry that brings it to this size.
   static constexpr std::size_t page_bytes = std::size_t{16} << 10U;
 
   struct item {
@@ -43,18 +43,18 @@ class event_table {
   };
   using tree = cow_tree<item, order>;
 
-  /// Where the events of an entry are appended, each as field 1 of pb::EventItems.
+  /// Returns the buffer to which an entry appends its events, each as field 1 of pb::EventItems.
   [[nodiscard]] std::string& open_bytes() { return *open_.mutable_events(); }
-  /// That entry has appended `count` of them, at least one.
+  /// Must be called after an entry has appended `count` events, where `count` > 0.
   void end_entry(log_index index, std::int64_t time_ms, std::size_t count);
 
-  /// Of the newest event; 0: there never was one.
+  /// Returns the log index of the newest event, or 0 if there has never been one.
   [[nodiscard]] log_index last_index() const noexcept { return log_index{open_.last()}; }
   [[nodiscard]] std::int64_t last_ms() const noexcept { return open_.last_ms(); }
   [[nodiscard]] std::size_t size() const noexcept { return full_count_ + open_.count(); }
   [[nodiscard]] std::size_t bytes() const noexcept { return full_bytes_ + open_.events().size(); }
 
-  // What every table has (table.hpp).
+  // The table interface (table.hpp).
   struct copy {
     tree full;
     pb::EventPage open;  // may be empty

@@ -28,12 +28,14 @@ std::string group_of(const pb::Vm& vm) {
   return group.empty() ? std::string{} : group_name(vm.spec().tenant(), group);
 }
 
-/// What stopped VMs hold of a node that is away is nothing that its absence leaves to others.
+/// Resources that stopped VMs hold on a node that is down do not reduce the capacity of the other
+/// nodes, so the totals exclude them.
 bool is_in_sums(const node_usage& n) noexcept {
   return n.info->state() != pb::NODE_DOWN && n.info->state() != pb::NODE_LEFT;
 }
 
-/// Nodes that have a copy of its disk and keep no place for it: they give the disk's space alone.
+/// Returns the nodes that have only a replica of the VM's disk. They are charged only for disk
+/// space.
 std::vector<node_id> copies_beside_slot(const pb::Vm& vm) {
   std::vector<node_id> out;
   if (vm.disks().empty()) return out;
@@ -43,13 +45,14 @@ std::vector<node_id> copies_beside_slot(const pb::Vm& vm) {
   return out;
 }
 
-/// The node that keeps room for it because it moves there (from level 2 on); the space of its disk
-/// is that of a copy.
+/// Returns the migration target, on which CPUs and memory are reserved (from feature level 2 on).
+/// The disk space there is charged as a replica.
 node_id awaited_on(const pb::Vm& vm) noexcept {
   return node_id{vm.has_move() && vm.move_to() != vm.node() ? vm.move_to() : 0};
 }
 
-/// What it takes: where its spec was changed since its start, the larger of both.
+/// Returns the VM's resources. If its spec has changed since it started, the larger of the old and
+/// new values counts.
 resources needs_of_vm(const pb::Vm& vm) noexcept {
   auto out = needs_of(vm.spec());
   if (!vm.has_runs_as()) return out;
@@ -58,13 +61,14 @@ resources needs_of_vm(const pb::Vm& vm) noexcept {
   return out;
 }
 
-/// The same, of its node: one that has outgrown it goes on as it was there.
+/// Returns the resources that the VM uses on its node. If the new spec does not fit there, the VM
+/// keeps running with the old one.
 resources needs_here(const pb::Vm& vm) noexcept {
   if (!vm.outgrown()) return needs_of_vm(vm);
   return {vm.runs_as().vcpus(), vm.runs_as().memory_bytes(), disk_bytes_of(vm.spec())};
 }
 
-/// Of its host, ascending: those that it has had since its start, too.
+/// Returns the host ports that the VM forwards, including those it was started with.
 std::set<std::uint32_t> ports_of(const pb::Vm& vm) {
   std::set<std::uint32_t> out;
   for (const auto& p : vm.runs_as().ports()) out.insert(p.host());
@@ -141,7 +145,7 @@ std::shared_ptr<const state::inventory> fleet::publish() const {
   return published_;
 }
 
-void fleet::moved(bool placement) {
+void fleet::bump_versions(bool placement) {
   published_ = nullptr;
   inventory_.summary_version = index_;
   if (placement) inventory_.version = index_;
@@ -158,8 +162,9 @@ void fleet::note(node_id id) {
   if (changes_ != nullptr) changes_->nodes.push_back(id);
 }
 
-/// Each stay of a VM on a node has a number of its own, so that a run of an earlier one is told
-/// from it (pb::Vm.placed_index). Who gives a node back what it has still says the number itself.
+/// Gives each assignment of a VM to a node a unique number (pb::Vm.placed_index), which
+/// distinguishes its runs from those of earlier assignments. A caller that returns a VM to its
+/// former node sets the old number itself.
 void fleet::number_stay(const pb::Vm* old, pb::Vm& now) const {
   if (inventory_.level < give_back_level) return;
   const auto known = old == nullptr ? 0 : old->placed_index();
@@ -212,7 +217,7 @@ void fleet::put_vm(pb::Vm vm) {
   }
   if (old) charge(*old, sign::minus);
   charge(*now, sign::plus);
-  moved(!same_place || !same_needs);
+  bump_versions(!same_place || !same_needs);
 }
 
 void fleet::count_as(const pb::Vm& old, const pb::Vm& now) {
@@ -257,10 +262,10 @@ void fleet::remove_vm(vm_id id) {
   names_.erase(vm_name_order::key_of(gone.vm));
   if (changes_ != nullptr) replaced_.vms.push_back({gone.vm, nullptr});
   note(id);
-  moved(slot_of(*gone.vm) || !copies_beside_slot(*gone.vm).empty());
+  bump_versions(slot_of(*gone.vm) || !copies_beside_slot(*gone.vm).empty());
 }
 
-/// Its nodes, before it comes or goes.
+/// Records the state of the VM's nodes before the VM is added or removed.
 void fleet::remember(const pb::Vm& vm) {
   if (const auto slot = slot_of(vm)) inventory_.remember(slot, index_, group_of(vm));
   if (const auto target = awaited_on(vm)) inventory_.remember(target, index_, group_of(vm));
@@ -283,7 +288,7 @@ void fleet::charge(const pb::Vm& vm, sign s) {
   charge_group(vm, slot, s);
 }
 
-/// It takes its place on the nodes that have it.
+/// A detached disk uses space on each node that has a replica.
 void fleet::charge(const pb::NamedDisk& disk, sign s) {
   const resources takes{0, 0, disk.disk().bytes()};
   charge_tenant(tenant_of_disk(disk), 0, takes, s);
@@ -291,7 +296,7 @@ void fleet::charge(const pb::NamedDisk& disk, sign s) {
     inventory_.remember(node_id{c.node()}, index_);
     charge_node(node_id{c.node()}, takes, s, nullptr);
   }
-  moved(!disk.disk().copies().empty());
+  bump_versions(!disk.disk().copies().empty());
 }
 
 void fleet::charge_tenant(const std::string& name, std::uint64_t vms, const resources& takes,
@@ -388,19 +393,19 @@ void fleet::put_node(pb::Node node) {
   sum_ += hash(now);
   inventory_.nodes.put(std::move(now));
   note(id);
-  moved(true);
+  bump_versions(true);
 }
 
 void fleet::note_round_robin(node_id chosen) {
   inventory_.round_robin = chosen;
-  moved(true);
+  bump_versions(true);
 }
 
 void fleet::set_level(std::uint32_t level) {
   inventory_.level = level;
-  // What a node was under the rules before says nothing about a plan under these.
+  // Rankings computed under the old level's rules cannot be updated incrementally.
   inventory_.recent = recent_changes{index_};
-  moved(true);
+  bump_versions(true);
 }
 
 bool fleet::restore_node(pb::Node node) {
@@ -446,7 +451,7 @@ bool fleet::is_there(node_id node) const {
   return known != nullptr && is_healthy(*known->info);
 }
 
-// ---------------------------------------------------------------- as a table
+// ---------------------------------------------------------------- table interface
 
 void fleet_copy::write(record_writer& out) const {
   pb::SnapshotRecord record;

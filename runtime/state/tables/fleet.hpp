@@ -1,8 +1,8 @@
-// VMs and nodes, and everything that is derived from them and kept up to date per change.
+// The table of VMs, nodes and detached disks, with all data that is derived from them.
 //
-// A command works on a copy of a VM and puts it back: `put_vm` compares old and new and adjusts
-// allocations, group counts, totals, the list of what is pending, names, the digest and the two
-// versions of the inventory. So no command can forget one of them, and `check` can recompute all.
+// A command changes a copy of a VM and stores it with `put_vm`. That function compares the old and
+// new VM, and updates allocations, group counts, totals, the pending list, the name index, the
+// digest and both inventory versions. No command can therefore forget one of them.
 #pragma once
 
 #include <compare>
@@ -35,7 +35,7 @@ struct vm_item {
   vm_id id;
   vm_ptr vm;
   hash128 hash;
-  std::uint64_t bytes = 0;  // encoded
+  std::uint64_t bytes = 0;  // encoded size
 };
 
 struct vm_order {
@@ -46,7 +46,7 @@ struct vm_order {
 
 using vm_tree = cow_tree<vm_item, vm_order>;
 
-/// What a VM is called: unique, and the order of lists.
+/// A VM's unique name. Lists are sorted by it.
 struct vm_name {
   std::string_view tenant;
   std::string_view name;
@@ -73,10 +73,10 @@ struct vm_name_order {
 
 [[nodiscard]] const rule_set& disk_rules();
 using disk_table = named_table<pb::NamedDisk, &pb::NamedDisk::key, disk_rules>;
-/// pb::NamedDisk.key
+/// Returns the pb::NamedDisk.key of a disk.
 [[nodiscard]] std::string disk_key(std::string_view tenant, std::string_view name);
 
-/// What all VMs of a tenant take together, whatever their phase, and its disks that no VM has.
+/// The resources that a tenant uses: all its VMs, in any phase, and its detached disks.
 struct tenant_use {
   std::string tenant;
   std::uint64_t vms = 0;
@@ -95,12 +95,12 @@ using tenant_tree = cow_tree<tenant_use, tenant_order>;
 using vm_name_tree = cow_tree<vm_ptr, vm_name_order>;
 using node_tree = cow_tree<node_usage, node_order>;
 
-/// What a VM takes of the node that it is assigned to.
+/// Returns the resources that a VM uses on its node.
 [[nodiscard]] resources needs_of(const pb::VmSpec& spec) noexcept;
-/// Whether it waits for a node.
+/// Returns true if the VM is waiting for a node.
 [[nodiscard]] bool is_pending(const pb::Vm& vm) noexcept;
 
-/// All VMs and nodes at one moment.
+/// An immutable copy of the table.
 struct fleet_copy {
   vm_tree vms;
   state::inventory inventory;
@@ -110,13 +110,14 @@ struct fleet_copy {
   void let_go(const std::function<void()>& between);
 };
 
-/// One change of a VM or of a node. Null before: it is new. Null after: it is gone.
+/// One change to a VM or a node. `before` is null if it was created; `after` is null if it was
+/// deleted.
 template <class Pointer>
 struct replacement {
   Pointer before;
   Pointer after;
 };
-/// In the order in which they were made.
+/// Changes in the order in which they were made.
 struct replacements {
   std::vector<replacement<vm_ptr>> vms;
   std::vector<replacement<node_ptr>> nodes;
@@ -125,15 +126,16 @@ struct replacements {
 class fleet {
  public:
   fleet() = default;
-  /// Those nodes with what is taken of them, and no VMs: to try something out with put_node() and
-  /// count_as() (simulated_nodes.hpp).
+  /// Creates a fleet with these nodes and their allocations, but no VMs. Simulations change it with
+  /// put_node() and count_as() (simulated_nodes.hpp).
   explicit fleet(state::inventory nodes) : inventory_(std::move(nodes)) {}
-  /// Nodes count a VM as `now` that they have counted as `old`.
+  /// Replaces the allocations of `old` on the nodes by those of `now`.
   void count_as(const pb::Vm& old, const pb::Vm& now);
 
-  /// What was changed since who makes events of it has emptied this (events.hpp).
+  /// Returns the changes since the event recorder last cleared them (events.hpp).
   [[nodiscard]] replacements& replaced() noexcept { return replaced_; }
-  /// Changes from here on belong to the entry `index` and are noted in `out` (ids may repeat).
+  /// Attributes the following changes to the entry `index` and records them in `out`. Ids may
+  /// repeat.
   void begin(log_index index, changes* out) noexcept {
     index_ = index;
     changes_ = out;
@@ -141,34 +143,34 @@ class fleet {
 
   [[nodiscard]] vm_ptr vm(vm_id id) const;
   [[nodiscard]] vm_ptr vm(std::string_view tenant, std::string_view name) const;
-  /// The VM with a disk that has files of that id (pb::Vm.uuid, pb::Disk.id); null: there is none.
+  /// Returns the VM that has a disk and files with that id (pb::Vm.uuid, pb::Disk.id), or null.
   [[nodiscard]] vm_ptr owner_of(std::string_view file_id) const;
-  /// The VM that has the disk of that name: one that was attached, or its own; null: there is none.
+  /// Returns the VM that has the disk of that name, either attached or as its own disk, or null.
   [[nodiscard]] vm_ptr vm_with_disk(std::string_view tenant, std::string_view name) const;
   [[nodiscard]] node_ptr node(node_id id) const;
-  /// One of the lists of what VMs refer to (vm_indexes.hpp).
+  /// Returns one of the reverse indexes (vm_indexes.hpp).
   template <class Index>
   [[nodiscard]] const Index& by() const noexcept {
     return std::get<Index>(indexes_);
   }
 
-  /// Creates or replaces the VM with that id. Precondition: its node, if any, is known; its name
-  /// is its own.
+  /// Creates or replaces the VM with that id. Preconditions: its node, if any, is known, and no
+  /// other VM has its name.
   void put_vm(pb::Vm vm);
   void remove_vm(vm_id id);
-  /// Creates or replaces the disk of that name, which no VM has. Precondition: its nodes are known.
+  /// Creates or replaces a detached disk. Precondition: the nodes of its replicas are known.
   void put_disk(pb::NamedDisk disk);
   void remove_disk(const std::string& key);
   /// Creates or replaces the node with that id; `allocated` is ignored.
   void put_node(pb::Node node);
-  /// Round robin chose that node.
+  /// Records the node that round robin has chosen.
   void note_round_robin(node_id chosen);
-  /// Other rules hold from here on: plans are made anew.
+  /// Changes the feature level, which invalidates all cached placements.
   void set_level(std::uint32_t level);
 
   [[nodiscard]] const vm_tree& vms() const noexcept { return vms_; }
   [[nodiscard]] const disk_table& detached_disks() const noexcept { return disks_; }
-  /// The one whose files go by that id; null: there is none.
+  /// Returns the detached disk whose files have that id, or null.
   [[nodiscard]] const pb::NamedDisk* detached_disk_of(std::string_view file_id) const;
   [[nodiscard]] const state::inventory& inventory() const noexcept { return inventory_; }
   [[nodiscard]] std::shared_ptr<const state::inventory> publish() const;
@@ -176,18 +178,18 @@ class fleet {
   [[nodiscard]] const std::set<vm_id>& vms_on(node_id node) const {
     return by<slot_index>().on(node);
   }
-  /// Tenants that have any.
+  /// Returns the usage of each tenant that has VMs or disks.
   [[nodiscard]] const tenant_tree& tenants() const noexcept { return tenants_; }
-  /// The same VMs by tenant and name.
+  /// Returns the VMs ordered by tenant and name.
   [[nodiscard]] const vm_name_tree& names() const noexcept { return names_; }
 
-  /// Nodes whose drain is not over (pb::Node.drain).
+  /// Returns the nodes with a drain in progress (pb::Node.drain).
   [[nodiscard]] const std::set<node_id>& drains() const noexcept { return drains_; }
 
-  /// The node is healthy: its lease is alive.
+  /// Returns true if the node is known and its lease is valid.
   [[nodiscard]] bool is_there(node_id node) const;
 
-  // What every table has (table.hpp). Nodes have to be restored before VMs.
+  // The table interface (table.hpp). Nodes must be restored before VMs.
   using copy = fleet_copy;
   [[nodiscard]] copy frozen() const { return {vms_, inventory_, disks_.frozen()}; }
   [[nodiscard]] restored restore(const pb::SnapshotRecord& record);
@@ -204,7 +206,7 @@ class fleet {
  private:
   [[nodiscard]] static hash128 hash(const pb::Vm& vm);
   [[nodiscard]] static hash128 hash(const pb::Node& info);
-  [[nodiscard]] static hash128 hash(const node_usage& node);  // of facts_hash and what is allocated
+  [[nodiscard]] static hash128 hash(const node_usage& node);  // info_hash and the allocation
   bool restore_node(pb::Node node);
   bool restore_vm(pb::Vm vm);
   bool restore_disk(const pb::NamedDisk& disk);
@@ -215,12 +217,12 @@ class fleet {
   void charge(const pb::Vm& vm, sign s);
   void charge(const pb::NamedDisk& disk, sign s);
   void charge_tenant(const std::string& name, std::uint64_t vms, const resources& takes, sign s);
-  /// `seated`: the VM that is counted there; null for a mere copy.
+  /// `resident` is the VM to count on the node, or null if the node only reserves resources for it.
   void charge_node(node_id where, const resources& needs, sign s, const pb::Vm* seated);
   void charge_group(const pb::Vm& vm, node_id where, sign s);
   void count_node(const node_usage& n, sign s);
   void replace_usage(const node_usage& old, node_usage now);
-  void moved(bool placement);
+  void bump_versions(bool placement);
   void note(vm_id id);
   void note(node_id id);
   void note(const std::string& disk);
@@ -230,18 +232,18 @@ class fleet {
   replacements replaced_;
   vm_tree vms_;
   state::inventory inventory_;
-  mutable std::shared_ptr<const state::inventory> published_;  // null: changed since
+  mutable std::shared_ptr<const state::inventory> published_;  // null after a change
   vm_name_tree names_;
   tenant_tree tenants_;
   vm_indexes indexes_;
   std::set<node_id> drains_;
-  disk_table disks_;                                         // that no VM has
-  std::unordered_map<std::string, std::string> disk_files_;  // of those: id -> key
+  disk_table disks_;                                         // detached disks
+  std::unordered_map<std::string, std::string> disk_files_;  // detached disks: file id -> key
   hash128 sum_;
   std::uint64_t vm_bytes_ = 0;
 };
 
-// What there is to be done with them, by the files in which it stands.
+// The commands and queries for this table, one rule set per source file in runtime/state/rules.
 [[nodiscard]] const rule_set& vm_rules();
 [[nodiscard]] const rule_set& vm_set_rules();
 [[nodiscard]] const rule_set& report_rules();

@@ -1,7 +1,8 @@
-// What hosts carry out of the replicated state: the VMs, the nodes, and what is between them.
+// The part of the replicated state that each node applies to its host: VMs, nodes, networks and
+// firewall rules.
 //
-// One immutable copy, taken in O(1): it shares everything with the machine until that is changed
-// (cow_tree.hpp). What has changed since another copy is found by comparing the two.
+// A view is an immutable copy, taken in O(1), that shares its data with the state machine
+// (cow_tree.hpp). To find out what has changed, compare two views.
 #pragma once
 
 #include <memory>
@@ -12,16 +13,16 @@
 namespace blixard::state {
 
 struct host_view {
-  std::shared_ptr<const inventory> nodes;  // null: nothing is known yet
+  std::shared_ptr<const inventory> nodes;  // null before the first state is available
   vm_tree vms;
   copies_of<host_tables>::type tables;
 
-  /// As in `view.of<rule_table>().for_each(...)`.
+  /// Returns the rows of one table, as in `view.of<rule_table>().for_each(...)`.
   template <class Table>
   [[nodiscard]] const typename Table::tree& of() const noexcept {
     return std::get<typename Table::copy>(tables).items;
   }
-  /// Nothing was changed in between: O(1).
+  /// Two views are equal if nothing changed between them. O(1).
   friend bool operator==(const host_view&, const host_view&) = default;
 };
 

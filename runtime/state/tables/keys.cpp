@@ -13,10 +13,10 @@
 namespace blixard::state {
 namespace {
 
-/// Below this a copy costs less than what sharing would pin.
+/// Below this size, copying a value is cheaper than keeping the entry's buffer alive.
 constexpr std::size_t share_min_bytes = limits::medium_buffer_bytes;
 
-/// A value is shared if it is large and makes up at least half of the buffer that it would pin.
+/// A value is shared if it is large and fills at least half of the buffer that it would keep alive.
 bool worth_sharing(const slice& value) noexcept {
   return value.size() >= share_min_bytes && value.owner() &&
          value.size() * 2 >= value.owner()->capacity();
@@ -59,7 +59,7 @@ void kv_item::release() const noexcept {
   ::operator delete(self);
 }
 
-// The memory of a leaf and of the item that goes comes while the new one is made.
+// The leaf and the old item are prefetched while the new item is hashed and allocated.
 void key_table::put(std::string_view key, const slice& value, std::uint64_t version) {
   const auto where = tree_.descend(key);
   const hash128 hash = hash_of(object_kind::kv, version, key, value.text());
@@ -81,14 +81,14 @@ bool key_table::erase(std::string_view key) {
   return true;
 }
 
-// ---------------------------------------------------------------- as a table
+// ---------------------------------------------------------------- table interface
 
 void key_copy::write(record_writer& out) const {
   pb::SnapshotRecord record;
   items.for_each_from(std::string_view{}, [&](const ref<const kv_item>& i) {
     auto& kv = *record.mutable_kv();
-    // Not by set_value(): it makes a string of its own each time. For a large value that is memory
-    // from the kernel and back to it, and whoever wants some meanwhile waits: the I/O loop, too.
+    // Avoid set_value(), which allocates a new string each time. For a large value that maps and
+    // unmaps memory, which blocks other threads that allocate, including the I/O loop.
     kv.mutable_key()->assign(i->key());
     kv.mutable_value()->assign(i->value());
     kv.set_version(i->version());
@@ -138,7 +138,7 @@ void no_such_key(std::string_view key, pb::Answer& answer) {
   refuse(answer, errc::not_found, "key " + quote(key) + " does not exist");
 }
 
-/// The answer to a write: the new version; the value is the client's own.
+/// Answers a write with the key's new version. The value is omitted, because the client has it.
 void written(std::string_view key, std::uint64_t version, pb::Answer& answer) {
   auto* kv = answer.mutable_kv();
   kv->set_key(key.data(), key.size());
@@ -157,10 +157,10 @@ class key_commands : at_work {
   [[nodiscard]] bool has_room(std::string_view key, std::size_t value, pb::Answer& answer) const;
 };
 
-/// What takes no more than it replaces always has room.
+/// A write that is no larger than the value it replaces is always allowed.
 bool key_commands::has_room(std::string_view key, std::size_t value, pb::Answer& answer) const {
   const auto bytes = kv_item::stored_bytes(key.size(), value);
-  if (tables.stored_bytes() + bytes <= limits::state_max_bytes) return true;  // without a search
+  if (tables.stored_bytes() + bytes <= limits::state_max_bytes) return true;  // avoids a lookup
   const kv_item* old = kv.find(key);
   const auto had = old == nullptr ? 0 : old->stored_bytes();
   return bytes <= had || tables.has_room(bytes - had, answer);
@@ -266,12 +266,12 @@ class kv_listing final : public pieces {
 
   const kv_tree items_;
   const std::string prefix_;
-  std::string from_;               // where the next step begins
-  const kv_item* last_ = nullptr;  // in the answer; items_ has it
+  std::string from_;               // the key at which the next step starts
+  const kv_item* last_ = nullptr;  // the last item in the answer; owned by items_
 };
 
-/// Keys that are not text cannot be typed, and are not valid in this message. Blanks can be: the
-/// shell escapes them.
+/// Completes key names. Binary keys are skipped: they cannot be typed, and are not valid in a
+/// Protobuf string. Spaces are allowed, because the shell escapes them.
 class key_names final : public name_listing {
  public:
   key_names(const kv_tree& items, const std::string& prefix)

@@ -1,8 +1,8 @@
-// The keys: ordered, hashed into the digest, copyable for a snapshot in O(1).
+// The key-value table. It is ordered, included in the digest, and copied for a snapshot in O(1).
 //
-// One key and its value are one immutable object. Small values are copied into it, together with
-// the key, in one allocation; a large value stays the slice of the entry that brought it, unless it
-// would keep a much larger buffer alive for its sake.
+// A key and its value form one immutable object. A small value is copied into the same allocation
+// as its key. A large value remains a slice of the log entry that wrote it, unless that would keep
+// a much larger buffer alive.
 #pragma once
 
 #include <atomic>
@@ -24,20 +24,20 @@
 
 namespace blixard::state {
 
-/// A key, its value and the log index of the write. Immutable; shared by reference count between
-/// the store and its copies on any thread.
+/// A key, its value and the log index of the write. Immutable, and shared by reference count
+/// between the table and its copies on any thread.
 ///
 ///     count, sizes, version, hash | key | value          small: one allocation
-///     count, sizes, version, hash | slice | key          large: the slice is of the entry
+///     count, sizes, version, hash | slice | key          large: the slice points into the entry
 ///
-/// All that replacing an item reads of it comes first: one or two cache lines for a short key.
+/// The fields that a replacement reads come first: one or two cache lines for a short key.
 class kv_item {
  public:
   [[nodiscard]] static ref<const kv_item> make(std::string_view key, const slice& value,
                                                std::uint64_t version) {
     return make(key, value, version, hash_of(object_kind::kv, version, key, value.text()));
   }
-  /// The same where the hash is known already.
+  /// Creates an item whose hash is already computed.
   [[nodiscard]] static ref<const kv_item> make(std::string_view key, const slice& value,
                                                std::uint64_t version, hash128 hash);
 
@@ -52,7 +52,7 @@ class kv_item {
   }
   [[nodiscard]] std::uint64_t version() const noexcept { return version_; }
   [[nodiscard]] hash128 hash() const noexcept { return hash_; }
-  /// No fewer than a snapshot has of it.
+  /// Returns an upper bound on the item's size in a snapshot.
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept {
     return stored_bytes(key_size_, value_size_);
   }
@@ -63,10 +63,10 @@ class kv_item {
   /// Whether the value is a slice of the entry's buffer.
   [[nodiscard]] bool shares_entry() const noexcept { return shares_; }
 
-  /// Asks for what a comparison or a replacement will read.
+  /// Prefetches the memory that a comparison or a replacement will read.
   void fetch() const noexcept {
     __builtin_prefetch(this);
-    __builtin_prefetch(bytes() + 15);  // with a key of 16 bytes, maybe the next line
+    __builtin_prefetch(bytes() + 15);  // a 16-byte key may end in the next cache line
   }
 
   void add_ref() const noexcept { count_.fetch_add(1, std::memory_order_relaxed); }
@@ -105,7 +105,7 @@ struct kv_order {
 
 using kv_tree = cow_tree<ref<const kv_item>, kv_order>;
 
-/// All keys at one moment.
+/// An immutable copy of the table.
 struct key_copy {
   kv_tree items;
 
@@ -115,18 +115,18 @@ struct key_copy {
 
 class key_table {
  public:
-  /// The item, or null. Good until the key is written again.
+  /// Returns the item, or null. The pointer is valid until the key is written again.
   [[nodiscard]] const kv_item* find(std::string_view key) const {
     const auto* i = tree_.find(key);
     return i == nullptr ? nullptr : i->get();
   }
   void put(std::string_view key, const slice& value, std::uint64_t version);
-  /// False if there is no such key.
+  /// Returns false if the key does not exist.
   bool erase(std::string_view key);
 
   [[nodiscard]] const kv_tree& items() const noexcept { return tree_; }
 
-  // What every table has (table.hpp).
+  // The table interface (table.hpp).
   using copy = key_copy;
   [[nodiscard]] copy frozen() const { return {tree_}; }
   [[nodiscard]] restored restore(const pb::SnapshotRecord& record);

@@ -1,16 +1,17 @@
-// The replicated state machine: VMs, nodes, keys and remembered answers.
+// The replicated state machine, which holds VMs, nodes, keys, remembered answers and all other
+// tables.
 //
-//   committed entry ──apply──► answer for the client, and what changed
+//   committed entry ──apply──► the answer for the client, and a list of changes
 //
-// Deterministic: no clock, no randomness, no I/O. Ids and times come from the entry, decisions are
-// checked again here with the planner's own code, and every node that applied the same entries has
-// the same bytes in its snapshot and the same digest. An entry that makes no sense is answered with
-// an error, the same on every node; nothing in an entry can stop the process.
+// It is deterministic: it uses no clock, randomness or I/O. Ids and times come from the entry, and
+// placement decisions are checked again with the planner's own code. All nodes that have applied
+// the same entries have the same digest. An invalid entry gets the same error on every node; no
+// entry can crash the process.
 //
-// One thread owns a machine. What it hands out (VMs, inventories, snapshot views) is immutable and
-// may be read by any thread.
+// One thread owns a machine. The objects that it returns (VMs, inventories, snapshot views) are
+// immutable, and any thread may read them.
 //
-// Which command does what to a VM stands as a table in runtime/state/README.md.
+// runtime/state/README.md has a table of what each command does to a VM.
 #pragma once
 
 #include <cstdint>
@@ -47,15 +48,15 @@ struct host_view;         // host_view.hpp
 struct permissions_view;  // permissions_view.hpp
 class policy_view;        // policy_view.hpp
 
-/// What one entry changed, so that nobody has to look through the state for it. Of tables that are
-/// not named here a copy says whether they have changed since: it is another one.
+/// What one entry has changed, so that callers need not scan the state. For other tables, compare
+/// two copies: they are equal if nothing has changed.
 struct changes {
-  std::vector<vm_id> vms;          // created, changed or removed; each once
-  std::vector<std::string> disks;  // that no VM has, by key: as of VMs
-  std::vector<node_id> nodes;  // registered or with another state; each once; not mere allocation
-  bool kv = false;             // a key was written or deleted
-  bool inventory = false;      // inventory version moved: plans for pending VMs may come out better
-  bool summary = false;        // summary version moved
+  std::vector<vm_id> vms;          // created, changed or removed; no duplicates
+  std::vector<std::string> disks;  // keys of the detached disks that were changed
+  std::vector<node_id> nodes;      // registered or changed, except in allocation; no duplicates
+  bool kv = false;                 // a key was written or deleted
+  bool inventory = false;          // the inventory version changed, so pending VMs may fit
+  bool summary = false;            // the summary version changed
 
   friend bool operator==(const changes&, const changes&) = default;
 };
@@ -69,32 +70,33 @@ struct applied_result {
 
   std::unique_ptr<pb::Answer> answer;  // never null; index and term are the entry's
   changes changed;
-  bool duplicate = false;  // a remembered (client, seq): answer is the first result
+  bool duplicate = false;  // a repeated (client, seq); `answer` is the remembered one
 };
 
-/// Takes the next piece of a snapshot; false stops the writing.
+/// Receives the next chunk of a snapshot. Returning false stops the writing.
 using byte_sink = std::function<bool(std::span<const std::byte>)>;
 
-/// What a snapshot's header says besides the machine's own state.
+/// The fields of a snapshot header that are not part of the state machine.
 struct snapshot_context {
   blixard::cluster_id cluster;
   conf_state conf;
-  bool is_backup = false;  // it will lie on other people's disks: without authorities and secrets
+  /// Omits the certificate authority and secrets, because a backup is stored outside the cluster.
+  bool is_backup = false;
 };
 
-/// How a state becomes the beginning of another cluster.
+/// Parameters for starting a new cluster from an existing state.
 struct recovery {
-  cluster_id former;             // whose it was
-  node_id member;                // the only one, for now
-  bool keeps_directory = false;  // that the member had in the former one, with all of its log
-  std::int64_t unix_ms = 0;      // now, by the member's clock
-  bool others_are_off = false;   // somebody has made sure: none of their VMs can run
+  cluster_id former;             // the cluster that the state comes from
+  node_id member;                // the first member of the new cluster
+  bool keeps_directory = false;  // the member keeps its former data directory and whole log
+  std::int64_t unix_ms = 0;      // the current time on the member's clock
+  bool others_are_off = false;   // the user has confirmed that the other nodes run no VMs
 };
 
-/// A consistent view of the machine at one index, taken in O(1): it shares every object with the
-/// machine, which copies what it changes later (cow_tree.hpp). Write it on any thread, and let the
-/// last copy of it go there (let_go): what only the view still holds is freed then, O(what changed
-/// since).
+/// A consistent view of the machine at one index, taken in O(1). It shares every object with the
+/// machine, which clones an object before changing it (cow_tree.hpp). Any thread may write the
+/// view. That thread should also release the last copy with let_go(), which frees the objects that
+/// only the view still holds, in O(changes since it was taken).
 class snapshot_view {
  public:
   struct parts;  // internal
@@ -102,19 +104,20 @@ class snapshot_view {
 
   [[nodiscard]] log_index index() const noexcept;
   [[nodiscard]] blixard::term term() const noexcept;
-  /// Writes the state as length-delimited pb::SnapshotRecord (runtime/state/README.md), in pieces
-  /// of about 64 KiB; equal states give equal bytes. False if the sink stopped it.
+  /// Writes the state as length-delimited pb::SnapshotRecord messages (runtime/state/README.md), in
+  /// chunks of about 64 KiB. Equal states give equal bytes. Returns false if the sink stopped it.
   bool write(const snapshot_context& context, const byte_sink& sink) const;
-  /// The same, as one slice. Precondition: less than 4 GiB.
+  /// Returns the same bytes as one slice. Precondition: they are less than 4 GiB.
   [[nodiscard]] slice encode(const snapshot_context& context) const;
-  /// What the command would be answered if it came next. Not of keys. O(VMs).
+  /// Returns the answer that the command would get if it were applied next. Does not work for key
+  /// commands. O(VMs).
   [[nodiscard]] pb::Answer dry_run(const pb::Command& command) const;
-  /// Ends this view. Where it is the last copy, with a call of `between` after each few dozen
-  /// objects that are freed, so that this takes its time (os/background.hpp).
+  /// Releases this view. If it is the last copy, calls `between` after every few dozen freed
+  /// objects, so that the caller can pace the work (os/background.hpp).
   void let_go(const std::function<void()>& between);
 
  private:
-  std::shared_ptr<parts> parts_;  // never changed but by let_go()
+  std::shared_ptr<parts> parts_;  // changed only by let_go()
 };
 
 class machine {
@@ -128,119 +131,122 @@ class machine {
   void apply(const entry& e, applied_result& out);
   applied_result apply(const entry& e);
 
-  /// A witness's machine takes a place behind entries whose data it never had. Precondition: it has
-  /// applied nothing with data, and less than `index`.
+  /// Advances a witness's machine past entries whose data it never received. Preconditions: it has
+  /// applied no entry with data, and its applied index is below `index`.
   void stand_at(log_index index, blixard::term term) noexcept;
 
-  /// Goes on as the state of another cluster (recovery.cpp): at a later index, in a later term,
-  /// without the nodes that are no members of it.
+  /// Turns the state into that of a new cluster (recovery.cpp): at a later index, in a later term,
+  /// and without the nodes that are not members of it.
   void begin_cluster(const recovery& how);
-  /// Since then: nodes of the former cluster that this state knows nothing of, or not what they
-  /// run, may still run VMs. Until NodeDown of node 0.
+  /// Returns true if, after a recovery, nodes of the former cluster may still run VMs that this
+  /// state has no record of. A NodeDown command for node 0 ends this.
   [[nodiscard]] bool former_nodes_may_run() const;
 
   /// Index and term of the last entry applied; part of the state.
   [[nodiscard]] log_index applied_index() const noexcept;
   [[nodiscard]] blixard::term applied_term() const noexcept;
-  /// Of the last entry that has left an event; 0: none has.
+  /// Returns the index of the last entry that recorded an event, or 0.
   [[nodiscard]] log_index last_event_index() const noexcept;
 
-  /// Answers a query from the state as it is: kv_get, kv_list, vm_list, vm_show, vm_explain,
-  /// node_list, node_show, digest, complete, cluster_status. `index` is the applied index; of
-  /// cluster_status the members' id, address, state and version and the summary are filled in, the
-  /// raft fields are the caller's. Other queries: errc::unsupported. A digest at an index other
-  /// than 0 and the applied one: errc::unavailable (not applied yet, or passed).
+  /// Answers a query from the current state, such as kv_get, vm_list, vm_explain, node_show or
+  /// digest. The answer's `index` is the applied index. For cluster_status it fills in the summary
+  /// and each member's id, address, state and version; the caller adds the Raft fields. Errors:
+  /// unsupported for a query without a rule; unavailable for a digest at an index other than 0 or
+  /// the applied index.
   void answer(const pb::Query& query, pb::Answer& out) const;
   [[nodiscard]] pb::Answer answer(const pb::Query& query) const;
-  /// The same for whoever has others to serve: kv_list, vm_list, node_list and complete in pieces,
-  /// from the state as it is now. Null for other queries.
+  /// Starts a listing of the current state, which builds a long answer in steps (kv_list, vm_list,
+  /// node_list, complete and others). Returns null for queries with a short answer.
   [[nodiscard]] std::unique_ptr<listing> list(const pb::Query& query,
                                               const list_options& options = {}) const;
 
   struct tables;  // internal
-  /// Why who asks (pb::Query.who) gets no answer; nothing: it may have one. answer() and list() do
-  /// not ask this, but leave out what it may not see. `needs`: of a query that others answer.
+  /// Returns the error if the caller (pb::Query.who) may not run the query, or nullopt. answer()
+  /// and list() do not make this check; they only omit objects that the caller may not see. Pass
+  /// `needs` for a query that is answered outside the state machine.
   [[nodiscard]] std::optional<error> refusal_of(const pb::Query& query) const;
   [[nodiscard]] std::optional<error> refusal_of(const pb::Query& query,
                                                 void (&needs)(const tables&, const pb::Query&,
                                                               judge&)) const;
   [[nodiscard]] permissions permissions_of(const pb::Who& who) const;
-  /// Who is known, as it is now; any thread may read it. O(1).
+  /// Returns a copy of the users, tokens and certificate authorities, which any thread may read.
+  /// O(1).
   [[nodiscard]] permissions_view for_doors() const;
-  /// Another one whenever names, tokens or authorities are others.
+  /// Returns a value that changes whenever users, tokens or certificate authorities change.
   [[nodiscard]] hash128 permissions_stamp() const noexcept;
 
-  /// The inventory as it is now; the same pointer until one of its versions moves.
+  /// Returns the current inventory. The pointer stays the same until one of its versions changes.
   [[nodiscard]] std::shared_ptr<const state::inventory> inventory() const;
 
-  /// A VM by id, or null. The object never changes; a later state is another object.
+  /// Returns the VM, or null. The object is immutable; a change to the VM creates a new object.
   [[nodiscard]] std::shared_ptr<const pb::Vm> vm(vm_id id) const;
   [[nodiscard]] std::shared_ptr<const pb::Vm> vm(std::string_view tenant,
                                                  std::string_view name) const;
-  /// The VMs assigned to a node, by id. O(result).
+  /// Returns the VMs assigned to a node, in order of id. O(result).
   [[nodiscard]] std::vector<std::shared_ptr<const pb::Vm>> vms_on(node_id node) const;
-  /// VMs by id from the one after `after` on, whatever their phase, at most `max`.
+  /// Returns at most `max` VMs with an id above `after`, in any phase, in order of id.
   [[nodiscard]] std::vector<std::shared_ptr<const pb::Vm>> vms_after(vm_id after,
                                                                      std::size_t max) const;
-  /// The VMs that wait for a node (phase pending), the highest priority first, then by id: at most
-  /// `max` of those behind `after`, or from the first on where that is null.
+  /// Returns at most `max` pending VMs, by descending priority and then by id. Starts after
+  /// `after`, or at the beginning if it is null.
   [[nodiscard]] std::vector<std::shared_ptr<const pb::Vm>> pending_vms(const pb::Vm* after,
                                                                        std::size_t max) const;
-  /// A disk that no VM has, or null.
+  /// Returns the detached disk with that key, or null.
   [[nodiscard]] std::shared_ptr<const pb::NamedDisk> disk(const std::string& key) const;
-  /// Disks that no VM has, by key (pb::NamedDisk) from the one after `after` on, at most `max`.
+  /// Returns at most `max` detached disks with a key (pb::NamedDisk.key) above `after`, in order.
   [[nodiscard]] std::vector<std::shared_ptr<const pb::NamedDisk>> disks_after(
       const std::string& after, std::size_t max) const;
-  /// The same of VMs in the trash (trash.hpp).
+  /// Like disks_after(), for the VMs in the trash (trash.hpp).
   [[nodiscard]] std::vector<std::shared_ptr<const pb::DeletedVm>> trash_after(
       const std::string& after, std::size_t max) const;
-  /// A node as registered, or null; `allocated` is not set (see inventory()).
+  /// Returns the node as it registered, or null. `allocated` is not set (see inventory()).
   [[nodiscard]] std::shared_ptr<const pb::Node> node(node_id id) const;
 
-  /// What hosts carry out, as it is now; any thread may read it. O(1).
+  /// Returns a copy of the state that nodes apply to their hosts. Any thread may read it. O(1).
   [[nodiscard]] host_view for_hosts() const;
-  /// Policies, their targets and their runs. O(1).
+  /// Returns the policies with their targets and runs. O(1).
   [[nodiscard]] policy_view policies() const noexcept;
 
-  /// What an administrator has set, without usual values. Good until the next entry is applied.
+  /// Returns the cluster settings, without defaults. Valid until the next entry is applied.
   [[nodiscard]] const pb::ClusterSettings& settings() const;
-  /// At most so many members vote.
+  /// Returns the maximum number of voters.
   [[nodiscard]] std::uint32_t voters_wanted() const;
-  /// From a node's last word until its VMs start elsewhere, and the lease that follows from it
-  /// (messages/failover.hpp); 0: limits::lease_duration.
+  /// The time from a node's last contact until its VMs start elsewhere, and the lease length
+  /// derived from it (messages/failover.hpp). 0 means the default, limits::lease_duration.
   [[nodiscard]] std::uint32_t failover_after_seconds() const;
   [[nodiscard]] std::uint32_t usual_lease_seconds() const;
-  /// Between two comparisons of a VM's copies (verify.hpp); 0: only where somebody asks.
+  /// Returns the interval between verifications of a VM's replicas (verify.hpp); 0 means only on
+  /// request.
   [[nodiscard]] std::uint32_t verify_every_seconds() const;
 
   struct sizes {
     std::size_t keys = 0;
     std::size_t vms = 0;
     std::size_t nodes = 0;
-    std::size_t sessions = 0;         // clients that are remembered
-    std::size_t session_results = 0;  // answers that are remembered
-    std::uint64_t bytes = 0;          // of keys and VMs, no fewer than a snapshot has of them
-    std::size_t events = 0;           // that are kept
+    std::size_t sessions = 0;         // remembered clients
+    std::size_t session_results = 0;  // remembered answers
+    std::uint64_t bytes = 0;          // upper bound on the snapshot size of keys and VMs
+    std::size_t events = 0;           // stored events
   };
   [[nodiscard]] sizes size() const noexcept;
 
   /// The rolling digest of the whole replicated state, 128 bits; O(1).
   [[nodiscard]] hash128 digest() const;
-  /// The same, computed from every object; for tests and self-checks. O(state).
+  /// Recomputes the digest from every object, for tests and self-checks. O(state).
   [[nodiscard]] hash128 digest_from_scratch() const;
 
   /// A consistent view for a snapshot; O(1).
   [[nodiscard]] snapshot_view view() const;
 
-  /// Replaces the whole state by a snapshot's. On an error (errc::internal: the bytes are damaged
-  /// or do not add up to their digest; errc::unsupported: a newer format) the state is unchanged.
+  /// Replaces the whole state by that of a snapshot. On an error the state is unchanged. Errors:
+  /// internal (the bytes are damaged or do not match their digest), unsupported (a newer format).
   tl::expected<snapshot_context, error> load(std::span<const std::byte> bytes);
 
  private:
   std::unique_ptr<tables> t_;
 };
 
-/// Tells the judge what a query takes (required_permissions.hpp).
+/// Declares the permissions that a query requires (required_permissions.hpp).
 using query_needs = void (&)(const machine::tables&, const pb::Query&, judge&);
 
 }  // namespace blixard::state

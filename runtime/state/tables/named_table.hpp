@@ -1,9 +1,9 @@
-// A table of messages that go by a name: all that a small noun needs of one.
+// A generic table of Protobuf messages, keyed by name. Most resources need nothing more.
 //
-//     using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_noun>;
+//     using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_rules>;
 //
-// The message has a field of its own in pb::SnapshotRecord. Objects are immutable and shared, as
-// everywhere in the state.
+// The message type must have its own field in pb::SnapshotRecord. Rows are immutable and shared,
+// like all objects in the state.
 #pragma once
 
 #include <google/protobuf/descriptor.h>
@@ -31,7 +31,7 @@ class named_table {
   struct item {
     std::shared_ptr<const Message> message;
     hash128 hash;
-    std::uint64_t bytes = 0;  // encoded
+    std::uint64_t bytes = 0;  // encoded size
   };
   struct order {
     using key_type = std::string;
@@ -42,7 +42,7 @@ class named_table {
   };
   using tree = cow_tree<item, order>;
 
-  /// The message, or null. Good until it is replaced.
+  /// Returns the message, or null. The pointer is valid until the row is replaced.
   [[nodiscard]] const Message* find(std::string_view name) const {
     const auto* i = tree_.find(name);
     return i == nullptr ? nullptr : i->message.get();
@@ -56,7 +56,7 @@ class named_table {
     item old;
     if (!tree_.put(std::move(now), &old)) forget(old);
   }
-  /// False if there is none of that name.
+  /// Returns false if there is no row with that name.
   bool erase(std::string_view name) {
     item old;
     if (!tree_.erase(name, &old)) return false;
@@ -65,7 +65,7 @@ class named_table {
   }
   [[nodiscard]] const tree& items() const noexcept { return tree_; }
 
-  // What every table has (table.hpp).
+  // The table interface (table.hpp).
   struct copy {
     tree items;
 
@@ -77,7 +77,7 @@ class named_table {
       });
     }
     void let_go(const std::function<void()>& between) { items.let_go(between); }
-    /// Nothing was changed in between (cow_tree.hpp).
+    /// Two copies are equal if nothing changed between them (cow_tree.hpp).
     friend bool operator==(const copy&, const copy&) = default;
   };
   [[nodiscard]] copy frozen() const { return {tree_}; }
@@ -124,12 +124,13 @@ class named_table {
   std::uint64_t bytes_ = 0;
 };
 
-/// Pages of a table by name. `Items` is the answer's list, as pb::VmItems has it: items = 1,
-/// truncated = 2, next = 3; `shown` is what becomes of a message there.
+/// A paginated listing of a table, in order of name. `Items` is the answer's list message, with the
+/// same fields as pb::VmItems: items = 1, truncated = 2, next = 3.
 template <class Table, class Items>
 class named_listing final : public pieces {
  public:
-  using show = std::function<std::string(const typename Table::item&)>;  // encoded; empty: left out
+  /// Encodes a row for the answer. An empty result omits the row.
+  using show = std::function<std::string(const typename Table::item&)>;
 
   named_listing(int result, const Table& table, std::uint32_t limit, std::string after, show shown)
       : pieces(result, items_of(limit)),
@@ -163,8 +164,8 @@ class named_listing final : public pieces {
 
  private:
   const typename Table::tree items_;
-  std::string from_;  // where the next step begins
-  std::string last_;  // in the answer
+  std::string from_;  // the name at which the next step starts
+  std::string last_;  // the last name in the answer
   const show shown_;
 };
 

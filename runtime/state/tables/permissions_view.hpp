@@ -1,5 +1,6 @@
-// Who is known to the cluster, for those who ask outside the state machine: the door, and who signs
-// certificates. One immutable copy, taken in O(1); any thread may read it.
+// The cluster's users, tokens and certificate authorities, for code outside the state machine: the
+// authenticator and the certificate signer. A view is an immutable copy, taken in O(1), that any
+// thread may read.
 #pragma once
 
 #include <memory>
@@ -16,19 +17,21 @@ struct permissions_view {
   access_table::tree names;
   token_table::tree tokens;
   authority_table::tree authorities;
-  log_index index{};  // that was applied
+  log_index index{};  // the applied index
 
-  /// Somebody has said who may do what, or the cluster lets its hosts in itself.
+  /// Returns true if access control is enabled: the cluster has user rows or its own certificate
+  /// authority.
   [[nodiscard]] bool is_in_force() const noexcept { return !names.empty() || !authorities.empty(); }
   [[nodiscard]] permissions of(const pb::Who& who) const;
-  /// By the sha256 of its secret; null: there is none. It may have ended.
+  /// Finds a token by the SHA-256 of its secret. Returns null if there is none. The token may have
+  /// expired.
   [[nodiscard]] const pb::Token* token(std::string_view hash) const;
-  /// pb::Node.key that speaks for that id: of a member, or of a host that has claimed the id and is
-  /// to join. Empty: none is noted.
+  /// Returns the key (pb::Node.key) that is recorded for the id, for a member or for a host that
+  /// has claimed the id and is about to join. Empty if there is none.
   [[nodiscard]] std::string noted_key(node_id id) const;
 };
 
-/// pb::Token.id of that hash.
+/// Returns the pb::Token.id for that hash.
 [[nodiscard]] std::string token_id(std::string_view hash);
 
 }  // namespace blixard::state

@@ -1,9 +1,10 @@
-// What each command and each query takes: the column `needs` of the nouns' rules (table.hpp).
-// README.md, "Who may do what", has the same as a table.
+// The permissions that each command and query requires. These functions are the `needs` column of
+// the rules (table.hpp). apps/manual/how-to/permissions.md describes them for users.
 //
-// Each reads the tenant where the command itself reads it; of what goes by a name alone, an id or a
-// hash, the object's. What they say is part of the rules of a level (level.hpp): members of two
-// versions have to judge an entry alike.
+// Each function reads the tenant from the same field as the command does. If the command names an
+// object only by name, id or hash, the object's tenant is used. The requirements are part of a
+// feature level's rules (level.hpp), because members of different versions must reach the same
+// result for an entry.
 #pragma once
 
 #include <optional>
@@ -19,64 +20,70 @@ using tables = machine::tables;
 
 // ---------------------------------------------------------------- commands
 
-/// No door lets a client's through (proposer::node).
+/// Only nodes propose this command; the authenticator rejects it from clients (proposer::node).
 void a_node(const tables& t, const pb::Command& c, judge& j);
-/// Of keys: they belong to no tenant, and come without a name.
+/// For key commands, which the authenticator checks: keys belong to no tenant, and the commands
+/// carry no caller.
 void the_door(const tables& t, const pb::Command& c, judge& j);
 
-/// An operator of the tenant that it names.
+/// Requires the operator role in the tenant that the command names.
 void its_operator(const tables& t, const pb::Command& c, judge& j);
-/// An operator, or an admin, of all tenants.
+/// These require the operator or the admin role in all tenants.
 void operator_of_all(const tables& t, const pb::Command& c, judge& j);
 void admin_of_all(const tables& t, const pb::Command& c, judge& j);
 
-/// Its operator; more where the VM would reach beyond its tenant.
+/// These require the operator role in the object's tenant, and more if the command affects anything
+/// outside it.
 void vm_create(const tables& t, const pb::Command& c, judge& j);
 void vm_set(const tables& t, const pb::Command& c, judge& j);
 void image_add(const tables& t, const pb::Command& c, judge& j);
 void image_delete(const tables& t, const pb::Command& c, judge& j);
 void rule_delete(const tables& t, const pb::Command& c, judge& j);
-/// Who takes back what somebody else has deleted needs what `vm create` of it takes.
+/// Restoring a VM that another user deleted also requires the permissions to create that VM.
 void vm_undelete(const tables& t, const pb::Command& c, judge& j);
 
 // ---------------------------------------------------------------- queries
 
 void the_door(const tables& t, const pb::Query& q, judge& j);
 void nothing(const tables& t, const pb::Query& q, judge& j);
-/// In whichever tenant; the answer leaves out what who asks may not see.
+/// Requires a role in any tenant. The answer omits what the caller may not see.
 void any_role(const tables& t, const pb::Query& q, judge& j);
-/// The same; a node that is no member hears what is known of itself.
+/// Like any_role(), but a node that is not a member may also ask about itself.
 void any_role_or_itself(const tables& t, const pb::Query& q, judge& j);
-/// A role in the tenant of each VM that it names, which is not there otherwise.
+/// Requires a role in the tenant of each VM that the query names. Otherwise the VM is reported as
+/// not found.
 void sees_vm(const tables& t, const pb::Query& q, judge& j);
 void console_write(const tables& t, const pb::Query& q, judge& j);
 void admin_of_all(const tables& t, const pb::Query& q, judge& j);
 
-/// Uploads and jobs that have begun: their node knows whose they are (runtime/images/jobs.hpp).
+/// For uploads and jobs in progress, whose owner is checked by the node that runs them
+/// (runtime/images/jobs.hpp).
 void any_operator(const tables& t, const pb::Query& q, judge& j);
 void job_start(const tables& t, const pb::Query& q, judge& j);
 void file_read(const tables& t, const pb::Query& q, judge& j);
-/// A target that the client names is the business of admins: a node goes where it is told.
+/// Naming a backup target requires the admin role, because a node connects to that address.
 void target_request(const tables& t, const pb::Query& q, judge& j);
-/// An invitation; or a member, for its own key.
+/// Requires a join token, unless a member asks for its own key.
 void host_certificate(const tables& t, const pb::Query& q, judge& j);
 
 }  // namespace blixard::state::needs
 
 namespace blixard::state {
 
-/// Whose image it is; `everywhere`: everybody's.
+/// Returns the image's tenant, or `everywhere` for an image that all tenants share.
 [[nodiscard]] std::string_view tenant_of(const pb::Image& image) noexcept;
 [[nodiscard]] bool sees(const permissions& caller, const pb::Image& image) noexcept;
-/// Whether operators of that tenant may put VMs on the network.
+/// Returns true if operators of that tenant may put VMs on the network.
 [[nodiscard]] bool is_open_to(const pb::Network& network, std::string_view tenant) noexcept;
-/// Without the tenants that who asks has no role in; nothing: it is open to none of the others.
+/// Removes the tenants in which the caller has no role from the network. Returns nullopt if the
+/// network is open to none of the caller's tenants.
 [[nodiscard]] std::optional<pb::Network> as_seen(const permissions& caller, pb::Network network);
 
-/// Whether it has what only operators see: variables, user data, the hash of a password.
+/// Returns true if the VM has data that only operators may see: environment variables, user data or
+/// a password hash.
 [[nodiscard]] bool has_secrets(const pb::Vm& vm) noexcept;
 void leave_out_secrets(pb::Vm& vm);
-/// Files of VMs that are not for who asks to see.
+/// Removes the files of VMs that the caller may not see from the node.
 void leave_out_files(const permissions& caller, pb::Node& node);
 
 }  // namespace blixard::state

@@ -23,21 +23,21 @@ std::uint64_t client_key(std::string_view client) {
   return hash_of(object_kind::session, 0, client).low;
 }
 
-/// Calls `f(field, its bytes with tag and length)` for each field of a message.
+/// Calls `f(field number, bytes)` for each field of a message. The bytes include tag and length.
 template <class F>
 void for_each_field(std::string_view message, F&& f) {
   using google::protobuf::internal::WireFormatLite;
   google::protobuf::io::CodedInputStream in{reinterpret_cast<const std::uint8_t*>(message.data()),
                                             static_cast<int>(message.size())};
   for (int from = 0; const auto tag = in.ReadTag(); from = in.CurrentPosition()) {
-    if (!WireFormatLite::SkipField(&in, tag)) return;  // was parsed before: it is well formed
+    if (!WireFormatLite::SkipField(&in, tag)) return;  // cannot fail: it was parsed before
     f(WireFormatLite::GetTagFieldNumber(tag),
       message.substr(static_cast<std::size_t>(from),
                      static_cast<std::size_t>(in.CurrentPosition() - from)));
   }
 }
 
-/// Without tag and length.
+/// Returns the field's payload, without tag and length.
 std::string_view inside(std::string_view field) {
   google::protobuf::io::CodedInputStream in{reinterpret_cast<const std::uint8_t*>(field.data()),
                                             static_cast<int>(field.size())};
@@ -54,8 +54,8 @@ std::shared_ptr<const std::string> shared(std::string text) {
 
 }  // namespace
 
-// Over the bytes as they are in the log: what a program makes of fields that it does not know must
-// not matter.
+// Hashes the bytes as they are in the log, so that the result does not depend on how a version
+// handles unknown fields.
 std::uint64_t fingerprint(std::string_view command) {
   hash128 sum;
   const auto add = [&](int field, std::string_view bytes) {
@@ -66,7 +66,7 @@ std::uint64_t fingerprint(std::string_view command) {
         field == pb::Command::kTimeMsFieldNumber ||
         (field == pb::Command::kWhoFieldNumber && !injected(access_bug::who_in_fingerprint)))
       return;
-    // Sessions are in backups: the hash must be no way to try passphrases.
+    // Skip the secrets: sessions are in backups, where the hash would allow guessing passphrases.
     if (field == pb::Command::kPolicyCreateFieldNumber ||
         field == pb::Command::kPolicySetFieldNumber)
       return for_each_field(inside(bytes), [&](int part, std::string_view value) {
@@ -74,7 +74,7 @@ std::uint64_t fingerprint(std::string_view command) {
       });
     if (field != pb::Command::kVmCreateFieldNumber) return add(field, bytes);
     for_each_field(inside(bytes), [&](int part, std::string_view value) {
-      if (part == pb::VmCreate::kSpecFieldNumber) add(field, value);  // the rest is the leader's
+      if (part == pb::VmCreate::kSpecFieldNumber) add(field, value);  // the leader adds the rest
     });
   });
   return sum.low | 1;
@@ -87,7 +87,7 @@ session_table::session_table()
                                    .bytes = limits::session_answers_max_bytes}) {}
 
 hash128 session_table::hash(const session& s) {
-  // `results` is left out: it only counts what is hashed on its own.
+  // `results` is omitted: it only counts objects that are hashed separately.
   return hash_of(object_kind::session, s.floor, *s.client, as_bytes(s.last_index));
 }
 
@@ -135,7 +135,7 @@ void session_table::remember(std::string_view client, std::uint64_t seq, std::ui
       now.floor = former->seq;
       forget_former(former->name);
     }
-    // Only now: whom it forgets may take the place of this one's record.
+    // Evict only after the lookup above, because the eviction may displace this client's record.
     if (clients_.size() >= bounds_.clients) forget_oldest_client(command != 0);
   }
   now.last_index = index;
@@ -165,7 +165,7 @@ void session_table::remember(std::string_view client, std::uint64_t seq, std::ui
 
 void session_table::touch(std::string_view client, std::uint64_t index) {
   const session* known = clients_.find(client);
-  if (known == nullptr) return;  // of whom only a sequence is known
+  if (known == nullptr) return;  // an evicted client
   session now = *known;
   now.last_index = index;
   clients_by_age_.erase(known->last_index);
@@ -224,7 +224,7 @@ void session_table::forget_oldest_client(bool keep_seq) {
   if (!keep_seq) return;
   const former_client c{client_key(*client), std::max(s.floor, gone.empty() ? 0 : gone.back().seq),
                         s.last_index};
-  if (former_.find(c.name) != nullptr) forget_former(c.name);  // two names with one hash
+  if (former_.find(c.name) != nullptr) forget_former(c.name);  // hash collision
   sum_ += hash(c);
   former_by_age_.emplace(c.last_index, c.name);
   former_.put(c);
@@ -279,7 +279,7 @@ bool session_table::restore_result(const pb::SessionState& stored) {
   return true;
 }
 
-// ---------------------------------------------------------------- as a table
+// ---------------------------------------------------------------- table interface
 
 void session_copy::write(record_writer& out) const {
   pb::SnapshotRecord record;
@@ -323,10 +323,10 @@ restored session_table::restore(const pb::SnapshotRecord& record) {
   if (!record.has_session()) return restored::others;
   const auto& s = record.session();
   const auto as = [](bool fits) { return fits ? restored::yes : restored::contradicts; };
-  if (s.client().empty())  // of one that was forgotten: no client is called so
+  if (s.client().empty())  // an evicted client: real client names are never empty
     return as(restore_former({s.command(), s.floor(), s.last_index()}));
   if (s.seq() == 0) return as(restore_session(s.client(), s.floor(), s.last_index()));
-  pb::Answer answer;  // it is parsed when the command is repeated: it has to be one
+  pb::Answer answer;  // validate now, because a repeated command will parse it
   if (!answer.ParseFromString(s.answer())) return restored::contradicts;
   if (!answer.MergeFromString(s.words())) return restored::contradicts;
   return as(restore_result(s));

@@ -1,21 +1,22 @@
-// Sessions: a command that a client repeats is answered with its first result, and another command
-// under the same sequence is not taken for it.
+// Client sessions, which make commands idempotent. A repeated command gets its original answer, and
+// a different command with the same sequence number is detected.
 //
-// Per client the answers of its last commands are remembered by sequence, and the `floor`: up to
-// there answers have been forgotten. A sequence above the floor that is not remembered is new, so
-// that commands of one client may arrive in any order within the window.
+// For each client, the table stores the answers to its latest commands by sequence number, and a
+// `floor` up to which answers have been forgotten. A sequence number above the floor that is not
+// stored is new, so a client's commands may arrive in any order within the window.
 //
 //        forgotten | remembered or new
 //     ─────────────┴───●──●─────●──●────►  seq
 //                floor
 //
-// Bounded four ways (limits.hpp, byte_limits.hpp): answers per client, answers in all, their bytes,
-// clients; the oldest by log index go first, so that every node forgets the same. Of a client that
-// was forgotten whole its highest sequence is known for another 100,000 clients: up to there it is
-// told that nobody knows, above it begins anew. After that it is new.
+// There are four limits (limits.hpp, byte_limits.hpp): answers per client, answers in total, their
+// total size, and clients. The oldest by log index are evicted first, so every node evicts the same
+// ones. The highest sequence number of an evicted client is kept until another 100,000 clients have
+// been evicted. Until then, commands up to that number are answered as forgotten, and higher ones
+// are new. After that, the client counts as new.
 //
-// In a cluster that first releases are members of (level 0) nothing is known of what was asked, nor
-// of clients that were forgotten: their digests have no such thing.
+// At feature level 0, neither command fingerprints nor evicted clients are stored, because the
+// first release does not have them in its digest.
 #pragma once
 
 #include <compare>
@@ -36,13 +37,13 @@ namespace blixard::state {
 
 struct session_bounds {
   std::size_t clients = 0;
-  std::size_t results = 0;          // over all clients
-  std::size_t window = 0;           // per client
-  std::size_t bytes = SIZE_MAX;     // of all answers; the latest one always stays
-  std::size_t forgotten = 100'000;  // clients of which the highest sequence is known
+  std::size_t results = 0;          // answers, over all clients
+  std::size_t window = 0;           // answers per client
+  std::size_t bytes = SIZE_MAX;     // total size of the answers; the latest is always kept
+  std::size_t forgotten = 100'000;  // evicted clients whose highest sequence is kept
 };
 
-/// A client that is remembered. `client` is shared with its results.
+/// A remembered client. The `client` string is shared with its results.
 struct session {
   std::shared_ptr<const std::string> client;
   std::uint64_t floor = 0;
@@ -50,21 +51,21 @@ struct session {
   std::uint32_t results = 0;
 };
 
-/// An answer that is remembered.
+/// A remembered answer.
 struct session_result {
   std::shared_ptr<const std::string> client;
   std::uint64_t seq = 0;
   std::uint64_t index = 0;                    // log index of the command
   std::shared_ptr<const std::string> answer;  // encoded pb::Answer
-  std::uint64_t command = 0;                  // fingerprint of what was asked; 0: not known
-  std::shared_ptr<const std::string> words;   // an encoded pb::Answer with its texts; null: none
-  std::uint64_t who = 0;                      // hash of the name that asked; 0: not known
+  std::uint64_t command = 0;                  // the command's fingerprint; 0 if unknown
+  std::shared_ptr<const std::string> words;   // encoded pb::Answer with message and hint, or null
+  std::uint64_t who = 0;                      // hash of the caller's name; 0 if unknown
 };
 
-/// What stays of a client that was forgotten.
+/// The record that remains of an evicted client.
 struct former_client {
-  std::uint64_t name = 0;        // its hash
-  std::uint64_t seq = 0;         // the highest that it used
+  std::uint64_t name = 0;        // hash of the client's name
+  std::uint64_t seq = 0;         // the highest sequence number that it used
   std::uint64_t last_index = 0;  // log index of its last command
 };
 
@@ -74,8 +75,8 @@ struct former_order {
   static std::strong_ordering compare(std::uint64_t a, std::uint64_t b) noexcept { return a <=> b; }
 };
 
-/// What makes two commands of one client the same: a hash of an entry's fields without its time and
-/// without what nodes add to it, which a repetition may bring along differently. Never 0.
+/// Returns a hash that identifies a command among a client's retries; never 0. It excludes the time
+/// and the fields that nodes add, which may differ in a retry.
 [[nodiscard]] std::uint64_t fingerprint(std::string_view command);
 
 struct session_order {
@@ -110,7 +111,7 @@ using session_tree = cow_tree<session, session_order>;
 using result_tree = cow_tree<session_result, result_order>;
 using former_tree = cow_tree<former_client, former_order>;
 
-/// All of it at one moment.
+/// An immutable copy of the table.
 struct session_copy {
   session_tree clients;
   result_tree results;
@@ -122,33 +123,35 @@ struct session_copy {
 
 class session_table {
  public:
-  session_table();  // with the bounds of limits.hpp
+  session_table();  // uses the limits in limits.hpp
   explicit session_table(session_bounds bounds) : bounds_(bounds) {}
 
   enum class verdict : std::uint8_t { fresh, repeated, another, forgotten };
   struct looked_up {
     verdict what = verdict::fresh;
-    std::shared_ptr<const std::string> answer;  // of repeated
-    std::shared_ptr<const std::string> words;   // the same
-    std::uint64_t floor = 0;                    // of forgotten
+    std::shared_ptr<const std::string> answer;  // set for `repeated`
+    std::shared_ptr<const std::string> words;   // set for `repeated`
+    std::uint64_t floor = 0;                    // set for `forgotten`
   };
-  /// What is known of a command before it is executed. `command`: its fingerprint; 0: not known.
-  /// `who`: as session_result's; that of another name is another command.
+  /// Classifies a command before it is executed. `command` is its fingerprint and `who` is the hash
+  /// of the caller's name; 0 means unknown. The same command from another caller counts as a
+  /// different command.
   [[nodiscard]] looked_up look_up(std::string_view client, std::uint64_t seq,
                                   std::uint64_t command = 0, std::uint64_t who = 0) const;
 
-  /// Remembers the answer of a fresh command and forgets the oldest beyond the bounds; without a
-  /// fingerprint, whole. `words` are no part of the state: members may have different ones.
+  /// Stores the answer to a new command, and evicts the oldest entries beyond the limits. Without a
+  /// fingerprint (level 0), an evicted client leaves no record. `texts` is not part of the digest,
+  /// so it may differ between members.
   void remember(std::string_view client, std::uint64_t seq, std::uint64_t index, std::string answer,
                 std::uint64_t command = 0, std::string words = {}, std::uint64_t who = 0);
-  /// A repeated or forgotten command of the client: it counts as recently used.
+  /// Marks the client as recently used, after a repeated or forgotten command.
   void touch(std::string_view client, std::uint64_t index);
 
   [[nodiscard]] const session_tree& clients() const noexcept { return clients_; }
   [[nodiscard]] const result_tree& results() const noexcept { return results_; }
   [[nodiscard]] const former_tree& former() const noexcept { return former_; }
 
-  // What every table has (table.hpp). Clients have to be restored before their answers.
+  // The table interface (table.hpp). Clients must be restored before their answers.
   using copy = session_copy;
   [[nodiscard]] copy frozen() const { return {clients_, results_, former_}; }
   [[nodiscard]] restored restore(const pb::SnapshotRecord& record);
@@ -156,7 +159,7 @@ class session_table {
   [[nodiscard]] hash128 sum_from_scratch() const;
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept {
     return 0;
-  }  // it has bounds of its own
+  }  // sessions have separate limits
   [[nodiscard]] static std::vector<const rule_set*> rule_sets() { return {}; }
 
  private:
@@ -175,7 +178,7 @@ class session_table {
   session_bounds bounds_;
   session_tree clients_;
   result_tree results_;
-  // By log index, which names at most one command each: who goes first.
+  // Eviction order, by log index. Each index belongs to at most one command.
   std::map<std::uint64_t, std::shared_ptr<const std::string>> clients_by_age_;
   struct aged_result {
     std::shared_ptr<const std::string> client;
@@ -183,7 +186,7 @@ class session_table {
   };
   std::map<std::uint64_t, aged_result> results_by_age_;
   former_tree former_;
-  std::map<std::uint64_t, std::uint64_t> former_by_age_;  // names by last_index
+  std::map<std::uint64_t, std::uint64_t> former_by_age_;  // name hashes by last_index
   hash128 sum_;
   std::uint64_t answer_bytes_ = 0;
 };

@@ -1,5 +1,5 @@
-// Snapshots: out of a consistent view, in any thread; back in, checked before anything is replaced.
-// The format is in README.md.
+// Writes and loads snapshots. Any thread can write one from a consistent view. Loading verifies the
+// whole snapshot before it replaces the state. README.md describes the format.
 #include <google/protobuf/io/coded_stream.h>
 
 #include <string>
@@ -13,13 +13,13 @@
 
 namespace blixard::state {
 
-/// Everything at one index, shared with the machine.
+/// The whole state at one index, shared with the machine.
 struct snapshot_view::parts {
   log_index applied;
   blixard::term applied_term;
   std::uint64_t next_vm_id = 0;
   hash128 digest;
-  hash128 of_secrets;  // the part of authorities and targets in it
+  hash128 of_secrets;  // the share of certificate authorities and backup targets in `digest`
   copies_of<all_tables>::type tables;
 };
 
@@ -27,7 +27,7 @@ namespace {
 
 constexpr std::uint32_t format_version = 1;
 constexpr std::size_t chunk_bytes = 64 * 1024;
-constexpr std::size_t record_max_bytes = limits::frame_max_bytes;  // none of ours comes near it
+constexpr std::size_t record_max_bytes = limits::frame_max_bytes;  // far above any real record
 
 void conf_to_proto(const conf_state& c, pb::ConfState& out) {
   for (const node_id n : c.voters) out.add_voters(n.value());
@@ -175,7 +175,7 @@ class record_reader {
   std::span<const std::byte> rest_;
 };
 
-/// Puts one object back. False if it is nobody's, or contradicts the rest.
+/// Restores one record. Returns false if no table accepts it, or if it contradicts earlier records.
 template <class Tables>
 bool restore(const pb::SnapshotRecord& record, Tables& into) {
   if (record.has_vm() && record.vm().id() >= into.next_vm_id) return false;
@@ -189,8 +189,8 @@ bool restore(const pb::SnapshotRecord& record, Tables& into) {
 
 }  // namespace
 
-// The indexes of a machine cannot be shared with another one. So the command is applied to a
-// machine that is loaded from this view, without what no such command reads.
+// A machine's indexes cannot be shared, so the command is applied to a new machine that is loaded
+// from this view. Keys, sessions and events are skipped, because these commands do not read them.
 pb::Answer snapshot_view::dry_run(const pb::Command& command) const {
   const auto t = std::make_unique<machine::tables>();
   const auto& in = fleet_of(*parts_).inventory;

@@ -1,8 +1,8 @@
-// What a replicated table has, and what a noun says of its commands and queries.
+// The interface of a replicated table, and the rule sets that define its commands and queries.
 //
-// The tables are one list (table_list.hpp). Digest, snapshot, the bytes that clients may store and
-// who may propose what fold over it: a table that lacks one of these does not compile, and none can
-// be left out of one of them.
+// All tables are in one list (table_list.hpp). The digest, snapshots, the storage limit and command
+// dispatch all iterate over that list. A table that lacks part of the interface does not compile,
+// and no table can be left out by mistake.
 #pragma once
 
 #include <concepts>
@@ -21,12 +21,12 @@
 
 namespace blixard::state {
 
-/// Collects the records of a snapshot and hands them on in pieces.
+/// Collects the records of a snapshot and passes them to the sink in chunks.
 class record_writer {
  public:
   explicit record_writer(const byte_sink& sink) : sink_(sink) {}
 
-  /// False once the sink stopped it.
+  /// Returns false once the sink has stopped the writing.
   bool add(const pb::SnapshotRecord& record);
   bool flush();
 
@@ -36,7 +36,8 @@ class record_writer {
   bool stopped_ = false;
 };
 
-/// Whose record of a snapshot it is, and whether it agrees with those before.
+/// The result of restoring a snapshot record: it belongs to another table, was restored, or
+/// contradicts earlier records.
 enum class restored : std::uint8_t { others, yes, contradicts };
 
 struct rule_set;
@@ -45,71 +46,71 @@ template <class T>
 concept replicated_table = requires(T table, const T& same, const typename T::copy& copy,
                                     typename T::copy& last, const pb::SnapshotRecord& record,
                                     record_writer& out, const std::function<void()>& between) {
-  /// All of it as it is now, in O(1); any thread may read it.
+  /// Returns an immutable copy in O(1), which any thread may read.
   { same.frozen() } -> std::same_as<typename T::copy>;
-  /// Each object as a record, equal tables in equal order.
+  /// Writes each object as a record. Equal tables write them in the same order.
   { copy.write(out) } -> std::same_as<void>;
-  /// Frees what only this copy holds, with a call of `between` after each few dozen objects.
+  /// Frees the objects that only this copy holds, and calls `between` after every few dozen.
   { last.let_go(between) } -> std::same_as<void>;
   { table.restore(record) } -> std::same_as<restored>;
-  /// Of the hashes of all objects: kept up to date, and computed anew.
+  /// The sum of the hashes of all objects: maintained incrementally, and recomputed.
   { same.sum() } -> std::same_as<hash128>;
   { same.sum_from_scratch() } -> std::same_as<hash128>;
-  /// What clients have stored in it, in bytes, no fewer than a snapshot has of it; 0 where
-  /// something else bounds it.
+  /// Returns an upper bound on the snapshot size of the data that clients have stored in the table,
+  /// or 0 if the table has its own limit.
   { same.stored_bytes() } -> std::same_as<std::uint64_t>;
-  /// What can be done with it.
+  /// Returns the table's commands and queries.
   { T::rule_sets() } -> std::same_as<std::vector<const rule_set*>>;
 };
 
 struct at_work;  // tables.hpp
 
-/// Who may propose a command. What nodes say of themselves and of each other, and where a VM goes,
-/// is not a client's to say.
+/// Who may propose a command. Clients cannot propose node reports, node status or placements.
 enum class proposer : std::uint8_t {
   client,
-  planned,  // a client, by way of the leader's planner
+  planned,  // a client, through the leader's planner
   node
 };
 
-/// Whether a command asks for room (machine::tables::has_room) before it stores what a client sent.
+/// Whether a command checks the state's size limit (machine::tables::has_room) before it stores a
+/// client's data.
 enum class room : std::uint8_t {
   asked,
-  not_needed  // it stores no such thing, or so little that a number is limit enough
+  not_needed  // it stores no client data, or so little that a limit on the count is enough
 };
 
-/// Tells the judge what it takes (required_permissions.hpp). References: no rule can be written
-/// without one.
+/// Declares the permissions that a command requires (required_permissions.hpp). It is a reference,
+/// so a rule cannot be written without one.
 using command_needs = void (&)(const machine::tables&, const pb::Command&, judge&);
 
-/// In an order in which none can be left out.
+/// One command. The fields are ordered so that an initializer cannot omit any.
 struct command_rule {
-  int field;            // of pb::Command
-  std::uint32_t level;  // of the cluster, from which on all members know it (level.hpp)
+  int field;            // field number in pb::Command
+  std::uint32_t level;  // the first feature level that has the command (level.hpp)
   proposer from;
   state::room room;
   command_needs needs;
-  /// Fills in the answer and changes the tables; one that refuses changes nothing.
+  /// Changes the tables and fills in the answer. A refused command must change nothing.
   void (*run)(const at_work&, const pb::Command&, applied_result&);
 };
 
-/// A query is answered at once, or by a listing where the answer may be long.
+/// One query. It sets `answer` if its answer is short, or `list` if the answer may be long.
 struct query_rule {
-  int field;  // of pb::Query
+  int field;  // field number in pb::Query
   query_needs needs;
   void (*answer)(const machine::tables&, const pb::Query&, pb::Answer&) = nullptr;
   std::unique_ptr<listing> (*list)(const machine::tables&, const pb::Query&,
                                    const list_options&) = nullptr;
 };
 
-/// Names for completion.
+/// Lists one kind of name for shell completion.
 struct names_rule {
   int what;  // pb::Complete::What
   std::unique_ptr<listing> (*list)(const machine::tables&, const std::string& prefix,
                                    const permissions& of_caller);
 };
 
-/// What somebody is about to get: a VM, a disk.
+/// The additional resources that a tenant is about to get, for a VM or a disk.
 struct demand {
   std::string_view tenant;
   std::uint64_t vms = 0;
@@ -120,14 +121,14 @@ struct rule_set {
   std::vector<command_rule> commands;
   std::vector<query_rule> queries;
   std::vector<names_rule> names;
-  /// Whether a tenant may have that; otherwise the answer says why not.
+  /// Returns true if the tenant may have these resources. Otherwise writes the error to the answer.
   bool (*admits)(const at_work&, const demand&, pb::Answer&) = nullptr;
 };
 
-/// What all nouns say of it.
+/// Returns true if the `admits` function of every rule set accepts the demand.
 [[nodiscard]] bool all_admit(const at_work& w, const demand& more, pb::Answer& answer);
 
-/// Null: this program does not know it.
+/// These return null if this version has no such rule.
 [[nodiscard]] const command_rule* rule_of_command(std::uint32_t field) noexcept;
 [[nodiscard]] const query_rule* rule_of_query(std::uint32_t field) noexcept;
 [[nodiscard]] const names_rule* rule_of_names(std::uint32_t what) noexcept;

@@ -1,5 +1,5 @@
-// The list of all replicated tables, in the order of a snapshot. README.md, "A new noun", says what
-// else there is to do.
+// The list of all replicated tables, in snapshot order. To add one, see README.md, "Adding a
+// resource".
 #pragma once
 
 #include <tuple>
@@ -61,11 +61,11 @@ using all_tables = std::tuple<  //
     run_table,                  //
     authority_table>;
 
-/// What hosts carry out beside VMs and nodes: each has a copy of these tables, a new one whenever
-/// one of them has changed (host_view.hpp).
+/// The tables, besides VMs and nodes, that nodes apply to their hosts. A node gets a new copy
+/// whenever one of them changes (host_view.hpp).
 using host_tables = std::tuple<network_table, rule_table>;
 
-/// The same of each table of a list.
+/// Maps a tuple of tables to the tuple of their `copy` types.
 template <class>
 struct copies_of;
 template <class... Tables>

@@ -1,7 +1,7 @@
-// The inside of the state machine: its tables, and what commands work with.
+// The internals of the state machine: its tables, and the context that commands run in.
 //
-// Commands and queries stand with their nouns: keys.cpp, vms.cpp, vm_reports.cpp, nodes.cpp,
-// files.cpp, cluster.cpp. machine.cpp finds them by the rules that these bring (table.hpp).
+// Commands and queries are implemented per resource, in runtime/state/rules and keys.cpp.
+// machine.cpp dispatches to them through their rule sets (table.hpp).
 #pragma once
 
 #include <cstdint>
@@ -24,32 +24,32 @@ namespace blixard::state {
 struct machine::tables {
   log_index applied;
   blixard::term applied_term;
-  std::int64_t time_ms = 0;  // of the command that is being applied
-  pb::Who who;               // of that one
-  permissions of_caller;     // the same
-  bool is_judged = false;    // `scratch` is that command, and has yet to leave its event
-  lacking_role lacked;       // where it was refused for that
+  std::int64_t time_ms = 0;  // the time of the command being applied
+  pb::Who who;               // its caller
+  permissions of_caller;     // the caller's permissions
+  bool is_judged = false;    // `scratch` holds that command, and its event is not yet recorded
+  lacking_role lacked;       // the missing role, if the command was refused for that
   std::uint64_t next_vm_id = 1;
   all_tables all;
   key_table& kv = std::get<key_table>(all);
   fleet& vms_and_nodes = std::get<fleet>(all);
   session_table& sessions = std::get<session_table>(all);
-  std::vector<pb::Event> noted;  // by the entry that is being applied (events.hpp)
-  pb::Command scratch;           // parsed into again and again: keeps its memory
+  std::vector<pb::Event> noted;  // events of the entry being applied (events.hpp)
+  pb::Command scratch;           // reused for every command, to avoid allocations
 
   // --- machine.cpp
   void apply(const entry& e, applied_result& out);
   void answer(const pb::Query& query, pb::Answer& out) const;
-  /// Null where the query has a short answer.
+  /// Returns null if the query has a short answer.
   [[nodiscard]] std::unique_ptr<listing> list(const pb::Query& query,
                                               const list_options& asked) const;
   [[nodiscard]] hash128 digest() const;
   [[nodiscard]] hash128 digest_from_scratch() const;
-  /// What clients have stored: keys, VMs, ...
+  /// Returns the total size of the data that clients have stored, such as keys and VMs.
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept;
-  /// Whether so many bytes more may be stored; otherwise the answer is quota_exceeded.
+  /// Returns true if `bytes` more may be stored. Otherwise answers with quota_exceeded.
   [[nodiscard]] bool has_room(std::uint64_t bytes, pb::Answer& answer) const;
-  /// Which rules hold: what apply does otherwise than the released program of level 0 asks this.
+  /// Returns the feature level. Any behaviour that differs from level 0 must depend on it.
   [[nodiscard]] std::uint32_t level() const noexcept { return vms_and_nodes.inventory().level; }
 
   // --- access.cpp
@@ -68,7 +68,7 @@ struct machine::tables {
   void whole_list(const pb::Query& query, pb::Answer& out) const;
 };
 
-/// What a command works with.
+/// The context of the command being applied.
 struct at_work {
   explicit at_work(machine::tables& t) noexcept
       : tables(t),
@@ -85,15 +85,16 @@ struct at_work {
 
   [[nodiscard]] std::uint32_t level() const noexcept { return tables.level(); }
   [[nodiscard]] moment now() const noexcept { return {applied, time_ms, level(), &tables.who}; }
-  /// Below codes_level the words of a refusal are hashed with the client's session, so they have to
-  /// be those that members of released versions write, byte for byte.
+  /// Chooses the text of an error. Below codes_level the text is hashed with the client's session,
+  /// so it must match that of the released versions byte for byte.
   [[nodiscard]] std::string worded(std::string today, std::string released) const {
     return level() < describe::codes_level ? std::move(released) : std::move(today);
   }
 };
 
-// For the rows of a noun (table.hpp): a part of a command goes to who carries it out, a function or
-// a member of a class that is made of at_work; a part of a query to the function that answers it.
+// Adapters for rule sets (table.hpp). `run` passes one field of a command to its handler, which is
+// a function or a member of a class that is constructed from the command's context. `reply` does
+// the same for a query.
 //     run<&pb::Command::vm_create, &vm_commands::create>
 template <class Commands, class Part>
 void carry_out(void (Commands::*what)(const Part&, pb::Answer&), const at_work& w, const Part& part,
@@ -114,34 +115,34 @@ void reply(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
   What(t, (query.*Part)(), out);
 }
 
-/// The same for an answer that leaves out what who asks may not see.
+/// Like `reply`, for an answer that omits what the caller may not see.
 template <auto Part, auto What>
 void reply_as_seen(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
   What(t, (query.*Part)(), t.permissions_of(query.who()), out);
 }
 
-/// The hot command, from the entry's own bytes.
+/// The fast path for a put, which reads the entry's bytes directly.
 void put_key(const at_work& w, const kv_put_view& put, applied_result& out);
-/// Nothing that the former cluster's nodes ran can still run (machine::former_nodes_may_run).
-/// False: that was known.
+/// Records that no VM of the former cluster can still be running (machine::former_nodes_may_run).
+/// Returns false if that was already recorded.
 [[nodiscard]] bool former_nodes_ended(const at_work& w, applied_result& out);
-/// What a configuration change tells about nodes.
+/// Updates the nodes from a Raft configuration change.
 void learn_members(const at_work& w, const pb::ConfChange& change);
 
-/// The VM goes to that node, where it is to start if it should run.
+/// Assigns the VM to the node, which starts it if it should be running.
 void assign(const at_work& w, pb::Vm& vm, node_id node);
 
-/// Somebody has it run on another node.
+/// Starts a migration of the VM to another node.
 void move_vm(const at_work& w, const pb::VmMove& request, pb::Answer& answer);
 
-/// How long leases last where an administrator wants them longer than usual; else 0.
+/// Returns the lease length if the cluster is configured with a longer one than the default, or 0.
 [[nodiscard]] std::uint32_t usual_lease_seconds(const machine::tables& t);
 
-/// Whether new VMs go to the node.
+/// Cordons or uncordons a node.
 void cordon_node(const at_work& w, const pb::NodeCordon& cordon, pb::Answer& answer);
 
-/// What to do about a VM: a command, and what it does. Answers of levels 0 and 1 are part of the
-/// state: there it is `former`, as the released programs say it.
+/// A hint about a VM: the command to run (`verb`) and its effect (`does`). At feature levels 0 and
+/// 1 answers are part of the state, so the released wording (`former`) is used.
 struct advice {
   std::string_view verb;
   std::string_view does;
@@ -149,11 +150,11 @@ struct advice {
 };
 [[nodiscard]] std::string advise(const at_work& w, const pb::VmSpec& vm, const advice& what);
 
-/// Turns the answer into an error; what was in it is dropped.
+/// Turns the answer into an error and drops its result.
 void refuse(pb::Answer& answer, errc code, std::string message, std::string hint = {});
-/// errc::not_found for a VM.
+/// Answers with errc::not_found for a VM.
 void no_such_vm(pb::Answer& answer, std::string_view tenant, std::string_view name);
-/// Writes a node with what is allocated on it.
+/// Writes a node, including its allocated resources.
 void write_node(const node_usage& n, pb::Node& out);
 
 }  // namespace blixard::state

@@ -29,7 +29,7 @@ std::vector<std::string_view> files_of(const pb::Vm* vm) {
   return out;
 }
 
-/// Of a VM without a disk; empty: of another one.
+/// Returns the UUID of a VM without a disk, or an empty string for any other VM.
 std::string_view bare_machine(const pb::Vm* vm) {
   return vm != nullptr && vm->disks().empty() ? std::string_view{vm->uuid()} : std::string_view{};
 }
@@ -61,7 +61,7 @@ void slot_index::update(const pb::Vm* old, const pb::Vm* now) {
 
 const std::set<vm_id>& slot_index::on(node_id node) const { return all_of(by_node_, node); }
 
-/// Ids are drawn: that two VMs have one is a made-up log's, and then the first keeps it.
+/// Ids are random, so two VMs can share one only in a fabricated log. The first VM then keeps it.
 void disk_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto before = files_of(old);
   const auto after = files_of(now);
@@ -114,7 +114,7 @@ void image_index::update(const pb::Vm* old, const pb::Vm* now) {
   };
   each(old, [old](users& all, const std::string& key) {
     const auto it = all.find(key);
-    if (it == all.end()) return;  // two disks of one VM begin as the same
+    if (it == all.end()) return;  // two disks of the VM have the same base
     it->second.erase(vm_id{old->id()});
     if (it->second.empty()) all.erase(it);
   });

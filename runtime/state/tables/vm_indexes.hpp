@@ -1,7 +1,7 @@
-// What VMs refer to, the other way round: which VM has that file, who began as that image.
+// Reverse indexes from the things that VMs refer to (nodes, files, images, tasks) to the VMs.
 //
-// `fleet` tells every index of every change of a VM, so none can be behind. A noun that VMs refer
-// to gets an index here, and a place in the list at the end.
+// `fleet` passes every change of a VM to every index, so no index can be out of date. To index a
+// new resource, add a class here and list it in `vm_indexes` at the end of this file.
 #pragma once
 
 #include <compare>
@@ -20,7 +20,7 @@
 
 namespace blixard::state {
 
-/// Where a VM stands among those that want a node: the highest priority first, then the oldest.
+/// A VM's position among the pending VMs: highest priority first, then oldest first.
 struct place_in_line {
   std::int64_t rank = 0;
   vm_id id;
@@ -29,13 +29,13 @@ struct place_in_line {
   friend auto operator<=>(const place_in_line&, const place_in_line&) = default;
 };
 
-/// Where VMs are assigned, and which wait for a node.
+/// Indexes VMs by their node, and lists the pending VMs.
 class slot_index {
  public:
-  /// A VM was created (`old` null), has changed, or is gone (`now` null): so for all of them.
+  /// Every index has this function. `old` is null for a new VM; `now` is null for a deleted one.
   void update(const pb::Vm* old, const pb::Vm* now);
 
-  /// Ids, ascending.
+  /// Returns the ids of the VMs assigned to the node.
   [[nodiscard]] const std::set<vm_id>& on(node_id node) const;
   [[nodiscard]] const std::set<place_in_line>& pending() const noexcept { return pending_; }
 
@@ -44,16 +44,16 @@ class slot_index {
   std::set<place_in_line> pending_;
 };
 
-/// Who has which disk. No VM: nobody.
+/// Indexes VMs by their disks. The lookups return id 0 if no VM matches.
 class disk_index {
  public:
   void update(const pb::Vm* old, const pb::Vm* now);
 
-  /// By the id of its files (pb::Vm.uuid, pb::Disk.id), of VMs with a disk.
+  /// Finds a VM that has a disk by the id of its files (pb::Vm.uuid, pb::Disk.id).
   [[nodiscard]] vm_id with_files(std::string_view id) const;
-  /// By pb::Vm.uuid, whatever it has.
+  /// Finds a VM by pb::Vm.uuid, with or without a disk.
   [[nodiscard]] vm_id with_machine(std::string_view uuid) const;
-  /// By disk_key(), of disks that were attached.
+  /// Finds a VM by the disk_key() of an attached disk.
   [[nodiscard]] vm_id with_attached(std::string_view key) const;
 
  private:
@@ -62,18 +62,19 @@ class disk_index {
   std::map<std::string, vm_id, std::less<>> attached_;
 };
 
-/// Who needs which image.
+/// Indexes VMs by the images that they use.
 class image_index {
  public:
   void update(const pb::Vm* old, const pb::Vm* now);
 
-  /// Whose spec names it.
+  /// Returns the VMs whose spec names the image.
   [[nodiscard]] const std::set<vm_id>& named(std::string_view image) const;
-  /// With a disk that begins as that file (pb::ImageFile.hash) and was never written to.
+  /// Returns the VMs with a disk that is based on that file (pb::ImageFile.hash) and has never been
+  /// written to.
   [[nodiscard]] const std::set<vm_id>& to_begin_as(std::string_view hash) const;
-  /// With a disk that began as that file, and has been written to since.
+  /// Returns the VMs with a disk that was based on that file and has been written to since.
   [[nodiscard]] const std::set<vm_id>& began_as(std::string_view hash) const;
-  /// With that image in a CD drive, now or from their next start on.
+  /// Returns the VMs that have the image in a CD drive, now or after their next start.
   [[nodiscard]] const std::set<vm_id>& in_drive(std::string_view image) const;
 
  private:
@@ -84,12 +85,12 @@ class image_index {
   users by_medium_;
 };
 
-/// Who is being moved, or has its copies compared.
+/// Indexes VMs by their running task: a migration, a replica verification, or a suspend or resume.
 class task_index {
  public:
   void update(const pb::Vm* old, const pb::Vm* now);
 
-  /// By the id of that task (pb::Vm.move, pb::Vm.verifying).
+  /// Finds a VM by task id (pb::Vm.move, pb::Vm.verifying, pb::Vm.suspension).
   [[nodiscard]] vm_id of_task(std::uint64_t id) const;
 
  private:
