@@ -6,7 +6,7 @@
 namespace blixard::describe {
 namespace {
 
-// Texts without codes are of levels 0 and 1, and stay.
+// Text without a code comes from feature level 0 or 1, and is left unchanged.
 
 void describe_rejections(google::protobuf::RepeatedPtrField<pb::NodeReason>& rejected,
                          const namer& names) {

@@ -1,5 +1,5 @@
-// Objects of the replicated state as answers show them: beside each reason stands its sentence, in
-// the fields that have had it since the first release.
+// Adds readable text to objects of the replicated state before they are sent in an answer. The
+// sentence for each reason code goes into the text field that clients of every release read.
 #pragma once
 
 #include "messages/schema/cluster.pb.h"
@@ -9,10 +9,10 @@ namespace blixard::describe {
 
 void put_words(pb::Vm& vm, const namer& names = {});
 void put_words(pb::Decision& decision, const namer& names = {});
-/// What is in the answer, of these.
+/// Annotates the VM or the decision in the answer, if it has one.
 void put_words(pb::Answer& answer, const namer& names = {});
 
-/// Whether put_words would add anything but to its events.
+/// Returns true if the VM has a reason code that needs a sentence, not counting its events.
 [[nodiscard]] bool has_reasons(const pb::Vm& vm) noexcept;
 
 }  // namespace blixard::describe

@@ -13,16 +13,16 @@ std::string blocks_text(std::uint64_t n) {
 
 std::string differs_text(const voice& v, const reason& why) {
   const auto from = v.node(number_of(why, 1));
-  return "the copy on " + v.node(number_of(why, 0)) + " differs from that on " + from + " in " +
-         (number_of(why, 3) != 0 ? "at least " : "") + blocks_text(number_of(why, 2)) +
-         (number_of(why, 4) != 0 ? "; it is overwritten there with the data of " + from
+  return "the replica on " + v.node(number_of(why, 0)) + " differs from the one on " + from +
+         " in " + (number_of(why, 3) != 0 ? "at least " : "") + blocks_text(number_of(why, 2)) +
+         (number_of(why, 4) != 0 ? "; those blocks are overwritten with the data from " + from
                                  : "; nothing was overwritten");
 }
 
 std::string without_text(const reason& why) {
   std::string out;
   for (const auto& flag : why.names()) out += (out.empty() ? "" : ", ") + flag;
-  return "it is back without what it had from " + out + ": see `help vm set`";
+  return "restored without its settings for " + out + ": see `help vm set`";
 }
 
 }  // namespace
@@ -31,36 +31,37 @@ std::string of_keeping(const voice& v, const reason& why) {
   const auto first = number_of(why, 0);
   switch (why.code()) {
     case reason::TOLD_TO_VERIFY:
-      return "told to compare the copies of its disk" +
-             (first == 0 ? "" : ", and to repair them with the data of " + v.node(first));
+      return "told to verify its replicas" +
+             (first == 0 ? "" : " and repair them from " + v.node(first));
     case reason::VERIFY_DUE:
-      return "the regular comparison of the copies of its disk begins";
+      return "scheduled verification of its replicas started";
     case reason::VERIFY_ABORTED:
-      return "the comparison of the copies of its disk ended without a result";
+      return "verification of its replicas ended without a result";
     case reason::COPIES_EQUAL:
-      return "the copies on " + node_names(why.n(), v.names) + " are equal";
+      return "the replicas on " + node_names(why.n(), v.names) + " are identical";
     case reason::COPY_DIFFERS:
       return differs_text(v, why);
     case reason::COPY_UNREADABLE:
-      return v.node(first) + " cannot read parts of its copy: " + blocks_text(number_of(why, 1)) +
-             " could not be compared" + (number_of(why, 2) != 0 ? "; they are written anew" : "");
+      return v.node(first) +
+             " cannot read parts of its replica: " + blocks_text(number_of(why, 1)) +
+             " could not be compared" + (number_of(why, 2) != 0 ? "; they are rewritten" : "");
     case reason::UNDELETED:
-      return "taken back from the trash" +
-             (why.names().empty() ? "" : ", where it was called " + quote(why.names(0)));
+      return "restored from the trash" +
+             (why.names().empty() ? "" : "; its previous name was " + quote(why.names(0)));
     case reason::BACK_WITHOUT:
       return without_text(why);
     case reason::BACK_WITHOUT_DISK:
-      return "it is back without disk " + quote(name_of(why, 0));
+      return "restored without disk " + quote(name_of(why, 0));
     case reason::BACK_UNSEEN:
       return "its disk was on " + node_names(why.n(), v.names) +
-             ", and has not been found there; it does not start without it";
+             " but has not been found there; the VM cannot start without it";
     case reason::TRASH_DELETED:
       return "deleted from the trash";
     case reason::TRASH_EXPIRED:
-      return "deleted from the trash: its time there is over";
+      return "deleted from the trash: its retention period has expired";
     case reason::TRASH_MADE_ROOM:
       return "deleted from the trash: " +
-             (first == 0 ? "the trash was full" : v.node(first) + " needed the room");
+             (first == 0 ? "the trash was full" : v.node(first) + " needed the disk space");
     default:
       return {};
   }

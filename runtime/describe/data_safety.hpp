@@ -1,4 +1,4 @@
-// Sentences about comparisons of copies, and about the trash.
+// Sentences about replica verification and the trash.
 #pragma once
 
 #include <string>
@@ -7,7 +7,7 @@
 
 namespace blixard::describe {
 
-/// Empty: it is about something else.
+/// Returns an empty string for a code of another topic.
 [[nodiscard]] std::string of_keeping(const voice& v, const reason& why);
 
 }  // namespace blixard::describe

@@ -10,10 +10,10 @@ std::string disk_limits_text(const reason& why) {
   const auto iops = number_of(why, 0);
   const auto bandwidth = number_of(why, 1);
   const auto disk = "disk " + quote(name_of(why, 0));
-  if (iops == 0 && bandwidth == 0) return disk + " has no limits of its own any more";
+  if (iops == 0 && bandwidth == 0) return disk + " no longer has its own I/O limits";
   return disk + " is limited to " + (iops == 0 ? "" : std::to_string(iops) + " operations") +
          (iops == 0 || bandwidth == 0 ? "" : " and ") +
-         (bandwidth == 0 ? "" : size_text(bandwidth)) + " a second";
+         (bandwidth == 0 ? "" : size_text(bandwidth)) + " per second";
 }
 
 }  // namespace
@@ -23,11 +23,11 @@ std::string of_devices(const reason& why) {
     case reason::LACKS_DEVICE:
       return "has no device " + quote(name_of(why, 0));
     case reason::DEVICE_TAKEN:
-      return "another VM has its device " + quote(name_of(why, 0));
+      return "another VM uses its device " + quote(name_of(why, 0));
     case reason::COLD_DEVICE:
-      return "it has device " + quote(name_of(why, 0)) + " of its host";
+      return "it uses host device " + quote(name_of(why, 0));
     case reason::WATCHDOG_FIRED:
-      return "its watchdog has reset it: the guest had stopped answering";
+      return "reset by its watchdog: the guest had stopped responding";
     case reason::DISK_LIMITED:
       return disk_limits_text(why);
     default:

@@ -14,17 +14,18 @@
 namespace blixard::describe {
 namespace {
 
-/// In `done` and `asked` the following stand for what the reason has:
-///   $ its first name    # its size    % its role    & its settings
+/// The kind and the sentences of one event. `done` and `asked` may contain these placeholders for
+/// values of the reason:
+///   $ first name    # size    % role    & settings
 struct wording {
   std::string_view kind;
-  std::string_view done = {};   // empty: another file has its sentence
-  std::string_view asked = {};  // behind "refused to" and "could not"
+  std::string_view done = {};   // for success; empty if another file has the sentence
+  std::string_view asked = {};  // for failure; follows "refused to" or "could not"
 };
 
 struct command_row {
   int field;
-  std::uint64_t variant;  // as runtime/state/rules/cluster/command_events.cpp has it
+  std::uint64_t variant;  // as set in runtime/state/rules/cluster/command_events.cpp
   wording is;
 };
 struct code_row {
@@ -42,12 +43,12 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kVmAction, pb::VM_RESUME, {"vm.resume", "told to resume", "resume it"}},
     {cmd::kVmAction, pb::VM_SUSPEND, {"vm.suspend", "told to suspend", "suspend it"}},
     {cmd::kVmAction, pb::VM_DELETE, {"vm.delete", "told to be deleted", "delete it"}},
-    {cmd::kVmMove, 0, {"vm.move", "told to move", "move it"}},
-    {cmd::kVmMove, 1, {"vm.move", "told to stay", "abort its move"}},
+    {cmd::kVmMove, 0, {"vm.move", "told to migrate", "migrate it"}},
+    {cmd::kVmMove, 1, {"vm.move", "told to abort its migration", "abort its migration"}},
     {cmd::kVmSet, 0, {"vm.set", "changed", "change it"}},
-    {cmd::kVmUndelete, 0, {"vm.undelete", "taken back from the trash", "take it back"}},
+    {cmd::kVmUndelete, 0, {"vm.undelete", "restored from the trash", "restore it from the trash"}},
     {cmd::kTrashDelete, 0, {"trash.delete", "deleted from the trash", "delete it from the trash"}},
-    {cmd::kSnapshotRestore, 0, {"snapshot.restore", "goes back to $", "take it back to $"}},
+    {cmd::kSnapshotRestore, 0, {"snapshot.restore", "reverted to $", "revert it to $"}},
     {cmd::kNodeCordon, 0, {"node.cordon", "cordoned", "cordon it"}},
     {cmd::kNodeCordon, 1, {"node.uncordon", "uncordoned", "uncordon it"}},
     {cmd::kNodeDrain, 0, {"node.drain", "told to drain", "drain it"}},
@@ -56,13 +57,13 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kDiskAttach, 0, {"disk.attach", "attached to VM $", "attach it to VM $"}},
     {cmd::kDiskDetach, 0, {"disk.detach", "detached", "detach it"}},
     {cmd::kDiskSet, 0, {"disk.set", "resized to #", "resize it to #"}},
-    {cmd::kDiskSet, 1, {"disk.set", "its limits are changed", "change its limits"}},
+    {cmd::kDiskSet, 1, {"disk.set", "I/O limits changed", "change its I/O limits"}},
     {cmd::kDiskDelete, 0, {"disk.delete", "deleted", "delete it"}},
     {cmd::kDiskRemove, 0, {"disk.delete", "deleted", "delete it"}},
-    {cmd::kDiskVerify, 0, {"disk.verify", "its copies are to be compared", "compare its copies"}},
-    {cmd::kDiskVerify, 1, {"disk.verify", "its comparison is aborted", "abort its comparison"}},
+    {cmd::kDiskVerify, 0, {"disk.verify", "told to verify its replicas", "verify its replicas"}},
+    {cmd::kDiskVerify, 1, {"disk.verify", "verification aborted", "abort its verification"}},
     {cmd::kImageAdd, 0, {"image.add", "added", "add it"}},
-    {cmd::kImageAdd, 1, {"snapshot.create", "taken of VM $", "take it of VM $"}},
+    {cmd::kImageAdd, 1, {"snapshot.create", "created from VM $", "create it from VM $"}},
     {cmd::kImageDelete, 0, {"image.delete", "deleted", "delete it"}},
     {cmd::kImageDelete, 1, {"snapshot.delete", "deleted", "delete it"}},
     {cmd::kNetworkCreate, 0, {"network.create", "created", "create it"}},
@@ -72,28 +73,30 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kRuleDelete, 0, {"rule.delete", "deleted", "delete it"}},
     {cmd::kPolicyCreate, 0, {"policy.create", "created", "create it"}},
     {cmd::kPolicySet, 0, {"policy.set", "changed", "change it"}},
-    {cmd::kPolicySet, 1, {"policy.set", "changed, with new secrets", "give it secrets"}},
+    {cmd::kPolicySet, 1, {"policy.set", "changed, with new secrets", "set its secrets"}},
     {cmd::kPolicyDelete, 0, {"policy.delete", "deleted", "delete it"}},
     {cmd::kPolicyRun, 0, {"policy.run", "told to run now", "run it"}},
-    {cmd::kPolicyRun, 1, {"backup.run", "is to be backed up now", "back it up"}},
+    {cmd::kPolicyRun, 1, {"backup.run", "backup requested", "back it up"}},
     {cmd::kPolicyForget, 0, {"policy.forget", "forgot the secrets of $", "forget a target"}},
     {cmd::kQuotaSet, 0, {"quota.set", "set&", "set&"}},
     {cmd::kQuotaDelete, 0, {"quota.delete", "deleted", "delete it"}},
     {cmd::kClusterSet, 0, {"cluster.set", "set&", "set&"}},
-    {cmd::kAccessSet, 0, {"access.grant", "made % in $", "make it % in $"}},
-    {cmd::kAccessSet, 1, {"access.revoke", "lost its role in $", "take its role in $"}},
-    {cmd::kAccessSet, 2, {"access.revoke", "lost all its roles", "take all its roles"}},
+    {cmd::kAccessSet, 0, {"access.grant", "granted the % role in $", "grant the % role in $"}},
+    {cmd::kAccessSet, 1, {"access.revoke", "lost its role in $", "revoke its role in $"}},
+    {cmd::kAccessSet, 2, {"access.revoke", "lost all its roles", "revoke all its roles"}},
     {cmd::kAccessSet, 3, {"access.delete", "deleted", "delete it"}},
     {cmd::kTokenCreate, 0, {"token.create", "created for $", "create it for $"}},
     {cmd::kTokenCreate, 1, {"node.invite", "created to invite a host", "invite a host"}},
     {cmd::kTokenRevoke, 0, {"token.revoke", "revoked", "revoke it"}},
-    {cmd::kHostClaim, 0, {"token.used", "used by the host at $", "let in the host at $"}},
-    {cmd::kAuthoritySet, 0, {"cluster.rekey", "has a new authority", "give it a new authority"}},
+    {cmd::kHostClaim, 0, {"token.used", "used by the host at $", "admit the host at $"}},
+    {cmd::kAuthoritySet,
+     0,
+     {"cluster.rekey", "has a new certificate authority", "replace its certificate authority"}},
     {cmd::kTaskCancel, 0, {"task.cancel", "cancelled", "cancel it"}},
 });
 
 constexpr auto code_rows = std::to_array<code_row>({
-    // Of a VM's history.
+    // Events that are also in a VM's history.
     {reason::CREATED, {"vm.create"}},
     {reason::TOLD_TO_START, {"vm.start"}},
     {reason::TOLD_TO_STOP, {"vm.stop"}},
@@ -135,7 +138,7 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::TOLD_TO_VERIFY, {"vm.verify_begun"}},
     {reason::VERIFY_DUE, {"vm.verify_begun"}},
     {reason::TASK_TO_STOP, {"task.cancel"}},
-    // Of the stream alone.
+    // Events that are only in the cluster's event stream.
     {reason::POLICY_DUE, {"policy.due"}},
     {reason::POLICY_ACTED, {"policy.done"}},
     {reason::POLICY_SKIPPED, {"policy.skipped"}},
@@ -150,32 +153,37 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::VM_IS_GONE, {"vm.deleted", "deleted"}},
     {reason::NODE_WAS_ADDED, {"node.join", "added to the cluster, at $"}},
     {reason::NODE_HAS_ADDRESS, {"node.address", "has a new address: $"}},
-    {reason::NODE_CAME_UP, {"node.up", "is up, with version $"}},
-    {reason::NODE_RESTARTED, {"node.restarted", "was started again, with version $"}},
+    {reason::NODE_CAME_UP, {"node.up", "is up, running version $"}},
+    {reason::NODE_RESTARTED, {"node.restarted", "restarted, running version $"}},
     {reason::NODE_WENT_DOWN, {"node.down", "is down"}},
     {reason::NODE_IS_TO_LEAVE, {"node.remove", "removed from the cluster"}},
-    {reason::NODE_HAS_LEFT, {"node.left", "has left"}},
+    {reason::NODE_HAS_LEFT, {"node.left", "has left the cluster"}},
     {reason::NODE_RAN_FULL, {"node.disk_full", "its disk is full"}},
-    {reason::NODE_HAS_SPACE, {"node.disk_ok", "its disk can be written again"}},
+    {reason::NODE_HAS_SPACE, {"node.disk_ok", "its disk is writable again"}},
     {reason::NODE_EVACUATES, {"node.evacuate"}},
-    {reason::NODE_GOT_VOTE, {"node.voter", "votes"}},
-    {reason::NODE_LOST_VOTE, {"node.learner", "does not vote any more"}},
+    {reason::NODE_GOT_VOTE, {"node.voter", "is now a voter"}},
+    {reason::NODE_LOST_VOTE, {"node.learner", "is no longer a voter"}},
     {reason::CLUSTER_RECOVERED, {"cluster.recover", "recovered"}},
     {reason::CLUSTER_RESTORED, {"cluster.restore", "restored from a backup"}},
     {reason::CLUSTER_HAS_LEVEL, {"cluster.level"}},
     {reason::MORE_EVENTS, {"events.more"}},
-    {reason::TYPED_ON_CONSOLE, {"vm.console", "typed on its console", "type on its console"}},
-    {reason::OPENED_SCREEN, {"vm.screen", "opened its screen", "open its screen"}},
+    {reason::TYPED_ON_CONSOLE, {"vm.console", "received console input", "type on its console"}},
+    {reason::OPENED_SCREEN, {"vm.screen", "its screen was opened", "open its screen"}},
     {reason::READ_DISK_FILE, {"file.read", "read", "read it"}},
-    {reason::READ_BACKUP, {"cluster.backup", "read as a backup", "read it as a backup"}},
+    {reason::READ_BACKUP,
+     {"cluster.backup", "its state was read for a backup", "read its state for a backup"}},
     {reason::RAN_IN_GUEST, {"vm.exec", "asked to run $", "run $ in it"}},
-    {reason::WROTE_IN_GUEST, {"vm.copy", "asked to write the file $", "write its file $"}},
-    {reason::READ_IN_GUEST, {"vm.copy", "asked for the file $", "read its file $"}},
-    {reason::ASKED_FOR_KEYS, {"kv.access", "asked for its keys", "read or write its keys"}},
+    {reason::WROTE_IN_GUEST,
+     {"vm.copy", "asked to write the guest file $", "write the guest file $"}},
+    {reason::READ_IN_GUEST, {"vm.copy", "asked to read the guest file $", "read the guest file $"}},
+    {reason::ASKED_FOR_KEYS,
+     {"kv.access", "access to its key-value store requested", "read or write its key-value store"}},
     {reason::ASKED_TO_ADD_NODE, {"node.join", "asked to join", "add it"}},
     {reason::ASKED_TO_REMOVE_NODE, {"node.remove", "asked to leave", "remove it"}},
-    {reason::ASKED_TO_LEAD, {"cluster.transfer", "asked to lead", "make it the leader"}},
-    {reason::ASKED_FOR_SNAPSHOT, {"cluster.snapshot", "asked for a snapshot", "take a snapshot"}},
+    {reason::ASKED_TO_LEAD,
+     {"cluster.transfer", "asked to become the leader", "make it the leader"}},
+    {reason::ASKED_FOR_SNAPSHOT,
+     {"cluster.snapshot", "Raft snapshot requested", "take a Raft snapshot"}},
 });
 
 const wording* wording_of(const reason& why) {
@@ -190,7 +198,8 @@ const wording* wording_of(const reason& why) {
   return row == command_rows.end() ? nullptr : &row->is;
 }
 
-/// "disk_verify" as "disk verify" or "disk.verify"; one of a newer program by its number.
+/// Formats the command "disk_verify" as "disk verify" or "disk.verify". A command from a newer
+/// version is shown by its number.
 std::string command_name(const reason& why, char between) {
   const auto number = static_cast<int>(std::min<std::uint64_t>(number_of(why, 0), INT32_MAX));
   const auto* field = cmd::descriptor()->FindFieldByNumber(number);
@@ -204,7 +213,7 @@ std::string role_text(std::uint64_t role) {
   return role == pb::ROLE_OPERATOR ? "operator" : "viewer";
 }
 
-/// Whatever a client has sent stands in quotes.
+/// Quotes a name from a client unless it is a plain DNS label.
 std::string name_text(const std::string& name) { return is_dns_label(name) ? name : quote(name); }
 
 std::string quota_setting(std::uint64_t field, std::uint64_t value) {
@@ -223,7 +232,7 @@ std::string cluster_setting(std::uint64_t field, std::uint64_t value) {
   if (field == s::kVotersFieldNumber) return "--voters " + amount;
   if (field == s::kFailoverAfterSecondsFieldNumber) return "--failover-after " + amount + "s";
   if (field == s::kKeepDeletedSecondsFieldNumber) return "--keep-deleted " + amount + "s";
-  if (field == s::kMovesAtOnceFieldNumber) return "--moves-at-once " + amount;
+  if (field == s::kMovesAtOnceFieldNumber) return "--max-migrations " + amount;
   if (field == s::kShutdownDrainSecondsFieldNumber) return "--shutdown-drain " + amount + "s";
   return "--verify-every " + amount + "s";
 }
@@ -244,7 +253,7 @@ std::string network_settings_text(const reason& why) {
   return out.empty() ? " settings" : out;
 }
 
-/// As the flags that give them.
+/// Formats the changed settings, as command-line flags where possible.
 std::string settings_text(const reason& why) {
   if (number_of(why, 0) == cmd::kNetworkSet) return network_settings_text(why);
   const auto one = number_of(why, 0) == cmd::kQuotaSet ? quota_setting : cluster_setting;
@@ -253,7 +262,8 @@ std::string settings_text(const reason& why) {
   return out;
 }
 
-/// "memory from 1 GiB to 2 GiB", "labels". `field` is one of pb::VmSpec.
+/// Describes one change, such as "memory from 1 GiB to 2 GiB" or "labels". `field` is a field
+/// number in pb::VmSpec.
 std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t to) {
   using s = pb::VmSpec;
   const auto amounts = [&](const std::string& unit) {
@@ -265,12 +275,14 @@ std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t t
       return "memory from " + size_text(from) + " to " + size_text(to);
     case s::kStopTimeoutSecondsFieldNumber:
       return "stop timeout" + amounts(" s");
+    case s::kCopiesFieldNumber:
+      return from == to ? "replicas" : "replicas" + amounts("");
     case s::kCopyLagSecondsFieldNumber:
-      return "copy lag" + amounts(" s");
+      return "replica lag" + amounts(" s");
     case s::kQemuFieldNumber:
       return "boot settings";
     case s::kProcessFieldNumber:
-      return "command or variables";
+      return "command or environment";
     case s::kRestartFieldNumber:
       return "restart policy";
     case s::kFirstBootFieldNumber:
@@ -296,7 +308,7 @@ std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t t
     case s::kTtlSecondsFieldNumber:
       return to == 0 ? "time to live to none" : "time to live to " + std::to_string(to) + " s";
     case s::kOnExitFieldNumber:
-      return "what happens when it ends";
+      return "what happens when it exits";
     case s::kHealthFieldNumber:
       return "health check";
     default:
@@ -307,7 +319,8 @@ std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t t
   }
 }
 
-/// Its numbers are in threes: the field, what it was, what it is. Below level 2 it has none.
+/// The reason's numbers are triples: field, old value, new value. Below feature level 2 there are
+/// none.
 std::string changes_text(const reason& why) {
   std::string out = "changed";
   for (int i = 0; i + 2 < why.n_size(); i += 3)
@@ -332,14 +345,14 @@ std::string filled_in(std::string_view text, const reason& why) {
   return out;
 }
 
-/// " is viewer in shop, and that takes an operator"
+/// Example: "is viewer in shop, and that requires the operator role".
 std::string lack_text(const reason& lack) {
   const auto has = number_of(lack, 0);
   const auto takes = number_of(lack, 1);
   const auto& tenant = name_of(lack, 0);
   return (has == pb::ROLE_NONE ? "has no role" : "is " + role_text(has)) +
-         (tenant.empty() ? "" : " in " + name_text(tenant)) + ", and that takes " +
-         (takes <= pb::ROLE_VIEWER ? "a " : "an ") + role_text(takes);
+         (tenant.empty() ? "" : " in " + name_text(tenant)) + ", and that requires the " +
+         role_text(takes) + " role";
 }
 
 std::string failure_text(std::uint32_t number) {
@@ -352,13 +365,13 @@ std::string failure_text(std::uint32_t number) {
     case errc::already_exists:
       return "the name is taken";
     case errc::quota_exceeded:
-      return "a quota or a limit is reached";
+      return "a quota or limit was reached";
     case errc::unplaceable:
       return "no node can take it";
     case errc::invalid_state:
       return "its state does not allow that";
     case errc::conflict:
-      return "it conflicts with something else";
+      return "it conflicts with another change or object";
     case errc::permission_denied:
       return "not allowed";
     default:
@@ -370,8 +383,9 @@ std::string not_done_text(const pb::Event& event, const namer& names) {
   const auto& why = event.why();
   const auto* is = wording_of(why);
   const auto asked = is != nullptr && !is->asked.empty() ? filled_in(is->asked, why)
-                     : why.code() == reason::COMMAND ? "carry out `" + command_name(why, ' ') + "`"
-                                                     : "do this: " + say(why, limits::level, names);
+                     : why.code() == reason::COMMAND
+                         ? "run `" + command_name(why, ' ') + "`"
+                         : "perform this action: " + say(why, limits::level, names);
   if (event.error() != static_cast<std::uint32_t>(errc::permission_denied))
     return "could not " + asked + ": " + failure_text(event.error());
   if (why.because().code() != reason::LACKS_ROLE) return "refused to " + asked + ": not allowed";
@@ -380,7 +394,7 @@ std::string not_done_text(const pb::Event& event, const namer& names) {
          lack_text(why.because());
 }
 
-/// "web", "disk shop/data", "node 2"
+/// Returns the event's subject, such as "web", "disk shop/data" or "node 2".
 std::string subject_text(const pb::Event& event, const voice& v) {
   const auto& resource = event.noun();
   if (resource == "node") return v.node(event.node());
@@ -405,28 +419,29 @@ std::string of_event(const voice& v, const reason& why) {
   const auto* is = wording_of(why);
   switch (why.code()) {
     case reason::COMMAND:
-      return is != nullptr ? filled_in(is->done, why)
-                           : "`" + command_name(why, ' ') + "` was carried out";
+      return is != nullptr ? filled_in(is->done, why) : "`" + command_name(why, ' ') + "` was run";
     case reason::CHANGED:
       return changes_text(why);
     case reason::LACKS_ROLE:
       return lack_text(why);
     case reason::MORE_EVENTS:
-      return "and " + std::to_string(first) + " more at this index, which are not kept";
+      return "and " + std::to_string(first) +
+             " more events at this log index, which were not stored";
     case reason::NODE_RAN_FULL:
       return first == 0 ? std::string{is->done} : "its data directory cannot be written";
     case reason::NODE_WAS_ADDED:
     case reason::NODE_HAS_ADDRESS:
     case reason::NODE_CAME_UP:
-    case reason::NODE_RESTARTED:  // a node's own words, at the end
+    case reason::NODE_RESTARTED:  // the trailing $ is replaced without quoting
       return std::string{is->done.substr(0, is->done.size() - 1)} + name_of(why, 0);
     case reason::CLUSTER_RECOVERED:
     case reason::CLUSTER_RESTORED:
-      return std::string{is->done} + " on " + v.node(first) + ", as it was at index " +
+      return std::string{is->done} + " on " + v.node(first) + ", with the state at log index " +
              std::to_string(number_of(why, 1));
     case reason::CLUSTER_HAS_LEVEL:
-      return "is at level " + std::to_string(first) +
-             (first == 2 ? ": events are kept, and --priority decides which VMs start first" : "");
+      return "is now at feature level " + std::to_string(first) +
+             (first == 2 ? ": events are recorded, and --priority decides which VMs start first"
+                         : "");
     default:
       return is == nullptr ? std::string{} : filled_in(is->done, why);
   }

@@ -1,11 +1,11 @@
-// What an event says: a sentence for people, and a kind for programs.
+// Gives each event a sentence, for people, and a kind, for programs.
 //
-//   shop/web: told to stop                           vm.stop      a command: its own words
-//   shop/web: refused to stop it: bob is viewer ...  vm.stop      the same, with `error`
-//   shop/web: stopped                                vm.stopped   what came of it
+//   shop/web: told to stop                           vm.stop      a command
+//   shop/web: refused to stop it: bob is viewer ...  vm.stop      a failed command, with `error`
+//   shop/web: stopped                                vm.stopped   the result
 //
-// Sentences may change in any release, kinds in none. A kind that events.cpp does not name is the
-// event's noun and the name of its code.
+// Sentences may change in any release; kinds never change. If events.cpp lists no kind for a code,
+// the kind is the event's resource type followed by the name of the code.
 #pragma once
 
 #include <cstdint>
@@ -19,25 +19,25 @@
 
 namespace blixard::describe {
 
-/// Of pb::Event.noun, those that code tells apart.
+/// The values of the resource type in pb::Event that the code needs to distinguish.
 inline constexpr std::string_view a_vm = "vm";
 inline constexpr std::string_view the_cluster = "cluster";
 
-/// Of a limit among the numbers of COMMAND: there is none any more.
+/// In the numbers of a COMMAND reason, this value means that a limit was removed.
 inline constexpr std::uint64_t no_limit = UINT64_MAX;
 
 [[nodiscard]] std::string kind_of(const pb::Event& event);
-/// Each kind that this program can give, and their first words. Sorted.
+/// Returns every kind that this version can produce, and their prefixes such as "vm". Sorted.
 [[nodiscard]] std::vector<std::string> known_kinds();
 /// Fills in `kind` and `text`.
 void put_words(pb::Event& event, const namer& names = {});
-/// As a VM's history has it, too. `times`: pb::VmEvent.times.
+/// Returns the sentence with its repeat count (pb::VmEvent.times), for events and a VM's history.
 [[nodiscard]] std::string say_times(const reason& why, std::uint32_t times, const namer& names);
 
-/// Whether that field of pb::Command has a sentence of its own.
+/// Returns true if the command with that field number in pb::Command has a specific sentence.
 [[nodiscard]] bool has_sentence(int command);
 
-/// For say(). Empty: the code is none of those of events.
+/// Returns an empty string for a code of another topic.
 [[nodiscard]] std::string of_event(const voice& v, const reason& why);
 
 }  // namespace blixard::describe

@@ -10,12 +10,13 @@ std::string of_firmware(const reason& why) {
       return number_of(why, 0) == 0 ? "has no UEFI firmware for VMs"
                                     : "has no UEFI firmware with secure boot for VMs";
     case reason::LOADER_REFUSED:
-      return "does not boot: secure boot refuses its loader, which no trusted key has signed; see "
-             "--renew-keys and --firmware in `help vm set`";
+      return "does not boot: secure boot rejects its boot loader, which is not signed by a trusted "
+             "key; see --renew-keys and --firmware in `help vm set`";
     case reason::NOTHING_TO_BOOT:
-      return "does not boot: UEFI finds no loader on its disks; see --firmware in `help vm set`";
+      return "does not boot: UEFI finds no boot loader on its disks; "
+             "see --firmware in `help vm set`";
     case reason::RENEWS_KEYS:
-      return "gets Microsoft's keys of 2023 at its next start";
+      return "gets Microsoft's 2023 secure boot keys at its next start";
     case reason::RESETS_VARIABLES:
       return "gets new UEFI variables at its next start";
     default:

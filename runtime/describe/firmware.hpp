@@ -1,4 +1,4 @@
-// Sentences about the firmware of VMs (INTERNAL).
+// Sentences about VM firmware. Internal to runtime/describe.
 #pragma once
 
 #include <string>
@@ -7,7 +7,7 @@
 
 namespace blixard::describe {
 
-/// For say(). Empty: the code is about something else.
+/// Returns an empty string for a code of another topic.
 [[nodiscard]] std::string of_firmware(const reason& why);
 
 }  // namespace blixard::describe

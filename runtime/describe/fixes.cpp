@@ -6,11 +6,11 @@
 namespace blixard::describe {
 namespace {
 
-/// What a fix is about: its node, and what stands against that one.
+/// The subject of a fix: a node and the reason against it.
 struct obstacle {
   const reason& why;
   std::uint64_t id;
-  bool is_home;  // the VM's disk is there: no other node helps
+  bool is_home;  // the VM's disk is on this node, so no other node helps
   std::string node;
   const voice& v;
 };
@@ -82,7 +82,7 @@ std::string fix_of(const obstacle& o) {
     case reason::NODE_STOPS:
       return "wait until " + o.node + " is back";
     case reason::READ_ONLY:
-      return "let " + o.node + " write its data directory";
+      return "make the data directory of " + o.node + " writable";
     case reason::LACKS_BACKEND:
       return "start " + o.node + " with --backend " +
              (name_of(o.why, 0) == backend_name(pb::BACKEND_AUTO) ? "qemu" : name_of(o.why, 0));
@@ -92,8 +92,8 @@ std::string fix_of(const obstacle& o) {
       return "run `BLIXARD_GUEST_DIR=" + name_of(o.why, 0) + " blixard guest` on " + o.node +
              " or give the VM a --disk-image";
     case reason::LACKS_CPU:
-      return "ask for --cpu " + (name_of(o.why, 1).empty() ? "auto" : name_of(o.why, 1)) +
-             " instead, which " + o.node + " has";
+      return "use --cpu " + (name_of(o.why, 1).empty() ? "auto" : name_of(o.why, 1)) +
+             " instead, which " + o.node + " supports";
     case reason::LACKS_SWTPM:
       return "install the package swtpm on " + o.node + " and restart the node";
     case reason::LACKS_LABEL:
@@ -106,23 +106,27 @@ std::string fix_of(const obstacle& o) {
       return "allow " + std::to_string(number_of(o.why, 0) + 1) +
              " per node of anti-affinity group " + quote(name_of(o.why, 0)) + " or add a node";
     case reason::PORT_TAKEN:
-      return "forward another port of the host than " + std::to_string(number_of(o.why, 0)) +
-             " or add a node";
+      return (o.v.level < codes_level ? "forward another port of the host than "
+                                      : "forward a host port other than ") +
+             std::to_string(number_of(o.why, 0)) + " or add a node";
     case reason::LACKS_DEVICE:
       return "start " + o.node + " with --device " + name_of(o.why, 0) +
-             "=ADDRESS or leave that device out";
+             "=ADDRESS or remove that device from the VM";
     case reason::DEVICE_TAKEN:
-      return "take device " + quote(name_of(o.why, 0)) + " from the VM that has it on " + o.node;
+      return "remove device " + quote(name_of(o.why, 0)) + " from the VM that uses it on " + o.node;
     case reason::DISK_ELSEWHERE:
       return "bring " + node_names(o.why.n(), o.v.names) + " back";
     default:
-      return "see to it that " + o.node + " does not say: " + o.v.say(o.why);
+      return "fix this problem on " + o.node + ": " + o.v.say(o.why);
   }
 }
 
-/// What the VM's owner may say where no node that has its disk is there.
-std::string do_without(const reason& fix) {
-  std::string out = "start it elsewhere without what is there: `vm start " + name_of(fix, 0);
+/// The fix of last resort, for when no node with the VM's disk is up.
+std::string do_without(const voice& v, const reason& fix) {
+  std::string out = v.level < codes_level
+                        ? "start it elsewhere without what is there: `vm start "
+                        : "start it elsewhere and accept the loss of data: `vm start ";
+  out += name_of(fix, 0);
   if (name_of(fix, 1) != default_tenant) out += " --tenant " + name_of(fix, 1);
   return out + " --accept-loss`";
 }
@@ -134,7 +138,7 @@ std::string say_fix(const voice& v, const reason& fix) {
     case reason::PIN_TO_KNOWN:
       return "pin the VM to a node of the cluster: " + v.node(number_of(fix, 0)) + " is not known";
     case reason::DO_WITHOUT:
-      return do_without(fix);
+      return do_without(v, fix);
     case reason::FIX: {
       const auto id = number_of(fix, 0);
       return fix_of({fix.because(), id, number_of(fix, 1) != 0, v.node(id), v});

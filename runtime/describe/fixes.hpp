@@ -1,14 +1,15 @@
-// What would help where a VM fits nowhere, and what its sentence shares with the reason (INTERNAL).
+// Helpers shared by the sentences for reasons and for suggested fixes. fixes.cpp also has the fixes
+// for a VM that fits on no node. Internal to runtime/describe.
 #pragma once
 
 #include "runtime/describe/reasons.hpp"
 
 namespace blixard::describe {
 
-/// Who speaks: by the rules of that level, with these names of nodes.
+/// The inputs for wording a sentence: the feature level and the names of the nodes.
 struct voice {
   std::uint32_t level;
-  const namer& names;  // outlives it
+  const namer& names;  // must outlive this object
 
   [[nodiscard]] std::string called(std::uint64_t node) const {
     return names ? names(node) : std::to_string(node);
@@ -19,15 +20,17 @@ struct voice {
   }
 };
 
-// An entry may hold any message: what it lacks is 0, or empty.
+// These return 0 or an empty string if the reason has no such element, since a log entry may
+// contain any message.
 [[nodiscard]] std::uint64_t number_of(const reason& why, int i) noexcept;
 [[nodiscard]] const std::string& name_of(const reason& why, int i) noexcept;
 
-/// "label zone=a", "no label zone", of LACKS_LABEL.
+/// Formats the constraint of a LACKS_LABEL reason: "label zone=a", "no label zone".
 [[nodiscard]] std::string wanted_label(const reason& why);
-/// "2 vcpus", "512 MiB memory", "1.5 GiB disk", of LACKS_VCPUS, LACKS_MEMORY or LACKS_DISK.
+/// Formats an amount for LACKS_VCPUS, LACKS_MEMORY or LACKS_DISK: "2 vcpus", "512 MiB memory", "1.5
+/// GiB disk".
 [[nodiscard]] std::string amount(const reason& why, std::uint64_t n);
-/// Without what it is of: "2 vcpus", "512 MiB".
+/// Like amount(), without "memory" or "disk": "2 vcpus", "512 MiB".
 [[nodiscard]] std::string plain_amount(const reason& why, std::uint64_t n);
 
 }  // namespace blixard::describe

@@ -8,18 +8,19 @@ std::string of_guest_identity(const pb::Why& why) {
   };
   switch (why.code()) {
     case pb::Why::COPIES_NEED_AGENT:
-      return "no agent (qemu-guest-agent) ran in the guest, so its copies would share keys, random "
-             "numbers and addresses (the default guest gets one by `blixard guest --agent`)";
+      return "no guest agent (qemu-guest-agent) was running, so clones would share keys, random "
+             "numbers and addresses (`blixard guest --agent` adds the agent to the default guest)";
     case pb::Why::AGENT_FORBIDS:
-      return with("the guest's agent forbids a command that gives a copy its own identity");
+      return with(
+          "the guest agent blocks a command that is needed to give a clone its own identity");
     case pb::Why::COPIES_NEED_LINUX:
-      return with("only a copy of Linux on x86-64 gets its own identity, and the guest is none");
+      return with("a clone can get its own identity only if the guest is Linux on x86-64");
     case pb::Why::GUEST_NOT_HELD:
-      return with("the guest's programs could not be held still");
+      return with("the guest's processes could not be frozen");
     case pb::Why::GUEST_NOT_RELEASED:
-      return with("the guest's programs go on only within a minute");
+      return with("the guest's processes could not be unfrozen, and will resume within a minute");
     case pb::Why::GUEST_NOT_RENEWED:
-      return with("the copy did not get its own identity");
+      return with("the clone did not get its own identity");
     default:
       return {};
   }

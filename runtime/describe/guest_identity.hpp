@@ -1,4 +1,4 @@
-// Sentences about making the copy of a guest's memory a machine of its own.
+// Sentences about giving a clone, which starts from another guest's memory, its own identity.
 #pragma once
 
 #include <string>
@@ -7,7 +7,7 @@
 
 namespace blixard::describe {
 
-/// Empty: that reason is about something else.
+/// Returns an empty string for a code of another topic.
 [[nodiscard]] std::string of_guest_identity(const pb::Why& why);
 
 }  // namespace blixard::describe

@@ -1,4 +1,4 @@
-// Sentences about the health of a VM, and about its guest's agent.
+// Sentences about VM health checks and the guest agent.
 #pragma once
 
 #include <string>
@@ -8,11 +8,12 @@
 
 namespace blixard::describe {
 
-/// What to type in a guest that has no agent.
+/// The command that installs the agent in a guest.
 inline constexpr std::string_view installs_agent =
     "`apt-get install -y qemu-guest-agent && systemctl start qemu-guest-agent` (or dnf)";
 
-/// Empty: that reason is about something else. `cause`: its `because`, as a sentence.
+/// Returns an empty string for a code of another topic. `cause` is the sentence for
+/// `why.because()`.
 [[nodiscard]] std::string of_health(const pb::Why& why, const std::string& cause);
 
 }  // namespace blixard::describe

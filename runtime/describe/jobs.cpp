@@ -14,11 +14,11 @@ std::string job_end_text(const pb::Why& why, const std::string& cause) {
     case job_end::with_command:
       return "its last command ended " + with_code;
     case job_end::time_up:
-      return "had not ended when its time was up";
+      return "was still running when its TTL expired";
     case job_end::deleted:
       break;
   }
-  return "had not ended when it was deleted";
+  return "was still running when it was deleted";
 }
 
 }  // namespace
@@ -28,11 +28,11 @@ std::string of_jobs(const pb::Why& why, const std::string& cause) {
     case pb::Why::JOB_ENDED:
       return job_end_text(why, cause);
     case pb::Why::TIME_IS_UP:
-      return "to be deleted: its time is up";
+      return "being deleted: its TTL has expired";
     case pb::Why::GOES_ON_EXIT:
-      return "to be deleted: it has ended";
+      return "being deleted: it has exited";
     case pb::Why::JOB_LIFTED:
-      return "no longer goes by itself: --ttl and --on-exit are lifted";
+      return "will no longer be deleted automatically: --ttl and --on-exit were cleared";
     default:
       return {};
   }

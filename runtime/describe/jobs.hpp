@@ -1,4 +1,4 @@
-// Sentences about VMs that go by themselves.
+// Sentences about jobs: VMs that are deleted automatically.
 #pragma once
 
 #include <string>
@@ -7,7 +7,8 @@
 
 namespace blixard::describe {
 
-/// Empty: that reason is about something else. `cause`: its `because`, as a sentence.
+/// Returns an empty string for a code of another topic. `cause` is the sentence for
+/// `why.because()`.
 [[nodiscard]] std::string of_jobs(const pb::Why& why, const std::string& cause);
 
 }  // namespace blixard::describe

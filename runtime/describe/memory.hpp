@@ -1,4 +1,4 @@
-// Sentences about a guest's memory that has not gone to another node, or cannot.
+// Sentences about why a guest's memory was not, or cannot be, transferred to another node.
 #pragma once
 
 #include <string>
@@ -7,7 +7,7 @@
 
 namespace blixard::describe {
 
-/// Empty: that reason is about something else.
+/// Returns an empty string for a code of another topic.
 [[nodiscard]] std::string of_memory(const voice& v, const reason& why);
 
 }  // namespace blixard::describe

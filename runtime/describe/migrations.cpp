@@ -6,7 +6,9 @@
 namespace blixard::describe {
 namespace {
 
-std::string tries_text(std::uint64_t n) { return std::to_string(n) + (n == 1 ? " try" : " tries"); }
+std::string tries_text(std::uint64_t n) {
+  return std::to_string(n) + (n == 1 ? " attempt" : " attempts");
+}
 
 }  // namespace
 
@@ -19,33 +21,35 @@ std::string of_move(const voice& v, const reason& why, const std::string& cause)
     case reason::COLD_AS_ASKED:
       return "--cold was given";
     case reason::COLD_AFTER_FAILURES:
-      return with("moving it live has failed in " + tries_text(number_of(why, 0)));
+      return with("live migration failed after " + tries_text(number_of(why, 0)));
     case reason::MOVE_STALLED:
-      return "nothing happened for " + std::to_string(number_of(why, 0) / 1000) + " s";
+      return "no progress for " + std::to_string(number_of(why, 0) / 1000) + " s";
     case reason::MEMORY_DIFFERS:
-      return "its memory differed on the two nodes" + (why.said().empty() ? "" : ": " + why.said());
+      return "its memory differed between the two nodes" +
+             (why.said().empty() ? "" : ": " + why.said());
     case reason::TARGET_IS_AWAY:
       return node(0) + " is down";
     case reason::TARGET_COPY_OUT:
-      return "the copy of its disk on " + node(0) + " went out of sync";
+      return (v.level < codes_level ? "the copy of its disk on " : "the replica on ") + node(0) +
+             " went out of sync";
     case reason::MOVED_LIVE:
-      return "moved live from " + node(0) + " to " + node(1) + "; the guest stood still for " +
-             std::to_string(number_of(why, 2)) + " ms" +
-             (number_of(why, 3) == 0 ? "" : ", and its memory was equal on both");
+      return "migrated live from " + node(0) + " to " + node(1) +
+             "; downtime: " + std::to_string(number_of(why, 2)) + " ms" +
+             (number_of(why, 3) == 0 ? "" : "; its memory was verified");
     case reason::MOVED_WITHOUT:
-      return "moved from " + node(0) + " to " + node(1) +
-             ", but its memory was lost there: it starts anew";
+      return "migrated from " + node(0) + " to " + node(1) +
+             ", but its memory was lost there, so it restarts";
     case reason::TRY_FAILED:
-      return with("a try to move it live to " + node(0) + " has failed");
+      return with("an attempt to migrate it live to " + node(0) + " failed");
     case reason::MOVE_FAILED:
       return with("stays on " + node(2) + " after " + tries_text(number_of(why, 1)) +
-                  " to move it live to " + node(0));
+                  " to migrate it live to " + node(0));
     case reason::MOVES_COLD:
-      return with("moves cold to " + node(0));
+      return with("migrates cold to " + node(0));
     case reason::TOLD_TO_MOVE_LIVE:
-      return "told to move live to " + node(0);
+      return "told to migrate live to " + node(0);
     case reason::SENDS_MEMORY:
-      return "its memory goes to " + node(0);
+      return "its memory is being sent to " + node(0);
     default:
       return {};
   }

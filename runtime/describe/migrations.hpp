@@ -1,4 +1,4 @@
-// Sentences about live moves.
+// Sentences about live migration.
 #pragma once
 
 #include <string>
@@ -7,7 +7,8 @@
 
 namespace blixard::describe {
 
-/// For say(). Empty: it is about something else.
+/// Returns an empty string for a code of another topic. `cause` is the sentence for
+/// `why.because()`.
 [[nodiscard]] std::string of_move(const voice& v, const reason& why, const std::string& cause);
 
 }  // namespace blixard::describe

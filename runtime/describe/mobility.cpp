@@ -3,7 +3,7 @@
 namespace blixard::describe {
 namespace {
 
-/// Each can follow "it moves cold: ".
+/// Each of these sentences must be able to follow "it migrates cold: ".
 std::string cold_text(const voice& v, const reason& why) {
   const auto node = [&](int i) { return v.node(number_of(why, i)); };
   const auto differ = [&](const std::string& has) {
@@ -11,13 +11,13 @@ std::string cold_text(const voice& v, const reason& why) {
   };
   switch (why.code()) {
     case reason::COLD_BY_LEVEL:
-      return "a member of the cluster has an older program";
+      return "a node of the cluster runs an older version";
     case reason::COLD_PROCESS:
       return "it is a process, not a virtual machine";
     case reason::COLD_NOT_RUNNING:
-      return "it does not run";
+      return "it is not running";
     case reason::COLD_ONE_COPY:
-      return "its disk has only one copy";
+      return "its disk has only one replica";
     case reason::COLD_RESTRICTED:
       return "its ports are forwarded by QEMU, because " + node(0) + " has no network for VMs";
     case reason::COLD_NO_NETWORK:
@@ -25,20 +25,20 @@ std::string cold_text(const voice& v, const reason& why) {
     case reason::COLD_ACCELERATOR:
       return differ(" runs guests with ");
     case reason::COLD_VENDOR:
-      return differ(" has a processor by ");
+      return differ(" has a CPU from ");
     case reason::COLD_HOST_CPU:
-      return number_of(why, 0) == 0 ? "it has the CPU of its host"
-                                    : "it has the CPU of its host until its next start";
+      return number_of(why, 0) == 0 ? "it uses the host's CPU model"
+                                    : "it uses the host's CPU model until its next start";
     case reason::COLD_NO_CPU:
-      return node(0) + " lacks its CPU model " + name_of(why, 0);
+      return node(0) + " does not support its CPU model " + name_of(why, 0);
     case reason::COLD_ADDRESS_BITS:
-      return "the processor of " + node(0) + " has " + std::to_string(number_of(why, 1)) +
-             " address bits, and the guest has " + std::to_string(number_of(why, 2));
+      return "the CPU of " + node(0) + " has " + std::to_string(number_of(why, 1)) +
+             " address bits, but the guest needs " + std::to_string(number_of(why, 2));
     case reason::COLD_NO_TYPE:
-      return "QEMU " + name_of(why, 1) + " on " + node(0) + " lacks its machine type " +
+      return "QEMU " + name_of(why, 1) + " on " + node(0) + " does not support its machine type " +
              name_of(why, 0);
     case reason::COLD_OTHER_QEMU:
-      return "its machine type needs the same QEMU on both nodes: " + differ(" has ");
+      return "its machine type needs the same QEMU version on both nodes: " + differ(" has ");
     case reason::COLD_NO_QEMU:
       return node(0) + " does not offer QEMU";
     default:
@@ -49,16 +49,16 @@ std::string cold_text(const voice& v, const reason& why) {
 std::string cannot_return_text(const voice& v, const reason& why) {
   const auto node = v.node(number_of(why, 0));
   if (number_of(why, 1) == 0) return "does not fit on " + node;
-  if (number_of(why, 1) == 1) return "cannot leave the node that it is on";
-  return "is stopped, and " + node + " has no copy of its disk";
+  if (number_of(why, 1) == 1) return "cannot leave its current node";
+  return "is stopped, and " + node + " has no replica of its disk";
 }
 
 std::string gets_machine_text(const voice& v, const reason& why) {
   const auto& cpu = name_of(why, 0);
   const auto& type = name_of(why, 1);
-  return "gets " + (cpu.empty() ? "the CPU of its host" : "CPU model " + cpu) +
+  return "gets " + (cpu.empty() ? "the host's CPU model" : "CPU model " + cpu) +
          (type.empty() ? "" : " and machine type " + type) + ": " + v.node(number_of(why, 0)) +
-         " lacks what it had";
+         " does not support its previous CPU model or machine type";
 }
 
 }  // namespace
@@ -67,19 +67,19 @@ std::string of_mobility(const voice& v, const reason& why) {
   const auto node = [&] { return v.node(number_of(why, 0)); };
   switch (why.code()) {
     case reason::LACKS_CPU:
-      return "lacks CPU model " + name_of(why, 0) +
+      return "does not support CPU model " + name_of(why, 0) +
              (name_of(why, 1).empty() ? "" : " (its best is " + name_of(why, 1) + ")");
     case reason::GETS_MACHINE:
       return gets_machine_text(v, why);
     case reason::HAS_LEFT:
-      if (number_of(why, 0) == 0) return "has left, and waits for a node";
-      return (number_of(why, 1) == 0 ? "does not run yet on " : "has failed on ") + node();
+      if (number_of(why, 0) == 0) return "has left the node, and is waiting for another one";
+      return (number_of(why, 1) == 0 ? "is not yet running on " : "has failed on ") + node();
     case reason::CANNOT_RETURN:
       return cannot_return_text(v, why);
     case reason::NODE_EVACUATES:
-      return "its host shuts down: VMs that can move live leave first";
+      return "its host is shutting down: VMs are migrated live first where possible";
     case reason::NO_ROOM_BY_COPY:
-      return "is stopped, and no node with a copy of its disk can take it";
+      return "is stopped, and no node with a replica of its disk can take it";
     default:
       return cold_text(v, why);
   }

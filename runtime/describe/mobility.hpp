@@ -1,4 +1,5 @@
-// Sentences about processors and machines of VMs, and about drains (INTERNAL).
+// Sentences about CPU models, machine types, the reasons for a cold migration, and drains. Internal
+// to runtime/describe.
 #pragma once
 
 #include <string>
@@ -8,7 +9,7 @@
 
 namespace blixard::describe {
 
-/// For say(). Empty: the code is about something else.
+/// Returns an empty string for a code of another topic.
 [[nodiscard]] std::string of_mobility(const voice& v, const reason& why);
 
 }  // namespace blixard::describe

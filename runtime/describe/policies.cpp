@@ -21,36 +21,36 @@ std::string backed_up_text(const reason& why) {
   const auto seconds = std::max<std::uint64_t>(number_of(why, 2) / 1000, 1);
   return "backed up" + by_policy(why) + " in " +
          (seconds < 120 ? std::to_string(seconds) + " s" : std::to_string(seconds / 60) + " min") +
-         ": " + size_text(number_of(why, 0)) + ", and its store has grown by " +
+         ": " + size_text(number_of(why, 0)) + "; the backup store grew by " +
          size_text(number_of(why, 1)) + (why.said().empty() ? "" : "; " + why.said());
 }
 
 std::string run_failed_text(const char* what, const reason& why, const std::string& cause) {
   const auto attempt = number_of(why, 0);
   const auto minutes = number_of(why, 1) / 60'000;
-  std::string out = std::string{"its "} + what + by_policy(why) + " has failed";
+  std::string out = std::string{"its "} + what + by_policy(why) + " failed";
   if (!cause.empty()) out += ": " + cause;
   if (attempt == 0) return out;
   out += " (attempt " + std::to_string(attempt) + "; ";
   if (number_of(why, 1) == 0) return out + "the last one for this date)";
-  return out + (minutes == 0 ? "the next one follows)"
-                             : "the next one in " + std::to_string(minutes) + " min)");
+  return out +
+         (minutes == 0 ? "retrying shortly)" : "retrying in " + std::to_string(minutes) + " min)");
 }
 
 std::string late_text(const char* what, const reason& why) {
   const auto good_ms = static_cast<std::int64_t>(number_of(why, 0));
   return std::string{"its "} + what + by_policy(why) + " is late: " +
-         (good_ms == 0 ? "there is no good one yet"
-                       : "the last good one is of " + format_utc(good_ms));
+         (good_ms == 0 ? "none has succeeded yet"
+                       : "the last successful one is from " + format_utc(good_ms));
 }
 
 std::string deleted_text(const reason& why) {
   const auto taken = format_utc(static_cast<std::int64_t>(number_of(why, 0)));
   const auto count = number_of(why, 1);
   const auto from = " deleted from " + name_of(why, 0);
-  return count <= 1
-             ? "its backup of " + taken + " was" + from
-             : std::to_string(count) + " of its backups were" + from + ", the newest of " + taken;
+  return count <= 1 ? "its backup from " + taken + " was" + from
+                    : std::to_string(count) + " of its backups were" + from +
+                          ", the newest of them from " + taken;
 }
 
 std::string switch_skipped_text(const reason& why) {
@@ -73,16 +73,16 @@ std::string of_policy(const reason& why, const std::string& cause) {
   switch (why.code()) {
     case reason::POLICY_DUE:
       return "is due for " + date_text(first) +
-             (second == 0 ? "" : ", after it has missed " + count_text(second, "date"));
+             (second == 0 ? "" : ", after missing " + count_text(second, "scheduled date"));
     case reason::POLICY_ACTED:
-      return "has told " + count_text(second, "VM") +
+      return "told " + count_text(second, "VM") +
              (first == pb::Policy::START ? " to start" : " to stop") +
-             (number_of(why, 2) == 0 ? ""
-                                     : "; " + std::to_string(number_of(why, 2)) + " could not");
+             (number_of(why, 2) == 0 ? "" : "; skipped " + count_text(number_of(why, 2), "VM"));
     case reason::POLICY_SKIPPED:
       return switch_skipped_text(why);
     case reason::CLOCK_PUT_BACK:
-      return "goes by the present date again: the leader's clock was put back by more than a day";
+      return "its schedule was reset to the current date: the leader's clock was set back by more "
+             "than a day";
     case reason::BACKED_UP:
       return backed_up_text(why);
     case reason::BACKUP_FAILED:
@@ -100,7 +100,7 @@ std::string of_policy(const reason& why, const std::string& cause) {
     case reason::RUN_CANCELLED:
       return "it was cancelled";
     case reason::RUN_OVERDUE:
-      return "it was ended at its time limit of " + run_limit::text_of(first) +
+      return "it was aborted at its time limit of " + run_limit::text_of(first) +
              "; see `help policy set` for --time-limit";
     case reason::LACKS_SECRETS:
       return "the cluster does not have the secrets of its target: `policy set " + name_of(why, 0) +
@@ -108,9 +108,9 @@ std::string of_policy(const reason& why, const std::string& cause) {
     case reason::POLICY_PAUSED:
       return "policy " + name_of(why, 0) + " is paused";
     case reason::DISK_UNREACHED:
-      return "no node with a good copy of its disk is up";
+      return "no node with an in-sync replica of its disk is up";
     case reason::RUN_IN_LINE:
-      return "its turn is still to come";
+      return "it is queued behind other runs";
     default:
       return {};
   }

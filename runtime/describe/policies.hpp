@@ -1,4 +1,4 @@
-// Sentences about what policies do.
+// Sentences about policies: scheduled backups, snapshots, starts and stops.
 #pragma once
 
 #include <cstdint>
@@ -8,10 +8,11 @@
 
 namespace blixard::describe {
 
-/// Empty: it is about something else. `cause`: the sentence of its `because`.
+/// Returns an empty string for a code of another topic. `cause` is the sentence for
+/// `why.because()`.
 [[nodiscard]] std::string of_policy(const reason& why, const std::string& cause);
 
-/// "2026-12-26" of 20261226.
+/// Formats 20261226 as "2026-12-26".
 [[nodiscard]] std::string date_text(std::uint64_t date);
 
 }  // namespace blixard::describe

@@ -25,14 +25,14 @@
 namespace blixard::describe {
 namespace {
 
-/// The nodes from the `first` number on, as "2, 3".
+/// Formats the node ids from index `first` on, as in "2, 3".
 std::string node_list(const voice& v, const reason& why, int first) {
   std::string out;
   for (int i = first; i < why.n_size(); ++i) out += (out.empty() ? "" : ", ") + v.called(why.n(i));
   return out;
 }
 
-/// "1.5", "20" of milliseconds.
+/// Formats milliseconds as seconds: "1.5 s", "20 s".
 std::string seconds(std::uint64_t ms) {
   std::string text = std::to_string(ms / 1000);
   if (ms % 1000 != 0) text += "." + std::to_string(ms % 1000 / 100);
@@ -61,7 +61,8 @@ std::string_view state_text(std::uint64_t state) {
   return "is not ready";
 }
 
-/// The state has no clock: the leader counts (lease_table.hpp), anew after a change of leaders.
+/// The state has no clock, so the time is approximate. The leader measures it (lease_table.hpp),
+/// and starts again after a leader change.
 std::string leaving_text() {
   constexpr auto lease = (limits::lease_duration + limits::lease_margin).count();
   static_assert(lease == 8, "the unit of both is a second");
@@ -82,7 +83,7 @@ std::string label_text(const reason& why) {
          (number_of(why, 2) == 0 ? "no " + key : key + "=" + name_of(why, 2));
 }
 
-/// Of a VM that has more from `vm set` than its node.
+/// Describes what a VM lacks on its node after `vm set`.
 std::string need_text(const voice& v, const std::string& node, const reason& lack) {
   const auto need = number_of(lack, 0);
   const auto free = number_of(lack, 1);
@@ -100,7 +101,7 @@ std::string need_text(const voice& v, const std::string& node, const reason& lac
   }
 }
 
-/// The same at levels 0 and 1.
+/// The wording of need_text() at feature levels 0 and 1.
 std::string shortage_text(const voice& v, const reason& lack) {
   const auto free = number_of(lack, 1);
   switch (lack.code()) {
@@ -115,7 +116,7 @@ std::string shortage_text(const voice& v, const reason& lack) {
   }
 }
 
-/// Two decimals, or nothing for a score that no plan gives.
+/// Formats the score with two decimals. Returns an empty string if there is no valid score.
 std::string score_text(std::uint64_t hundredths_and_one) {
   if (hundredths_and_one == 0) return {};
   const auto hundredths = hundredths_and_one - 1;
@@ -142,13 +143,18 @@ std::string running_text(const voice& v, const reason& why) {
 
 std::string disk_text(const reason& why) { return "disk " + quote(name_of(why, 0)); }
 
-std::string given_up_text(const voice& v, const reason& why, const std::string& continues) {
-  const auto from = number_of(why, 0);
-  return "its owner gave up its disk, which stays on node " + node_list(v, why, 1) +
-         (from == 0 ? "" : "; it " + continues + " from the older copy on " + v.node(from));
+std::string image_text(const reason& why) {
+  return (number_of(why, 0) == 0 ? "image " : "snapshot ") + quote(name_of(why, 0));
 }
 
-// --- by what it is about; nullopt would do, but an empty text says as much: it is another part's.
+std::string given_up_text(const voice& v, const reason& why) {
+  const auto from = number_of(why, 0);
+  return "the user accepted the loss of its disk, whose files stay on node " +
+         node_list(v, why, 1) +
+         (from == 0 ? "" : "; it continues from the older replica on " + v.node(from));
+}
+
+// Each of the following functions covers one topic, and returns an empty string for other codes.
 
 std::string of_run(const voice& v, const reason& why, const std::string& cause) {
   const auto with = [&](std::string_view what) {
@@ -174,9 +180,9 @@ std::string of_run(const voice& v, const reason& why, const std::string& cause) 
     case reason::NOT_STOPPED:
       return "did not shut down within " + duration() + " and was killed";
     case reason::ASKED_TO_STOP:
-      return "asked to shut down; it has " + duration() + ", then it is killed";
+      return "asked to shut down; it will be killed after " + duration();
     case reason::DOES_NOT_DIE:
-      return "does not die though it was killed; trying again";
+      return "its process was killed but has not exited; retrying";
     case reason::IS_PROCESS:
       return "runs as a process, not as a virtual machine: " + why.said();
     case reason::WILL_BE_PROCESS:
@@ -210,7 +216,7 @@ std::string of_place(const voice& v, const reason& why, const std::string& cause
   const std::string node = v.node(number_of(why, 0));
   switch (why.code()) {
     case reason::NODE_GAVE_UP:
-      return node + " gave it up" + (cause.empty() ? "" : ": " + cause);
+      return node + " could not run it" + (cause.empty() ? "" : ": " + cause);
     case reason::NODE_DOWN:
       return node + " is down";
     case reason::NODE_REMOVED:
@@ -218,23 +224,25 @@ std::string of_place(const voice& v, const reason& why, const std::string& cause
     case reason::WAITS_FOR_OTHER:
       return cause + ": waits for another node";
     case reason::WAITS_FOR_ITS:
-      return cause + ": waits for it";
+      return cause + ": the VM is pinned to that node and waits for it";
     case reason::DISK_AWAY:
       return "its disk is on " + node + ", which " +
              (why.because().code() == reason::NODE_REMOVED ? "was removed" : "is down") +
-             (why.n_size() < 2 ? "" : "; there is an older copy on node " + node_list(v, why, 1));
+             (why.n_size() < 2
+                  ? ""
+                  : "; there is an out-of-date replica on node " + node_list(v, why, 1));
     case reason::HOME_CANNOT:
       return "its disk is on " + node + ", which cannot take it now: " + cause;
     case reason::COPY_UNSEEN:
-      return "the copy of its disk on " + node + " may be the newest and must be checked first";
+      return "the replica on " + node + " may be the newest and must be checked first";
     case reason::COPY_OLDER:
-      return "the copy of its disk on " + node + " is older than the others";
+      return "the replica on " + node + " is older than the others";
     case reason::COPIES_OLDER:
-      return "all copies of its disk are older than expected, including the one on " + node +
+      return "all replicas of its disk are older than expected, including the one on " + node +
              ": were they restored from backups? The newest one is used once all of their nodes "
              "are up";
     case reason::TARGET_CANNOT:
-      return "was to move to " + node + ", which cannot take it any more";
+      return "the migration target, " + node + ", can no longer take it";
     case reason::NODE_SILENT:
       return node + " is unreachable; this is the VM's last known state";
     case reason::NO_LEASE_HERE:
@@ -246,17 +254,18 @@ std::string of_place(const voice& v, const reason& why, const std::string& cause
     case reason::PLACED:
       return placed_text(v, why);
     case reason::MOVED:
-      return "moved from " + node + " to " + v.node(number_of(why, 1));
+      return "migrated from " + node + " to " + v.node(number_of(why, 1));
     case reason::STAYS:
-      return "stays on " + node + " because the other copies of its disk lack some of its writes";
+      return "stays on " + node +
+             " because the other replicas of its disk are missing some of its writes";
     case reason::GOES_ON_AS_IT_WAS:
-      return "no node has room for its new settings: it keeps the previous ones";
+      return "no node has capacity for its new settings: it keeps the previous ones";
     case reason::WOULD_NEED:
       return "needs " + need_text(v, node, why.because());
     case reason::MAY_NOT_STAY:
       return "may not stay on " + node + ": " + cause;
     case reason::HAS_NO_ROOM:
-      return "has no room on " + node + " any more";
+      return "no longer fits on " + node;
     default:
       return {};
   }
@@ -281,12 +290,11 @@ std::string of_command(const voice& v, const reason& why) {
     case reason::TOLD_TO_GO:
       return "told to be deleted";
     case reason::TOLD_TO_MOVE:
-      return "told to move to " + v.node(number_of(why, 0));
+      return "told to migrate to " + v.node(number_of(why, 0));
     case reason::GOT_BACK:
       return "resumes where it was: " + v.node(number_of(why, 0)) + " is back";
     case reason::GOES_BACK:
-      return std::string{"goes back to "} + (number_of(why, 0) == 0 ? "image " : "snapshot ") +
-             quote(name_of(why, 0));
+      return "reverted to " + image_text(why);
     default:
       return {};
   }
@@ -304,20 +312,20 @@ std::string of_disk(const voice& v, const reason& why) {
     case reason::IS_TO_GIVE_DISK:
       return "detaching " + disk_text(why);
     case reason::DISK_GROWS:
-      return disk_text(why) + " has " + size_text(number_of(why, 0)) + " from its next start on";
+      return disk_text(why) + " grows to " + size_text(number_of(why, 0)) + " at the next start";
     case reason::GETS_NO_DISK:
       return "a pending disk attachment was cancelled: attach the disk again";
     case reason::COPY_SKIPPED:
-      return "its owner chose not to wait for the copy of its disk on node " + node_list(v, why, 0);
+      return "the user chose not to wait for the replica on node " + node_list(v, why, 0);
     case reason::DISK_GIVEN_UP:
-      return given_up_text(v, why, "continues");
+      return given_up_text(v, why);
     case reason::COPY_OUT:
-      return "the copy of its disk on " + node + " is out of sync: it receives no more writes";
+      return "the replica on " + node + " is out of sync: it receives no more writes";
     case reason::COPY_WHOLE:
-      return node + " has all of its disk" +
-             (number_of(why, 1) == 0 ? ""
-                                     : ", and had differed in " +
-                                           std::to_string(number_of(why, 1)) + " places of 64 KiB");
+      return "the replica on " + node + " is in sync" +
+             (number_of(why, 1) == 0
+                  ? ""
+                  : "; 64 KiB blocks that had differed: " + std::to_string(number_of(why, 1)));
     default:
       return {};
   }
@@ -342,7 +350,7 @@ std::string of_node(const voice& v, const reason& why) {
     case reason::LACKS_BACKEND:
       return backend_text(why);
     case reason::LACKS_GUEST:
-      return "has no guest in " + name_of(why, 0) + ", and the VM names nothing else to boot";
+      return "has no default guest in " + name_of(why, 0) + ", and the VM has nothing else to boot";
     case reason::LACKS_LABEL:
       return label_text(why);
     case reason::LACKS_VCPUS:
@@ -364,37 +372,23 @@ std::string of_node(const voice& v, const reason& why) {
   }
 }
 
-/// The sentences of levels 0 and 1, where later levels have other ones.
-std::string as_released(const voice& v, const reason& why) {
+/// The part of as_released() that covers disks and replicas.
+std::string released_disk_sentence(const voice& v, const reason& why) {
   const std::string node = v.node(number_of(why, 0));
   switch (why.code()) {
-    case reason::LEASE_ENDED:
-      return "stopped, since its node's lease ended and no leader renewed it; it starts again "
-             "with the next one";
-    case reason::IS_PROCESS:
-      return "a process, no virtual machine: " + why.said();
-    case reason::WILL_BE_PROCESS:
-      return "will be a process, no virtual machine: " + node + " does not offer QEMU";
+    case reason::DISK_AWAY:
+      return "its disk is on " + node + ", which " +
+             (why.because().code() == reason::NODE_REMOVED ? "was removed" : "is down") +
+             (why.n_size() < 2 ? "" : "; there is an older copy on node " + node_list(v, why, 1));
     case reason::COPY_UNSEEN:
       return "the copy of its disk on " + node + " may be the newest, and has to be seen first";
+    case reason::COPY_OLDER:
+      return "the copy of its disk on " + node + " is older than the others";
     case reason::COPIES_OLDER:
       return "all copies of its disk are older than they were, as that on " + node +
              ": put back from backups? The newest one counts, once all of their nodes are there";
-    case reason::NODE_SILENT:
-      return node + " does not answer: so it was when it last did";
-    case reason::NO_LEASE_HERE:
-      return "does not run: this node has no lease, which only a leader with a majority gives";
-    case reason::STANDS_STILL:
-      return "stands still since " + format_utc(static_cast<std::int64_t>(number_of(why, 0))) +
-             ": this host is cut off from the cluster";
     case reason::STAYS:
       return "stays on " + node + ", since the others lack something that it wrote";
-    case reason::GOES_ON_AS_IT_WAS:
-      return "no node has room for what it was given: it goes on as it was";
-    case reason::WOULD_NEED:
-      return "would need of " + node + " " + shortage_text(v, why.because());
-    case reason::GOT_BACK:
-      return "goes on where it was: " + node + " is back";
     case reason::IS_TO_GET_DISK:
       return "is to get " + disk_text(why);
     case reason::GOT_DISK:
@@ -403,22 +397,80 @@ std::string as_released(const voice& v, const reason& why) {
       return "gave away " + disk_text(why);
     case reason::IS_TO_GIVE_DISK:
       return "is to give away " + disk_text(why);
+    case reason::DISK_GROWS:
+      return disk_text(why) + " has " + size_text(number_of(why, 0)) + " from its next start on";
     case reason::GETS_NO_DISK:
       return "gets no disk by itself any more: attach it again";
+    case reason::GOES_BACK:
+      return "goes back to " + image_text(why);
     case reason::COPY_SKIPPED:
       return "its owner does without the copy of its disk on node " + node_list(v, why, 0);
+    case reason::DISK_GIVEN_UP:
+      return "its owner gave up its disk, which stays on node " + node_list(v, why, 1) +
+             (number_of(why, 0) == 0 ? "" : "; it goes on from the older copy on " + node);
     case reason::COPY_OUT:
       return "the copy of its disk on " + node + " is out: it misses what is written from now on";
-    case reason::DISK_GIVEN_UP:
-      return given_up_text(v, why, "goes on");
-    case reason::NODE_STOPS:
-      return "has stopped for a moment, as it said";
+    case reason::COPY_WHOLE:
+      return node + " has all of its disk" +
+             (number_of(why, 1) == 0 ? ""
+                                     : ", and had differed in " +
+                                           std::to_string(number_of(why, 1)) + " places of 64 KiB");
     default:
       return {};
   }
 }
 
-/// Whatever its code may mean.
+/// Returns the released wording for feature levels 0 and 1 if later levels use another, and
+/// otherwise an empty string. These sentences are part of the replicated state: never change them.
+std::string as_released(const voice& v, const reason& why, const std::string& cause) {
+  const std::string node = v.node(number_of(why, 0));
+  switch (why.code()) {
+    case reason::LEASE_ENDED:
+      return "stopped, since its node's lease ended and no leader renewed it; it starts again "
+             "with the next one";
+    case reason::ASKED_TO_STOP:
+      return "asked to shut down; it has " + seconds(number_of(why, 0)) + ", then it is killed";
+    case reason::DOES_NOT_DIE:
+      return "does not die though it was killed; trying again";
+    case reason::IS_PROCESS:
+      return "a process, no virtual machine: " + why.said();
+    case reason::WILL_BE_PROCESS:
+      return "will be a process, no virtual machine: " + node + " does not offer QEMU";
+    case reason::NODE_GAVE_UP:
+      return node + " gave it up" + (cause.empty() ? "" : ": " + cause);
+    case reason::WAITS_FOR_ITS:
+      return cause + ": waits for it";
+    case reason::NODE_SILENT:
+      return node + " does not answer: so it was when it last did";
+    case reason::NO_LEASE_HERE:
+      return "does not run: this node has no lease, which only a leader with a majority gives";
+    case reason::STANDS_STILL:
+      return "stands still since " + format_utc(static_cast<std::int64_t>(number_of(why, 0))) +
+             ": this host is cut off from the cluster";
+    case reason::TOLD_TO_MOVE:
+      return "told to move to " + node;
+    case reason::TARGET_CANNOT:
+      return "was to move to " + node + ", which cannot take it any more";
+    case reason::MOVED:
+      return "moved from " + node + " to " + v.node(number_of(why, 1));
+    case reason::GOES_ON_AS_IT_WAS:
+      return "no node has room for what it was given: it goes on as it was";
+    case reason::WOULD_NEED:
+      return "would need of " + node + " " + shortage_text(v, why.because());
+    case reason::HAS_NO_ROOM:
+      return "has no room on " + node + " any more";
+    case reason::GOT_BACK:
+      return "goes on where it was: " + node + " is back";
+    case reason::NODE_STOPS:
+      return "has stopped for a moment, as it said";
+    case reason::LACKS_GUEST:
+      return "has no guest in " + name_of(why, 0) + ", and the VM names nothing else to boot";
+    default:
+      return released_disk_sentence(v, why);
+  }
+}
+
+/// Shows a code that this version does not support, with all its values.
 std::string unknown_text(const voice& v, const reason& why, const std::string& cause) {
   std::string out = "reason " + std::to_string(why.code());
   if (!why.n().empty()) out += " (" + node_list({v.level, {}}, why, 0) + ")";
@@ -466,7 +518,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   const voice v{level, names};
   if (why.code() == reason::NOTHING) return {};
   const std::string cause = why.has_because() ? v.say(why.because()) : std::string{};
-  std::string out = level < codes_level ? as_released(v, why) : std::string{};
+  std::string out = level < codes_level ? as_released(v, why, cause) : std::string{};
   if (out.empty()) out = of_run(v, why, cause);
   if (out.empty()) out = of_event(v, why);
   if (out.empty()) out = of_place(v, why, cause);

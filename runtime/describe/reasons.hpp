@@ -1,13 +1,14 @@
-// One sentence for each reason: the only place that knows them.
+// Turns reason codes into sentences.
 //
-// The replicated state, reports of nodes and decisions of the planner have codes (pb::Why). What a
-// person reads is made of these when an answer leaves, so that a better word changes no state, and
-// no program reads a sentence to find out what is meant.
+// The replicated state, node reports and placement decisions contain codes (pb::Why). The sentences
+// are generated only when an answer is sent. Rewording a sentence therefore changes no state, and
+// no program needs to parse one.
 //
-// Clusters of levels 0 and 1 have the sentences themselves in their state. Their words stay as the
-// released programs write them, for as long as members of these take part: a new one asks `level`.
+// Clusters at feature levels 0 and 1 store the sentences themselves. For these levels a sentence
+// must stay exactly as the released versions write it, so a reworded sentence must depend on
+// `level`.
 //
-// Scripts read "finished" at the beginning of a VM's reason.
+// Scripts rely on a finished VM's reason starting with "finished".
 #pragma once
 
 #include <cstdint>
@@ -24,31 +25,32 @@ namespace blixard::describe {
 using reason = pb::Why;
 using reasons = google::protobuf::RepeatedPtrField<pb::Why>;
 
-/// From that level of the cluster on its state has codes.
+/// From this feature level on, the state stores codes instead of sentences.
 inline constexpr std::uint32_t codes_level = 2;
 
 [[nodiscard]] reason make_reason(reason::Code code, std::initializer_list<std::uint64_t> n = {},
                                  std::initializer_list<std::string_view> names = {});
-/// What somebody else said, in his own words; none where it is empty.
+/// Wraps text from another program, such as QEMU, in a reason. Empty text gives an empty reason.
 [[nodiscard]] reason said(std::string_view text);
-/// `why`, because of `cause`, where there is one.
+/// Returns `why` with `cause` attached, unless `cause` is empty.
 [[nodiscard]] reason because(reason why, const reason& cause);
 
-/// Of PLACED, in the place of a strategy: the VM names its node.
+/// Replaces the strategy in a PLACED reason if the VM is pinned to its node.
 inline constexpr std::uint64_t is_pinned = 100;
 
-/// What a node is called in a sentence. Null: by its number.
+/// Returns a node's name for use in a sentence. If null, nodes are shown by id.
 using namer = std::function<std::string(std::uint64_t node)>;
 
-/// Empty for no reason. Of a code that a newer program has brought: its number, and what it holds.
+/// Returns the sentence for a reason, or an empty string for an empty reason. A code from a newer
+/// version is shown as its number and its values.
 [[nodiscard]] std::string say(const reason& why, std::uint32_t level = limits::level,
                               const namer& names = {});
 
-/// What would help, in one sentence.
+/// Joins the suggested fixes into one sentence.
 [[nodiscard]] std::string say_fixes(const reasons& fixes, std::uint32_t level = limits::level,
                                     const namer& names = {});
 
-/// "node 3", "nodes 3 and 5".
+/// Formats a list of nodes: "node 3", "nodes 3 and 5".
 [[nodiscard]] std::string node_names(const google::protobuf::RepeatedField<std::uint64_t>& nodes,
                                      const namer& names = {});
 

@@ -12,27 +12,28 @@ std::string of_restores(const reason& why, const std::string& cause) {
   const auto first = number_of(why, 0);
   const auto backup = [&] {
     return first == 0 ? std::string{"its backup"}
-                      : "the backup of " + format_utc(static_cast<std::int64_t>(first));
+                      : "the backup from " + format_utc(static_cast<std::int64_t>(first));
   };
   const auto behind = cause.empty() ? "" : ": " + cause;
   switch (why.code()) {
     case reason::BACKUP_TEST_PASSED:
-      return backup() + " has passed its test" + behind;
+      return backup() + " passed its test" + behind;
     case reason::BACKUP_TEST_FAILED:
-      return backup() + " has failed its test" + behind;
+      return backup() + " failed its test" + behind;
     case reason::BACKUP_NOT_TESTED:
       return backup() + " could not be tested" + behind;
     case reason::AGENT_ANSWERED:
-      return "the guest's agent answered";
+      return "the guest agent responded";
     case reason::TEXT_APPEARED:
       return quote(name_of(why, 0)) + " appeared on the console";
     case reason::NO_SIGN_OF_LIFE:
-      return "no agent answered and " + quote(name_of(why, 0)) +
+      return "no guest agent responded and " + quote(name_of(why, 0)) +
              " did not appear on the console within " + std::to_string(first) + " s";
     case reason::ENDED_IN_TEST:
       return "the VM did not come up" + behind;
     case reason::CAME_FROM_BACKUP:
-      return "restored from " + backup() + " of VM " + quote(name_of(why, 0));
+      return "restored from a backup of VM " + quote(name_of(why, 0)) +
+             (first == 0 ? "" : ", taken at " + format_utc(static_cast<std::int64_t>(first)));
     default:
       return {};
   }

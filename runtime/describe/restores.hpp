@@ -1,4 +1,4 @@
-// Sentences about backups that come back, and about their tests.
+// Sentences about restoring and testing backups.
 #pragma once
 
 #include <string>
@@ -7,10 +7,12 @@
 
 namespace blixard::describe {
 
-/// Empty: it is about something else.
+/// Returns an empty string for a code of another topic. `cause` is the sentence for
+/// `why.because()`.
 [[nodiscard]] std::string of_restores(const reason& why, const std::string& cause);
 
-/// "the backup of 2026-12-26 02:00:07Z has passed its test: its agent answered"
+/// Builds the reason for a test result, such as "the backup from 2026-12-26 02:00:07Z passed its
+/// test: the guest agent responded".
 [[nodiscard]] reason reason_of(const pb::BackupTest& test);
 
 }  // namespace blixard::describe

@@ -15,11 +15,12 @@ std::string of_suspension(const voice& v, const reason& why, const std::string& 
     case reason::SAVES_MEMORY:
       return "its memory is being saved" + (first == 0 ? "" : ": " + size_text(first) + " so far");
     case reason::SUSPENDED:
-      return "suspended: its memory takes " + size_text(number_of(why, 1)) + " on " + v.node(first);
+      return "suspended: its saved memory uses " + size_text(number_of(why, 1)) + " on " +
+             v.node(first);
     case reason::NOT_SUSPENDED:
       return with_cause("its memory could not be saved");
     case reason::WAITS_WITH_MEMORY:
-      return "its memory is on " + v.node(first) + ", which is down" +
+      return "its saved memory is on " + v.node(first) + ", which is down" +
              (number_of(why, 1) == 0 ? "" : ": it resumes when that node is back");
     case reason::LOADS_MEMORY:
       return "its memory is being loaded: " + std::to_string(first) + " %";
@@ -28,11 +29,11 @@ std::string of_suspension(const voice& v, const reason& why, const std::string& 
     case reason::NOT_RESUMED:
       return with_cause("it could not be resumed, and stays suspended");
     case reason::MEMORY_DISCARDED:
-      return "its saved memory is discarded";
+      return "its saved memory was discarded";
     case reason::MEMORY_LOST:
       return with_cause("its saved memory is lost, so its guest boots as after a power cut");
     case reason::MEMORY_NOT_THERE:
-      return v.node(first) + " has no file of it";
+      return v.node(first) + " does not have the memory file";
     default:
       return {};
   }

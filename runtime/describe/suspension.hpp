@@ -1,4 +1,4 @@
-// Sentences about saved memory.
+// Sentences about suspended VMs and their saved memory.
 #pragma once
 
 #include <string>
@@ -7,7 +7,8 @@
 
 namespace blixard::describe {
 
-/// Empty: it is about something else. `cause`: the sentence of its `because`.
+/// Returns an empty string for a code of another topic. `cause` is the sentence for
+/// `why.because()`.
 [[nodiscard]] std::string of_suspension(const voice& v, const reason& why,
                                         const std::string& cause);
 

@@ -7,7 +7,7 @@
 namespace blixard::describe {
 namespace {
 
-/// "web", "shop/web".
+/// Formats a name as "web", or as "shop/web" outside the default tenant.
 std::string with_tenant(const std::string& tenant, const std::string& name) {
   return tenant.empty() || tenant == default_tenant ? name : tenant + "/" + name;
 }
@@ -18,9 +18,9 @@ std::string title_of(const voice& v, const pb::Task& task) {
     case pb::Task::DRAIN:
       return (task.back() ? "bring VMs back to " : "drain ") + v.node(task.node());
     case pb::Task::MOVE:
-      return "move " + subject + " to " + v.node(task.to());
+      return "migrate " + subject + " to " + v.node(task.to());
     case pb::Task::COPY:
-      return "copy of " + subject + " for " + v.node(task.to());
+      return "replication of " + subject + " to " + v.node(task.to());
     case pb::Task::VERIFY:
       return "disk verify " + subject;
     case pb::Task::SUSPEND:
@@ -29,7 +29,7 @@ std::string title_of(const voice& v, const pb::Task& task) {
       return "resume " + subject;
     case pb::Task::IMAGE:
       return "image add " + task.name();
-    case pb::Task::SNAPSHOT:  // "web@before" names its VM itself
+    case pb::Task::SNAPSHOT:  // a name like "web@before" already includes the VM
       return "snapshot " + task.name() +
              (task.name().find('@') == std::string::npos ? " of " + subject : "");
     case pb::Task::BACKUP:
@@ -47,7 +47,7 @@ std::string title_of(const voice& v, const pb::Task& task) {
   }
 }
 
-/// The other way round than about().
+/// Rebuilds the task's title from a reason that about() has built.
 std::string title_in(const voice& v, const reason& why) {
   pb::Task task;
   const auto kind = number_of(why, 1);
@@ -63,7 +63,7 @@ std::string title_in(const voice& v, const reason& why) {
 const char* bound_text(std::uint64_t how) {
   if (how == 0) return "is pinned to the node";
   if (how == 3) return "is suspended on the node";
-  return how == 1 ? "has a disk that cannot be copied to another node"
+  return how == 1 ? "has a disk that cannot be replicated to another node"
                   : "is stopped, and only this node has its disk";
 }
 
@@ -96,26 +96,27 @@ std::string of_task(const voice& v, const reason& why, const std::string& cause)
              (why.because().code() == reason::DISK_AWAY ? "cannot start: its disk is on the node"
                                                         : cause);
     case reason::WAITS_FOR_DISK:
-      return "disk " + with_tenant(name_of(why, 0), name_of(why, 1)) + " has a copy on the node";
+      return "disk " + with_tenant(name_of(why, 0), name_of(why, 1)) + " has a replica on the node";
     case reason::IS_MOVING:
-      return "moves to " + node();
+      return "is migrating to " + node();
     case reason::IS_BOUND:
       return bound_text(number_of(why, 0));
     case reason::FITS_NOWHERE:
       return "fits on no other node";
     case reason::HAS_ITS_TURN:
-      return "waits for its turn";
+      return "is waiting for its turn";
     case reason::LACKS_COPY:
-      return node() + " has only part of the disk";
+      return "the replica on " + node() + " is not yet in sync";
     case reason::IS_ENDING:
-      return "shuts down on " + node();
+      return "is shutting down on " + node();
     case reason::COPY_IS_HERE:
-      return std::string{"has a copy of its disk on the node"} +
-             (number_of(why, 0) == 0 ? "" : ", which moves only while the VM runs");
+      return std::string{"has a replica on the node"} +
+             (number_of(why, 0) == 0 ? ""
+                                     : ", which can be relocated only while the VM is running");
     case reason::DOES_NOT_RUN:
-      return "the VM does not run; this goes on when it does";
+      return "the VM is not running; the task continues when it starts";
     case reason::TASK_BEGUN:
-      return became(" has begun");
+      return became(" has started");
     case reason::TASK_DONE:
       return became(" is done");
     case reason::TASK_FAILED:
@@ -123,11 +124,11 @@ std::string of_task(const voice& v, const reason& why, const std::string& cause)
     case reason::TASK_CANCELLED:
       return became(" was cancelled");
     case reason::TASK_TO_STOP:
-      return became(" is told to stop");
+      return became(" is being cancelled");
     case reason::NODE_BEGAN_ANEW:
-      return node() + " was started again";
+      return node() + " was restarted";
     case reason::MOVE_CANCELLED:
-      return "its move was cancelled: it stays on " + node();
+      return "its migration was cancelled: it stays on " + node();
     case reason::CLUSTER_IS_NEW:
       return "the cluster was recovered or restored";
     default:

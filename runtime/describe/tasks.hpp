@@ -1,4 +1,4 @@
-// What tasks are called, what they wait for, and what has become of them.
+// Sentences about tasks: their titles, what they are waiting for, and their outcomes.
 #pragma once
 
 #include <string>
@@ -9,13 +9,14 @@
 
 namespace blixard::describe {
 
-/// One of the codes of what becomes of a task, with all that its sentence takes.
+/// Builds a reason with one of the TASK_ codes and the fields of the task that its sentence needs.
 [[nodiscard]] reason about(const pb::Task& task, reason::Code what);
 
 /// Fills in `what` and `waiting`.
 void put_words(pb::Task& task, const namer& names);
 
-/// For say(). Empty: the code is about no task.
+/// Returns an empty string for a code of another topic. `cause` is the sentence for
+/// `why.because()`.
 [[nodiscard]] std::string of_task(const voice& v, const reason& why, const std::string& cause);
 
 }  // namespace blixard::describe

@@ -1,5 +1,5 @@
-// Names and amounts in sentences. Integer arithmetic only: members of levels 0 and 1 have to write
-// the same.
+// Formats names and amounts for sentences. It uses only integer arithmetic, because at feature
+// levels 0 and 1 all members must produce identical text.
 #pragma once
 
 #include <cstdint>
@@ -10,11 +10,12 @@
 
 namespace blixard::describe {
 
-/// "512 MiB", "1.5 GiB", "0 B": one decimal where the amount is not whole, rounded down.
+/// Formats a size, such as "512 MiB", "1.5 GiB" or "0 B". Rounds down to one decimal.
 [[nodiscard]] std::string size_text(std::uint64_t bytes);
-/// In single quotes, at most 64 bytes of it; bytes that are not printable ASCII as \xNN.
+/// Puts the text in single quotes. Truncates it to 64 bytes, and escapes bytes that are not
+/// printable ASCII as \xNN.
 [[nodiscard]] std::string quote(std::string_view text);
-/// The first `max` bytes at most, cut between characters: the rest stays valid UTF-8.
+/// Truncates the text to at most `max` bytes without splitting a UTF-8 character.
 [[nodiscard]] std::string bounded(std::string_view utf8, std::size_t max);
 /// auto | qemu | process
 [[nodiscard]] std::string_view backend_name(pb::Backend b) noexcept;

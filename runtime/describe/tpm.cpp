@@ -5,11 +5,11 @@ namespace blixard::describe {
 std::string of_tpm_and_windows(const reason& why) {
   switch (why.code()) {
     case reason::LACKS_SWTPM:
-      return "lacks swtpm, which a TPM needs";
+      return "does not have swtpm, which is required for a TPM";
     case reason::GOT_NEW_TPM:
-      return "got a new TPM: the keys of the former one are gone";
+      return "got a new TPM: the keys in the previous one are lost";
     case reason::HAS_VIRTIO_DRIVER:
-      return "its guest has the virtio driver: its disk is virtio from the next start on";
+      return "its guest has the virtio driver: its disk switches to virtio at the next start";
     default:
       return {};
   }

@@ -1,4 +1,4 @@
-// Sentences about the TPM of a VM, and about Windows.
+// Sentences about a VM's TPM and about Windows guests.
 #pragma once
 
 #include <string>
@@ -7,7 +7,7 @@
 
 namespace blixard::describe {
 
-/// Empty: it is about something else.
+/// Returns an empty string for a code of another topic.
 [[nodiscard]] std::string of_tpm_and_windows(const reason& why);
 
 }  // namespace blixard::describe

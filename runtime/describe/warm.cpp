@@ -22,25 +22,25 @@ std::string of_warm_start(const voice& v, const reason& why, const std::string& 
       return "the VM differs from the saved one in " + what;
     }
     case reason::WARM_HOST_DIFFERS:
-      return "it was saved with " + name(0) + " " + name(1) + ", and " + v.node(number_of(why, 0)) +
-             " has " + (name(2).empty() ? "another" : name(2));
+      return "the memory was saved with " + name(0) + " " + name(1) + ", and " +
+             v.node(number_of(why, 0)) + " has " + (name(2).empty() ? "a different one" : name(2));
     case reason::WARM_FILE_DAMAGED:
       return "the memory file was damaged on " + v.node(number_of(why, 0)) +
-             ", and no node that is up has a good one";
+             ", and no node that is up has an intact copy";
     case reason::WARM_FILE_AWAY:
       return and_then("the memory file could not be fetched", why.said());
     case reason::WARM_DISK_USED:
-      return "its disks may have been written since";
+      return "its disks may have changed since the snapshot";
     case reason::WARM_NOT_TRIED:
-      return "its node did not try it";
+      return "its node did not attempt a warm start";
     case reason::WARM_SAID:
-      return why.said().empty() ? "it could not be loaded" : why.said();
+      return why.said().empty() ? "the memory could not be loaded" : why.said();
     case reason::WARM_OF_OTHER_TENANT:
-      return "a memory has its guest's secrets, and is only for VMs of the same tenant";
+      return "saved memory contains the guest's secrets, so only VMs of the same tenant may use it";
     case reason::WARM_IS_GONE:
       return "the snapshot has been deleted";
     case reason::WARM_NOT_COPIED:
-      return and_then("that memory can be resumed, but not copied",
+      return and_then("that memory can be resumed, but not cloned",
                       cause.empty() ? "its guest had no agent" : cause);
     default:
       return {};

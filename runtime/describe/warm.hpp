@@ -1,4 +1,4 @@
-// Sentences about guests that begin from the memory of a snapshot, or boot instead.
+// Sentences about warm starts from a snapshot's memory, and why a guest boots instead.
 #pragma once
 
 #include <string>
@@ -7,7 +7,8 @@
 
 namespace blixard::describe {
 
-/// Empty: it is about something else. `cause`: the sentence of pb::Why.because.
+/// Returns an empty string for a code of another topic. `cause` is the sentence for
+/// `why.because()`.
 [[nodiscard]] std::string of_warm_start(const voice& v, const reason& why,
                                         const std::string& cause);
 
