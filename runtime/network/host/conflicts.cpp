@@ -19,12 +19,13 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Sockets on these ports that wait for others, by inode: a table of /proc/net.
+/// Adds the listening sockets on the `wanted` ports to `out`, keyed by inode. `table` is a file in
+/// /proc/net.
 void find_listeners(const char* table, bool udp, const std::set<host_port>& wanted,
                     std::map<std::string, host_port>& out) {
   std::ifstream file{std::string{"/proc/net/"} + table};
   std::string line;
-  std::getline(file, line);  // titles
+  std::getline(file, line);  // skip the header line
   while (std::getline(file, line)) {
     std::istringstream words{line};
     std::string number, local, remote, state, skipped, inode;
@@ -54,7 +55,7 @@ std::set<host_port> wanted_ports(const picture& all, node_id self) {
 }
 
 std::set<std::uint16_t> hidden_ports(const picture& all, node_id self) {
-  std::map<std::uint32_t, std::uint64_t> published;  // by which VM
+  std::map<std::uint32_t, std::uint64_t> published;  // port -> id of the publishing VM
   all.each_vm([&](const pb::Vm& vm) {
     for (const auto& p : vm.spec().publish())
       if (!p.udp()) published.emplace(p.host(), vm.id());
@@ -76,7 +77,7 @@ std::map<host_port, std::string> taken_ports(const std::set<host_port>& wanted) 
   for (const char* table : {"tcp", "tcp6"}) find_listeners(table, false, wanted, sockets);
   for (const char* table : {"udp", "udp6"}) find_listeners(table, true, wanted, sockets);
   if (sockets.empty()) return out;
-  // On some the node itself answers its guests, at their links alone.
+  // The node itself serves DNS and DHCP on these ports, but only on the VM interfaces.
   const auto is_of_links = [](const host_port& p) {
     return p.number == 53 || (p.udp && p.number == 67);
   };
@@ -105,7 +106,7 @@ std::map<host_port, std::string> taken_ports(const std::set<host_port>& wanted) 
   return out;
 }
 
-// ---------------------------------------------------------------- addresses of others
+// ---------------------------------------------------------------- conflicting routes
 
 namespace {
 
@@ -115,7 +116,7 @@ struct foreign_route {
   std::string line;
 };
 
-/// Nothing: it is ours, or leads nowhere.
+/// Parses a line of `ip route`. Returns nullopt if the route is ours or discards its packets.
 std::optional<foreign_route> read_route(const std::string& line) {
   std::istringstream words{line};
   std::string to, word, shown;
@@ -140,8 +141,8 @@ std::optional<foreign_route> read_route(const std::string& line) {
   return out;
 }
 
-/// The narrower route has a packet: a wider one is in nobody's way, unless the host needs one of
-/// the subnet's addresses for it.
+/// The most specific route wins, so a route that is wider than the subnet conflicts only if its
+/// gateway is inside the subnet.
 bool is_in_the_way(const foreign_route& r, const ipv4_range& subnet) {
   return (subnet.has(r.to.first) && subnet.has(r.to.last)) ||
          (r.by_way_of && subnet.has(*r.by_way_of));
@@ -168,17 +169,18 @@ std::set<std::string> links_to_outside(std::string_view routes) {
 std::vector<std::string> settings_in_the_way(std::string_view routes) {
   std::vector<std::string> out;
   for (const auto& link : links_to_outside(routes)) {
-    // In this order: the setting for all links goes to 0 first, and is mended.
+    // Read the interface's setting first. When ip_forward is turned off, the interface's setting
+    // follows it, and the node repairs that case itself.
     if (kernel_has("ipv4/conf/" + link + "/forwarding") != "0" ||
         kernel_has("ipv4/ip_forward") != "1")
       continue;
     out.push_back("this host does not forward packets from " + link +
-                  ", so VMs get no answers from the outside: `sysctl net/ipv4/conf/" + link +
-                  "/forwarding=1` fixes that");
+                  ", so VMs receive no replies from external networks: `sysctl net/ipv4/conf/" +
+                  link + "/forwarding=1` fixes that");
   }
   if (kernel_has("ipv4/conf/all/arp_ignore") == "8")
     out.emplace_back(
-        "this host answers no ARP requests, so VMs do not find their gateway: "
+        "this host does not reply to ARP requests, so VMs cannot find their gateway: "
         "`sysctl net.ipv4.conf.all.arp_ignore=2` fixes that");
   return out;
 }

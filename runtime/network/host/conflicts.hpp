@@ -1,5 +1,6 @@
-// What others have on this host that is in the way of the VMs' network: programs on ports that VMs
-// publish, and routes to addresses of VMs (firewalls.hpp has more). They are left alone, and named.
+// Detects host configuration that conflicts with VM networking: programs that listen on published
+// ports, routes that overlap a VM subnet, and sysctls. Conflicts are reported, never fixed. Host
+// firewalls are checked in firewalls.hpp.
 #pragma once
 
 #include <map>
@@ -12,32 +13,34 @@
 
 namespace blixard::network {
 
-/// Ports of `wanted` on which a program of this host listens, and its name.
+/// Returns the ports in `wanted` on which a host program listens, each with the program's name.
 [[nodiscard]] std::map<host_port, std::string> taken_ports(const std::set<host_port>& wanted);
 
-/// The ports of this host that are to lead to VMs.
+/// Returns the host ports that should be forwarded to VMs.
 [[nodiscard]] std::set<host_port> wanted_ports(const picture& all, node_id self);
 
-/// Of 127.0.0.1 for a VM of this node, and published by another VM: a node in a namespace of its
-/// own cannot tell the two apart, and gives them to the latter.
+/// Returns the ports that a VM on this node forwards from 127.0.0.1 and that another VM publishes.
+/// A node in a private namespace cannot distinguish the two cases, so the published port wins.
 [[nodiscard]] std::set<std::uint16_t> hidden_ports(const picture& all, node_id self);
 
-/// `ip route`, of all tables: they have the host's own addresses, too. Blocks.
+/// Returns the output of `ip route` for all routing tables, which includes the host's own
+/// addresses. Blocks.
 [[nodiscard]] std::string routes_of_host();
-/// Those with a default route. `routes`: as routes_of_host().
+/// Returns the interfaces that have a default route. `routes` comes from routes_of_host().
 [[nodiscard]] std::set<std::string> links_to_outside(std::string_view routes);
-/// Settings of the kernel that cut VMs off and are not ours to change, a sentence each.
+/// Returns one message for each sysctl that disconnects VMs and that the node must not change.
 [[nodiscard]] std::vector<std::string> settings_in_the_way(std::string_view routes);
 
-/// Networks of which others have addresses on this host, by a route as narrow as the network or
-/// narrower, and a line about each: ours would take them away. Without the default network, where
-/// nodes have their addresses, there is none.
+/// Returns the networks whose subnet conflicts with a host route, each with a message. A route
+/// conflicts if it is as specific as the subnet or more so, because our routes would then divert
+/// its traffic. If the default network conflicts, all routed networks are unavailable, because the
+/// nodes have their addresses in it.
 [[nodiscard]] std::map<std::string, std::string> networks_of_others(
     const std::vector<std::shared_ptr<const pb::Network>>& networks, std::string_view routes);
 
-/// Bridges that VMs of this host are on.
+/// Returns the bridges to which VMs on this host are attached.
 [[nodiscard]] std::set<std::string> wanted_bridges(const picture& all, node_id self);
-/// The MTU of those that are there.
+/// Returns the MTU of each bridge in `wanted` that exists.
 [[nodiscard]] std::map<std::string, std::uint32_t> bridge_mtus(const std::set<std::string>& wanted);
 
 }  // namespace blixard::network

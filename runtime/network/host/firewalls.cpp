@@ -11,18 +11,18 @@
 namespace blixard::network {
 namespace {
 
-/// What becomes of a packet that is like no other.
+/// What a chain does with a packet that matches no conditional rule.
 enum class chain_verdict { goes_on, is_accepted, is_dropped };
 
 struct chain {
   bool is_input = false;
   bool is_forward = false;
-  bool drops = false;  // by its policy
+  bool drops = false;  // the chain's policy is `drop`
   std::vector<std::string> rules;
 };
 using chains = std::map<std::string, chain>;
 
-/// Words of a rule; what is in quotes is one.
+/// Splits a rule into words. A quoted string counts as one word.
 std::vector<std::string> words_of(std::string_view line) {
   std::vector<std::string> out;
   for (;;) {
@@ -35,7 +35,7 @@ std::vector<std::string> words_of(std::string_view line) {
   }
 }
 
-/// A rule without what only counts and logs.
+/// Returns the words of a rule without its leading `counter` and `log` statements.
 std::vector<std::string> essence_of(std::string_view rule) {
   static const std::set<std::string> details{"packets", "bytes", "prefix", "level",
                                              "group",   "flags", "snaplen"};
@@ -49,7 +49,7 @@ std::vector<std::string> essence_of(std::string_view rule) {
   return words;
 }
 
-/// `seen`: chains to which it has gone already, and which it has left.
+/// Evaluates chain `name`, following jumps. `seen` holds the chains that were already visited.
 chain_verdict follow(const chains& all, const std::string& name, std::set<std::string>& seen) {
   const auto it = all.find(name);
   if (it == all.end() || !seen.insert(name).second) return chain_verdict::goes_on;
@@ -66,13 +66,13 @@ chain_verdict follow(const chains& all, const std::string& name, std::set<std::s
       if (there != chain_verdict::goes_on) return there;
       if (what == "goto") break;
     }
-    // The rest is about some packets only.
+    // Any other rule is conditional and matches only some packets.
     may_have_returned = may_have_returned || (!words.empty() && words.back() == "return");
   }
   return it->second.drops ? chain_verdict::is_dropped : chain_verdict::goes_on;
 }
 
-/// One table, as nft lists it: what is in a chain stands further in than the chain.
+/// Parses the chains of one table. In nft's output, rules are indented by two tabs.
 chains chains_of(const std::string& table) {
   chains out;
   chain* now = nullptr;
@@ -92,11 +92,11 @@ chains chains_of(const std::string& table) {
   return out;
 }
 
-/// How administrators open it for good, program by program.
+/// The commands with which an administrator allows VM traffic in a particular firewall.
 struct opener {
-  std::string name;     // of the firewall; empty: one that has no program of its own
-  std::string in;       // what comes from VMs and other hosts
-  std::string through;  // what is forwarded
+  std::string name;     // firewall name; empty for plain nftables rules
+  std::string in;       // allows input from VMs and other hosts
+  std::string through;  // allows forwarded traffic
 };
 
 opener opener_of(const wall& w, const host& here) {
@@ -125,8 +125,8 @@ opener opener_of(const wall& w, const host& here) {
           forward + " iifname \"bx*\" accept` and " + forward + " oifname \"bx*\" accept`"};
 }
 
-/// The same for what stays on a bridge, which is forwarded from it to itself. firewalld lets that
-/// through by its own choice.
+/// Returns the command that allows traffic within a bridge, which netfilter sees as forwarded from
+/// the bridge to itself. firewalld already allows this traffic.
 std::string opener_of(const wall& w, const std::string& bridge) {
   if (w.text.find("chain ufw") != std::string::npos)
     return "`ufw route allow in on " + bridge + " out on " + bridge + "`";
@@ -134,7 +134,7 @@ std::string opener_of(const wall& w, const std::string& bridge) {
          "\" oifname \"" + bridge + "\" accept`";
 }
 
-/// Of which the firewalls of IPv4, or IPv6, see what stays on them.
+/// Returns the bridges whose bridged traffic passes through the tables of `family` (br_netfilter).
 std::set<std::string> bridges_seen_by(const std::string& family, const host& here) {
   const auto is_on = [](const std::string& setting) {
     std::string value;
@@ -151,7 +151,7 @@ std::set<std::string> bridges_seen_by(const std::string& family, const host& her
 }  // namespace
 
 std::optional<wall> wall_in(const std::string& table) {
-  // Behind a warning that another program manages it.
+  // nft may first print a warning that another program manages the table.
   const auto begin = table.starts_with("table ") ? 0 : table.find("\ntable ") + 1;
   const auto head = words_of(table.substr(begin, table.find('\n', begin) - begin));
   if (head.size() < 3 || head[0] != "table") return std::nullopt;
@@ -176,7 +176,7 @@ std::vector<std::string> error_reports_about(const wall& w, const host& here,
                                 : "the firewall of this host (" + opener.name + ")") +
            " drops ";
   };
-  // Somebody has mended it, there or in a chain that it calls.
+  // Look for exceptions that were already added, in this chain or in a chain that it calls.
   const bool lets_guests_in = has("iifname \"bx") || has("dport 67");
   const bool lets_hosts_in =
       w.table.starts_with("ip6 ") || has(" " + std::to_string(main_port(here)));
@@ -184,16 +184,16 @@ std::vector<std::string> error_reports_about(const wall& w, const host& here,
     out.push_back(whose(w.input) +
                   "incoming packets, so VMs get no address, no DNS answers and no traffic from "
                   "other hosts: " +
-                  opener.in + " let them through");
+                  opener.in + " allow this traffic");
   if (!w.forward.empty() && !has("oifname \"bx") && !(w.table == "inet firewalld" && has("\"bx")))
-    out.push_back(whose(w.forward) + "forwarded packets, which cuts VMs off: " + opener.through +
-                  " let them through");
+    out.push_back(whose(w.forward) + "forwarded packets, so VMs have no connectivity: " +
+                  opener.through + " allow this traffic");
   if (w.forward.empty() || w.table == "inet firewalld") return out;
   for (const auto& bridge : bridges)
     if (!has("iifname \"" + bridge + "\" oifname \"" + bridge + "\""))
       out.push_back(whose(w.forward) + "packets within the bridge '" + bridge +
-                    "' as well, which cuts its VMs off: " + opener_of(w, bridge) +
-                    " lets them through");
+                    "' as well, so its VMs have no connectivity: " + opener_of(w, bridge) +
+                    " allows this traffic");
   return out;
 }
 

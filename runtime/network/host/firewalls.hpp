@@ -1,9 +1,8 @@
-// Firewalls of others on this host that cut VMs off, and the lines that let VMs through.
+// Detects other firewalls on the host that block VM traffic, and suggests commands that allow it.
 //
-// A packet has to get past every table: an `accept` in ours does not help where another one drops
-// it. One does so where a chain that sees what comes to the host, or what is forwarded, ends in
-// "drop" or "reject" for whatever no rule knows: by its policy (ufw, Docker), or by its last rule
-// (firewalld).
+// A packet must pass every nftables table, so an `accept` in our table does not help if another
+// table drops the packet. A table blocks VMs if its input or forward chain drops or rejects packets
+// by default, either through the chain policy (ufw, Docker) or through its last rule (firewalld).
 #pragma once
 
 #include <optional>
@@ -15,24 +14,25 @@
 
 namespace blixard::network {
 
-/// A table in which such chains are.
+/// An nftables table whose input or forward chain drops packets by default.
 struct wall {
-  std::string table;    // "ip filter"
-  std::string input;    // the chain of what comes to the host itself; empty: that is let in
-  std::string forward;  // of what it forwards
-  std::string text;     // the table, as nft lists it
+  std::string table;    // family and name, such as "ip filter"
+  std::string input;    // name of the blocking input chain; empty if there is none
+  std::string forward;  // name of the blocking forward chain; empty if there is none
+  std::string text;     // output of `nft list table`
   friend bool operator==(const wall&, const wall&) = default;
 };
 
-/// Of `nft list table`; nothing: it lets through what it does not know.
+/// Parses the output of `nft list table`. Returns nullopt if the table accepts packets by default.
 [[nodiscard]] std::optional<wall> wall_in(const std::string& table);
 
-/// Why VMs do not get past it, and what mends that; empty: somebody has mended it. `bridges`: those
-/// with VMs on them of which it sees what goes from one link to another (br_netfilter).
+/// Returns messages that explain how the table blocks VMs and how to fix it. The result is empty if
+/// the table already has exceptions for VMs. `bridges` lists the bridges with VMs whose bridged
+/// traffic also passes through the table (br_netfilter).
 [[nodiscard]] std::vector<std::string> error_reports_about(
     const wall& w, const host& here, const std::set<std::string>& bridges = {});
 
-/// About all of this host. Asks the tools; blocks.
+/// Checks all tables on this host and returns their messages. Runs `nft` and blocks.
 [[nodiscard]] std::vector<std::string> firewalls_in_the_way(const host& here);
 
 }  // namespace blixard::network

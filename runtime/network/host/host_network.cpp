@@ -25,10 +25,11 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr auto gather_for = 20ms;  // changes come in groups
-/// So many VMs together can fill the host's table of connections.
+constexpr auto gather_for = 20ms;  // changes usually arrive in bursts
+/// Each VM may use 1/N of the host's conntrack table.
 constexpr std::uint32_t guests_that_fill = 4;
-/// What bounds each VM, which a kernel may not have. Only tried.
+/// The nftables features that the per-VM limits need, which some kernels lack. This table is only
+/// checked with `nft -c`, never installed.
 constexpr const char* bounds = R"(table ip blixard_try {
   set a { type ifname; size 1; flags dynamic,timeout; timeout 1m; }
   set b { type ipv4_addr; size 1; flags dynamic; }
@@ -38,17 +39,17 @@ constexpr const char* bounds = R"(table ip blixard_try {
   }
 }
 )";
-/// A host on which something changes all the time is not looked at more often.
+/// The minimum interval between checks, for hosts whose configuration changes constantly.
 constexpr auto between_updates = 500ms;
-constexpr auto between_updates_at_most = 10s;  // where a look takes long
-/// So many looks are at what the kernel tells of, before one that is at everything all the same.
+constexpr auto between_updates_at_most = 10s;  // upper bound if checks are slow
+/// Every Nth poll is a full check that also covers what the kernel should have announced.
 constexpr unsigned looks_without_updates = 6;
-/// Of what the cluster is told about this host's troubles; the log has all.
+/// Limits the size of the problems that are reported to the cluster. The log has all of them.
 constexpr std::size_t problems_max_bytes = 1500;
-constexpr std::size_t failed_max_bytes = 300;  // of the ports that cannot be had
-/// Always the same words: each change of them is a command to all nodes, and the tools name lines
-/// of their input.
-constexpr const char* refused = "the host refuses part of the network setup: see the node's log";
+constexpr std::size_t failed_max_bytes = 300;  // limits the message about unavailable ports
+/// The text is constant because every change to it is replicated to all nodes. The tools' own
+/// messages vary, because they cite input lines.
+constexpr const char* refused = "part of the network setup failed on this host: see the node's log";
 
 }  // namespace
 
@@ -80,8 +81,7 @@ void host_network::stop() {
 }
 
 void host_network::on_uplink(const std::string& problem) {
-  note_(problem.empty() ? "info" : "warn",
-        problem.empty() ? "slirp4netns has been started again" : problem);
+  note_(problem.empty() ? "info" : "warn", problem.empty() ? "slirp4netns was restarted" : problem);
   {
     const std::scoped_lock hold{mutex_};
     uplink_problem_ = problem;
@@ -93,7 +93,7 @@ void host_network::on_uplink(const std::string& problem) {
 void host_network::hear(state::host_view now, bool is_current) {
   {
     const std::scoped_lock hold{mutex_};
-    // By a part of the VMs the links of the others, which run, would be of no use.
+    // A partly replayed log lacks some running VMs, whose interfaces would be disconnected.
     if ((!heard_.nodes && !is_current) || now == heard_) return;
     std::swap(heard_, now);
   }
@@ -121,7 +121,7 @@ std::string host_network::probe_port(ipv4 address, std::uint16_t port) const {
     }}.join();
   else
     look();
-  return "node " + std::to_string(here_.self.value()) + " has tried port " + std::to_string(port) +
+  return "node " + std::to_string(here_.self.value()) + " tested port " + std::to_string(port) +
          " of " + to_text(address) + ": " + std::string{meaning_of(answer)};
 }
 
@@ -141,7 +141,7 @@ void host_network::run() {
   for (occasion o; wait(o); o = {}) attend_to(std::move(o));
 }
 
-/// False: this is to end.
+/// Waits for the next wakeup. Returns false if the thread must stop.
 bool host_network::wait(occasion& out) {
   const auto begin = steady::now();
   const bool hears_tables = begin >= next_tables_;
@@ -159,10 +159,10 @@ bool host_network::wait(occasion& out) {
   eventfd_t times = 0;
   (void)::eventfd_read(wake_.get(), &times);
   out.is_time = steady::now() >= next_look_;
-  if (hears_tables) updates_->take_tables(out.told);
-  if (hears_rest) updates_->take_rest(out.told);
+  if (hears_tables) updates_->take_tables(out.changes);
+  if (hears_rest) updates_->take_rest(out.changes);
   const std::scoped_lock hold{mutex_};
-  out.heard = heard_;
+  out.view = heard_;
   out.uplink_is_new = std::exchange(uplink_is_new_, false);
   return !stopping_;
 }
@@ -177,40 +177,40 @@ bool host_network::is_urgent() {
 void host_network::attend_to(occasion&& o) {
   const auto begin = steady::now();
   if (o.is_time) next_look_ = begin + look_every_;
-  if (o.told.of_table) next_tables_ = begin + between_updates;
-  // Now and then also what the kernel should have told of.
+  if (o.changes.of_table) next_tables_ = begin + between_updates;
+  // Occasionally also check for changes that the kernel should have announced.
   const bool is_turn =
       o.is_time && (!updates_->hears_all() || ++looks_ % looks_without_updates == 0);
-  const bool has_updates = o.told.of_table || o.told.of_rest;
-  if (o.told.of_others) reconciler_.hear_tables();
+  const bool has_updates = o.changes.of_table || o.changes.of_rest;
+  if (o.changes.of_others) reconciler_.hear_tables();
   auto missing = o.is_time || has_updates ? reconciler_.find_missing(is_turn) : std::set<part>{};
-  if (o.is_time || o.told.of_rest) reconciler_.own_taps();
-  // What the tools have refused is tried again at each look.
+  if (o.is_time || o.changes.of_rest) reconciler_.own_taps();
+  // Steps that failed are retried at every poll.
   const bool tries_again = o.is_time && !last_error_report_.empty();
-  // Before anything is thought about: until then VMs have no walls.
+  // Restore the table before anything else, because VMs have no firewall until then.
   const bool has_no_firewall = missing.contains(part::table);
   if (has_no_firewall) carry_out();
   const bool all_is_new = !picture_.nodes;
-  bool changed = take_in(std::move(o.heard)) || o.uplink_is_new;
-  const bool at_routes = o.is_time || o.told.of_rest || all_is_new;
+  bool changed = take_in(std::move(o.view)) || o.uplink_is_new;
+  const bool at_routes = o.is_time || o.changes.of_rest || all_is_new;
   if (changed || at_routes) changed = look_around(changed || o.is_time, at_routes) || changed;
-  if (o.told.of_rest)
+  if (o.changes.of_rest)
     next_rest_ = begin + std::clamp<steady::duration>(10 * (steady::now() - begin), between_updates,
                                                       between_updates_at_most);
   if (changed || tries_again)
     work();
   else if (!missing.empty() && !has_no_firewall)
     carry_out();
-  if (o.told.is_guess) missing.erase(part::table);  // nobody is blamed for that
-  tell_of_missing(missing, o.told);
+  if (o.changes.is_guess) missing.erase(part::table);  // there is no evidence of interference
+  tell_of_missing(missing, o.changes);
   look_at_firewalls(o, is_turn);
 }
 
-void host_network::tell_of_missing(const std::set<part>& missing, const updates& told) {
+void host_network::tell_of_missing(const std::set<part>& missing, const network_changes& changes) {
   const auto now = steady::now();
   for (const auto what : missing) {
-    const auto by = told.by.find(what);
-    const auto who = by == told.by.end() ? std::string{} : by->second;
+    const auto by = changes.by.find(what);
+    const auto who = by == changes.by.end() ? std::string{} : by->second;
     std::string why;
     if (what == part::forwarding)
       for (const auto& f : all_forwarding)
@@ -231,7 +231,8 @@ bool host_network::take_in(state::host_view&& now) {
   return !same;
 }
 
-/// Programs and routes come and go. True: something follows from it for our part.
+/// Checks the host's listening ports, routes and bridges. Returns true if the plan must be
+/// recomputed.
 bool host_network::look_around(bool at_ports, bool at_routes) {
   auto taken = at_ports ? taken_ports(wanted_ports(picture_, here_.self)) : here_.taken;
   if (space_)
@@ -269,7 +270,7 @@ bool host_network::look_around(bool at_ports, bool at_routes) {
   return before != here_;
 }
 
-/// What it is besides a host of VMs.
+/// Reads the kernel's capabilities and limits, and the host's other networks.
 void host_network::look_at_host() {
   if (!std::exchange(knows_kernel_, true))
     here_.counts_guests = run_tool({find_tool("nft"), "-c", "-f", "-"}, bounds).ok();
@@ -277,7 +278,7 @@ void host_network::look_at_host() {
   std::uint32_t most = 0;
   std::from_chars(room.data(), room.data() + room.size(), most);
   if (most != 0) here_.connections_max = std::max(most / guests_that_fill, 256U);
-  if (space_) return;  // there is nothing else
+  if (space_) return;  // a private namespace has no other networks
   here_.cloud_router = cloud_router(routes_);
   const auto there = read_kernel_state();
   if (!there) return;
@@ -289,20 +290,22 @@ void host_network::look_at_host() {
     if (const auto& l = there->links.at(name); l.kind == "bridge") here_.bridge_macs[name] = l.mac;
 }
 
-/// A VM that has as many connections as it may gets no new ones, and nobody there would know why.
+/// Reports when a VM has reached its connection limit, because the cause is invisible in the guest.
 std::vector<std::string> host_network::crowded() {
   const auto refused_now = refused_flows();
   if (refused_now <= std::exchange(refused_, refused_now)) return {};
-  return {"a VM here has too many connections and gets no new ones: a VM may have " +
-          std::to_string(here_.connections_max) +
-          ", divided equally among its addresses; raise `sysctl net.netfilter.nf_conntrack_max` to "
-          "allow more"};
+  return {
+      "a VM on this node has reached its connection limit, so new connections are rejected: the "
+      "limit per VM is " +
+      std::to_string(here_.connections_max) +
+      ", divided equally among its addresses; raise `sysctl net.netfilter.nf_conntrack_max` to "
+      "allow more"};
 }
 
-/// Nothing follows from them but a word.
+/// Checks for blocking firewalls. The result is only reported and does not affect the plan.
 void host_network::look_at_firewalls(const occasion& o, bool is_turn) {
   if (is_turn && here_.counts_guests) tell_of(crowded_, crowded());
-  firewalls_changed_ = firewalls_changed_ || o.told.of_others || is_turn;
+  firewalls_changed_ = firewalls_changed_ || o.changes.of_others || is_turn;
   if (knows_firewalls_ && !(o.is_time && firewalls_changed_)) return;
   knows_firewalls_ = picture_.has_vms();
   firewalls_changed_ = false;
@@ -349,14 +352,15 @@ void host_network::work() {
 }
 
 void host_network::carry_out() {
-  // What is published no longer is shut before the table changes, and what is new opens after it:
-  // in between the port would lead from the LAN to a VM that has it on 127.0.0.1.
+  // Close ports that are no longer published before the table changes, and open new ports
+  // afterwards. Otherwise a port could briefly expose to the LAN a VM that forwards it only from
+  // 127.0.0.1.
   const auto ways = space_ ? ways_in(plan_.has_overlay) : std::set<way_in>{};
   if (space_) space_->way_out().keep_only(ways);
   auto error_report = reconciler_.carry_out(plan_, here_);
   std::vector<std::string> told;
   if (!error_report.empty()) told.emplace_back(refused);
-  if (const auto updates = reconciler_.take_updates(); !updates.empty()) note_("info", updates);
+  if (const auto notices = reconciler_.take_notices(); !notices.empty()) note_("info", notices);
   if (space_)
     if (const auto failed = space_->way_out().let_in(ways); !failed.empty()) {
       error_report += (error_report.empty() ? "" : "; ") + failed;
@@ -365,9 +369,9 @@ void host_network::carry_out() {
   responder_.serve(std::make_shared<const directory>(picture_, here_));
   if (error_report != last_error_report_) {
     if (error_report.empty())
-      note_("info", "the network of the VMs works again");
+      note_("info", "VM networking has recovered");
     else
-      note_("warn", "the network of the VMs: " + error_report);
+      note_("warn", "VM network setup failed: " + error_report);
   }
   last_error_report_ = std::move(error_report);
   const std::scoped_lock hold{mutex_};

@@ -5,7 +5,7 @@
 namespace blixard::network {
 namespace {
 
-/// What ends it, where the program is known for it.
+/// Returns advice on how to stop the interference, or an empty string if there is none.
 std::string cure(part what, const std::string& by) {
   const auto is_by = [&](std::string_view name) { return by.find(name) != std::string::npos; };
   if (what == part::table)
@@ -26,9 +26,9 @@ std::string_view name_of(part what) noexcept {
     case part::table:
       return "the node's nftables table";
     case part::links:
-      return "links of VMs";
+      return "VM interfaces";
     case part::routes:
-      return "addresses and routes of VMs";
+      return "VM addresses and routes";
     case part::forwarding:
       return "packet forwarding";
   }

@@ -1,5 +1,5 @@
-// What other programs of this host undo of the VMs' network again and again, who it probably is,
-// and what ends it. Once is nobody's business: it is made again, and the log says so. Pure.
+// Tracks other programs that repeatedly remove parts of the VM network, and reports the likely
+// program and a fix. A single removal is only repaired and logged. Pure.
 #pragma once
 
 #include <chrono>
@@ -14,26 +14,28 @@ namespace blixard::network {
 class undone {
  public:
   using time_point = std::chrono::steady_clock::time_point;
-  /// So often within so long is "again and again", which is said until it has rested for as long.
+  /// This many removals within this period count as repeated interference. The problem is reported
+  /// until a full period passes without a removal.
   static constexpr int often = 3;
   static constexpr std::chrono::minutes within{10};
 
-  /// `by`: who it probably was; empty: nobody knows. `why`: what is known besides, as a sentence's
-  /// end. True: the log has room for a line about it.
+  /// Records a removal. `by` is the likely program, or empty if unknown. `why` is an optional
+  /// explanation that is appended to the message. Returns true if the removal should be logged,
+  /// which is the case until the interference is reported as a problem.
   bool note(part what, const std::string& by, const std::string& why, time_point now);
-  /// For a person, one sentence each; the same words for the same trouble.
+  /// Returns one message per problem. The text stays the same while the problem lasts.
   [[nodiscard]] std::vector<std::string> sentences(time_point now) const;
 
  private:
   struct record {
-    std::vector<time_point> times;  // the last few
+    std::vector<time_point> times;  // the most recent removals
     bool is_said = false;
     std::string by, why;
   };
   std::map<part, record> all_;
 };
 
-/// In "NAME is there again", "... again and again".
+/// Returns the name that log lines and problem messages use for `what`.
 [[nodiscard]] std::string_view name_of(part what) noexcept;
 
 }  // namespace blixard::network

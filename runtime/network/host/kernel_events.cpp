@@ -2,7 +2,7 @@
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
-// Behind the one above, which they make room for.
+// Include the kernel headers after <netinet/in.h>, so that they do not redefine its types.
 #include <linux/fib_rules.h>
 #include <linux/if_addr.h>
 #include <linux/netconf.h>
@@ -27,10 +27,10 @@ attributes behind(std::size_t head, const kernel_message& m) {
   return attributes{m.body.substr(std::min(m.body.size(), head))};
 }
 
-/// It stands behind the messages of a change, and says whose that was.
+/// A NEWGEN message ends each transaction and identifies the process that made it.
 bool ends_change(const kernel_message& m) { return (m.type & 0xFFU) == NFT_MSG_NEWGEN; }
 
-/// All messages about a table begin with its name.
+/// Every message about a table has the table's name as its first attribute.
 bool is_about_our_table(const kernel_message& m) {
   const auto family = read_as<nfgenmsg>(m.body).nfgen_family;
   return (family == NFPROTO_IPV4 || family == NFPROTO_IPV6 || family == NFPROTO_BRIDGE) &&
@@ -42,7 +42,8 @@ std::string link_name(unsigned index) {
   return ::if_indextoname(index, name.data()) == nullptr ? std::string{} : name.data();
 }
 
-/// What has gone of ours; nothing: it is about something else.
+/// Returns true if the message reports that one of our objects was removed or disabled, and sets
+/// `what` to its kind.
 bool takes_away(const kernel_message& m, part& what) {
   switch (m.type) {
     case RTM_DELROUTE:
@@ -74,7 +75,7 @@ bool takes_away(const kernel_message& m, part& what) {
 std::string name_of_process(std::uint32_t pid, std::string known) {
   const auto directory = "/proc/" + std::to_string(pid) + "/";
   if (known.empty()) std::getline(std::ifstream{directory + "comm"}, known);
-  // Its control group ends with the service: "0::/system.slice/nftables.service".
+  // The cgroup path ends with the service name: "0::/system.slice/nftables.service".
   constexpr std::string_view service = ".service";
   std::string group;
   std::getline(std::ifstream{directory + "cgroup"}, group);
@@ -97,9 +98,9 @@ kernel_events::kernel_events() : tables_(NETLINK_NETFILTER), rest_(NETLINK_ROUTE
   for (const unsigned group : {RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE}) (void)rest_.join(group);
 }
 
-void kernel_events::take_tables(updates& out) {
+void kernel_events::take_tables(network_changes& out) {
   bool is_hurt = false;
-  const auto hear = [&](const kernel_message& m) {
+  const auto on_message = [&](const kernel_message& m) {
     const auto all = behind(sizeof(nfgenmsg), m);
     if (ends_change(m)) {
       if (std::exchange(is_hurt, false))
@@ -112,23 +113,23 @@ void kernel_events::take_tables(updates& out) {
     out.of_table = out.of_table || is_our_own;
     out.of_others = out.of_others || !is_our_own;
   };
-  if (tables_.take_updates(hear)) return;
+  if (tables_.take_updates(on_message)) return;
   out.is_guess = !out.of_table;
   out.of_table = out.of_others = true;
 }
 
-void kernel_events::take_rest(updates& out) {
-  const auto hear = [&](const kernel_message& m) {
+void kernel_events::take_rest(network_changes& out) {
+  const auto on_message = [&](const kernel_message& m) {
     out.of_rest = true;
     part what{};
     if (!takes_away(m, what)) return;
     auto& by = out.by[what];
     if (by.empty()) by = name_of_sender(m.sender);
   };
-  if (!rest_.take_updates(hear)) out.of_rest = true;
+  if (!rest_.take_updates(on_message)) out.of_rest = true;
 }
 
-// ---------------------------------------------------------------- whose change it was
+// ---------------------------------------------------------------- table_watch
 
 table_watch::table_watch() : tables_(NETLINK_NETFILTER) { (void)tables_.join(NFNLGRP_NFTABLES); }
 
@@ -148,7 +149,7 @@ void table_watch::listen() { has_harm_ = count() != 0U || has_harm_; }
 
 void table_watch::end_own(bool has_worked) {
   const auto changes = count();
-  // Writing it again would lose news again.
+  // Rewriting the table here would only overflow the buffer again.
   has_doubt_ = has_doubt_ || !changes;
   has_harm_ = has_harm_ || changes.value_or(0) > (has_worked ? 1U : 0U);
 }

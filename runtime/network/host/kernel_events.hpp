@@ -1,6 +1,6 @@
-// News of what other programs do to this host's network, as soon as it has happened: the kernel
-// tells of tables of nftables, links, addresses, routes and of forwarding. What it says is a reason
-// to look, not what is there: much of it is about our own work.
+// Receives netlink notifications about changes to the host's nftables tables, interfaces,
+// addresses, routes and forwarding settings. A notification only triggers a check of the actual
+// state, because many notifications are caused by the node's own changes.
 #pragma once
 
 #include <cstdint>
@@ -13,30 +13,30 @@
 
 namespace blixard::network {
 
-/// Of what a node makes on its host.
+/// The kinds of objects that a node configures on its host.
 enum class part { table, links, routes, forwarding };
 
-struct updates {
-  bool of_table = false;   // our own in nftables has changed, by whoever, or may have
-  bool is_guess = false;   // of_table only because some news were lost
-  bool of_others = false;  // tables of others have changed: firewalls
-  bool of_rest = false;    // links, addresses, routes, settings, of whoever
-  /// Who has taken something of ours away, as far as that can be known.
+struct network_changes {
+  bool of_table = false;   // our nftables table has changed, or may have
+  bool is_guess = false;   // of_table is set only because notifications were lost
+  bool of_others = false;  // another program's table, such as a firewall, has changed
+  bool of_rest = false;    // an interface, address, route or sysctl has changed
+  /// The program that removed each kind of object, where it is known.
   std::map<part, std::string> by;
 };
 
 class kernel_events {
  public:
-  /// Of the calling thread's network namespace.
+  /// Watches the calling thread's network namespace.
   kernel_events();
 
-  /// Adds what has come since: of tables, or of the rest.
-  void take_tables(updates& out);
-  void take_rest(updates& out);
-  /// For poll(); -1: there is none.
+  /// These add the pending nftables and routing notifications, respectively, to `out`.
+  void take_tables(network_changes& out);
+  void take_rest(network_changes& out);
+  /// File descriptors for poll(); -1 if the socket could not be opened.
   [[nodiscard]] int tables() const noexcept { return tables_.fd(); }
   [[nodiscard]] int rest() const noexcept { return rest_.fd(); }
-  /// False: only who looks by himself finds out.
+  /// Returns false if a subscription failed, so that some changes are found only by polling.
   [[nodiscard]] bool hears_all() const noexcept { return hears_all_; }
 
  private:
@@ -44,39 +44,43 @@ class kernel_events {
   bool hears_all_ = true;
 };
 
-/// Tells what others do to our tables of nftables from what we do ourselves. The kernel has told of
-/// a change before its `nft` ends, and a run of `nft` is one change. So they are counted, and no
-/// pid is needed: the kernel gives those of another pid namespace.
+/// Distinguishes other programs' changes to our nftables tables from our own. Each run of `nft` is
+/// one transaction, and the kernel sends its notification before `nft` exits, so counting
+/// transactions is enough. The pid in a notification cannot be used, because it may belong to
+/// another pid namespace.
 class table_watch {
  public:
-  /// Of the calling thread's network namespace.
+  /// Watches the calling thread's network namespace.
   table_watch();
 
-  /// Takes what has come since. Often enough, or the kernel drops some.
+  /// Reads pending notifications. Call it often, or the kernel drops some of them.
   void listen();
-  /// Around each run of `nft` that changes our tables.
+  /// Call these before and after each run of `nft` that changes our tables.
   void begin_own() { listen(); }
   void end_own(bool has_worked);
 
-  /// Whether others have changed them since the last call, or may have.
+  /// Returns true if another program has, or may have, changed our tables since the last call.
   [[nodiscard]] bool take_harm();
-  /// Whether a change of our own was too large to be heard, and may hide one of others.
+  /// Returns true if one of our own changes overflowed the socket buffer since the last call, which
+  /// may have hidden a change by another program.
   [[nodiscard]] bool take_doubt() { return std::exchange(has_doubt_, false); }
 
  private:
-  /// Changes of our tables. Nothing: news were lost.
+  /// Returns the number of transactions that changed our tables, or nullopt if notifications were
+  /// lost.
   [[nodiscard]] std::optional<unsigned> count();
 
   netlink tables_;
   bool has_harm_ = false, has_doubt_ = false;
 };
 
-/// Who has sent a command by that netlink port, as name_of_process(). It is the pid of who has
-/// opened the socket, and systemd opens that of systemd-networkd. `networkd`: there if that runs.
+/// Returns name_of_process() for the sender of a netlink message. The netlink port is the pid of
+/// the process that opened the socket. systemd opens the socket for systemd-networkd, so port 1
+/// means systemd-networkd if the path `networkd` exists.
 [[nodiscard]] std::string name_of_sender(std::uint32_t port,
                                          const char* networkd = "/run/systemd/netif");
-/// A process, for a person: the service that it is a part of, or its program. Empty: it has gone.
-/// `known`: its program, where that is known already.
+/// Returns a display name for a process: its systemd service, or else its program. The result is
+/// empty if the process has exited. `known` is the program's name if the caller already has it.
 [[nodiscard]] std::string name_of_process(std::uint32_t pid, std::string known = {});
 
 }  // namespace blixard::network

@@ -1,5 +1,5 @@
-// Settings of the kernel's network, below /proc/sys/net: those of links, and what makes a host
-// forward packets.
+// Reads and writes the network sysctls under /proc/sys/net: per-interface settings and packet
+// forwarding.
 #pragma once
 
 #include <array>
@@ -8,15 +8,15 @@
 
 namespace blixard::network {
 
-/// True: it is so now.
+/// Writes a sysctl. `where` is relative to /proc/sys/net. Returns true on success.
 bool set_kernel(std::string_view where, std::string_view value);
-/// Empty: there is no such setting.
+/// Reads a sysctl. Returns an empty string if it does not exist.
 [[nodiscard]] std::string kernel_has(std::string_view where);
 
 struct forwarding {
   std::string_view setting;
-  std::string_view name;     // as sysctl has it
-  std::string_view was_off;  // the word at a link of ours that it did not before us
+  std::string_view name;     // in the dotted notation of sysctl(8)
+  std::string_view was_off;  // stored in an interface alias if the node enabled the setting
   bool is_ipv6 = false;
 };
 inline constexpr std::array all_forwarding{
@@ -24,9 +24,11 @@ inline constexpr std::array all_forwarding{
     forwarding{"ipv6/conf/all/forwarding", "net.ipv6.conf.all.forwarding", " ipv6 forwarding was 0",
                true}};
 
-/// What a link of ours has: no IPv6 addresses but those that it is given, and no routers but us.
+/// Enables or disables IPv6 on one of our interfaces. Also turns off automatic addresses and router
+/// advertisements on it.
 void allow_ipv6(const std::string& link, bool has_it);
-/// A host that forwards hears no routers any more, unless it is told to all the same.
+/// Changes accept_ra from 1 to 2 on all interfaces. Otherwise the host would ignore router
+/// advertisements once it forwards packets.
 void keep_hearing_routers();
 
 }  // namespace blixard::network

@@ -2,7 +2,7 @@
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
-// Behind the one above, which they make room for.
+// Include the kernel headers after <netinet/in.h>, so that they do not redefine its types.
 #include <linux/fib_rules.h>
 #include <linux/if_addr.h>
 #include <linux/if_link.h>
@@ -23,10 +23,10 @@
 namespace blixard::network {
 namespace {
 
-constexpr int tries = 5;  // others change it meanwhile
+constexpr int tries = 5;  // a concurrent change interrupts a dump
 constexpr std::uint32_t usual_metric6 = 1024;
 
-/// Empty: none that is known here.
+/// Formats an IPv4 or IPv6 address. Returns an empty string for any other length.
 std::string address_text(std::string_view bytes) {
   std::array<char, INET6_ADDRSTRLEN> text{};
   const int family = bytes.size() == 4 ? AF_INET : AF_INET6;
@@ -34,7 +34,7 @@ std::string address_text(std::string_view bytes) {
   return ::inet_ntop(family, bytes.data(), text.data(), text.size());
 }
 
-/// The setting of that number among those that a link has for IPv4, or IPv6.
+/// Returns element `index` of an interface's IPv4 or IPv6 devconf array.
 int setting(std::string_view all, std::size_t index) {
   return all.size() >= (index + 1) * sizeof(int) ? read_as<int>(all.substr(index * sizeof(int)))
                                                  : 0;
@@ -47,7 +47,7 @@ class reader {
     const auto addresses = [this](const auto& m) { add_address(m); };
     const auto routes = [this](const auto& m) { add_route(m); };
     const auto neighbours = [this](const auto& m) { add_neighbour(m); };
-    // Names of links are in all the rest.
+    // Read the interfaces first, because all other objects refer to their names.
     bool is_whole =
         list(RTM_GETLINK, ifinfomsg{}, links) && list(RTM_GETADDR, ifaddrmsg{}, addresses);
     for (const std::uint8_t family : {AF_INET, AF_INET6}) {
@@ -72,7 +72,7 @@ class reader {
     return kernel_.list(type, raw_bytes(head), each);
   }
 
-  /// What stands behind hardware addresses on the link between the hosts, where there is one.
+  /// Lists the forwarding database (FDB) of the VXLAN interface, if that interface exists.
   bool list_forwarding(const netlink::listener& each) {
     const auto link = out_.links.find(overlay);
     if (link == out_.links.end()) return true;
@@ -166,10 +166,10 @@ class reader {
 
   netlink kernel_{NETLINK_ROUTE};
   kernel_state out_;
-  std::map<unsigned, std::string> names_;  // of links
+  std::map<unsigned, std::string> names_;  // interface names by index
 };
 
-/// Of "link set dev NAME WHAT VALUE ... up".
+/// Returns true if the interface matches the command "link set dev NAME KEY VALUE ... up".
 bool is_so(const kernel_state& all, const std::string& line) {
   std::istringstream words{line};
   std::string word, value;
@@ -215,7 +215,7 @@ std::set<std::string> networks_of_host(const kernel_state& all,
   const auto leads_out = [&](const link_state& l) {
     return l.kind != "bridge" && std::ranges::find(ends_here, l.kind) == ends_here.end();
   };
-  // Of a bridge with VMs and containers of others the parts are taps and such pairs.
+  // A bridge that only connects VMs and containers has just taps and veth pairs as ports.
   const auto has_way_out = [&](const link_state& bridge) {
     return std::ranges::any_of(all.links, [&](const auto& l) {
       return l.second.master == bridge.index && l.second.kind != "tun" && leads_out(l.second);

@@ -1,6 +1,6 @@
-// What there is on this host of what a node makes: links, and addresses, neighbours and routes in
-// the very lines that would make them (plan.hpp), so that a plan and the host are compared as
-// texts.
+// Reads the host's current interfaces, addresses, neighbours and routes from the kernel. All but
+// the interfaces are represented as the `ip` commands that would create them (plan.hpp), so the
+// host can be compared with a plan as text.
 #pragma once
 
 #include <cstdint>
@@ -15,40 +15,41 @@ namespace blixard::network {
 
 struct link_state {
   unsigned index = 0;
-  std::string kind;     // "tun", "bridge", ...; empty: a device
-  unsigned master = 0;  // the link that it is a part of: a bridge, ...; 0: none
-  bool is_up = false;   // as it was told; a cable may be missing all the same
+  std::string kind;     // "tun", "bridge", ...; empty for a physical device
+  unsigned master = 0;  // index of the bridge or other master; 0 if there is none
+  bool is_up = false;   // administrative state, regardless of carrier
   std::uint32_t mtu = 0;
-  std::string mac;  // as text
+  std::string mac;  // hexadecimal, with colons
   std::string alias;
-  bool answers_for_others = false;  // ARP
+  bool answers_for_others = false;
   int arp_ignore = 0;
   bool forwards4 = false, forwards6 = false;
-  bool takes_localhost = false;  // packets to and from 127.0.0.0/8
+  bool takes_localhost = false;  // allows packets to and from 127.0.0.0/8
   bool has_ipv6 = false;
-  bool hears_routers = false;  // of IPv6
-  bool filters_vlans = false;  // a bridge
-  bool has_owner = true;       // of a tap: nobody else opens it, but root
+  bool hears_routers = false;  // accepts IPv6 router advertisements
+  bool filters_vlans = false;  // bridges only
+  bool has_owner = true;       // taps only: only the owner and root can open the tap
 };
 
 struct kernel_state {
   std::map<std::string, link_state> links;
-  /// Of all routes and routing rules only ours.
+  /// Addresses, permanent neighbours, and our own routes and routing rules, as commands.
   std::set<std::string> lines;
-  /// A kernel with one routing table has no rules, and needs none of ours.
+  /// A kernel with a single routing table does not support routing rules, and does not need ours.
   bool has_rules4 = true, has_rules6 = true;
 
-  /// Whether it is as that step makes it.
+  /// Returns true if the step's result is already in place.
   [[nodiscard]] bool has(const step& s) const;
 };
 
-/// Links by which this host is on networks of its own: all of others but the ports of bridges, and
-/// bridges that have only containers and VMs. For these somebody on this host forwards, such as
-/// Docker or libvirt. `to_outside`: links that count in any case.
+/// Returns the interfaces that connect this host to its own networks. The result excludes our
+/// interfaces, bridge ports, and bridges that contain only containers and VMs, for which Docker or
+/// libvirt needs forwarding. A bridge in `to_outside` is always included.
 [[nodiscard]] std::set<std::string> networks_of_host(const kernel_state& all,
                                                      const std::set<std::string>& to_outside);
 
-/// Of the calling thread's network namespace. Nothing: the kernel does not say it now.
+/// Reads the state of the calling thread's network namespace. Returns nullopt if the kernel did not
+/// return a consistent dump.
 [[nodiscard]] std::optional<kernel_state> read_kernel_state();
 
 }  // namespace blixard::network

@@ -26,7 +26,7 @@ ifreq about(const std::string& link) {
 
 std::optional<std::uint32_t> mtu_of_bridge(const std::string& name) {
   const auto fd = any_socket();
-  // /sys would say it of the links of another network namespace.
+  // Do not use /sys, which may show the interfaces of another network namespace.
   ethtool_drvinfo driver{};
   driver.cmd = ETHTOOL_GDRVINFO;
   auto request = about(name);

@@ -1,4 +1,4 @@
-// What only the kernel's ioctls tell and change of a link.
+// Interface properties that are read or set through ioctls.
 #pragma once
 
 #include <cstdint>
@@ -7,10 +7,10 @@
 
 namespace blixard::network {
 
-/// Nothing: there is no bridge of that name.
+/// Returns nullopt if there is no bridge with that name.
 [[nodiscard]] std::optional<std::uint32_t> mtu_of_bridge(const std::string& name);
 
-/// Whether packets may leave the link with checksums that a device behind it computes.
+/// Turns transmit checksum offload on or off for the interface.
 void leave_checksums_open(const std::string& link, bool may);
 
 }  // namespace blixard::network

@@ -67,7 +67,7 @@ void persistent_process::end() const {
   kill_process(process);
   pollfd p{process.get(), POLLIN, 0};
   ::poll(&p, 1, process_timeout_ms);
-  ::waitpid(pid, nullptr, WNOHANG);  // nobody else does, where it is a child of this process
+  ::waitpid(pid, nullptr, WNOHANG);  // reap the process if it is our child
 }
 
 }  // namespace blixard::network

@@ -1,5 +1,5 @@
-// A process that outlives the daemon, and that a later life of the node knows by pid and start
-// time.
+// A helper process that outlives the node process. A later incarnation of the node identifies it by
+// pid and start time.
 #pragma once
 
 #include <sys/types.h>
@@ -12,21 +12,22 @@
 namespace blixard::network {
 
 struct persistent_process {
-  pid_t pid = 0;  // 0: there is none
+  pid_t pid = 0;  // 0 means no process
   std::uint64_t start = 0;
 
-  /// It has `ready` and nothing else of this process, runs `first` in `folder`, then the program.
-  /// Returns once something was written to `ready`; none: it did not come to that. Where there are
-  /// threads, `first` may do only what is safe behind a fork.
+  /// Forks a child in a new session, which calls `first` in `directory` and then executes `argv`.
+  /// The child is passed only the descriptor `ready`. Returns when a byte is written to `ready`;
+  /// the result has pid 0 if that does not happen. If this process has threads, `first` must be
+  /// async-signal-safe.
   [[nodiscard]] static persistent_process begin(const std::vector<std::string>& argv,
                                                 const std::string& directory,
                                                 const std::function<bool(int ready)>& first);
-  /// What was written to that file; none: there is no such process any more.
+  /// Returns the process that is recorded in `file`, or pid 0 if it has exited.
   [[nodiscard]] static persistent_process find(const std::string& file);
   void keep(const std::string& file) const;
 
   [[nodiscard]] bool lives() const;
-  /// Returns when it has ended, and what it had of the host is free.
+  /// Kills the process and waits until it has exited and released its resources.
   void end() const;
 };
 

@@ -42,11 +42,11 @@ port_answer probe_port(ipv4 address, std::uint16_t port) {
 std::string_view meaning_of(port_answer a) noexcept {
   switch (a) {
     case port_answer::open:
-      return "something listens there";
+      return "the port is open";
     case port_answer::refused:
-      return "nothing listens there on that address: the VM refuses the connection";
+      return "connection refused: no program in the VM listens on that address and port";
     case port_answer::silent:
-      return "the VM does not answer there: it has a firewall of its own, or has not come up";
+      return "no reply: a firewall in the guest drops the connection, or the guest has not booted";
     case port_answer::nowhere:
       return "its node has no route to the VM";
   }

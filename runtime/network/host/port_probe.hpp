@@ -1,4 +1,4 @@
-// Whether a VM of this host listens on a port: a connection is tried, and ended at once.
+// Tests whether a VM on this host listens on a TCP port, by connecting and closing immediately.
 #pragma once
 
 #include <cstdint>
@@ -10,15 +10,15 @@ namespace blixard::network {
 
 enum class port_answer {
   open,
-  refused,  // nothing listens there
-  silent,   // nothing came back in a second
-  nowhere   // the host has no way to that address
+  refused,  // nothing listens on the port
+  silent,   // no reply within one second
+  nowhere   // the host has no route to the address
 };
 
-/// From the calling thread's network. Blocks for a second at most.
+/// Connects from the calling thread's network namespace. Blocks for at most one second.
 [[nodiscard]] port_answer probe_port(ipv4 address, std::uint16_t port);
 
-/// For a person: what it means for who wanted to connect to that VM.
+/// Explains the result to a user who wants to connect to the VM.
 [[nodiscard]] std::string_view meaning_of(port_answer a) noexcept;
 
 }  // namespace blixard::network

@@ -21,7 +21,7 @@ bool write_to(const char* path, const std::string& text) {
   return file && ::write(file.get(), text.data(), text.size()) == static_cast<ssize_t>(text.size());
 }
 
-/// As who it is outside.
+/// Creates the user and network namespaces, and maps the current user and group to themselves.
 bool make_namespaces() {
   const auto user = std::to_string(::getuid());
   const auto group = std::to_string(::getgid());
@@ -46,8 +46,8 @@ tl::expected<void, error> private_namespace::start_keeper() {
   return {};
 }
 
-/// Who owns the namespace may do in it what root does on a host; the programs of iproute2 and
-/// nftables and the guards of VMs inherit that.
+/// Joins the user namespace, which grants root's network capabilities inside it. The iproute2 and
+/// nftables tools and the VM guards inherit these capabilities.
 tl::expected<void, error> private_namespace::become_owner() const {
   const auto there = "/proc/" + std::to_string(keeper_.pid) + "/ns/user";
   const unique_fd space{::open(there.c_str(), O_RDONLY | O_CLOEXEC)};

@@ -1,12 +1,11 @@
-// The network of a node that is not root: a network namespace of its own, in which it may do what
-// root does on a host.
+// Networking for an unprivileged node: a private network namespace in which the node has root's
+// network capabilities.
 //
-//   the host ── slirp4netns ── tap0 │ bx1, links of VMs, routes, the table: all as on a host
+//   host ── slirp4netns ── tap0 │ bx1, VM interfaces, routes, nftables table: as on a host
 //
-// The node's process is in a user namespace of its own from its start on, as the same user and on
-// the host's network; threads that are to look after the VMs' network go over. The namespace is
-// kept by a process that does nothing else, so that VMs keep their network while the daemon is
-// away.
+// At startup the node process enters a user namespace, with the same user id and still on the
+// host's network. Only the threads that manage VM networking join the network namespace. An idle
+// holder process keeps the namespace alive, so VMs stay connected while the node process is down.
 #pragma once
 
 #include <string>
@@ -20,20 +19,21 @@ namespace blixard::network {
 
 class private_namespace {
  public:
-  /// Before the process has threads. Finds what a former life of the node has left. Errors: what is
-  /// missing, in words that go behind "restricted: ".
+  /// Enters the user namespace, reusing that of an earlier incarnation if it still exists. Call it
+  /// before the process starts any threads. An error names the missing requirement and is displayed
+  /// after "restricted: ".
   [[nodiscard]] static tl::expected<private_namespace, error> enter(const std::string& data_dir);
 
-  /// Ends what is left of a former life's, with all that is in it. Only for who has the data
-  /// directory: another process of the node may be using it.
+  /// Destroys the namespace of an earlier incarnation and everything in it. The caller must own the
+  /// data directory; otherwise another node process may be using the namespace.
   static void clear_away(const std::string& data_dir);
 
-  /// For who joins it by itself: a VM's guard (vm::launch_plan).
+  /// Returns the namespace's path in /proc, through which a VM's guard joins it (vm::launch_plan).
   [[nodiscard]] std::string path() const;
-  /// The calling thread is there from now on.
+  /// Moves the calling thread into the network namespace.
   void go_there() const;
   [[nodiscard]] uplink& way_out() noexcept { return uplink_; }
-  /// Ends it, with all that is in it.
+  /// Destroys the namespace and everything in it.
   void end();
 
  private:

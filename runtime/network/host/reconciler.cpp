@@ -32,27 +32,27 @@ namespace {
 
 constexpr std::string_view lock_name = "blixard-network";
 constexpr int overlay_id = 7700;
-/// ARP is answered for all addresses of the host but those of 127.0.0.0/8. The kernel takes the
-/// higher one of a link's setting and that of all links, which is 1 or 2 on hardened hosts.
+/// Reply to ARP for all host addresses except 127.0.0.0/8. The kernel uses the maximum of the
+/// interface's value and `conf/all`, which is 1 or 2 on hardened hosts.
 constexpr int tap_arp_ignore = 3;
-/// In place of a table's text: the kernel may have one, and nobody knows what is in it.
+/// Placeholder for the text of a table that may exist in the kernel with unknown content.
 constexpr const char* unknown_table = "unknown";
 constexpr std::array links_between_hosts{overlay, tunnel_link};
 
-/// Stands at the main link between the hosts, which lives as long as all the rest: whose it is, and
-/// how the host was before.
+/// Returns the start of the alias that marks the main tunnel interface, which exists as long as any
+/// of our other objects. The alias records the owning node and the host's original settings.
 std::string owner_mark(node_id self) {
   return "blixard node " + std::to_string(self.value()) + ".";
 }
 
-/// Held as long as the process lives, by its network namespace.
+/// Takes the lock of the current network namespace. The lock is held until the process exits.
 unique_fd take_namespace() {
   unique_fd fd{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
   sockaddr_un name{};
   name.sun_family = AF_UNIX;
   std::memcpy(name.sun_path + 1, lock_name.data(), lock_name.size());
   const auto size = offsetof(sockaddr_un, sun_path) + 1 + lock_name.size();
-  // A node that was just killed may have a child left that has not become its program yet.
+  // A node that was just killed may have left a forked child that holds the socket until its exec.
   constexpr int tries = 5;
   constexpr auto try_again = std::chrono::milliseconds{40};
   for (int i = 0; i < tries; ++i) {
@@ -68,7 +68,7 @@ bool is_between_hosts(const std::string& link) {
   return std::ranges::find(links_between_hosts, link) != links_between_hosts.end();
 }
 
-/// As in packets.
+/// Returns the host's addresses as raw bytes in network order.
 std::set<std::string> own_addresses() {
   std::set<std::string> out;
   ifaddrs* all = nullptr;
@@ -84,20 +84,21 @@ std::set<std::string> own_addresses() {
   return out;
 }
 
-/// Whether the kernel has for a VM's link what make_tap() sets.
+/// Returns true if a tap has the sysctls that make_tap() sets.
 bool is_set(const link_state& l, bool has_ipv6) {
   return l.answers_for_others && l.arp_ignore == tap_arp_ignore && l.has_ipv6 == has_ipv6 &&
          !(has_ipv6 && l.hears_routers);
 }
 
-/// Whether packets of VMs are routed from it.
+/// Returns true if VM traffic arrives on this interface and must be forwarded.
 bool is_routed(const std::string& link) { return is_tap(link) || is_between_hosts(link); }
 
 bool forwards_all(const link_state& l, bool has_ipv6) {
   return l.forwards4 && (l.forwards6 || !has_ipv6 || !l.has_ipv6);
 }
 
-/// In a table as nft lists it. None of ours is: somebody has flushed it.
+/// Checks the output of `nft list table`. Our chains are never empty, so an empty one was flushed
+/// by another program.
 bool has_empty_chain(const std::string& table) {
   std::istringstream lines{table};
   bool is_empty = false;
@@ -112,7 +113,7 @@ bool has_empty_chain(const std::string& table) {
   return false;
 }
 
-/// They refer to the plan.
+/// The returned checkers hold references into `wanted`.
 std::vector<flow_judge> judges_of(const plan& wanted) {
   const auto own = own_addresses();
   std::vector<flow_judge> judges;
@@ -147,7 +148,7 @@ tl::expected<reconciler, error> reconciler::take() {
 
 namespace {
 
-/// Docker's, libvirt's, ...
+/// Returns true if the host has any bridge, such as Docker's or libvirt's.
 bool has_bridges_of_others() {
   std::error_code none;
   for (const auto& link : std::filesystem::directory_iterator{"/sys/class/net", none})
@@ -175,9 +176,10 @@ tl::expected<std::string, error> reconciler::encrypt() {
   return tunnel_->public_key();
 }
 
-// ---------------------------------------------------------------- links
+// ---------------------------------------------------------------- interfaces
 
-/// What is there of a former life and is not wanted any more goes when the steps are compared.
+/// Adopts the objects of an earlier incarnation. Those that are not in the plan are removed later,
+/// when the steps are compared.
 void reconciler::find_old() {
   looked_ = true;
   const auto there = read_kernel_state().value_or(kernel_state{});
@@ -203,7 +205,7 @@ void reconciler::find_old() {
       if (is_between_hosts(name) && l.alias.find(f.was_off) != std::string::npos)
         was_off_.insert(f.setting);
     is_marked = is_marked || (is_between_hosts(name) && !l.alias.empty());
-    // A VM's guard makes its link, too, and may be faster. Only a node gives it an alias.
+    // A VM's guard may create the tap before the node does, but only the node sets an alias.
     has_had_vms = has_had_vms || (is_tap(name) && !l.alias.empty());
   }
   has_forwarded_ = is_marked && has_had_vms;
@@ -216,12 +218,12 @@ bool reconciler::make_overlay(const host& here) {
   const std::pair known{::if_nametoindex(overlay), here.address};
   if (known.first != 0 && known == overlay_) return true;
   const auto shown = run_tool({ip_, "-d", "-o", "link", "show", "dev", overlay});
-  // The kernel does not say "local 0.0.0.0" of a link that has it.
+  // `ip link show` omits the local address if it is 0.0.0.0.
   const bool any = here.address.empty() || here.address == "0.0.0.0" || here.address == "::";
   const auto local = any ? std::string{} : " local " + here.address;
   const auto id = "vxlan id " + std::to_string(overlay_id);
   const auto port = std::to_string(overlay_port);
-  // slirp4netns has a socket for each port that packets come from, and not many.
+  // Use a single source port: slirp4netns needs a socket per source port and has only a few.
   const auto source =
       here.is_own_space ? " srcport " + port + " " + std::to_string(overlay_port + 1) : "";
   const auto has = [&](const std::string& what) {
@@ -233,14 +235,14 @@ bool reconciler::make_overlay(const host& here) {
     const auto made =
         run_tool({ip_, "-batch", "-"}, "link add " + std::string{overlay} + " type " + id + local +
                                            source + " dstport " + port + " nolearning\n");
-    if (!made.ok()) note("link " + std::string{overlay} + ": " + made.reason());
+    if (!made.ok()) note("interface " + std::string{overlay} + ": " + made.reason());
     if (!made.ok()) return false;
   }
   overlay_ = {::if_nametoindex(overlay), here.address};
   return true;
 }
 
-/// Those between the hosts. False: they are not there.
+/// Creates the tunnel interfaces between hosts. Returns false on failure.
 bool reconciler::make_links(const plan& wanted, const host& here) {
   if (wanted.has_overlay && !make_overlay(here)) return false;
   if (tunnel_)
@@ -276,11 +278,12 @@ void reconciler::forward_packets(const plan& wanted, const host& here) {
   std::vector<forwarding> off;
   for (const auto& f : all_forwarding)
     if ((!f.is_ipv6 || wanted.has_ipv6) && kernel_has(f.setting) == "0") off.push_back(f);
-  // Later it is somebody else who has switched it off.
+  // Only the first call sees the host's original setting. After that, a 0 means that another
+  // program has turned forwarding off.
   const bool is_first = !std::exchange(has_forwarded_, true);
   if (is_first)
     for (const auto& f : off) was_off_.insert(f.setting);
-  mark(here);  // first: whoever comes after us is to know
+  mark(here);  // record the original setting first, for later incarnations
   for (const auto& f : off) {
     if (f.is_ipv6) keep_hearing_routers();
     if (!set_kernel(f.setting, "1"))
@@ -288,11 +291,11 @@ void reconciler::forward_packets(const plan& wanted, const host& here) {
     now += (now.empty() ? "" : ", ") + std::string{f.setting};
   }
   if (is_first && !now.empty())
-    tell("this host now forwards packets, only for its VMs (/proc/sys/net: " + now +
+    tell("enabled packet forwarding on this host, for its VMs only (/proc/sys/net: " + now +
          "); forwarding was off before, and is turned off again when the node is removed");
 }
 
-/// Each link has a setting of its own, which begins as `conf/default` says.
+/// Each interface has its own forwarding setting, which is initialised from `conf/default`.
 void reconciler::forward_at_links(const kernel_state& there) {
   for (const auto& name : links_) {
     const auto link = there.links.find(name);
@@ -301,12 +304,12 @@ void reconciler::forward_at_links(const kernel_state& there) {
     set_kernel("ipv4/conf/" + name + "/forwarding", "1");
     const auto six = "ipv6/conf/" + name + "/forwarding";
     if (!has_ipv6_ || kernel_has(six) != "0") continue;
-    keep_hearing_routers();  // the kernel forgets them whichever link it is
+    keep_hearing_routers();  // forwarding on any interface drops the learned routers
     set_kernel(six, "1");
   }
 }
 
-/// False: there is none.
+/// Creates and configures a tap. Returns false if it could not be created.
 bool reconciler::make_tap(const std::string& tap, bool has_ipv6) {
   if (::if_nametoindex(tap.c_str()) == 0)
     if (const auto made = vm::open_tap(tap); !made) {
@@ -321,24 +324,26 @@ bool reconciler::make_tap(const std::string& tap, bool has_ipv6) {
   return true;
 }
 
-/// Behind a bridge that knows of VLANs the host itself has to be on this one.
+/// Creates the VLAN interfaces and their bridges. If the host's bridge filters VLANs, the bridge
+/// device itself must be a member of the VLAN.
 void reconciler::make_vlans(const plan& wanted, const kernel_state& there) {
-  if (bridge_filter_ != wanted.bridge_filter) return;  // it keeps the VLANs from the host
+  // Wait for the bridge filter, which isolates the host from the VLANs.
+  if (bridge_filter_ != wanted.bridge_filter) return;
   batch next;
   std::vector<std::string> fresh;
   for (const auto& v : wanted.vlans) {
-    const auto behind = there.links.find(v.behind);
-    if (behind != there.links.end() && behind->second.filters_vlans)
-      next.bridge += "vlan add vid " + std::to_string(v.number) + " dev " + v.behind + " self\n";
+    const auto parent = there.links.find(v.parent);
+    if (parent != there.links.end() && parent->second.filters_vlans)
+      next.bridge += "vlan add vid " + std::to_string(v.number) + " dev " + v.parent + " self\n";
     if (!there.links.contains(v.bridge()))
       next.ip +=
           "link add name " + fresh.emplace_back(v.bridge()) + " type bridge mcast_snooping 0\n";
     if (!there.links.contains(v.link()))
-      next.ip += "link add link " + v.behind + " name " + fresh.emplace_back(v.link()) +
+      next.ip += "link add link " + v.parent + " name " + fresh.emplace_back(v.link()) +
                  " type vlan id " + std::to_string(v.number) + "\n";
     links_.insert({v.bridge(), v.link()});
   }
-  // Another link of the host may have that VLAN, which ends there.
+  // This fails if another interface on the host already uses the VLAN id.
   if (const auto error_reports = run(next); !error_reports.empty()) note(error_reports);
   for (const auto& link : fresh) allow_ipv6(link, false);
 }
@@ -371,7 +376,8 @@ void reconciler::own_taps() {
   remove_unused_taps();
 }
 
-/// A VM that has not come live may have been started here since, and have its link open.
+/// Removes unused taps unless they are open. After a failed live migration, the VM may have been
+/// started on this host and opened its tap.
 void reconciler::remove_unused_taps() {
   std::erase_if(unused_, [this](const std::string& tap) {
     if (!vm::remove_idle_tap(tap)) return false;
@@ -380,8 +386,8 @@ void reconciler::remove_unused_taps() {
   });
 }
 
-/// What is no longer wanted of ours. A tap that is open is only cut off: its guard may know of a
-/// later state than we do, in which the VM is here again.
+/// Removes our interfaces that are not in the plan. An open tap is only set down, because its guard
+/// may have seen a newer state in which the VM runs on this host again.
 void reconciler::remove_links(const plan& wanted) {
   auto stays_too = unused_;
   for (const auto& v : wanted.vlans) stays_too.insert({v.bridge(), v.link()});
@@ -406,7 +412,7 @@ void reconciler::run_steps(const plan& wanted, const kernel_state& there) {
   batch gone;
   for (auto it = made_.rbegin(); it != made_.rend(); ++it)
     if (!wanted.steps.contains(it->first)) gone.add(it->second, it->second.remove);
-  (void)run(gone);  // what complains went with its link
+  (void)run(gone);  // errors mean that the object was deleted with its interface
   batch next;
   for (const auto& [name, s] : wanted.steps)
     if (!there.has(s)) next.add(s, s.make);
@@ -414,7 +420,7 @@ void reconciler::run_steps(const plan& wanted, const kernel_state& there) {
   made_ = wanted.steps;
 }
 
-/// What the tools have said; empty: all went well.
+/// Runs the batch. Returns the error output of the tools, or an empty string on success.
 std::string reconciler::run(const batch& b) const {
   std::string out;
   const auto feed = [&](std::vector<std::string> argv, const std::string& lines) {
@@ -429,7 +435,7 @@ std::string reconciler::run(const batch& b) const {
   return out;
 }
 
-/// All changes of our own go by it: any other one is harm.
+/// All our nftables changes must go through this function. Any other change counts as interference.
 outcome reconciler::change_tables(const std::string& commands) {
   watch_.begin_own();
   auto done = run_tool({nft_, "-f", "-"}, commands);
@@ -442,9 +448,10 @@ void reconciler::set_filter(const std::string& text) {
   const auto has_6 = [](const std::string& all) {
     return all.find("table ip6 blixard {") != std::string::npos;
   };
-  const bool may_have_6 = filter_.empty() || has_6(filter_);  // of a process before this one
+  // An earlier incarnation may have left an IPv6 table.
+  const bool may_have_6 = filter_.empty() || has_6(filter_);
   auto done = change_tables(filter_change(filter_, text));
-  // Somebody has had a hand in it.
+  // The incremental change failed, so another program has modified the table. Rewrite it.
   if (!done.ok() && !filter_.empty()) done = change_tables(text);
   if (!done.ok()) note(error_report_of("nft", done));
   if (done.ok() && may_have_6 && !has_6(text)) (void)change_tables("delete table ip6 blixard\n");
@@ -463,12 +470,13 @@ void reconciler::set_bridge_filter(const std::string& text) {
   bridge_filter_ = text;
 }
 
-/// Where packets go is decided by the first one, and who never pauses would go on sending to where
-/// a VM was, or as the host was while there were no walls.
+/// Deletes conntrack entries that contradict the plan. The first packet of a connection determines
+/// its NAT mapping, so a busy connection would otherwise keep reaching a VM's old location, or keep
+/// the state that it got while the table was missing.
 void reconciler::forget_wrong_flows(const plan& wanted) {
   const auto judges = judges_of(wanted);
   const auto forgotten = forget_flows([&](const flow& f) {
-    return std::ranges::any_of(judges, [&](const flow_judge& j) { return !j.is_right(f); });
+    return std::ranges::any_of(judges, [&](const flow_judge& j) { return !j.is_valid(f); });
   });
   if (forgotten != 0)
     tell(std::to_string(forgotten) + (forgotten == 1 ? " connection does" : " connections do") +
@@ -497,17 +505,19 @@ std::string reconciler::carry_out(const plan& wanted, const host& here) {
 }
 
 void reconciler::make_all(const plan& wanted, const host& here) {
-  // First, so that no VM is ever without its walls.
+  // Install the tables first, so that no VM is ever connected without a firewall.
   const bool had_firewall = has_firewall_;
   set_filter(wanted.filter);
   set_bridge_filter(wanted.bridge_filter);
   if (!has_firewall_)
-    return note("the node's nftables table is missing, so it creates no links or routes for VMs");
+    return note(
+        "the node's nftables table is missing, so the node does not create interfaces or routes "
+        "for VMs");
   if (!had_firewall) forget_wrong_flows(wanted);
   if (!make_links(wanted, here)) return;
   forwards_ = wanted.forwards;
   if (forwards_) forward_packets(wanted, here);
-  // What cannot be read is made again, which changes nothing where it is right.
+  // If the state cannot be read, all steps are run again. They are idempotent.
   const auto there = read_kernel_state().value_or(kernel_state{});
   make_vlans(wanted, there);
   make_taps(wanted, there);
@@ -523,7 +533,7 @@ void reconciler::make_all(const plan& wanted, const host& here) {
   forget_flows_that_left(wanted);
 }
 
-// ---------------------------------------------------------------- what is there
+// ---------------------------------------------------------------- drift detection
 
 bool reconciler::has_all_tables() const {
   for (const std::string family : {"ip", "ip6", "bridge"}) {
@@ -549,7 +559,7 @@ std::set<part> reconciler::find_missing(bool ask_tools) {
   const bool has_doubt = watch_.take_doubt() || ask_tools;
   if (!filter_.empty() && (has_harm || (has_doubt && !has_all_tables()))) {
     filter_.clear();
-    bridge_filter_ = unknown_table;  // a saved copy may have brought one back
+    bridge_filter_ = unknown_table;  // a restored ruleset may have recreated the table
     has_firewall_ = false;
     out.insert(part::table);
   }
@@ -558,7 +568,7 @@ std::set<part> reconciler::find_missing(bool ask_tools) {
   return out;
 }
 
-/// All but the tables, each by a name of its own.
+/// Returns the missing objects other than tables, keyed by a unique name.
 std::map<std::string, part> reconciler::find_lacks(bool ask_tools) {
   std::map<std::string, part> out;
   const auto there = read_kernel_state();
@@ -591,7 +601,7 @@ void reconciler::remove_all() {
   for (const auto& name : links_) (void)run_tool({ip_, "link", "del", "dev", name});
   links_.clear();
   ownerless_.clear();
-  // Programs that came later have found it on, and rely on it.
+  // Leave forwarding on if there are other bridges: programs that started later may rely on it.
   const auto was_off = std::exchange(was_off_, {});
   if (!has_bridges_of_others())
     for (const auto setting : was_off) set_kernel(setting, "0");

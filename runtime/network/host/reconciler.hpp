@@ -1,9 +1,10 @@
-// Carries a plan out on this host: it compares what is there with the plan, and makes what is
-// missing, whoever has taken it away. It touches only what bears our names (links, a route
-// protocol, a table of nftables), and finds by these what a former life of the node has left.
+// Applies a plan to this host: compares the kernel's state with the plan and creates whatever is
+// missing. The reconciler touches only objects that are marked as ours by an interface name, the
+// route protocol or the nftables table name. The same marks identify objects left by an earlier
+// incarnation of the node.
 //
-// One node has the network of a host, or of a network namespace: whoever holds an abstract socket
-// there, which ends with the process.
+// Only one node can manage the network of a host or network namespace. The lock is an abstract Unix
+// socket, which the kernel releases when the process exits.
 #pragma once
 
 #include <functional>
@@ -27,37 +28,40 @@ namespace blixard::network {
 
 class reconciler {
  public:
-  /// Takes the host's network. Errors: what is missing, or that another node has it, in words that
-  /// go behind "restricted: ".
+  /// Takes the lock on the host's network. Fails if a requirement is missing or another node holds
+  /// the lock. The error is displayed after "restricted: ".
   [[nodiscard]] static tl::expected<reconciler, error> take();
-  /// Removes what a former life of this node has made, when it has no network any more. True: there
-  /// was something.
+  /// Removes the objects of an earlier incarnation when this node no longer manages a network.
+  /// Returns true if there were any.
   static bool clear_away(node_id self);
 
-  /// From now on what goes to other nodes that can do the same is encrypted. Before the first
-  /// carry_out(). The answer is the public key; errors: as take().
+  /// Enables WireGuard for traffic to other nodes that support it, and returns the public key. Call
+  /// it before the first carry_out(). Errors: as take().
   [[nodiscard]] tl::expected<std::string, error> encrypt();
 
-  /// Makes the host as the plan has it. What fails is tried again with the next call; the answer is
-  /// what the tools said, empty: nothing.
+  /// Makes the host match the plan. Steps that fail are retried by the next call. Returns the error
+  /// output of the tools, or an empty string on success.
   [[nodiscard]] std::string carry_out(const plan& wanted, const host& here);
-  /// What of all that was made is not there any more, or not as it was made: the next carry_out()
-  /// makes it again. What the tools have refused is not among it. `ask_tools`: also what only the
-  /// tools can say, which is whether there are tables and the other ends of the tunnel.
+  /// Returns the kinds of objects that were removed or modified since they were created. The next
+  /// carry_out() restores them. Objects that could not be created in the first place are not
+  /// included. With `ask_tools`, also runs `nft` and `wg` to check the tables and the WireGuard
+  /// peers.
   [[nodiscard]] std::set<part> find_missing(bool ask_tools);
-  /// Whenever tables of others have changed: news of them would fill the room for those of ours.
+  /// Call this whenever another program's tables change. Their notifications would otherwise fill
+  /// the socket buffer and displace those about our tables.
   void hear_tables() { watch_.listen(); }
-  /// Gives an owner to links that have none, as soon as their VMs do not have them open.
+  /// Sets the owner of taps that have none, as soon as their VMs no longer have them open.
   void own_taps();
-  /// Whether the host forwards packets whatever we do: it did so before, or its settings say so.
+  /// Returns true if the host forwards packets independently of the node: forwarding was already
+  /// on, or a sysctl file enables it.
   [[nodiscard]] bool is_router(bool ipv6);
-  /// What was changed on the host besides, for its log, once; empty: nothing.
-  [[nodiscard]] std::string take_updates() { return std::exchange(updates_, {}); }
-  /// Removes everything of ours.
+  /// Returns and clears the log message about side effects on the host. Empty if there were none.
+  [[nodiscard]] std::string take_notices() { return std::exchange(updates_, {}); }
+  /// Removes all objects that the node has created.
   void remove_all();
 
  private:
-  /// Lines for `ip`, `ip -6` and `bridge`.
+  /// Batch input for `ip`, `ip -6` and `bridge`.
   struct batch {
     std::string ip, ip6, bridge;
     void add(const step& s, const std::string& line) {
@@ -97,23 +101,24 @@ class reconciler {
   std::string ip_, bridge_, nft_;
   std::optional<tunnel> tunnel_;
   table_watch watch_;
-  bool looked_ = false;                       // for what a former life has left
-  std::pair<unsigned, std::string> overlay_;  // which link, and from which address on it is right
-  std::pair<unsigned, std::string> marked_;   // which link, and how
+  bool looked_ = false;  // find_old() has run
+  /// The ifindex and local address of the VXLAN interface when it was last verified.
+  std::pair<unsigned, std::string> overlay_;
+  std::pair<unsigned, std::string> marked_;  // ifindex and alias that mark() last set
   std::map<std::string, step> made_;
-  std::set<std::string> links_;               // of ours
-  std::set<std::string> ownerless_;           // taps among them
-  std::map<std::string, part> refused_;       // what the last carry_out() could not make
-  std::set<std::string> from_localhost_;      // as of plan
-  std::set<std::string_view> was_off_;        // kernel settings that we have switched on
-  bool forwards_ = false, has_ipv6_ = false;  // as of plan
-  bool has_forwarded_ = false;                // for us, be it in a former life
-  bool has_firewall_ = false;                 // the kernel has a table of ours, be it an older one
+  std::set<std::string> links_;               // our interfaces
+  std::set<std::string> ownerless_;           // our taps that have no owner
+  std::map<std::string, part> refused_;       // objects that the last carry_out() failed to create
+  std::set<std::string> from_localhost_;      // copied from the plan
+  std::set<std::string_view> was_off_;        // sysctls that the node has enabled
+  bool forwards_ = false, has_ipv6_ = false;  // copied from the plan
+  bool has_forwarded_ = false;  // This or an earlier incarnation has already set up forwarding.
+  bool has_firewall_ = false;   // The kernel has our table, possibly an outdated version.
   std::string filter_, bridge_filter_;
-  std::map<std::string, std::string> published_;  // as of plan
-  std::set<std::string> seated_;                  // addresses of the VMs here
-  std::set<std::string> ahead_;                   // plan::taps_ahead
-  std::set<std::string> unused_;  // taps that were wanted, and go once nobody has them open
+  std::map<std::string, std::string> published_;  // copied from the plan
+  std::set<std::string> seated_;                  // addresses of the VMs on this host
+  std::set<std::string> ahead_;                   // the plan's incoming taps
+  std::set<std::string> unused_;  // obsolete taps; removed once no process has them open
   std::string error_reports_;
   std::string updates_;
 };

@@ -30,25 +30,25 @@ namespace {
 using namespace std::chrono_literals;
 using steady = std::chrono::steady_clock;
 
-constexpr int packets_per_turn = 64;  // of a socket
+constexpr int packets_per_turn = 64;  // per socket
 constexpr std::uint16_t dhcp_port = 67;
 constexpr std::uint16_t dhcp_client_port = 68;
 constexpr std::uint16_t dhcp6_port = 547;
 constexpr std::uint16_t dns_port = 53;
-constexpr int waiting_streams = 64;        // that nobody has looked at yet
-constexpr auto router_word_every = 10min;  // it holds for 15 times as long
-constexpr auto try_again_after = 5s;       // to have a port that another program had
-constexpr auto no_files_for = 200ms;       // then a guest that waits is let in, if it can be
+constexpr int waiting_streams = 64;        // listen() backlog
+constexpr auto router_word_every = 10min;  // an advertisement is valid 15 times as long
+constexpr auto try_again_after = 5s;       // retry interval for a port that is in use
+constexpr auto no_files_for = 200ms;       // pause after accept() fails
 
-/// Where guests of a network ask for names, and to keep their addresses. No socket is bound to all
-/// addresses: it would take the packets for the host's own servers.
+/// The DHCP renewal and DNS sockets on one network's gateway address. No socket is bound to the
+/// wildcard address, because it would receive packets meant for the host's own servers.
 struct counter {
   link_socket renewals;
   link_socket questions;
   unique_fd streams;
 };
 
-/// The error's number; 0: it listens.
+/// Opens the TCP listener for DNS. Returns 0 on success, or an errno value.
 int listen_for_streams(ipv4 address, unique_fd& out) {
   unique_fd fd{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
   const int one = 1;
@@ -65,7 +65,7 @@ int listen_for_streams(ipv4 address, unique_fd& out) {
   return 0;
 }
 
-/// The links of this host, by name.
+/// Returns the ifindex of every interface, by name.
 std::map<std::string, unsigned> link_numbers() {
   std::map<std::string, unsigned> out;
   auto* const all = ::if_nameindex();
@@ -87,14 +87,14 @@ std::string why_silent(int failed, const char* what, const char* protocol, std::
 
 }  // namespace
 
-/// What the thread has; nobody else sees it.
+/// State that only the responder's thread accesses.
 class responder::desk {
  public:
-  /// `server`: for names that are no VMs'; empty: those of the host.
+  /// `server` is the upstream DNS server; empty means the host's servers.
   explicit desk(std::string server) : server_(std::move(server)) {}
   void serve(std::shared_ptr<const directory> all);
   void turn(int wake);
-  /// Takes again what others had.
+  /// Tries again to open the sockets that could not be opened.
   void try_again();
   [[nodiscard]] const std::string& problem() const noexcept { return problem_; }
 
@@ -120,12 +120,12 @@ class responder::desk {
   [[nodiscard]] name_servers servers_for(const slot& s) const;
 
   std::shared_ptr<const directory> all_ = std::make_shared<directory>();
-  std::map<unsigned, guest> guests_;     // by the number of their link
-  std::map<ipv4, unsigned> by_address_;  // the same
+  std::map<unsigned, guest> guests_;     // by ifindex
+  std::map<ipv4, unsigned> by_address_;  // guest address -> ifindex
   link_socket dhcp_, dhcp6_, router_;
-  std::map<ipv4, counter> counters_;  // by the address of the gateway
+  std::map<ipv4, counter> counters_;  // by gateway address
   group_members members_;
-  // Each half of what is there for names.
+  // Each of these gets half of the file descriptors that are reserved for DNS.
   dns_forwarder inquiries_{names_for(descriptor_limit()) / 2};
   guest_streams streams_{names_for(descriptor_limit()) / 2};
   steady::time_point next_router_word_ = steady::now() + router_word_every;
@@ -142,7 +142,7 @@ void responder::desk::serve(std::shared_ptr<const directory> all) {
   for (const auto link : fresh) tell_of_router(link, *guests_.at(link).at);
 }
 
-/// The answer: those with IPv6 that were not there before.
+/// Rebuilds the guest maps. Returns the new interfaces that have IPv6.
 std::vector<unsigned> responder::desk::know_links() {
   const auto before = std::exchange(guests_, {});
   by_address_.clear();
@@ -210,7 +210,7 @@ void responder::desk::try_again() {
   open_sockets();
 }
 
-/// Null: it is no VM's link.
+/// Returns null if the interface does not belong to a VM.
 const responder::desk::guest* responder::desk::guest_at(unsigned link) const {
   const auto found = guests_.find(link);
   return found == guests_.end() ? nullptr : &found->second;
@@ -236,7 +236,8 @@ void responder::desk::turn(int wake) {
   const int wait_ms = is_busy ? 200 : problem_.empty() ? 60'000 : 5'000;
   (void)::poll(fds.data(), fds.size(), wait_ms);
   const std::span all{fds};
-  // First those that are known here by their places: what follows opens more.
+  // Handle the descriptors that are matched by position first, because the handlers below add new
+  // ones.
   inquiries_.turn(all.subspan(asked, streams - asked));
   streams_.turn(all.subspan(streams), [this](std::uint64_t stream, const std::string& whose,
                                              std::string_view question) {
@@ -256,7 +257,7 @@ void responder::desk::turn(int wake) {
   }
 }
 
-/// Calls answer(packet, guest); what comes from elsewhere is for others.
+/// Calls answer(packet, guest) for each packet from a VM interface, and ignores all other packets.
 template <class Answer>
 void responder::desk::each_packet(const link_socket& from, Answer answer) {
   for (int i = 0; i < packets_per_turn; ++i) {
@@ -307,14 +308,14 @@ void responder::desk::tell_all_of_routers() {
   for (const auto& [link, g] : guests_) tell_of_router(link, *g.at);
 }
 
-// ---------------------------------------------------------------- names
+// ---------------------------------------------------------------- DNS
 
 void responder::desk::on_dns(const link_socket& from) {
   each_packet(from, [&](const link_socket::packet& p, const guest& g) {
     const auto to = reinterpret_cast<const sockaddr_in&>(p.from);
     const auto q = parse_question(p.bytes);
     if (!q) return;
-    // The socket may be another one by the time that there is an answer.
+    // Look the socket up again later, because it may be replaced before the answer arrives.
     const auto answer = [this, q = *q, question = std::string{p.bytes}, to, link = p.link,
                          gateway = g.at->offered.gateway](std::string_view found) {
       if (const auto c = counters_.find(gateway); c != counters_.end())
@@ -324,14 +325,14 @@ void responder::desk::on_dns(const link_socket& from) {
   });
 }
 
-/// Whoever has no address of a VM here is not let in.
+/// Accepts TCP connections for DNS, and closes those that do not come from a VM on this host.
 void responder::desk::on_streams(const counter& c) {
   for (int i = 0; i < packets_per_turn; ++i) {
     sockaddr_in from{};
     socklen_t size = sizeof from;
     unique_fd fd{::accept4(c.streams.get(), reinterpret_cast<sockaddr*>(&from), &size,
                            SOCK_CLOEXEC | SOCK_NONBLOCK)};
-    // Without room for it the connection stays in the queue, and poll() would never wait.
+    // If no descriptor is free, the connection stays in the backlog and poll() would spin.
     if (!fd && errno != EAGAIN) next_stream_ = steady::now() + no_files_for;
     if (!fd) return;
     const auto link = by_address_.find(ntohl(from.sin_addr.s_addr));
@@ -358,7 +359,7 @@ name_servers responder::desk::servers_for(const slot& s) const {
   return out;
 }
 
-// ---------------------------------------------------------------- the thread
+// ---------------------------------------------------------------- thread
 
 responder::responder(const private_namespace* space)
     : space_(space), wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {

@@ -1,12 +1,12 @@
-// Answers DHCP (both kinds) and DNS at the links of this host's VMs, in a thread of its own.
+// Serves DHCP, DHCPv6 and DNS on the interfaces of this host's VMs, in a dedicated thread.
 //
-//   guests ──► a socket for each kind of question ──► directory ──► guest
-//                                                └──► real DNS servers ──► guest
+//   guest ──► one socket per protocol ──► directory ──► guest
+//                                     └──► upstream DNS servers ──► guest
 //
-// A guest can only cost its own answers: the filter lets through so many questions of each, and
-// those on their way to a server make room for others' (dns_forwarder.hpp). All that is open here
-// has its part of the files that the node may have open (os/descriptors.hpp), however many VMs
-// there are. Only the three sockets of each network with a VM here are of the part for VMs.
+// A guest that floods the responder harms only itself: the nftables filter rate-limits each guest,
+// and pending upstream queries are evicted fairly (dns_forwarder.hpp). The responder uses a fixed
+// share of the node's file descriptors (os/descriptors.hpp), regardless of the number of VMs. The
+// exception is three sockets per network with a local VM, which count against the share for VMs.
 #pragma once
 
 #include <cstddef>
@@ -22,15 +22,17 @@ namespace blixard::network {
 
 class responder {
  public:
-  /// `space`: where the links are; null: on the host. Outlives this.
+  /// `space` is the private namespace that contains the interfaces, or null for the host's
+  /// namespace. It must outlive the responder.
   explicit responder(const private_namespace* space = nullptr);
   ~responder();
   responder(const responder&) = delete;
   responder& operator=(const responder&) = delete;
 
-  /// From here on. The links are there, with their addresses. Any thread.
+  /// Replaces the directory that is served. The interfaces and their addresses must already exist.
+  /// Thread-safe.
   void serve(std::shared_ptr<const directory> all);
-  /// What keeps guests from getting answers; empty: nothing. Any thread.
+  /// Returns why guests get no replies, or an empty string if there is no problem. Thread-safe.
   [[nodiscard]] std::string problem();
 
  private:
@@ -39,7 +41,7 @@ class responder {
 
   const private_namespace* space_;
   unique_fd wake_;
-  std::mutex mutex_;  // protects what follows
+  std::mutex mutex_;  // protects the members below
   std::shared_ptr<const directory> next_;
   std::string problem_;
   bool stopping_ = false;

@@ -11,10 +11,10 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// False: the line is about something else.
+/// Returns true and sets `value` if the line assigns `setting`.
 bool gives(std::string line, const std::string& setting, std::string& value) {
   std::erase_if(line, [](char c) { return c == ' ' || c == '\t' || c == '\r'; });
-  if (line.starts_with('-')) line.erase(0, 1);  // a failure is none
+  if (line.starts_with('-')) line.erase(0, 1);  // "-" means that errors are ignored
   const auto equals = line.find('=');
   if (line.empty() || line[0] == '#' || line[0] == ';' || equals == std::string::npos) return false;
   auto key = line.substr(0, equals);
@@ -24,7 +24,7 @@ bool gives(std::string line, const std::string& setting, std::string& value) {
   return true;
 }
 
-/// In the order in which they are loaded. The first folder that has a name hides the others.
+/// Returns the files in load order. A file hides files with the same name in later directories.
 std::vector<fs::path> settings_of(const fs::path& root) {
   std::map<std::string, fs::path> files;
   for (const char* directory :

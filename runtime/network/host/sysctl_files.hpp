@@ -1,13 +1,13 @@
-// What the host's files of kernel settings say (sysctl): those that are loaded at each boot, and by
-// programs that set the network up anew.
+// Reads the host's sysctl configuration files. They are applied at every boot, and again by
+// programs that reconfigure the network.
 #pragma once
 
 #include <string>
 
 namespace blixard::network {
 
-/// The file that gives `setting`, as "net.ipv4.ip_forward", that value once all are loaded; empty:
-/// none does. `root`: "/", but in tests.
+/// Returns the file that determines the final value of `setting` (such as "net.ipv4.ip_forward"),
+/// if that value is `value`. Otherwise returns an empty string. `root` is "/" except in tests.
 [[nodiscard]] std::string file_that_sets(const std::string& setting, const std::string& value,
                                          const std::string& root = "/");
 

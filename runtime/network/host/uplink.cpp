@@ -27,7 +27,7 @@ using steady = std::chrono::steady_clock;
 constexpr const char* program_name = "slirp4netns";
 constexpr const char* uplink_record_name = "network-uplink";
 constexpr const char* socket_name = "network.sock";
-constexpr const char* inner_address = "10.0.2.100";  // slirp4netns's own choice
+constexpr const char* inner_address = "10.0.2.100";  // the default of slirp4netns
 constexpr const char* localhost = "127.0.0.1";
 constexpr int answer_seconds = 10;
 constexpr auto longest_pause = 60s;
@@ -42,7 +42,7 @@ tl::expected<void, error> uplink::open(const persistent_process& space) {
 }
 
 tl::expected<void, error> uplink::open_again() {
-  // Nobody else waits for a child that has ended.
+  // Reap the old process if it was our child.
   if (process_.pid > 0) ::waitpid(process_.pid, nullptr, WNOHANG);
   return start(true);
 }
@@ -65,7 +65,7 @@ tl::expected<void, error> uplink::start(bool owns_space) {
   argv.insert(argv.end(), {there + "net", "tap0"});
   process_ = persistent_process::begin(
       argv, directory_, [](int ready) { return ::dup2(ready, ready_fd) == ready_fd; });
-  if (process_.pid == 0) return unsupported("slirp4netns does not work here");
+  if (process_.pid == 0) return unsupported("slirp4netns failed to start on this host");
   process_.keep(directory_ + "/" + uplink_record_name);
   return {};
 }
@@ -78,13 +78,13 @@ void uplink::end() {
   ::unlink((directory_ + "/" + uplink_record_name).c_str());
 }
 
-// ---------------------------------------------------------------- ways in
+// ---------------------------------------------------------------- port forwards
 
-/// One request to slirp4netns, and its answer.
+/// Sends one request to the API socket of slirp4netns and returns the response.
 std::string uplink::ask(const std::string& request) const {
   const auto to = vm::connect_unix(directory_, socket_name);
   if (!to) return {};
-  ::fcntl(to->get(), F_SETFL, 0);  // waits, for so long:
+  ::fcntl(to->get(), F_SETFL, 0);  // blocking mode, with the timeout below
   const timeval timeout{answer_seconds, 0};
   ::setsockopt(to->get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
   (void)!::write(to->get(), request.data(), request.size());
@@ -135,7 +135,7 @@ std::string uplink::let_in(const std::set<way_in>& wanted) const {
   return error_reports;
 }
 
-// ---------------------------------------------------------------- again
+// ---------------------------------------------------------------- restarts
 
 std::chrono::seconds next_pause(std::chrono::seconds before, std::chrono::seconds lived) {
   if (lived >= longest_pause) return 0s;
@@ -169,7 +169,7 @@ void uplink_watch::run() {
         next_pause(pause, std::chrono::duration_cast<std::chrono::seconds>(steady::now() - begin));
     std::string why = "slirp4netns has exited";
     for (;;) {
-      // The same words each time: all nodes hear of other ones.
+      // Keep the text constant, because every change to it is replicated to all nodes.
       told_(why + ", so VMs of this node can reach only each other; the node is restarting it");
       if (!wait_for({}, static_cast<int>(pause / 1ms))) return;
       const auto done = of_.open_again();

@@ -1,5 +1,5 @@
-// The way between a network namespace of the node's own and the host: slirp4netns, and the ports of
-// the host that lead there. It outlives the daemon, which starts it again when it has ended.
+// Connects the node's private network namespace to the host through slirp4netns, and forwards host
+// ports into the namespace. slirp4netns outlives the node process, which restarts it if it exits.
 #pragma once
 
 #include <chrono>
@@ -19,7 +19,7 @@
 
 namespace blixard::network {
 
-/// A port of the host that leads into the namespace.
+/// A host port that is forwarded into the namespace.
 struct way_in {
   host_port port;
   bool only_localhost = false;
@@ -28,27 +28,31 @@ struct way_in {
 
 class uplink {
  public:
-  /// In the namespace, for names of the outside.
+  /// The DNS server of slirp4netns, as seen from inside the namespace.
   static constexpr const char* name_server = "10.0.2.3";
 
-  /// `folder`: where its socket is, and what a later life finds it by.
+  /// `directory` holds the API socket and the record by which a later incarnation finds the
+  /// process.
   explicit uplink(std::string directory) : directory_(std::move(directory)) {}
 
-  /// That of a former life, else a new one. `space`: a process that is in the namespace.
+  /// Adopts the slirp4netns of an earlier incarnation, or starts a new one. `space` is a process
+  /// inside the namespace.
   [[nodiscard]] tl::expected<void, error> open(const persistent_process& space);
-  /// Another one, by a thread on the host's network; the process owns the namespace by now.
+  /// Restarts slirp4netns. The calling thread must be on the host's network, and the process must
+  /// already have joined the user namespace.
   [[nodiscard]] tl::expected<void, error> open_again();
-  /// Ready to be read from once it has ended; none: it has.
+  /// Returns a pidfd that becomes readable when slirp4netns exits. Invalid if it has already
+  /// exited.
   [[nodiscard]] unique_fd process() const;
   void end();
 
-  /// Ends all other ways.
+  /// Removes all port forwards that are not in `wanted`.
   void keep_only(const std::set<way_in>& wanted) const;
-  /// These besides those that there are. The answer is what failed; empty: nothing.
+  /// Adds the missing port forwards. Returns an error message, or an empty string on success.
   [[nodiscard]] std::string let_in(const std::set<way_in>& wanted) const;
-  /// This one besides those that there are. False: the port cannot be had.
+  /// Adds one port forward if it is missing. Returns false if the port cannot be opened.
   [[nodiscard]] bool let_in(const way_in& one) const;
-  /// Those that there are, and how slirp4netns calls them.
+  /// Returns the current port forwards with their slirp4netns ids.
   [[nodiscard]] std::map<way_in, std::uint64_t> ways() const;
 
  private:
@@ -60,17 +64,19 @@ class uplink {
   persistent_process space_, process_;
 };
 
-/// How long to wait before it is started again that ended after so long; `before`: the last time.
+/// Returns the delay before a restart. `before` is the previous delay, and `lived` is how long the
+/// process ran.
 [[nodiscard]] std::chrono::seconds next_pause(std::chrono::seconds before,
                                               std::chrono::seconds lived);
 
-/// Starts it again, for as long as this lives.
+/// Restarts slirp4netns whenever it exits, for the lifetime of this object.
 class uplink_watch {
  public:
-  /// Trouble, for a person; empty: it is there again, and no ways lead in. Another thread.
+  /// Called on the watcher's thread with a problem message. An empty message means that slirp4netns
+  /// is running again and has no port forwards yet.
   using told = std::function<void(const std::string& problem)>;
 
-  /// By a thread on the host's network.
+  /// The calling thread must be on the host's network.
   uplink_watch(uplink& of, told t);
   ~uplink_watch();
   uplink_watch(const uplink_watch&) = delete;
@@ -78,7 +84,7 @@ class uplink_watch {
 
  private:
   void run();
-  /// False: this is to end.
+  /// Returns false if the thread must stop.
   [[nodiscard]] bool wait_for(const unique_fd& process, int timeout_ms) const;
 
   uplink& of_;

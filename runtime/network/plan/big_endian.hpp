@@ -1,4 +1,4 @@
-// Numbers as the network's protocols have them.
+// Encodes integers in network byte order.
 #pragma once
 
 #include <cstdint>

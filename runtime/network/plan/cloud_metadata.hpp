@@ -1,6 +1,6 @@
-// Services that clouds have for their own machines: user data, and often credentials. A host that
-// is such a machine must not lend them to its VMs. These are the addresses that cloud-init knows,
-// by its documentation of datasources (docs.cloud-init.io, "Datasources").
+// Addresses of cloud metadata services, which serve user data and often credentials. If the host is
+// a cloud instance, its VMs must not reach them. The list follows the cloud-init documentation
+// (docs.cloud-init.io, "Datasources").
 #pragma once
 
 #include <array>
@@ -9,8 +9,8 @@
 
 namespace blixard::network {
 
-/// All of what is link-local among them: AWS, Azure, DigitalOcean, Google, Hetzner, OpenStack,
-/// Oracle, Scaleway, Tencent, Vultr, ... Others have public or private ones.
+/// The link-local range covers AWS, Azure, DigitalOcean, Google, Hetzner, OpenStack, Oracle,
+/// Scaleway, Tencent, Vultr and more. The other entries are public or private addresses.
 inline constexpr std::array<std::string_view, 4> cloud_services4{
     "169.254.0.0/16",
     "100.100.100.200",  // Alibaba
@@ -26,11 +26,12 @@ inline constexpr std::array<std::string_view, 8> cloud_services6{
     "fd00:a9fe:a9fe::1",   // Akamai
     "fd00:42::42",         // Scaleway
     "fd00:100::100:200",   // Alibaba
-    "64:ff9b::a9fe:0/112"  // those of IPv4 that are link-local, where a network translates (NAT64)
+    "64:ff9b::a9fe:0/112"  // the IPv4 link-local range through NAT64
 };
 
-/// CloudStack has them at the router of each network, on ports 80 and 8080. `routes`: as `ip route`
-/// lists them; `product`: what the host is, by its firmware. Empty: it is no such machine.
+/// Returns the default gateway if the host is a CloudStack instance, or else an empty string.
+/// CloudStack serves metadata on ports 80 and 8080 of each network's router. `routes` is the output
+/// of `ip route`, and `product` is the host's DMI product name.
 [[nodiscard]] std::string cloud_router(std::string_view routes, std::string_view product);
 [[nodiscard]] std::string cloud_router(std::string_view routes);
 

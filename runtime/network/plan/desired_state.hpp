@@ -1,4 +1,5 @@
-// What the cluster says of its networks, and what a host is: all that a node's part follows from.
+// The inputs for planning a host's network: the cluster's desired state and the properties of the
+// host. Also defines the names and ports of the node's interfaces.
 #pragma once
 
 #include <compare>
@@ -20,15 +21,16 @@
 
 namespace blixard::network {
 
-/// As the replicated state has it. Objects are immutable and shared with it.
+/// A view of the replicated state. Its objects are immutable and shared with the state machine.
 struct picture : state::host_view {
   picture() = default;
   explicit picture(state::host_view now);
 
-  /// By name; the default one is among them, whether somebody has changed it or not.
+  /// Sorted by name. Always includes the default network, even if it has never been modified.
   std::vector<std::shared_ptr<const pb::Network>> networks;
 
-  /// Calls `f(const pb::Vm&)` for those that are on a network, by id, as they run now.
+  /// Calls `f(const pb::Vm&)` for each VM that has a NIC, in id order. Passes the configuration
+  /// with which the VM currently runs.
   template <class F>
   void each_vm(F&& f) const {
     vms.for_each([&](const state::vm_item& i) {
@@ -50,58 +52,65 @@ struct host_port {
 
 struct host {
   node_id self;
-  std::string address;       // by which other hosts reach it; empty: none does; "0.0.0.0": by any
-  std::uint32_t mtu = 1450;  // of links to VMs and between hosts
-  bool has_tunnel = false;   // to nodes that have one, too: tunnel.hpp
+  /// The local address for traffic between hosts. Empty if no other host can reach this one;
+  /// "0.0.0.0" means any address.
+  std::string address;
+  std::uint32_t mtu = 1450;  // for VM interfaces and tunnel interfaces
+  bool has_tunnel = false;   // uses WireGuard to nodes that also have it (tunnel.hpp)
   bool has_ipv6 = false;
-  bool is_own_space =
-      false;  // a namespace of the node's (private_namespace.hpp), not the host itself
-  /// On which the cluster itself listens here: guests do not get there.
+  /// The network is in a private namespace (private_namespace.hpp), not in the host's.
+  bool is_own_space = false;
+  /// TCP ports on which the node itself listens. Guests cannot reach them.
   std::vector<std::uint16_t> own_ports;
-  std::map<host_port, std::string> taken;  // ports that programs of the host have: these keep them
-  /// Networks that are not on this host, since it has addresses of theirs from others.
+  /// Ports that host programs use, with the program's name. These ports are not forwarded to VMs.
+  std::map<host_port, std::string> taken;
+  /// Networks that are unavailable on this host because of conflicting addresses or routes.
   std::set<std::string> absent;
-  std::map<std::string, std::uint32_t> bridges;  // those that networks name, and their MTU
-  /// Links of this host between which it forwards nothing, since it did not before there were VMs.
-  /// By IPv4, and by IPv6.
+  std::map<std::string, std::uint32_t> bridges;  // MTU of each bridge that VMs use
+  /// Host interfaces between which IPv4 or IPv6 forwarding stays blocked, because the host was not
+  /// a router before the node enabled forwarding.
   std::set<std::string> apart4, apart6;
-  /// The hardware addresses of the bridges among them: frames for others only cross a bridge.
+  /// MAC addresses of the bridges among those interfaces. A frame for any other MAC address is
+  /// bridged, not routed.
   std::map<std::string, std::string> bridge_macs;
-  /// The kernel can count what each VM asks, and how many connections it has: so many at most.
+  /// Whether the kernel supports per-VM rate and connection limits, and the connection limit per
+  /// VM.
   bool counts_guests = true;
   std::uint32_t connections_max = 65'536;
-  std::string
-      cloud_router;  // with what a cloud has for its own machines (cloud_metadata.hpp); empty: none
+  /// A router that serves cloud metadata (cloud_metadata.hpp); empty if there is none.
+  std::string cloud_router;
 
   friend bool operator==(const host&, const host&) = default;
 };
 
-/// Whether it has its IPv6 address where it is.
+/// Returns true if the VM's current node supports IPv6.
 [[nodiscard]] inline bool has_ipv6(const picture& all, const pb::Vm& vm) {
   const auto* node = all.nodes->find(node_id{vm.node()});
   return node != nullptr && state::reach_of(*node->info).has_ipv6;
 }
 
-/// The links between the hosts: as it is, and encrypted.
+/// The tunnel interfaces between hosts: plain VXLAN and encrypted WireGuard.
 inline constexpr const char* overlay = "bx0";
 inline constexpr int overlay_port = 4789;
 inline constexpr const char* tunnel_link = "bx1";
 inline constexpr int tunnel_port = 7700;
-/// The one that every node has of them: with its address, and a word about whose it is.
+/// Returns the tunnel interface that always exists on this node. It has the node's address and the
+/// alias that marks its owner.
 [[nodiscard]] inline const char* main_link(const host& here) {
   return here.has_tunnel ? tunnel_link : overlay;
 }
-/// Where its packets arrive (UDP).
+/// Returns the UDP port of main_link().
 [[nodiscard]] inline int main_port(const host& here) {
   return here.has_tunnel ? tunnel_port : overlay_port;
 }
-/// Links of VMs begin with it.
+/// The name prefix of VM interfaces.
 inline constexpr const char* tap_prefix = "bxt";
-/// Of the host's side of each: its hardware address.
+/// The MAC address of the host side of every routed VM interface.
 inline constexpr std::string_view gateway_mac{"\x02\xbb\xff\xff\xff\xff", 6};
-/// One VLAN behind a bridge of the host's: a bridge of ours, and the link between the two.
+/// A VLAN on one of the host's bridges. The node creates a bridge for the VLAN, and a VLAN
+/// interface that connects the two bridges.
 struct vlan {
-  std::string behind;
+  std::string parent;
   std::uint32_t number = 0;
 
   [[nodiscard]] std::string bridge() const { return "bxb" + name(); }
@@ -109,14 +118,14 @@ struct vlan {
   friend auto operator<=>(const vlan&, const vlan&) = default;
 
  private:
-  /// Links have short names.
+  /// A hash, because the length of interface names is limited.
   [[nodiscard]] std::string name() const {
     const auto hash =
-        static_cast<std::uint32_t>(hash_text(behind + "/" + std::to_string(number)) >> 32U);
+        static_cast<std::uint32_t>(hash_text(parent + "/" + std::to_string(number)) >> 32U);
     return hex_of({reinterpret_cast<const char*>(&hash), sizeof hash});
   }
 };
-/// Whether it is that prefix and eight hexadecimal digits.
+/// Returns true if the name consists of `prefix` and eight hexadecimal digits.
 [[nodiscard]] inline bool is_link_of_kind(std::string_view link, std::string_view prefix) {
   return link.starts_with(prefix) && link.size() == prefix.size() + 8 &&
          link.find_first_not_of("0123456789abcdef", prefix.size()) == std::string_view::npos;
@@ -124,12 +133,12 @@ struct vlan {
 [[nodiscard]] inline bool is_tap(std::string_view link) {
   return is_link_of_kind(link, tap_prefix);
 }
-/// Links of others may begin as ours do.
+/// Checks the whole name, because other programs' interfaces may have the same prefix.
 [[nodiscard]] inline bool is_our_link(std::string_view link) {
   return link == overlay || link == tunnel_link || is_tap(link) || is_link_of_kind(link, "bxb") ||
          is_link_of_kind(link, "bxl");
 }
-/// By which routes and routing rules of ours are known among others of the host.
+/// The protocol number that marks our routes and routing rules.
 inline constexpr int route_protocol = 77;
 
 }  // namespace blixard::network

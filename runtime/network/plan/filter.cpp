@@ -1,17 +1,19 @@
-// The node's own table of nftables: who may reach whom, and whose address a packet leaves with.
+// Generates the node's nftables table, which implements the firewall and NAT for VMs. Its chains:
 //
-//   guests     a packet of a VM has the VM's address, and goes neither where the cluster itself
-//              listens, nor into the link between the hosts (VXLAN), nor to a cloud's own services;
-//              one from another host has an address of that side, and VXLAN comes from nodes alone
-//   through    a host that did not route before routes for its VMs alone; each VM has its share of
-//              the connections that the host can remember
-//   arriving   what comes to a VM: answers, what its node or a published port lets in, and the VMs
-//              of its own tenant on its own network
-//   nat        to the outside VMs have their host's address; ports of the host lead to VMs
+// guests     Anti-spoofing. A VM must send from its own address, and cannot reach the VXLAN tunnel
+//            or cloud metadata services. Packets from another host must have a source address
+//            that is routed to that host.
+// here       Input. VMs cannot reach the node's own ports, and only nodes may send VXLAN packets.
+// through    Forwarding. A host that was not a router forwards only for its VMs. Each VM has a
+//            limited share of the conntrack table.
+// to_guest   A VM accepts replies, traffic from nodes and published ports, traffic that a rule
+//            allows, and traffic from VMs of the same tenant on the same network.
+// ports_in, ports_out, leaving
+//            NAT. Host ports are forwarded to VMs, and outbound traffic uses the host's address.
 //
-// There is one for IPv4 and, where the host has that, one for IPv6, by the same rules. It is
-// written whole each time, and what differs from the one before is what nft is told
-// (filter_change.hpp). An `accept` here ends nothing but this table's own look at a packet.
+// There is one table for IPv4 and, if the host has IPv6, an equivalent one for IPv6. The full text
+// is generated every time, but only the difference from the previous text is passed to nft
+// (filter_change.hpp). An `accept` ends evaluation only in this table; other tables still apply.
 #include <algorithm>
 #include <array>
 #include <cstdint>
@@ -26,7 +28,8 @@
 namespace blixard::network {
 namespace {
 
-/// A set or a map in a line of its own (filter_change.hpp); nft does not take an empty list.
+/// Formats a set or map on a single line, as filter_change.hpp requires. `elements` is omitted if
+/// empty, because nft rejects an empty list.
 template <class Elements, class Text>
 std::string list_of(const std::string& kind, const std::string& name, const std::string& type,
                     const Elements& elements, Text text) {
@@ -51,7 +54,7 @@ std::string joined(const std::array<std::string_view, N>& all) {
   return out;
 }
 
-/// Rules against what clouds have for their own machines. `only`: what each begins with.
+/// Returns the rules that block cloud metadata services. `only` is a match that starts each rule.
 std::string no_clouds4(const host& here, const std::string& only = {}) {
   const auto begin = "    " + only + "ip daddr ";
   const auto& router = here.cloud_router;
@@ -62,14 +65,14 @@ std::string no_clouds6(const std::string& only = {}) {
   return "    " + only + "ip6 daddr { " + joined(cloud_services6) + " } drop\n";
 }
 
-/// IPv4 or IPv6, as nft calls what belongs to it.
+/// The nft keywords for an address family, IPv4 or IPv6.
 struct family {
   std::string name = "ip";
   std::string address = "ipv4_addr";
   std::string icmp = "icmp";
   std::string icmp_protocol = "icmp";
   [[nodiscard]] bool is_6() const { return name == "ip6"; }
-  /// IP in the text is the family's name.
+  /// Replaces the placeholder "IP" in `text` with the family's name.
   [[nodiscard]] std::string in(std::string text) const {
     for (std::size_t at = 0; (at = text.find("IP ", at)) != std::string::npos; at += name.size())
       text.replace(at, 2, name);
@@ -84,7 +87,7 @@ class table {
   table(const firewall_policy& w, const host& here) : w_(w), here_(here), f_(w.is_6 ? six : four) {}
 
   std::string str() {
-    for (const auto& way : w_.ways) (way.is_shut ? shut_ : open_) += line_of(way);
+    for (const auto& one : w_.ways) (one.is_shut ? shut_ : open_) += line_of(one);
     return f_.in("table IP blixard {}\ndelete table IP blixard\ntable IP blixard {\n") + sets() +
            chains() + "}\n";
   }
@@ -96,7 +99,7 @@ class table {
     std::string ports;
     for (const auto& [first, last] : w.ports) {
       ports += (ports.empty() ? "" : ", ") + std::to_string(first);
-      // "80-80" is an error to some releases of nft, and with it the whole table.
+      // Some nft releases reject a range such as "80-80", and with it the whole table.
       if (last != first) ports += "-" + std::to_string(last);
     }
     if (!ports.empty())
@@ -139,8 +142,9 @@ class table {
                    [](const auto& slot) { return slot.first + " : jump from_" + slot.second; });
   }
 
-  /// Links of the host. With br_netfilter a frame that only crosses a bridge is forwarded, too,
-  /// from the bridge to itself. What the host is to route has the bridge's hardware address.
+  /// Returns the sets that block forwarding between the host's own interfaces. With br_netfilter, a
+  /// bridged frame also passes the forward hook, with the bridge as both input and output. Frames
+  /// that the host would route are recognised by the bridge's MAC address.
   [[nodiscard]] std::string apart() const {
     const auto& links = w_.is_6 ? here_.apart6 : here_.apart4;
     std::set<std::string> crossed, routed;
@@ -154,8 +158,8 @@ class table {
            set_of("routed", "ifname . ifname . ether_addr", routed);
   }
 
-  /// What each VM has of what all share: questions that its node hears, and connections that the
-  /// host remembers. One of them does not take the room of the others.
+  /// Returns the sets for the per-VM limits on two shared resources: DHCP and DNS requests to the
+  /// node, and conntrack entries. The limits keep one VM from starving the others.
   [[nodiscard]] std::string shares() const {
     if (!here_.counts_guests) return {};
     std::set<std::string> all;
@@ -174,7 +178,8 @@ class table {
     return "    " + questions +
            " update @asking { iifname limit rate over 1000/second burst 200 packets } drop\n";
   }
-  /// The kernel counts by address, so a VM's share is divided among its links and both families.
+  /// Returns the connection limit rules. The kernel counts per address, so a VM's share is divided
+  /// among its NICs and address families.
   [[nodiscard]] std::string bound(const std::string& link, const std::string& address) const {
     if (!here_.counts_guests) return {};
     const auto rule = [&](const std::string& which, int links) {
@@ -189,7 +194,7 @@ class table {
     return out;
   }
 
-  /// What a guest may send, and from where.
+  /// Returns the `guests` chain, which restricts the source and destination of a guest's packets.
   [[nodiscard]] std::string guests() const {
     return R"(  set between { type ifname; elements = { "bx0", "bx1" } }
 )" + shares() +
@@ -224,10 +229,10 @@ class table {
 )" + no_clouds6();
   }
 
-  /// To the host, and through it.
+  /// Returns the input and forward chains.
   [[nodiscard]] std::string filters(const std::string& ours) const {
     const std::string no = " " + ours + " reject with tcp reset\n";
-    // By its uplink a namespace of the node's own reaches all addresses of the host.
+    // A private namespace can reach every address of the host through its uplink.
     const std::string by_uplink =
         ours.empty() || !here_.is_own_space ? "" : "    iifname \"bxt*\" oifname \"tap0\"" + no;
     const std::string shut =
@@ -259,25 +264,26 @@ class table {
     const std::string spare = ours.empty() ? "" : "    " + ours + " return\n";
     const auto published =
         f_.in("fib daddr type local dnat IP to meta l4proto . th dport map @published\n");
-    // There the LAN arrives by the same link as the host's own localhost: what is published is for
-    // both, and goes first.
+    // In a private namespace, traffic from the LAN and from the host's localhost arrives on the
+    // same interface. Published ports apply to both, so they are matched first.
     const std::string from_host = here_.is_own_space && !f_.is_6()
                                       ? "    iifname \"tap0\" dnat ip to tcp dport map @forwarded\n"
                                       : "";
-    // What guests ask their node, whatever VM has that port elsewhere.
+    // DHCP and DNS requests to the gateway stay with the node, even if a VM publishes that port.
     std::string gateways;
     for (const auto& one : w_.gateways) gateways += (gateways.empty() ? "" : ", ") + one;
     const std::string asked = gateways.empty()
                                   ? ""
                                   : "    iifname \"bxt*\" ip daddr { " + gateways +
                                         " } meta l4proto { tcp, udp } th dport { 53, 67 } return\n";
-    // What is masqueraded is forgotten when it takes another link, as it does if its VM moves here.
+    // Prefer SNAT: the kernel deletes a masqueraded connection when its output interface changes,
+    // which happens when the VM migrates to this host.
     const std::string as_node = w_.self.empty() ? "masquerade\n" : "snat to " + w_.self + "\n";
     return "  chain ports_in { type nat hook prerouting priority dstnat; policy accept;\n" + spare +
            asked + "    " + published + from_host +
            "  }\n  chain ports_out { type nat hook output priority -100; policy accept;\n" + spare +
            (f_.is_6() ? "" : "    ip daddr 127.0.0.1 dnat ip to tcp dport map @forwarded\n") +
-           // What goes to ::1 never leaves the host.
+           // Linux does not route packets for ::1 to another interface.
            (f_.is_6() ? "    ip6 daddr != ::1 " : "    ") + published +
            "  }\n  chain leaving { type nat hook postrouting priority srcnat; policy accept;\n" +
            (f_.is_6() ? ""
@@ -301,12 +307,13 @@ class table {
   const firewall_policy& w_;
   const host& here_;
   const family& f_;
-  std::string shut_, open_;  // rules, by what they do
+  std::string shut_, open_;  // the deny rules and the allow rules
 };
 
 }  // namespace
 
-/// The host itself is not on its VLANs: Linux would answer there for all addresses that it has.
+/// Keeps VLAN traffic away from the host, because Linux would respond there on all of its
+/// addresses.
 std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_taps,
                               const std::set<std::string>& on_vlans, const host& here) {
   const auto links = list_of("set", "links", "ifname . ether_addr", macs_of_taps,

@@ -12,14 +12,14 @@ namespace {
 using view = std::string_view;
 
 struct set_text {
-  view kind;  // set or map
+  view kind;  // "set" or "map"
   view line;
-  view head;  // with its type
+  view head;  // the declaration, including the type
   std::set<view> members;
 };
 
 struct chain_text {
-  view head;  // with its hook
+  view head;  // the declaration, including the hook
   std::vector<view> rules;
 };
 
@@ -28,7 +28,7 @@ struct table_text {
   std::map<view, chain_text> chains;
 };
 
-/// The next line; nothing is left of `from` behind the last one.
+/// Removes the first line from `from` and returns it.
 view take_line(view& from) {
   const auto end = std::min(from.find('\n'), from.size());
   const auto line = from.substr(0, end);
@@ -36,7 +36,7 @@ view take_line(view& from) {
   return line;
 }
 
-/// Behind "  set " and its like.
+/// Returns the name that follows "  set ", "  map " or "  chain ".
 view name_in(view line) {
   const auto begin = line.find(' ', 2) + 1;
   return line.substr(begin, line.find(' ', begin) - begin);
@@ -45,7 +45,7 @@ view name_in(view line) {
 set_text read_set(view line) {
   constexpr view begin = "elements = { ";
   set_text out{.kind = line.substr(2, 3), .line = line, .head = line, .members = {}};
-  // nft may have joined ranges: such a set is as its line, or another one.
+  // nft may have merged ranges, so an interval set is compared as a whole line.
   if (line.find("flags interval") != view::npos) return out;
   const auto at = line.find(begin);
   out.head = line.substr(0, std::min(at, line.rfind('}')));
@@ -60,7 +60,7 @@ set_text read_set(view line) {
   return out;
 }
 
-/// By "ip blixard" and its like.
+/// Parses the tables in `text`, keyed by family and name, such as "ip blixard".
 std::map<view, table_text> read(view text) {
   std::map<view, table_text> out;
   table_text* table = nullptr;
@@ -87,7 +87,7 @@ class difference {
  public:
   explicit difference(view table) : table_(table) {}
 
-  /// False: a set has another type, or a hook is another one.
+  /// Computes the commands. Returns false if a set's type or a chain's hook has changed.
   bool find(const table_text& from, const table_text& to) {
     for (const auto& [name, is] : to.sets) {
       const auto was = from.sets.find(name);
@@ -110,7 +110,7 @@ class difference {
     return true;
   }
 
-  /// What is called for comes before who calls for it, and goes after.
+  /// Creates each object before the rules that refer to it, and deletes it after them.
   [[nodiscard]] std::string str() const { return first_ + chains_ + members_ + last_; }
 
  private:
@@ -118,7 +118,7 @@ class difference {
     return what + " " + std::string{table_} + " " + std::string{name};
   }
 
-  /// Those of `a` that `b` has not.
+  /// Returns the command that applies `what` to the elements that are in `a` but not in `b`.
   [[nodiscard]] std::string without(const char* what, view name, const set_text& a,
                                     const set_text& b) const {
     std::string out;
@@ -132,7 +132,7 @@ class difference {
     const bool is_new = was == from.chains.end();
     if (is_new ? is.head.find(" hook ") != view::npos : was->second.head != is.head) return false;
     if (!is_new && was->second.rules == is.rules) return true;
-    // All chains are there before one of them is called for.
+    // Create all chains before any rule jumps to one of them.
     (is_new ? first_ : chains_) += command(is_new ? "add chain" : "flush chain", name) + "\n";
     for (const auto rule : is.rules)
       chains_ += command("add rule", name) + " " + std::string{rule} + "\n";

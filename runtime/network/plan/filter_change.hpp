@@ -1,13 +1,15 @@
-// From one table of ours to the next one, with what differs alone: a VM more or less changes
-// members of sets, a rule its chain and perhaps a set, and all the rest stays as it is. Pure.
+// Computes the nft commands that turn one version of our table into the next. Adding or removing a
+// VM changes only set elements, and a rule changes only its chain and possibly a set. Pure.
 #pragma once
 
 #include <string>
 
 namespace blixard::network {
 
-/// For `nft -f`, where `from` is in force. Both are as filter_for() writes them, with each set in a
-/// line of its own. `to` itself where more differs, such as ranges, which nft may have joined.
+/// Returns input for `nft -f`, given that `from` is installed. Both texts must come from
+/// filter_for(), which writes each set on a single line. Returns `to` unchanged if an incremental
+/// update is not possible, for example if an interval set differs, because nft may have merged its
+/// ranges.
 [[nodiscard]] std::string filter_change(const std::string& from, const std::string& to);
 
 }  // namespace blixard::network

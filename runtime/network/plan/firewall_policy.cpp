@@ -38,9 +38,9 @@ class wall_builder {
   }
 
  private:
-  /// VMs that are called for by the same words.
+  /// The VMs that match one combination of tenant, network and labels.
   struct selector {
-    pb::Rule words;  // by its `to` alone
+    pb::Rule target;  // only the target fields are set
     std::set<std::string>* members = nullptr;
   };
 
@@ -67,13 +67,14 @@ class wall_builder {
     out_.hosts.insert(at->host);
   }
 
-  /// Empty: it has none, or not here.
+  /// Returns an empty string if the NIC has no address in this family, or its network is
+  /// unavailable on this host.
   [[nodiscard]] std::string address_of(const pb::Vm& vm, const pb::Nic& nic) const {
     if (here_.absent.contains(nic.network()) || (out_.is_6 && !has_ipv6(all_, vm))) return {};
     return out_.is_6 ? nic.address6() : nic.address();
   }
 
-  /// Seats, and the rules that are about them.
+  /// Collects the addresses of the local VMs, and the rules that target them.
   void find_what_is_here() {
     std::vector<const pb::Rule*> others;
     all_.of<state::rule_table>().for_each(
@@ -97,8 +98,8 @@ class wall_builder {
     });
   }
 
-  /// The name of the set of VMs that are called for like that. It follows from these words alone: a
-  /// VM or a rule more renames no others.
+  /// Returns the name of the set for this selector. The name depends only on the selector, so
+  /// adding a VM or a rule never renames other sets.
   std::string set_of(const std::string& tenant, const std::string& network, const labels& wanted) {
     std::set<std::string> in_order;
     for (const auto& l : wanted) in_order.insert(l.key() + "=" + l.value());
@@ -110,16 +111,16 @@ class wall_builder {
     auto name = "s" + hex_of({reinterpret_cast<const char*>(&hash), sizeof hash});
     while (out_.sets.contains(name)) name += 'x';
     known->second = name;
-    selector s{.words = {}, .members = &out_.sets[name]};
-    s.words.set_to_tenant(tenant);
-    s.words.set_network(network);
-    *s.words.mutable_to() = wanted;
+    selector s{.target = {}, .members = &out_.sets[name]};
+    s.target.set_to_tenant(tenant);
+    s.target.set_network(network);
+    *s.target.mutable_to() = wanted;
     selectors_[{tenant, in_order.empty() ? "" : *in_order.begin()}].push_back(std::move(s));
     return name;
   }
 
-  /// The addresses that a rule is about, which it has by IPv4. By IPv6 it shuts those that stand
-  /// beside them, and opens nothing.
+  /// Returns the rule's source range, which is always given as IPv4. For IPv6, a deny rule blocks
+  /// the corresponding IPv6 addresses, and an allow rule has no effect.
   [[nodiscard]] std::string range_of(const pb::Rule& rule) const {
     const auto& range = rule.from_addresses();
     if (!out_.is_6 || range.empty()) return range;
@@ -161,7 +162,7 @@ class wall_builder {
       const auto found = selectors_.find({vm.spec().tenant(), label});
       if (found == selectors_.end()) return;
       for (const auto& s : found->second)
-        if (state::is_target(s.words, vm, nic)) s.members->insert(address);
+        if (state::is_target(s.target, vm, nic)) s.members->insert(address);
     };
     look("");
     for (const auto& l : vm.spec().labels()) look(l.key() + "=" + l.value());
@@ -169,10 +170,10 @@ class wall_builder {
 
   const picture& all_;
   const host& here_;
-  std::string range6_;  // the cluster's
+  std::string range6_;  // the cluster's IPv6 range
   std::vector<const pb::Rule*> rules_;
-  std::map<std::string, std::string> names_;  // of sets, by what VMs are called for by
-  /// By tenant, and the first label that a VM has to have.
+  std::map<std::string, std::string> names_;  // selector text -> set name
+  /// Keyed by tenant and the selector's first label.
   std::map<std::pair<std::string, std::string>, std::vector<selector>> selectors_;
   firewall_policy out_;
 };
@@ -211,7 +212,7 @@ firewall_policy firewall_policy_of(const picture& all, const host& here, bool ip
   return wall_builder{all, here, ipv6}.run();
 }
 
-// ---------------------------------------------------------------- connections
+// ---------------------------------------------------------------- flow_checker
 
 flow_judge::flow_judge(const firewall_policy& by, std::set<std::string> own)
     : by_(by), own_(std::move(own)) {
@@ -245,7 +246,8 @@ bool flow_judge::is_own(const std::string& address) const {
   return own_.contains(address) || (address.size() == sizeof(ipv4) && address[0] == '\x7f');
 }
 
-/// Null: it goes where it was sent.
+/// Returns the VM endpoint to which the flow's destination port is mapped, or null if there is
+/// none.
 const door* flow_judge::way_of(const flow& f) const {
   const bool udp = f.protocol == IPPROTO_UDP;
   const bool is_asked = by_.gateways.contains(text_of(f.to)) && is_in(inside_, f.from) &&
@@ -265,7 +267,7 @@ bool flow_judge::is_right(const flow& f) const {
   if (is_6 != by_.is_6) return true;
   const bool ends_inside = is_in(inside_, f.answers_from);
   const auto* const where = way_of(f);
-  // A connection of TCP goes on with whom it has begun.
+  // An established TCP connection stays with the VM on which it started.
   const bool may_stay = f.is_led() && f.protocol == IPPROTO_TCP;
   if (where != nullptr && !may_stay && door{text_of(f.answers_from), f.answers_from_port} != *where)
     return false;
@@ -273,7 +275,7 @@ bool flow_judge::is_right(const flow& f) const {
   if (is_own(f.from) || is_own(f.answers_from)) return true;
   const auto to = text_of(f.answers_from);
   const auto slot = by_.groups.find(to);
-  // Without the host's own address answers would go elsewhere, or to nobody.
+  // Without source NAT to the host's address, replies would take another path or be lost.
   const bool needs_address =
       ends_inside ? f.is_led() && (slot == by_.groups.end() || is_in(inside_, f.from))
                   : is_in(natted_, f.from);
@@ -290,7 +292,7 @@ bool flow_judge::has_left(const flow& f, const std::set<std::string>& addresses)
   return leaves_nobody(f.from, f.to) || leaves_nobody(f.to, f.from);
 }
 
-/// As the chain `to_guest` has it.
+/// Mirrors the `to_guest` chain.
 bool flow_judge::is_let_in(const flow& f, const std::string& to) const {
   bool is_open = false;
   const auto from = text_of(f.from);

@@ -1,9 +1,10 @@
-// Who may reach whom on this host, by IPv4 or by IPv6: what the table of nftables is written from
-// (filter.cpp), and by which a connection is judged that has begun while there was no table. Pure.
+// The firewall policy of this host for one address family. It is the source of the nftables table
+// (filter.cpp), and is also used to validate connections that started while the table was missing.
+// Pure.
 //
-// VMs are in sets, one for whatever rules call them by: "of tenant shop, with tier=web". Rules
-// share the sets, so that a rule more is a line more, and a VM more an element of the sets that it
-// is in.
+// VMs are grouped into sets, one per selector that the rules use, such as "tenant shop, tier=web".
+// Rules share these sets, so each rule adds one line to the table, and each VM adds one element to
+// the sets that select it.
 #pragma once
 
 #include <cstdint>
@@ -18,52 +19,56 @@
 
 namespace blixard::network {
 
-/// An address and a port there.
+/// An IP address and a port.
 using door = std::pair<std::string, std::uint16_t>;
 
-/// One that a rule opens or shuts.
+/// An allow or deny rule, resolved to nftables sets.
 struct way {
-  std::string from;  // a set, or where `is_range` a range of addresses
+  std::string from;  // a set name, or an address range if `is_range`
   bool is_range = false;
-  std::string to;        // a set
-  std::string protocol;  // as pb::Rule
+  std::string to;        // a set name
+  std::string protocol;  // as in pb::Rule
   std::vector<std::pair<std::uint32_t, std::uint32_t>> ports;
   bool is_shut = false;
 };
 
-/// Addresses are texts, as nft has them.
+/// Addresses are stored as text in nft syntax.
 struct firewall_policy {
   bool is_6 = false;
-  std::set<std::string> inside, natted;      // ranges of the networks that are on this host
-  std::set<std::string> gateways;            // which VMs ask for names
-  std::set<std::string> nodes;               // in the VMs' network
-  std::string self;                          // this one of them; empty: it has no address there
-  std::set<std::string> hosts;               // on the LAN of the hosts
-  std::set<door> members;                    // where the cluster itself listens
-  std::map<std::string, std::string> slots;  // of VMs here: their links, by address
+  /// Subnets of the networks that are available on this host, and of those among them that use NAT.
+  std::set<std::string> inside, natted;
+  std::set<std::string> gateways;            // the addresses to which VMs send DNS queries
+  std::set<std::string> nodes;               // node addresses in the VM network
+  std::string self;                          // this node's entry in `nodes`; empty if none
+  std::set<std::string> hosts;               // node addresses on the hosts' LAN
+  std::set<door> members;                    // the endpoints on which the nodes listen
+  std::map<std::string, std::string> slots;  // address -> tap, for the VMs on this host
   std::map<int, std::set<std::string>>
-      sharing;                                // of VMs here with several links: these, by how many
-  std::map<std::string, std::string> groups;  // of the same: the set of who reaches them anyway
-  std::map<std::string, std::set<std::string>> sets;  // of VMs everywhere
-  std::vector<way> ways;                              // to VMs here
-  std::map<host_port, door> published, forwarded;     // ports of the host; of 127.0.0.1
-  std::set<std::uint16_t> own_ports;                  // TCP: the host's own in any case
+      sharing;  // The taps of local VMs that have several NICs, keyed by the number of NICs.
+  /// For each local VM address, the set of VMs that can reach it without a rule.
+  std::map<std::string, std::string> groups;
+  std::map<std::string, std::set<std::string>> sets;  // VM addresses on all hosts, by set name
+  std::vector<way> ways;                              // the rules that target local VMs
+  /// Port mappings: `published` on all host addresses, `forwarded` on 127.0.0.1 only.
+  std::map<host_port, door> published, forwarded;
+  std::set<std::uint16_t> own_ports;  // the node's TCP ports, which are never mapped to a VM
 };
 
 [[nodiscard]] firewall_policy firewall_policy_of(const picture& all, const host& here, bool ipv6);
 
-/// Whether connections are as the table would have had them begin.
+/// Checks whether the table would have allowed and translated an existing conntrack entry in the
+/// same way.
 class flow_judge {
  public:
-  /// `own`: addresses of the host itself, as in packets.
+  /// `own` holds the host's addresses as raw bytes in network order.
   flow_judge(const firewall_policy& by, std::set<std::string> own);
   [[nodiscard]] bool is_right(const flow& f) const;
-  /// It is of one of these VMs, which have left, and does not pass this host any more. If the VM
-  /// came back, its packets would not fit what the host remembers.
+  /// Returns true if the flow belongs to one of the departed VM `addresses` and no longer passes
+  /// through this host. If the VM returned, its packets would not match the stale entry.
   [[nodiscard]] bool has_left(const flow& f, const std::set<std::string>& addresses) const;
 
  private:
-  /// A range of addresses: what they begin with.
+  /// An address range, given as a prefix.
   struct range {
     std::string first;
     unsigned bits = 0;
@@ -80,7 +85,7 @@ class flow_judge {
   const firewall_policy& by_;
   const std::set<std::string> own_;
   std::vector<range> inside_, natted_;
-  std::vector<range> sources_;  // of ways that are about ranges, in their order
+  std::vector<range> sources_;  // source range of each rule, in the same order
 };
 
 }  // namespace blixard::network

@@ -36,7 +36,7 @@ struct direction {
   std::uint16_t from_port = 0, to_port = 0;
 };
 
-/// What the kernel finds it by again.
+/// Returns the attributes that identify the entry in a delete request.
 std::string name_of_flow(const nfgenmsg& head, const attributes& all) {
   std::string out{raw_bytes(head)};
   for (const unsigned part : {CTA_TUPLE_ORIG | NLA_F_NESTED, +CTA_ID, +CTA_ZONE})
@@ -51,7 +51,7 @@ std::size_t forget_flows(const std::function<bool(const flow&)>& is_wrong) {
   netlink kernel{NETLINK_NETFILTER};
   std::vector<std::string> wrong;
   const nfgenmsg every_family{};
-  // A list that was changed meanwhile is as good: what is new there has begun behind the walls.
+  // An interrupted dump is acceptable, because new entries were created under the current firewall.
   (void)kernel.list(kind(IPCTNL_MSG_CT_GET), raw_bytes(every_family), [&](const kernel_message& m) {
     const auto head = read_as<nfgenmsg>(m.body);
     const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};

@@ -1,6 +1,6 @@
-// Connections that this host remembers (conntrack), of whatever protocol: where the first packet
-// went all others go, and what has begun once goes on. Some are to be forgotten: who sent the last
-// packet finds the way anew with the next one.
+// Lists and deletes entries in the host's connection tracking table (conntrack), for all protocols.
+// The first packet of a flow determines whether it is allowed and how it is translated. Once an
+// entry is deleted, the flow's next packet is evaluated against the current rules.
 #pragma once
 
 #include <cstddef>
@@ -10,27 +10,27 @@
 
 namespace blixard::network {
 
-/// Addresses are as in packets: 4 or 16 bytes.
+/// A conntrack entry. Addresses are 4 or 16 raw bytes in network order.
 struct flow {
   std::uint8_t protocol = 0;  // IPPROTO_TCP, ...
-  std::string from, to;       // of its first packet
-  std::uint16_t to_port = 0;  // 0: its protocol has none
-  /// Where answers come from and go to: other addresses where they are translated on the way.
+  std::string from, to;       // addresses of the first packet
+  std::uint16_t to_port = 0;  // 0 if the protocol has no ports
+  /// Addresses of the reply direction. They differ from `to` and `from` if NAT applies.
   std::string answers_from, answers_to;
   std::uint16_t answers_from_port = 0;
 
-  /// It goes to another place than was asked for.
+  /// Returns true if the destination is translated (DNAT).
   [[nodiscard]] bool is_led() const noexcept {
     return answers_from != to || answers_from_port != to_port;
   }
 };
 
-/// Forgets those of the calling thread's network namespace of which `is_wrong` says so, and says
-/// how many they were.
+/// Deletes the entries for which `is_wrong` returns true, in the calling thread's network
+/// namespace. Returns the number of deleted entries.
 std::size_t forget_flows(const std::function<bool(const flow&)>& is_wrong);
 
-/// How many were refused there because a VM had its share, by IPv4 and IPv6, since the tables were
-/// last written whole.
+/// Returns how many IPv4 and IPv6 connections the per-VM limit has rejected since the tables were
+/// last rewritten in full.
 [[nodiscard]] std::uint64_t refused_flows();
 
 }  // namespace blixard::network

@@ -11,8 +11,8 @@ namespace blixard::network {
 namespace {
 
 constexpr std::size_t buffer_bytes = std::size_t{256}
-                                     << 10U;  // lists come in parts of up to 32 KiB
-constexpr int updates_bytes = 4 << 20;        // that wait, at most
+                                     << 10U;  // dumps arrive in parts of up to 32 KiB
+constexpr int updates_bytes = 4 << 20;        // size of the socket's receive buffer
 constexpr int timeout_seconds = 10;
 
 constexpr std::size_t aligned(std::size_t size) { return (size + 3) & ~std::size_t{3}; }
@@ -22,7 +22,8 @@ struct one_message {
   std::string_view body;
 };
 
-/// Takes the first one off; a head of zeros: there is none, or it is broken.
+/// Removes the first message from `from`. Returns a zeroed header if there is none or it is
+/// malformed.
 one_message take_message(std::string_view& from) {
   one_message out{.head = read_as<nlmsghdr>(from), .body = {}};
   if (out.head.nlmsg_len < sizeof out.head || out.head.nlmsg_len > from.size()) {
@@ -93,7 +94,7 @@ bool netlink::send(std::uint16_t type, std::uint16_t flags, std::string_view req
   return ::send(fd_.get(), whole.data(), whole.size(), 0) == static_cast<ssize_t>(whole.size());
 }
 
-/// Empty: nothing came.
+/// Returns an empty view if nothing was received.
 std::string_view netlink::receive(int flags) {
   const auto n = ::recv(fd_.get(), buffer_.data(), buffer_.size(), flags);
   return n <= 0 ? std::string_view{}
@@ -108,7 +109,7 @@ bool netlink::list(std::uint16_t type, std::string_view request, const listener&
     if (part.empty()) return false;
     while (!part.empty()) {
       const auto m = take_message(part);
-      if (m.head.nlmsg_seq != number_) continue;  // of a list that was given up
+      if (m.head.nlmsg_seq != number_) continue;  // belongs to an abandoned dump
       if ((m.head.nlmsg_flags & NLM_F_DUMP_INTR) != 0) is_whole = false;
       if (m.head.nlmsg_type == NLMSG_ERROR) return false;
       if (m.head.nlmsg_type == NLMSG_DONE) return is_whole && read_as<int>(m.body) >= 0;
@@ -135,7 +136,7 @@ bool netlink::take_updates(const listener& each) {
   for (;;) {
     errno = 0;
     auto part = receive(MSG_DONTWAIT);
-    // So many came that the kernel has dropped some; what is left can still be read.
+    // The buffer overflowed and the kernel dropped messages. The remaining ones are still readable.
     if (part.empty() && errno == ENOBUFS) {
       has_all = false;
       continue;

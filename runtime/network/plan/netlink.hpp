@@ -1,5 +1,5 @@
-// What the kernel says of its network, in its own messages (netlink): lists of what there is, and
-// news of what changes. Commands go by the tools (tools.hpp), but for connections (flows.hpp).
+// A minimal netlink client that dumps kernel objects and receives change notifications. Changes are
+// made with the command-line tools (tools.hpp), except for deleting conntrack entries (flows.hpp).
 #pragma once
 
 #include <cstdint>
@@ -13,7 +13,7 @@
 
 namespace blixard::network {
 
-/// What begins there, as the kernel has it; zeros where `bytes` are too few.
+/// Reads a T from the start of `bytes`, in host byte order. Returns zeros if `bytes` is too short.
 template <class T>
 [[nodiscard]] T read_as(std::string_view bytes) {
   T out{};
@@ -27,48 +27,48 @@ template <class T>
 template <class T>
 std::string_view raw_bytes(const T&&) = delete;
 
-/// What a message has besides its head. Valid as long as the message is.
+/// A view of the attributes that follow a message's header. Valid as long as the message is.
 class attributes {
  public:
   explicit attributes(std::string_view all) noexcept : all_(all) {}
-  /// Empty: there is none.
+  /// Returns an empty view if the attribute is absent.
   [[nodiscard]] std::string_view find(unsigned type) const noexcept;
   template <class T>
   [[nodiscard]] T number(unsigned type) const {
     return read_as<T>(find(type));
   }
-  /// Without the zero at its end.
+  /// Returns a string attribute without its terminating NUL.
   [[nodiscard]] std::string text(unsigned type) const;
 
  private:
   std::string_view all_;
 };
 
-/// As a part of a request.
+/// Encodes an attribute for a request.
 [[nodiscard]] std::string attribute(std::uint16_t type, std::string_view value);
 
 struct kernel_message {
   std::uint16_t type = 0;
-  std::uint32_t sender = 0;  // mostly the pid of the program that has caused it; 0: none
-  std::string_view body;     // the head that is usual for the type, then attributes
+  std::uint32_t sender = 0;  // usually the pid of the originating process; 0 if there is none
+  std::string_view body;     // the type-specific header, followed by attributes
 };
 
-/// One socket, for the network namespace of the thread that opens it. Lists are of what `request`
-/// says, where the kernel knows that (since 4.20), else longer.
+/// A netlink socket in the network namespace of the thread that opens it. Linux 4.20 and later
+/// filter dumps by `request`; older kernels return more entries.
 class netlink {
  public:
   using listener = std::function<void(const kernel_message&)>;
 
   explicit netlink(int protocol);
 
-  /// Hears news of that group from now on. False: it may not.
+  /// Subscribes to a multicast group. Returns false if that is not permitted.
   [[nodiscard]] bool join(unsigned group) const;
-  /// All of a kind. False: that is not the whole list, since it was changed meanwhile, or the
-  /// kernel gives none.
+  /// Dumps all objects of a type. Returns false if the dump is incomplete because of a concurrent
+  /// change, or if it failed.
   [[nodiscard]] bool list(std::uint16_t type, std::string_view request, const listener& each);
-  /// The answer is the error's number; 0: it is done.
+  /// Returns 0 on success, or an errno value.
   int command(std::uint16_t type, std::string_view request);
-  /// What has come since, without waiting. False: some of it was lost.
+  /// Reads the pending notifications without blocking. Returns false if some were lost.
   bool take_updates(const listener& each);
   /// For poll().
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
@@ -78,7 +78,7 @@ class netlink {
   [[nodiscard]] std::string_view receive(int flags);
 
   unique_fd fd_;
-  std::uint32_t number_ = 0;  // of the last request
+  std::uint32_t number_ = 0;  // sequence number of the last request
   std::vector<char> buffer_;
 };
 

@@ -14,12 +14,13 @@
 namespace blixard::network {
 namespace {
 
-/// Behind every other route of the host.
+/// The lowest priority, so that every other route takes precedence.
 constexpr const char* last_metric = " metric 4294967295";
 
 std::string mac_text(ipv4 address) { return hex_of(state::mac_of(address), ":"); }
 
-/// What the networks follow from; empty: the VM is on none, or is not there.
+/// Serialises the fields of a VM that affect networking. Returns an empty string if the VM has no
+/// NICs or does not exist.
 std::string network_part(const state::vm_item* item) {
   if (item == nullptr || item->vm->nics().empty()) return {};
   const pb::Vm& vm = *item->vm;
@@ -37,11 +38,11 @@ std::string network_part(const state::vm_item* item) {
   return out.SerializeAsString();
 }
 
-/// The way to a node, behind the address of a route.
+/// The next hop to another node, as the part of an `ip route` command that follows the destination.
 struct peer {
   std::string way;
-  std::string way6;                  // empty: none
-  std::string* addresses = nullptr;  // of the tunnel to it; null: it is another way
+  std::string way6;                  // empty if the node is not reachable by IPv6
+  std::string* addresses = nullptr;  // its WireGuard AllowedIPs; null if it uses VXLAN
 };
 
 class planner {
@@ -57,7 +58,7 @@ class planner {
 
   plan run() {
     const auto self = nodes_.find(here_.self);
-    if (self == nodes_.end()) return {};  // not a member yet
+    if (self == nodes_.end()) return {};  // the node is not a member yet
     out_.sides.push_back(firewall_policy_of(all_, here_, false));
     if (here_.has_ipv6 && !range6_.empty())
       out_.sides.push_back(firewall_policy_of(all_, here_, true));
@@ -106,12 +107,13 @@ class planner {
                          .remove = "route del " + address + protocol,
                          .link = link});
   }
-  /// Whether IPv6 leads to that node.
+  /// Returns true if the node is reachable by IPv6.
   [[nodiscard]] bool has6(node_id id) const {
     const state::node_reach both{.who = pb::Node::REACH_ALL, .has_ipv6 = true};
     return !own6_.empty() && state::reach_of(*all_.nodes->find(id)->info) == both;
   }
-  /// Whoever is not there is not looked for outside.
+  /// Adds an unreachable route, so that packets for unused addresses in the subnet do not leave
+  /// through the default route.
   void add_end(const std::string& subnet) {
     const auto what =
         "unreachable " + subnet + last_metric + " proto " + std::to_string(route_protocol);
@@ -119,7 +121,8 @@ class planner {
     add("6 " + subnet, rule_for(subnet));
   }
 
-  /// The address by which other hosts reach it; nothing where its VMs have no addresses.
+  /// Returns the address at which other hosts reach the node, or an empty string if the node is not
+  /// part of the routed network.
   [[nodiscard]] std::string host_of(node_id id) const {
     const auto* n = all_.nodes->find(id);
     if (n == nullptr || n->info->state() == pb::NODE_LEFT ||
@@ -179,7 +182,8 @@ class planner {
             vm.nics(0).address() + " on " + std::to_string(vm.node());
   }
 
-  /// By which link the host's own localhost reaches it, as all addresses of the host do.
+  /// Records the interface through which 127.0.0.1 reaches the VM. A published port is open on all
+  /// host addresses, including localhost.
   void add_localhost_way(const pb::Vm& vm) {
     if (node_id{vm.node()} == here_.self)
       out_.from_localhost.insert(vm::tap_name(made_mac_of(vm.nics(0))));
@@ -189,7 +193,8 @@ class planner {
 
   void add_nic(const pb::Vm& vm, const pb::Nic& nic) {
     const bool runs_here = node_id{vm.node()} == here_.self;
-    // Of one that comes with its memory the link is there before it; what leads to it is not.
+    // For an incoming live migration, the tap is created in advance. The routes change only at the
+    // handover.
     const bool has_link = runs_here || comes_to(vm, here_.self);
     if (has_link && !runs_here) out_.taps_ahead.insert(vm::tap_name(made_mac_of(nic)));
     const auto direct = state::bridge_itself(nic.network());
@@ -218,7 +223,7 @@ class planner {
     if (both) route(nic.address6(), way6, link);
   }
 
-  /// The VM has the link open, which therefore stays, and leads nowhere.
+  /// Keeps the tap of an unavailable network, because the VM has it open, but disconnects it.
   void add_idle(const pb::Nic& nic) {
     const auto tap = vm::tap_name(made_mac_of(nic));
     out_.taps.insert(tap);
@@ -226,20 +231,20 @@ class planner {
     add("2 " + tap, {.make = "address flush dev " + tap, .link = tap});
   }
 
-  /// What every link of a VM begins with.
+  /// Adds the tap to the plan and returns the start of its `link set` command.
   std::string set_tap(const std::string& tap, const pb::Vm& vm) {
     out_.taps.insert(tap);
     return "link set dev " + tap + " alias " + vm.spec().tenant() + "/" + vm.spec().name();
   }
 
-  /// A bridge takes the lowest MTU and hardware address of its links: ours change neither. One that
-  /// is not there may come.
+  /// Attaches the tap to a bridge. A bridge adopts the lowest MTU and MAC address of its ports, so
+  /// the tap's values are chosen to change neither. A missing bridge may appear later.
   void add_bridged(const pb::Vm& vm, const pb::Nic& nic, const vlan& lan) {
     const auto tap = vm::tap_name(made_mac_of(nic));
     on_bridges_[tap] = hex_of(nic.mac(), ":");
     const auto set =
         set_tap(tap, vm) + " address " + hex_of("\xfe\xbb" + made_mac_of(nic).substr(2), ":");
-    const auto known = here_.bridges.find(lan.behind);
+    const auto known = here_.bridges.find(lan.parent);
     if (known == here_.bridges.end())
       return add("1 " + tap, {.make = set + " up", .link = tap, .master = {}});
     const auto mtu = " mtu " + std::to_string(known->second);
@@ -247,7 +252,7 @@ class planner {
       add_vlan(lan, mtu);
       on_vlans_.insert({tap, lan.link()});
     }
-    const auto master = lan.number == 0 ? lan.behind : lan.bridge();
+    const auto master = lan.number == 0 ? lan.parent : lan.bridge();
     add("1 " + tap,
         {.make = set + mtu + " master " + master + " up", .link = tap, .master = master});
   }
@@ -282,11 +287,11 @@ class planner {
   const host& here_;
   std::map<std::string, const pb::Network*, std::less<>> networks_;
   std::map<node_id, ipv4> nodes_;
-  std::map<node_id, peer> peers_;                  // whose VMs can be reached
-  std::map<std::string, std::string> on_bridges_;  // hardware addresses of VMs, by their links
-  std::set<std::string> on_vlans_;                 // ports of our own bridges
-  std::string own_, own6_;                         // own6_: empty where there is no IPv6
-  std::string range6_;                             // of the cluster
+  std::map<node_id, peer> peers_;                  // nodes whose VMs are reachable
+  std::map<std::string, std::string> on_bridges_;  // tap -> MAC address of the bridged VM
+  std::set<std::string> on_vlans_;                 // ports of the node's VLAN bridges
+  std::string own_, own6_;  // this node's addresses; own6_ is empty without IPv6
+  std::string range6_;      // the cluster's IPv6 range
   plan out_;
 };
 

@@ -1,12 +1,12 @@
-// From the cluster's picture to what this host is to have. Pure.
+// Computes this host's network configuration from the cluster's desired state. Pure.
 //
-//   every node   bx0 (VXLAN) or bx1 (encrypted), with an address of the node's own; a way to each
-//                other node, over bx1 where both have it
-//   each VM      one /32 route: to its tap where it runs, elsewhere by way of its node
+//   each node   bx0 (VXLAN) or bx1 (WireGuard) with the node's address, and a route to every other
+//               node, over bx1 if both nodes have it
+//   each VM     one /32 route: to its tap on the host where it runs, via that node on other hosts
 //
-// There is no bridge and no broadcast. Each tap of each host has the same gateway address and
-// hardware address, so that a VM that moves finds there what it has left. A step says how to make a
-// thing and how to be rid of it; steps of the same name replace each other.
+// The routed network has no bridge and no broadcast. Every tap on every host has the same gateway
+// address and MAC address, so a guest sees no change when it migrates. A step holds the commands
+// that create and remove one object. A step replaces an earlier step with the same name.
 #pragma once
 
 #include <compare>
@@ -21,57 +21,61 @@
 
 namespace blixard::network {
 
-/// A line for `ip -batch`, or for `bridge -batch`.
+/// Commands for `ip -batch` or `bridge -batch`.
 struct step {
   std::string make;
-  std::string remove;  // empty: it goes with its link
-  std::string link;    // without which there is no such thing
-  std::string master;  // the bridge that puts the link on; it may come off without a word
+  std::string remove;  // empty if the object is deleted with its interface
+  std::string link;    // the interface on which the object depends
+  /// The bridge to which the step attaches the interface, which may later be detached silently.
+  std::string master;
   bool bridge = false;
-  bool by_ipv6 = false;  // `ip` has to be told so
+  bool by_ipv6 = false;  // requires `ip -6`
 
   friend bool operator==(const step&, const step&) = default;
 };
 
-/// Before those of VPNs, which have wide routes in tables of their own: strongSwan's rule has 220,
-/// Tailscale's 5270.
+/// Precedes the rules of VPNs, which keep wide routes in separate tables. strongSwan uses priority
+/// 220 and Tailscale 5270.
 inline constexpr std::uint32_t rule_priority = 77;
-/// The routing rule by which that subnet is looked up where our routes are.
+/// Returns the routing rule that looks up `subnet` in the main table, which holds our routes.
 [[nodiscard]] step rule_for(const std::string& subnet);
 
 struct plan {
   std::set<std::string> taps;
-  std::set<std::string> taps_ahead;      // of these, those of VMs that are still to come
-  std::set<vlan> vlans;                  // that VMs of this host are on
-  std::set<std::string> from_localhost;  // links to which ports of 127.0.0.1 lead
-  bool forwards = false;                 // the host has packets to forward
+  std::set<std::string> taps_ahead;      // the subset of `taps` for incoming live migrations
+  std::set<vlan> vlans;                  // VLANs that local VMs use
+  std::set<std::string> from_localhost;  // interfaces to which ports on 127.0.0.1 are forwarded
+  bool forwards = false;                 // the host must forward packets
   bool has_ipv6 = false;
-  bool has_overlay = false;                 // some nodes are reached by it
-  bool whole_checksums = false;             // some of them need these (pb::Node.relayed)
-  std::map<std::string, far_end> far_ends;  // of the tunnel, by their keys
-  /// In this order: links, addresses, neighbours, routes, rules.
+  bool has_overlay = false;  // some nodes are reached over VXLAN
+  /// Some VXLAN peers need checksums computed in software (pb::Node.relayed).
+  bool whole_checksums = false;
+  std::map<std::string, far_end> far_ends;  // WireGuard peers by public key
+  /// The keys sort the steps into this order: interfaces, addresses, neighbours, routes, rules.
   std::map<std::string, step> steps;
-  std::map<std::string, std::string> published;  // ports, and where the VM behind each is
-  std::vector<firewall_policy> sides;            // by IPv4, and by IPv6 where there is that
-  std::string filter;         // for `nft -f`: their tables; empty: nothing is known yet
-  std::string bridge_filter;  // the same for links on bridges of the host; empty: there are none
+  std::map<std::string, std::string> published;  // published port -> VM address and node
+  std::vector<firewall_policy> sides;            // one for IPv4, and one for IPv6 if available
+  /// The tables for these policies, as input for `nft -f`. Empty if the cluster state is not known
+  /// yet.
+  std::string filter;
+  std::string bridge_filter;  // The table for bridged VMs; empty if there are none.
 };
 
 [[nodiscard]] plan plan_for(const picture& all, const host& here);
 
-/// Whether the networks are the same with either: most of what is said of a VM is of no use here.
-/// Takes as long as what differs.
+/// Returns true if both states produce the same network configuration. Most fields of a VM do not
+/// affect it. The cost is proportional to the difference between the states.
 [[nodiscard]] bool is_same_for_networks(const picture& a, const picture& b);
 
-/// The tables (filter.cpp). On a bridge only hardware addresses are ours to give. `on_vlans`: the
-/// ports of our own bridges.
+/// These generate the nftables tables (filter.cpp). On a bridge, the cluster assigns only MAC
+/// addresses, not IP addresses. `on_vlans` lists the ports of the node's VLAN bridges.
 [[nodiscard]] std::string filter_for(const firewall_policy& w, const host& here);
 [[nodiscard]] std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_taps,
                                             const std::set<std::string>& on_vlans,
                                             const host& here);
 
-/// A guest has gone to another node with its memory in between: its connections wait for the
-/// routes.
+/// Returns true if a live migration was handed over between the two states. The guest's connections
+/// stall until the routes are updated.
 [[nodiscard]] bool has_hand_over(const state::host_view& before, const state::host_view& now);
 
 }  // namespace blixard::network

@@ -1,4 +1,5 @@
-// The programs of iproute2 and nftables, as a node uses them: a list of lines in, complaints out.
+// Runs the iproute2 and nftables tools: passes commands on standard input and collects error
+// output.
 #pragma once
 
 #include <chrono>
@@ -15,23 +16,24 @@ namespace blixard::network {
 
 using outcome = program_result;
 
-/// The error for something that this host cannot do.
+/// Returns the error for a feature that this host does not support.
 [[nodiscard]] inline tl::unexpected<error> unsupported(std::string why) {
   return tl::unexpected(make_error(errc::unsupported, std::move(why)));
 }
 
 [[nodiscard]] inline std::string find_tool(std::string_view name) { return find_program(name); }
 
-/// With `input` as its standard input. Who has more to read has more time.
+/// Runs a tool with `input` on standard input. The timeout grows with the size of the input.
 [[nodiscard]] inline outcome run_tool(const std::vector<std::string>& argv,
                                       const std::string& input = {}) {
-  constexpr std::size_t bytes_a_second = 50'000;  // of a host that has much else to do
+  constexpr std::size_t bytes_a_second = 50'000;  // assumes a heavily loaded host
   return run_program(
       argv, {.input = input,
              .limit = std::chrono::seconds{10 + static_cast<long>(input.size() / bytes_a_second)}});
 }
 
-/// For the log, where it has failed: the tools repeat lines of theirs, which may be long.
+/// Formats a tool's failure for the log. The output is truncated, because the tools echo input
+/// lines, which may be long.
 [[nodiscard]] inline std::string error_report_of(std::string_view name, const outcome& failed) {
   constexpr std::size_t max_bytes = 1000;
   const bool has_words = failed.signal == 0 && !failed.output.empty();

@@ -15,14 +15,14 @@
 namespace blixard::network {
 namespace {
 
-/// The first line of what a tool says, where it is a key.
+/// Returns the first line of a tool's output if it is a valid key.
 std::optional<std::string> key_in(const outcome& said) {
   const auto line = said.output.substr(0, said.output.find('\n'));
   const auto key = bytes_of_base64(line);
   return said.ok() && key && key->size() == tunnel_key_bytes ? std::optional(line) : std::nullopt;
 }
 
-/// What stands between commas.
+/// Splits a comma-separated list.
 std::set<std::string> parts_of(const std::string& list) {
   std::set<std::string> out;
   std::istringstream rest{list};
@@ -30,7 +30,7 @@ std::set<std::string> parts_of(const std::string& list) {
   return out;
 }
 
-/// As `wg` reads it.
+/// Formats a peer in the configuration syntax of `wg`.
 std::string section_of(const std::string& key, const far_end& end) {
   return "[Peer]\nPublicKey = " + base64_of(key) + "\nEndpoint = " + end.at +
          "\nAllowedIPs = " + end.addresses + "\n";
@@ -38,7 +38,7 @@ std::string section_of(const std::string& key, const far_end& end) {
 
 }  // namespace
 
-/// Empty: it is there.
+/// Creates the interface. Returns an error message, or an empty string on success.
 std::string tunnel::make_link() const {
   const auto made = run_tool({ip_, "link", "add", "dev", tunnel_link, "type", "wireguard"});
   if (made.ok()) return {};
@@ -57,7 +57,8 @@ tl::expected<tunnel, error> tunnel::open() {
   out.wg_ = find_tool("wg");
   if (out.wg_.empty()) return unsupported("wg is not installed (apt-get install wireguard-tools)");
   std::optional<std::string> key;
-  // wireguard-go is found by the link's name alone, also from another network namespace.
+  // Check that the interface exists here: `wg` finds wireguard-go by interface name alone, even in
+  // another network namespace.
   if (::if_nametoindex(tunnel_link) != 0)
     key = key_in(run_tool({out.wg_, "show", tunnel_link, "private-key"}));
   if (!key) key = key_in(run_tool({out.wg_, "genkey"}));
@@ -81,12 +82,12 @@ std::string tunnel::restore() {
 }
 
 bool tunnel::is_whole() {
-  if (!is_known_) return true;  // it will be told everything
+  if (!is_known_) return true;  // the next connect() rewrites everything anyway
   std::istringstream lines{run_tool({wg_, "show", tunnel_link, "dump"}).output};
   std::string line;
   std::getline(lines, line);
   const bool is_ours = line.starts_with(private_key_ + "\t");
-  std::map<std::string, std::set<std::string>> there;  // addresses, by keys
+  std::map<std::string, std::set<std::string>> there;  // AllowedIPs by public key
   while (std::getline(lines, line)) {
     std::istringstream words{line};
     std::string key, shared, at, addresses;
@@ -101,7 +102,7 @@ bool tunnel::is_whole() {
   return is_known_;
 }
 
-/// A link that is new, or of a former life, is told everything.
+/// A new or adopted interface receives the complete configuration.
 std::string tunnel::connect(const std::map<std::string, far_end>& wanted) {
   if (!is_known_) made_.clear();
   std::string changed;

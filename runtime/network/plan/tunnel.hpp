@@ -1,10 +1,11 @@
-// What goes from host to host, encrypted: a link of WireGuard, `bx1`, where the cluster has TLS.
+// Manages the WireGuard interface `bx1`, which encrypts VM traffic between hosts if the cluster has
+// TLS.
 //
-// Each node makes a key of its own, which never leaves the kernel's link, and registers the public
-// part; certificates vouch for that. Whoever has the key of a host sends from the addresses of the
-// VMs there, and from no others.
+// Each node generates a private key, which is stored only in the interface, and registers the
+// public key with the cluster over a connection that its certificate authenticates. A host's key
+// permits sending only from the addresses of that node and its VMs.
 //
-// By the kernel, or by wireguard-go where the kernel has none.
+// Uses the kernel's WireGuard, or wireguard-go if the kernel has none.
 #pragma once
 
 #include <cstddef>
@@ -18,26 +19,28 @@ namespace blixard::network {
 
 inline constexpr std::size_t tunnel_key_bytes = 32;
 
-/// A node at the other end.
+/// A WireGuard peer.
 struct far_end {
   std::string at;         // HOST:PORT
-  std::string addresses;  // that are there, with commas between
+  std::string addresses;  // AllowedIPs, separated by commas
   friend bool operator==(const far_end&, const far_end&) = default;
 };
 
 class tunnel {
  public:
-  /// Makes the link, or takes over the one of a former life with its key. Errors: what is missing.
+  /// Creates the interface, or adopts that of an earlier incarnation together with its key. An
+  /// error names the missing requirement.
   [[nodiscard]] static tl::expected<tunnel, error> open();
 
   [[nodiscard]] const std::string& public_key() const noexcept { return public_key_; }
-  /// Makes the link again where somebody has removed it. The answer is what the tools said; empty:
-  /// it is there.
+  /// Recreates the interface if it was removed. Returns an error message, or an empty string on
+  /// success.
   [[nodiscard]] std::string restore();
-  /// False: somebody has changed its ends, which the next connect() makes right.
+  /// Returns false if another program has changed the key or the peers. The next connect() repairs
+  /// them.
   [[nodiscard]] bool is_whole();
-  /// By public key. What has not changed is not touched, so that nothing on its way there is lost.
-  /// Answer: as restore().
+  /// Configures the peers, keyed by public key. Unchanged peers are not touched, so their packets
+  /// in flight are not lost. Returns an error message, or an empty string on success.
   [[nodiscard]] std::string connect(const std::map<std::string, far_end>& wanted);
 
  private:
@@ -45,10 +48,10 @@ class tunnel {
   [[nodiscard]] std::string make_link() const;
 
   std::string ip_, wg_;
-  std::string private_key_;  // as the tools write it
+  std::string private_key_;  // in base64, as `wg` prints it
   std::string public_key_;
-  unsigned index_ = 0;     // of the link
-  bool is_known_ = false;  // its ends are `made_`
+  unsigned index_ = 0;     // the interface's ifindex
+  bool is_known_ = false;  // the interface's peers match `made_`
   std::map<std::string, far_end> made_;
 };
 

@@ -25,12 +25,12 @@ enum option : std::uint8_t {
   message_type = 53,
   server_id = 54,
   client_id = 61,
-  address6 = 224,  // a number for everybody's own use
+  address6 = 224,  // from the range for site-specific options
   end = 255
 };
 enum message : std::uint8_t { discover = 1, offer = 2, request = 3, ack = 5, nak = 6, inform = 8 };
 
-/// The value of an option; nothing where there is none, or the list of them is broken before it.
+/// Returns the value of an option, or nullopt if it is absent or the list is malformed before it.
 std::optional<std::string_view> find_option(std::string_view options, option wanted) {
   while (!options.empty()) {
     const auto code = static_cast<std::uint8_t>(options[0]);
@@ -54,7 +54,7 @@ void add_option(std::string& to, option code, std::string_view value) {
   to += value;
 }
 
-/// What is to be said to that; 0: nothing.
+/// Returns the message type of the reply, or 0 for no reply.
 std::uint8_t kind_of_answer(std::string_view question, std::string_view options, const lease& l) {
   const auto type = find_option(options, message_type);
   if (!type || type->size() != 1) return 0;
@@ -70,7 +70,7 @@ std::uint8_t kind_of_answer(std::string_view question, std::string_view options,
   }
   if (const auto server = find_option(options, server_id);
       server && *server != big_endian(l.gateway))
-    return 0;  // it has chosen another one's offer
+    return 0;  // the client has chosen another server's offer
   const auto wanted = find_option(options, requested_address).value_or(question.substr(12, 4));
   return wanted == big_endian(l.address) ? ack : nak;
 }
@@ -87,15 +87,15 @@ std::string dhcp_answer(std::string_view question, const lease& l) {
   if (kind == 0) return {};
   const bool informs = find_option(options, message_type) == std::string_view{"\x08", 1};
   std::string out{"\x02\x01\x06\x00", 4};
-  out += question.substr(4, 4);   // which transaction
-  out += std::string(2, '\0');    // seconds
+  out += question.substr(4, 4);   // xid: transaction id
+  out += std::string(2, '\0');    // secs
   out += question.substr(10, 2);  // flags
-  // The address that it has already, where it keeps it.
+  // ciaddr: the address that the client already has, if it keeps it.
   out += kind == ack ? std::string{question.substr(12, 4)} : std::string(4, '\0');
   out += kind == nak || informs ? std::string(4, '\0') : big_endian(l.address);
-  out += std::string(8, '\0');     // next server, relay
-  out += question.substr(28, 16);  // its hardware address
-  out += std::string(192, '\0');   // names of server and file
+  out += std::string(8, '\0');     // siaddr, giaddr
+  out += question.substr(28, 16);  // chaddr: the client's MAC address
+  out += std::string(192, '\0');   // sname, file
   out += cookie;
   add_option(out, message_type, std::string(1, static_cast<char>(kind)));
   add_option(out, server_id, big_endian(l.gateway));
@@ -112,7 +112,7 @@ std::string dhcp_answer(std::string_view question, const lease& l) {
     if (!l.address6.empty()) add_option(out, address6, l.address6);
   }
   out.push_back(static_cast<char>(end));
-  constexpr std::size_t least_bytes = 300;  // some clients take no less (RFC 1542)
+  constexpr std::size_t least_bytes = 300;  // some clients reject shorter packets (RFC 1542)
   if (out.size() < least_bytes) out.resize(least_bytes, '\0');
   return out;
 }

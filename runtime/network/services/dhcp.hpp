@@ -1,5 +1,5 @@
-// DHCP (RFC 2131), the server's side of one guest: the address that the cluster has given to the VM
-// is the answer to whatever it asks. Pure.
+// A stateless DHCP server (RFC 2131) for one guest. It always offers the address that the cluster
+// has assigned to the VM. Pure.
 #pragma once
 
 #include <cstdint>
@@ -12,22 +12,23 @@
 
 namespace blixard::network {
 
-/// What a link of a VM is told.
+/// The configuration that is offered to one NIC.
 struct lease {
-  std::string mac;  // six bytes; others get no answer
+  std::string mac;  // six bytes; requests from other MAC addresses are ignored
   ipv4 address = 0;
   ipv4_range subnet;
-  ipv4 gateway = 0;  // which also answers DNS
+  ipv4 gateway = 0;  // also the DNS server
   std::uint32_t mtu = 0;
   std::string hostname;
-  std::string address6;  // as text; for guests without DHCPv6. Empty: none
-  bool is_first = true;  // of the VM's links: the way to the outside
+  std::string address6;  // as text, for guests without DHCPv6; empty if there is none
+  bool is_first = true;  // the VM's first NIC, which gets the default route
 };
 
-/// Empty: no answer. What is malformed has none.
+/// Returns the reply to a request, or an empty string if no reply is due or the request is
+/// malformed.
 [[nodiscard]] std::string dhcp_answer(std::string_view question, const lease& l);
-/// Where it goes. A guest that has its address, and is about to keep it, hears nothing but what is
-/// sent there; one that has none yet, or is to have another one, what is for all.
+/// Returns the destination address of the reply. A guest that renews its address accepts only
+/// unicast. A guest that has no address yet, or whose request is refused, needs a broadcast.
 [[nodiscard]] ipv4 dhcp_destination(std::string_view question, std::string_view answer);
 
 }  // namespace blixard::network

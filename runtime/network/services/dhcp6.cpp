@@ -8,13 +8,13 @@
 namespace blixard::network {
 namespace {
 
-constexpr std::size_t head_bytes = 4;  // the kind of message, and which transaction
+constexpr std::size_t head_bytes = 4;  // message type and transaction id
 constexpr std::size_t option_head_bytes = 4;
-constexpr std::size_t set_head_bytes = 12;  // its number, and when to ask again
+constexpr std::size_t set_head_bytes = 12;  // IAID, T1 and T2
 constexpr std::uint32_t lease6_seconds = 86'400;
-constexpr std::uint32_t router_seconds = 9000;  // the most that there is
-constexpr std::string_view server{"\0\x03\0\x01\x02\xbb\xff\xff\xff\xff",
-                                  10};  // by the gateway's mac
+constexpr std::uint32_t router_seconds = 9000;  // the maximum router lifetime
+/// The server's DUID, based on the gateway's MAC address.
+constexpr std::string_view server{"\0\x03\0\x01\x02\xbb\xff\xff\xff\xff", 10};
 
 enum option6 : std::uint16_t {
   client_duid = 1,
@@ -42,7 +42,7 @@ std::size_t read_length(std::string_view from) {
          static_cast<std::uint8_t>(from[1]);
 }
 
-/// The value of an option; nothing where there is none, or the list of them is broken before it.
+/// Returns the value of an option, or nullopt if it is absent or the list is malformed before it.
 std::optional<std::string_view> find_option6(std::string_view options, option6 wanted) {
   while (options.size() >= option_head_bytes) {
     const auto size = read_length(options.substr(2));
@@ -66,8 +66,8 @@ std::string address_for(std::string_view address, std::uint32_t seconds) {
   return std::string{address} + big_endian(seconds, 4) + big_endian(seconds, 4);
 }
 
-/// The guest's set of addresses with the one that it has, for half its life before it asks again.
-/// Others that it still has are over at once.
+/// Builds the IA_NA option with the guest's address, to be renewed after half of its lifetime. Any
+/// other addresses that the guest still holds get a lifetime of 0.
 std::string set_with(std::string_view asked, const ipv6& address) {
   std::string out{asked.substr(0, 4)};
   out += big_endian(lease6_seconds / 2, 4) + big_endian(lease6_seconds / 5 * 4, 4);
@@ -83,7 +83,8 @@ std::string set_with(std::string_view asked, const ipv6& address) {
   return out;
 }
 
-/// Success, or that the guest was on another link when it got its address.
+/// Returns the status code: Success, or NotOnLink if the guest tries to confirm an address from
+/// another link.
 std::string status_of(std::string_view question, const ipv6& address) {
   constexpr std::uint32_t not_on_link = 4;
   const bool is_right = question.find(bytes_of(address)) != std::string_view::npos;
@@ -94,7 +95,7 @@ std::string status_of(std::string_view question, const ipv6& address) {
 
 std::string router_word(std::string_view mac, std::uint32_t mtu,
                         const std::optional<subnet6>& only) {
-  constexpr std::string_view head{"\x86\0\0\0\x40\x80", 6};  // ask for addresses; 64 hops
+  constexpr std::string_view head{"\x86\0\0\0\x40\x80", 6};  // hop limit 64, managed flag
   std::string out{head};
   out += big_endian(only ? 0 : router_seconds, 2) + std::string(8, '\0');
   out += "\x01\x01" + std::string{mac};

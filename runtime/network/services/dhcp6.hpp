@@ -1,5 +1,5 @@
-// IPv6 for one guest: word that there is a router and that addresses are asked for (RFC 4861), and
-// the server's side of that (DHCPv6, RFC 8415), which gives the VM its own address. Pure.
+// IPv6 configuration for one guest: router advertisements (RFC 4861) that direct the guest to
+// DHCPv6, and a stateless DHCPv6 server (RFC 8415) that assigns the VM's address. Pure.
 #pragma once
 
 #include <cstdint>
@@ -16,12 +16,13 @@ struct subnet6 {
   unsigned bits = 0;
 };
 
-/// An ICMPv6 message, without its checksum. `mac`: the router's, six bytes. `only`: what it leads
-/// to; nothing: to everywhere.
+/// Builds an ICMPv6 router advertisement, without the checksum. `mac` is the router's six-byte
+/// address. If `only` is set, a route to that subnet is advertised instead of a default route.
 [[nodiscard]] std::string router_word(std::string_view mac, std::uint32_t mtu,
                                       const std::optional<subnet6>& only = {});
 
-/// Empty: no answer. What is malformed has none.
+/// Returns the reply to a request, or an empty string if no reply is due or the request is
+/// malformed.
 [[nodiscard]] std::string dhcp6_answer(std::string_view question, const ipv6& address);
 
 }  // namespace blixard::network

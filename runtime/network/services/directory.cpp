@@ -8,7 +8,7 @@
 namespace blixard::network {
 namespace {
 
-/// The IPv6 addresses beside those of an IPv4 subnet.
+/// Returns the IPv6 subnet that corresponds to an IPv4 subnet.
 subnet6 around(ipv6 address, const ipv4_range& subnet) {
   for (unsigned i = 0; i < 4; ++i)
     address.at(12 + i) = static_cast<std::uint8_t>(subnet.first >> (24 - 8 * i));

@@ -1,7 +1,8 @@
-// Who sits at which link of this host, and what VMs are called: what guests are told. Pure.
+// The data that the DHCP and DNS servers give to guests: the VM on each local interface, and the
+// names of all VMs. Pure.
 //
-//   db.vm.internal        the VM `db` of the asker's own tenant
-//   db.shop.vm.internal   that of the tenant `shop`
+//   db.vm.internal        the VM `db` in the client's own tenant
+//   db.shop.vm.internal   the VM `db` in the tenant `shop`
 #pragma once
 
 #include <functional>
@@ -20,14 +21,14 @@
 
 namespace blixard::network {
 
-/// A link of this host with a VM that gets its address from the cluster.
+/// A local interface whose VM gets its address from the cluster.
 struct slot {
   lease offered;
   std::string tenant;
   std::string network;
-  std::vector<std::string> dns;  // of other names; none: the host's
-  std::optional<ipv6> address6;  // where it has one, and the host IPv6
-  std::optional<subnet6> only6;  // to which that leads; nothing: to the outside, too
+  std::vector<std::string> dns;  // upstream DNS servers; empty means the host's
+  std::optional<ipv6> address6;  // set if the NIC has one and the host supports IPv6
+  std::optional<subnet6> only6;  // the only subnet routed here; unset means a default route
 };
 
 class directory {
@@ -35,20 +36,22 @@ class directory {
   directory() = default;
   directory(const picture& all, const host& here);
 
-  /// By the link's name.
+  /// Keyed by interface name.
   [[nodiscard]] const std::map<std::string, slot>& slots() const noexcept { return slots_; }
-  /// The addresses that a name has for whoever sits there: on the same network, where there is one.
-  /// Nothing: it is no name of a VM's kind. Empty: no VM has it, or one that is not well.
+  /// Resolves `name` for the VM `caller`, preferring addresses on the caller's network. Returns
+  /// nullopt if the name is outside the VM domain, and an empty list if the VM does not exist or is
+  /// unhealthy.
   [[nodiscard]] std::optional<std::vector<ipv4>> look_up(const slot& caller,
                                                          std::string_view name) const;
-  /// The IPv6 addresses beside those, where VMs have them.
+  /// Returns the IPv6 addresses that correspond to these IPv4 addresses, for VMs that have one.
   [[nodiscard]] std::vector<ipv6> beside(const std::vector<ipv4>& addresses) const;
 
  private:
   using key = std::pair<std::string, std::string>;  // tenant, name
   std::map<std::string, slot> slots_;
-  std::map<key, std::vector<std::pair<std::string, ipv4>>> names_;  // by network
-  std::set<key> not_well_;  // only they themselves find their names
+  /// For each VM, the network and address of each NIC.
+  std::map<key, std::vector<std::pair<std::string, ipv4>>> names_;
+  std::set<key> not_well_;  // an unhealthy VM's name resolves only for that VM
   std::map<ipv4, ipv6> beside_;
 };
 

@@ -8,23 +8,23 @@ namespace {
 constexpr std::size_t header_bytes = 12;
 constexpr std::size_t label_max_bytes = 63;
 constexpr std::size_t name_max_bytes = 255;
-constexpr std::size_t record_bytes = 10;  // behind its name, before its data
+constexpr std::size_t record_bytes = 10;  // the fixed fields between a record's name and data
 constexpr std::size_t least_answer_bytes = 512;
 constexpr std::uint16_t type_a = 1;
 constexpr std::uint16_t type_aaaa = 28;
 constexpr std::uint16_t type_options = 41;
 constexpr std::uint16_t class_in = 1;
-constexpr std::uint32_t ttl_seconds = 5;        // a name may be another VM's soon
-constexpr std::uint32_t question_bytes = 1232;  // that we take: no part of the way is too narrow
+constexpr std::uint32_t ttl_seconds = 5;  // short, because a name may soon belong to another VM
+constexpr std::uint32_t question_bytes = 1232;  // advertised UDP size; avoids fragmentation
 
-// In the second two bytes of a packet.
+// Flags in bytes 2 and 3 of the header.
 constexpr unsigned is_answer = 0x8000;
 constexpr unsigned of_authority = 0x0400;
 constexpr unsigned is_cut = 0x0200;
 constexpr unsigned wants_more = 0x0100;
 constexpr unsigned finds_more = 0x0080;
 constexpr unsigned code_bits = 0x000F;
-// In the OPT record.
+// Flags in the OPT record.
 constexpr std::uint32_t signatures = 0x8000;
 constexpr std::uint32_t bad_version = 1U << 24U;
 
@@ -40,18 +40,19 @@ void append_number(std::string& to, std::uint32_t n, unsigned bytes) {
 
 char small(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
 
-/// Where the name that begins there ends; the packet's size: it does not.
+/// Returns the offset after the name that starts at `at`, or the packet's size if the name is
+/// unterminated.
 std::size_t behind_name(std::string_view packet, std::size_t at) {
   while (at < packet.size()) {
     const std::size_t size = static_cast<std::uint8_t>(packet[at]);
     if (size == 0) return at + 1;
-    if (size > label_max_bytes) return at + 2;  // the rest stands elsewhere
+    if (size > label_max_bytes) return at + 2;  // a compression pointer
     at += 1 + size;
   }
   return packet.size();
 }
 
-/// Among the records behind the question.
+/// Looks for the OPT record among the records that follow the question.
 void find_options(std::string_view packet, dns_question& q) {
   auto at = q.end;
   for (int left = two_bytes(packet, 6) + two_bytes(packet, 8) + two_bytes(packet, 10); left > 0;
@@ -69,7 +70,7 @@ void find_options(std::string_view packet, dns_question& q) {
   }
 }
 
-/// An answer without records but its OPT; `flags` besides those of all.
+/// Builds the header and question section of a response. `flags` are added to the standard flags.
 std::string head_of(std::string_view packet, const dns_question& q, unsigned flags,
                     std::size_t records) {
   std::string out{packet.substr(0, 2)};
@@ -84,7 +85,7 @@ std::string head_of(std::string_view packet, const dns_question& q, unsigned fla
 
 void add_options(std::string& to, const dns_question& q) {
   if (!q.has_options) return;
-  to.push_back('\0');  // of no name
+  to.push_back('\0');  // the root name
   append_number(to, type_options, 2);
   append_number(to, question_bytes, 2);
   append_number(to, (q.version == 0 ? 0 : bad_version) | (q.wants_signatures ? signatures : 0), 4);
@@ -96,7 +97,7 @@ void add_options(std::string& to, const dns_question& q) {
 std::optional<dns_question> parse_question(std::string_view packet) {
   if (packet.size() < header_bytes) return std::nullopt;
   const auto flags = two_bytes(packet, 2);
-  const bool is_query = (flags & 0xF800U) == 0;  // no answer, and of the usual kind
+  const bool is_query = (flags & 0xF800U) == 0;  // QR = 0, opcode QUERY
   if (!is_query || two_bytes(packet, 4) != 1) return std::nullopt;
   dns_question out;
   std::size_t at = header_bytes;
@@ -104,7 +105,7 @@ std::optional<dns_question> parse_question(std::string_view packet) {
     if (at >= packet.size()) return std::nullopt;
     const std::size_t size = static_cast<std::uint8_t>(packet[at++]);
     if (size == 0) break;
-    // Nothing stands before a question that it could point to.
+    // Reject compression pointers: no earlier name exists to which they could point.
     if (size > label_max_bytes || at + size > packet.size() || out.name.size() > name_max_bytes)
       return std::nullopt;
     if (!out.name.empty()) out.name += '.';
@@ -122,7 +123,7 @@ std::optional<dns_question> parse_question(std::string_view packet) {
 std::string dns_answer(std::string_view packet, const dns_question& q, dns_code code,
                        const std::vector<ipv4>& addresses, const std::vector<ipv6>& addresses6) {
   std::vector<std::string> found;
-  if (q.version != 0) code = dns_code::fine;  // the OPT record says what is wrong
+  if (q.version != 0) code = dns_code::fine;  // the OPT record reports BADVERS instead
   if (q.type == type_a && q.version == 0)
     for (const auto a : addresses) append_number(found.emplace_back(), a, 4);
   if (q.type == type_aaaa && q.version == 0)
@@ -131,7 +132,7 @@ std::string dns_answer(std::string_view packet, const dns_question& q, dns_code 
   auto out =
       head_of(packet, q, (is_ours ? of_authority : 0) | static_cast<unsigned>(code), found.size());
   for (const auto& address : found) {
-    append_number(out, 0xC000U | header_bytes, 2);  // the name of the question
+    append_number(out, 0xC000U | header_bytes, 2);  // a pointer to the question's name
     append_number(out, q.type, 2);
     append_number(out, class_in, 2);
     append_number(out, ttl_seconds, 4);
@@ -153,11 +154,11 @@ bool is_refusal(std::string_view answer) {
   if (answer.size() < header_bytes) return true;
   const auto flags = two_bytes(answer, 2);
   switch (flags & code_bits) {
-    case 2:  // it has failed
-    case 4:  // it does not know how
-    case 5:  // it does not want to
+    case 2:  // SERVFAIL
+    case 4:  // NOTIMP
+    case 5:  // REFUSED
       return true;
-    case 0:  // it knows nothing, and does not look for it either
+    case 0:  // an empty response from a server that is neither authoritative nor recursive
       return two_bytes(answer, 6) == 0 && two_bytes(answer, 10) == 0 &&
              (flags & (of_authority | finds_more | is_cut)) == 0;
     default:

@@ -1,8 +1,9 @@
-// DNS (RFC 1035) as far as a VM's node speaks it: one question about a name, with addresses as the
-// answer. What is no VM's name goes on to a real server as it came. Pure.
+// The subset of DNS (RFC 1035) that a node serves: queries with one question, answered with
+// addresses. Queries for names outside the VM domain are forwarded unchanged to an upstream server.
+// Pure.
 //
-// Who asks with the OPT record (RFC 6891) hears it again: without it resolvers take a server for an
-// old one, and one day ask it no more.
+// If a query has an OPT record (RFC 6891), the response has one too. Resolvers treat a server
+// without it as obsolete and may stop using it.
 #pragma once
 
 #include <cstdint>
@@ -16,32 +17,33 @@
 namespace blixard::network {
 
 struct dns_question {
-  std::string name;  // small letters, without the last dot
+  std::string name;  // lower case, without the trailing dot
   std::uint16_t type = 0;
-  bool is_internet = true;     // its class; others know nothing of VMs
-  std::size_t end = 0;         // of the question in the packet
-  std::size_t size_max = 512;  // of an answer by UDP
-  bool has_options = false;    // the OPT record, and what it says:
+  bool is_internet = true;     // class IN; VM names exist only in this class
+  std::size_t end = 0;         // offset of the end of the question in the packet
+  std::size_t size_max = 512;  // maximum size of a UDP response, in bytes
+  bool has_options = false;    // the query has an OPT record, with the two fields below
   std::uint8_t version = 0;
   bool wants_signatures = false;
 };
 
 enum class dns_code : std::uint8_t { fine = 0, failed = 2, no_such_name = 3, refused = 5 };
 
-/// Nothing for what is no query with one question.
+/// Returns nullopt unless the packet is a query with exactly one question.
 [[nodiscard]] std::optional<dns_question> parse_question(std::string_view packet);
 
-/// With those addresses that were asked for (A, AAAA).
+/// Builds a response with the addresses of the requested type (A or AAAA).
 [[nodiscard]] std::string dns_answer(std::string_view packet, const dns_question& q, dns_code code,
                                      const std::vector<ipv4>& addresses = {},
                                      const std::vector<ipv6>& addresses6 = {});
 
-/// The answer itself, or where UDP has no room for it, the word that it is to be had by TCP.
+/// Returns `answer` if it fits the client's UDP limit, or else a truncated response that makes the
+/// client retry over TCP.
 [[nodiscard]] std::string fitted(std::string_view answer, std::string_view packet,
                                  const dns_question& q);
 
-/// The server does not want to, or cannot: another one may know. (That there is no such name is an
-/// answer.)
+/// Returns true if the server refused or failed, so that the next server should be tried. NXDOMAIN
+/// counts as a valid answer.
 [[nodiscard]] bool is_refusal(std::string_view answer);
 
 }  // namespace blixard::network

@@ -12,7 +12,7 @@
 namespace blixard::network {
 namespace {
 
-constexpr std::size_t length_bytes = 2;  // in front of what goes by TCP
+constexpr std::size_t length_bytes = 2;  // the length prefix of a TCP message
 constexpr std::size_t packet_bytes = 65'535;
 
 struct free_addresses {
@@ -68,9 +68,9 @@ void dns_forwarder::turn(std::span<const pollfd> fds) {
   }
 }
 
-// ---------------------------------------------------------------- one of them
+// ---------------------------------------------------------------- a single query
 
-/// To the next server. True: there is none left, and the guest knows.
+/// Tries the next server. If none is left, sends the guest an error response and returns true.
 bool dns_forwarder::go_on(one& q) {
   if (ask_next(q)) return false;
   if (!q.refusal.empty()) {
@@ -92,7 +92,7 @@ bool dns_forwarder::ask_next(one& q) {
   return false;
 }
 
-/// False: it is no address, or nobody is there.
+/// Returns false if `server` is not a valid address or is unreachable.
 bool dns_forwarder::dial(one& q, const std::string& server) {
   addrinfo wanted{};
   wanted.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV;

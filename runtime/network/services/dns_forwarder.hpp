@@ -1,9 +1,8 @@
-// Questions of guests that real name servers answer: by UDP, or by TCP, one server after the other
-// until one knows. Each has a socket of its own, so that nobody guesses where its answer is
-// awaited.
+// Forwards guests' DNS queries to upstream servers over UDP or TCP, trying one server after another
+// until one answers. Each query has its own socket, so its source port cannot be guessed.
 //
-// There is room for so many at a time. When it is full, whoever has most of them loses his oldest
-// one: a guest that asks without end only costs its own answers.
+// The number of pending queries is limited. At the limit, the guest with the most pending queries
+// loses its oldest one, so a guest that floods the forwarder harms only itself.
 #pragma once
 
 #include <poll.h>
@@ -25,16 +24,17 @@ namespace blixard::network {
 
 class dns_forwarder {
  public:
-  /// Called once with the answer, or with the word that nobody has one; not at all where the
-  /// question had to make room.
+  /// Called once with the answer, or with an error response if no server answered. Never called if
+  /// the query was evicted.
   using told = std::function<void(std::string_view answer)>;
 
   explicit dns_forwarder(std::size_t most) : most_(most) {}
 
-  /// `whose`: the link of who asks. `by_tcp`: as it was asked itself.
+  /// Starts a query. `link_name` is the guest's interface, and `by_tcp` is true if the guest used
+  /// TCP.
   void ask(const std::string& whose, std::string_view question, name_servers at, bool by_tcp,
            told answer);
-  /// Adds one for each; behind poll() turn() takes the same ones.
+  /// Appends one pollfd per pending query. After poll(), pass the same entries to turn().
   void add_to(std::vector<pollfd>& fds) const;
   void turn(std::span<const pollfd> fds);
   [[nodiscard]] std::size_t size() const noexcept { return all_.size(); }
@@ -47,19 +47,19 @@ class dns_forwarder {
     name_servers at;
     bool by_tcp = false;
     told answer;
-    std::size_t first = 0;    // of the servers
-    std::size_t asked = 0;    // how many, counting again from the first
-    std::size_t refused = 0;  // how many of them have
-    std::string refusal;      // of the first of these
+    std::size_t first = 0;    // index of the first server to try
+    std::size_t asked = 0;    // attempts so far, over all rounds
+    std::size_t refused = 0;  // number of refusals so far
+    std::string refusal;      // the first refusal received
     unique_fd server;
-    std::string out, in;  // of TCP: what is still to be said, and what was heard
+    std::string out, in;  // TCP only: bytes still to send, and bytes received
     steady::time_point until;
   };
 
   void make_room(const std::string& whose);
   static bool ask_next(one& q);
   static bool dial(one& q, const std::string& server);
-  /// True: it is answered.
+  /// These return true if the query is finished.
   static bool listen(one& q, short events);
   static bool listen_by_tcp(one& q, short events);
   static bool take(one& q, std::string_view answer);

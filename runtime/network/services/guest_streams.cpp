@@ -13,9 +13,9 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr std::size_t length_size = 2;
-constexpr std::size_t waiting_max = 16'384;  // bytes of questions of one guest
-constexpr auto silence = 10s;                // then it has ended
-constexpr auto timeout = 120s;               // with servers, whose answer may never come
+constexpr std::size_t waiting_max = 16'384;  // bytes of buffered queries per connection
+constexpr auto silence = 10s;                // an idle connection is closed after this time
+constexpr auto timeout = 120s;               // while waiting for an upstream answer
 
 }  // namespace
 
@@ -89,7 +89,7 @@ bool guest_streams::read(one& s) {
   return true;
 }
 
-/// The answer may come at once, from ask().
+/// The handler may call answer() before it returns.
 void guest_streams::ask_next(std::uint64_t number, one& s, const asked& ask) {
   if (s.waits || s.in.size() < length_size) return;
   const auto size = static_cast<std::size_t>(static_cast<std::uint8_t>(s.in[0])) << 8U |

@@ -18,16 +18,16 @@
 namespace blixard::network {
 namespace {
 
-/// For packets that wait, of all links together.
+/// The size of the receive buffer, which all interfaces share.
 constexpr int waiting_bytes = 4 << 20;
 constexpr std::size_t information_bytes = 128;
 
-/// Room for what the kernel says of a packet, or is told.
+/// A buffer for the control messages of recvmsg() and sendmsg().
 struct information {
   alignas(cmsghdr) std::array<char, information_bytes> bytes{};
 };
 
-/// At which link it came; 0: that is not said.
+/// Returns the ifindex of the packet's input interface, or 0 if it was not reported.
 unsigned link_of(msghdr& message) {
   for (auto* one = CMSG_FIRSTHDR(&message); one != nullptr; one = CMSG_NXTHDR(&message, one)) {
     if (one->cmsg_level == IPPROTO_IP && one->cmsg_type == IP_PKTINFO) {
@@ -104,7 +104,7 @@ int link_socket::open_for_routers() {
   icmp6_filter only{};
   ICMP6_FILTER_SETBLOCKALL(&only);
   ICMP6_FILTER_SETPASS(ND_ROUTER_SOLICIT, &only);
-  const int same_link = 255;  // what has been forwarded has fewer
+  const int same_link = 255;  // RFC 4861: a lower hop limit indicates a forwarded packet
   ::setsockopt(fd_.get(), IPPROTO_IPV6, IPV6_MULTICAST_HOPS, &same_link, sizeof same_link);
   if (::setsockopt(fd_.get(), IPPROTO_ICMPV6, ICMP6_FILTER, &only, sizeof only) == 0) return 0;
   const int failed = errno;
@@ -132,7 +132,7 @@ std::optional<link_socket::packet> link_socket::next(std::span<char> buffer) con
   udphdr head{};
   if (out.bytes.size() >= sizeof head) std::memcpy(&head, out.bytes.data(), sizeof head);
   reinterpret_cast<sockaddr_in6&>(out.from).sin6_port = head.source;
-  // Others may have come before the socket had its filter.
+  // Packets for other ports may have arrived before the filter was attached.
   out.bytes = ntohs(head.dest) == raw_port_ ? out.bytes.substr(sizeof head) : std::string_view{};
   return out;
 }
@@ -171,7 +171,7 @@ void link_socket::send(unsigned link, const sockaddr_in6& to, std::string_view b
   by.ipi6_ifindex = link;
   auto where = to;
   where.sin6_scope_id = link;
-  where.sin6_port = 0;  // all of them are raw
+  where.sin6_port = 0;  // all IPv6 sockets here are raw sockets
   std::string head;
   if (raw_port_ != 0)
     head = big_endian(raw_port_, 2) + big_endian(ntohs(to.sin6_port), 2) +

@@ -1,6 +1,7 @@
-// What a node hears at the links of its VMs: one socket for each kind of question, whatever the
-// number of VMs. The kernel says at which link a packet has come, and sends the answer back there.
-// That one guest does not take the room of the others is the filter's part (filter.cpp, @asking).
+// Sockets on which a node receives requests from its VMs. There is one socket per protocol,
+// regardless of the number of VMs: the kernel reports each packet's input interface, and the reply
+// is sent out on that interface. Per-guest rate limits are in the nftables table (filter.cpp, set
+// @asking).
 #pragma once
 
 #include <netinet/in.h>
@@ -21,27 +22,30 @@ namespace blixard::network {
 class link_socket {
  public:
   struct packet {
-    unsigned link = 0;  // its number
+    unsigned link = 0;  // ifindex of the input interface
     std::string_view bytes;
     sockaddr_storage from{};
     socklen_t from_size = 0;
   };
 
-  // Answers: the error's number; 0: it is open.
+  // The open functions return 0 on success, or an errno value.
 
-  /// UDP; `address`: of this host, there or not yet, or that of broadcasts.
+  /// Opens a UDP socket. `address` is the broadcast address or a host address, which need not be
+  /// assigned yet.
   int open(ipv4 address, std::uint16_t port);
-  /// UDP, by a raw socket. It gets copies, so a server of the host keeps the port and its packets.
+  /// Opens a raw socket for UDP over IPv6. It receives copies of the packets, so a server on the
+  /// host can still use the port.
   int open6(std::uint16_t port);
-  /// Of ICMPv6 only who looks for a router.
+  /// Opens an ICMPv6 socket that receives only router solicitations.
   int open_for_routers();
   void close() noexcept { fd_.reset(); }
 
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
   [[nodiscard]] explicit operator bool() const noexcept { return static_cast<bool>(fd_); }
-  /// Valid until the next one is taken. Nothing: there is none.
+  /// Returns the next packet, or nullopt if none is pending. The packet is valid until the next
+  /// call.
   [[nodiscard]] std::optional<packet> next(std::span<char> buffer) const;
-  /// `as`: the address that it comes from; 0: that of the link.
+  /// `as` is the source address; 0 means the interface's address.
   void send(unsigned link, const sockaddr_in& to, std::string_view bytes, ipv4 as) const;
   void send(unsigned link, const sockaddr_in6& to, std::string_view bytes) const;
 
@@ -52,18 +56,18 @@ class link_socket {
                std::string_view bytes) const;
 
   unique_fd fd_;
-  std::uint16_t raw_port_ = 0;  // of open6(): the heads of UDP are ours to read and write
+  std::uint16_t raw_port_ = 0;  // set by open6(), where this class parses and builds the UDP header
 };
 
-/// The links at which this host hears what goes to all its routers and servers for DHCPv6. A socket
-/// is a member for some links only: the kernel gives it memory for no more.
+/// Joins the all-routers and DHCPv6-servers multicast groups on VM interfaces. The memberships are
+/// spread over several sockets, because the kernel limits the memory for them per socket.
 class group_members {
  public:
   static constexpr std::size_t links_of_a_socket = 100;
 
   void join(unsigned link);
   void leave(unsigned link);
-  /// How many sockets there are.
+  /// Returns the number of sockets.
   [[nodiscard]] std::size_t size() const noexcept { return all_.size(); }
 
  private:

@@ -7,11 +7,11 @@
 namespace blixard::network {
 namespace {
 
-constexpr std::size_t servers_max = 3;  // of more the host itself knows nothing
+constexpr std::size_t servers_max = 3;  // the host's resolver ignores any further servers
 constexpr int timeout_max_seconds = 30;
 constexpr int rounds_max = 5;
 
-/// Of "timeout:3"; nothing changes where it is no such option.
+/// Parses an option such as "timeout:3". Leaves `to` unchanged if the option does not match.
 void read_number(std::string_view option, std::string_view name, int most, int& to) {
   if (!option.starts_with(name)) return;
   const auto digits = option.substr(name.size());
@@ -28,7 +28,7 @@ name_servers read_resolv_conf(std::string_view text) {
   auto seconds = static_cast<int>(out.timeout.count());
   std::istringstream lines{std::string{text}};
   for (std::string line; std::getline(lines, line);) {
-    // A keyword begins its line; "#" and ";" there make a comment.
+    // A keyword must start its line. Comment lines start with "#" or ";" and match no keyword.
     std::istringstream words{line};
     std::string key, value;
     if (line.empty() || line[0] == ' ' || line[0] == '\t' || !(words >> key)) continue;

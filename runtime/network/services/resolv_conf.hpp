@@ -1,5 +1,5 @@
-// The host's own name servers, as resolv.conf(5) has them: how the host asks is how its VMs are
-// asked for. Pure.
+// Parses resolv.conf(5), so that guests' queries are forwarded in the same way as the host's own.
+// Pure.
 #pragma once
 
 #include <chrono>
@@ -10,15 +10,15 @@
 namespace blixard::network {
 
 struct name_servers {
-  /// Addresses as getaddrinfo reads them: "9.9.9.9", "fe80::1%eth0". In this order.
+  /// Numeric addresses for getaddrinfo(), such as "9.9.9.9" or "fe80::1%eth0", in the order to try.
   std::vector<std::string> at;
-  std::chrono::seconds timeout{2};  // then the next one is asked
+  std::chrono::seconds timeout{2};  // per server, before the next one is tried
   int rounds = 2;
-  bool takes_turns = false;  // each question begins with another one
-  bool by_tcp = false;       // always
+  bool takes_turns = false;  // "rotate": each query starts with a different server
+  bool by_tcp = false;       // "use-vc": always use TCP
 };
 
-/// Without any the host has one itself.
+/// If the file lists no server, the result has 127.0.0.1.
 [[nodiscard]] name_servers read_resolv_conf(std::string_view text);
 
 }  // namespace blixard::network
