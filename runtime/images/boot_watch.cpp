@@ -49,7 +49,7 @@ std::optional<pb::BackupTest> boot_watch::verdict(const pb::Vm& vm, std::uint64_
                  describe::because(make_reason(reason::ENDED_IN_TEST), why));
   }
   if (vm.desired() != pb::DESIRED_RUNNING)
-    return it_is(test::NOT_TRIED, describe::said("somebody has stopped the VM of the test"));
+    return it_is(test::NOT_TRIED, describe::said("the test VM was stopped"));
   const bool is_late =
       runs_since_ms_ ? ran_ms >= seconds_ * std::uint64_t{1000} : now_ms >= starts_within_ms;
   const bool has_had_its_time =

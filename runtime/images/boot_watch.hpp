@@ -1,9 +1,9 @@
-// Whether the VM of a test has come up, from what its console prints and what the cluster says of
-// it. Pure.
+// Decides whether the VM of a backup test has booted, based on its console output and its state in
+// the cluster. Pure.
 //
-// Its time counts from when its guest runs: making the disks may take longer than any boot. Only
-// what the guest does makes a test fail. Where its node is lost, or somebody stops it, the backup
-// was not tried.
+// The timeout starts when the guest runs, because creating the disks may take longer than the boot.
+// Only the guest's own behaviour fails a test. If the VM's node fails or a user stops the VM, the
+// verdict is NOT_TRIED.
 #pragma once
 
 #include <cstdint>
@@ -18,21 +18,22 @@ namespace blixard::images {
 
 class boot_watch {
  public:
-  /// Until its guest runs.
+  /// The time limit for the guest to start running.
   static constexpr std::uint64_t starts_within_ms = 6 * 3'600'000;
 
-  /// Times count from the creation of the VM.
+  /// All times are measured from the creation of the VM.
   explicit boot_watch(const pb::TestWishes& wishes);
 
-  /// What its console has printed next, in pieces of any size.
+  /// Adds the next console output, in chunks of any size.
   void hear(std::string_view printed);
-  /// Nothing: it is too early to say.
+  /// Returns nullopt while the result is undecided.
   [[nodiscard]] std::optional<pb::BackupTest> verdict(const pb::Vm& vm, std::uint64_t now_ms);
 
  private:
   const std::uint32_t seconds_;
-  std::vector<std::string> expected_;  // any of these; the first is the one that people know
-  std::string tail_;                   // of the console: a text may begin there
+  /// Any of these texts passes the test. The first one is shown in messages.
+  std::vector<std::string> expected_;
+  std::string tail_;  // recent output, in case a match spans two chunks
   std::string found_;
   std::optional<std::uint64_t> runs_since_ms_;
 };

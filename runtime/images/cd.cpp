@@ -20,7 +20,7 @@ constexpr std::uint64_t first_descriptor = 16;
 constexpr std::uint64_t boot_record = 17;
 constexpr std::string_view primary_descriptor = "\1CD001"sv;
 
-/// Zeroes where the file has ended.
+/// Reads one sector. Bytes beyond the end of the file are zero.
 std::string cd_sector(const std::string& path, std::uint64_t number) {
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   std::string out(cd_sector_bytes, '\0');
@@ -29,15 +29,16 @@ std::string cd_sector(const std::string& path, std::uint64_t number) {
   return out;
 }
 
-/// The lowest byte comes first.
+/// Decodes a little-endian number.
 std::uint64_t cd_number(std::string_view bytes) {
   std::uint64_t out = 0;
   for (auto i = bytes.size(); i-- > 0;) out = out << 8U | static_cast<unsigned char>(bytes[i]);
   return out;
 }
 
-/// Entries of 32 bytes: a heading that names a platform, then what that can start. The first
-/// heading has one entry, the later ones say how many.
+/// Parses the boot catalogue. It consists of 32-byte entries: a header that names a platform,
+/// followed by that platform's boot entries. The first header has one entry; later headers have a
+/// count.
 void read_catalogue(std::string_view catalogue, pb::Cd& cd) {
   constexpr std::size_t entry_bytes = 32;
   if (catalogue[0] != '\1' || catalogue.substr(30, 2) != "\x55\xaa") return;
@@ -83,10 +84,10 @@ tl::expected<void, error> check_whole_cd(const std::string& path, const std::str
       cd_number(volume.substr(blocks_at, 4)) * cd_number(volume.substr(block_bytes_at, 2));
   const auto there = size_of(path);
   if (bytes <= there) return {};
-  return tl::unexpected(make_error(
-      errc::invalid_argument,
-      shown + " is incomplete: it has " + format_size(there) + " of a CD of " + format_size(bytes),
-      "copy or download it again, and compare its sha256"));
+  return tl::unexpected(make_error(errc::invalid_argument,
+                                   shown + " is incomplete: the file has " + format_size(there) +
+                                       ", but the CD should have " + format_size(bytes),
+                                   "copy or download it again, and compare its sha256"));
 }
 
 }  // namespace blixard::images

@@ -1,5 +1,5 @@
-// Whether a file is the image of a CD or DVD (ISO 9660), and what starts it (El Torito). Nothing is
-// mounted: a few sectors say it.
+// Detects CD and DVD images (ISO 9660) and the firmware that can boot them (El Torito). Reads a few
+// sectors and mounts nothing.
 #pragma once
 
 #include <optional>
@@ -11,14 +11,15 @@
 
 namespace blixard::images {
 
-/// Nothing: it is none, or cannot be read.
+/// Returns nullopt if the file is not a CD image or cannot be read.
 [[nodiscard]] std::optional<pb::Cd> cd_in(const std::string& path);
 
-/// Says in the image that its file is one, if it is. What a disk needs that begins as it stays.
+/// If the file is a CD image, records that in `image`. A hybrid image keeps the firmware that it
+/// needs as a disk.
 void note_cd(const std::string& path, pb::Image& image);
 
-/// A CD says how long it is. `shown`: what the user knows the file as. Errors:
-/// errc::invalid_argument, where the file is a CD and shorter.
+/// Checks a CD image against the size in its volume descriptor. `shown` is the file name for error
+/// messages. Returns errc::invalid_argument if the image is truncated.
 [[nodiscard]] tl::expected<void, error> check_whole_cd(const std::string& path,
                                                        const std::string& shown);
 

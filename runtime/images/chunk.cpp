@@ -21,13 +21,13 @@ constexpr std::uint32_t tag_of(int field) {
 }
 
 void add_length(std::string& out, int field, std::size_t bytes) {
-  std::uint8_t text[2 * 5];  // of 32 bits each
+  std::uint8_t text[2 * 5];  // two 32-bit varints
   auto* end = CodedOutputStream::WriteVarint32ToArray(tag_of(field), text);
   end = CodedOutputStream::WriteVarint32ToArray(static_cast<std::uint32_t>(bytes), end);
   out.append(reinterpret_cast<const char*>(text), static_cast<std::size_t>(end - text));
 }
 
-/// The fields of the message up to `end`; those of a piece go into `out`.
+/// Reads the fields of a FilePiece into `out`, up to the stream's current limit.
 bool read_chunk(CodedInputStream& in, chunk_view& out) {
   while (const auto tag = in.ReadTag()) {
     switch (WireFormatLite::GetTagFieldNumber(tag)) {
@@ -59,7 +59,8 @@ bool read_chunk(CodedInputStream& in, chunk_view& out) {
 }  // namespace
 
 slice answer_with(const chunk_view& piece, node_id from, ref<buffer> memory) {
-  // The same field twice is one message with the fields of both.
+  // Protobuf merges repeated occurrences of a message field, so the data can be appended
+  // separately.
   pb::Answer about;
   about.set_node(from.value());
   about.mutable_piece()->set_offset(piece.offset);

@@ -1,6 +1,6 @@
-// A piece of a file as an answer (pb::Answer with a FilePiece), without a copy of its data on
-// either side: these are most of what nodes send each other for images, and new memory for each of
-// them takes longer than all the rest.
+// Encodes and decodes a response that carries a file chunk (a pb::Answer with a FilePiece) without
+// copying the data. These responses are most of the image traffic between nodes, and allocating
+// memory for each would dominate the transfer time.
 #pragma once
 
 #include <cstddef>
@@ -14,20 +14,21 @@
 
 namespace blixard::images {
 
-/// As pb::FilePiece.
+/// A view with the fields of pb::FilePiece.
 struct chunk_view {
   std::uint64_t offset = 0;
   std::uint64_t total = 0;
   std::string_view data;
 };
 
-/// What an answer needs beside the data, which begin there in its memory.
+/// The space that is reserved for the encoded header. The data starts at this offset in the buffer.
 inline constexpr std::size_t chunk_head_max = 128;
 
-/// `data` of the piece stand in `memory` from chunk_head_max on.
+/// Encodes the response in place. The chunk's data must already be in `memory` at offset
+/// chunk_head_max.
 [[nodiscard]] slice answer_with(const chunk_view& piece, node_id from, ref<buffer> memory);
 
-/// Of an answer that has one; refers to it. Nothing: it says something else.
+/// Returns a view into `answer`, or nullopt if the response does not contain a chunk.
 [[nodiscard]] std::optional<chunk_view> chunk_in(std::span<const std::byte> answer);
 
 }  // namespace blixard::images

@@ -17,7 +17,7 @@ namespace {
 constexpr std::uint64_t sector_bytes = 512;
 constexpr std::size_t head_bytes = 4 * limits::KiB;
 
-/// No disk begins with nothing but text: it is a page that says "not found", or a script.
+/// No disk starts with plain text. Such a file is probably an HTTP error page or a script.
 bool is_text(const std::string& head) {
   return !head.empty() && std::ranges::none_of(head, [](char c) {
     const auto byte = static_cast<unsigned char>(c);
@@ -50,7 +50,7 @@ tl::expected<image_info, error> look(const std::string& path) {
     if (is_text(*head))
       return tl::unexpected(make_error(errc::unsupported,
                                        path + " is a text file, not a disk image",
-                                       "give a qcow2 or raw image of a disk"));
+                                       "use a qcow2 or raw disk image"));
     const auto size = static_cast<std::uint64_t>(info.st_size);
     return image_info{"raw", (size + sector_bytes - 1) / sector_bytes * sector_bytes};
   }
@@ -81,7 +81,7 @@ tl::expected<void, error> check_whole(const std::string& path, const image_info&
     return tl::unexpected(make_error(errc::invalid_argument, shown + " is incomplete or damaged",
                                      "copy or download it again, and compare its sha256"));
   };
-  // QEMU takes an image that ends before its first table for an empty one.
+  // QEMU treats an image that ends before its L1 table as an empty disk.
   constexpr std::size_t table_entries_at = 36;  // 4 bytes
   constexpr std::size_t table_at = 40;
   const auto head = read_file(path, head_bytes);

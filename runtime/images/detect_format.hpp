@@ -1,4 +1,4 @@
-// What a file is that somebody gives for an image, from its first bytes: asked once, when it is
+// Detects the format of an image file from its first bytes. This is done once, when the image is
 // added.
 #pragma once
 
@@ -12,17 +12,18 @@
 namespace blixard::images {
 
 struct image_info {
-  std::string format;            // raw or qcow2
-  std::uint64_t disk_bytes = 0;  // of a disk that begins as it, at least
+  std::string format;            // "raw" or "qcow2"
+  std::uint64_t disk_bytes = 0;  // minimum size of a disk created from the image
 };
 
-/// `shown`: what the user knows the file as, for errors. Errors: errc::unsupported with the command
-/// that makes an image of it; permission_denied where it names other files; as system_error.
+/// `shown` is the file name for error messages. Errors: unsupported, with a command that converts
+/// the file; permission_denied if the image refers to other files; those of system_error.
 [[nodiscard]] tl::expected<image_info, error> examine(const std::string& path,
                                                       const std::string& shown);
 
-/// Whether all of it is there: QEMU reads what a qcow2 image lacks as zeroes, and says nothing. Of
-/// a raw image nobody can tell. Errors: invalid_argument; as of run_program (program.hpp).
+/// Checks that the image is not truncated, because QEMU silently reads missing qcow2 data as
+/// zeroes. Truncation of a raw disk image cannot be detected. Errors: invalid_argument; those of
+/// run_program (program.hpp).
 [[nodiscard]] tl::expected<void, error> check_whole(const std::string& path, const image_info& info,
                                                     const std::string& shown,
                                                     const std::function<bool()>& go_on);

@@ -19,8 +19,8 @@ namespace {
 constexpr std::uint32_t chunk_timeout_ms = 20'000;
 constexpr int turn_ms = 200;
 
-/// Asks for several pieces at a time, and writes them in their order: the file is right up to its
-/// end at any time, and its hash is known when the last piece has come.
+/// Requests several chunks in parallel and writes them in order. The partial file is therefore
+/// always a valid prefix, and its hash is complete when the last chunk arrives.
 class transfer {
  public:
   transfer(const fetch_source& from, int fd, std::uint64_t begin, sha256& hash)
@@ -46,7 +46,7 @@ class transfer {
   }
 
  private:
-  /// A part of the file that has come: zeroes but for `data`, which begin at `offset`.
+  /// A received range of the file. It is all zeroes except for `data`, which starts at `offset`.
   struct part {
     std::uint64_t end = 0;
     std::uint64_t offset = 0;
@@ -85,7 +85,7 @@ class transfer {
     else
       came_[at] = {end, offset, std::string{piece->data}};
     const auto data = std::min(piece->offset, from_.bytes) / fetched_bytes * fetched_bytes;
-    if (is_hole && data > next_) {  // nothing to ask for in between
+    if (is_hole && data > next_) {  // skip the rest of the hole
       came_[next_] = {data, data, {}};
       next_ = data;
     }
@@ -97,11 +97,12 @@ class transfer {
   static error error_in(std::span<const std::byte> answer) {
     pb::Answer a;
     const bool is_one = a.ParseFromArray(answer.data(), static_cast<int>(answer.size()));
-    if (!is_one || a.error() == 0) return make_error(errc::internal, "the answer cannot be read");
+    if (!is_one || a.error() == 0)
+      return make_error(errc::internal, "the other node sent an invalid response");
     return make_error(static_cast<errc>(a.error()), a.message(), a.hint());
   }
 
-  /// Zeroes up to `end`, but for `data`, which begin at `offset`.
+  /// Extends the file to `end` with zeroes, except for `data`, which starts at `offset`.
   void write(std::uint64_t end, std::uint64_t offset, std::string_view data) {
     if (auto written = write_sparse(fd_, offset, data); !written) return fail(written.error());
     const auto behind = offset + data.size();
@@ -121,10 +122,10 @@ class transfer {
   const fetch_source& from_;
   const int fd_;
   sha256& hash_;
-  std::uint64_t next_;  // to ask for
-  std::uint64_t done_;  // written up to there
+  std::uint64_t next_;  // next offset to request
+  std::uint64_t done_;  // the file is written up to this offset
   write_back early_;
-  std::map<std::uint64_t, part> came_;  // and waits for what is before it
+  std::map<std::uint64_t, part> came_;  // ranges that arrived out of order
   error failure_{.code = errc::ok};
   client::client client_;
 };

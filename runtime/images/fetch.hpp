@@ -1,5 +1,6 @@
-// A file from other nodes that have it, in pieces, over a connection of its own: heartbeats and the
-// log do not wait behind it. What is there already is not asked for again; the hash decides.
+// Downloads an image file from other nodes in chunks. It uses a separate connection, so that
+// heartbeats and log replication are not delayed. A partial file is resumed, and the hash verifies
+// the result.
 #pragma once
 
 #include <memory>
@@ -20,13 +21,14 @@ namespace blixard::images {
 struct fetch_source {
   std::string hash;
   std::uint64_t bytes = 0;
-  std::vector<endpoint> nodes;  // that have it; not empty
+  std::vector<endpoint> nodes;  // the nodes that have the file; must not be empty
   cluster_id cluster;
-  std::shared_ptr<net::tls_credentials> tls;  // null: without TLS
+  std::shared_ptr<net::tls_credentials> tls;  // null if the cluster has no TLS
 };
 
-/// Fills the file at `path`, which has its hash afterwards. Errors: as of the nodes; conflict where
-/// they sent something else (the file is gone then); as system_error; unavailable.
+/// Downloads the file to `path` and verifies its hash. Errors: those that the nodes return;
+/// conflict if they sent wrong data (the file is deleted if the hash differs); unavailable; those
+/// of system_error.
 [[nodiscard]] checked fetch(const fetch_source& from, const std::string& path,
                             const progress_fn& progress);
 

@@ -40,7 +40,7 @@ struct extent {
   std::uint64_t begin = 0;
   std::uint64_t end = 0;
 };
-/// The next data of the file from `offset` on; nothing: {size, size}.
+/// Returns the next data extent at or after `offset`, or {size, size} if there is none.
 extent next_data(int fd, std::uint64_t offset, std::uint64_t size) {
   const auto begin = ::lseek(fd, static_cast<off_t>(offset), SEEK_DATA);
   if (begin < 0) return errno == ENXIO ? extent{size, size} : extent{offset, size};
@@ -49,7 +49,7 @@ extent next_data(int fd, std::uint64_t offset, std::uint64_t size) {
           end < 0 ? size : std::min(size, static_cast<std::uint64_t>(end))};
 }
 
-/// Calls `f(extent)` for pieces of the file's data, in order.
+/// Calls `f(extent)` for each chunk of the file's data, in order, skipping holes.
 template <class F>
 checked for_each_chunk(int fd, std::uint64_t size, F&& f) {
   for (std::uint64_t at = 0; at < size;) {
@@ -61,7 +61,7 @@ checked for_each_chunk(int fd, std::uint64_t size, F&& f) {
   return {};
 }
 
-/// Between two file systems, and where the kernel cannot.
+/// Copies through a buffer. Used across file systems and if copy_file_range() is unsupported.
 checked carry_range(int from, int to, extent what, const std::string& name) {
   std::string buffer(chunk_bytes, '\0');
   for (auto at = what.begin; at < what.end;) {
@@ -69,7 +69,8 @@ checked carry_range(int from, int to, extent what, const std::string& name) {
     const auto n = ::pread(from, buffer.data(), length, static_cast<off_t>(at));
     if (n < 0 && errno == EINTR) continue;
     if (n <= 0)
-      return tl::unexpected(system_error("cannot read for " + name, n == 0 ? EIO : errno));
+      return tl::unexpected(
+          system_error("cannot read the source of " + name, n == 0 ? EIO : errno));
     const std::string_view got{buffer.data(), static_cast<std::size_t>(n)};
     if (auto written = write_sparse(to, at, got); !written) return written;
     at += got.size();
@@ -84,7 +85,9 @@ checked copy_range(int from, int to, extent what, const std::string& name) {
     const auto left = what.end - static_cast<std::uint64_t>(in);
     const auto n = ::copy_file_range(from, &in, to, &out, left, 0);
     if (n > 0 || (n < 0 && errno == EINTR)) continue;
-    if (n == 0) return tl::unexpected(make_error(errc::internal, name + " has become shorter"));
+    if (n == 0)
+      return tl::unexpected(
+          make_error(errc::internal, "the source of " + name + " was truncated during the copy"));
     if (errno == EXDEV || errno == EINVAL || errno == ENOSYS || errno == EOPNOTSUPP)
       return carry_range(from, to, {static_cast<std::uint64_t>(in), what.end}, name);
     return tl::unexpected(system_error("cannot copy to " + name));
@@ -176,12 +179,13 @@ checked write_all(int fd, std::uint64_t offset, std::string_view bytes) {
 
 checked write_sparse(int fd, std::uint64_t offset, std::string_view bytes) {
   struct stat info {};
-  if (::fstat(fd, &info) != 0) return tl::unexpected(system_error("cannot look at an image"));
+  if (::fstat(fd, &info) != 0)
+    return tl::unexpected(system_error("cannot get the size of an image"));
   const auto size = static_cast<std::uint64_t>(info.st_size);
   const auto end = offset + bytes.size();
-  std::size_t begin = 0;  // of what is still to be written
+  std::size_t begin = 0;  // start of the bytes that are not written yet
   for (std::size_t at = 0; at < bytes.size();) {
-    // Blocks as the file has them, so that a hole is one.
+    // Align the blocks with file offsets, so that skipped blocks become real holes.
     const auto length =
         std::min<std::size_t>(bytes.size() - at, block_bytes - (offset + at) % block_bytes);
     const bool is_hole =
@@ -205,39 +209,39 @@ std::uint64_t size_of(const std::string& path) {
 }
 
 std::uint64_t space_of(const std::string& path) {
-  constexpr std::uint64_t unit = 512;  // of st_blocks
+  constexpr std::uint64_t unit = 512;  // st_blocks counts 512-byte units
   struct stat info {};
   return ::stat(path.c_str(), &info) == 0 ? static_cast<std::uint64_t>(info.st_blocks) * unit : 0;
 }
 
-/// A disk that is mostly empty may be larger than what is free, but not than all there is.
+/// A sparse disk may be larger than the free space, but not larger than the whole file system.
 checked can_take(const std::string& directory, const std::string& shown, std::uint64_t total,
                  std::uint64_t takes) {
   struct statvfs info {};
   if (::statvfs(directory.c_str(), &info) != 0)
-    return tl::unexpected(system_error("cannot look at " + directory));
+    return tl::unexpected(system_error("cannot get the free space of " + directory));
   const std::uint64_t all = std::uint64_t{info.f_blocks} * info.f_frsize;
   if (total <= all) return has_room(directory, takes);
   return tl::unexpected(make_error(errc::disk_full,
                                    shown + " needs " + format_size(total) +
                                        ", but the file system of " + directory + " holds only " +
                                        format_size(all),
-                                   "is it the right file? `qemu-img convert -O qcow2` makes a "
-                                   "small file from a mostly empty disk"));
+                                   "check that this is the right file; `qemu-img convert -O qcow2` "
+                                   "shrinks a mostly empty disk"));
 }
 
 checked has_room(const std::string& directory, std::uint64_t bytes) {
   struct statvfs info {};
   if (::statvfs(directory.c_str(), &info) != 0)
-    return tl::unexpected(system_error("cannot look at " + directory));
+    return tl::unexpected(system_error("cannot get the free space of " + directory));
   const std::uint64_t block = info.f_frsize;
   const auto reserve = std::min<std::uint64_t>(limits::GiB, info.f_blocks * block / 20);
   if (info.f_bavail * block >= bytes + reserve) return {};
-  return tl::unexpected(make_error(errc::disk_full, "no space for it in " + directory,
+  return tl::unexpected(make_error(errc::disk_full, "not enough free space in " + directory,
                                    "delete images or disks, or use another node"));
 }
 
-// ------------------------------------------------------------------ the store
+// ------------------------------------------------------------------ store
 
 checked store::start() const { return make_directory(directory_); }
 
@@ -320,7 +324,8 @@ void store::tidy(std::int64_t older_than_s) const {
        at.increment(failed)) {
     const auto path = at->path().string();
     const auto name = at->path().filename().string();
-    // Who reads a backup touches it all the while (keep_backups); it may be as large as disks are.
+    // Backup files can be as large as disks, so they expire sooner. A reading client keeps them
+    // alive through keep_backups().
     const auto wait = name.starts_with("backup-") ? older_than_s / 6 : older_than_s;
     struct stat info {};
     if (hash_of_hex(name).empty() && name != owner_name && ::stat(path.c_str(), &info) == 0 &&

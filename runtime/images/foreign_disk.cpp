@@ -16,7 +16,7 @@
 namespace blixard::images {
 namespace {
 
-/// As QEMU takes it, in the place of a file's name.
+/// A QEMU block node specification, which is passed as a "json:" file name.
 using block_node = nlohmann::json;
 
 block_node node_of(const std::string& driver, const std::string& path) {
@@ -28,7 +28,8 @@ std::string as_file_name(const block_node& node) {
 }
 
 tl::unexpected<error> makes_no_disk(const std::string& why) {
-  return tl::unexpected(make_error(errc::invalid_argument, "these files make no disk: " + why));
+  return tl::unexpected(
+      make_error(errc::invalid_argument, "the files do not form a valid disk: " + why));
 }
 
 class raw_maker {
@@ -42,10 +43,10 @@ class raw_maker {
   raw_maker(const raw_maker&) = delete;
   raw_maker& operator=(const raw_maker&) = delete;
 
-  /// The target has `all` bytes then.
+  /// Writes one extent at offset `at` of the target, whose total size is `all`.
   checked put(const pb::ForeignExtent& extent, std::uint64_t at, std::uint64_t all) {
     if (extent.layers().empty()) return {};
-    block_node below;  // null: there is nothing
+    block_node below;  // the backing node; null if there is none
     for (int i = extent.layers_size(); i-- > 0;) {
       auto node = open(extent.layers(i), std::move(below), i == 0 ? extent.bytes() : 0);
       if (!node) return tl::unexpected(node.error());
@@ -65,10 +66,10 @@ class raw_maker {
   }
 
  private:
-  /// `bytes`: that its disk is said to have; 0: any.
+  /// Validates a layer and returns its block node. `bytes` is the expected disk size; 0 means any.
   tl::expected<block_node, error> open(const pb::ForeignFile& layer, block_node below,
                                        std::uint64_t bytes) {
-    if (layer.place() >= uploads_.size()) return makes_no_disk("one was not uploaded");
+    if (layer.place() >= uploads_.size()) return makes_no_disk("a file was not uploaded");
     const auto& file = uploads_[layer.place()];
     const auto& format = layer.format();
     auto header = imports::header_of(
@@ -78,9 +79,9 @@ class raw_maker {
       return tl::unexpected(header.error());
     }
     if (bytes != 0 && bytes != header->bytes)
-      return makes_no_disk(file.shown + " has another size");
+      return makes_no_disk(file.shown + " does not have the expected size");
     if (header->backing.empty() != below.is_null())
-      return makes_no_disk(file.shown + " is not based on what was uploaded");
+      return makes_no_disk(file.shown + " does not match the uploaded backing files");
     auto node = node_of(format == "vhd" ? "vpc" : format, file.path);
     if (format == "vhd") node["force_size_calc"] = "current_size";
     if (format == "vmdk") {
@@ -92,7 +93,8 @@ class raw_maker {
     return check(file, format, node).map([&] { return node; });
   }
 
-  /// The file's own description is never read then. A part of a split disk has none.
+  /// Writes a descriptor for the vmdk, so that QEMU never reads the embedded one. An extent of a
+  /// split disk has no embedded descriptor anyway.
   tl::expected<std::string, error> describe_vmdk(const std::string& path, std::uint64_t bytes) {
     const auto text =
         "# Disk DescriptorFile\nversion=1\nCID=fffffffe\nparentCID=ffffffff\n"
@@ -103,8 +105,8 @@ class raw_maker {
     return write_file(written_.back(), text, false).map([&] { return written_.back(); });
   }
 
-  /// QEMU reads what a file that was cut short lacks as zeroes. A vhdx may have a log of its last
-  /// writes, which is carried out on our copy.
+  /// Checks for truncation, because QEMU reads missing data as zeroes. A vhdx may contain a log of
+  /// its last writes, which is replayed on our copy.
   checked check(const foreign_upload& file, const std::string& format, const block_node& node) {
     constexpr int only_wastes_space = 3;
     if (format == "vhdx") return run(file, {"qemu-img", "check", "-r", "all", as_file_name(node)});
@@ -115,7 +117,7 @@ class raw_maker {
   checked run(const foreign_upload& file, const std::vector<std::string>& argv, int harmless = 0) {
     auto done = run_program(argv, goes_on_, harmless);
     if (done || done.error().code != errc::internal) return done;
-    const auto& said = done.error().message;  // which begins with our paths
+    const auto& said = done.error().message;  // starts with our temporary paths
     const auto colon = said.rfind(": ");
     const auto why = colon == std::string::npos ? said : said.substr(colon + 2);
     return tl::unexpected(make_error(
@@ -135,13 +137,13 @@ checked make_raw(const pb::ForeignDisk& disk, const std::vector<foreign_upload>&
                  const std::string& target, const std::function<bool()>& goes_on) {
   if (disk.extents().empty() ||
       static_cast<std::size_t>(disk.extents_size()) > imports::files_max + 1)
-    return makes_no_disk("it has no parts, or too many");
+    return makes_no_disk("the disk has no extents, or too many");
   std::uint64_t all = 0;
   for (const auto& extent : disk.extents()) {
     if (extent.bytes() == 0 || extent.bytes() % imports::sector_bytes != 0 ||
         extent.bytes() > imports::disk_max_bytes - all ||
         static_cast<std::size_t>(extent.layers_size()) > imports::layers_max)
-      return makes_no_disk("a part has no usable size, or too many layers");
+      return makes_no_disk("an extent has an invalid size or too many layers");
     all += extent.bytes();
   }
   const auto directory = target.substr(0, target.rfind('/'));

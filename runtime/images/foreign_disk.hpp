@@ -1,8 +1,9 @@
-// Makes a raw disk of the files that a client has uploaded of another hypervisor's.
+// Converts the uploaded disk files of another hypervisor into a raw disk.
 //
-// `qemu-img` opens whatever a header names, with the rights of the node. So each header is read
-// here first (runtime/imports/disk_format.hpp), and `qemu-img` is told everything: each file's
-// format, which file is below it or that none is, and of a vmdk a description that is written here.
+// `qemu-img` would open any file that a header names, with the node's permissions. Each header is
+// therefore parsed here first (runtime/imports/disk_format.hpp), and `qemu-img` gets everything
+// explicitly: each file's format, its backing file or the absence of one, and a generated
+// descriptor for each vmdk.
 #pragma once
 
 #include <functional>
@@ -16,11 +17,11 @@ namespace blixard::images {
 
 struct foreign_upload {
   std::string path;
-  std::string shown;  // what the client knows it as
+  std::string shown;  // the file name for error messages
 };
 
-/// `uploads`: by pb::ForeignFile.place; one that is raw may become `target`. Errors:
-/// invalid_argument, unsupported, disk_full; as of run_program.
+/// Writes the raw disk to `target`. `uploads` is indexed by pb::ForeignFile.place; a raw upload may
+/// be renamed to `target`. Errors: invalid_argument, unsupported, disk_full; those of run_program.
 [[nodiscard]] checked make_raw(const pb::ForeignDisk& disk,
                                const std::vector<foreign_upload>& uploads,
                                const std::string& target, const std::function<bool()>& goes_on);

@@ -31,11 +31,11 @@ constexpr int fetchers = 2;
 constexpr int makers = 2;
 constexpr auto fetch_again = 3s;
 constexpr std::size_t doublings_max = 7;
-constexpr auto gone_after = 10s;  // an image that the cluster does not know
+constexpr auto gone_after = 10s;  // then an order for an unknown image fails
 constexpr int ask_less_often = 10;
 constexpr std::int64_t temporary_s = 3600;
-constexpr std::uint64_t unpacked_to_file =
-    8;  // for an image and a disk of it, in sizes of its file
+/// The space for an unpacked image and one disk, as a multiple of the qcow2 size.
+constexpr std::uint64_t unpacked_to_file = 8;
 
 pb::Answer refusal(errc code, std::string message) {
   pb::Answer a;
@@ -52,19 +52,20 @@ std::string begin_of_unpacked() { return "raw-" + std::to_string(vm::boot_id_has
 
 using nodes_there = std::map<std::uint64_t, const pb::Node*>;
 
-/// Of the nodes that have the file.
+/// Returns true if `node` is the first of the file's holders that is up.
 bool is_first_there(const pb::ImageFile& file, const nodes_there& there, std::uint64_t node) {
   const auto first =
       std::ranges::find_if(file.nodes(), [&](auto holder) { return there.contains(holder); });
   return first != file.nodes().end() && *first == node;
 }
 
-/// Who is next to have a copy: all nodes find the same one, and another one for each file.
+/// Ranks the candidates for holding a file. All nodes compute the same order, and the order differs
+/// between files.
 std::uint64_t rank(const std::string& hash, std::uint64_t node) {
   return hash_text(hash + std::to_string(node));
 }
 
-/// pb::FileRead.map.
+/// Answers a pb::FileRead.map request with the file's data extents.
 pb::Answer map_of(int fd, std::uint64_t from, std::uint64_t total, node_id self) {
   constexpr int extents_max = 1024;
   pb::Answer a;
@@ -133,7 +134,7 @@ void image_store::stop() {
   jobs_.stop();
 }
 
-// ------------------------------------------------------------------ questions
+// ------------------------------------------------------------------ requests
 
 pb::Answer image_store::answer(const pb::Query& q) {
   switch (q.q_case()) {
@@ -146,24 +147,24 @@ pb::Answer image_store::answer(const pb::Query& q) {
     case pb::Query::kJobEnd:
       return jobs_.end(q.job_end());
     default:
-      return refusal(errc::unsupported, "this is not a question about images");
+      return refusal(errc::unsupported, "this is not an image request");
   }
 }
 
-/// Data from `offset` on; what lies before its first byte is a hole, however far that goes. Who
-/// asks for what lies behind the end of a backup has read it.
+/// Returns the first data at or after `offset`. Everything before the returned offset is a hole,
+/// which may extend beyond the requested range.
 slice image_store::read(const pb::FileRead& wanted, ref<buffer> memory) const {
   const auto path = store_.path_of(wanted.hash());
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
-  if (const auto why = fd ? std::nullopt : jobs_.why_gone(wanted))
+  if (const auto why = fd ? std::nullopt : jobs_.why_removed(wanted))
     return to_slice(refusal(why->code, why->message));
   if (!fd)
     return to_slice(refusal(errc::not_found, "node " + to_string(settings_.self) + " has no file " +
                                                  hex_of(wanted.hash()).substr(0, 12)));
   chunk_view piece{.total = size_of(path)};
   if (wanted.map()) return to_slice(map_of(fd.get(), wanted.offset(), piece.total, settings_.self));
-  const std::uint64_t room = memory->capacity() - chunk_head_max;
-  const auto end = wanted.offset() + std::min<std::uint64_t>(wanted.bytes(), room);
+  const std::uint64_t data_max = memory->capacity() - chunk_head_max;
+  const auto end = wanted.offset() + std::min<std::uint64_t>(wanted.bytes(), data_max);
   const auto data = ::lseek(fd.get(), static_cast<off_t>(wanted.offset()), SEEK_DATA);
   piece.offset = data < 0 ? std::max(end, piece.total) : static_cast<std::uint64_t>(data);
   if (piece.offset < end) {
@@ -186,10 +187,10 @@ void image_store::was_read(const pb::FileRead& wanted) {
   if (wanted.offset() >= static_cast<std::uint64_t>(info.st_size))
     ::unlink(path.c_str());
   else if (unix_time_ms() / 1000 - info.st_mtime > again_s)
-    store_.keep_backups();  // they are still of use
+    store_.keep_backups();  // the client is still reading
 }
 
-// ------------------------------------------------------------------ what the cluster knows
+// ------------------------------------------------------------------ cluster state
 
 void image_store::learn(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
                         bool is_current) {
@@ -206,10 +207,10 @@ void image_store::learn(const std::vector<pb::Image>& images, const std::vector<
     for (int i = 0; i < image.files_size() + image.memory_files_size(); ++i) {
       const bool is_memory = i >= image.files_size();
       const auto& file = is_memory ? image.memory_files(i - image.files_size()) : image.files(i);
-      // A memory is of use where its disk is.
+      // Memory files are only useful on the nodes that have the disk, so they share its ranking.
       const auto& ranked_as = is_memory ? image.files(0).hash() : file.hash();
       auto& k = known[file.hash()];
-      if (!k.name.empty()) continue;  // another image has the same one
+      if (!k.name.empty()) continue;  // another image uses the same file
       k.is_memory = is_memory;
       k.name = image.name();
       k.bytes = file.bytes();
@@ -279,9 +280,9 @@ std::optional<pb::Command> image_store::updates() {
   return c;
 }
 
-// ------------------------------------------------------------------ files from other nodes
+// ------------------------------------------------------------------ fetching
 
-/// With the mutex held.
+/// The caller must hold the mutex.
 void image_store::want(const std::string& hash, bool urgent) {
   if (store_.has(hash)) return;
   auto& f = wanted_[hash];
@@ -330,7 +331,7 @@ void image_store::fetch_one(const std::string& hash) {
   {
     const std::scoped_lock lock{mutex_};
     const auto known = known_.find(hash);
-    if (known == known_.end()) {  // the image was deleted just now
+    if (known == known_.end()) {  // the image has just been deleted
       wanted_.erase(hash);
       return;
     }
@@ -338,7 +339,7 @@ void image_store::fetch_one(const std::string& hash) {
     from.nodes = known->second.places;
     name = known->second.name;
     is_memory = known->second.is_memory;
-    // The file of the one that was asked first may be damaged.
+    // Start with another node after each failure, in case the first node's file is damaged.
     if (!from.nodes.empty()) {
       const auto first = static_cast<std::ptrdiff_t>(wanted_[hash].failures % from.nodes.size());
       std::rotate(from.nodes.begin(), from.nodes.begin() + first, from.nodes.end());
@@ -360,17 +361,18 @@ void image_store::fetch_one(const std::string& hash) {
   if (done) {
     wanted_.erase(hash);
     damaged_.erase(hash);
-    if (settings_.log) settings_.log("info", "has image " + name + " now");
+    if (settings_.log) settings_.log("info", "fetched image " + name);
     return;
   }
   auto& f = wanted_[hash];
   f.running = false;
-  // Nobody waits for a memory once all of its nodes have been tried, and each try may be all of it.
+  // Back off exponentially for memory files. No VM waits for one after all of its holders have been
+  // tried, and each attempt may transfer the whole file.
   const auto doublings = is_memory ? std::min(f.failures, doublings_max) : 0;
   const bool has_untried = is_memory && f.failures + 1 < from.nodes.size();
   f.not_before = clock::now() + (has_untried ? 0s : fetch_again * (1 << doublings));
   if (++f.failures > doublings_max && is_memory)
-    f.not_before = clock::time_point::max();  // until a VM wants it
+    f.not_before = clock::time_point::max();  // until a VM needs it
   if (f.why != done.error().message && !stopping_ && settings_.log)
     settings_.log("warn", "cannot fetch image " + name + ": " + done.error().message);
   f.why = done.error().message;
@@ -383,7 +385,7 @@ void image_store::make_disks(std::vector<vm::disk_base> disks,
   {
     const std::scoped_lock lock{mutex_};
     for (const auto& o : orders_)
-      if (o->disks.front().disk == disks.front().disk) {  // it was stopped and started meanwhile
+      if (o->disks.front().disk == disks.front().disk) {  // the VM was restarted meanwhile
         o->tell = std::move(tell);
         return;
       }
@@ -396,7 +398,7 @@ void image_store::make_disks(std::vector<vm::disk_base> disks,
       if (d.format != vm::memory_format || f == wanted_.end() ||
           std::ranges::any_of(orders_, waits_for_it))
         continue;
-      f->second.failures = 0;  // earlier ones say nothing of now
+      f->second.failures = 0;  // earlier failures may no longer apply
       f->second.not_before = {};
     }
     orders_.push_back(
@@ -466,8 +468,8 @@ checked image_store::make(const vm::disk_base& disk) const {
   return done;
 }
 
-/// A qcow2 image is unpacked once for all disks that are made of it, as long as they come within
-/// the hour that such a file stays; or each time, where there is little space.
+/// A qcow2 image is unpacked once, and the raw file is cached for an hour for further disks. If
+/// space is short, the image is unpacked separately for each disk.
 checked image_store::fill(const vm::disk_base& disk, const std::string& path,
                           const progress_fn& progress) const {
   const auto image = store_.path_of(disk.hash);
@@ -477,13 +479,13 @@ checked image_store::fill(const vm::disk_base& disk, const std::string& path,
     return run_program({"qemu-img", "convert", "-f", "qcow2", "-O", "raw", "-W", image, to}, go_on);
   };
   if (disk.format != "qcow2") return copy(image);
-  // After the host's end nobody knows how much of it is on the disk: then it has another name.
+  // The file is not synced, so its name contains the boot id and it is not reused after a reboot.
   const auto raw = store_.directory() + "/" + begin_of_unpacked() + hex_of(disk.hash);
   const auto copy_raw = [&]() -> checked {
     auto copied = copy(raw);
     if (copied || stopping_.load()) return copied;
-    if (!go_on() && has_room(store_.directory(), 0)) return copied;  // it was cancelled
-    ::unlink(raw.c_str());  // there may be room for one of the two
+    if (!go_on() && has_room(store_.directory(), 0)) return copied;  // cancelled
+    ::unlink(raw.c_str());  // there may be space for the disk without the cached file
     return unpack(path);
   };
   if (::utimensat(AT_FDCWD, raw.c_str(), nullptr, 0) == 0) return copy_raw();
@@ -498,18 +500,18 @@ std::string image_store::how_far(const order& o) const {
   for (const auto& d : o.disks) {
     if (!o.needs(d) || store_.has(d.hash)) continue;
     const auto known = known_.find(d.hash);
-    if (known == known_.end()) return "looks for its image";
+    if (known == known_.end()) return "looking up its image";
     const auto& [name, bytes, is_memory, listed, places] = known->second;
-    if (places.empty()) return "waits for image " + name + ": no node that has it is up";
+    if (places.empty()) return "waiting for image " + name + ": no node that has it is up";
     const auto f = wanted_.find(d.hash);
     if (f != wanted_.end() && !f->second.why.empty() && !f->second.running)
       return "cannot fetch image " + name + ": " + f->second.why;
     const auto percent = f == wanted_.end() || bytes == 0 ? 0 : f->second.done * 10 / bytes * 10;
-    return (is_memory ? "fetches the memory of " : "fetches image ") + name + ": " +
+    return (is_memory ? "fetching the saved memory of " : "fetching image ") + name + ": " +
            std::to_string(percent) + " %";
   }
-  if (o.disks.front().format == vm::memory_format) return "its memory file is being checked";
-  return o.disks.front().format == vm::medium_format ? "" : "its disk is being made from its image";
+  if (o.disks.front().format == vm::memory_format) return "verifying its saved memory";
+  return o.disks.front().format == vm::medium_format ? "" : "creating its disk from the image";
 }
 
 bool image_store::is_hopeless(const order& o) const {
@@ -533,19 +535,21 @@ void image_store::tick() {
         return false;
       }
       updates.emplace_back(
-          o->tell, vm::disks_made{.ended = true,
-                                  .failure = make_error(errc::not_found, "its image is gone")});
+          o->tell,
+          vm::disks_made{.ended = true,
+                         .failure = make_error(errc::not_found, "its image no longer exists")});
       return true;
     });
     useless = forget_unnamed();
   }
   for (const auto& [tell, what] : updates) tell(what);
-  for (const auto& path : useless) ::unlink(path.c_str());  // may take a while
+  for (const auto& path : useless) ::unlink(path.c_str());  // may be slow, so the mutex is not held
   store_.tidy(temporary_s);
   note_owned();
 }
 
-/// For the next process, which may find that their images have been deleted meanwhile.
+/// Records the files that belong to this cluster, so that the next process can delete them if their
+/// images are deleted in the meantime.
 void image_store::note_owned() {
   std::set<std::string> owned;
   for (auto& hash : store_.hashes()) owned.insert(std::move(hash));
@@ -556,8 +560,9 @@ void image_store::note_owned() {
   if (owned != owned_ && store_.note_owned(cluster_.value(), owned)) owned_ = std::move(owned);
 }
 
-/// Files that no image has named for a while: a job may be about to name one. What is not known to
-/// be this cluster's stays: the cluster may have been made anew of a state that does not know it.
+/// Returns the files that no image has used for a while. The delay protects files that a job is
+/// about to register. Files that are not known to belong to this cluster are kept, because the
+/// cluster may have been recovered from a state that does not list them.
 std::vector<std::string> image_store::forget_unnamed() {
   std::vector<std::string> out;
   const auto now = clock::now();

@@ -1,11 +1,13 @@
-// The images of a node: their files, who else has them, and the disks that are made of them.
+// A node's image store. It holds the image files, fetches them from other nodes, and creates VM
+// disks from them.
 //
-//   actors/host/images.hpp ─► answer(): pieces for other nodes, uploads and jobs of clients
-//                 ─► learn(): what the cluster knows ─► fetch what should be here, report, forget
-//   supervisor    ─► make_disks() ─► (fetch) ─► copy, or convert ─► images/disk-UUID
+//   actors/host/images.hpp ─► answer(), read(): clients' uploads and jobs, chunks for other nodes
+//                          ─► learn(): the cluster's images ─► fetch, report or delete files
+//   supervisor ─► make_disks() ─► (fetch) ─► copy or convert ─► images/disk-UUID
 //
-// Nothing here waits for a disk or another node on the caller's thread, but for one piece. A file
-// is here because two nodes are to have it and this one is next, or because a VM here begins as it.
+// No call blocks on disk or network I/O, except to read or write a single chunk. A node stores a
+// file either because it was chosen as one of the file's two holders, or because a local VM is
+// created from the image.
 #pragma once
 
 #include <atomic>
@@ -39,7 +41,7 @@ class image_store {
  public:
   using clock = std::chrono::steady_clock;
   struct settings {
-    std::string data_dir;  // absolute
+    std::string data_dir;  // an absolute path
     node_id self;
     std::shared_ptr<net::tls_credentials> tls;
     propose_fn propose;
@@ -47,67 +49,71 @@ class image_store {
     snapshot_fn snapshot;
     std::function<void(const char* level, const std::string&)> log;
     targets_fn targets = {};
-    std::chrono::seconds forget_after{600};     // what no image names
-    std::chrono::seconds passing_for{60};       // then the cluster is asked about pb::Image.passing
-    std::chrono::milliseconds timeout{20'000};  // with clients: see jobs
+    std::chrono::seconds forget_after{600};  // delay before deleting a file that no image uses
+    // Delay before the cluster is asked whether a temporary image (pb::Image.passing) is still
+    // needed.
+    std::chrono::seconds passing_for{60};
+    std::chrono::milliseconds timeout{20'000};  // client timeout; see `jobs`
   };
   explicit image_store(settings s);
   ~image_store();
   image_store(const image_store&) = delete;
   image_store& operator=(const image_store&) = delete;
 
-  /// Errors: as system_error.
+  /// Errors: those of system_error.
   [[nodiscard]] checked start(cluster_id cluster);
-  /// Ends the threads; what is unfinished goes on after the next start.
+  /// Stops the threads. Unfinished work resumes after the next start.
   void stop();
 
-  /// As jobs::is_open_to.
+  /// See jobs::is_open_to.
   [[nodiscard]] bool is_open_to(const pb::Query& q, const jobs::may_change& tenants) const {
     return jobs_.is_open_to(q, tenants);
   }
   [[nodiscard]] task_board& tasks() noexcept { return jobs_.board(); }
-  /// As jobs::do_job.
+  /// See jobs::do_job.
   [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
                                                       job_watcher watcher) {
     return jobs_.do_job(wanted, std::move(watcher));
   }
-  /// An Upload, a JobStart, a job_show or a job_end; one thread at a time. May write one piece.
+  /// Handles an Upload, JobStart, job_show or job_end query. May write one chunk. Must not be
+  /// called concurrently.
   [[nodiscard]] pb::Answer answer(const pb::Query& q);
-  /// The whole answer, in that memory (chunk.hpp), which bounds it.
+  /// Reads a chunk and encodes the whole response in `memory` (chunk.hpp), whose capacity limits
+  /// the chunk size.
   [[nodiscard]] slice read(const pb::FileRead& wanted, ref<buffer> memory) const;
-  /// That was asked for. A backup stays while somebody reads it, and goes once they ask behind its
-  /// end.
+  /// Records a read request. A backup file is kept while a client reads it, and deleted when the
+  /// client reads past its end.
   void was_read(const pb::FileRead& wanted);
 
-  /// All images and all nodes, as the cluster has them by now. `is_current`: this node has caught
-  /// up with the cluster since its start. No file is deleted before that.
+  /// Passes in the cluster's current images and nodes. `is_current` means that this node has caught
+  /// up with the cluster since it started. No file is deleted before then.
   void learn(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
              bool is_current);
-  /// Somebody waits for learn().
+  /// Returns true if a pending disk order needs a call to learn().
   [[nodiscard]] bool is_curious() const;
-  /// What the cluster does not know of the files here, and images of which it is to see whether
-  /// they have done their part; nothing: it knows everything.
+  /// Returns a command that reports added and lost files, and the temporary images that the cluster
+  /// should check for deletion. Returns nullopt if there is nothing to report.
   [[nodiscard]] std::optional<pb::Command> updates();
-  /// Every second or so: progress, and what has become of use to nobody.
+  /// Reports progress and deletes unused files. Call it about once a second.
   void tick();
 
-  /// See vm::supervisor_options. Any thread.
+  /// See vm::supervisor_options. Thread-safe.
   void make_disks(std::vector<vm::disk_base> disks, std::function<void(vm::disks_made)> tell);
 
  private:
   struct known_file {
-    std::string name;  // of an image that has it
+    std::string name;  // of one image that uses the file
     std::uint64_t bytes = 0;
     bool is_memory = false;
-    bool listed = false;           // this node is said to have it
-    std::vector<endpoint> places;  // of other nodes that have it and are there
+    bool listed = false;           // the cluster lists this node as a holder
+    std::vector<endpoint> places;  // the other holders that are up
   };
   struct fetching {
-    bool urgent = false;  // a VM waits
+    bool urgent = false;  // a VM is waiting for the file
     bool running = false;
     std::uint64_t done = 0;
     std::size_t failures = 0;
-    std::string why;  // it did not work the last time
+    std::string why;  // why the last attempt failed
     clock::time_point not_before;
   };
   struct order {
@@ -115,7 +121,7 @@ class image_store {
     std::function<void(vm::disks_made)> tell;
     clock::time_point since;
     bool running = false;
-    pb::Why memory_failure = {};  // it goes on without its files of vm::memory_format
+    pb::Why memory_failure = {};  // If set, the order proceeds without its vm::memory_format files.
 
     [[nodiscard]] bool needs(const vm::disk_base& d) const {
       return d.format != vm::memory_format || memory_failure.code() == pb::Why::NOTHING;
@@ -131,7 +137,7 @@ class image_store {
   [[nodiscard]] checked make(const vm::disk_base& disk) const;
   [[nodiscard]] checked fill(const vm::disk_base& disk, const std::string& path,
                              const progress_fn& progress) const;
-  /// A copy_fn, in the thread of its job (offline_disks.cpp).
+  /// Implements copy_fn, and runs in the job's thread (offline_disks.cpp).
   [[nodiscard]] tl::expected<vm::snapshot_info, error> copy_unplaced(
       const pb::Vm& vm, const std::string& target, const progress_of_disk& progress);
   [[nodiscard]] checked copy_base(const pb::Vm& vm, const vm::disk_base& disk,
@@ -140,7 +146,7 @@ class image_store {
   [[nodiscard]] bool is_hopeless(const order& o) const;
   [[nodiscard]] std::vector<std::string> forget_unnamed();
   void note_owned();
-  // image_store_memory.cpp
+  // Defined in image_store_memory.cpp.
   [[nodiscard]] std::optional<pb::Why> why_no_memory(const order& o, const std::string& hash) const;
   void give_up_memory(order& o) const;
   [[nodiscard]] bool has_sound_memory(order& o);
@@ -154,20 +160,22 @@ class image_store {
   cluster_id cluster_;
   std::atomic<bool> stopping_{false};
   std::vector<std::thread> threads_;
-  std::set<std::string> owned_;  // as the store has noted them; of start() and tick()
+  /// The content of the `owner` file. Used only by start() and tick().
+  std::set<std::string> owned_;
 
-  mutable std::mutex mutex_;  // protects what follows; held for a moment
+  mutable std::mutex mutex_;  // protects the members below; held only briefly
   std::condition_variable changed_;
   std::map<std::string, known_file> known_;           // by hash
-  std::map<std::string, clock::time_point> passing_;  // when to ask about them, by name
+  std::map<std::string, clock::time_point> passing_;  // temporary image name -> next check
   clock::time_point learned_;
   bool is_current_ = false;
   std::uint64_t incarnation_ = 0;
   std::map<std::string, fetching> wanted_;
   std::vector<std::shared_ptr<order>> orders_;
-  std::map<std::string, clock::time_point> unnamed_;  // since when
-  std::set<std::string> damaged_;  // files of memories that were, and have not come again
-  std::set<std::string> found_;  // may be of another cluster: no image has named it since the start
+  std::map<std::string, clock::time_point> unnamed_;  // unused files, and since when
+  std::set<std::string> damaged_;  // damaged memory files that were not fetched again yet
+  /// Files found at startup that no image has used since. They may belong to another cluster.
+  std::set<std::string> found_;
 };
 
 }  // namespace blixard::images

@@ -1,5 +1,6 @@
-// The stock's part in a start from the memory of a snapshot: its two files are here and sound, or
-// the VM hears why not, and boots. Unlike for a disk, it never waits for a node that is down.
+// The image store's share of a warm start. It ensures that the two files of a saved memory are
+// present and intact. Otherwise it reports the reason, and the VM boots normally. Unlike a disk, a
+// saved memory is never awaited from a node that is down.
 #include <algorithm>
 
 #include "runtime/describe/reasons.hpp"
@@ -8,13 +9,13 @@
 
 namespace blixard::images {
 
-/// With the mutex held. Nothing: the file is here, or may still come.
+/// Returns nullopt if the file is present or may still arrive. The caller must hold the mutex.
 std::optional<pb::Why> image_store::why_no_memory(const order& o, const std::string& hash) const {
-  // Who has it now, the cluster has to say first.
+  // Wait for a view of the file's holders that is newer than the order.
   if (store_.has(hash) || learned_ <= o.since) return std::nullopt;
   const auto known = known_.find(hash);
   if (known == known_.end()) {
-    // This node hears of VMs and of images by two ways.
+    // VM and image updates reach this node by different paths, so the image may lag behind.
     constexpr std::chrono::seconds in_step_after{2};
     if (learned_ - o.since < in_step_after) return std::nullopt;
     return describe::make_reason(pb::Why::WARM_IS_GONE);
@@ -32,7 +33,8 @@ std::optional<pb::Why> image_store::why_no_memory(const order& o, const std::str
   return away;
 }
 
-/// With the mutex held. The order goes on without its memory where that cannot be had.
+/// Lets the order proceed without its saved memory if that is unavailable. The caller must hold the
+/// mutex.
 void image_store::give_up_memory(order& o) const {
   for (const auto& d : o.disks) {
     auto why = d.format == vm::memory_format ? why_no_memory(o, d.hash) : std::nullopt;
@@ -42,7 +44,7 @@ void image_store::give_up_memory(order& o) const {
   }
 }
 
-/// With the mutex held.
+/// The caller must hold the mutex.
 std::optional<std::string> image_store::next_to_check() {
   for (const auto& [hash, file] : known_)
     if (file.is_memory && file.listed && sound_.take_turn(hash)) return hash;
@@ -54,13 +56,13 @@ verified_files::verdict image_store::check_memory(const std::string& hash) {
   if (found != verified_files::verdict::damaged) return found;
   if (settings_.log)
     settings_.log("warn", "the memory file " + store_.path_of(hash) +
-                              " has the wrong sha256, and is deleted");
+                              " had the wrong sha256 and was deleted");
   const std::scoped_lock lock{mutex_};
   damaged_.insert(hash);
   return found;
 }
 
-/// False: one of the files is not here any more, and the order waits again.
+/// Returns false if one of the files is no longer present, in which case the order waits again.
 bool image_store::has_sound_memory(order& o) {
   if (o.memory_failure.code() != pb::Why::NOTHING) return true;
   for (const auto& d : o.disks) {

@@ -1,6 +1,6 @@
-// The node's part of `vm import`: uploads become the files of an image that passes.
+// The node's side of `vm import`: turns the uploaded files into a temporary image.
 //
-//   compare hashes ─► raw disks ─► which has the system? ─► the firmware's disk ─► hash them
+//   verify checksums ─► convert to raw ─► find the boot disk ─► build the firmware disk ─► hash
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -38,7 +38,7 @@ using progress_of_step = std::function<progress_fn(pb::Task::Step, std::uint64_t
 
 class foreign_vm {
  public:
-  /// `stem`: what the paths of its files begin with.
+  /// `stem` is the path prefix for the files that this class creates.
   foreign_vm(const pb::ImageImport& wanted, std::vector<foreign_upload> uploads, std::string stem,
              progress_of_step progress)
       : wanted_(wanted),
@@ -46,20 +46,20 @@ class foreign_vm {
         stem_(std::move(stem)),
         progress_(std::move(progress)) {}
 
-  /// `hash`: that it must have; empty: any.
+  /// Verifies an upload against `hash`. An empty hash is not checked.
   checked compare(std::size_t place, const std::string& hash);
   checked make_disks();
   checked make_firmware_disk();
-  checked name_files(pb::Image& image);
+  checked add_files_to(pb::Image& image);
 
-  /// That it has made, the VM's own disk first; whole or not.
+  /// The files created so far, including incomplete ones. The VM's own disk comes first.
   [[nodiscard]] const std::vector<std::string>& files() const noexcept { return files_; }
   [[nodiscard]] const std::vector<std::string>& notes() const noexcept { return notes_; }
 
  private:
   progress_fn progress_of(pb::Task::Step step, std::uint64_t total);
   checked convert(const pb::ForeignDisk& disk, const std::string& path);
-  /// What `take` finds in a disk that is not kept.
+  /// Converts a disk temporarily and returns what `take` extracts from it.
   tl::expected<std::string, error> look_into(const pb::ForeignDisk& disk,
                                              std::string (*take)(const imports::readable&));
   [[nodiscard]] bool has_uefi() const;
@@ -75,7 +75,8 @@ class foreign_vm {
   std::chrono::steady_clock::time_point touched_ = std::chrono::steady_clock::now();
 };
 
-/// One disk may take hours, and files that nobody touches for one are tidied away.
+/// Also touches the files regularly. One disk may take hours, and temporary files expire after one
+/// hour.
 progress_fn foreign_vm::progress_of(pb::Task::Step step, std::uint64_t total) {
   return [this, tell = progress_(step, total)](std::uint64_t done) {
     if (const auto now = std::chrono::steady_clock::now();
@@ -99,14 +100,14 @@ checked foreign_vm::compare(std::size_t place, const std::string& hash) {
                                                  : hash_file(file.path, progress);
   if (!found) return tl::unexpected(found.error());
   if (*found == hash) return {};
-  return tl::unexpected(make_error(errc::conflict,
-                                   file.shown + " does not have the checksum of its manifest",
-                                   "it is damaged, or was changed: copy or download it again"));
+  return tl::unexpected(
+      make_error(errc::conflict, file.shown + " does not match the checksum in its manifest",
+                 "the file is damaged or was modified: copy or download it again"));
 }
 
 checked foreign_vm::convert(const pb::ForeignDisk& disk, const std::string& path) {
   const auto progress =
-      progress_of(pb::Task::COPYING, 0);  // how much is not empty shows at the end
+      progress_of(pb::Task::COPYING, 0);  // the amount of data is not known in advance
   return make_raw(disk, uploads_, path, [&] { return progress(space_of(path)); });
 }
 
@@ -123,7 +124,8 @@ bool foreign_vm::starts(const std::string& path) const {
   return needs != (has_uefi() ? pb::FIRMWARE_BIOS : pb::FIRMWARE_UEFI);
 }
 
-/// A VM starts from its own disk. Exports do not say which one that was.
+/// Converts all disks and puts the bootable one first, because a VM boots from its own disk.
+/// Exports do not always identify the boot disk.
 checked foreign_vm::make_disks() {
   for (const auto& disk : wanted_.foreign().disks()) {
     files_.push_back(stem_ + "-raw" + std::to_string(files_.size()));
@@ -132,14 +134,16 @@ checked foreign_vm::make_disks() {
   const auto system = std::ranges::find_if(files_, [&](const auto& path) { return starts(path); });
   if (system == files_.end()) {
     const auto needs = needs_of(files_.front());
-    notes_.push_back(needs == pb::FIRMWARE_NONE ? "none of its disks has a system that could start"
+    notes_.push_back(needs == pb::FIRMWARE_NONE ? "no disk has a bootable operating system"
                      : needs == pb::FIRMWARE_UEFI
-                         ? "its system needs UEFI: `vm set " + wanted_.vm() + " --firmware uefi`"
-                         : "its system needs a BIOS: `vm set " + wanted_.vm() +
+                         ? "the operating system needs UEFI: run `vm set " + wanted_.vm() +
+                               " --firmware uefi`"
+                         : "the operating system needs a BIOS: run `vm set " + wanted_.vm() +
                                " --firmware bios`");
   } else if (system != files_.begin()) {
-    notes_.push_back("its system is on disk " + std::to_string(system - files_.begin() + 1) +
-                     ", which changes places with the first");
+    notes_.push_back("the operating system is on disk " +
+                     std::to_string(system - files_.begin() + 1) +
+                     ", so that disk was swapped with the first");
     std::iter_swap(files_.begin(), system);
   }
   return {};
@@ -153,8 +157,8 @@ tl::expected<std::string, error> foreign_vm::look_into(
   return out;
 }
 
-/// Its own, or new ones. The loader gets an entry in both: OVMF's own entries for disks name the
-/// places that these had in the former machine.
+/// Returns the VM's original UEFI variables, or new ones. In both cases the boot loader gets an
+/// entry, because OVMF's own disk entries refer to device paths of the original machine.
 tl::expected<std::string, error> foreign_vm::variables() {
   vm::uefi_variables out;
   bool are_own = false;
@@ -166,7 +170,7 @@ tl::expected<std::string, error> foreign_vm::variables() {
     auto own = vm::uefi_variables::read(*flash);
     are_own = own.has_value();
     if (are_own) out = std::move(*own);
-    if (!are_own) notes_.push_back("it gets new UEFI variables: " + own.error().message);
+    if (!are_own) notes_.push_back("the VM gets new UEFI variables: " + own.error().message);
   }
   const auto loader = imports::find_loader(read_raw(files_.front()));
   const auto has_entry =
@@ -176,10 +180,11 @@ tl::expected<std::string, error> foreign_vm::variables() {
   if (loader && !loader->title.empty() && !has_entry) {
     out.add_boot_entry({loader->number, loader->first_block, loader->blocks, loader->id},
                        loader->path, loader->title);
-    notes_.push_back("it boots " + loader->path);
+    notes_.push_back("the VM boots " + loader->path);
   }
   if (!loader && !are_own && starts(files_.front()))
-    notes_.emplace_back("no known loader is on its EFI partition: choose one on its screen");
+    notes_.emplace_back(
+        "no known boot loader was found on the EFI partition: choose one on the VM's screen");
   return out.bytes();
 }
 
@@ -194,9 +199,8 @@ checked foreign_vm::make_firmware_disk() {
     const auto state = look_into(wanted_.foreign().tpm(), imports::swtpm_state_in);
     if (!state) return tl::unexpected(state.error());
     if (state->empty() || state->size() > vm::tpm_state_max_bytes)
-      return tl::unexpected(make_error(errc::invalid_argument,
-                                       "the state of its TPM cannot be read",
-                                       "--no-tpm imports it without one"));
+      return tl::unexpected(make_error(errc::invalid_argument, "the VM's TPM state cannot be read",
+                                       "use --no-tpm to import the VM without a TPM"));
     bytes.resize(vm::tpm_area_at);
     bytes += vm::tpm_area_of(*state);
   }
@@ -205,8 +209,9 @@ checked foreign_vm::make_firmware_disk() {
   return write_file(files_.back(), bytes, false);
 }
 
-/// Raw, whatever their guest has written at their beginning.
-checked foreign_vm::name_files(pb::Image& image) {
+/// Hashes the files and adds them to `image`. They are always raw, whatever header the guest may
+/// have written into them.
+checked foreign_vm::add_files_to(pb::Image& image) {
   const auto& disks = wanted_.foreign().disks();
   for (const auto& path : files_) {
     const auto size = size_of(path);
@@ -234,7 +239,7 @@ tl::expected<std::vector<std::string>, error> jobs::take_foreign(
   if (wanted.upload() == 0 || disks == 0 || disks > imports::disks_max ||
       uploads.size() > imports::files_max)
     return tl::unexpected(
-        make_error(errc::invalid_argument, "an import has no disks, or too many"));
+        make_error(errc::invalid_argument, "the import has no disks, or too many"));
   std::vector<foreign_upload> files;
   files.reserve(uploads.size());
   for (const auto& one : uploads) files.push_back({one.path, one.shown});
@@ -245,7 +250,7 @@ tl::expected<std::vector<std::string>, error> jobs::take_foreign(
   for (std::size_t i = 0; done && i < uploads.size(); ++i) done = made.compare(i, uploads[i].hash);
   done = done.and_then([&] { return made.make_disks(); })
              .and_then([&] { return made.make_firmware_disk(); })
-             .and_then([&] { return made.name_files(image); });
+             .and_then([&] { return made.add_files_to(image); });
   if (!done) {
     for (const auto& path : made.files()) ::unlink(path.c_str());
     return tl::unexpected(done.error());

@@ -1,13 +1,12 @@
-// A backup comes back from its target: `backup restore --vm` and `backup test`, as a job.
+// The job that fetches a backup from its target, for `backup restore --vm` and `backup test`.
 //
-//   which backup ─► its manifest ─► can the VM be? ─► its disks ─► image and VM, by one entry
-//                                                                   └─ a test: watch, then the
-//                                                                   verdict
+//   choose a backup ─► read its manifest ─► validate the VM ─► download the disks
+//     ─► create image and VM in one log entry ─► for a test: watch the boot, record the verdict
 //
-// Whatever cannot work is said before the first disk is fetched. Nothing in a store is trusted: the
-// manifest only describes a VM, which the state judges like any other
-// (runtime/state/rules/data/restores.hpp), and the disks are examined like any image. Until that
-// entry there are only temporary files.
+// Foreseeable errors are reported before the first disk is downloaded. Nothing in a repository is
+// trusted: the state machine validates the manifest's VM like any other
+// (runtime/state/rules/data/restores.hpp), and the disks are checked like any image. Until the log
+// entry is committed, only temporary files exist.
 #include <unistd.h>
 
 #include <algorithm>
@@ -48,7 +47,7 @@ std::string drawn_id() {
   return out;
 }
 
-/// No qcow2 file of such a disk is larger.
+/// Returns an upper bound for the size of a qcow2 file that holds a disk of this size.
 std::uint64_t largest_file_of(std::uint64_t disk_bytes) {
   return disk_bytes + disk_bytes / 64 + 16 * limits::MiB;
 }
@@ -63,7 +62,8 @@ class jobs::fetching {
         wanted_(j.wanted.restore()),
         tenant_(tenant_or_default(wanted_.tenant())) {}
   ~fetching() {
-    for (const auto& path : paths_) ::unlink(path.c_str());  // where they were not taken in
+    // Remove the files that were not moved into the store.
+    for (const auto& path : paths_) ::unlink(path.c_str());
   }
   fetching(const fetching&) = delete;
   fetching& operator=(const fetching&) = delete;
@@ -99,9 +99,9 @@ class jobs::fetching {
   }
   [[nodiscard]] bool goes_on() const { return all_.goes_on(job_); }
   [[nodiscard]] std::uint64_t task() const { return job_.task.standing().id; }
-  /// The cluster has asked for it, at night: it knows that there should be a backup.
+  /// Returns true if a policy started this job, in which case a backup is expected to exist.
   [[nodiscard]] bool is_regular() const { return static_cast<bool>(job_.watcher.goes_on); }
-  /// The cluster keeps what has come of a VM's newest backup on its own targets.
+  /// The cluster records a verdict only for a VM's newest backup on the cluster's own targets.
   [[nodiscard]] bool keeps_verdict() const {
     return wanted_.has_test() && wanted_.taken().empty() && wanted_.from().secrets().empty();
   }
@@ -112,12 +112,13 @@ class jobs::fetching {
   [[nodiscard]] pb::Answer look_up(const pb::Query& q) const {
     return all_.ask_once(job_, [&](auto done) { all_.others_.look_up(q, std::move(done)); });
   }
-  /// The backup is to blame.
+  /// Returns an error that is attributed to the backup itself.
   [[nodiscard]] tl::unexpected<error> bad(std::string why) {
     is_bad_ = true;
     return tl::unexpected(
         make_error(errc::invalid_state, std::move(why),
-                   "`backup list " + wanted_.vm() + "` has the others: --taken TIME takes one"));
+                   "`backup list " + wanted_.vm() +
+                       "` shows the other backups; select one with --taken TIME"));
   }
   [[nodiscard]] tl::unexpected<error> failed(const backups::failure& f) {
     const error& why = f;
@@ -135,18 +136,18 @@ class jobs::fetching {
   pb::StoredBackup backup_;
   archive::manifest manifest_;
   pb::BackupReturn return_;
-  std::vector<std::string> paths_;  // of its disks here, as the manifest has them
+  std::vector<std::string> paths_;  // local disk files, in manifest order
   bool is_bad_ = false;
   pb::BackupFetched out_;
 };
 
-// ------------------------------------------------------------------ which backup
+// ------------------------------------------------------------------ choosing the backup
 
 checked jobs::fetching::check_wishes() const {
   if (is_dns_label(tenant_) && is_dns_label(wanted_.vm()) && is_in_bounds(wanted_.test()))
     return {};
-  return tl::unexpected(
-      make_error(errc::invalid_argument, "the request names no VM, or is out of bounds"));
+  return tl::unexpected(make_error(errc::invalid_argument,
+                                   "the request has an invalid tenant, VM name or test option"));
 }
 
 tl::expected<std::vector<backup_target>, error> jobs::fetching::targets() const {
@@ -159,8 +160,8 @@ tl::expected<std::vector<backup_target>, error> jobs::fetching::targets() const 
   });
   if (named.empty())
     return tl::unexpected(make_error(errc::not_found,
-                                     "the cluster knows no target that could have this backup",
-                                     "name one: --from URL --secrets FILE"));
+                                     "the cluster has no target that could contain this backup",
+                                     "specify a target with --from URL --secrets FILE"));
   std::vector<backup_target> out;
   for (const auto& one : named) {
     auto parsed = parse_target(one.url(), one.secrets());
@@ -170,12 +171,13 @@ tl::expected<std::vector<backup_target>, error> jobs::fetching::targets() const 
   return out;
 }
 
-/// A target that is away keeps nobody from the backups on the others.
+/// Searches all targets. An unreachable target does not prevent using the backups on the others.
 checked jobs::fetching::find() {
   const auto places = targets();
   if (!places) return tl::unexpected(places.error());
   if (task() == 0)
-    return tl::unexpected(make_error(errc::overloaded, "the cluster cannot begin another task now",
+    return tl::unexpected(make_error(errc::overloaded,
+                                     "the cluster cannot start another task at the moment",
                                      "see `task list`, and run the command again"));
   std::vector<pb::StoredBackup> all;
   std::optional<backups::failure> problem;
@@ -194,7 +196,7 @@ checked jobs::fetching::find() {
   });
 }
 
-/// 0: no VM has the name now.
+/// Returns the id of the existing VM with this name, or 0 if there is none.
 tl::expected<std::uint64_t, error> jobs::fetching::id_of_living() const {
   pb::Query q;
   q.mutable_vm_show()->set_tenant(tenant_);
@@ -205,8 +207,9 @@ tl::expected<std::uint64_t, error> jobs::fetching::id_of_living() const {
   return tl::unexpected(shown.error());
 }
 
-/// Earlier VMs may have had the name, and VMs of other clusters with the same target. Their backups
-/// count only where the living VM has none, and never for its verdict.
+/// Chooses the backup. Earlier VMs, or VMs of other clusters that share the target, may have had
+/// the same name. Their backups are used only if the existing VM has none, and never for its
+/// recorded verdict.
 checked jobs::fetching::choose(std::vector<pb::StoredBackup> all) {
   const auto living = id_of_living();
   if (!living) return tl::unexpected(living.error());
@@ -230,20 +233,21 @@ checked jobs::fetching::choose(std::vector<pb::StoredBackup> all) {
   };
   if (!found) return has_none(wanted_.taken().empty() ? "" : " that was taken at this time", see);
   if (*living != 0 && !is_its_own && keeps_verdict())
-    return has_none(" of its own: those of that name are of another VM",
-                    "`backup run " + wanted_.vm() + "` makes one; --taken TIME tests one of those");
+    return has_none(" of its own: the backups with this name belong to another VM",
+                    "`backup run " + wanted_.vm() +
+                        "` creates a backup; --taken TIME tests one of the other VM's backups");
   if (found->store().cluster() != cluster)
-    add_note("it is a backup of cluster " + hex_digits(found->store().cluster()));
+    add_note("the backup is from cluster " + hex_digits(found->store().cluster()));
   else if (*living != 0 && !is_its_own)
-    add_note("it is a backup of an earlier VM of that name");
+    add_note("the backup is from an earlier VM with the same name");
   backup_ = std::move(*found);
   out_.set_taken_ms(backup_.taken_ms());
   return {};
 }
 
-// ------------------------------------------------------------------ what it is to be
+// ------------------------------------------------------------------ the VM to create
 
-/// Whose VM it was the store's name says, whatever the manifest does.
+/// The repository's path determines the tenant and the VM name, regardless of the manifest.
 checked jobs::fetching::read_manifest() {
   const auto text = its_store([this](std::uint64_t) {
                       return goes_on();
@@ -283,14 +287,14 @@ checked jobs::fetching::check_vm() {
   }
   auto& why = is.error();
   if (why.code == errc::already_exists && !wanted_.has_test())
-    why.hint = "give it another name with --as NAME, or delete that one first";
+    why.hint = "choose another name with --as NAME, or delete the existing VM first";
   return tl::unexpected(why);
 }
 
-// ------------------------------------------------------------------ its disks
+// ------------------------------------------------------------------ disks
 
 checked jobs::fetching::bring_disks() {
-  // A test must not fail for lack of room: the file is unpacked, and the disk is a copy of that.
+  // A test must not fail for lack of space. It needs the download, the unpacked image and the disk.
   const std::uint64_t times = wanted_.has_test() ? 3 : 1;
   auto done = can_take(all_.files_.directory(), "the backup", backup_.bytes(), 0).and_then([&] {
     return has_room(all_.files_.directory(), times * backup_.bytes());
@@ -304,25 +308,25 @@ checked jobs::fetching::bring_disks() {
 }
 
 checked jobs::fetching::bring(int place, std::uint64_t bytes_before) {
-  const auto& said = manifest_.files[static_cast<std::size_t>(place)];
-  const auto name = backups::disk_file(said.disk);
+  const auto& entry = manifest_.files[static_cast<std::size_t>(place)];
+  const auto name = backups::disk_file(entry.disk);
   const auto path = paths_.emplace_back(
       all_.files_.temporary("job", hex_digits(job_.wanted.id()) + "-" + std::to_string(place)));
   const auto progress = all_.progress_of(job_, pb::Task::DOWNLOADING, backup_.bytes());
   const auto dumped = its_store([&](std::uint64_t) {
                         return progress(std::min(bytes_before + size_of(path), backup_.bytes()));
-                      }).dump(backup_.id(), name, path, largest_file_of(said.disk_bytes));
+                      }).dump(backup_.id(), name, path, largest_file_of(entry.disk_bytes));
   if (!dumped) return failed(dumped.error());
 
   auto& file = *return_.mutable_image()->mutable_files(place);
-  const coming_file coming{path, name, said.sha256, file.disk()};
+  const coming_file coming{path, name, entry.sha256, file.disk()};
   if (const auto taken = all_.take_in(job_, coming, file); !taken) {
     const auto code = taken.error().code;
     const bool is_ours =
         code == errc::cancelled || code == errc::disk_full || code == errc::internal || !goes_on();
     return is_ours ? taken : bad("the backup is damaged: " + taken.error().message);
   }
-  if (file.format() != "qcow2" || file.disk_bytes() != said.disk_bytes)
+  if (file.format() != "qcow2" || file.disk_bytes() != entry.disk_bytes)
     return bad("the backup is damaged: " + name + " is not the disk that its manifest describes");
   return {};
 }
@@ -341,10 +345,10 @@ checked jobs::fetching::make_vm() {
   });
 }
 
-// ------------------------------------------------------------------ a test
+// ------------------------------------------------------------------ backup test
 
-/// Whoever leads, and wherever the VM is. The console is read after the VM was looked at: what a
-/// guest has printed before its end counts.
+/// Polls the test VM through the leader, so it may run on any node. The console is read after the
+/// VM's state, so that output from just before the guest exits still counts.
 tl::expected<pb::BackupTest, error> jobs::fetching::watch() const {
   pb::Query show;
   show.mutable_vm_show()->set_tenant(tenant_);
@@ -357,7 +361,7 @@ tl::expected<pb::BackupTest, error> jobs::fetching::watch() const {
   for (const auto begin = clock::now(); progress(0);) {
     const auto vm = look_up(show);
     if (vm.error() == static_cast<std::uint32_t>(errc::not_found))
-      return tl::unexpected(make_error(errc::cancelled, "the VM of the test was deleted"));
+      return tl::unexpected(make_error(errc::cancelled, "the test VM was deleted"));
     const auto printed = look_up(read).console();
     guest.hear(printed.data());
     if (!printed.data().empty())

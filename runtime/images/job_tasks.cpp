@@ -1,9 +1,10 @@
-// Jobs as tasks (task_board.hpp). A task is longer than the thread of its job:
+// Represents jobs as cluster tasks (task_board.hpp). A task can start before its job's thread and
+// end after it:
 //
 //   image add FILE, backup restore    upload ─► job
 //   vm import                         upload ─► job
 //   image add URL, snapshot create              job
-//   backup create                               job ─► its client reads the files
+//   backup create                               job ─► the client reads the files
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -18,10 +19,11 @@
 namespace blixard::images {
 namespace {
 
-/// Of uploads whose tasks are remembered. More go on without one.
+/// Limits the uploads that are tracked as tasks. Further uploads proceed without a task.
 constexpr std::size_t uploads_known_max = 256;
 constexpr std::uint64_t touch_every_bytes = 16 * limits::MiB;
-/// A client that stood still while its upload was cancelled must not just begin it again.
+/// How long a cancellation is remembered, so that a client that was suspended at the time cannot
+/// simply restart its upload.
 constexpr std::chrono::milliseconds stop_is_kept = std::chrono::hours{1};
 
 pb::Task image_task(const std::string& name, const std::string& tenant, const std::string& vm) {
@@ -54,7 +56,8 @@ pb::Task task_of(const pb::JobStart& wanted) {
   return out;
 }
 
-/// The failure becomes an event, and a URL may have a secret in it.
+/// Removes the URL from an error, because the error becomes an event and the URL may contain a
+/// secret.
 error without_url(error e, const std::string& url) {
   constexpr std::string_view instead = "the download";
   for (auto at = e.message.find(url); !url.empty() && at != std::string::npos;
@@ -73,7 +76,7 @@ bool is_same_work(const pb::JobStart& a, const pb::JobStart& b) {
 
 // ------------------------------------------------------------------ before the job
 
-/// An upload begins with a piece that has its size and no data.
+/// An upload starts with a chunk that has the total size and no data.
 tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& piece,
                                                          const pb::Who& who) {
   const auto& purpose = piece.purpose();
@@ -94,7 +97,7 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& piece
   if (auto stop = u.task.standing().stop) return tl::unexpected(std::move(*stop));
   if (piece.total() != 0) u.total = piece.total();
   if (u.files.size() < uploads_known_max) u.files.insert(piece.id());
-  // Those that are whole wait for the last, maybe for longer than files are kept untouched.
+  // Touch the completed files, so that they do not expire while the last one is being uploaded.
   if (piece.offset() % touch_every_bytes < piece.data().size())
     for (const auto id : u.files) ::utimensat(AT_FDCWD, path_of_upload(id).c_str(), nullptr, 0);
   auto there = write_chunk(piece);
@@ -132,9 +135,9 @@ const jobs::job* jobs::same_job(const pb::JobStart& wanted, const pb::Who& who) 
 
 bool jobs::lasts(const job& j) { return j.wanted.lasts() && j.task.standing().id != 0; }
 
-// ------------------------------------------------------------------ behind it
+// ------------------------------------------------------------------ after the job
 
-/// A backup is done when its client has read it.
+/// Ends the job's task. A backup's task stays open until the client has read the files.
 void jobs::end_task(const job& j, const tl::expected<pb::Image, error>& made) {
   if (!made)
     j.task.end(without_url(made.error(), j.wanted.image().url()));
@@ -167,7 +170,7 @@ void jobs::was_read(const pb::FileRead& piece) const {
   j->task.progress(pb::Task::SENDING, done, total);
 }
 
-std::optional<error> jobs::why_gone(const pb::FileRead& piece) const {
+std::optional<error> jobs::why_removed(const pb::FileRead& piece) const {
   const auto* j = job_of_backup(piece.hash());
   return j == nullptr ? std::nullopt : j->task.standing().stop;
 }
@@ -178,7 +181,8 @@ void jobs::remove_backup(const job& j) const {
     if (store::is_of_backup(file.hash())) ::unlink(files_.path_of(file.hash()).c_str());
 }
 
-/// A job's own thread sees to it while it runs.
+/// Ends the cancelled tasks of uploads and finished jobs. A running job handles cancellation in its
+/// own thread.
 void jobs::end_stopped_tasks() {
   for (const auto& [id, j] : all_)
     if (const auto stop = j->task.standing().stop; stop && j->over) {

@@ -61,7 +61,7 @@ const char* doing_of(pb::Task::Step step) {
   return step == pb::Task::COPYING ? "copying" : "checking";
 }
 
-/// What the last answer in that file of headers says of its size; 0: nothing.
+/// Returns the Content-Length of the last response in curl's header dump, or 0 if there is none.
 std::uint64_t announced_bytes(const std::string& headers) {
   constexpr std::string_view length = "content-length:";
   std::ifstream in{headers};
@@ -74,10 +74,12 @@ std::uint64_t announced_bytes(const std::string& headers) {
   return bytes;
 }
 
-/// What the cluster knows to be in the way; the VM's supervisor knows more.
+/// Rejects a memory snapshot early, based on the cluster state. The VM's supervisor makes further
+/// checks.
 checked has_memory_to_save(const pb::Vm& vm, const pb::SnapshotTake& what) {
   if (what.name().empty())
-    return tl::unexpected(make_error(errc::invalid_argument, "a backup has no memory"));
+    return tl::unexpected(
+        make_error(errc::invalid_argument, "a backup cannot include the VM's memory"));
   if (vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED) return {};
   const auto& spec = vm.spec();
   const auto whose = spec.tenant() == tenant_or_default({}) ? "" : " --tenant " + spec.tenant();
@@ -116,7 +118,8 @@ error jobs::why_not(const job& j) const {
                    : make_error(errc::cancelled, "cancelled: no client is waiting for it any more");
 }
 
-/// After the host's end nobody knows how much of a file is on the disk: it begins anew.
+/// Uploads are not synced, so the name contains the boot id and an upload starts over after a
+/// reboot.
 std::string jobs::path_of_upload(std::uint64_t id) const {
   return files_.directory() + "/" + begin_of_uploads() + id_text(id);
 }
@@ -125,7 +128,7 @@ std::string jobs::begin_of_uploads() { return "upload-" + id_text(vm::boot_id_ha
 
 tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& piece) const {
   const auto path = path_of_upload(piece.id());
-  // Pieces behind one that was refused may still come: they are no beginning.
+  // Only the first chunk creates the file, because later chunks may still arrive after a rejection.
   const bool begins = piece.offset() == 0 && !piece.data().empty();
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CLOEXEC | (begins ? O_CREAT : 0), 0600)};
   if (!fd && (begins || errno != ENOENT))
@@ -141,7 +144,7 @@ tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& piece) co
     auto done = has_room(files_.directory(), piece.data().size()).and_then([&] {
       return write_sparse(fd.get(), piece.offset(), piece.data());
     });
-    // What cannot become an image is refused before all of it has come.
+    // Reject an unusable file after its first chunk instead of after the whole upload.
     if (done && there == 0 && !piece.purpose().foreign())
       if (auto found = examine(path, "FILE"); !found) done = tl::unexpected(found.error());
     if (!done) {
@@ -173,7 +176,7 @@ bool jobs::is_open_to(const pb::Query& q, const may_change& tenants) const {
   if (purpose.job() != 0 && !of_image(purpose.tenant())) return false;
   if (const auto u = uploads_.find(id); u != uploads_.end()) return of_image(u->second.tenant);
   if (q.has_file_read() && !store::is_of_backup(q.file_read().hash()))
-    return true;  // the state knows whose images are
+    return true;  // the state machine checks access to images
   const auto it = all_.find(id);
   const job* j = q.has_file_read()  ? job_of_backup(q.file_read().hash())
                  : it == all_.end() ? nullptr
@@ -208,8 +211,8 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
   j.who = who;
   j.task = task_for(wanted, who);
   j.shown.set_id(wanted.id());
-  // From here on no client can write to them: what is hashed is what is kept under that hash. One
-  // that is not there is missed later.
+  // Rename the uploads so that no client can modify them after they are hashed. A missing upload is
+  // reported later.
   if (const auto& image = wanted.image(); image.upload() != 0) {
     const auto own = sources_of(j);
     for (std::size_t i = 0; i < own.size(); ++i) {
@@ -225,7 +228,7 @@ pb::Answer jobs::show(std::uint64_t id) const {
   const auto it = all_.find(id);
   if (it == all_.end())
     return error_answer(
-        make_error(errc::not_found, "this node does not know this job",
+        make_error(errc::not_found, "this job does not exist on the node",
                    "the node was restarted in the meantime: run the command again"));
   it->second->asked = clock::now();
   const std::scoped_lock lock{it->second->mutex};
@@ -315,7 +318,7 @@ std::vector<jobs::coming_file> jobs::sources_of(const job& j) const {
   return out;
 }
 
-/// All of its files, or none.
+/// Adds all files of the image, or none of them.
 tl::expected<pb::Image, error> jobs::import(job& j) const {
   const auto& what = j.wanted.image();
   const auto all = sources_of(j);
@@ -344,16 +347,16 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
   if (done && !goes_on(j)) done = tl::unexpected(why_not(j));
   for (int i = 0; done && i < image.files_size(); ++i)
     done = files_.place(all[static_cast<std::size_t>(i)].path, image.files(i).hash());
-  for (const auto& one : all) ::unlink(one.path.c_str());  // where they were not taken in
+  for (const auto& one : all) ::unlink(one.path.c_str());  // unless they were moved into the store
   return done ? add(j, image) : tl::unexpected(done.error());
 }
 
-/// Waits for the VM's supervisor, which may be asked again in a moment.
+/// Asks the VM's supervisor for a snapshot and waits for it. Retries after transient errors.
 tl::expected<vm::snapshot_info, error> jobs::order_snapshot(job& j,
                                                             const std::string& target) const {
   using result = tl::expected<vm::snapshot_info, error>;
   const auto& what = j.wanted.snapshot();
-  // Told from another thread, also when nobody waits any more.
+  // Shared with callbacks that run on another thread, possibly after this function has returned.
   struct line {
     std::mutex mutex;
     std::function<bool(std::uint64_t done, std::uint64_t total)> progress;
@@ -399,8 +402,9 @@ tl::expected<pb::Vm, error> jobs::find_vm(const job& j) const {
       .map([](const pb::Answer& a) { return a.vm(); });
 }
 
-/// By the supervisor that has the VM. Nothing keeps a VM that is on no node, or is stopped on
-/// another one, from starting meanwhile: its copies count only if it has not.
+/// Copies the VM's disks, through its supervisor if possible. A VM that has no node, or is stopped
+/// on another node, could start during the copy. Its copies are therefore used only if the VM is
+/// unchanged afterwards.
 tl::expected<vm::snapshot_info, error> jobs::copy_disks(job& j, const std::string& target) const {
   const auto before = find_vm(j);
   if (!before) return tl::unexpected(before.error());
@@ -425,8 +429,9 @@ tl::expected<vm::snapshot_info, error> jobs::copy_disks(job& j, const std::strin
       "run the command again"));
 }
 
-/// What the guest had written at one moment, as an image like any other. Without a name it becomes
-/// none: its files are there to be read, and go then.
+/// Takes a point-in-time copy of the VM's disks and adds it as an image. A snapshot without a name
+/// is for a backup: it does not become an image, and its files are deleted once they have been
+/// read.
 tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
   const auto& what = j.wanted.snapshot();
   const auto path = files_.temporary("job", id_text(j.wanted.id()));
@@ -470,8 +475,8 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
 
 namespace {
 
-/// QEMU reserves space for the holes of a disk that it copies. Once that has been read it counts as
-/// data, and is written into each disk that is made of the file.
+/// Deallocates the space that QEMU preallocates for holes when it copies a disk. Once such a range
+/// has been read, it counts as data and would be written into every disk created from the file.
 void free_reserved_space(const std::string& path) {
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CLOEXEC)};
   const off_t size = ::lseek(fd.get(), 0, SEEK_END);
@@ -489,7 +494,7 @@ void free_reserved_space(const std::string& path) {
 
 }  // namespace
 
-/// The copy of a disk becomes a file of that image.
+/// Moves a disk copy into the store and adds it to `image`.
 checked jobs::keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) const {
   free_reserved_space(disk.file);
   std::string hash;
@@ -512,7 +517,7 @@ checked jobs::keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) cons
   return {};
 }
 
-/// In the order of pb::Image.memory_files.
+/// Stores the memory files, in the order of pb::Image.memory_files.
 checked jobs::keep_memory(job& j, const vm::saved_memory& memory, pb::Image& image) const {
   *image.mutable_memory() = memory.info;
   for (const auto* path : {&memory.ram, &memory.state}) {
@@ -528,7 +533,7 @@ checked jobs::keep_memory(job& j, const vm::saved_memory& memory, pb::Image& ima
   return {};
 }
 
-/// From elsewhere on this node, or from a web server.
+/// Copies the source to `path`, from a local file or from a web server.
 checked jobs::bring(job& j, const std::string& path) const {
   const auto& what = j.wanted.image();
   if (!what.path().empty()) {
@@ -545,11 +550,11 @@ checked jobs::bring(job& j, const std::string& path) const {
         });
   }
   if (!is_url(what.url()) || what.hash().empty())
-    return tl::unexpected(make_error(errc::invalid_argument,
-                                     "an image comes from a file, or from an http(s) URL with its "
-                                     "sha256 or sha512"));
+    return tl::unexpected(
+        make_error(errc::invalid_argument,
+                   "an image needs a file, or an http(s) URL with a sha256 or sha512 checksum"));
   const auto headers = path + "-headers";
-  std::optional<std::uint64_t> total;  // known once the file itself comes
+  std::optional<std::uint64_t> total;  // known once the response body arrives
   const auto go_on = [&] {
     const auto there = size_of(path);
     if (there != 0 && !total) total = announced_bytes(headers);
@@ -570,7 +575,8 @@ checked jobs::bring(job& j, const std::string& path) const {
                  what.url() + ": " + done.error().message, done.error().hint));
 }
 
-/// What is packed QEMU unpacks, as far as is needed.
+/// Detects the firmware that the image needs. If the first sectors are compressed, qemu-img unpacks
+/// only those.
 pb::Firmware jobs::firmware_in(const std::string& path, const std::string& format,
                                const std::function<bool()>& go_on) const {
   auto head = vm::head_of_disk(path, format);
@@ -613,12 +619,13 @@ checked jobs::take_in(job& j, const coming_file& from, pb::ImageFile& as) const 
   return {};
 }
 
-/// Only with the id of its task does the log decide between its result and `task cancel`.
+/// Waits until the job has a task id. The id lets the log order the job's result against a `task
+/// cancel`.
 checked jobs::wait_for_task(const job& j) const {
   for (const auto until = clock::now() + task_begins_within; !j.task.standing().is_known;) {
     if (!goes_on(j)) return tl::unexpected(why_not(j));
     if (clock::now() > until)
-      return tl::unexpected(make_error(errc::timeout, "the cluster has not answered for a minute",
+      return tl::unexpected(make_error(errc::timeout, "the cluster has not responded for a minute",
                                        "see `cluster status`"));
     std::this_thread::sleep_for(5ms);
   }
@@ -636,11 +643,11 @@ tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) c
   const auto a = ask(j, [&](auto done) { others_.propose(c, std::move(done)); });
   if (!a) return tl::unexpected(a.error());
   if (a->images().items_size() != 1)
-    return tl::unexpected(make_error(errc::internal, "the answer names no image"));
+    return tl::unexpected(make_error(errc::internal, "the response contains no image"));
   return a->images().items(0);
 }
 
-/// Again where it may work in a moment.
+/// Sends a request and retries after transient errors.
 tl::expected<pb::Answer, error> jobs::ask(const job& j, const send_fn& send) const {
   for (int i = 1;; ++i) {
     if (!goes_on(j)) return tl::unexpected(why_not(j));
@@ -659,7 +666,7 @@ pb::Answer jobs::ask_once(const job& j, const send_fn& send) const {
     std::condition_variable came;
     std::optional<pb::Answer> answer;
   };
-  auto s = std::make_shared<slot>();  // an answer may come when nobody waits any more
+  auto s = std::make_shared<slot>();  // the response may arrive after this function returns
   send([s](const pb::Answer& a) {
     const std::scoped_lock lock{s->mutex};
     s->answer = a;
@@ -668,7 +675,7 @@ pb::Answer jobs::ask_once(const job& j, const send_fn& send) const {
   std::unique_lock lock{s->mutex};
   for (auto left = answer_within; !s->answer && left > 0s && goes_on(j); left -= 1s)
     s->came.wait_for(lock, 1s);
-  return s->answer ? *s->answer : error_answer(make_error(errc::timeout, "no answer in time"));
+  return s->answer ? *s->answer : error_answer(make_error(errc::timeout, "the request timed out"));
 }
 
 }  // namespace blixard::images

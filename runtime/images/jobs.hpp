@@ -1,7 +1,10 @@
-// What clients have a node do that takes its time: to take in an image, to take a snapshot. A
-// client draws an id, starts the job with it, and asks for it until it has ended; asking again
-// changes nothing. One that nobody asks for any more ends, and leaves nothing, unless it lasts as a
-// task of the cluster (job_tasks.cpp). Files from a client's machine come before, piece by piece.
+// Long-running image work that clients request from a node, such as importing an image or taking a
+// snapshot.
+//
+// A client picks a random id, starts the job with that id, and polls until the job ends. Repeating
+// a request has no further effect. A job that is no longer polled is cancelled and leaves no files
+// behind, unless it continues as a cluster task (job_tasks.cpp). Files from the client's machine
+// are uploaded in chunks before the job starts.
 #pragma once
 
 #include <atomic>
@@ -25,43 +28,43 @@
 
 namespace blixard::images {
 
-/// Has a command of this node decided; the answer comes from any thread.
+/// Proposes a command on behalf of this node. The callback may run on any thread.
 using propose_fn = std::function<void(pb::Command, std::function<void(const pb::Answer&)>)>;
 
-/// As vm::supervisor::take_snapshot.
+/// See vm::supervisor::take_snapshot.
 using snapshot_fn = std::function<void(vm::snapshot_order)>;
 
-/// Has the leader answer a question of this node; the answer comes from any thread.
+/// Sends a query to the leader on behalf of this node. The callback may run on any thread.
 using look_up_fn = std::function<void(const pb::Query&, std::function<void(const pb::Answer&)>)>;
 
-/// Who hears how far the copy of a disk of that size is.
+/// Returns the progress callback for copying a disk of the given size.
 using progress_of_disk = std::function<progress_fn(std::uint64_t bytes)>;
-/// Copies the disks of a VM that is on no node into new files, named as snapshot_order::target.
+/// Copies the disks of a VM that has no node into new files, named as for snapshot_order::target.
 using copy_fn = std::function<tl::expected<vm::snapshot_info, error>(
     const pb::Vm&, const std::string& target, const progress_of_disk&)>;
 
-/// Who has a job done and waits for it, in the place of a client.
+/// The callbacks of a local caller that runs a job in place of a client.
 struct job_watcher {
   std::function<bool(pb::Task::Step step, std::uint64_t done, std::uint64_t total)> progress;
   std::function<bool()> goes_on;
 };
 
-/// Those of the cluster's policies, with their secrets.
+/// Returns the backup targets of the cluster's policies, including their secrets.
 using targets_fn = std::function<std::vector<pb::BackupTarget>()>;
 
 class jobs {
  public:
-  /// Who does what a job cannot do itself.
+  /// The services that jobs depend on.
   struct helpers {
     propose_fn propose;
     look_up_fn look_up;
     snapshot_fn snapshot;
     copy_fn copy_unplaced;
     targets_fn targets = {};
-    std::function<std::uint64_t()> cluster = {};              // its id
-    std::function<void(const std::string& hash)> vouch = {};  // as sound_files::vouch
+    std::function<std::uint64_t()> cluster = {};              // returns the cluster id
+    std::function<void(const std::string& hash)> vouch = {};  // see verified_files
   };
-  /// `timeout`: a client that has not asked for so long is gone.
+  /// A client that has not polled for `timeout` is considered disconnected.
   jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds timeout)
       : files_(files),
         self_(self),
@@ -73,28 +76,29 @@ class jobs {
   jobs& operator=(const jobs&) = delete;
 
   void stop();
-  /// What goes on where it ended begins with that.
+  /// Returns the file name prefix of the uploads that can be resumed.
   [[nodiscard]] static std::string begin_of_uploads();
-  /// Writes the piece where it is the next one. The answer says how much is there.
+  /// Writes the chunk if it is the next one. The response has the number of bytes received so far.
   [[nodiscard]] pb::Answer upload(const pb::Upload& piece, const pb::Who& who);
-  /// What comes of it is added in the name of `who`.
+  /// Starts a job. The resulting image is added on behalf of `who`.
   [[nodiscard]] pb::Answer start(const pb::JobStart& wanted, const pb::Who& who);
-  /// A job of this node itself, in the calling thread, which may be any. A snapshot is no task.
+  /// Runs a job for this node itself, in the calling thread. Thread-safe. A snapshot job gets no
+  /// task.
   [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
                                                       job_watcher watcher);
-  /// Whether who asks may change what a tenant has, or "*".
+  /// Returns true if the caller may modify the objects of `tenant`, which may be "*".
   using may_change = std::function<bool(std::string_view tenant)>;
-  /// A job, and the files of a backup that it has made, are for operators of its tenant. Files
-  /// whose job is forgotten are for those of all.
+  /// Checks access to a job and to the backup files that it created, which requires the operator
+  /// role in the job's tenant. Files whose job has expired require that role in all tenants.
   [[nodiscard]] bool is_open_to(const pb::Query& q, const may_change& tenants) const;
   [[nodiscard]] pb::Answer show(std::uint64_t id) const;
-  /// Nobody waits for that job, or upload, any more.
+  /// Cancels a job or upload that the client no longer needs.
   [[nodiscard]] pb::Answer end(std::uint64_t id);
-  /// A client has asked for that piece, maybe of a backup.
+  /// Updates a backup's task after a client has requested a chunk. Does nothing for other files.
   void was_read(const pb::FileRead& piece) const;
-  /// Why that file of a backup was taken away; nothing: it was not.
-  [[nodiscard]] std::optional<error> why_gone(const pb::FileRead& piece) const;
-  /// Ends what was cancelled, and forgets what has ended long ago.
+  /// Returns why a backup file was removed, or nullopt if its task was not stopped.
+  [[nodiscard]] std::optional<error> why_removed(const pb::FileRead& piece) const;
+  /// Ends cancelled tasks, and removes jobs that ended a while ago.
   void tidy();
   [[nodiscard]] task_board& board() noexcept { return board_; }
 
@@ -104,38 +108,42 @@ class jobs {
     pb::JobStart wanted;
     pb::Who who;
     running_task task;
-    job_watcher watcher;                           // empty: a client asks for it
-    mutable std::atomic<bool> is_proposed{false};  // the log decides its end; writer: its thread
-    mutable std::atomic<clock::time_point> asked{clock::now()};  // writer: who answers
-    mutable std::atomic<bool> given_up{false};  // for good; writer: who sees first that it is so
-    mutable std::mutex mutex;                   // protects `shown` and `no_room`
+    job_watcher watcher;  // empty if a client polls the job
+    // Set by the job's thread once its result is proposed. From then on the log decides the
+    // outcome.
+    mutable std::atomic<bool> is_proposed{false};
+    // The time of the last poll. Written by the thread that handles requests.
+    mutable std::atomic<clock::time_point> asked{clock::now()};
+    // Set by the first thread that detects the cancellation, and never cleared.
+    mutable std::atomic<bool> given_up{false};
+    mutable std::mutex mutex;  // protects `shown` and `no_room`
     pb::Job shown;
-    error no_room{.code = errc::ok};  // why it had to end; ok: it had not
+    error no_room{.code = errc::ok};  // set if the job ran out of disk space
     clock::time_point ended;
-    std::atomic<bool> over{false};  // writer: its thread, as the last thing
+    std::atomic<bool> over{false};  // set by the job's thread as its last action
     std::thread thread;
   };
-  /// The task of a job that has not begun yet.
+  /// The task of an upload whose job has not started yet.
   struct upload_task {
     running_task task;
     std::string tenant;
     std::set<std::uint64_t> files;  // pb::Upload.id
-    std::uint64_t total = 0;        // bytes of the one that is coming
+    std::uint64_t total = 0;        // size of the file being uploaded
     clock::time_point asked;
   };
-  /// A file that is to become one of an image.
+  /// A file that will become part of an image.
   struct coming_file {
     std::string path;
-    std::string shown;  // what the client knows it as
-    std::string hash;   // that it must have; empty: any
+    std::string shown;  // the file name for error messages
+    std::string hash;   // expected checksum; empty if it is not checked
     std::string disk;   // pb::ImageFile.disk
   };
 
-  // job_tasks.cpp
+  // Defined in job_tasks.cpp.
   [[nodiscard]] tl::expected<std::uint64_t, error> upload_for_task(const pb::Upload& piece,
                                                                    const pb::Who& who);
   [[nodiscard]] running_task task_for(const pb::JobStart& wanted, const pb::Who& who);
-  /// Null: that name has no such work under way that lasts.
+  /// Returns an identical job of the same user that is running as a task, or null if there is none.
   [[nodiscard]] const job* same_job(const pb::JobStart& wanted, const pb::Who& who) const;
   [[nodiscard]] static bool lasts(const job& j);
   static void end_task(const job& j, const tl::expected<pb::Image, error>& made);
@@ -143,16 +151,16 @@ class jobs {
   void remove_backup(const job& j) const;
   void end_stopped_tasks();
 
-  // job_import.cpp
-  /// The uploads become the raw files of `image`, at the paths that are returned.
+  // Defined in job_import.cpp.
+  /// Converts the uploads into the raw files of `image`, and returns their paths.
   [[nodiscard]] tl::expected<std::vector<std::string>, error> take_foreign(
       job& j, const std::vector<coming_file>& uploads, pb::Image& image) const;
 
-  // job_restore.cpp
+  // Defined in job_restore.cpp.
   class fetching;
   [[nodiscard]] tl::expected<pb::Image, error> fetch_backup(job& j) const;
 
-  /// Returns how much of the file is there.
+  /// Returns the number of bytes of the file that have been received.
   [[nodiscard]] tl::expected<std::uint64_t, error> write_chunk(const pb::Upload& piece) const;
   [[nodiscard]] bool goes_on(const job& j) const;
   [[nodiscard]] error why_not(const job& j) const;
@@ -173,7 +181,7 @@ class jobs {
                                          const std::function<bool()>& go_on) const;
   [[nodiscard]] checked wait_for_task(const job& j) const;
   [[nodiscard]] tl::expected<pb::Image, error> add(const job& j, const pb::Image& image) const;
-  /// Sends a request, and has the answer told to what it is given.
+  /// Sends a request and passes the response to the given callback.
   using send_fn = std::function<void(std::function<void(const pb::Answer&)>)>;
   [[nodiscard]] tl::expected<pb::Answer, error> ask(const job& j, const send_fn& send) const;
   [[nodiscard]] pb::Answer ask_once(const job& j, const send_fn& send) const;
@@ -186,8 +194,9 @@ class jobs {
   const std::chrono::milliseconds timeout_;
   task_board board_;
   std::atomic<bool> stopping_{false};
-  std::map<std::uint64_t, upload_task> uploads_;       // by the id of their job; as `all_`
-  std::map<std::uint64_t, std::unique_ptr<job>> all_;  // one thread's, as answers are
+  /// By job id. Accessed by the same thread as `all_`.
+  std::map<std::uint64_t, upload_task> uploads_;
+  std::map<std::uint64_t, std::unique_ptr<job>> all_;  // only for the thread that handles requests
 };
 
 }  // namespace blixard::images

@@ -21,7 +21,7 @@ bool may_work_later(errc code) noexcept {
 local_tasks::local_tasks(node_id self, std::uint64_t drawn, timing times)
     : self_(self), client_("tasks-" + std::to_string(drawn)), times_(times) {}
 
-// ---------------------------------------------------------------- who works
+// ---------------------------------------------------------------- calls from workers
 
 std::uint64_t local_tasks::begin(pb::Task what, const pb::Who& who) {
   const auto open = std::ranges::count_if(all_, [](const auto& w) { return !w.second.is_over; });
@@ -45,12 +45,12 @@ void local_tasks::forget(std::uint64_t number) {
   if (const auto it = all_.find(number); it != all_.end()) it->second.is_forgotten = true;
 }
 
-local_tasks::standing local_tasks::standing_of(std::uint64_t number) const {
+local_tasks::task_status local_tasks::standing_of(std::uint64_t number) const {
   const auto it = all_.find(number);
-  return it == all_.end() ? standing{} : it->second.stands;
+  return it == all_.end() ? task_status{} : it->second.stands;
 }
 
-// ---------------------------------------------------------------- the cluster
+// ---------------------------------------------------------------- exchange with the cluster
 
 bool local_tasks::has_updates(const work& w, std::uint64_t now_ns) const {
   const auto& now = w.what.progress();
@@ -98,12 +98,12 @@ std::vector<local_tasks::word> local_tasks::due(std::uint64_t incarnation, std::
   return out;
 }
 
-/// Of an answer that stays the same however often it is asked for.
+/// Handles a final response to TaskBegin, which a retry would not change.
 void local_tasks::take_beginning(work& w, const pb::Answer& answer) {
   const auto code = static_cast<errc>(answer.error());
   w.said = w.beginning->task_begin().task().progress();
   w.beginning.reset();
-  if (code == errc::conflict) return;  // this node is another incarnation by now, or soon
+  if (code == errc::conflict) return;  // the node's incarnation has changed, or is about to
   w.stands.is_known = true;
   if (!answer.tasks().items().empty()) w.stands.id = answer.tasks().items(0).id();
   if (code == errc::permission_denied)
@@ -148,8 +148,9 @@ void local_tasks::learn(log_index at, const pb::TaskItems& rows) {
           make_error(errc::invalid_state, task + " has ended: its node was declared down meanwhile",
                      "run the command again");
     else if (row->cancelled())
-      w.stands.stop = make_error(errc::cancelled, task + " was cancelled",
-                                 "`event list --from " + std::to_string(id) + "` says by whom");
+      w.stands.stop =
+          make_error(errc::cancelled, task + " was cancelled",
+                     "`event list --from " + std::to_string(id) + "` shows who cancelled it");
   }
 }
 

@@ -1,12 +1,12 @@
-// A node's jobs as tasks of the cluster (runtime/state/rules/cluster/tasks.hpp): what the node says
-// of them, and what it hears. Pure: the simulator runs it, too.
+// Tracks a node's jobs as cluster tasks (runtime/state/rules/cluster/tasks.hpp): produces the
+// commands that report them, and detects cancellations. Pure, so that the simulator can run it.
 //
-//   begin ─► TaskBegin, again until it is answered ─► an id ─► TaskSay: each tenth ─► TaskSay:
-//   ended
-//                                                       └─ learn: cancelled, or gone ─► `stop`
+//   begin ─► TaskBegin (retried) ─► task id ─► TaskSay at every 10% ─► TaskSay: ended
+//                                     └─► learn(): cancelled or removed ─► `stop`
 //
-// A beginning has an operation id, so that it is carried out once however often it is said. What is
-// said later names the task, and may come twice. The work itself waits for none of it.
+// TaskBegin has an operation id, so it is applied once however often it is sent. Later commands
+// carry the task id and may be applied twice. The work itself never waits for any of these
+// commands.
 #pragma once
 
 #include <cstdint>
@@ -21,24 +21,24 @@
 
 namespace blixard::images {
 
-/// Whether the same request may work in a moment. A cluster that has just begun does not know yet
-/// that all its members know the request.
+/// Returns true if the same request may succeed shortly. This includes `unsupported`, because a
+/// cluster that has just started has not yet established that all members support the request.
 [[nodiscard]] bool may_work_later(errc code) noexcept;
 
 class local_tasks {
  public:
-  /// Of which the cluster has not heard the end yet. More work is no task.
+  /// Limits the tasks whose end has not been reported yet. Further work runs without a task.
   static constexpr std::size_t open_max = 64;
 
   struct timing {
-    std::uint64_t answer_ns = 6'000'000'000;  // then it is said again
-    std::uint64_t pause_ns = 1'000'000'000;   // after a failure, and between two words of progress
-    std::uint64_t slow_ns = 5'000'000'000;    // so often where no tenth is done
+    std::uint64_t answer_ns = 6'000'000'000;  // resend after this time without a response
+    std::uint64_t pause_ns = 1'000'000'000;   // after a failure, and between progress reports
+    std::uint64_t slow_ns = 5'000'000'000;    // report interval within the same 10%
   };
-  /// What the cluster makes of some work.
-  struct standing {
-    bool is_known = true;  // false: its beginning is not answered yet
-    std::uint64_t id = 0;  // 0: it is no task
+  /// The cluster's view of one unit of work.
+  struct task_status {
+    bool is_known = true;  // false until TaskBegin has been answered
+    std::uint64_t id = 0;  // 0 if the work has no task
     std::optional<error> stop;
   };
   struct word {
@@ -46,37 +46,38 @@ class local_tasks {
     pb::Command command;
   };
 
-  /// `drawn`: no other process has that number.
+  /// `drawn` is a random number that is unique to this process.
   local_tasks(node_id self, std::uint64_t drawn, timing times);
 
-  /// Returns its number here; 0: there are too many. `what`: as pb::TaskBegin has it.
+  /// Starts tracking work. Returns its local number, or 0 if there are too many tasks. `what` is
+  /// the task for pb::TaskBegin.
   [[nodiscard]] std::uint64_t begin(pb::Task what, const pb::Who& who);
   void progress(std::uint64_t number, const pb::Task::Progress& now);
-  /// errc::ok: it is done. The first end counts.
+  /// Records the result; errc::ok means success. Only the first call counts.
   void end(std::uint64_t number, const error& how);
-  /// Nobody asks for its standing any more. @pre It has ended.
+  /// Releases the entry once its status is no longer needed. @pre The work has ended.
   void forget(std::uint64_t number);
-  [[nodiscard]] standing standing_of(std::uint64_t number) const;
+  [[nodiscard]] task_status standing_of(std::uint64_t number) const;
 
-  /// What is to be proposed now. `incarnation`: as which this node has registered.
+  /// Returns the commands to propose. `incarnation` is the one with which this node has registered.
   [[nodiscard]] std::vector<word> due(std::uint64_t incarnation, std::uint64_t now_ns);
   void answered(const word& said, const pb::Answer& answer, std::uint64_t now_ns);
-  /// Somebody works for a task, and has to hear when it is cancelled.
+  /// Returns true if a task is running, so that learn() must be called to detect its cancellation.
   [[nodiscard]] bool is_curious() const;
-  /// All jobs of this node, as a state has them at that index.
+  /// Passes in this node's tasks as of log index `at`.
   void learn(log_index at, const pb::TaskItems& rows);
 
  private:
   struct work {
-    pb::Task what;  // with its progress by now
+    pb::Task what;  // includes the latest progress
     pb::Who who;
-    standing stands{.is_known = false, .id = 0, .stop = {}};
-    std::optional<pb::Command> beginning;  // that may have been carried out
+    task_status stands{.is_known = false, .id = 0, .stop = {}};
+    std::optional<pb::Command> beginning;  // the pending TaskBegin, which may already be applied
     pb::Task::Progress said;
     std::uint64_t said_ns = 0;
     std::uint64_t not_before_ns = 0;
     std::optional<error> end;
-    bool is_over = false;  // the cluster has no row of it, and will have none
+    bool is_over = false;  // the cluster has no row for this task and will never have one
     bool is_forgotten = false;
   };
 
@@ -86,11 +87,11 @@ class local_tasks {
   static void take_beginning(work& w, const pb::Answer& answer);
 
   const node_id self_;
-  const std::string client_;  // of operation ids
+  const std::string client_;  // client id for operation ids
   const timing times_;
   std::uint64_t last_number_ = 0;
   std::uint64_t last_seq_ = 0;
-  std::map<std::uint64_t, work> all_;  // by number
+  std::map<std::uint64_t, work> all_;  // by local number
 };
 
 }  // namespace blixard::images

@@ -1,12 +1,14 @@
-// The disks of a VM that is on no node, or is stopped on another one, for a snapshot or a backup.
-// No supervisor here has the VM, so each disk is copied from what a start would begin with:
+// Copies the disks of a VM that has no node, or is stopped on another node, for a snapshot or a
+// backup. No local supervisor has the VM, so each disk is copied from the source that a start would
+// use:
 //
-//   it has been used    its file on this node, which has a good copy
-//   it has a base       the file of that image, which is fetched if it is not here
-//   else                nothing: it is empty
+//   the disk has been used    its file on this node, which must have an in-sync replica
+//   the disk has an image     the image's file, which is fetched if necessary
+//   otherwise                 nothing; the copy is empty
 //
-// Nothing is locked, and the VM gets no node. Only a start writes to its disks, and a start is in
-// the log first: who finds the VM unchanged afterwards has copied disks that stood still (jobs).
+// Nothing is locked, and the VM is not placed on a node. The disks are written only after a start,
+// and a start appears in the log first. If the VM is unchanged afterwards (see jobs.cpp), the copy
+// is therefore consistent.
 #include <unistd.h>
 
 #include <algorithm>
@@ -22,7 +24,7 @@
 namespace blixard::images {
 namespace {
 
-constexpr std::chrono::seconds base_timeout{10};  // with an image that cannot be had
+constexpr std::chrono::seconds base_timeout{10};  // for an image that is unavailable
 constexpr std::chrono::milliseconds base_look_again{50};
 
 tl::unexpected<error> vm_error(errc code, const pb::Vm& vm, const std::string& what,
@@ -34,21 +36,22 @@ tl::unexpected<error> vm_error(const pb::Vm& vm, const error& e) {
   return vm_error(e.code, vm, e.message, e.hint);
 }
 
-checked can_be_copied(const pb::Vm& vm, node_id here) {
+checked check_can_copy(const pb::Vm& vm, node_id here) {
   if (const auto kind = vm::check_kind_of_disks(vm); !kind) return vm_error(vm, kind.error());
-  if (vm.disks().empty())  // of the first release, which did not note where they are
+  if (vm.disks().empty())  // the first release did not record disk locations
     return vm_error(errc::invalid_state, vm,
-                    "is on no node, and the place of its disk is not known",
-                    "its next start gives it a node");
+                    "is not placed on a node, and the location of its disk is unknown",
+                    "start the VM to place it on a node");
   if (is_unsure_of_copies(vm))
-    return vm_error(errc::invalid_state, vm, "has copies of its disk, and any may be the newest",
-                    "its next start finds that out");
+    return vm_error(errc::invalid_state, vm,
+                    "has several disk replicas, and it is not known which is the newest",
+                    "start the VM to determine the newest replica");
   const auto is_elsewhere = [&](const pb::Disk& disk) {
     return disk.copies().empty() ? !disk.format().empty() : !is_good_on(disk.copies(), here);
   };
   if (std::ranges::any_of(vm.disks(), is_elsewhere))
-    return vm_error(errc::invalid_state, vm, "has no good copy of its disks on this node",
-                    "it may be moving: try again");
+    return vm_error(errc::invalid_state, vm, "has no in-sync replica of its disks on this node",
+                    "the VM may be migrating: try again");
   return {};
 }
 
@@ -56,7 +59,7 @@ checked can_be_copied(const pb::Vm& vm, node_id here) {
 
 tl::expected<vm::snapshot_info, error> image_store::copy_unplaced(
     const pb::Vm& vm, const std::string& target, const progress_of_disk& progress) {
-  if (auto can = can_be_copied(vm, settings_.self); !can) return tl::unexpected(can.error());
+  if (auto can = check_can_copy(vm, settings_.self); !can) return tl::unexpected(can.error());
   const auto files = vm::files_of(vm, cluster_);
   if (const auto stamps = vm::check_stamps(vm, files, settings_.data_dir, settings_.self); !stamps)
     return vm_error(vm, stamps.error());
@@ -106,9 +109,11 @@ checked image_store::copy_base(const pb::Vm& vm, const vm::disk_base& disk, cons
     const bool comes = fetch == wanted_.end() || fetch->second.running;
     const bool gives_up = is_stuck && !comes && clock::now() - wanted.since > base_timeout;
     if (goes_on && !gives_up) continue;
-    if (fetch != wanted_.end()) fetch->second.urgent = false;  // who else waits says so again
-    if (gives_up) return vm_error(errc::unavailable, vm, how_far(wanted), "see `image list`");
-    return vm_error(errc::cancelled, vm, "has an image that was not fetched");
+    if (fetch != wanted_.end()) fetch->second.urgent = false;  // any other waiter sets it again
+    if (gives_up)
+      return vm_error(errc::unavailable, vm, "cannot be copied: " + how_far(wanted),
+                      "see `image list`");
+    return vm_error(errc::cancelled, vm, "was not copied: fetching its image was cancelled");
   }
   return fill(disk, path, progress);
 }

@@ -10,7 +10,7 @@ checked run_program(const std::vector<std::string>& argv, const std::function<bo
       argv, {.limit = std::chrono::milliseconds{0}, .errors_only = true, .goes_on = goes_on});
   if (done.is_missing)
     return tl::unexpected(make_error(errc::unsupported, "cannot run " + argv[0] + " on this node",
-                                     "Debian has it: apt-get install qemu-utils curl"));
+                                     "on Debian, run: apt-get install qemu-utils curl"));
   if (done.exit_code == 0 || done.exit_code == harmless) return {};
   const auto why = done.last_line();
   return tl::unexpected(

@@ -1,4 +1,4 @@
-// Programs that do a part of the work on images: `qemu-img`, `curl`.
+// Runs the external programs that image jobs use: `qemu-img` and `curl`.
 #pragma once
 
 #include <functional>
@@ -9,9 +9,9 @@
 
 namespace blixard::images {
 
-/// `goes_on` is asked now and then; false ends the program. `harmless`: another exit code than 0
-/// that is no failure. Errors: errc::unsupported where it is not installed, disk_full, else
-/// internal with the last line that it said.
+/// `goes_on` is polled, and the program is killed if it returns false. `harmless` is a further exit
+/// code that counts as success. Errors: unsupported if the program is not installed; disk_full;
+/// otherwise internal, with the last line of the program's error output.
 [[nodiscard]] checked run_program(const std::vector<std::string>& argv,
                                   const std::function<bool()>& goes_on, int harmless = 0);
 

@@ -37,7 +37,7 @@ void running_task::end(const error& how) const {
   board_->all.end(number_, how);
 }
 
-local_tasks::standing running_task::standing() const {
+local_tasks::task_status running_task::standing() const {
   if (!board_) return {};
   const std::scoped_lock lock{board_->mutex};
   return board_->all.standing_of(number_);

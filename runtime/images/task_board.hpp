@@ -1,5 +1,6 @@
-// Where the threads of a node enter their long work, so that the cluster shows it as tasks and can
-// cancel it: local_tasks behind a lock. The images actor carries the words both ways.
+// A thread-safe wrapper around local_tasks. A node's threads register long-running work here, so
+// that the cluster can list it as tasks and cancel it. The images actor exchanges the commands and
+// responses with the cluster.
 #pragma once
 
 #include <atomic>
@@ -15,14 +16,15 @@ namespace blixard::images {
 struct locked_tasks {
   explicit locked_tasks(local_tasks first) : all(std::move(first)) {}
 
-  std::mutex mutex;  // protects `all`; held for a moment
+  std::mutex mutex;  // protects `all`; held only briefly
   local_tasks all;
 };
 
-/// One piece of work; any thread. If it is dropped before its end, it was given up.
+/// A handle for one unit of work. Thread-safe. Destroying it before the work has ended cancels the
+/// task.
 class running_task {
  public:
-  /// Work that is no task: nobody hears of it, and nobody stops it.
+  /// Creates a handle without a task. The work is not reported and cannot be cancelled.
   running_task() = default;
   running_task(std::shared_ptr<locked_tasks> board, std::uint64_t number)
       : board_(std::move(board)), number_(number) {}
@@ -33,9 +35,9 @@ class running_task {
   void progress(pb::Task::Step step, std::uint64_t done, std::uint64_t total) const;
   void done() const { end(make_error(errc::ok, {})); }
   void give_up() const;
-  /// The first end counts.
+  /// Only the first call counts.
   void end(const error& how) const;
-  [[nodiscard]] local_tasks::standing standing() const;
+  [[nodiscard]] local_tasks::task_status standing() const;
 
  private:
   std::shared_ptr<locked_tasks> board_;
@@ -46,9 +48,9 @@ class task_board {
  public:
   explicit task_board(node_id self);
 
-  /// From now on the cluster knows tasks. Work that began before is none.
+  /// Enables tasks, once the cluster supports them. Work that started earlier has no task.
   void open() noexcept { is_open_ = true; }
-  /// As local_tasks::begin. Any thread.
+  /// See local_tasks::begin. Thread-safe.
   [[nodiscard]] running_task begin(pb::Task what, const pb::Who& who);
 
   /// Calls `f(local_tasks&)` under the lock.
@@ -60,7 +62,7 @@ class task_board {
 
  private:
   const std::shared_ptr<locked_tasks> tasks_;  // running tasks may outlive the board
-  std::atomic<bool> is_open_{false};           // writer: the images actor
+  std::atomic<bool> is_open_{false};           // written by the images actor
 };
 
 }  // namespace blixard::images

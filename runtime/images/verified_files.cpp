@@ -40,7 +40,7 @@ bool verified_files::take_turn(const std::string& hash) {
   const auto now = clock::now();
   const auto it = known_.find(hash);
   if (it != known_.end() && now - it->second.when <= trusted_for) return false;
-  known_[hash] = {{}, now};  // of no file
+  known_[hash] = {{}, now};  // an empty stamp matches no file
   return true;
 }
 
@@ -57,7 +57,7 @@ verified_files::verdict verified_files::check(const std::string& hash,
     remember(hash, *as);
     return verdict::sound;
   }
-  if (!found) return verdict::missing;  // such as for want of descriptors: nothing is known of it
+  if (!found) return verdict::missing;  // unreadable, for example at the open file limit
   ::unlink(path.c_str());
   return verdict::damaged;
 }

@@ -1,7 +1,7 @@
-// Which stored files are known to be what their names say. A wrong byte in the image of a disk
-// spoils a file of the guest's; one in a saved memory is run. So these are read before they are
-// used: not for each start, which is over sooner, but whenever the file system says that they have
-// changed, and after an hour, for what it does not notice.
+// Remembers which stored files are known to match their hashes. A corrupt byte in a disk image
+// damages one guest file, but a corrupt byte in a saved memory may be executed, so memory files are
+// verified before use. Hashing takes longer than a warm start, so the result is cached until the
+// file's metadata changes. It also expires after an hour, to catch silent corruption.
 #pragma once
 
 #include <chrono>
@@ -15,25 +15,26 @@
 
 namespace blixard::images {
 
-/// Any thread.
+/// Thread-safe.
 class verified_files {
  public:
   enum class verdict : std::uint8_t { sound, damaged, missing };
 
   explicit verified_files(const store& files) : files_(files) {}
 
-  /// It was hashed just now, on its way to its place.
+  /// Marks a file as verified, because it was hashed just before it was stored.
   void vouch(const std::string& hash);
-  /// Reads the file where that is due, one at a time. A damaged one is deleted; one that cannot be
-  /// read stays, and counts as `missing`. `progress`: false ends it, with the same verdict.
+  /// Verifies the file unless the cached result is valid. Only one file is read at a time. A
+  /// damaged file is deleted. An unreadable file is kept and reported as `missing`, as is a check
+  /// that `progress` cancels.
   [[nodiscard]] verdict check(const std::string& hash, const progress_fn& progress);
-  /// True once an hour, where nobody else has checked it: who hears that checks it, so that no
-  /// start has to wait for that.
+  /// Returns true once an hour if the file has not been verified meanwhile. The caller must then
+  /// call check(), so that no VM start has to wait for it.
   [[nodiscard]] bool take_turn(const std::string& hash);
 
  private:
   using clock = std::chrono::steady_clock;
-  /// What differs once somebody has written to a file, or replaced it.
+  /// File metadata that changes when the file is written or replaced.
   struct stamp {
     std::uint64_t inode = 0;
     std::int64_t bytes = 0;
@@ -50,8 +51,8 @@ class verified_files {
   void remember(const std::string& hash, const stamp& as);
 
   const store& files_;
-  std::mutex reading_;  // fifty starts wait for one reader
-  std::mutex mutex_;    // protects what follows; held for a moment
+  std::mutex reading_;  // concurrent starts wait for a single reader
+  std::mutex mutex_;    // protects the members below; held only briefly
   std::map<std::string, seen> known_;
 };
 
