@@ -14,7 +14,7 @@
 namespace blixard::imports {
 namespace {
 
-/// A pipe must not keep it waiting.
+/// Opens without blocking, in case the path is a FIFO.
 unique_fd open_for_reading(const std::string& path) {
   return unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY)};
 }
@@ -49,7 +49,7 @@ readable open_stretch(const stretch& s) {
 }
 
 bool is_in_use(const std::string& path) {
-  constexpr off_t may_write = 101;  // the byte that QEMU locks for that
+  constexpr off_t may_write = 101;  // the byte that QEMU locks for write access
   const auto fd = open_for_reading(path);
   struct flock asked {};
   asked.l_type = F_WRLCK;
@@ -72,7 +72,7 @@ std::string shelf::path_of(std::string name) const {
   if (last.empty() || last.starts_with('.') || name.find('\0') != std::string::npos) return {};
   struct stat info {};
   std::ranges::replace(name, '\\', '/');
-  std::vector<std::string> ends;  // the longest first
+  std::vector<std::string> ends;  // path suffixes, longest first
   const auto parts = split(name, '/');
   for (auto part = parts.rbegin();
        part != parts.rend() && !part->starts_with('.') && ends.size() < parts_max; ++part)
@@ -96,8 +96,9 @@ tl::expected<stretch, error> shelf::find(const std::vector<std::string>& names) 
     return tl::unexpected(make_error(errc::not_found, what + " is not in the archive"));
   return tl::unexpected(make_error(
       errc::not_found,
-      what + " is not beside the descriptor" + (named_.empty() ? "" : ", nor in --files"),
-      "its paths and links are not followed: name the file's folder with --files"));
+      what + " was not found next to the descriptor" + (named_.empty() ? "" : " or in --files"),
+      "paths in a descriptor and symbolic links are not followed: pass the file's directory with "
+      "--files"));
 }
 
 }  // namespace blixard::imports

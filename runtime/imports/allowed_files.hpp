@@ -1,11 +1,12 @@
-// Which files a descriptor may mean. It is somebody else's text, and may name /etc/shadow as a
-// disk: so its paths are never followed, and only their ends are looked for,
+// Decides which files a descriptor may refer to. A descriptor is untrusted and could name
+// /etc/shadow as a disk, so its paths are never followed. Only their trailing components are looked
+// up:
 //
-//   in an OVA                the name of a member; nothing outside
-//   in folders of --files    any end of the path; also links and block devices, as volumes are
-//   beside the descriptor    then the last part alone: no hidden file, no link
+//   in an OVA                the name of a member; nothing outside the archive
+//   in --files directories   any suffix of the path, including symlinks and block devices (volumes)
+//   next to the descriptor   as a fallback, the file name alone; no hidden files or symlinks
 //
-// Everything is opened for reading only.
+// All files are opened read-only.
 #pragma once
 
 #include <cstdint>
@@ -22,40 +23,41 @@
 
 namespace blixard::imports {
 
-/// A file, or a stretch of one.
+/// A file, or a byte range within a file.
 struct stretch {
-  std::string name;  // for a person
+  std::string name;  // the name for messages
   std::string path;
   std::uint64_t offset = 0;
   std::uint64_t bytes = 0;
 };
 
-/// All of a regular file or block device. Errors: not_found, invalid_argument, permission_denied.
+/// Returns the whole range of a regular file or block device. Errors: not_found, invalid_argument,
+/// permission_denied.
 [[nodiscard]] tl::expected<stretch, error> whole_file(const std::string& path);
-/// Keeps the file open.
+/// The returned reader keeps the file open.
 [[nodiscard]] readable open_stretch(const stretch& s);
-/// Whether a QEMU, or a program of its kind, has locked it.
+/// Returns true if QEMU or a compatible program holds a write lock on the file.
 [[nodiscard]] bool is_in_use(const std::string& path);
 
 class shelf {
  public:
-  /// `beside`: the descriptor's folder. `named`: those of --files.
+  /// `beside` is the descriptor's directory, and `named` lists the --files directories.
   shelf(std::string beside, std::vector<std::string> named)
       : beside_(std::move(beside)), named_(std::move(named)) {}
   shelf(std::string archive, std::vector<tar_member> members)
       : archive_(std::move(archive)), members_(std::move(members)) {}
 
-  /// The first of these names that is there. Errors: not_found; as whole_file.
+  /// Returns the first of `names` that exists. Errors: not_found; those of whole_file.
   [[nodiscard]] tl::expected<stretch, error> find(const std::vector<std::string>& names) const;
 
  private:
   [[nodiscard]] std::optional<stretch> in_archive(std::string_view name) const;
-  /// Empty: it is not there.
+  /// Returns an empty string if the file is not found.
   [[nodiscard]] std::string path_of(std::string name) const;
 
   std::string beside_;
   std::vector<std::string> named_;
-  std::string archive_;  // instead of both
+  std::string archive_;  // if set, the two members above are unused
   std::vector<tar_member> members_;
 };
 

@@ -1,4 +1,4 @@
-// How the pure readers of disks and archives get at a file, and at the numbers in it.
+// The file abstraction and the integer decoding that the pure disk and archive parsers use.
 #pragma once
 
 #include <cstddef>
@@ -17,18 +17,18 @@ inline constexpr std::uint64_t sector_bytes = 512;
 
 struct readable {
   std::uint64_t size = 0;
-  /// Fewer bytes, or none, at its end and where it cannot be read.
+  /// Returns fewer bytes, or none, at the end of the file or after a read error.
   std::function<std::string(std::uint64_t at, std::size_t bytes)> read;
 };
 
-/// Refers to `bytes`.
+/// The result refers to `bytes` and does not copy them.
 [[nodiscard]] inline readable in_memory(std::string_view bytes) {
   return {bytes.size(), [bytes](std::uint64_t at, std::size_t size) {
             return at < bytes.size() ? std::string{bytes.substr(at, size)} : std::string{};
           }};
 }
 
-// What is beyond the end is empty, or 0.
+// In the functions below, reading beyond the end yields an empty string or 0.
 [[nodiscard]] constexpr std::string_view part_of(std::string_view bytes, std::uint64_t at,
                                                  std::uint64_t size) noexcept {
   return at < bytes.size() ? bytes.substr(at, size) : std::string_view{};

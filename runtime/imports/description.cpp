@@ -30,12 +30,12 @@ syntax syntax_of(std::string_view text) {
 
 void add_remark(description& to, remark one) {
   if (to.remarks.size() == remarks_max)
-    to.remarks.back() = {true, "more", "", "too much to be listed"};
+    to.remarks.back() = {true, "more", "", "too many to list"};
   else
     to.remarks.push_back(std::move(one));
 }
 
-/// However many can be accepted, none that cannot is forgotten.
+/// When the list is full, the last entry stays blocking if any of the merged problems is.
 void add_problem(description& to, std::string_view message, std::string_view hint,
                  bool is_acceptable) {
   if (to.problems.size() == remarks_max)
@@ -48,13 +48,15 @@ void add_problem(description& to, std::string_view message, std::string_view hin
 
 tl::expected<description, error> within_limits(description d) {
   if (d.disks.size() > disks_max)
-    return tl::unexpected(make_error(errc::unsupported, "has " + std::to_string(d.disks.size()) +
-                                                            " disks, and an import takes " +
-                                                            std::to_string(disks_max)));
+    return tl::unexpected(
+        make_error(errc::unsupported, "has " + std::to_string(d.disks.size()) +
+                                          " disks, but an import supports at most " +
+                                          std::to_string(disks_max)));
   for (; d.cards.size() > cards_max; d.cards.pop_back())
-    d.lose("network card", d.cards.back().network, "a VM has 8 at most");
-  if (d.disks.empty()) d.stop("it has no disk", "`help vm create` says how a VM starts from a CD");
-  constexpr std::size_t notes_max_bytes = 900;  // a label has 1 KiB
+    d.lose("network card", d.cards.back().network, "a VM can have at most 8");
+  if (d.disks.empty())
+    d.stop("the VM has no disk", "`help vm create` explains how to boot a VM from a CD");
+  constexpr std::size_t notes_max_bytes = 900;  // a label holds at most 1 KiB
   d.name = as_utf8(trimmed(d.name));
   d.notes = as_utf8(trimmed(d.notes), notes_max_bytes);
   return d;
@@ -80,7 +82,8 @@ void description::warn(std::string_view message, std::string_view hint) {
 
 void description::need_x86(std::string_view architecture) {
   if (!architecture.empty() && !is_one_of(architecture, "x86_64 i686"))
-    stop("its processor is " + as_utf8(architecture) + ", and VMs here have x86_64", "");
+    stop("the VM's architecture is " + as_utf8(architecture) + ", but only x86_64 is supported",
+         "");
 }
 
 void description::lose_cd(std::string_view was) {
@@ -88,15 +91,15 @@ void description::lose_cd(std::string_view was) {
 }
 
 void description::lose_device_of_host(std::string_view was) {
-  lose("device of its host", was, "see --device in `help vm set`");
-  warn("a device of its host stays behind: " + as_utf8(trimmed(was)),
+  lose("host device", was, "see --device in `help vm set`");
+  warn("a passed-through host device cannot be imported: " + as_utf8(trimmed(was)),
        "a licence or a program may depend on it");
 }
 
 std::uint64_t description::number(std::string_view key, std::string_view text, std::uint64_t unit) {
   const auto value = amount(text, unit);
   if (!value)
-    stop(std::string{key} + " is '" + as_utf8(trimmed(text)) + "', which is no usable number",
+    stop(std::string{key} + " is '" + as_utf8(trimmed(text)) + "', which is not a valid number",
          "correct the descriptor");
   return value.value_or(0);
 }
@@ -139,9 +142,9 @@ tl::expected<description, error> describe(std::string_view bytes) {
     case syntax::none:
       break;
   }
-  return tl::unexpected(make_error(errc::invalid_argument, "describes no VM",
-                                   "give an .ova, .ovf or .vmx, Proxmox's .conf, libvirt's XML, "
-                                   "or a disk"));
+  return tl::unexpected(
+      make_error(errc::invalid_argument, "does not describe a VM",
+                 "use an .ova, .ovf or .vmx file, a Proxmox .conf, a libvirt XML file, or a disk"));
 }
 
 }  // namespace blixard::imports

@@ -22,11 +22,12 @@ tl::unexpected<error> damaged() {
       make_error(errc::invalid_argument, "is incomplete or damaged", "copy or export it again"));
 }
 tl::unexpected<error> only_changes() {
-  return unusable("has only the changes since a snapshot",
-                  "delete the VM's snapshots where it comes from, which merges them, or export it");
+  return unusable(
+      "contains only the changes since a snapshot",
+      "delete the VM's snapshots in the source hypervisor to merge them, or export the VM");
 }
 tl::unexpected<error> encrypted() {
-  return unusable("is encrypted", "decrypt it where it comes from");
+  return unusable("is encrypted", "decrypt it in the source hypervisor");
 }
 
 std::string tail_of(const readable& file) {
@@ -38,11 +39,11 @@ header_or_error of_qcow2(const readable& file, std::string_view head) {
   constexpr std::uint64_t backing_format = 0xE2792ACA;
   constexpr std::uint64_t name_max_bytes = 1023;
   const auto version = big(head, 4, 4);
-  if (version != 2 && version != 3) return unusable("is of an unknown version of qcow");
+  if (version != 2 && version != 3) return unusable("has an unknown qcow version");
   if (big(head, 32, 4) != 0) return encrypted();
   if (version == 3 && (big(head, 72, 8) & external_data) != 0)
-    return unusable("has its data in another file", "`qemu-img convert` makes one file of both");
-  // QEMU takes one that ends before its first table for an empty disk.
+    return unusable("has its data in another file", "merge the two files with `qemu-img convert`");
+  // QEMU treats an image that ends before its L1 table as an empty disk.
   const auto table_bytes = big(head, 36, 4) * 8;
   if (table_bytes > file.size || big(head, 40, 8) > file.size - table_bytes) return damaged();
   disk_header out{.bytes = big(head, 24, 8), .snapshots = big(head, 60, 4)};
@@ -59,7 +60,7 @@ header_or_error of_qcow2(const readable& file, std::string_view head) {
   return out;
 }
 
-/// Of the text that describes a vmdk, in a file of its own or behind the header.
+/// Checks that a vmdk descriptor, separate or embedded, has no parent and is not encrypted.
 tl::expected<void, error> stands_alone(std::string_view text) {
   for (const auto line : split(text, '\n')) {
     const auto equals = line.find('=');
@@ -75,10 +76,10 @@ tl::expected<void, error> stands_alone(std::string_view text) {
 }
 
 header_or_error of_vmdk(const readable& file, std::string_view head) {
-  if (!has_at(head, 0, "KDMV")) return only_changes();  // as ESXi keeps them
+  if (!has_at(head, 0, "KDMV")) return only_changes();  // COWD, ESXi's snapshot format
   const auto sectors = little(head, 12, 8);
-  // Without a size of its own it stands for the files that its text names.
-  if (sectors == 0) return unusable("names other files instead of having data");
+  // With a capacity of 0, the data is in the files that the embedded descriptor names.
+  if (sectors == 0) return unusable("refers to other files instead of containing data");
   if (sectors > disk_max_bytes / sector_bytes) return damaged();
   if (const auto at = little(head, 28, 8); at != 0) {
     const auto size = std::min(little(head, 36, 8), head_bytes / sector_bytes) * sector_bytes;
@@ -86,14 +87,15 @@ header_or_error of_vmdk(const readable& file, std::string_view head) {
     if (auto alone = stands_alone(std::string_view{text}.substr(0, text.find('\0'))); !alone)
       return tl::unexpected(alone.error());
   }
-  // One that was written as a stream has its real header last but one.
+  // A stream-optimised vmdk has its real header in the second to last sector.
   if (little(head, 56, 8) == UINT64_MAX &&
       !has_at(file.read(file.size - 2 * sector_bytes, 4), 0, "KDMV"))
     return damaged();
   return disk_header{.bytes = sectors * sector_bytes};
 }
 
-/// Its tables name their entries by GUIDs, whose first four bytes tell them apart.
+/// The vhdx tables identify their entries by GUID. The first four bytes suffice to distinguish
+/// them.
 header_or_error of_vhdx(const readable& file) {
   constexpr std::uint64_t regions_at = 0x30000;
   constexpr std::uint64_t entry_bytes = 32;
@@ -115,7 +117,7 @@ header_or_error of_vhdx(const readable& file) {
   constexpr std::uint64_t has_parent = 2;
   if ((little(item(0xCAA16737), 4, 4) & has_parent) != 0) return only_changes();
   if (little(item(0x8141BF1D), 0, 4) != sector_bytes)
-    return unusable("has sectors of 4,096 bytes, and disks here have those of 512");
+    return unusable("has 4,096-byte sectors, but only 512-byte sectors are supported");
   return disk_header{.bytes = little(item(0x2FA54224), 0, 8)};
 }
 
@@ -126,7 +128,7 @@ header_or_error of_vhd(const readable& file, std::string_view head) {
   if (!has_at(footer, 0, "conectix")) return damaged();
   const disk_header out{.bytes = big(footer, 48, 8), .is_plain = big(footer, 60, 4) == fixed};
   if (out.is_plain) return out.bytes < file.size ? header_or_error{out} : damaged();
-  // QEMU would read what is in the parent as zeroes.
+  // Reject a differencing disk, because QEMU would read its parent's data as zeroes.
   if (big(footer, 60, 4) != dynamic || big(head, 60, 4) != dynamic) return only_changes();
   return out;
 }
@@ -141,11 +143,11 @@ header_or_error of_vdi(const readable& file, std::string_view head) {
 header_or_error of_any(const readable& file, std::string_view format) {
   if (format == "raw") return disk_header{.bytes = file.size, .is_plain = true};
   if (!is_one_of(format, "qcow2 vmdk vhdx vhd vdi"))
-    return unusable("has the format '" + as_utf8(format) + "'",
-                    "`qemu-img convert` makes qcow2 of it");
-  // A fixed vhd begins with whatever its guest has written.
+    return unusable("has the unsupported format '" + as_utf8(format) + "'",
+                    "convert it to qcow2 with `qemu-img convert`");
+  // A fixed vhd starts with guest data, so its format cannot be detected reliably.
   if (format != "vhd" && format_of(file) != format)
-    return unusable("is not the " + std::string{format} + " that it is said to be");
+    return unusable("is declared as " + std::string{format} + ", but has another format");
   const auto head = file.read(0, head_bytes);
   if (format == "qcow2") return of_qcow2(file, head);
   if (format == "vmdk") return of_vmdk(file, head);
@@ -153,14 +155,18 @@ header_or_error of_any(const readable& file, std::string_view format) {
   return format == "vhd" ? of_vhd(file, head) : of_vdi(file, head);
 }
 
-/// RW 4192256 SPARSE "a-s001.vmdk", RW 8388608 FLAT "a-flat.vmdk" 0, RW 2048 ZERO
+/// Parses an extent line, such as:
+///   RW 4192256 SPARSE "a-s001.vmdk"
+///   RW 8388608 FLAT "a-flat.vmdk" 0
+///   RW 2048 ZERO
 tl::expected<vmdk_extent, error> extent_in(std::string_view line) {
   const auto quote = std::min(line.find('"'), line.size());
   const auto words = split(line.substr(0, quote), ' ');
   if (words.size() != 3) return damaged();
   if (is_one_of(words[2], "VMFSSPARSE SESPARSE")) return only_changes();
   if (!is_one_of(words[2], "FLAT VMFS SPARSE ZERO"))
-    return unusable("stands for a device of its host", "clone it into a file where it comes from");
+    return unusable("refers to a device on the source host",
+                    "clone it into a file in the source hypervisor");
   const auto behind = trimmed(line.substr(line.rfind('"') + 1));
   const auto bytes = amount(words[1], sector_bytes).value_or(0);
   const auto offset = quote == line.size() || behind.empty() ? 0 : amount(behind, sector_bytes);
@@ -190,7 +196,7 @@ tl::expected<void, error> may_be_raw(const readable& file) {
     const char* is;
     const char* hint;
   };
-  constexpr const char* unpack = "unpack it first; of an OVA, import the folder then";
+  constexpr const char* unpack = "unpack it first; for an OVA, import the resulting directory";
   constexpr std::array others{
       other{"\x1f\x8b", "is compressed with gzip", unpack},
       other{"\xfd\x37zXZ", "is compressed with xz", unpack},
@@ -199,9 +205,10 @@ tl::expected<void, error> may_be_raw(const readable& file) {
       other{"\x89LZO", "is compressed with lzop", unpack},
       other{"PK\x03\x04", "is a zip archive", unpack},
       other{"7z\xbc\xaf", "is a 7-Zip archive", unpack},
-      other{"VMA\0"sv, "is a backup of Proxmox", "`vma extract` makes a folder of it"},
-      other{"QED\0"sv, "is a QED disk", "`qemu-img convert` makes qcow2 of it"},
-      other{"Withou", "is a disk of Parallels", "`qemu-img convert` makes qcow2 of it"}};
+      other{"VMA\0"sv, "is a Proxmox backup",
+            "unpack it with `vma extract`, and import the directory"},
+      other{"QED\0"sv, "is a QED disk", "convert it to qcow2 with `qemu-img convert`"},
+      other{"Withou", "is a Parallels disk", "convert it to qcow2 with `qemu-img convert`"}};
   const auto head = file.read(0, head_bytes);
   for (const auto& one : others)
     if (head.starts_with(one.begin)) return unusable(one.is, one.hint);
@@ -209,8 +216,8 @@ tl::expected<void, error> may_be_raw(const readable& file) {
   if (has_at(head, 32769, "CD001"))
     return unusable("is a CD", "see `help image add`, and --cdrom in `help vm create`");
   if (file.size % sector_bytes == 0 && contains(head, "\0"sv)) return {};
-  return unusable("is neither a disk nor a descriptor of a VM",
-                  "give an .ova, .ovf or .vmx, Proxmox's .conf, libvirt's XML, or a disk");
+  return unusable("is neither a disk nor a VM descriptor",
+                  "use an .ova, .ovf or .vmx file, a Proxmox .conf, a libvirt XML file, or a disk");
 }
 
 tl::expected<disk_header, error> header_of(const readable& file, std::string_view format) {

@@ -1,6 +1,7 @@
-// The headers of other hypervisors' disks: how large the disk is, and whether the file is all of
-// it. Pure. The client asks so that it can refuse before anything is copied; the node asks again,
-// since `qemu-img` opens whatever a header names, with the rights of the node.
+// Parses the headers of other hypervisors' disk formats, to find a disk's size and whether the file
+// is self-contained. Pure. The client checks the headers so that it can refuse an import before
+// copying anything. The node checks them again, because `qemu-img` would open any file that a
+// header names, with the node's permissions.
 #pragma once
 
 #include <cstdint>
@@ -15,40 +16,43 @@
 namespace blixard::imports {
 
 inline constexpr std::uint64_t disk_max_bytes = std::uint64_t{1} << 50U;
-/// Files of one import, and layers of one disk.
+/// The limits for files per import and for layers per disk.
 inline constexpr std::size_t files_max = 512;
 inline constexpr std::size_t layers_max = 16;
 
-/// By its first and last bytes: qcow2, vmdk, vhdx, vhd, vdi; else raw. Only for files of which
-/// nobody says that they are raw: a guest can write anything into these.
+/// Detects the format from the file's first and last bytes: qcow2, vmdk, vhdx, vhd, vdi, or else
+/// raw. Never use it on a file that is declared raw, because a guest can write any header into its
+/// disk.
 [[nodiscard]] std::string_view format_of(const readable& file);
-/// Of what format_of() calls raw. Errors: unsupported, where it is known to be something else.
+/// Checks a file that format_of() reports as raw. Returns errc::unsupported if it is recognisably
+/// not a disk.
 [[nodiscard]] tl::expected<void, error> may_be_raw(const readable& file);
 
 struct disk_header {
-  std::uint64_t bytes = 0;  // of the disk, in whole sectors
-  bool is_plain = false;    // the file begins with the disk as it is
+  std::uint64_t bytes = 0;  // disk size, rounded up to whole sectors
+  bool is_plain = false;    // the file starts with the raw disk content
   std::uint64_t snapshots = 0;
-  // Of qcow2: the file that has what it lacks. It is never opened by this name on a node.
+  // The backing file of a qcow2 image. A node never opens a file by this name.
   std::string backing;
   std::string backing_format;
 };
 
-/// Refuses whatever else is not in the file itself: a parent, external data, extents. Errors:
-/// unsupported, invalid_argument; their messages go on behind the file's name.
+/// Parses the header. Apart from a qcow2 backing file, it rejects all references to other files:
+/// parents, external data and extents. Errors: unsupported, invalid_argument. The caller prefixes
+/// the message with the file name.
 [[nodiscard]] tl::expected<disk_header, error> header_of(const readable& file,
                                                          std::string_view format);
 
-/// A line of a .vmdk that is text.
+/// An extent line of a .vmdk descriptor file.
 struct vmdk_extent {
   std::uint64_t bytes = 0;
-  std::string file;        // empty: zeroes
-  bool is_sparse = false;  // else raw, from `offset` on
+  std::string file;        // empty for an extent of zeroes
+  bool is_sparse = false;  // if false, the data is raw and starts at `offset`
   std::uint64_t offset = 0;
 };
 
 [[nodiscard]] bool is_vmdk_text(const readable& file);
-/// Errors: as header_of.
+/// Errors: those of header_of.
 [[nodiscard]] tl::expected<std::vector<vmdk_extent>, error> extents_of(const readable& file);
 
 }  // namespace blixard::imports

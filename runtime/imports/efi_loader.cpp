@@ -18,7 +18,8 @@ constexpr std::size_t systems_max = 32;
 constexpr std::size_t efi_partitions_max = 4;
 constexpr std::uint64_t fat_entry_bytes = 32;
 
-/// The likeliest first. Windows comes behind them: where there are two systems, GRUB starts both.
+/// In order of preference. Windows is tried after these, because GRUB can start both systems of a
+/// dual-boot disk.
 constexpr std::array loaders{"shimx64.efi"sv,         "shim.efi"sv,   "grubx64.efi"sv,
                              "systemd-bootx64.efi"sv, "loader.efi"sv, "refind_x64.efi"sv};
 
@@ -59,7 +60,7 @@ const fat_entry* named_in(const fat_directory& directory, std::string_view name)
   return it == directory.end() ? nullptr : &*it;
 }
 
-/// FAT12, FAT16 or FAT32. One that is none has no files.
+/// Reads the directories of a FAT12, FAT16 or FAT32 volume. An invalid volume appears empty.
 class fat {
  public:
   fat(const readable& disk, std::uint64_t begin) : disk_(disk) {
@@ -83,13 +84,13 @@ class fat {
     return entries_in(
         disk_.read(root_, std::min<std::uint64_t>(data_ - root_, directory_max_bytes)));
   }
-  /// Of what is no folder: nothing.
+  /// Lists a directory. The result is empty if `entry` is null or not a directory.
   [[nodiscard]] fat_directory open(const fat_entry* entry) const {
     return entry != nullptr && entry->is_directory ? from_cluster(entry->cluster) : fat_directory{};
   }
 
  private:
-  /// A chain that goes round in a circle ends at the limit.
+  /// Follows a cluster chain. The size limit also terminates a cyclic chain.
   [[nodiscard]] fat_directory from_cluster(std::uint64_t cluster) const {
     std::string bytes;
     for (std::uint64_t read = 0;
@@ -109,7 +110,7 @@ class fat {
     constexpr std::uint64_t label = 0x08;
     constexpr std::uint64_t directory = 0x10;
     fat_directory out;
-    std::string long_name;  // its parts stand before the entry, the last one first
+    std::string long_name;  // its parts precede the entry, in reverse order
     for (; bytes.size() >= fat_entry_bytes && bytes[0] != '\0';
          bytes.remove_prefix(fat_entry_bytes)) {
       const auto kind = little(bytes, 11, 1);
@@ -135,15 +136,15 @@ class fat {
   const readable& disk_;
   std::uint64_t cluster_bytes_ = 0;
   std::uint64_t clusters_ = 0;
-  std::uint64_t bits_ = 0;  // of an entry of the table
+  std::uint64_t bits_ = 0;  // width of a FAT entry
   std::uint64_t root_cluster_ = 0;
-  // Where they begin on the disk:
+  // Byte offsets on the disk:
   std::uint64_t table_ = 0;
   std::uint64_t root_ = 0;
   std::uint64_t data_ = 0;
 };
 
-/// False: there is none on that partition.
+/// Returns false if the partition has no known loader.
 bool find_on(const fat& volume, efi_loader& out) {
   const auto root = volume.root();
   auto systems = volume.open(named_in(root, "efi"));

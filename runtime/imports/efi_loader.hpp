@@ -1,8 +1,8 @@
-// What UEFI is to start from a disk whose VM has left its boot entries behind. Pure.
+// Finds the UEFI boot loader on a disk whose VM was exported without its boot entries. Pure.
 //
-// A firmware without entries starts \EFI\BOOT\BOOTX64.EFI, and many installed systems have no such
-// file. So the EFI partition is looked through: a reader of FAT's folders, which opens no file and
-// trusts no number.
+// Without boot entries, the firmware starts \EFI\BOOT\BOOTX64.EFI, which many installed systems
+// lack. The EFI partition is therefore searched with a minimal FAT reader, which lists directories,
+// opens no files and trusts no on-disk values.
 #pragma once
 
 #include <cstdint>
@@ -14,17 +14,18 @@
 namespace blixard::imports {
 
 struct efi_loader {
-  // Its partition, as a boot entry names it.
-  std::uint32_t number = 0;  // from 1
+  // The loader's partition, as a boot entry identifies it.
+  std::uint32_t number = 0;  // starts at 1
   std::uint64_t first_block = 0;
   std::uint64_t blocks = 0;
-  std::string id;  // the partition's GUID, or the four bytes of an MBR's signature
+  std::string id;  // the partition GUID, or the four-byte MBR signature
 
   std::string path;   // "\EFI\debian\shimx64.efi"
-  std::string title;  // "debian"; empty: it is the one that needs no entry
+  std::string title;  // "debian"; empty for the default loader, which needs no entry
 };
 
-/// A system's own loader rather than \EFI\BOOT's, and shim rather than what shim starts.
+/// Prefers an operating system's own loader to the one in \EFI\BOOT, and shim to the loader that
+/// shim starts.
 [[nodiscard]] std::optional<efi_loader> find_loader(const readable& disk);
 
 }  // namespace blixard::imports

@@ -1,4 +1,4 @@
-// A domain of libvirt, as `virsh dumpxml` prints it.
+// Parses a libvirt domain, as printed by `virsh dumpxml`.
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -10,7 +10,7 @@
 namespace blixard::imports {
 namespace {
 
-/// "KiB", "k", "MB", "bytes". 0: it is not known.
+/// Returns the bytes per unit for "KiB", "k", "MB", "bytes" and so on, or 0 for an unknown unit.
 std::uint64_t unit_of_libvirt(std::string_view written) {
   const auto text = written.empty() ? std::string{"k"} : lower(written);
   if (is_one_of(text, "b byte bytes")) return 1;
@@ -22,7 +22,7 @@ std::uint64_t unit_of_libvirt(std::string_view written) {
   return out;
 }
 
-/// All that the attributes of an element and of its children say.
+/// Joins the attribute values of an element and of its children.
 std::string values_of(pugi::xml_node node) {
   std::string out;
   const auto add = [&](pugi::xml_node of) {
@@ -70,12 +70,12 @@ class libvirt_reader {
     const auto variables = child(os, "nvram");
     out_.starts_by = firmware::bios;
     out_.need_x86(attribute(child(os, "type"), "arch"));
-    if (text_in(os, "type") == "exe") out_.stop("it is a container, not a VM", "");
+    if (text_in(os, "type") == "exe") out_.stop("the domain is a container, not a VM", "");
     if (child(os, "kernel"))
-      out_.warn("it boots a kernel of its host, " + std::string{text_in(os, "kernel")},
-                "its disk may have none: see --kernel in `help vm set`");
+      out_.warn("the VM boots a kernel from its host: " + std::string{text_in(os, "kernel")},
+                "its disk may not contain a kernel: see --kernel in `help vm set`");
     if (attribute(os, "firmware") != "efi" && attribute(loader, "type") != "pflash") return;
-    // A firmware that can check signatures does so only with keys.
+    // Firmware that supports Secure Boot enforces it only if keys are enrolled.
     const auto began_as = attribute(variables, "template");
     bool has_keys = began_as.empty() ? attribute(loader, "secure") == "yes"
                                      : contains(began_as, ".ms.") || contains(began_as, "secboot");
@@ -90,7 +90,7 @@ class libvirt_reader {
                         .format = attribute(variables, "format") == "qcow2" ? "qcow2" : "raw"};
   }
 
-  /// Disks as it boots from them.
+  /// Returns the devices, with the disks in boot order.
   [[nodiscard]] std::vector<pugi::xml_node> devices() const {
     std::vector<pugi::xml_node> out;
     for (const auto one : child(domain_, "devices").children())
@@ -113,12 +113,12 @@ class libvirt_reader {
       read_tpm(child(device, "backend"));
     else if (kind == "hostdev")
       out_.lose_device_of_host(std::string{attribute(device, "type")} + " " + values_of(source));
-    else if (kind == "watchdog")  // libvirt gives every q35 the one of its chipset
+    else if (kind == "watchdog")  // libvirt adds the chipset's iTCO to every q35 machine
       out_.has_watchdog = out_.has_watchdog || attribute(device, "model") != "itco";
     else if (kind == "filesystem")
       out_.lose("shared folder", values_of(source));
     else if (is_one_of(kind, "graphics video memballoon rng panic"))
-      out_.translate(kind, attribute(device, "type"), "as every VM here");
+      out_.translate(kind, attribute(device, "type"), "Blixard's default");
     else if (!is_one_of(kind, "emulator controller input serial console channel audio"))
       out_.lose(kind, attribute(device, "model"));
   }
@@ -131,7 +131,8 @@ class libvirt_reader {
     const auto kind = attribute(device, "device");
     if (kind == "cdrom") return out_.lose_cd(name);
     if (kind == "floppy") return out_.lose(kind, name);
-    // Without a word it is raw, whatever its guest has written at its beginning.
+    // Without a declared format the disk is raw, whatever header the guest may have written into
+    // it.
     const auto format = attribute(child(device, "driver"), "type");
     described_disk disk{.slot = as_utf8(attribute(child(device, "target"), "dev")),
                         .file = {.names = {name},
@@ -139,20 +140,21 @@ class libvirt_reader {
                                            : format == "vpc" ? "vhd"
                                                              : std::string{format}}};
     if (attribute(device, "type") == "network")
-      disk.file.hint = "it is on a server: copy it into a file of this name, beside the descriptor";
+      disk.file.hint =
+          "the disk is on network storage: copy it to a file with this name next to the descriptor";
     if (child(device, "encryption") || child(source, "encryption"))
-      out_.stop(name + " is encrypted", "`qemu-img convert` makes a plain copy of it");
+      out_.stop(name + " is encrypted", "create an unencrypted copy with `qemu-img convert`");
     if (child(source, "slices"))
-      out_.stop("its disk is only a slice of " + name, "copy that into a file of its own");
-    if (child(device, "readonly")) out_.lose("read-only", name, "its guest can write to it here");
+      out_.stop("the VM's disk is only a slice of " + name, "copy the slice into a separate file");
+    if (child(device, "readonly")) out_.lose("read-only", name, "the imported disk is writable");
     if (child(device, "shareable"))
-      out_.warn("other VMs write to " + name + ", too", "here it would be this VM's alone");
+      out_.warn("other VMs also write to " + name, "the imported disk will not be shared");
     disk.iops = limit_in(child(device, "iotune"), "_iops_sec");
     disk.bandwidth = limit_in(child(device, "iotune"), "_bytes_sec");
     out_.disks.push_back(std::move(disk));
   }
 
-  /// Of reads and writes together; 0 where one of them has none.
+  /// Returns the combined read and write limit, or 0 if either direction is unlimited.
   std::uint64_t limit_in(pugi::xml_node limits, const std::string& what) {
     const auto of = [&](const char* which) {
       return amount(text_in(limits, which + what)).value_or(0);
@@ -160,7 +162,7 @@ class libvirt_reader {
     if (of("total") != 0) return of("total");
     if ((of("read") != 0) == (of("write") != 0)) return of("read") + of("write");
     out_.lose("limit", (of("read") != 0 ? "read" : "write") + what,
-              "reads and writes have one together");
+              "only a combined read and write limit is supported");
     return 0;
   }
 
@@ -191,9 +193,9 @@ class libvirt_reader {
                                   "os devices metadata features resource seclabel pm"))
       return;
     if (kind == "clock" && attribute(part, "offset") == "localtime" && !out_.is_windows)
-      out_.lose(kind, "local time", "its clock is in UTC here");
+      out_.lose(kind, "local time", "the imported VM's clock uses UTC");
     else if (kind == "cpu")
-      out_.translate(kind, attribute(part, "mode"), "as every VM here");
+      out_.translate(kind, attribute(part, "mode"), "Blixard's default");
     else if (!is_one_of(kind, "clock on_poweroff on_reboot on_crash"))
       out_.lose(kind, "");
   }

@@ -1,4 +1,5 @@
-// OVF (DMTF DSP0243), with what VMware and VirtualBox add to it: firmware, UUID, TPM.
+// Parses OVF (DMTF DSP0243), including the VMware and VirtualBox extensions for firmware, UUID and
+// TPM.
 #include <algorithm>
 #include <map>
 #include <string>
@@ -10,7 +11,7 @@
 namespace blixard::imports {
 namespace {
 
-/// Of CIM_ResourceAllocationSettingData.
+/// The resource types of CIM_ResourceAllocationSettingData.
 enum class resource : std::uint64_t {
   processor = 3,
   memory = 4,
@@ -26,7 +27,7 @@ enum class resource : std::uint64_t {
   logical_disk = 31,
 };
 
-/// "byte * 2^20", "MegaBytes". 0: it is not known.
+/// Returns the bytes per unit for "byte * 2^20", "MegaBytes" and so on, or 0 for an unknown unit.
 std::uint64_t unit_of_ovf(std::string_view written, std::uint64_t unsaid) {
   auto text = lower(written);
   std::erase(text, ' ');
@@ -71,7 +72,7 @@ class ovf_reader {
     read_virtualbox(child(system_, "Machine"));
     if (const auto asked = all_below(system_, "Property").size(); asked != 0)
       out_.lose("properties", std::to_string(asked),
-                "an appliance gets no answers to these: set it up on its screen");
+                "appliance properties are not passed to the guest: configure it on its screen");
     if (child(system_, "EulaSection"))
       out_.lose("licence terms", "", "read them in the descriptor");
     return std::move(out_);
@@ -85,7 +86,8 @@ class ovf_reader {
                         lower(text).starts_with("microsoft windows");
   }
 
-  /// Others are the ends of a range, or belong to another size of the appliance.
+  /// Returns false for items that are the bounds of a range or belong to another deployment
+  /// configuration.
   [[nodiscard]] bool counts(pugi::xml_node item) const {
     const auto sizes = attribute(item, "configuration");
     return !is_one_of(attribute(item, "bound"), "min max") &&
@@ -116,7 +118,7 @@ class ovf_reader {
       case resource::other_storage:
       case resource::usb:
       case resource::graphics:
-        return out_.translate(title, kind, "as every VM here");
+        return out_.translate(title, kind, "Blixard's default");
     }
     if (kind == "vmware.vtpm")
       out_.has_tpm = true;
@@ -131,28 +133,29 @@ class ovf_reader {
     if (const auto unit = unit_of_ovf(units, std::uint64_t{1} << unsaid_shift); unit != 0)
       return out_.number(what, count, unit);
     out_.stop(what + " is given in an unknown unit, '" + as_utf8(units) + "'",
-              "write it as in 'byte * 2^20'");
+              "use a unit such as 'byte * 2^20'");
     return 0;
   }
 
-  /// `link`: "ovf:/disk/ID", or "ovf:/file/ID".
+  /// `link` is "ovf:/disk/ID" or "ovf:/file/ID".
   void read_disk(std::string_view title, std::string_view link) {
     described_disk disk{.slot = as_utf8(title)};
     auto file_id = base_name(link);
     if (const auto it = disks_.find(file_id); it != disks_.end() && !contains(link, "/file/")) {
       file_id = attribute(it->second, "fileRef");
       const auto capacity = attribute(it->second, "capacity");
-      if (file_id.empty() || !capacity.starts_with('$'))  // which stands for a property
+      if (file_id.empty() || !capacity.starts_with('$'))  // '$' refers to a property
         disk.bytes = size_in("the size of " + disk.slot, capacity,
                              attribute(it->second, "capacityAllocationUnits"), 0);
       if (!attribute(it->second, "parentRef").empty())
-        out_.stop(disk.slot + " has only the changes to another disk", "export the VM again");
+        out_.stop(disk.slot + " contains only the changes relative to another disk",
+                  "export the VM again");
       if (file_id.empty()) return out_.disks.push_back(std::move(disk));
     }
     const auto file = files_.find(file_id);
     if (file == files_.end())
       return out_.stop(
-          disk.slot + " is '" + as_utf8(link) + "', which the descriptor does not have",
+          disk.slot + " refers to '" + as_utf8(link) + "', which is not defined in the descriptor",
           "export the VM again");
     disk.file = file_of(file->second);
     out_.disks.push_back(std::move(disk));
@@ -168,7 +171,9 @@ class ovf_reader {
       out.bytes = amount(attribute(file, "size")).value_or(0);
     }
     if (!attribute(file, "chunkSize").empty())
-      out.hint = "it comes in pieces: unpack the OVA, join them with `cat`, and import the folder";
+      out.hint =
+          "the file is split into chunks: unpack the OVA, join them with `cat`, and import the "
+          "directory";
     return out;
   }
 
@@ -190,7 +195,7 @@ class ovf_reader {
         ++others;
     }
     if (is_secure && out_.starts_by == firmware::uefi) out_.starts_by = firmware::secure;
-    if (others != 0) out_.lose("other settings", std::to_string(others), "VMware's own");
+    if (others != 0) out_.lose("other settings", std::to_string(others), "specific to VMware");
   }
 
   void read_virtualbox(pugi::xml_node machine) {
@@ -214,9 +219,9 @@ class ovf_reader {
   }
 
   const pugi::xml_node system_;
-  std::map<std::string_view, pugi::xml_node> files_;  // by their ids
+  std::map<std::string_view, pugi::xml_node> files_;  // by id
   std::map<std::string_view, pugi::xml_node> disks_;
-  std::string_view size_;  // of those in which an appliance comes; empty: it has one
+  std::string_view size_;  // the chosen deployment configuration; empty if there is no choice
   description out_;
 };
 
@@ -227,7 +232,7 @@ tl::expected<description, error> read_ovf(pugi::xml_node envelope) {
   if (systems.size() == 1) return ovf_reader{envelope, systems.front()}.read();
   return tl::unexpected(make_error(errc::unsupported,
                                    "describes " + std::to_string(systems.size()) + " VMs",
-                                   "export each VM by itself"));
+                                   "export each VM separately"));
 }
 
 }  // namespace blixard::imports

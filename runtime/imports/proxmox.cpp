@@ -1,5 +1,6 @@
-// Proxmox's /etc/pve/qemu-server/ID.conf, or what `qm config ID` prints: `key: value,option=...`.
-// Comments are the VM's notes, and behind the first [section] are its snapshots.
+// Parses Proxmox's /etc/pve/qemu-server/ID.conf, or the output of `qm config ID`. Lines have the
+// form `key: value,option=...`. Comments are the VM's notes, and snapshots start at the first
+// [section].
 #include <algorithm>
 #include <cmath>
 #include <map>
@@ -15,7 +16,8 @@
 namespace blixard::imports {
 namespace {
 
-/// Of "a,key=value". The one without a key is that of `usual`.
+/// Returns an option from a list such as "a,key=value". With `usual`, a value without a key also
+/// matches.
 std::string_view option_of(std::string_view value, std::string_view key, bool usual = false) {
   for (const auto part : split(value, ',')) {
     const auto equals = part.find('=');
@@ -24,17 +26,17 @@ std::string_view option_of(std::string_view value, std::string_view key, bool us
   return {};
 }
 
-/// "local-lvm:vm-104-disk-0", "local:104/vm-104-disk-0.qcow2", or a path. Its name says its format;
-/// of a volume that was copied into a file, the name of that.
+/// Describes a volume such as "local-lvm:vm-104-disk-0", "local:104/vm-104-disk-0.qcow2" or a path.
+/// The format follows from the name of the file that is found, which may be a copy of the volume.
 described_file volume_of(const std::string& slot, std::string_view value) {
   const auto volume = option_of(value, "file", true);
   const std::string name{volume.starts_with('/') ? volume : volume.substr(volume.find(':') + 1)};
-  const auto extracted = "disk-drive-" + slot;  // of a backup
+  const auto extracted = "disk-drive-" + slot;  // its name in an extracted backup
   return {.names = {name, name + ".raw", name + ".qcow2", extracted + ".raw",
                     extracted + "-backup.raw"},
           .format = std::string{by_suffix},
-          .hint = "on its host `pvesm path " + as_utf8(volume) +
-                  "` says where it is: name that folder with --files"};
+          .hint = "on the Proxmox host, `pvesm path " + as_utf8(volume) +
+                  "` shows its location: pass that directory with --files"};
 }
 
 class proxmox_reader {
@@ -53,7 +55,8 @@ class proxmox_reader {
       else if (is_own && colon != line.npos)
         keys_[std::string{trimmed(line.substr(0, colon))}] = trimmed(line.substr(colon + 1));
     }
-    if (!snapshots.empty()) out_.lose("snapshots", snapshots, "only its disks as they are now");
+    if (!snapshots.empty())
+      out_.lose("snapshots", snapshots, "only the current state of the disks is imported");
   }
 
   [[nodiscard]] bool is_container() const { return keys_.contains("rootfs"); }
@@ -94,7 +97,7 @@ class proxmox_reader {
     if (option_of(tpm, "version") == "v2.0") out_.tpm_state = volume_of("tpmstate0", tpm);
   }
 
-  /// What is left: disks as it boots from them, the rest by their numbers.
+  /// Returns the remaining keys: disks in boot order, then all others in natural order.
   std::vector<std::string> in_order() {
     auto boot = split(option_of(take("boot"), "order"), ';');
     boot.push_back(take("bootdisk"));
@@ -121,15 +124,17 @@ class proxmox_reader {
     else if (kind == "watchdog")
       out_.has_watchdog = true;
     else if (kind == "lock" || kind == "vmstate")
-      out_.warn("Proxmox is not done with the VM (" + key + ": " + std::string{value} + ")",
-                "let that end, and shut the VM down");
+      out_.warn(
+          "the VM is locked or suspended in Proxmox (" + key + ": " + std::string{value} + ")",
+          "wait for the operation or resume the VM, then shut it down");
     else if (kind == "unused")
-      out_.lose(key, value, "the VM did not have this disk");
+      out_.lose(key, value, "the disk was not attached to the VM");
     else if (is_one_of(kind, "ciuser cipassword sshkeys ipconfig nameserver searchdomain cicustom"))
-      out_.lose(key, "", "cloud-init has done its work on the disk");  // which may be a secret
+      // Omit the value, which may be secret.
+      out_.lose(key, "", "cloud-init has already applied it to the disk");
     else if (is_one_of(kind,
                        "scsihw machine cpu balloon agent vga serial tablet onboot rng vmgenid"))
-      out_.translate(key, value, "as every VM here");
+      out_.translate(key, value, "Blixard's default");
     else if (!is_one_of(kind, "digest meta parent") && value != "0")
       out_.lose(key, value);
   }
@@ -144,18 +149,19 @@ class proxmox_reader {
     out_.disks.push_back(std::move(disk));
   }
 
-  /// Of reads and writes together; 0 where one of them has none.
+  /// Returns the combined read and write limit, or 0 if either direction is unlimited.
   double limit_of(std::string_view value, const std::string& key) {
     const auto of = [&](const char* which) {
       return parse_fraction(option_of(value, key + which), {0, 1e9}).value_or(0);
     };
     if (of("") > 0) return of("");
     if ((of("_rd") > 0) == (of("_wr") > 0)) return of("_rd") + of("_wr");
-    out_.lose("limit", key + (of("_rd") > 0 ? "_rd" : "_wr"), "reads and writes have one together");
+    out_.lose("limit", key + (of("_rd") > 0 ? "_rd" : "_wr"),
+              "only a combined read and write limit is supported");
     return 0;
   }
 
-  /// "virtio=MAC,bridge=vmbr0,tag=20", or "model=virtio,macaddr=MAC,...".
+  /// Parses "virtio=MAC,bridge=vmbr0,tag=20" or "model=virtio,macaddr=MAC,...".
   void read_card(std::string_view value) {
     auto model = option_of(value, "model", true);
     auto mac = option_of(value, "macaddr");

@@ -19,7 +19,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::uint64_t variables_bytes = 540'672;  // of the OVMF that has 4 MiB
+constexpr std::uint64_t variables_bytes = 540'672;  // the variable store of a 4 MiB OVMF
 constexpr std::uint64_t small_disk_max_bytes = 64 << 20U;
 constexpr std::size_t directory_entries_max = 10'000;
 
@@ -45,12 +45,12 @@ bool is_there(const std::string& path) {
   return fs::exists(path, ignored);
 }
 
-/// Finds the files of a description, and what they are based on.
+/// Finds the files of a description, including their backing files.
 class gatherer {
  public:
   gatherer(description vm, shelf files) : files_(std::move(files)) { out_.vm = std::move(vm); }
 
-  /// Lines such as "SHA256(disk.vmdk)= 1f3a...".
+  /// Reads the checksums from an OVF manifest, whose lines look like "SHA256(disk.vmdk)= 1f3a...".
   void read_manifest(const std::string& name) {
     const auto file = files_.find({name});
     if (!file) return;
@@ -66,10 +66,10 @@ class gatherer {
       else
         has_others = true;
     }
-    if (has_others) out_.vm.lose("checksums", file->name, "only SHA256 and SHA512 are compared");
+    if (has_others) out_.vm.lose("checksums", file->name, "only SHA256 and SHA512 are verified");
   }
 
-  /// `given`: the files of its disks, where the user has named them and no descriptor.
+  /// `given` lists the disk files if the user passed disks instead of a descriptor.
   source gather(const std::vector<stretch>& given = {}) {
     auto& vm = out_.vm;
     for (std::size_t i = 0; i < vm.disks.size(); ++i) {
@@ -79,16 +79,16 @@ class gatherer {
     }
     if (vm.starts_by >= firmware::uefi) gather_variables();
     if (vm.has_tpm) gather_tpm();
-    if (seen_.size() > files_max) vm.stop("it has more than 512 files", "export it as an OVA");
+    if (seen_.size() > files_max) vm.stop("the VM has more than 512 files", "export it as an OVA");
     return std::move(out_);
   }
 
   void note_use_of(const stretch& file) {
-    // VMware's is a folder beside the file; on ESXi a file.
+    // VMware's lock is a directory next to the file, or a file on ESXi.
     if (!is_in_use(file.path) && !is_there(file.path + ".lck")) return;
     if (!std::exchange(is_running_, true))
-      out_.vm.warn(file.name + " is in use: the VM runs, or has crashed",
-                   "shut it down: a disk that changes while it is copied is of no use");
+      out_.vm.warn(file.name + " is in use: the VM is running, or has crashed",
+                   "shut the VM down: a disk that changes during the copy becomes inconsistent");
   }
 
  private:
@@ -100,7 +100,7 @@ class gatherer {
     if (const auto bytes = whole_sectors(wanted.bytes); bytes > out->bytes())
       out->extents.push_back({{}, bytes - out->bytes()});
     if (out->bytes() == 0 || out->bytes() > disk_max_bytes)
-      return wrong("the disk " + wanted.slot + " has no usable size");
+      return wrong("the disk " + wanted.slot + " has an invalid size");
     return out;
   }
 
@@ -110,7 +110,7 @@ class gatherer {
       file.error().hint = wanted.hint;
     if (!file) return tl::unexpected(file.error());
     if (file->bytes < wanted.bytes)
-      return wrong(file->name + " has " + std::to_string(file->bytes) + " bytes of " +
+      return wrong(file->name + " has " + std::to_string(file->bytes) + " bytes, but should have " +
                        std::to_string(wanted.bytes),
                    "copy or download it again");
     if (wanted.format != by_suffix) return disk_in(*file, wanted.format);
@@ -118,17 +118,17 @@ class gatherer {
     return disk_in(*file, is_one_of(suffix, ".qcow2 .vmdk") ? suffix.substr(1) : "raw");
   }
 
-  /// `format`: as described_file has it.
+  /// `format` is as in described_file.
   disk_or_error disk_in(const stretch& file, std::string format) {
     const auto data = open_stretch(file);
     if ((format.empty() || format == "vmdk") && is_vmdk_text(data)) return split_disk(file, data);
     if (format.empty()) {
       format = format_of(data);
-      // It may be a raw disk, into which a guest has written the name of its neighbour's.
+      // This could be a raw disk whose guest wrote a qcow2 header that names another VM's disk.
       if (const auto header = header_of(data, format);
           header && !header->backing.empty() && suffix_of(file.name) != ".qcow2")
-        return wrong(file.name + " begins as a qcow2 that is based on another file",
-                     "let its name end in .qcow2 if it is one, and else in .raw");
+        return wrong(file.name + " starts with a qcow2 header that names a backing file",
+                     "rename it to end in .qcow2 if it is a qcow2 image, or in .raw otherwise");
       if (auto ok = format == "raw" ? may_be_raw(data) : tl::expected<void, error>{}; !ok)
         return tl::unexpected(about(file, ok.error()));
     }
@@ -137,7 +137,8 @@ class gatherer {
     });
   }
 
-  /// A relative name counts from where that file was found.
+  /// Finds a file that `file` refers to. A relative name is resolved against the directory of
+  /// `file`.
   [[nodiscard]] tl::expected<stretch, error> named_by(const stretch& file,
                                                       const std::string& name) const {
     auto near = files_.find({name.starts_with('/') ? name : directory_of(file.path) + name});
@@ -178,22 +179,23 @@ class gatherer {
       const auto header = header_of(open_stretch(file), format);
       if (!header) return tl::unexpected(about(file, header.error()));
       if (!seen_.emplace(file.path, file.offset).second && out.layers.empty())
-        return wrong(file.name + " is named for two disks", "give each a file of its own name");
+        return wrong(file.name + " is used for two disks",
+                     "give each disk a file with a unique name");
       if (out.layers.empty()) out.bytes = header->bytes;
       note_use_of(file);
       if (header->snapshots != 0)
         out_.vm.lose("snapshots", std::to_string(header->snapshots) + " in " + file.name,
-                     "only the disk as it is now");
+                     "only the current state of the disk is imported");
       out.layers.push_back(layer_of(file, format, *header));
       if (header->backing.empty()) return out;
       auto base = named_by(file, header->backing);
       if (!base)
         base.error().message = file.name + " is based on another file: " + base.error().message;
       if (!base) return tl::unexpected(base.error());
-      // Guessing would believe a header that a guest has written.
+      // Detecting the format would trust a header that a guest may have written.
       if (header->backing_format.empty() && format_of(open_stretch(*base)) != "raw")
-        return wrong(file.name + " does not say which format " + base->name + " has",
-                     "`qemu-img convert` makes one file of both");
+        return wrong(file.name + " does not specify the format of its backing file " + base->name,
+                     "merge the two files with `qemu-img convert`");
       format = header->backing_format.empty() ? "raw" : header->backing_format;
       file = std::move(*base);
     }
@@ -211,20 +213,20 @@ class gatherer {
   }
 
   void gather_variables() {
-    std::string why = "were not exported";
+    std::string why = "not exported";
     if (!out_.vm.variables.names.empty()) {
       auto disk = disk_of(out_.vm.variables);
       if (disk && disk->bytes() >= variables_bytes && disk->bytes() <= small_disk_max_bytes) {
         out_.variables = std::move(*disk);
         return;
       }
-      why = disk ? "are of another build of OVMF" : disk.error().message;
+      why = disk ? "from another OVMF build" : disk.error().message;
     }
-    out_.vm.translate("UEFI variables", why, "new ones, with a boot entry for its loader");
+    out_.vm.translate("UEFI variables", why, "new variables, with an entry for the boot loader");
   }
 
   void gather_tpm() {
-    auto why = make_error(errc::not_found, "its state cannot be exported",
+    auto why = make_error(errc::not_found, "the source cannot export its state",
                           "suspend BitLocker before the export, or have the recovery keys at hand");
     if (!out_.vm.tpm_state.names.empty()) {
       auto disk = disk_of(out_.vm.tpm_state);
@@ -236,15 +238,15 @@ class gatherer {
         out_.tpm = std::move(*disk);
         return;
       }
-      if (disk) why.message = disk->name + " has no state that can be read";
+      if (disk) why.message = disk->name + " does not contain a readable TPM state";
       if (!disk) why = disk.error();
     }
-    out_.vm.warn("the keys in its TPM stay behind: " + why.message, why.hint);
+    out_.vm.warn("the keys in the VM's TPM will be lost: " + why.message, why.hint);
   }
 
   const shelf files_;
   source out_;
-  std::map<std::string, std::string> hashes_;  // by the names of files
+  std::map<std::string, std::string> hashes_;  // by file name
   std::set<std::pair<std::string, std::uint64_t>> seen_;
   bool is_running_ = false;
 };
@@ -263,13 +265,13 @@ tl::expected<source, error> described_by(const stretch& descriptor, shelf files)
 tl::expected<source, error> in_ova(const stretch& archive) {
   const auto members = members_of(open_stretch(archive));
   if (!members) return tl::unexpected(about(archive, members.error()));
-  // macOS puts a "._" file before each.
+  // Skip the "._" files that macOS adds to archives.
   const auto first = std::ranges::find_if(*members, [](const tar_member& m) {
     return suffix_of(m.name) == ".ovf" && !base_name(m.name).starts_with('.');
   });
   if (first == members->end())
     return wrong(archive.name + " is an archive without an .ovf",
-                 "unpack it, and import the folder");
+                 "unpack it, and import the directory");
   return described_by({as_utf8(base_name(first->name)), archive.path, first->offset, first->bytes},
                       shelf{archive.path, *members});
 }
@@ -286,7 +288,7 @@ source of_disks(const std::vector<stretch>& files, const std::string& name,
   return gatherer{std::move(vm), shelf{beside, directories}}.gather(files);
 }
 
-/// Regular files, in the order of their names.
+/// Returns the regular, non-hidden files in the directory, sorted by name.
 std::vector<std::string> files_in(const fs::path& directory) {
   std::vector<std::string> out;
   std::error_code failed;
@@ -306,7 +308,8 @@ bool starts_as_descriptor(const stretch& file) {
          is_descriptor(open_stretch(file).read(0, descriptor_max_bytes));
 }
 
-/// What VMware puts behind the name of a disk: "flat", "s001", "000002"; else empty.
+/// Returns the suffix that VMware appends to a disk's name, such as "flat", "s001" or "000002".
+/// Returns an empty string if there is none.
 std::string vmdk_part_of(std::string_view path) {
   const auto stem = lower(stem_of(path));
   const auto dash = stem.rfind('-');
@@ -319,8 +322,8 @@ std::string vmdk_part_of(std::string_view path) {
   return is_part ? part : std::string{};
 }
 
-/// Where no descriptor says which file is the newest. Snapshots lie beside a disk, which is then as
-/// it was before them, and has no word of it.
+/// Checks for snapshots of a disk that was passed without a descriptor. A base disk does not refer
+/// to its snapshots, so importing it alone would silently lose the newer data.
 void mind_snapshots(source& found, const std::string& disk) {
   const auto part = vmdk_part_of(disk);
   const auto stem = stem_of(disk);
@@ -332,12 +335,12 @@ void mind_snapshots(source& found, const std::string& disk) {
         is_one_of(suffix_of(other), ".avhdx .avhd") && stem_of(other).starts_with(stem + "_");
     const auto number = suffix_of(disk) == ".vmdk" ? vmdk_part_of(other) : "";
     if (of_hyper_v || (number.size() == 6 && stem_of(other) == whole + "-" + number))
-      return found.vm.stop("the newest data are in the snapshot " + std::string{base_name(other)},
-                           "delete the VM's snapshots where it comes from, which merges them");
+      return found.vm.stop("the newest data is in the snapshot " + std::string{base_name(other)},
+                           "delete the VM's snapshots in the source hypervisor to merge them");
   }
 }
 
-/// Hyper-V's descriptor is binary: of its export only the disks are read.
+/// Opens a directory. Hyper-V's descriptor is binary, so only the disks of its exports are read.
 tl::expected<source, error> in_directory(const std::string& directory,
                                          const std::vector<std::string>& directories) {
   const auto exported = fs::path{directory} / "Virtual Hard Disks";
@@ -357,13 +360,13 @@ tl::expected<source, error> in_directory(const std::string& directory,
   }
   if (descriptors.size() == 1) return open_source(descriptors.front(), directories);
   if (!descriptors.empty())
-    return wrong(as_utf8(directory) + " has several VMs: " + as_utf8(base_name(descriptors[0])) +
-                     ", " + as_utf8(base_name(descriptors[1])),
-                 "name the file of one");
+    return wrong(as_utf8(directory) + " contains several VMs: " +
+                     as_utf8(base_name(descriptors[0])) + ", " + as_utf8(base_name(descriptors[1])),
+                 "specify the file of one VM");
   if (disks.empty() || disks.size() > disks_max)
-    return wrong(as_utf8(directory) + " has no descriptor of a VM, and " +
-                     (disks.empty() ? "no disk" : "too many disks for one"),
-                 "name the file to import");
+    return wrong(as_utf8(directory) + " contains no VM descriptor, and " +
+                     (disks.empty() ? "no disk" : "too many disks for one VM"),
+                 "specify the file to import");
   std::error_code ignored;
   auto out = of_disks(disks, fs::canonical(directory, ignored).filename().string(), directories);
   for (const auto& disk : disks) mind_snapshots(out, disk.path);
@@ -383,15 +386,17 @@ tl::expected<source, error> open_source(const std::string& path,
   std::error_code ignored;
   for (const auto& directory : directories) {
     if (!fs::is_directory(directory, ignored))
-      return wrong("--files: " + as_utf8(directory) + " is not a folder");
+      return wrong("--files: " + as_utf8(directory) + " is not a directory");
     if (fs::equivalent(directory, "/", ignored))
-      return wrong("--files: with / a descriptor could name any file of this machine",
-                   "name the folders of its disks");
+      return wrong(
+          "--files: / is not allowed, because a descriptor could then name any file on this "
+          "machine",
+          "specify the directories that contain the disks");
   }
   if (fs::is_directory(path, ignored)) return in_directory(path, directories);
   const auto file = whole_file(path);
   if (!file) return tl::unexpected(file.error());
-  // A guest may have written anything into a disk.
+  // Never probe a disk's content, because a guest could make it look like a descriptor or archive.
   if (!is_one_of(suffix_of(path), ".raw .img .vmdk .qcow2 .vhd .vhdx .vdi")) {
     if (is_tar(open_stretch(*file))) return in_ova(*file);
     if (is_one_of(suffix_of(path), ".ovf .vmx .conf .xml") || starts_as_descriptor(*file))

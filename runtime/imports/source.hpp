@@ -1,7 +1,7 @@
-// What `vm import` is given: a description, and for each disk the stretches of files that it is
-// made of. Only headers are read here.
+// Opens the source of `vm import`. The result is a description of the VM and, for each disk, the
+// file ranges that make it up. Only headers are read.
 //
-//   FILE|FOLDER ─► descriptor ─► description ─► shelf: its files ─► extents and layers
+//   FILE|DIRECTORY ─► descriptor ─► description ─► allowed_files ─► extents and layers
 #pragma once
 
 #include <cstdint>
@@ -16,33 +16,33 @@
 
 namespace blixard::imports {
 
-/// These three as messages/schema/imports.proto has them.
+/// These three types mirror the messages in messages/schema/imports.proto.
 struct layer {
   stretch file;
   std::string format;
-  std::string hash;  // that a manifest promises: sha256 or sha512; empty: none does
+  std::string hash;  // sha256 or sha512 from the manifest; empty if there is none
 };
 struct extent {
   std::vector<layer> layers;
   std::uint64_t bytes = 0;
 };
 struct source_disk {
-  std::string name;  // of its first file, for a person; empty: it has none
+  std::string name;  // name of the first file, for messages; empty if there is none
   std::vector<extent> extents;
 
   [[nodiscard]] std::uint64_t bytes() const noexcept;
 };
 
 struct source {
-  description vm;  // with the problems of its files, too
-  /// One for each of the description's; without extents where there is a problem.
+  description vm;  // includes the problems with its files
+  /// One entry per disk of the description. A disk that has a problem has no extents.
   std::vector<source_disk> disks;
   std::optional<source_disk> variables;
   std::optional<source_disk> tpm;
 };
 
-/// `directories`: where else files may be (allowed_files.hpp). Errors: there is not even a
-/// description.
+/// `directories` lists further places to search for files (allowed_files.hpp). Fails only if no
+/// description can be produced.
 [[nodiscard]] tl::expected<source, error> open_source(const std::string& path,
                                                       const std::vector<std::string>& directories);
 

@@ -8,7 +8,7 @@ std::string swtpm_state_in(const readable& file) {
   constexpr std::uint64_t is_encrypted = 3;
   const auto table = file.read(0, 24);
   const auto begin = little(table, 0, 8) == table_mark ? little(table, 12, 4) : 0;
-  // Version, oldest version that reads it, size of this header, flags, size of all.
+  // The header's fields are: version, minimum reader version, header size, flags, total size.
   const auto header = file.read(begin, 10);
   const auto bytes = big(header, 6, 4);
   if (big(header, 0, 1) != 2 || big(header, 2, 2) != 10 ||

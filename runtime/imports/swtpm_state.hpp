@@ -1,5 +1,5 @@
-// What a TPM remembers, as swtpm keeps it for libvirt (the file tpm2-00.permall) and for Proxmox
-// (the same bytes, behind a table at the beginning of a volume). Pure.
+// Extracts a TPM's persistent state as swtpm stores it: in the file tpm2-00.permall for libvirt, or
+// after a table at the start of a volume for Proxmox. Pure.
 #pragma once
 
 #include <string>
@@ -8,7 +8,8 @@
 
 namespace blixard::imports {
 
-/// As tpm2-00.permall has it. Empty: the file has none, or an encrypted one.
+/// Returns the state in the format of tpm2-00.permall, or an empty string if there is none or it is
+/// encrypted.
 [[nodiscard]] std::string swtpm_state_in(const readable& file);
 
 }  // namespace blixard::imports

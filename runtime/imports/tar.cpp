@@ -13,7 +13,7 @@ constexpr std::size_t extension_max_bytes = 64 * 1024;
 
 std::string_view up_to_zero(std::string_view text) { return text.substr(0, text.find('\0')); }
 
-/// In octal digits, or behind a first byte of 0x80 as it is.
+/// Decodes a numeric field: octal digits, or big-endian binary if the first byte is 0x80.
 std::uint64_t tar_number(std::string_view field) {
   if (field.starts_with('\x80')) return big(field, field.size() - 8, 8);
   std::uint64_t out = 0;
@@ -29,13 +29,13 @@ bool is_tar_header(std::string_view block) {
   return !block.substr(148).starts_with('\x80') && sum == tar_number(block.substr(148, 8));
 }
 
-/// What an entry says of the next one.
+/// The attributes that an extension header sets for the next entry.
 struct said_before {
   std::string name;
   std::optional<std::uint64_t> bytes;
   bool is_sparse = false;
 
-  /// Lines such as "30 size=10737418240".
+  /// Parses pax records such as "30 size=10737418240".
   void take_pax(std::string_view text) {
     for (auto line : split(text, '\n')) {
       line = line.substr(line.find(' ') + 1);
@@ -68,7 +68,7 @@ tl::expected<std::vector<tar_member>, error> members_of(const readable& file) {
       return no(errc::invalid_argument, "is incomplete or damaged", "copy or download it again");
     const char type = block[156];
     if (type == 'S' || next.is_sparse)
-      return no(errc::unsupported, "has a file with holes", "unpack it, and import the folder");
+      return no(errc::unsupported, "contains a sparse file", "unpack it, and import the directory");
     if (type == 'x' || type == 'L') {
       const auto text = file.read(at, std::min<std::uint64_t>(bytes, extension_max_bytes));
       if (type == 'x') next.take_pax(text);

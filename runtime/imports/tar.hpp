@@ -1,5 +1,6 @@
-// Where the files of an OVA are in it. Pure. Nothing is unpacked: a disk is sent from the middle of
-// the archive, so no name in it ever becomes a path, and links are not even listed.
+// Locates the files inside an OVA (a tar archive). Pure. Nothing is extracted: a disk is uploaded
+// directly from its range in the archive, so a member's name never becomes a path. Links are not
+// listed.
 #pragma once
 
 #include <cstdint>
@@ -21,8 +22,9 @@ struct tar_member {
 };
 
 [[nodiscard]] bool is_tar(const readable& file);
-/// Of ustar, with the long names and large sizes of GNU and pax. Errors: invalid_argument,
-/// unsupported; their messages go on behind the file's name.
+/// Lists the members of a ustar archive, with the GNU and pax extensions for long names and large
+/// sizes. Errors: invalid_argument, unsupported. The caller prefixes the message with the file
+/// name.
 [[nodiscard]] tl::expected<std::vector<tar_member>, error> members_of(const readable& file);
 
 }  // namespace blixard::imports

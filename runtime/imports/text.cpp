@@ -19,7 +19,7 @@ void put_character(std::string& out, char32_t c) {
 }
 
 std::string from_1252(std::string_view bytes) {
-  // From 0x80 on; all others are as in Unicode.
+  // The characters 0x80 to 0x9F. All other bytes equal their Unicode code points.
   constexpr std::u16string_view others =
       u"€\uFFFD‚ƒ„…†‡ˆ‰Š‹Œ\uFFFDŽ\uFFFD\uFFFD‘’“”•–—˜™š›œ\uFFFDžŸ";
   static_assert(others.size() == 32);
@@ -34,7 +34,7 @@ std::string from_1252(std::string_view bytes) {
 std::string any_as_utf8(std::string_view bytes) {
   if (bytes.starts_with("\xff\xfe")) return from_utf16(bytes.substr(2), false);
   if (bytes.starts_with("\xfe\xff")) return from_utf16(bytes.substr(2), true);
-  // Every descriptor begins with ASCII.
+  // Every descriptor starts with an ASCII character, so a zero byte indicates UTF-16.
   if (bytes.size() >= 2 && (bytes[0] == '\0') != (bytes[1] == '\0'))
     return from_utf16(bytes, bytes[0] == '\0');
   if (bytes.starts_with("\xef\xbb\xbf")) bytes.remove_prefix(3);
@@ -53,7 +53,7 @@ std::string from_utf16(std::string_view bytes, bool is_big_endian) {
   std::string out;
   for (std::size_t at = 0; at + 1 < bytes.size(); at += 2) {
     auto c = unit(at);
-    if (c >> 10U == 0x36 && unit(at + 2) >> 10U == 0x37) {  // a pair of surrogates
+    if (c >> 10U == 0x36 && unit(at + 2) >> 10U == 0x37) {  // a surrogate pair
       at += 2;
       c = 0x10000 + ((c & 0x3FFU) << 10U | (unit(at) & 0x3FFU));
     }
@@ -69,7 +69,7 @@ std::string decoded(std::string_view bytes) {
     if (text[at] == '\r' && text[at + 1] == '\n') continue;
     out.push_back(text[at] == '\r' ? '\n' : text[at]);
   }
-  // VMware fills the last sector with zeroes, and DOS ends a file with Ctrl-Z.
+  // VMware pads the last sector with zeroes, and DOS ends a file with Ctrl-Z.
   while (!out.empty() && (out.back() == '\0' || out.back() == '\x1a')) out.pop_back();
   return out;
 }

@@ -1,5 +1,5 @@
-// VMware's .vmx: `key = "value"`, with keys in any case. A device counts where `NAME.present` is
-// true. Of the hundred keys about slots and versions only the number is told.
+// Parses VMware's .vmx files: `key = "value"` lines with case-insensitive keys. A device exists if
+// `NAME.present` is true. The many keys about slots and versions are reported only as a count.
 #include <algorithm>
 #include <map>
 #include <string>
@@ -36,22 +36,23 @@ class vmx_reader {
     if (!take("encryption.keysafe").empty())
       out_.stop("the VM is encrypted", "in VMware, remove its TPM and decrypt it");
     if (!take("checkpoint.vmstate").empty())
-      out_.warn("the VM is suspended: its disks are as after a power cut",
+      out_.warn("the VM is suspended: its disks are only crash-consistent",
                 "resume it in VMware, and shut it down");
     for (const auto& device : devices()) read_device(device);
-    if (!keys_.empty()) out_.lose("other settings", std::to_string(keys_.size()), "VMware's own");
+    if (!keys_.empty())
+      out_.lose("other settings", std::to_string(keys_.size()), "specific to VMware");
     return std::move(out_);
   }
 
  private:
-  /// What is left in the end was not looked at.
+  /// Removes a key and returns its value. The keys that remain at the end were not handled.
   std::string take(const std::string& key) {
     auto found = keys_.extract(key);
     return found ? std::move(found.mapped()) : std::string{};
   }
   bool is_on(const std::string& key) { return lower(take(key)) == "true"; }
 
-  /// By their numbers, the disk that it boots from first.
+  /// Returns the devices in natural order, with the boot disk first.
   std::vector<std::string> devices() {
     constexpr std::string_view present = ".present";
     std::vector<std::string> out;
@@ -73,7 +74,7 @@ class vmx_reader {
     if (is_storage && contains(device, ":"))
       read_drive(device);
     else if (is_storage)
-      out_.translate(device, take(device + ".virtualdev"), "as every VM here");
+      out_.translate(device, take(device + ".virtualdev"), "Blixard's default");
     else if (kind == "ethernet")
       read_card(device);
     else if (kind == "vtpm")
@@ -92,7 +93,7 @@ class vmx_reader {
     if (contains(type, "cdrom") || lower(file).ends_with(".iso")) return out_.lose_cd(file);
     if (contains(type, "passthru")) return out_.lose_device_of_host(slot + " " + file);
     if (lower(take(slot + ".sharing")) == "multi-writer")
-      out_.warn("other VMs write to " + file + ", too", "here it would be this VM's alone");
+      out_.warn("other VMs also write to " + file, "the imported disk will not be shared");
     out_.disks.push_back({.slot = as_utf8(slot), .file = {.names = {file}}});
   }
 

@@ -31,7 +31,7 @@ std::string_view text_in(pugi::xml_node node, std::string_view name) {
 std::vector<pugi::xml_node> all_below(pugi::xml_node node, std::string_view names) {
   const auto wanted = split(names, ' ');
   std::vector<pugi::xml_node> out;
-  (void)node.find_node([&](pugi::xml_node one) {  // which does not recurse, however deep it goes
+  (void)node.find_node([&](pugi::xml_node one) {  // iterative, so deep nesting is safe
     if (std::ranges::count(wanted, name_of(one)) != 0) out.push_back(one);
     return false;
   });
@@ -47,16 +47,16 @@ tl::expected<description, error> read_xml(const std::string& text) {
       text.data(), text.size(), pugi::parse_default | pugi::parse_doctype, pugi::encoding_utf8);
   if (!parsed) {
     const auto before = std::string_view{text}.substr(0, static_cast<std::size_t>(parsed.offset));
-    return no("is damaged in line " + std::to_string(std::ranges::count(before, '\n') + 1) + ": " +
-              lower(parsed.description()));
+    return no("has a syntax error in line " + std::to_string(std::ranges::count(before, '\n') + 1) +
+              ": " + lower(parsed.description()));
   }
   if (document.find_child([](pugi::xml_node one) { return one.type() == pugi::node_doctype; }))
-    return no("has a DOCTYPE, by which XML can name other files",
-              "no hypervisor writes one: remove it, and the entities that it declares");
+    return no("has a DOCTYPE, which is not allowed because it can refer to other files",
+              "hypervisors do not write a DOCTYPE: remove it and the entities that it declares");
   const auto root = document.document_element();
   if (name_of(root) == "Envelope") return read_ovf(root);
   if (name_of(root) == "domain") return read_libvirt(root);
-  return no("is XML, but neither an OVF nor a domain of libvirt");
+  return no("is XML, but neither an OVF descriptor nor a libvirt domain");
 }
 
 }  // namespace blixard::imports

@@ -1,7 +1,7 @@
-// XML by local names: exporters choose their prefixes as they like (INTERNAL).
+// INTERNAL: XML access by local name, because exporters choose arbitrary namespace prefixes.
 //
-// pugixml fetches nothing and expands no entities of a document's own. One that declares any would
-// be misread, and is refused.
+// pugixml fetches no external resources and does not expand entities that a document declares. Such
+// a document would be misread, so it is rejected.
 #pragma once
 
 #include <pugixml.hpp>
@@ -13,13 +13,13 @@
 namespace blixard::imports {
 
 [[nodiscard]] std::string_view name_of(pugi::xml_node node);
-/// Empty where there is none.
+/// Returns an empty string if the attribute is absent.
 [[nodiscard]] std::string_view attribute(pugi::xml_node node, std::string_view name);
-/// The first of that name; a null node where there is none.
+/// Returns the first child with that name, or a null node.
 [[nodiscard]] pugi::xml_node child(pugi::xml_node node, std::string_view name);
-/// Of that child, trimmed.
+/// Returns the trimmed text of the child `name`.
 [[nodiscard]] std::string_view text_in(pugi::xml_node node, std::string_view name);
-/// Elements at any depth, in order. `names` has blanks between them.
+/// Returns the matching descendants in document order. `names` is a space-separated list.
 [[nodiscard]] std::vector<pugi::xml_node> all_below(pugi::xml_node node, std::string_view names);
 
 [[nodiscard]] tl::expected<description, error> read_ovf(pugi::xml_node envelope);
