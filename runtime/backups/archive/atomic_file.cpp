@@ -17,7 +17,7 @@ namespace {
 tl::unexpected<error> file_error(const char* what, const std::string& path) {
   const int why = errno;
   auto out = system_error(std::string("cannot ") + what + " " + path, why);
-  // What else is in the way is for who gave the path to see to.
+  // Any other error is a problem with the path that the user has given.
   if (out.code != errc::disk_full && out.code != errc::not_found) out.code = errc::invalid_argument;
   return tl::unexpected(std::move(out));
 }
@@ -35,12 +35,12 @@ atomic_file::done atomic_file::begin() {
     if (::flock(fd_.get(), LOCK_EX | LOCK_NB) == 0) continue;
     fd_.reset();
     return tl::unexpected(make_error(errc::conflict, "another backup is being written to " + path_,
-                                     "wait for it, or take another file"));
+                                     "wait for it to finish, or choose another file"));
   } while (!is_there());
   return ::ftruncate(fd_.get(), 0) == 0 ? done{} : done{file_error("write", temporary_)};
 }
 
-/// Whoever held the lock may have placed or removed that file since it was opened here.
+/// The previous lock holder may have renamed or removed the file after this process opened it.
 bool atomic_file::is_there() const {
   struct stat ours {};
   struct stat named {};
@@ -77,7 +77,7 @@ tl::expected<std::size_t, error> atomic_file::read(std::uint64_t offset,
 }
 
 atomic_file::done atomic_file::appear() {
-  if (std::rename(temporary_.c_str(), path_.c_str()) != 0) return file_error("make", path_);
+  if (std::rename(temporary_.c_str(), path_.c_str()) != 0) return file_error("create", path_);
   fd_.reset();
   return {};
 }

@@ -1,6 +1,7 @@
-// A file that appears when it is whole and durable, in the place of a former one. Until then it is
-// PATH.tmp, which one process at a time writes; nothing is left of one that was given up, but where
-// the process was killed or its host went (remove_abandoned).
+// Writes a file atomically: it replaces any previous file only when it is complete and durable.
+// Until then the data is in PATH.tmp, which is locked so that only one process writes it. An
+// unfinished file is removed, unless the process is killed or the host crashes (see
+// remove_abandoned).
 #pragma once
 
 #include <sys/types.h>
@@ -21,8 +22,8 @@ class atomic_file {
  public:
   using done = tl::expected<void, error>;
 
-  /// `mode`: who may read it, as of open(2). `temporary`: what it is until then, in the same
-  /// folder; empty: PATH.tmp.
+  /// `mode` is the permission mode, as for open(2). `temporary` is the path to write to, which must
+  /// be in the same directory; empty means PATH.tmp.
   explicit atomic_file(std::string path, mode_t mode = 0640, std::string temporary = {})
       : path_(std::move(path)),
         temporary_(temporary.empty() ? path_ + ".tmp" : std::move(temporary)),
@@ -31,18 +32,18 @@ class atomic_file {
   atomic_file(const atomic_file&) = delete;
   atomic_file& operator=(const atomic_file&) = delete;
 
-  /// Errors: conflict, where another process is at it; as of all, disk_full, not_found,
-  /// invalid_argument.
+  /// Creates and locks the temporary file. Returns errc::conflict if another process is writing it.
+  /// All methods can fail with disk_full, not_found or invalid_argument.
   [[nodiscard]] done begin();
   [[nodiscard]] done write(std::uint64_t offset, std::string_view bytes);
-  /// What was written there. Less than asked for: there is no more.
+  /// Reads back written data. Returns fewer bytes than requested at the end of the file.
   [[nodiscard]] tl::expected<std::size_t, error> read(std::uint64_t offset,
                                                       std::span<char> into) const;
-  /// All of it is written, and stays after a power cut.
+  /// Syncs the file, so that its content survives a power failure.
   [[nodiscard]] done end();
-  /// It has its name, though a power cut may undo that. @pre end()
+  /// Renames the file to its final name. A power failure may undo the rename. @pre end()
   [[nodiscard]] done appear();
-  /// The same for good.
+  /// Like appear(), but also syncs the directory to make the rename durable.
   [[nodiscard]] done place();
 
  private:
@@ -51,10 +52,11 @@ class atomic_file {
   const std::string path_;
   const std::string temporary_;
   const mode_t mode_;
-  unique_fd fd_;  // none: not begun, or placed
+  unique_fd fd_;  // closed before begin() and after the rename
 };
 
-/// Removes the files in the folder whose names are `ours` and that no process writes any more.
+/// Removes the files in `directory` whose names match `ours` and that no process is writing any
+/// more.
 void remove_abandoned(const std::string& directory,
                       const std::function<bool(const std::string& name)>& ours);
 

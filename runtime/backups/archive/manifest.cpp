@@ -28,13 +28,14 @@ std::string in_directory_of(const std::string& file, const std::string& name) {
   return (fs::path(file).parent_path() / name).string();
 }
 
-/// web-data.qcow2: another VM's backup could have that name, too.
+/// Returns the name that the first releases used, web-data.qcow2, which can collide with another
+/// VM's backup.
 std::string path_of_first_releases(const std::string& file, const std::string& disk) {
   const fs::path own(file);
   return in_directory_of(file, own.stem().string() + "-" + disk + own.extension().string());
 }
 
-// ---------------------------------------------------------------- to text
+// ---------------------------------------------------------------- serialising
 
 json manifest_json(const manifest::file& f) {
   return {{"disk", fs::path(f.path).filename().string()},
@@ -48,9 +49,9 @@ json manifest_json(const pb::Nic& nic) {
   return {{"network", nic.network()}, {"address", nic.address()}, {"mac", hex_of(nic.mac(), ":")}};
 }
 
-// ---------------------------------------------------------------- from text
+// ---------------------------------------------------------------- parsing
 
-/// The ordered kind looks through all keys for each new one.
+/// Parse with the unordered type, because ordered_json searches all keys for each insertion.
 using unordered = nlohmann::json;
 
 std::string text_at(const unordered& j, const char* key) {
@@ -84,7 +85,7 @@ manifest::file file_in(const unordered& j, std::string path, std::string disk) {
           .sha256 = bytes_of_hex(text_at(j, "sha256"))};
 }
 
-/// Beside FILE as that is called now, or else as it was called then.
+/// Locates an attached disk by FILE's current name, or else by the name recorded in the manifest.
 manifest::file attached_in(const unordered& j, const std::string& own, const std::string& disk) {
   auto out = file_in(j, path_of_first_releases(own, disk), disk);
   if (out.id == 0) return out;
@@ -109,9 +110,9 @@ pb::Restored machine_in(const unordered& j) {
   return out;
 }
 
-// ---------------------------------------------------------------- the files
+// ---------------------------------------------------------------- checking files
 
-/// A backup of the first releases may have lost a disk to another VM's.
+/// In a backup from the first releases, another VM's backup may have overwritten an attached disk.
 tl::expected<void, error> check_file_name(const manifest::file& f) {
   if (f.id != 0 || f.disk.empty() || ::access(manifest_of(f.path).c_str(), F_OK) != 0) return {};
   return unusable_backup(
@@ -127,19 +128,18 @@ tl::expected<void, error> check_file(const manifest::file& f) {
   if (!first) return tl::unexpected(first.error());
   const auto head = qcow2_head_of(*first);
   if (!head)
-    return unusable_backup(
-        f.path + " is not a disk backup",
-        "`backup create VM FILE` makes one; `image add NAME FILE` takes other disks");
+    return unusable_backup(f.path + " is not a disk backup",
+                           "create a backup with `backup create VM FILE`; import other disks with "
+                           "`image add NAME FILE`");
   if (f.id != head->id || (f.disk_bytes != 0 && f.disk_bytes != head->disk_bytes))
     return unusable_backup(
         f.path + " and its manifest belong to different backups",
-        "the two were made, or copied, at different times: use files of the same "
-        "backup",
+        "they were created or copied at different times: use files from the same backup",
         errc::conflict);
   const auto size = static_cast<std::uint64_t>(info.st_size);
   if (f.bytes == 0 || f.bytes == size) return check_file_name(f);
-  return unusable_backup(f.path + " has " + std::to_string(size) + " bytes, and had " +
-                             std::to_string(f.bytes) + " when it was made",
+  return unusable_backup(f.path + " has " + std::to_string(size) + " bytes, but had " +
+                             std::to_string(f.bytes) + " when it was created",
                          "it is incomplete: copy it again", errc::conflict);
 }
 
@@ -188,7 +188,7 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
                            "`image add NAME FILE` imports only the disk", errc::not_found);
   manifest out;
   google::protobuf::util::JsonParseOptions how;
-  how.ignore_unknown_fields = true;  // of a newer program
+  how.ignore_unknown_fields = true;  // a newer release may have added fields
   if (!google::protobuf::util::JsonStringToMessage(j["spec"].dump(), &out.spec, how).ok())
     return unusable_backup(manifest_of(path) + " does not describe a VM");
   out.had = machine_in(j);

@@ -9,12 +9,12 @@ namespace blixard::archive {
 namespace {
 
 constexpr std::uint64_t cluster = qcow2_file::cluster_bytes;
-constexpr std::uint64_t entries = cluster / 8;  // of a table
-constexpr std::uint64_t counts = cluster / 2;   // of a refcount block: 16 bits each
+constexpr std::uint64_t entries = cluster / 8;  // per table cluster
+constexpr std::uint64_t counts = cluster / 2;   // 16-bit refcounts per refcount block
 constexpr std::string_view magic = "QFI\xfb";
 constexpr std::size_t header_bytes = 104;
 constexpr std::uint64_t our_extension = 0x426c6978;           // "Blix"
-constexpr std::uint64_t only_here = std::uint64_t{1} << 63U;  // QCOW_OFLAG_COPIED: one use
+constexpr std::uint64_t only_here = std::uint64_t{1} << 63U;  // QCOW_OFLAG_COPIED: refcount is 1
 
 std::uint64_t parts(std::uint64_t n, std::uint64_t size) { return (n + size - 1) / size; }
 
@@ -42,7 +42,7 @@ struct header_info {
   std::uint64_t disk_bytes = 0;
   std::uint64_t id = 0;
   std::uint64_t first_at = 0;   // cluster of the L1 table
-  std::uint64_t counts_at = 0;  // of the refcount table
+  std::uint64_t counts_at = 0;  // cluster of the refcount table
   std::uint64_t counts_clusters = 0;
 };
 
@@ -59,21 +59,22 @@ std::string header_of(const header_info& at) {
   append_big_endian(header, at.first_at * cluster, 8);
   append_big_endian(header, at.counts_at * cluster, 8);
   append_big_endian(header, at.counts_clusters, 4);
-  append_big_endian(header, 0, 4);  // no snapshots inside
+  append_big_endian(header, 0, 4);  // no internal snapshots
   append_big_endian(header, 0, 8);
   append_big_endian(header, 0, 8);  // no features
   append_big_endian(header, 0, 8);
   append_big_endian(header, 0, 8);
-  append_big_endian(header, 4, 4);  // counts of 2^4 bits
+  append_big_endian(header, 4, 4);  // refcount_order: 16-bit refcounts
   append_big_endian(header, header_bytes, 4);
   append_big_endian(header, our_extension, 4);
   append_big_endian(header, sizeof at.id, 4);
   append_big_endian(header, at.id, sizeof at.id);
-  header.resize(cluster);  // zeroes end the extensions
+  header.resize(cluster);  // zeroes terminate the extensions
   return header;
 }
 
-/// Every cluster of the file is used once, those of the counts themselves included.
+/// Computes the size of the refcount structures. Every cluster has refcount 1, including the
+/// clusters of these structures.
 struct refcounts {
   explicit refcounts(std::uint64_t other_clusters) {
     for (std::uint64_t before = UINT64_MAX; before != blocks;) {
@@ -85,7 +86,7 @@ struct refcounts {
   }
   std::uint64_t blocks = 0;
   std::uint64_t table_clusters = 0;
-  std::uint64_t all = 0;  // clusters of the file
+  std::uint64_t all = 0;  // total clusters in the file
 };
 
 std::string refcount_block(std::uint64_t block, std::uint64_t all) {
@@ -95,7 +96,7 @@ std::string refcount_block(std::uint64_t block, std::uint64_t all) {
   return bytes;
 }
 
-/// Cluster `n` of a table whose entries are entry_of(place), asked for in ascending order.
+/// Builds cluster `n` of a table. Calls entry_of(index) for each entry, in ascending order.
 template <class Entry>
 std::string part_of_table(std::uint64_t n, const Entry& entry_of) {
   std::string bytes;
@@ -168,7 +169,7 @@ qcow2_file::done qcow2_file::end(std::uint64_t disk_bytes) {
   return file_.end();
 }
 
-// ---------------------------------------------------------------- from its first byte on
+// ---------------------------------------------------------------- sequential layout
 
 void qcow2_layout::add_data(std::uint64_t begin, std::uint64_t end) {
   join({begin / cluster, parts(std::min(end, disk_bytes_), cluster)});
@@ -229,7 +230,7 @@ std::optional<qcow2_head> qcow2_head_of(std::string_view first) {
   constexpr std::size_t header_bytes_at = 100;
   if (!first.starts_with(magic) || first.size() < header_bytes) return std::nullopt;
   qcow2_head out{.disk_bytes = big_endian(first, disk_bytes_at, 8)};
-  if (big_endian(first, 4, 4) < 3) return out;  // without extensions
+  if (big_endian(first, 4, 4) < 3) return out;  // version 2 has no extension of ours
   for (std::size_t at = big_endian(first, header_bytes_at, 4); at + 8 <= first.size();) {
     const auto kind = big_endian(first, at, 4);
     const auto size = big_endian(first, at + 4, 4);

@@ -1,7 +1,9 @@
-// Writes a disk as an ordinary qcow2 file, in one go from its beginning to its end: clusters of
-// data as they come, behind them the tables that say where they are, last the header. Zeroes take
-// no space. (docs/interop/qcow2.txt of QEMU) A number of ours stands in an extension of the header,
-// which others pass over: by its first bytes one file is told from another.
+// Writes a disk as a standard qcow2 file in a single pass: first the data clusters as they arrive,
+// then the tables that map them, and finally the header. Zero clusters take no space. See
+// docs/interop/qcow2.txt in QEMU.
+//
+// A header extension, which other programs ignore, holds an id that identifies the file from its
+// first bytes.
 #pragma once
 
 #include <cstdint>
@@ -22,19 +24,20 @@ class qcow2_file {
   static constexpr std::uint64_t cluster_bytes = 64 * 1024;
   using done = atomic_file::done;
 
-  /// `id`: that number. `temporary`: as atomic_file's.
+  /// `id` goes into the header extension. `temporary` is as for atomic_file.
   explicit qcow2_file(std::string path, std::uint64_t id = 0, std::string temporary = {})
       : file_(std::move(path), 0640, std::move(temporary)), id_(id) {}
 
-  /// Errors of this and what follows: atomic_file's.
+  /// This and the following methods return the errors of atomic_file.
   [[nodiscard]] done begin() { return file_.begin(); }
-  /// What the disk has at `offset`, in whole clusters but for its end.
-  /// @pre Offsets are multiples of cluster_bytes, and each cluster comes once.
+  /// Writes disk data at `offset`. `data` consists of whole clusters, except at the end of the
+  /// disk.
+  /// @pre Offsets are multiples of cluster_bytes, and each cluster is written only once.
   [[nodiscard]] done put(std::uint64_t offset, std::string_view data);
-  /// `disk_bytes`: of the disk. Then it is whole, and can be placed.
+  /// Completes the file for a disk of `disk_bytes`. The file can then be renamed into place.
   [[nodiscard]] done end(std::uint64_t disk_bytes);
   [[nodiscard]] atomic_file& file() noexcept { return file_; }
-  /// After end(): of the file.
+  /// Returns the file size. Valid after end().
   [[nodiscard]] std::uint64_t bytes() const noexcept { return next_ * cluster_bytes; }
 
  private:
@@ -44,17 +47,17 @@ class qcow2_file {
 
   atomic_file file_;
   const std::uint64_t id_;
-  std::uint64_t next_ = 1;  // cluster of the file; the header has the first
-  std::map<std::uint64_t, std::vector<std::uint64_t>> tables_;  // L2, by place in L1
+  std::uint64_t next_ = 1;  // next free cluster; cluster 0 is the header
+  std::map<std::uint64_t, std::vector<std::uint64_t>> tables_;  // L2 tables by L1 index
 };
 
-/// Such a file for who cannot go back in it: its header and all tables, then the data. So it must
-/// be known beforehand where the disk has any.
+/// The layout of the same format for an output that cannot seek: the header and all tables come
+/// first, then the data. The disk's allocated ranges must therefore be known in advance.
 class qcow2_layout {
  public:
-  /// Beyond it the smallest holes between runs count as data, too.
+  /// Above this number of runs, the smallest holes between them are treated as data.
   static constexpr std::size_t runs_max = 65'536;
-  /// Clusters of the disk.
+  /// A range of disk clusters.
   struct run {
     std::uint64_t begin = 0;
     std::uint64_t end = 0;
@@ -62,15 +65,16 @@ class qcow2_layout {
 
   qcow2_layout(std::uint64_t disk_bytes, std::uint64_t id) : disk_bytes_(disk_bytes), id_(id) {}
 
-  /// These bytes of the disk are no hole. @pre Ascending, and before close().
+  /// Marks a byte range of the disk as data. @pre Ranges are ascending, and close() has not been
+  /// called.
   void add_data(std::uint64_t begin, std::uint64_t end);
   void close();
 
-  // After close().
+  // The methods below are valid after close().
   [[nodiscard]] std::uint64_t bytes() const noexcept { return all_ * qcow2_file::cluster_bytes; }
-  /// The file begins with these, a cluster at a time; empty: that was all.
+  /// Returns the next cluster of the header and tables, or an empty string after the last one.
   [[nodiscard]] std::string next_of_head();
-  /// It goes on with these, whole and one after the other.
+  /// Returns the runs whose clusters follow the tables, complete and in this order.
   [[nodiscard]] const std::vector<run>& runs() const noexcept { return runs_; }
 
  private:
@@ -79,27 +83,27 @@ class qcow2_layout {
   std::uint64_t disk_bytes_;
   std::uint64_t id_;
   std::vector<run> runs_;
-  std::uint64_t gap_max_ = 0;          // clusters between two runs that make them one
-  std::vector<std::uint64_t> tables_;  // L2, by their places in L1
-  // Clusters of the file; L1 begins at 1.
+  std::uint64_t gap_max_ = 0;          // runs at most this many clusters apart are merged
+  std::vector<std::uint64_t> tables_;  // the L1 indexes that have an L2 table
+  // Cluster numbers in the file. The L1 table starts at cluster 1.
   std::uint64_t counts_at_ = 0;
   std::uint64_t blocks_at_ = 0;
   std::uint64_t tables_at_ = 0;
   std::uint64_t data_at_ = 0;
   std::uint64_t all_ = 0;
-  // How far the head is.
+  // The position of next_of_head().
   std::uint64_t next_ = 0;
-  std::uint64_t placed_ = 0;  // the next cluster of data that a table gives out
+  std::uint64_t placed_ = 0;  // the next data cluster to assign in an L2 table
   std::size_t run_ = 0;
 };
 
-/// What the first bytes of such a file say, of ours or not.
+/// Information from the header of any qcow2 file.
 struct qcow2_head {
   static constexpr std::size_t bytes = 4096;
   std::uint64_t disk_bytes = 0;
-  std::uint64_t id = 0;  // 0: it has none
+  std::uint64_t id = 0;  // 0 if the file has no id extension
 };
-/// Nothing: it is another file.
+/// Returns nullopt if the bytes are not a qcow2 header.
 [[nodiscard]] std::optional<qcow2_head> qcow2_head_of(std::string_view first_bytes);
 
 }  // namespace blixard::archive

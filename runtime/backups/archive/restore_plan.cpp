@@ -13,7 +13,7 @@
 namespace blixard::archive {
 namespace {
 
-/// The addresses that somebody gives take the place of those that it had.
+/// Replaces the VM's original addresses with those that the user has specified.
 tl::expected<void, error> take_addresses(const pb::RestoreWishes& wishes, pb::VmCreate& create) {
   if (wishes.addresses().empty()) return {};
   auto& spec = *create.mutable_spec();
@@ -38,7 +38,7 @@ void take_ports(const pb::RestoreWishes& wishes, pb::VmCreate& create) {
   create.mutable_restored()->add_insists(pb::VmSpec::kPortsFieldNumber);
 }
 
-// ---------------------------------------------------------------- what it does without
+// ---------------------------------------------------------------- settings that are not restored
 
 template <class Wanted, class Given, class Same, class Name>
 void add_missing(name_list& to, const Wanted& wanted, const Given& given, Same&& same,
@@ -48,7 +48,8 @@ void add_missing(name_list& to, const Wanted& wanted, const Given& given, Same&&
       to.add(name(one));
 }
 
-/// What others have by now, as a note; empty: nothing. `is`: the VM as it will be.
+/// Returns a note on the resources that are no longer available, or an empty string. `is` is the VM
+/// as it will be created.
 std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
   const auto& spec = wanted.spec();
   name_list lost;
@@ -86,18 +87,19 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
         [](const auto& nic) { return "address " + nic.address(); });
   };
   if (!insists) add_moved(wanted.restored().nics());
-  if (!insists && wanted.restored().nics().empty()) add_moved(spec.nics());  // an older backup
+  // Backups from older releases have the addresses only in the spec.
+  if (!insists && wanted.restored().nics().empty()) add_moved(spec.nics());
   if (!moved.empty())
     out += std::string{out.empty() ? "" : "; "} + "another VM now has its " + moved.text() +
            ": it gets a new one";
   if (!spec.first_boot().user_data().empty() && is.spec().first_boot().user_data().empty())
     out += std::string{out.empty() ? "" : "; "} +
-           "it is a new machine, separate from the original VM, " +
+           "the restored VM is a new machine, separate from the original, " +
            "and its user data is not run again";
   return out;
 }
 
-/// Of the disks that cannot have their names.
+/// Adds a note for each disk whose name is already taken.
 void add_renamed(std::string& note, const pb::Image& image, const pb::Vm& is) {
   for (int i = 1; i < image.files_size() && i < is.disks_size(); ++i)
     if (const auto& wanted = image.files(i).disk(); is.disks(i).name() != wanted)
@@ -105,11 +107,11 @@ void add_renamed(std::string& note, const pb::Image& image, const pb::Vm& is) {
               " is taken: the restored disk is called " + is.disks(i).name();
 }
 
-/// The number may be that of another node in this cluster, or of none.
+/// Pinning is dropped, because the node id may mean another node, or none, in this cluster.
 void add_unpinned(std::string& note, const pb::VmSpec& had) {
   if (had.placement().node() == 0) return;
-  note += (note.empty() ? "" : "; ") + std::string{"it was pinned to node "} +
-          std::to_string(had.placement().node()) + ": now it may run on any node";
+  note += (note.empty() ? "" : "; ") + std::string{"the VM was pinned to node "} +
+          std::to_string(had.placement().node()) + ", but can now run on any node";
 }
 
 }  // namespace
@@ -143,7 +145,7 @@ pb::Image image_of(const manifest& m, const std::string& name, const std::string
     file.set_hash(f.sha256.size() == sha256::bytes ? f.sha256 : std::string(sha256::bytes, '?'));
     file.set_disk_bytes(f.disk_bytes);
     file.set_format("qcow2");
-    // Names of disks are one VM's: that of which this is a copy may be there.
+    // A copy under a new name gets new disk names, because the original VM may still exist.
     const bool is_nameless = f.disk.empty() || f.disk == firmware_disk_name;
     file.set_disk(is_nameless || !is_another ? f.disk : f.disk + "-" + vm);
   }
@@ -159,7 +161,8 @@ std::string what_differs(const manifest& m, const pb::VmCreate& wanted, const pb
   }
   add_unpinned(note, m.spec);
   if (is_job(m.spec))
-    note += (note.empty() ? "" : "; ") + std::string{"it had --ttl or --on-exit: now it stays"};
+    note += (note.empty() ? "" : "; ") +
+            std::string{"the VM had --ttl or --on-exit, but is no longer deleted automatically"};
   return note;
 }
 

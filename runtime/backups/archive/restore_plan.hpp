@@ -1,5 +1,6 @@
-// What a backup is to become again: a VM, and the image that its disks begin as. Pure. The same for
-// a file of this side (vm_restore.cpp) and for what a node fetches from a target (runtime/images).
+// Derives from a backup's manifest the VM to create and the image from which its disks are created.
+// Pure. Used both for local backup files (vm_restore.cpp) and for backups that a node fetches from
+// a target (runtime/images/job_restore.cpp).
 #pragma once
 
 #include <string>
@@ -11,15 +12,15 @@
 
 namespace blixard::archive {
 
-/// The VM that the backup is of, as it is to be now. Errors: invalid_argument.
+/// Returns the command that recreates the backup's VM with the user's overrides. Errors:
+/// invalid_argument.
 [[nodiscard]] tl::expected<pb::VmCreate, error> vm_of(const manifest& m,
                                                       const pb::RestoreWishes& wishes);
-/// What the disks become on the way, for the VM of that name: the cluster knows of such an image
-/// that it passes.
+/// Returns the temporary image (pb::Image.passing) that holds the disks for the VM named `vm`.
 [[nodiscard]] pb::Image image_of(const manifest& m, const std::string& name, const std::string& vm);
 
-/// What the VM had and cannot have again, as a note; empty: nothing. `is`: the VM as it will be;
-/// null: the cluster does not say.
+/// Returns a note on the settings that cannot be restored, or an empty string if there are none.
+/// `is` is the VM as it will be created, or null if the cluster did not return it.
 [[nodiscard]] std::string what_differs(const manifest& m, const pb::VmCreate& wanted,
                                        const pb::Image& image, const pb::Vm* is);
 

@@ -18,7 +18,7 @@ store catalog_of(const backup_target& target, const restic_options& options) {
   return {target, "clusters/catalog", options};
 }
 
-/// What it means that the catalog is missing.
+/// Rewords the failure for a missing catalog in terms of the target.
 failure of_target(failure f, const backup_target& target) {
   if (f.cause != problem::no_store) return f;
   const bool is_s3 = target.is == backup_target::kind::s3;
@@ -27,7 +27,8 @@ failure of_target(failure f, const backup_target& target) {
   return f;
 }
 
-/// Nothing: the tags are not ours. The path is TENANT/VM.ID or clusters/ID, and leads nowhere else.
+/// Parses a catalog entry. Returns nullopt unless its path has the form TENANT/VM.ID or
+/// clusters/ID, which also prevents path traversal.
 std::optional<pb::BackupStore> store_in(const tagged& entry, const backup_target& target) {
   const auto path = entry.value("store");
   const auto slash = path.find('/');
@@ -52,7 +53,7 @@ std::optional<pb::BackupStore> store_in(const tagged& entry, const backup_target
   return out;
 }
 
-/// `with_emptied`: also those that have lost their last backup.
+/// `with_emptied` includes the repositories whose last backup was deleted.
 tl::expected<std::vector<pb::BackupStore>, failure> stores_of(const backup_target& target,
                                                               bool with_emptied,
                                                               const restic_options& options) {
@@ -87,7 +88,7 @@ tl::expected<bool, failure> contact(const backup_target& target, bool may_create
   if (target.is == backup_target::kind::directory &&
       !std::filesystem::is_directory(target.path, unknown))
     return tl::unexpected(
-        failure{make_error(errc::not_found, "the folder " + target.path + " is not there",
+        failure{make_error(errc::not_found, "the directory " + target.path + " does not exist",
                            "mount it on every node, or create it"),
                 problem::no_store});
   return catalog.create().map([] { return true; });
@@ -120,7 +121,7 @@ tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_tar
     if (!found) {
       if (found.error().cause == problem::damaged)
         damage = found.error();
-      else if (found.error().cause != problem::no_store)  // named, and never made
+      else if (found.error().cause != problem::no_store)  // listed, but never created
         return tl::unexpected(found.error());
       continue;
     }
@@ -146,9 +147,10 @@ tl::expected<pb::StoredBackup, error> find_backup(const std::vector<pb::StoredBa
     return b.good() && was_taken(b, time);
   });
   if (it != all.rend()) return *it;
-  return tl::unexpected(make_error(
-      errc::not_found, time.empty() ? "there is no good backup" : "no good backup was taken then",
-      "see `backup list`"));
+  return tl::unexpected(
+      make_error(errc::not_found,
+                 time.empty() ? "there is no good backup" : "no good backup was taken at that time",
+                 "see `backup list`"));
 }
 
 }  // namespace blixard::backups

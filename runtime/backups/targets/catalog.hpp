@@ -1,9 +1,10 @@
-// Which stores a target has. restic lists no folders, so one store with a fixed name says it: a
-// snapshot for each store that got its first backup, or lost its last one.
+// Lists the repositories on a target. restic cannot list directories, so a repository with a fixed
+// name serves as the catalog. It gets a snapshot whenever a repository receives its first backup or
+// loses its last one.
 //
-// Clusters that share a target share its catalog. It is only added to, so nobody waits for another.
-// Only the first contact makes it, and no store is made before the catalog has named it: a folder
-// that is not mounted has none, and stays empty.
+// Clusters that share a target share its catalog. The catalog is append-only, so writers never wait
+// for each other. Only the first contact creates it, and a repository is created only after it is
+// listed there. An unmounted directory has no catalog, so nothing is written into it.
 #pragma once
 
 #include <string>
@@ -16,29 +17,33 @@
 
 namespace blixard::backups {
 
-/// Whether the target takes files and opens with its secrets. True: it has become one just now.
+/// Checks that the target is writable with its secrets. Returns true if the catalog was created by
+/// this call.
 [[nodiscard]] tl::expected<bool, failure> contact(const backup_target& target, bool may_create,
                                                   const restic_options& options);
 
-/// Of `which`: path, tenant, vm, cluster; since_ms is now.
+/// Records in the catalog whether the repository `which` has backups. Stores its path and cluster,
+/// with the current time as since_ms.
 [[nodiscard]] store::done announce(const backup_target& target, const pb::BackupStore& which,
                                    bool has_backups, const restic_options& options);
 
-/// Those with backups, by their paths.
+/// Returns the repositories that have backups, sorted by path.
 [[nodiscard]] tl::expected<std::vector<pb::BackupStore>, failure> list_stores(
     const backup_target& target, const restic_options& options);
 
-/// Of all VMs that had this name, in whichever cluster; oldest first. Without tenant and VM: of the
-/// states of clusters. A store that is damaged is left out, unless no other has a backup. One that
-/// the catalog calls emptied is read all the same: a run may have written to it at that moment.
+/// Returns the backups of all VMs that ever had this name, in any cluster, oldest first. With an
+/// empty tenant and VM, returns the backups of cluster states. A damaged repository is skipped, and
+/// is an error only if no other one has a backup. A repository that is marked as emptied is still
+/// read, because a run may have written to it at the same time.
 [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(
     const backup_target& target, std::string_view tenant, std::string_view vm,
     const restic_options& options);
 
-/// Whether its time in UTC begins so: "2026-12-26", "2026-12-26T02:00", "2026-12-26 02:00:07Z".
+/// Returns true if the backup's UTC time starts with `time`: "2026-12-26", "2026-12-26T02:00" or
+/// "2026-12-26 02:00:07Z".
 [[nodiscard]] bool was_taken(const pb::StoredBackup& backup, std::string_view time);
-/// The newest good one of those that were taken then; any time where `time` is empty. `all`: oldest
-/// first. Errors: not_found.
+/// Returns the newest good backup that matches `time`; an empty `time` matches all. `all` must be
+/// sorted oldest first. Errors: not_found.
 [[nodiscard]] tl::expected<pb::StoredBackup, error> find_backup(
     const std::vector<pb::StoredBackup>& all, std::string_view time);
 

@@ -62,7 +62,8 @@ tl::expected<std::string, error> fingerprint_of(const std::string& path,
     const auto got = ::pread(fd.get(), block.data(), length, at);
     if (got != static_cast<ssize_t>(length))
       return tl::unexpected(system_error("cannot read " + path, got < 0 ? errno : EIO));
-    if (goes_on && !goes_on()) return tl::unexpected(make_error(errc::cancelled, "it was stopped"));
+    if (goes_on && !goes_on())
+      return tl::unexpected(make_error(errc::cancelled, "the backup was stopped"));
     const std::string_view bytes{block.data(), length};
     if (zeroes.starts_with(bytes)) continue;
     add_number(at);

@@ -1,14 +1,14 @@
-// A disk of a snapshot becomes the file that restic stores: a qcow2, since restic would read a hole
-// as it reads data.
+// Converts a snapshot's disk into the file that restic stores. The format is qcow2, because restic
+// reads holes as if they were data.
 //
-// Packing a disk, and restic's reading of it, are most of a run's work. Both are spared where the
-// disk is byte for byte what the last good backup has:
+// Converting a disk and having restic read it are most of the work of a run. Both are skipped if
+// the disk is identical to the one in the last good backup:
 //
-//   raw ─► fingerprint ─┬─ another one ─► qemu-img ─► a file with the time of this run
-//                       └─ the same ─► a stand-in: a hole with the former file's size and time
+//   raw ─► fingerprint ─┬─ changed ───► qemu-img ─► a file with the time of this run
+//                       └─ unchanged ─► a placeholder: a hole with the old file's size and time
 //
-// restic takes the content of such a file from the former backup, unread. If it read a stand-in
-// after all, it would store zeroes: its caller has to count what it has left unread.
+// restic takes the content of a placeholder from the previous backup without reading it. If it did
+// read one, it would store zeroes, so the caller must check how many files restic left unread.
 #pragma once
 
 #include <cstdint>
@@ -21,8 +21,8 @@
 
 namespace blixard::backups {
 
-/// The sha256 of a raw disk's size and of each block that is not all zeroes, with its place. Holes
-/// cost nothing, and make no difference.
+/// Returns the sha256 over a raw disk's size and over each non-zero block with its offset. Holes
+/// are skipped and hash the same as zeroes.
 [[nodiscard]] tl::expected<std::string, error> fingerprint_of(const std::string& path,
                                                               const std::function<bool()>& goes_on);
 
@@ -30,16 +30,18 @@ struct packing {
   std::string raw;
   std::string to;
   std::int64_t now_ms = 0;
-  /// The same disk in the last good backup; null: there is none. @pre It is older than `now_ms`.
+  /// The same disk in the last good backup, or null if there is none. @pre It is older than
+  /// `now_ms`.
   const pb::PackedDisk* former = nullptr;
-  /// Whether there is room for a second copy of that file.
+  /// Checks that there is enough free space for a second copy of the file.
   std::function<tl::expected<void, error>(const std::string& path)> has_room_for;
   std::function<bool()> goes_on;
 };
-/// Without a name. `to` is a stand-in if it was packed before `now_ms`.
+/// Writes `what.to`. The result's name is not set. The file is a placeholder if the result's
+/// packed_ms is before `now_ms`.
 [[nodiscard]] tl::expected<pb::PackedDisk, error> pack_disk(const packing& what);
 
-/// By that and by its size restic tells whether a file has changed.
+/// Sets the modification time, which restic compares, along with the size, to detect changes.
 [[nodiscard]] tl::expected<void, error> set_modified(const std::string& path, std::int64_t unix_ms);
 
 }  // namespace blixard::backups

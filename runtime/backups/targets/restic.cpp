@@ -27,13 +27,13 @@ using namespace std::chrono_literals;
 using steady = std::chrono::steady_clock;
 
 constexpr int look_every_ms = 100;
-constexpr std::size_t errors_max_bytes = 64 * std::size_t{1024};  // the first ones count
+constexpr std::size_t errors_max_bytes = 64 * std::size_t{1024};  // later output is discarded
 constexpr auto tell_every = 250ms;
 constexpr auto cleans_up_within = 3s;
-/// What waits for a dead NFS server may not even die.
+/// A process that waits for an unreachable NFS server may survive even SIGKILL.
 constexpr auto dies_within = 5s;
 
-/// Its descriptors.
+/// The file descriptors that restic inherits.
 enum slot : std::uint8_t {
   in,
   out,
@@ -49,7 +49,7 @@ enum slot : std::uint8_t {
 
 std::string path_of(slot s) { return "/dev/fd/" + std::to_string(s); }
 
-/// Not a pipe: it can be read twice, and `ssh` does that.
+/// Returns a memfd with `text`. A pipe would not work, because `ssh` reads its files twice.
 unique_fd in_memory(const std::string& text) {
   unique_fd fd{::memfd_create("restic", MFD_CLOEXEC)};
   const bool is_there = fd && ::fchmod(fd.get(), 0600) == 0 &&
@@ -57,9 +57,9 @@ unique_fd in_memory(const std::string& text) {
   return is_there ? std::move(fd) : unique_fd{};
 }
 
-/// `ssh` closes what it inherits, so it reads the files of its parent, restic. It reads no settings
-/// and no keys of the user, and asks nobody. Its errors come to us directly: restic may exit before
-/// it has passed them on.
+/// Returns the ssh command for SFTP. `ssh` closes inherited descriptors, so it opens those of its
+/// parent, restic. It ignores the user's configuration and keys, and never prompts. Its errors go
+/// directly to our pipe, because restic may exit before relaying them.
 std::string ssh_command(const backup_target& t) {
   const auto of_restic = [](slot s) { return "/proc/$PPID/fd/" + std::to_string(s); };
   auto host = t.host;
@@ -73,14 +73,15 @@ std::string ssh_command(const backup_target& t) {
          of_restic(err) + "'";
 }
 
-/// Seconds, as `read -t` takes them. With 0 it would not read.
+/// Formats the remaining lease in seconds for `read -t`. The value is never 0, which would make
+/// `read` return without reading.
 std::string lease_text(const restic_options& options) {
   const auto left = std::clamp<std::chrono::milliseconds>(options.lease_left(), 1ms, 1h).count();
   return std::to_string(left / 1000) + "." + std::to_string(1000 + left % 1000).substr(1);
 }
 
-/// The watchdog is there before the program is. It ends their group of processes when it hears
-/// nothing in time, and when we hang up.
+/// Returns a command prefix that starts the watchdog before restic. The watchdog kills the process
+/// group if the next lease update is late or the pipe is closed.
 std::vector<std::string> watchdog_before(const restic_options& options) {
   const auto fd = std::to_string(lease);
   return {find_program("bash"), "--norc", "-c",
@@ -100,7 +101,7 @@ std::vector<std::string> arguments(const backup_target& t, const std::string& pa
   if (t.is == backup_target::kind::s3) {
     if (!t.region.empty()) add("-o", "s3.region=" + t.region);
     if (!t.authority.empty()) add("--cacert", path_of(authority));
-    add("-o", "s3.layout=default");  // it would look, in three requests
+    add("-o", "s3.layout=default");  // saves three requests for detection
   }
   if (options.upload_kib != 0) add("--limit-upload", std::to_string(options.upload_kib));
   all.insert(all.end(), call.words.begin(), call.words.end());
@@ -110,7 +111,7 @@ std::vector<std::string> arguments(const backup_target& t, const std::string& pa
   return in_background(watched);
 }
 
-/// In a session of its own, without a terminal. 0: it was not started, see errno.
+/// Starts the program in a new session without a terminal. Returns 0 and sets errno on failure.
 pid_t start(const std::vector<std::string>& argv, const std::string& directory,
             const std::array<int, slots>& files) {
   const std::vector<std::string> environment{"PATH=/usr/bin:/bin", "LC_ALL=C.UTF-8", "GOMAXPROCS=1",
@@ -120,7 +121,7 @@ pid_t start(const std::vector<std::string>& argv, const std::string& directory,
   posix_spawnattr_t how;
   posix_spawn_file_actions_init(&actions);
   posix_spawnattr_init(&how);
-  std::array<unique_fd, slots> above;  // none is in the place of another
+  std::array<unique_fd, slots> above;  // duplicates above the slots, so dup2 overwrites none
   for (std::size_t i = 0; i < slots; ++i) {
     above[i] = unique_fd{::fcntl(files[i], F_DUPFD_CLOEXEC, int{slots})};
     posix_spawn_file_actions_adddup2(&actions, above[i].get(), static_cast<int>(i));
@@ -146,7 +147,7 @@ pid_t start(const std::vector<std::string>& argv, const std::string& directory,
   return failed == 0 ? pid : 0;
 }
 
-/// A restic that runs: hears it out, or ends it.
+/// A running restic process. Collects its output until it exits or has to be stopped.
 class child {
  public:
   child(pid_t pid, std::array<unique_fd, 2> heard, unique_fd watchdog, const restic_call& call,
@@ -157,7 +158,7 @@ class child {
         call_(call),
         options_(options) {}
 
-  /// The diagnosis is valid as long as this is.
+  /// The returned diagnosis refers to this object's buffers.
   tl::expected<std::string, diagnosis> wait() {
     while (!has_ended()) {
       if (!hear(look_every_ms) && !pipes_[1]) std::this_thread::sleep_for(2ms);
@@ -173,7 +174,7 @@ class child {
     if (WIFEXITED(*status_) && WEXITSTATUS(*status_) == 0) return output_ + line_;
     if (WIFSIGNALED(*status_))
       return tl::unexpected(
-          diagnosis{problem::other, "it was killed, by another process or for lack of memory"});
+          diagnosis{problem::other, "restic was killed by another process or for lack of memory"});
     return tl::unexpected(diagnose(errors_));
   }
 
@@ -183,7 +184,8 @@ class child {
     return status_.has_value();
   }
 
-  /// What does not fit into the pipe is lost, and the lease is shorter by that.
+  /// Sends the remaining lease time. If the pipe is full, the update is lost and the watchdog only
+  /// fires earlier.
   void tell_watchdog() {
     if (!options_.lease_left || steady::now() - told_ < tell_every) return;
     told_ = steady::now();
@@ -191,7 +193,7 @@ class child {
     [[maybe_unused]] const auto written = ::write(watchdog_.get(), line.data(), line.size());
   }
 
-  /// False: it has said nothing for so long.
+  /// Reads available output. Returns false if none arrived within `wait_ms`.
   bool hear(int wait_ms) {
     if (!pipes_[0] && !pipes_[1]) return false;
     std::array<pollfd, 2> on{{{pipes_[0].get(), POLLIN, 0}, {pipes_[1].get(), POLLIN, 0}}};
@@ -228,7 +230,7 @@ class child {
               status.value("total_bytes", std::uint64_t{0}));
   }
 
-  /// "[0:07] 12.50%  1 / 8 packs", without its time.
+  /// Takes a progress line such as "[0:07] 12.50%  1 / 8 packs", with the time removed.
   void take_bar(std::string bar) {
     if (bar != bar_) advanced_ = steady::now();
     bar_ = std::move(bar);
@@ -245,7 +247,7 @@ class child {
       advance(static_cast<std::uint64_t>(info.st_size), 0);
     const auto bytes = call_.output >= 0 ? done_ : output_.size() + line_.size();
     if (bytes <= call_.output_max_bytes) return std::nullopt;
-    return diagnosis{problem::other, "it gives more than was expected"};
+    return diagnosis{problem::other, "its output is larger than expected"};
   }
 
   std::optional<diagnosis> reason_to_end() {
@@ -257,7 +259,8 @@ class child {
     return found.cause == problem::other ? diagnosis{problem::stalled} : found;
   }
 
-  /// `may_clean_up`: it removes its lock first. Who has lost the right to write does not even that.
+  /// Stops restic. With `may_clean_up` it first gets time to remove its lock. A node that has lost
+  /// the right to write must not do even that.
   void end(bool may_clean_up) {
     const auto tell = [this](int signal, steady::duration timeout) {
       if (!has_ended()) ::kill(signal == SIGKILL ? -pid_ : pid_, signal);
@@ -269,13 +272,13 @@ class child {
   }
 
   const pid_t pid_;
-  std::array<unique_fd, 2> pipes_;  // its output and its errors, while they are open
+  std::array<unique_fd, 2> pipes_;  // stdout and stderr, while they are open
   unique_fd watchdog_;
   const restic_call& call_;
   const restic_options& options_;
   std::optional<int> status_;
   std::string output_;
-  std::string line_;  // that has begun
+  std::string line_;  // the current, incomplete line
   std::string errors_;
   std::string bar_;
   std::uint64_t done_ = 0;
@@ -328,7 +331,7 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
     return fail({problem::not_installed, "ssh"});
   if (target.is == backup_target::kind::s3 &&
       (target.access_key.empty() || target.secret_key.empty()))
-    return fail({problem::keys_refused});  // it would ask a cloud's metadata address
+    return fail({problem::keys_refused});  // restic would query the cloud metadata address
   if (options.goes_on && !options.goes_on()) return fail({problem::stopped});
   const std::array given{in_memory(call.input),
                          in_memory(target.passphrase),
@@ -339,13 +342,13 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
                          in_memory(target.known_hosts)};
   pipe_ends output;
   pipe_ends errors;
-  pipe_ends watchdog;  // its other end stays open here, so that no write raises SIGPIPE
+  pipe_ends watchdog;  // the read end stays open here, so writes never raise SIGPIPE
   (void)::fcntl(watchdog.said.get(), F_SETFL, O_NONBLOCK);
   const pid_t pid = start(arguments(target, path, call, options), call.directory,
                           {given[0].get(), call.output >= 0 ? call.output : output.said.get(),
                            errors.said.get(), given[1].get(), given[2].get(), given[3].get(),
                            given[4].get(), given[5].get(), watchdog.heard.get()});
-  if (pid == 0) return fail({problem::other, "it could not be started: " + system_text()});
+  if (pid == 0) return fail({problem::other, "restic could not be started: " + system_text()});
   output.said.reset();
   errors.said.reset();
   child running{pid,
@@ -353,9 +356,9 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
                 std::move(watchdog.said),
                 call,
                 options};
-  auto said = running.wait();
-  if (!said) return fail(said.error());
-  return std::move(*said);
+  auto result = running.wait();
+  if (!result) return fail(result.error());
+  return std::move(*result);
 }
 
 }  // namespace blixard::backups

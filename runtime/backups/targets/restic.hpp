@@ -1,13 +1,12 @@
-// One run of the program `restic` on one repository of a target.
+// Runs `restic` once on one repository of a target.
 //
-// It gets its secrets as files in memory that it inherits: they are in no argument, no variable and
-// on no disk. It has nothing else of this process, runs behind everything else on one processor,
-// and dies with the thread that started it. Whatever it says is taken for its cause
-// (restic_errors.hpp).
+// Secrets are passed as inherited in-memory files, so they never appear in arguments, in the
+// environment or on disk. restic inherits nothing else from this process. It runs at low priority
+// on one CPU, and is killed when the thread that started it exits. Its error output determines the
+// cause of a failure (restic_errors.hpp).
 //
-// A node that stands still cannot kill it. So one that works under a lease has a watchdog beside
-// it, which is told again and again how long the lease lasts, and kills it when that time has
-// passed.
+// A frozen node process cannot kill restic. Work under a lease therefore has a watchdog process,
+// which regularly receives the remaining lease time and kills restic when that time expires.
 #pragma once
 
 #include <chrono>
@@ -23,33 +22,34 @@
 namespace blixard::backups {
 
 struct restic_options {
-  /// Asked ten times a second; false kills it at once. Empty: it goes on.
+  /// Polled ten times a second; restic is killed immediately if it returns false. Optional.
   std::function<bool()> goes_on = {};
-  /// In bytes, while files are stored or fetched. `total` is 0 where it is not known.
+  /// Reports bytes while files are stored or fetched. `total` is 0 if it is unknown.
   std::function<void(std::uint64_t done, std::uint64_t total)> progress = {};
-  std::uint32_t upload_kib = 0;  // a second; 0: no limit
-  /// Of the node. Empty: it needs none.
+  std::uint32_t upload_kib = 0;  // KiB per second; 0 means unlimited
+  /// Returns the remaining time of the node's lease. Unset if the work needs no lease.
   std::function<std::chrono::milliseconds()> lease_left = {};
 };
 
 struct restic_call {
   std::vector<std::string> words;
-  /// It has failed when it shows no progress for so long.
+  /// The call fails if restic shows no progress for this long.
   std::chrono::seconds timeout{120};
-  std::string directory = {};  // that it works in
+  std::string directory = {};  // the working directory
   std::string input = {};
-  int output = -1;  // a file for its standard output; -1: that is returned
+  int output = -1;  // file descriptor for standard output; -1 returns the output
   std::uint64_t output_max_bytes = std::uint64_t{64} << 20U;
 };
 
-/// `argv` as a program that yields to all others, and is killed when the calling thread ends.
+/// Wraps `argv` so that the program runs at low priority and is killed when the calling thread
+/// exits.
 [[nodiscard]] std::vector<std::string> in_background(const std::vector<std::string>& argv);
 
-/// What `restic -r` takes for the repository `path` of the target.
+/// Returns the argument of `restic -r` for the repository `path` on the target.
 [[nodiscard]] std::string repository_of(const backup_target& target, const std::string& path);
 
-/// Its standard output, without the lines about its progress. Any exit code but 0 is a failure.
-/// Blocks.
+/// Runs restic and returns its standard output without the progress lines. Any exit code other than
+/// 0 is a failure. Blocks.
 [[nodiscard]] tl::expected<std::string, failure> run_restic(const backup_target& target,
                                                             const std::string& path,
                                                             const restic_call& call,

@@ -15,10 +15,10 @@ struct sign {
   problem cause;
 };
 
-// The first that is found counts. restic asks "Is there a repository?" whatever kept it from the
-// file `config`, and calls a store damaged of which it could not fetch a file: those come last.
+// The first match wins. The patterns for a missing or damaged repository come last, because restic
+// also prints those messages when it merely cannot fetch `config` or another file.
 constexpr auto signs = std::to_array<sign>({
-    {"restic-temp-pack", problem::other},  // it is /tmp that is full, and not the target
+    {"restic-temp-pack", problem::other},  // /tmp is full, not the target
     {"Host key verification failed", problem::unknown_server},
     {"x509: ", problem::unknown_server},
     {"Permission denied (publickey", problem::keys_refused},
@@ -56,7 +56,7 @@ constexpr auto signs = std::to_array<sign>({
 });
 
 std::string_view line_around(std::string_view text, std::size_t at) {
-  const auto begin = text.rfind('\n', at) + 1;  // 0 where there is none
+  const auto begin = text.rfind('\n', at) + 1;  // 0 if there is no earlier newline
   return text.substr(begin, text.find('\n', at) - begin);
 }
 
@@ -67,7 +67,7 @@ std::string fit_to_show(std::string_view said, const backup_target& target) {
          at = line.find(*secret, at + 3))
       line.replace(at, secret->size(), "***");
   std::erase_if(line, [](char c) { return c < ' ' || c > '~'; });
-  // The cause stands at the end.
+  // Keep the end of the line, which names the cause.
   return line.size() > quoted_max_bytes ? "..." + line.substr(line.size() - quoted_max_bytes)
                                         : line;
 }
@@ -80,36 +80,37 @@ error error_of(problem cause, const backup_target& target, const std::string& st
       return make_error(errc::unsupported, said + " is not installed on this host",
                         "apt-get install restic openssh-client");
     case problem::stopped:
-      return make_error(errc::cancelled, "the work on " + store + " was stopped");
+      return make_error(errc::cancelled, "the operation on " + store + " was stopped");
     case problem::stalled:
-      return make_error(errc::unavailable, it + " does not answer");
+      return make_error(errc::unavailable, it + " does not respond");
     case problem::unreachable:
       return make_error(errc::unavailable, it + " cannot be reached: " + said);
     case problem::unknown_server:
       return make_error(
           errc::invalid_state, "the server of " + target.url + " is not the expected one: " + said,
           target.is == backup_target::kind::sftp
-              ? "if its key has changed, put what `ssh-keyscan` prints into the secrets"
-              : "append the certificate of its authority to the secrets");
+              ? "if its host key has changed, put the output of `ssh-keyscan` into the secrets file"
+              : "append the server's CA certificate to the secrets file");
     case problem::keys_refused:
-      return make_error(errc::invalid_argument, it + " refuses the keys in the secrets");
+      return make_error(errc::invalid_argument, it + " rejects the keys in the secrets file");
     case problem::full:
-      return make_error(errc::disk_full, it + " is full", "make room there, or keep fewer backups");
+      return make_error(errc::disk_full, it + " is full",
+                        "free space on the target, or keep fewer backups");
     case problem::read_only:
       return make_error(errc::invalid_state, it + " is read-only");
     case problem::denied:
       return make_error(errc::invalid_state, it + " denies access: " + said,
-                        "the user who reaches it must own its folder");
+                        "the user that accesses the target must own its directory");
     case problem::wrong_passphrase:
-      return make_error(errc::invalid_argument, "the passphrase does not open " + target.url,
-                        "use the one that its backups were made with, or another folder");
+      return make_error(errc::invalid_argument, "wrong passphrase for " + target.url,
+                        "use the passphrase of the existing backups, or choose another directory");
     case problem::locked:
       return make_error(errc::conflict, "another restic is working on " + store,
-                        "try again when it has ended; the lock of a dead one lasts 30 minutes");
+                        "try again when it has finished; a stale lock expires after 30 minutes");
     case problem::no_store:
-      return make_error(errc::not_found, "there is no store " + store);
+      return make_error(errc::not_found, "there is no repository " + store);
     case problem::damaged:
-      return make_error(errc::invalid_state, "the store " + store + " is damaged: " + said);
+      return make_error(errc::invalid_state, "the repository " + store + " is damaged: " + said);
     case problem::other:
       break;
   }
@@ -133,10 +134,10 @@ failure failure_of(const diagnosis& found, const backup_target& target, const st
 }
 
 bool blames_backup(const failure& f) {
-  // Only in reading do these mean a loss: they are no signs.
+  // These messages indicate data loss only when reading a backup, so they are not in `signs`.
   constexpr auto losses = std::to_array<std::string_view>(
       {"not found in snapshot", "no such file or directory", "does not exist", "packs failed",
-       "gives more than was expected"});
+       "output is larger than expected"});
   const auto is_said = [&](std::string_view words) {
     return f.message.find(words) != std::string::npos;
   };

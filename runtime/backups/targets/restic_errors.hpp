@@ -1,5 +1,5 @@
-// Why restic has failed. Its exit code is 1 for nearly everything, so the cause is read from its
-// words; what is not known here is passed on as it was said. Pure.
+// Classifies restic's failures. restic exits with 1 for nearly every error, so the cause is derived
+// from its messages. Unknown messages are passed through. Pure.
 #pragma once
 
 #include <cstdint>
@@ -14,10 +14,10 @@ namespace blixard::backups {
 enum class problem : std::uint8_t {
   other,
   not_installed,
-  stopped,  // by who ran it
+  stopped,  // by the caller
   stalled,
   unreachable,
-  unknown_server,  // its key or certificate
+  unknown_server,  // its host key or certificate is not trusted
   keys_refused,
   full,
   read_only,
@@ -28,29 +28,30 @@ enum class problem : std::uint8_t {
   damaged,
 };
 
-/// An error for people, and its cause for code.
+/// An error message for the user, together with a cause that code can act on.
 struct failure : error {
   problem cause = problem::other;
 };
 
 struct diagnosis {
   problem cause = problem::other;
-  std::string_view line = {};  // that shows it; else the last one
+  std::string_view line = {};  // the line that shows the cause, or else the last line
 };
-/// Of what restic and its `ssh` wrote to standard error.
+/// Diagnoses the standard error output of restic and its `ssh`.
 [[nodiscard]] diagnosis diagnose(std::string_view said);
 
-/// Trying again does not help, though restic does that for minutes.
+/// Returns true if retrying cannot help, although restic itself would retry for minutes.
 [[nodiscard]] constexpr bool is_final(problem cause) noexcept {
   return cause == problem::full || cause == problem::read_only || cause == problem::denied;
 }
 
-/// It has none of the target's secrets, nor a character that commands a terminal.
+/// Builds the failure. Its message contains none of the target's secrets and no control characters.
 [[nodiscard]] failure failure_of(const diagnosis& found, const backup_target& target,
                                  const std::string& path);
 
-/// Of a failure to read a backup: the target has answered, and has not given what it should have.
-/// What is not known to be that, such as a restic that was killed, says nothing about the backup.
+/// Returns true if a failure to read a backup is the backup's fault: the target responded, but the
+/// data was missing or wrong. Other failures, such as a killed restic, prove nothing about the
+/// backup.
 [[nodiscard]] bool blames_backup(const failure& f);
 
 }  // namespace blixard::backups

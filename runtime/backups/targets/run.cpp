@@ -53,7 +53,7 @@ class backup_run {
   }
 
   pb::RunEnd go() {
-    // The target first: one that is away costs the guest nothing.
+    // Open the target first, so that the guest is not disturbed if the target is unreachable.
     const auto done = as_checked(open()).and_then([this] { return gather(); }).and_then([this] {
       return as_checked(put());
     });
@@ -69,7 +69,8 @@ class backup_run {
  private:
   [[nodiscard]] std::string files() const { return here_.directory + "/files"; }
 
-  /// A second attempt begins only when the first has ended, or its node's lease has.
+  /// A retry may remove all locks, because it starts only after the previous attempt or its node's
+  /// lease has ended.
   [[nodiscard]] store store_at(int number) const {
     auto path = run_.vm_id() == 0
                     ? path_of_cluster(here_.cluster)
@@ -79,7 +80,7 @@ class backup_run {
             run_.attempt() > 1 ? store::locks::all_go : store::locks::stale_go};
   }
 
-  /// The last one that there is. Asking for one that is not there costs next to nothing.
+  /// Opens the repository with the highest number. Probing one that does not exist is cheap.
   store::done open() {
     auto found = store_at(2).list();
     const auto is = [](const auto& list, problem cause) {
@@ -115,19 +116,19 @@ class backup_run {
 
   store::done leave_store(const failure& damage) {
     if (number_ == stores_max) return tl::unexpected(damage);
-    end_.set_warning(damage.message + "; this backup has begun a new one");
+    end_.set_warning(damage.message + "; this backup started a new repository");
     former_.clear();
     ++number_;
     return begin_store();
   }
 
-  // ---------------------------------------------------------------- the files
+  // ---------------------------------------------------------------- preparing the files
 
   checked gather() {
     auto done =
         make_directory(here_.directory).and_then([this] { return make_directory(files()); });
     backup_.set_taken_ms(unix_time_ms());
-    // A file of this run could have the time of one of that.
+    // Without a later timestamp, a changed file could look unchanged to restic.
     if (parent_.taken_ms() >= backup_.taken_ms()) parent_.Clear();
     if (done)
       done = run_.vm_id() == 0 ? work_.save_state(files() + "/" + state_file, options_.goes_on)
@@ -139,7 +140,7 @@ class backup_run {
     return done;
   }
 
-  /// Where there are stand-ins: from another snapshot, and without any.
+  /// If there are placeholders, takes a new snapshot and converts all disks in full.
   store::done gather_whole() {
     if (std::exchange(stand_ins_, 0) == 0) return {};
     parent_.Clear();
@@ -157,15 +158,15 @@ class backup_run {
     job.mutable_snapshot()->set_vm(run_.vm());
     const auto image = here_.do_job(job, watch_, options_.goes_on);
     if (!image) return tl::unexpected(image.error());
-    // All at once: where they are, files go that nobody reads.
+    // Move all files now, because the image store deletes backup files that are not being read.
     checked done;
     for (const auto& file : image->files())
       if (::rename(here_.path_of(file).c_str(), raw_of(file).c_str()) != 0)
         done = tl::unexpected(system_error("cannot move " + here_.path_of(file)));
     if (image->source().vm_id() != run_.vm_id())
-      done = tl::unexpected(make_error(errc::conflict, "another VM has its name now"));
+      done = tl::unexpected(make_error(errc::conflict, "the VM's name now belongs to another VM"));
     auto vm = work_.vm;
-    take_next(vm);  // what it gets with its next start
+    take_next(vm);  // include changes that are pending until the next start
     archive::manifest about;
     about.taken_ms = backup_.taken_ms();
     about.frozen = image->source().frozen();
@@ -207,7 +208,7 @@ class backup_run {
     return {};
   }
 
-  // ---------------------------------------------------------------- the store
+  // ---------------------------------------------------------------- writing the repository
 
   store::done put() {
     auto done = put_once();
@@ -215,14 +216,15 @@ class backup_run {
       done = leave_store(done.error()).and_then([this] { return gather_whole(); }).and_then([this] {
         return put_once();
       });
-    // What this attempt has left there takes the room that others need.
+    // Remove this attempt's data, which takes space that other backups need.
     if (!done && done.error().cause == problem::full && run_.attempt() <= 1)
       (void)store_at(number_).prune(false);
     return done;
   }
 
-  /// restic reads a stand-in where the store lacks a piece of its file, and then says that it has
-  /// failed. Whatever its reason, such a backup must never become good.
+  /// Runs `restic backup`. If the repository lacks a chunk of a placeholder's file, restic reads
+  /// the placeholder and then reports a failure. A backup in which a placeholder was read for any
+  /// reason must never be marked good, so it is repeated in full.
   tl::expected<store::added, failure> add_files(const store& to) {
     const auto add = [&] {
       return to.add(files(), run_.vm_id() == 0 ? "cluster" : run_.vm(), backup_,
@@ -232,7 +234,8 @@ class backup_run {
     const bool is_doubtful =
         added ? added->unread != stand_ins_ : added.error().cause == problem::other;
     if (stand_ins_ == 0 || !is_doubtful) return added;
-    if (auto now = to.list()) former_ = std::move(*now);  // with that one, to be forgotten
+    // Refresh the list, so that the bad backup is deleted later.
+    if (auto now = to.list()) former_ = std::move(*now);
     return gather_whole().and_then(add);
   }
 
@@ -243,15 +246,16 @@ class backup_run {
     end_.set_added_bytes(added->bytes);
     watch_(pb::Task::CHECKING, 0, 0);
     auto done = to.check(run_.subset(), parts_read);
-    // restic also calls a store damaged when the target has failed to deliver a file for a while.
+    // Check again, because restic also reports damage if the target temporarily fails to deliver a
+    // file.
     if (!done && done.error().cause == problem::damaged) done = to.check(run_.subset(), parts_read);
     return done.and_then([&] { return to.mark_good(added->id); });
   }
 
-  /// The new backup is not among them: only those that were there before it can go.
+  /// Returns the ids of the backups to delete. The new backup is never among them.
   [[nodiscard]] std::vector<std::string> surplus() const {
     std::vector<std::string> out;
-    std::vector<const pb::StoredBackup*> own;  // another policy keeps its backups by its rules
+    std::vector<const pb::StoredBackup*> own;  // other policies have their own retention
     std::vector<dated> dates;
     for (const auto& one : former_) {
       if (!one.good()) out.push_back(one.id());
@@ -265,8 +269,8 @@ class backup_run {
     return out;
   }
 
-  /// Beside a writer whose lock was removed, `prune` loses data without a word. So an attempt that
-  /// may remove locks leaves it to the next date.
+  /// Deletes old backups. `prune` silently loses data if it runs alongside a writer whose lock was
+  /// removed, so an attempt that may remove locks leaves pruning to the next scheduled run.
   store::done tidy() {
     const auto in = store_at(number_);
     auto done = in.forget(surplus());
@@ -282,10 +286,10 @@ class backup_run {
   const backup_target target_;
   const watcher& watch_;
   const restic_options options_;
-  int number_ = 1;                        // of the store
-  std::vector<pb::StoredBackup> former_;  // in that
-  pb::StoredBackup parent_;               // the last good one of these
-  std::uint64_t stand_ins_ = 0;           // among the files, for those of `parent_` (packing.hpp)
+  int number_ = 1;                        // number of the current repository
+  std::vector<pb::StoredBackup> former_;  // its existing backups
+  pb::StoredBackup parent_;               // the last good one among them
+  std::uint64_t stand_ins_ = 0;  // files that are placeholders for those of `parent_` (packing.hpp)
   pb::StoredBackup backup_;
   pb::RunEnd end_;
 };

@@ -1,12 +1,12 @@
-// One attempt at a run of a policy, on the node that the state has named for it.
+// Executes one attempt of a policy run, on the node to which the replicated state has assigned it.
 //
-//   open the store ─► snapshot ─► qcow2 ─► restic backup ─► check ─► tag `good` ─► forget ─► prune
+//   open repository ─► snapshot ─► qcow2 ─► restic backup ─► check ─► tag `good` ─► forget ─► prune
 //
-// It may be killed at any step: a backup without the tag counts for nothing, and the next good run
-// forgets it. Nothing is forgotten before there is a new good backup.
+// An attempt may be killed at any step. A backup without the tag is ignored, and the next good run
+// deletes it. No backup is deleted before a new good one exists.
 //
-// restic trusts what a store says it has, so new backups would share an old one's damage. A store
-// that fails its check twice is therefore never written again: the run begins the next one,
+// restic trusts a repository's index, so new backups would inherit existing damage. A repository
+// that fails its check twice is therefore never written again, and the run starts the next one,
 // VM.ID-2.
 #pragma once
 
@@ -22,39 +22,40 @@
 namespace blixard::backups {
 
 using checked = tl::expected<void, error>;
-/// Hears how far the work is, in bytes of its step. False: it is to stop.
+/// Receives the progress of the current step, in bytes. Returns false to stop the work.
 using watcher = std::function<bool(pb::Task::Step step, std::uint64_t done, std::uint64_t total)>;
 
-/// Of one VM on one target, the damaged ones included.
+/// Limits the repositories per VM and target, including damaged ones.
 inline constexpr int stores_max = 8;
-/// One of so many parts of a store is read in each run.
+/// Each run reads 1/N of the repository's data.
 inline constexpr std::uint32_t parts_read = 30;
 
 struct assignment {
   pb::Run run;
   pb::BackupTarget target;
   pb::Vm vm;
-  /// Of a run without a VM: writes the file of `cluster backup`.
+  /// For a run without a VM: writes the same file as `cluster backup`.
   std::function<checked(const std::string& path, const std::function<bool()>& goes_on)> save_state;
 };
 
-/// What a run needs of its node.
+/// The services that a run needs from its node.
 struct workplace {
   std::uint64_t cluster = 0;
-  std::string directory;  // that it has for itself
-  /// Does a job of runtime/images to its end. `goes_on`: as below.
+  std::string directory;  // a scratch directory for the run alone
+  /// Runs a job of runtime/images to completion. `goes_on` is as for the function below.
   std::function<tl::expected<pb::Image, error>(const pb::JobStart&, const watcher& watch,
                                                const std::function<bool()>& goes_on)>
       do_job;
-  /// Where a file of a snapshot without a name is.
+  /// Returns the path of a file of an unnamed snapshot.
   std::function<std::string(const pb::ImageFile&)> path_of;
-  /// Whether there is room for a second copy of that file.
+  /// Checks that there is enough free space for a second copy of the file.
   std::function<checked(const std::string& path)> has_room_for;
-  /// 0: it has none. Any thread.
+  /// Returns the remaining lease time, or 0 if the node has no lease. Thread-safe.
   std::function<std::chrono::milliseconds()> lease_left;
 };
 
-/// What came of it, without id and node. `goes_on` is asked several times a second. Blocks.
+/// Executes the attempt and returns its result, with id and node unset. `goes_on` is polled several
+/// times a second. Blocks.
 [[nodiscard]] pb::RunEnd carry_out(const assignment& work, const workplace& here,
                                    const watcher& watch, const std::function<bool()>& goes_on);
 

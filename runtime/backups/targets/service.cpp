@@ -64,7 +64,7 @@ tl::expected<pb::StoreReport, error> service::ask(const pb::StoreErrand& errand,
   return errands_.ask(errand, caller, std::move(info));
 }
 
-// ---------------------------------------------------------------- its thread
+// ---------------------------------------------------------------- worker thread
 
 std::optional<assignment> service::next() {
   std::unique_lock lock{mutex_};
@@ -93,8 +93,8 @@ void service::work() {
     end = attempt(*taken);
     end.set_id(run.id());
     end.set_node(run.node());
-    if (const auto& said = end.error() != 0 ? end.said() : end.warning(); !said.empty())
-      settings_.log("warn", subject_of(run) + ": " + said);
+    if (const auto& text = end.error() != 0 ? end.said() : end.warning(); !text.empty())
+      settings_.log("warn", subject_of(run) + ": " + text);
     for (bool again = is_wanted(run); again; again = wait_during(run, settings_.say_again))
       settings_.propose(c);
   }
@@ -103,7 +103,7 @@ void service::work() {
 pb::RunEnd service::attempt(const assignment& work) {
   using clock = std::chrono::steady_clock;
   const auto& run = work.run;
-  std::atomic<bool> lost_lease{false};  // for good. Snapshots are watched from another thread
+  std::atomic<bool> lost_lease{false};  // never reset; also accessed by the snapshot thread
   const auto until = clock::now() + std::chrono::seconds{run.limit_seconds()};
   const auto is_overdue = [&] { return run.limit_seconds() != 0 && clock::now() >= until; };
   const std::function<bool()> goes_on = [&] {
@@ -127,9 +127,9 @@ pb::RunEnd service::attempt(const assignment& work) {
   auto end = carry_out(work, settings_.here, watch, goes_on);
   if (end.error() == 0 || goes_on()) return end;
   end.set_error(static_cast<std::uint32_t>(lost_lease ? errc::unavailable : errc::cancelled));
-  end.set_said(lost_lease ? "its node lost touch with the cluster" : "it was stopped");
+  end.set_said(lost_lease ? "the node lost contact with the cluster" : "the run was stopped");
   end.set_overdue(!lost_lease && is_overdue());
-  if (end.overdue()) end.set_said("it was ended at its time limit");
+  if (end.overdue()) end.set_said("the run was stopped at its time limit");
   return end;
 }
 

@@ -1,11 +1,11 @@
-// A node's part in backups: it does the run that the state gives it, one at a time in a thread of
-// its own, and the errands of clients.
+// A node's backup service. It executes the runs that the replicated state assigns to the node, one
+// at a time in a dedicated thread, and handles clients' requests for targets.
 //
-//   node-state ─► begin(run) ─► carry_out ─► RunEnd, again until the state has no such run
-//              ─► hear(id, cancelled): another id, or none, kills what runs
+//   node-state ─► begin(run) ─► execute_run ─► RunEnd, resent until the state drops the run
+//              ─► set_current_run(id, cancelled): another id, or none, kills the current run
 //
-// A run is also killed when the node's lease ends: the cluster may give it to another node then.
-// And at its time limit, since the node's other VMs wait for it.
+// A run is also killed when the node's lease expires, because the cluster may then assign it to
+// another node. It is killed at its time limit too, because the node's other VMs are waiting.
 #pragma once
 
 #include <atomic>
@@ -28,11 +28,12 @@ namespace blixard::backups {
 class service {
  public:
   struct settings {
-    workplace here;  // its cluster comes with start()
-    /// Has a command decided. It may be lost. Any thread.
+    workplace here;  // start() sets its cluster id
+    /// Proposes a command, which may be lost. Thread-safe.
     std::function<void(pb::Command)> propose;
     std::function<void(const char* level, const std::string&)> log;
-    std::chrono::milliseconds say_again{3000};  // its end, and its progress
+    /// The interval for progress reports and for resending the result.
+    std::chrono::milliseconds say_again{3000};
   };
 
   explicit service(settings s) : settings_(std::move(s)) {}
@@ -40,21 +41,22 @@ class service {
   service(const service&) = delete;
   service& operator=(const service&) = delete;
 
-  /// Deletes what an earlier process has left.
+  /// Starts the thread, which first deletes the files that an earlier process left behind.
   void start(std::uint64_t cluster);
   void stop();
 
-  // Any thread; none of them waits for a disk.
+  // The methods below are thread-safe and never block on disk I/O.
 
-  /// The run that the state has for this node; 0: none. True: it is new, and begin() is due.
+  /// Passes in the run that is assigned to this node, or 0 for none. Returns true if the run is
+  /// new, in which case the caller must call begin().
   [[nodiscard]] bool hear(std::uint64_t run, bool cancelled);
   void begin(assignment work);
 
   void set_targets(std::vector<pb::BackupTarget> all);
-  /// Those of the cluster, with their secrets.
+  /// Returns the cluster's targets, including their secrets.
   [[nodiscard]] std::vector<pb::BackupTarget> targets() const;
 
-  /// As errands::ask. `info` get their cluster and targets here.
+  /// See target_requests::ask. Fills in the cluster id and the targets of `info`.
   [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& errand,
                                                          const std::string& caller,
                                                          errand_info info);
@@ -65,7 +67,7 @@ class service {
   [[nodiscard]] pb::RunEnd attempt(const assignment& work);
   [[nodiscard]] bool has_lease() const { return settings_.here.lease_left().count() > 0; }
   [[nodiscard]] bool is_wanted(const pb::Run& run) const;
-  /// False: that run is gone by then.
+  /// Waits for `time`. Returns false if the run is no longer assigned to this node.
   [[nodiscard]] bool wait_during(const pb::Run& run, std::chrono::milliseconds time);
 
   settings settings_;
@@ -75,7 +77,7 @@ class service {
   std::atomic<std::uint64_t> run_{0};
   std::atomic<bool> cancelled_{false};
 
-  mutable std::mutex mutex_;  // protects what follows; held for a moment
+  mutable std::mutex mutex_;  // protects the members below; held only briefly
   std::condition_variable changed_;
   std::optional<assignment> next_;
   std::vector<pb::BackupTarget> targets_;

@@ -20,7 +20,8 @@ namespace {
 
 using json = nlohmann::json;
 
-/// With work on all data: a large index is loaded without a word, and a slow line takes its time.
+/// The timeout for operations on all data. restic shows no progress while it loads a large index,
+/// and the connection may be slow.
 constexpr std::chrono::minutes long_timeout{30};
 constexpr std::size_t id_bytes = 4;
 constexpr std::string_view disk_tag = "disk=";
@@ -30,13 +31,13 @@ std::string text_in(const json& j, const char* key) {
   return it != j.end() && it->is_string() ? it->get<std::string>() : std::string{};
 }
 
-/// disk=NAME:FINGERPRINT:BYTES:TIME
+/// Formats the tag disk=NAME:FINGERPRINT:BYTES:TIME
 std::string tag_of(const pb::PackedDisk& disk) {
   return std::string{disk_tag} + disk.name() + ":" + hex_of(disk.fingerprint()) + ":" +
          std::to_string(disk.bytes()) + ":" + std::to_string(disk.packed_ms());
 }
 
-/// One that is not understood is left out: that disk is read again.
+/// Parses a disk tag. An invalid tag is ignored, so that disk is read again in the next run.
 void add_disk_of(const std::string& tag, pb::StoredBackup& to) {
   if (!tag.starts_with(disk_tag)) return;
   std::istringstream parts{tag.substr(disk_tag.size())};
@@ -106,7 +107,7 @@ bool tagged::has(std::string_view tag) const { return std::ranges::find(tags, ta
 // ---------------------------------------------------------------- reading
 
 failure store::not_understood() const {
-  return failure_of({problem::other, "its answer is not understood"}, target_, path_);
+  return failure_of({problem::other, "its output could not be parsed"}, target_, path_);
 }
 
 tl::expected<std::vector<tagged>, failure> store::snapshots() const {
@@ -125,7 +126,7 @@ tl::expected<std::vector<tagged>, failure> store::snapshots() const {
   return out;
 }
 
-/// What somebody has put there by hand is no backup of ours, and is left alone.
+/// Snapshots that were added by hand lack our tags and are ignored.
 tl::expected<std::vector<pb::StoredBackup>, failure> store::list() const {
   const auto all = snapshots();
   if (!all) return tl::unexpected(all.error());
@@ -186,7 +187,8 @@ store::done store::change(const restic_call& call) const {
 
 store::done store::create() const { return change({{"init"}}); }
 
-/// Files, and no pipe: of a writer that dies, restic would store the half and call it whole.
+/// Passes files instead of a pipe. If a pipe's writer died, restic would store the partial data as
+/// a complete backup.
 tl::expected<store::added, failure> store::add(const std::string& directory,
                                                const std::string& host,
                                                const pb::StoredBackup& about,
@@ -222,7 +224,7 @@ store::done store::check(std::uint32_t part, std::uint32_t parts) const {
   return change(call);
 }
 
-/// restic says that it has changed nothing, and exits with 0, where it could not write.
+/// Checks the output, because restic reports no changes and exits with 0 if it could not write.
 store::done store::mark_good(const std::string& id) const {
   const auto said = write({{"tag", "--add", "good", id}});
   if (!said) return tl::unexpected(said.error());
@@ -231,7 +233,7 @@ store::done store::mark_good(const std::string& id) const {
       failure_of({problem::other, "the backup could not be marked as good"}, target_, path_));
 }
 
-/// By their ids: one wrong word in restic's own rules would forget them all.
+/// Deletes by id, because one mistake in restic's own retention flags could delete all backups.
 store::done store::forget(const std::vector<std::string>& ids) const {
   if (ids.empty()) return {};
   restic_call call{{"forget"}, long_timeout};

@@ -1,11 +1,11 @@
-// One restic repository on a target, and the backups in it.
+// One restic repository (a "store") on a target, and the backups in it.
 //
-//   clusters/catalog   names the other stores (catalog.hpp)
-//   clusters/ID        the state of a cluster:  /cluster.backup
-//   TENANT/VM.ID       a VM:  /disk.qcow2, /disk-NAME.qcow2, /disk.qcow2.json
+//   clusters/catalog   lists the other repositories (catalog.hpp)
+//   clusters/ID        a cluster's state: /cluster.backup
+//   TENANT/VM.ID       a VM: /disk.qcow2, /disk-NAME.qcow2, /disk.qcow2.json
 //
-// The files are those of `cluster backup` and of `backup create`. What else is known of a backup is
-// in its tags. Who only reads takes no lock, so a read-only target can be read.
+// The files have the formats of `cluster backup` and `backup create`. All other information about a
+// backup is in its snapshot's tags. Readers take no lock, so a read-only target can be read.
 #pragma once
 
 #include <cstdint>
@@ -22,10 +22,11 @@ namespace blixard::backups {
 
 inline constexpr const char* state_file = "cluster.backup";
 inline constexpr const char* manifest_file = "disk.qcow2.json";
-/// `disk`: the name of an attached one; empty: the VM's own.
+/// Returns a disk's file name. `disk` is the name of an attached disk, or empty for the VM's own.
 [[nodiscard]] std::string disk_file(const std::string& disk);
 
-/// No two clusters write to one store, whatever their VMs have in common.
+/// Returns a VM's repository path. It depends on the cluster id, so two clusters never write to the
+/// same repository.
 [[nodiscard]] std::string path_of_vm(std::uint64_t cluster, std::string_view tenant,
                                      std::string_view vm, std::uint64_t vm_id);
 [[nodiscard]] std::string path_of_cluster(std::uint64_t cluster);
@@ -35,20 +36,20 @@ struct tagged {
   std::string id;
   std::vector<std::string> tags;
 
-  /// Of the tag NAME=VALUE; empty: it has none.
+  /// Returns the value of the tag NAME=VALUE, or an empty string if there is no such tag.
   [[nodiscard]] std::string value(std::string_view name) const;
   [[nodiscard]] std::uint64_t number(std::string_view name) const;
   [[nodiscard]] bool has(std::string_view tag) const;
 };
 
-/// Every call runs restic once, and blocks.
+/// Every operation runs restic and blocks.
 class store {
  public:
   using done = tl::expected<void, failure>;
-  /// What a writer does about a lock that is in its way.
+  /// Which existing locks a writer may remove.
   enum class locks : std::uint8_t {
-    stale_go,  // those of dead processes of this host, and those that are 30 minutes old
-    all_go,    // no other writer is alive. Beside one that is, `prune` would lose data
+    stale_go,  // Locks of dead processes on this host, and locks that are older than 30 minutes.
+    all_go,    // All locks. No other writer may be alive, or else `prune` could lose data.
   };
 
   store(backup_target target, std::string path, restic_options options = {},
@@ -61,36 +62,37 @@ class store {
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
 
   [[nodiscard]] tl::expected<std::vector<tagged>, failure> snapshots() const;
-  /// Oldest first. Of their store they have url and path.
+  /// Returns the backups, oldest first. Only url and path are set in their `store` field.
   [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> list() const;
-  /// A small file of a backup.
+  /// Returns the content of a small file in a backup.
   [[nodiscard]] tl::expected<std::string, failure> read(const std::string& id,
                                                         const std::string& file) const;
-  /// Into the new file `to`, which is not synced. After a failure there is none.
+  /// Restores a file to the new file `to`, without syncing it. Removes `to` on failure.
   [[nodiscard]] done dump(const std::string& id, const std::string& file, const std::string& to,
                           std::uint64_t max_bytes = UINT64_MAX) const;
 
   [[nodiscard]] done create() const;
   struct added {
     std::string id;
-    std::uint64_t bytes = 0;   // that the store did not have, before compression
-    std::uint64_t unread = 0;  // files whose content is the parent's
+    std::uint64_t bytes = 0;   // new data, before compression
+    std::uint64_t unread = 0;  // files that were taken unread from the parent
   };
-  /// All files of the folder, as a backup that is not good yet. `parent`: the id of a backup from
-  /// which restic takes the files that have the same size and time there; empty: it reads all.
+  /// Backs up all files in `directory`. The backup is not marked good yet. restic takes files with
+  /// unchanged size and time from the backup with the id `parent`; if that is empty, it reads all
+  /// files.
   [[nodiscard]] tl::expected<added, failure> add(const std::string& directory,
                                                  const std::string& host,
                                                  const pb::StoredBackup& about,
                                                  const std::string& parent) const;
-  /// A snapshot that is there for its tags.
+  /// Adds a snapshot whose only purpose is to carry `tags`.
   [[nodiscard]] done note(const std::vector<std::string>& tags) const;
-  /// Whether all backups have all their pieces. `part`, from 1 to `parts`: that share of the pieces
-  /// is read, too; 0: none.
+  /// Checks that no backup lacks data. Also reads subset `part` of `parts`, counted from 1; 0 reads
+  /// no data.
   [[nodiscard]] done check(std::uint32_t part, std::uint32_t parts) const;
-  /// It has another id afterwards.
+  /// Adds the tag `good`, which changes the backup's id.
   [[nodiscard]] done mark_good(const std::string& id) const;
   [[nodiscard]] done forget(const std::vector<std::string>& ids) const;
-  /// Frees what no backup needs. Without `has_room` it writes no piece anew.
+  /// Frees data that no backup uses. If `has_room` is false, nothing is repacked.
   [[nodiscard]] done prune(bool has_room = true) const;
 
  private:

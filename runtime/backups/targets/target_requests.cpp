@@ -11,7 +11,7 @@
 namespace blixard::backups {
 namespace {
 
-/// In one answer.
+/// The maximum number of items in one response.
 constexpr int listed_max = 4000;
 
 class errand_run {
@@ -20,7 +20,7 @@ class errand_run {
              const std::function<bool()>& goes_on)
       : errand_(errand), info_(info), options_{.goes_on = goes_on} {}
 
-  /// A list goes on without a target that fails, and says so.
+  /// A listing skips a target that fails, and reports the failure in a note.
   tl::expected<pb::StoreReport, error> go() {
     const auto targets =
         errand_.has_target() ? std::vector{with_secrets(errand_.target())} : info_.targets;
@@ -31,7 +31,7 @@ class errand_run {
       });
       if (done) continue;
       failed = done.error();
-      // To a client that code says that the node is away.
+      // A client would take `unavailable` to mean that the node itself is unreachable.
       if (failed->code == errc::unavailable) failed->code = errc::invalid_state;
       report_.add_notes(failed->message);
     }
@@ -48,7 +48,7 @@ class errand_run {
   }
 
  private:
-  /// A target of the cluster may be named without them.
+  /// Adds the stored secrets if the request names one of the cluster's targets without any.
   [[nodiscard]] pb::BackupTarget with_secrets(const pb::BackupTarget& named) const {
     const auto known = std::ranges::find(info_.targets, named.url(), &pb::BackupTarget::url);
     return named.secrets().empty() && known != info_.targets.end() ? *known : named;
@@ -93,36 +93,37 @@ class errand_run {
     return {};
   }
 
-  /// Of the VM that the cluster has now: runs write to it.
+  /// Returns true if the repository belongs to the existing VM, so that runs may write to it.
   [[nodiscard]] bool is_in_use(const pb::BackupStore& s) const {
     return info_.vm_id != 0 &&
            s.path().starts_with(path_of_vm(info_.cluster, s.tenant(), s.vm(), info_.vm_id));
   }
 
-  /// What other clusters have there is for who names the target.
+  /// Deletes backups. Those of other clusters are deleted only if the request names the target.
   store::done remove(const backup_target& target, const pb::StoreErrand::Removal& wanted) {
     const auto all = backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_);
     if (!all) return tl::unexpected(all.error());
     const auto last_good = std::find_if(all->rbegin(), all->rend(), [this](const auto& b) {
       return b.good() && is_in_use(b.store());
     });
-    std::map<std::string, std::vector<pb::StoredBackup>> going;  // by store
+    std::map<std::string, std::vector<pb::StoredBackup>> going;  // by repository
     for (const auto& one : *all) {
       if (!wanted.all() && (wanted.taken().empty() || !was_taken(one, wanted.taken()))) continue;
       const bool is_newest = last_good != all->rend() &&
                              one.store().path() == last_good->store().path() &&
                              one.taken_ms() >= last_good->taken_ms();
       if (one.store().cluster() != info_.cluster && !errand_.has_target())
-        spare("another cluster has made some of them: name their target with --from " + target.url);
+        spare("some backups belong to another cluster: to delete them, specify --from " +
+              target.url);
       else if (is_newest)
-        spare("the newest good backup stays as long as the VM exists");
+        spare("the newest good backup is kept as long as the VM exists");
       else
         going[one.store().path()].push_back(one);
     }
     for (const auto& in_store : going) {
       const auto had = std::ranges::count_if(
           *all, [&](const pb::StoredBackup& b) { return b.store().path() == in_store.first; });
-      // Runs leave a damaged store for one with a higher number.
+      // Runs abandon a damaged repository for one with a higher number.
       const bool is_left = last_good != all->rend() && last_good->store().path() > in_store.first;
       const bool is_written = is_in_use(in_store.second.front().store()) && !is_left;
       const bool are_all = had == std::ssize(in_store.second);
@@ -135,8 +136,8 @@ class errand_run {
     if (std::ranges::find(report_.notes(), why) == report_.notes().end()) report_.add_notes(why);
   }
 
-  /// A run may take any lock away, so nobody else prunes a store that runs write to. Nor is such a
-  /// store called emptied: a run that is under way would not name it again.
+  /// A run may remove any lock, so only runs prune a repository that they write to. Such a
+  /// repository is not marked as emptied either, because a run in progress would not list it again.
   store::done forget(const backup_target& target, const std::vector<pb::StoredBackup>& going,
                      bool is_written, bool are_all) {
     const auto& which = going.front().store();
@@ -148,11 +149,11 @@ class errand_run {
     if (info_.on_deleted) info_.on_deleted(going);
     for (const auto& one : going) add(one);
     if (is_written) {
-      spare("their room is freed within a week, by the VM's policy");
+      spare("the VM's policy frees the space within a week");
       return {};
     }
     if (const auto pruned = in.prune(); !pruned)
-      spare("their room was not freed: " + pruned.error().message);
+      spare("the space was not freed: " + pruned.error().message);
     return are_all ? announce(target, which, false, options_) : store::done{};
   }
 
@@ -160,9 +161,10 @@ class errand_run {
     if (!report_.notes().empty())
       return make_error(errc::invalid_state, "nothing was deleted: " + report_.notes(0));
     const auto& wanted = errand_.remove();
-    return make_error(errc::not_found,
-                      wanted.all() ? "there is no backup of that VM" : "no backup was taken then",
-                      "see `backup list`");
+    return make_error(
+        errc::not_found,
+        wanted.all() ? "there is no backup of that VM" : "no backup was taken at that time",
+        "see `backup list`");
   }
 
   const pb::StoreErrand& errand_;
@@ -178,7 +180,9 @@ tl::expected<pb::StoreReport, error> do_errand(const pb::StoreErrand& errand,
                                                const std::function<bool()>& goes_on) {
   const bool is_whole = errand.has_list() || (errand.has_contact() && errand.has_target()) ||
                         is_dns_label(errand.remove().vm());
-  if (!is_whole) return tl::unexpected(make_error(errc::invalid_argument, "it names no work"));
+  if (!is_whole)
+    return tl::unexpected(
+        make_error(errc::invalid_argument, "the request does not specify a valid operation"));
   return errand_run{errand, info, goes_on}.go();
 }
 
@@ -192,7 +196,8 @@ tl::expected<pb::StoreReport, error> errands::ask(const pb::StoreErrand& errand,
     return tl::unexpected(
         make_error(errc::invalid_state, "the node was stopped meanwhile", "run the command again"));
   if (!make_room()) {
-    auto e = make_error(errc::overloaded, "this node is already busy with targets of backups");
+    auto e =
+        make_error(errc::overloaded, "this node is handling too many requests for backup targets");
     e.retry_after_ms = 1000;
     return tl::unexpected(e);
   }

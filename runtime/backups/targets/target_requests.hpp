@@ -1,5 +1,6 @@
-// What clients have a node do on a target: the first contact, `backup list`, `backup delete`. Each
-// takes seconds, so it has a thread, and its client asks with the same words until it has ended.
+// Client requests that a node executes on a target: the first contact, `backup list` and `backup
+// delete`. Each takes seconds, so it runs in its own thread, and the client repeats the same
+// request until the result is ready.
 #pragma once
 
 #include <atomic>
@@ -21,31 +22,33 @@
 
 namespace blixard::backups {
 
-/// What the cluster knows that is of use for an errand.
+/// The cluster information that a request needs.
 struct errand_info {
   std::uint64_t cluster = 0;
   std::vector<pb::BackupTarget> targets;
-  std::uint64_t vm_id = 0;  // of the VM that has the errand's name now; 0: none has
-  /// Whether who asks may hear of a tenant. Empty stands for what belongs to none.
+  std::uint64_t vm_id = 0;  // id of the existing VM with the requested name; 0 if there is none
+  /// Returns true if the caller may see the tenant. An empty name stands for objects without a
+  /// tenant.
   std::function<bool(std::string_view tenant)> sees;
-  /// Hears of the backups of one store, oldest first, as soon as they are gone.
+  /// Called with the deleted backups of each repository, oldest first, right after their deletion.
   std::function<void(const std::vector<pb::StoredBackup>&)> on_deleted;
 };
 
-/// Blocks.
+/// Executes a request. Blocks.
 [[nodiscard]] tl::expected<pb::StoreReport, error> do_errand(const pb::StoreErrand& errand,
                                                              const errand_info& info,
                                                              const std::function<bool()>& goes_on);
 
-/// One thread at a time.
+/// Tracks the running and finished requests. Not thread-safe.
 class errands {
  public:
   using clock = std::chrono::steady_clock;
-  /// More are refused (`overloaded`): each has a restic, of up to 100 MB.
+  /// Further requests fail with `overloaded`, because each runs a restic process of up to 100 MB.
   static constexpr std::size_t at_once = 4;
-  /// Those that have ended included; then the oldest of these is forgotten.
+  /// Includes finished requests. At the limit, the oldest finished one is dropped.
   static constexpr std::size_t known_max = 32;
-  /// A client that has not asked for so long is gone. A removal goes on without it.
+  /// A client that has not polled for this long is considered disconnected. A deletion continues
+  /// without its client.
   static constexpr std::chrono::seconds timeout{20};
 
   errands() = default;
@@ -53,7 +56,8 @@ class errands {
   errands(const errands&) = delete;
   errands& operator=(const errands&) = delete;
 
-  /// Begins it, or says how it stands. `caller`: only who has begun it hears of it.
+  /// Starts the request, or returns its status. Only the `caller` that started a request can see
+  /// it.
   [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& errand,
                                                          const std::string& caller,
                                                          errand_info info);
@@ -61,16 +65,16 @@ class errands {
 
  private:
   struct one {
-    std::atomic<clock::time_point> asked{clock::now()};  // writer: who asks
-    std::atomic<bool> has_ended{false};                  // writer: its thread, after `end`
+    std::atomic<clock::time_point> asked{clock::now()};  // time of the last poll; written by ask()
+    std::atomic<bool> has_ended{false};                  // set by the request's thread, after `end`
     tl::expected<pb::StoreReport, error> end;
     std::thread thread;
   };
-  /// False: there is none.
+  /// Frees a slot for a new request. Returns false if too many are running.
   [[nodiscard]] bool make_room();
 
   std::atomic<bool> stopping_{false};
-  std::map<std::pair<std::string, std::uint64_t>, std::unique_ptr<one>> all_;  // by asker and id
+  std::map<std::pair<std::string, std::uint64_t>, std::unique_ptr<one>> all_;  // by caller and id
 };
 
 }  // namespace blixard::backups
