@@ -1,15 +1,17 @@
-# Writes the source file that defines `files()` of files.hpp.
+# Generates the C++ source that defines `files()` from files.hpp. It embeds every HTML, CSS, JavaScript and SVG file
+# in the given directories, under its path relative to that directory.
 #
-#   cmake -DOUTPUT=FILE -DFOLDERS="FOLDER;..." -P embed.cmake     each file below a folder, by its path from there
+#   cmake -DOUTPUT=FILE -DDIRECTORIES="DIR;..." -P embed.cmake
 set(type.html "text/html; charset=utf-8")
 set(type.css "text/css; charset=utf-8")
 set(type.js "text/javascript; charset=utf-8")
 set(type.svg "image/svg+xml")
 
-foreach(folder IN LISTS FOLDERS)
-  file(GLOB_RECURSE found RELATIVE ${folder} ${folder}/*.html ${folder}/*.css ${folder}/*.js ${folder}/*.svg)
+foreach(directory IN LISTS DIRECTORIES)
+  file(GLOB_RECURSE found RELATIVE ${directory}
+    ${directory}/*.html ${directory}/*.css ${directory}/*.js ${directory}/*.svg)
   foreach(path IN LISTS found)
-    set(folder_of_${path} ${folder})
+    set(directory_of_${path} ${directory})
     list(APPEND paths ${path})
   endforeach()
 endforeach()
@@ -17,7 +19,7 @@ list(SORT paths)
 
 foreach(path IN LISTS paths)
   cmake_path(GET path EXTENSION LAST_ONLY extension)
-  file(READ ${folder_of_${path}}/${path} bytes HEX)
+  file(READ ${directory_of_${path}}/${path} bytes HEX)
   string(REGEX REPLACE "(..)" "\\\\x\\1" bytes "${bytes}")
   string(APPEND rows "    {\"/${path}\", \"${type${extension}}\", \"${bytes}\"sv},\n")
 endforeach()

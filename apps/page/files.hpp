@@ -1,5 +1,5 @@
-// The files of the web page, as the build has put them into the program: those of apps/page/site,
-// and the terminal.
+// The web UI's files, which the build embeds in the program: everything in apps/page/site, plus the
+// bundled xterm.js and noVNC.
 #pragma once
 
 #include <span>
@@ -8,12 +8,12 @@
 namespace blixard::page {
 
 struct file {
-  std::string_view path;          // as in a URL: "/index.html", "/screens/vm.js"
-  std::string_view content_type;  // the whole value of the header
+  std::string_view path;          // the URL path: "/index.html", "/screens/vm.js"
+  std::string_view content_type;  // the value of the Content-Type header
   std::string_view bytes;
 };
 
-/// Sorted by path. They live as long as the program.
+/// Returns the files, sorted by path. They have static storage duration.
 [[nodiscard]] std::span<const file> files();
 
 }  // namespace blixard::page

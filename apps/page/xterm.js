@@ -1,4 +1,4 @@
-// What the page takes from xterm.js. The build makes /xterm.js and /xterm.css of this file.
+// The entry point from which the build bundles /xterm.js and /xterm.css. It exports what the web UI uses from xterm.js.
 import 'xterm/lib/xterm.css';
 
 export { Terminal } from 'xterm';

@@ -1,52 +1,58 @@
-// The keys that work everywhere, and the dialog that lists them.
+// The global keyboard shortcuts, and the dialog that lists them.
 import { openCreate } from './actions/create.js';
 import { focusConsole } from './components/console.js';
 import { hasDialog, openDialog } from './components/dialog.js';
 import { focusDisplay } from './components/display.js';
 import { openPalette } from './components/palette.js';
-import { live } from './data/connection.js';
-import { operates } from './data/permissions.js';
-import { go, here, listLink, refine } from './lib/route.js';
+import { connection } from './data/connection.js';
+import { isOperator } from './data/permissions.js';
+import { currentRoute, listLink, navigate, updateQuery } from './lib/route.js';
 import { h, redraw } from './lib/view.js';
 import { listKey } from './screens/vms.js';
 
 const searchField = () => document.querySelector('.search').querySelector('input');
 
-const KEYS = {
-  '/': { does: 'find VMs', run: () => searchField().select() },
-  c: { does: 'create a VM', run: () => operates() && openCreate() },
-  ':': { does: 'run any command', run: openPalette },
-  t: { does: 'type on the console or screen of this VM', run: () => { focusConsole(); focusDisplay(); } },
-  1: { does: 'overview', run: () => go('#/') },
-  2: { does: 'VMs', run: () => go('#/vms') },
-  3: { does: 'hosts', run: () => go('#/hosts') },
-  4: { does: 'activity', run: () => go('#/activity') },
-  Escape: { does: 'leave a dialog, a search or a VM', run: leave },
-  '?': { does: 'this list', run: showKeys },
+const SHORTCUTS = {
+  '/': { description: 'search for VMs', run: () => searchField().select() },
+  c: { description: 'create a VM', run: () => isOperator() && openCreate() },
+  ':': { description: 'run any command', run: openPalette },
+  t: { description: "focus this VM's console or screen", run: () => { focusConsole(); focusDisplay(); } },
+  1: { description: 'go to Overview', run: () => navigate('#/') },
+  2: { description: 'go to VMs', run: () => navigate('#/vms') },
+  3: { description: 'go to Nodes', run: () => navigate('#/nodes') },
+  4: { description: 'go to Activity', run: () => navigate('#/activity') },
+  Escape: { description: 'close a dialog, clear the search or return to the VM list', run: goBack },
+  '?': { description: 'show this list', run: showShortcuts },
 };
-const ELSEWHERE = [['↑ ↓', 'move in the list of VMs'], ['Enter', 'open that VM'], ['x', 'choose it'],
-  ['Ctrl ]', 'leave a console or a screen']];
+/** Shortcuts that other modules handle. They are listed here for the dialog. */
+const OTHER_SHORTCUTS = [
+  ['↑ ↓', 'move through the VM list'],
+  ['Enter', 'open the highlighted VM'],
+  ['x', 'select the highlighted VM'],
+  ['Ctrl ]', 'release the keyboard from a console or screen'],
+];
 
-function showKeys() {
-  const rows = [...Object.entries(KEYS).map(([key, { does }]) => [key, does]), ...ELSEWHERE];
-  openDialog('Keys', () => h('div.scrolls',
-    h('dl.pairs', rows.map(([key, does]) => h('div', h('dt', h('kbd', key)), h('dd', does))))));
+function showShortcuts() {
+  const rows = [...Object.entries(SHORTCUTS).map(([key, { description }]) => [key, description]), ...OTHER_SHORTCUTS];
+  openDialog('Keyboard shortcuts', () => h('div.dialog-body',
+    h('dl.properties', rows.map(([key, text]) => h('div', h('dt', h('kbd', key)), h('dd', text))))));
 }
 
-function leave() {
+function goBack() {
   searchField().blur();
-  if (here().path[0] === 'vm') go(listLink());
-  else refine({ q: '' });
+  if (currentRoute().path[0] === 'vm') navigate(listLink());
+  else updateQuery({ q: '' });
 }
 
 export function onKey(event) {
   const { key, target } = event;
-  if (!live.who || hasDialog() || event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey) return;
+  const hasModifier = event.ctrlKey || event.metaKey || event.altKey;
+  if (!connection.who || hasDialog() || event.defaultPrevented || hasModifier) return;
   const searching = target === searchField();
   if (!searching && target.matches('textarea, select, input:not([type=checkbox])')) return;
   if (!listKey(event, searching)) {
-    if (!Object.hasOwn(KEYS, key) || (searching && key !== 'Escape')) return;
-    KEYS[key].run();
+    if (!Object.hasOwn(SHORTCUTS, key) || (searching && key !== 'Escape')) return;
+    SHORTCUTS[key].run();
   }
   event.preventDefault();
   redraw();

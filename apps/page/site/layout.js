@@ -1,43 +1,45 @@
-// What stands around every screen: the menu, the search, and whether the page is up to date.
+// The layout around every screen: the navigation, the search field and the connection status.
 import { openCreate } from './actions/create.js';
 import { icon } from './components/icons.js';
 import { openPalette } from './components/palette.js';
-import { sayFailed } from './components/run.js';
-import { mark } from './components/widgets.js';
-import { hostName, hosts, listFailure, tasks, vms } from './data/cluster.js';
-import { live, signOut, trouble } from './data/connection.js';
-import { operates } from './data/permissions.js';
+import { notifyFailed } from './components/run.js';
+import { badge } from './components/widgets.js';
+import { listFailure, nodeName, nodes, tasks, vms } from './data/cluster.js';
+import { connection, outage, signOut } from './data/connection.js';
+import { isOperator } from './data/permissions.js';
 import { clock, number } from './lib/format.js';
-import { go, here, link, refine } from './lib/route.js';
+import { currentRoute, link, navigate, updateQuery } from './lib/route.js';
 import { switchTheme } from './lib/theme.js';
 import { h } from './lib/view.js';
 
-export const frame = content => h('div.frame', { key: 'frame', class: trouble() && 'stale' },
-  navigation(), h('div.sheet', topBar(), h('main', { key: here().path.join('/'), tabindex: -1 }, warning(), content)));
+export const layout = content => h('div.layout', { key: 'layout', class: outage() && 'offline' },
+  navigation(),
+  h('div.content', topBar(),
+    h('main', { key: currentRoute().path.join('/'), tabindex: -1 }, warningBanner(), content)));
 
 function navigation() {
-  const current = { vm: 'vms', '': 'overview' }[here().path[0]] ?? here().path[0];
+  const current = { vm: 'vms', '': 'overview' }[currentRoute().path[0]] ?? currentRoute().path[0];
   const item = (name, title, list = null) => h('a', {
     href: name === 'overview' ? '#/' : link([name]), 'aria-current': name === current && 'page' || null,
   }, icon(name), h('span', title), list?.length > 0 && h('small', number(list.length)));
-  const tool = (shape, title, onclick, key = '') =>
-    h('button.plain', { onclick, 'aria-label': title }, icon(shape), h('span.cut', title), key && h('kbd', key));
+  const tool = (iconName, title, onclick, key = '') => h('button.plain', { onclick, 'aria-label': title },
+    icon(iconName), h('span.truncate', title), key && h('kbd', key));
   return h('nav',
     h('p.brand', h('img', { src: 'icon.svg', alt: '', width: 24, height: 24 }), 'Blixard'),
     item('overview', 'Overview'),
     item('vms', 'VMs', vms()),
-    item('hosts', 'Hosts', hosts()),
+    item('nodes', 'Nodes', nodes()),
     item('activity', 'Activity', tasks()),
     h('div.tools',
       tool('prompt', 'Commands', openPalette, ':'),
-      tool('theme', 'Light or dark', switchTheme),
-      live.who.token && tool('leave', `Sign out ${live.who.name}`,
-        () => signOut().catch(failure => sayFailed(failure, 'blixard logout')))));
+      tool('theme', 'Switch theme', switchTheme),
+      connection.who.token && tool('logout', `Sign out ${connection.who.name}`,
+        () => signOut().catch(failure => notifyFailed(failure, 'blixard logout')))));
 }
 
 function search({ target }) {
-  if (here().path[0] === 'vms') refine({ q: target.value });
-  else go(link(['vms'], { q: target.value }));
+  if (currentRoute().path[0] === 'vms') updateQuery({ q: target.value });
+  else navigate(link(['vms'], { q: target.value }));
   scrollTo(0, 0);
 }
 
@@ -45,29 +47,29 @@ const topBar = () => h('header.top',
   h('label.search', icon('search'), h('input', {
     id: 'search',
     'aria-label': 'Find VMs',
-    placeholder: 'Find VMs by name, label, state or host',
+    placeholder: 'Find VMs by name, label, state or node',
     autocomplete: 'off',
     autocapitalize: 'off',
     spellcheck: 'false',
-    value: here().path[0] === 'vms' && here().query.q || '',
+    value: currentRoute().path[0] === 'vms' && currentRoute().query.q || '',
     oninput: search,
   }), h('kbd', '/')),
-  liveness(),
-  operates() &&
-    h('button.primary', { 'aria-label': 'Create VM', disabled: Boolean(trouble()), onclick: () => openCreate() },
+  connectionStatus(),
+  isOperator() &&
+    h('button.primary', { 'aria-label': 'Create VM', disabled: Boolean(outage()), onclick: () => openCreate() },
       icon('plus'), h('span', 'Create VM')));
 
-function liveness() {
-  const word = trouble() ? 'Not live' : listFailure() ? 'Behind' : 'Live';
-  return h('p.liveness', { class: { Live: 'good', Behind: 'warn' }[word] ?? 'bad', role: 'status' },
-    h('i'), word, word === 'Live' && live.node > 0 && h('span.quiet', `from ${hostName(live.node)}`));
+function connectionStatus() {
+  const label = outage() ? 'Not live' : listFailure() ? 'Delayed' : 'Live';
+  return h('p.connection', { class: { Live: 'good', Delayed: 'warn' }[label] ?? 'bad', role: 'status' },
+    h('i'), label, label === 'Live' && connection.node > 0 && h('span.muted', `from ${nodeName(connection.node)}`));
 }
 
-function warning() {
-  const problem = trouble();
-  if (!problem) return listFailure() && h('p.notice.warn.banner', mark('warn', 'alarm', listFailure().message));
-  return h('p.notice.bad.banner', { role: 'alert' }, mark('bad', 'alarm', h('span',
+function warningBanner() {
+  const problem = outage();
+  if (!problem) return listFailure() && h('p.notice.warn.banner', badge('warn', 'warning', listFailure().message));
+  return h('p.notice.bad.banner', { role: 'alert' }, badge('bad', 'warning', h('span',
     h('b', `${problem.title}. `),
-    problem.since ? `This is how things were at ${clock(problem.since)}. ` : 'This is what it knew last. ',
-    problem.silent ? 'Every other host serves the same page.' : 'Until it has one, nothing can be changed.')));
+    problem.since ? `Showing data from ${clock(problem.since)}. ` : 'Showing the last known state. ',
+    problem.silent ? 'You can open the web UI on any other node.' : 'Changes are disabled until it has a majority.')));
 }

@@ -1,38 +1,38 @@
-// The page begins here: which screen the address means, and what is drawn around it.
+// The entry point of the web UI. Selects the screen for the current URL and renders it inside the layout.
 import { closeDialog, dialog } from './components/dialog.js';
 import { openForm } from './components/form.js';
 import { setFormOpener } from './components/message.js';
 import { toasts } from './components/toasts.js';
-import { hosts, vms } from './data/cluster.js';
+import { nodes, vms } from './data/cluster.js';
 import { commands } from './data/commands.js';
-import { begin, live, trouble } from './data/connection.js';
+import { connection, outage, startConnection } from './data/connection.js';
 import { onKey } from './keys.js';
-import { frame } from './layout.js';
-import { here } from './lib/route.js';
+import { layout } from './layout.js';
+import { currentRoute } from './lib/route.js';
 import { draw, h, redraw } from './lib/view.js';
 import { activity } from './screens/activity.js';
-import { hostList } from './screens/nodes.js';
+import { nodesScreen } from './screens/nodes.js';
 import { overview } from './screens/overview.js';
 import { signInScreen } from './screens/sign_in.js';
-import { oneVm } from './screens/vm.js';
+import { vmScreen } from './screens/vm.js';
 import { vmList } from './screens/vms.js';
 
 function screen() {
-  if ([vms(), hosts()].includes(null)) return { title: '', content: null };
-  const [name, ...rest] = here().path;
-  if (name === 'vm' && rest.length === 2) return oneVm(rest[0], rest[1]);
+  if ([vms(), nodes()].includes(null)) return { title: '', content: null };
+  const [name, ...rest] = currentRoute().path;
+  if (name === 'vm' && rest.length === 2) return vmScreen(rest[0], rest[1]);
   if (name === 'vms') return vmList();
-  if (name === 'hosts') return hostList();
+  if (name === 'nodes') return nodesScreen();
   return name === 'activity' ? activity() : overview();
 }
 
 function page() {
-  if (live.who === null) return signInScreen();
-  if (!commands.size) return trouble() && h('main.door', h('p.notice.bad', `${trouble().title}. Trying again…`));
+  if (connection.who === null) return signInScreen();
+  if (!commands.size) return outage() && h('main.sign-in', h('p.notice.bad', `${outage().title}. Retrying…`));
   const { title, content } = screen();
-  const whole = [title, 'Blixard'].filter(Boolean).join(' · ');
-  if (document.title !== whole) document.title = whole;
-  return [frame(content), toasts(), dialog()];
+  const fullTitle = [title, 'Blixard'].filter(Boolean).join(' · ');
+  if (document.title !== fullTitle) document.title = fullTitle;
+  return [layout(content), toasts(), dialog()];
 }
 
 addEventListener('hashchange', () => {
@@ -43,4 +43,4 @@ addEventListener('resize', redraw);
 addEventListener('keydown', onKey);
 setFormOpener(openForm);
 draw(page);
-begin();
+startConnection();

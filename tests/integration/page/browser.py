@@ -1,6 +1,6 @@
-"""A real Chromium, driven as a person would: by what is written on the page, with mouse and keys.
+"""Drives a real Chromium as a user would: finds elements by their visible text, and uses the mouse and keyboard.
 
-WebDriver is JSON over HTTP, so the standard library does. Each step waits until it can be done.
+WebDriver is JSON over HTTP, so the standard library is sufficient. Each step waits until it can be performed.
 """
 import base64
 import json
@@ -18,32 +18,32 @@ ENTER, ESCAPE, DOWN, END, BACKSPACE, CONTROL = "\ue007", "\ue00c", "\ue015", "\u
 FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars",
          "--disable-lcd-text"]
-# What is in front: an open dialog, or else the page.
+# Finds a visible, enabled element by its label. If a dialog is open, searches only that dialog.
 FIND = """
-    const [selector, text] = arguments, front = document.querySelector('dialog[open]') ?? document;
-    const says = e => (e.getAttribute('aria-label') ?? e.labels?.[0]?.innerText ?? e.innerText).split('\\n')[0].trim();
-    return [...front.querySelectorAll(selector)].find(e => e.checkVisibility() && !e.disabled && says(e) === text);
+    const [selector, text] = arguments, root = document.querySelector('dialog[open]') ?? document;
+    const name = e => (e.getAttribute('aria-label') ?? e.labels?.[0]?.innerText ?? e.innerText).split('\\n')[0].trim();
+    return [...root.querySelectorAll(selector)].find(e => e.checkVisibility() && !e.disabled && name(e) === text);
 """
 
 
-class Refused(AssertionError):
-    """The browser could not do a step."""
+class WebDriverError(AssertionError):
+    """The browser could not perform a step."""
 
 
 class Browser:
-    def __init__(self, folder):
+    def __init__(self, directory):
         address = f"127.0.0.1:{free_port()}"
         self.driver = subprocess.Popen(
             ["chromedriver", "--port=" + address.split(":")[1]], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-            env={**os.environ, "HOME": str(folder), "XDG_CONFIG_HOME": str(folder), "XDG_CACHE_HOME": str(folder)},
+            env={**os.environ, **dict.fromkeys(("HOME", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"), str(directory))},
             start_new_session=True)
         self.url = f"http://{address}"
-        flags = [*FLAGS, f"--user-data-dir={folder}/profile"] + ["--no-sandbox"] * (os.geteuid() == 0)
-        wanted = {"goog:chromeOptions": {"args": flags, "binary": shutil.which("chromium")},
-                  "goog:loggingPrefs": {"browser": "ALL"}, "acceptInsecureCerts": True}
+        flags = [*FLAGS, f"--user-data-dir={directory}/profile"] + ["--no-sandbox"] * (os.geteuid() == 0)
+        options = {"goog:chromeOptions": {"args": flags, "binary": shutil.which("chromium")},
+                   "goog:loggingPrefs": {"browser": "ALL"}, "acceptInsecureCerts": True}
         try:
-            eventually("chromedriver answers", lambda: fetch(address, "/status")[0] == 200)
-            self.url += "/session/" + self.call("/session", {"capabilities": {"alwaysMatch": wanted}})["sessionId"]
+            eventually("chromedriver responds", lambda: fetch(address, "/status")[0] == 200)
+            self.url += "/session/" + self.call("/session", {"capabilities": {"alwaysMatch": options}})["sessionId"]
         except BaseException:
             self.end()
             raise
@@ -56,11 +56,11 @@ class Browser:
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(self.url + path, data, {"Content-Type": "application/json"})
         try:
-            with urllib.request.urlopen(request, timeout=2 * PATIENCE) as answer:
-                return json.load(answer)["value"]
+            with urllib.request.urlopen(request, timeout=2 * PATIENCE) as response:
+                return json.load(response)["value"]
         except urllib.error.HTTPError as error:
             with error:
-                raise Refused(json.load(error)["value"]["message"]) from None
+                raise WebDriverError(json.load(error)["value"]["message"]) from None
 
     def devtools(self, command, **values):
         return self.call("/goog/cdp/execute", {"cmd": command, "params": values})
@@ -80,7 +80,7 @@ class Browser:
         self.call("/url", {"url": url})
 
     def text(self, selector="body"):
-        """What the elements say, with one blank for each gap."""
+        """Returns the visible text of the matching elements, with each run of whitespace reduced to one space."""
         texts = self.run("return [...document.querySelectorAll(arguments[0])].map(e => e.innerText)", selector)
         return " ".join(" ".join(texts).split())
 
@@ -88,11 +88,12 @@ class Browser:
         return self.run("return document.querySelectorAll(arguments[0]).length", selector)
 
     def sees(self, pattern, selector="body"):
-        return eventually(lambda: f"{selector} says {pattern!r}, not {self.text(selector)!r}",
+        """Waits until the text of the matching elements contains the regular expression, and returns the match."""
+        return eventually(lambda: f"{selector} matches {pattern!r}; its text is {self.text(selector)!r}",
                           lambda: re.search(pattern, self.text(selector)))
 
     def find(self, selector, text):
-        element = eventually(lambda: f"{text!r} can be used; the page says {self.text()!r}",
+        element = eventually(lambda: f"{text!r} is visible and enabled; the page shows {self.text()!r}",
                              lambda: self.run(FIND, selector, text))
         return "/element/" + next(iter(element.values()))
 
@@ -100,22 +101,22 @@ class Browser:
         def clicked():
             try:
                 return self.call(self.find(selector, text) + "/click", {}) is None
-            except Refused as refused:  # news lie over it for a moment, or it was just drawn anew
-                if not re.search("click intercepted|stale element", str(refused)):
+            except WebDriverError as error:  # retry if a notification covers the element, or a redraw replaced it
+                if not re.search("click intercepted|stale element", str(error)):
                     raise
                 return False
 
-        eventually(f"{text!r} takes a click", clicked)
+        eventually(f"{text!r} can be clicked", clicked)
 
     def fill(self, label, text):
-        """Types over what is in a field."""
+        """Replaces the contents of a field."""
         self.call(self.find("input, textarea, select", label) + "/value", {"text": CONTROL + "a" + CONTROL + text})
 
-    def choose(self, label, file):
+    def choose_file(self, label, file):
         self.call(self.find("input", label) + "/value", {"text": str(file)})
 
-    def fits(self):
-        """Whether nothing sticks out at the side."""
+    def fits_width(self):
+        """Returns True if the page does not overflow horizontally."""
         return self.run("return document.documentElement.scrollWidth <= arguments[0]", self.width)
 
     def keys(self, text, holding=None):
@@ -124,10 +125,10 @@ class Browser:
             steps = [{"type": "keyDown", "value": holding}, *steps, {"type": "keyUp", "value": holding}]
         self.call("/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": steps}]})
 
-    def picture(self, path):
+    def screenshot(self, path):
         path.write_bytes(base64.b64decode(self.call("/screenshot")))
 
     def complaints(self):
-        """What has gone wrong in the page since the last call. A request that fails is not the page's fault."""
+        """Returns the errors in the browser console since the last call, except for failed network requests."""
         return [entry["message"] for entry in self.call("/se/log", {"type": "browser"})
                 if entry["level"] == "SEVERE" and entry["source"] != "network"]

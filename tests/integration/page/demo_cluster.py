@@ -1,4 +1,4 @@
-"""The cluster of a small shop, for the page to show: three hosts with TLS, a dozen VMs, an admin and a viewer."""
+"""A sample cluster for the web UI tests: three nodes with TLS, twelve VMs, an admin (alice) and a viewer (bob)."""
 import json
 import os
 import shlex
@@ -18,33 +18,33 @@ VMS = [
 ]
 
 
-class Scene:
-    """`PAGE_DIR` in the environment names a folder with the page's files, to try them without a build."""
+class DemoCluster:
+    """To test changes without rebuilding, set the environment variable `PAGE_DIR` to the web UI's directory."""
 
-    def __init__(self, folder):
-        self.certs = Certificates(folder / "certs", 1, 2, 3, 4, 5)
+    def __init__(self, directory):
+        self.certs = Certificates(directory / "certs", 1, 2, 3, 4, 5)
         files = ["--page-dir", os.environ["PAGE_DIR"]] if "PAGE_DIR" in os.environ else []
-        self.nodes = Cluster(folder, ["--backend", "process", "--http", "127.0.0.1:0", "--vcpus", "24", *files])
+        self.nodes = Cluster(directory, ["--backend", "process", "--http", "127.0.0.1:0", "--vcpus", "24", *files])
         self.nodes.client_env = self.certs.env("node-1")
 
     def start(self):
         for _ in range(3):
-            self.add_host()
+            self.add_node()
         self.nodes.wait_ready().wait_voters()
-        eventually("the cluster knows rights", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
+        eventually("the feature level supports permissions", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
         self.tokens = {}
         for name, role in (("alice", "admin"), ("bob", "viewer")):
             self.nodes.ok("access", "grant", name, role, "--tenant", "*")
-            self.tokens[name] = self.nodes.ok("token", "create", name)["word"]
+            self.tokens[name] = self.nodes.ok("token", "create", name)["token"]
         for vm in VMS:
             self.shell("blixard vm create " + vm)
 
-    def add_host(self, *flags):
+    def add_node(self, *flags):
         n = len(self.nodes.nodes) + 1
         return self.nodes.add("--name", f"host-{n}", "--memory", "16G", *self.certs.flags(f"node-{n}"), *flags)
 
     def shell(self, line):
-        """As Alice would type it. Returns the result."""
+        """Runs a `blixard ...` command line as alice, and returns its JSON result."""
         _, *words = shlex.split(line)
         env = {"BLIXARD_TOKEN": self.tokens["alice"], "BLIXARD_CONNECT": self.nodes[0].address}
         code, out, err = run("ctl", "-o", "json", *words, env=env)
@@ -52,7 +52,8 @@ class Scene:
             raise AssertionError(f"{line}: exit {code}, {out}{err}")
         return json.loads(out)["result"]
 
-    def many(self, lines):
+    def run_batch(self, lines):
+        """Runs many commands as alice in one client process, and checks that all of them succeed."""
         code, out, err = run("ctl", "--jsonl", "--connect", self.nodes[0].address, stdin="\n".join(lines) + "\n",
                              env={"BLIXARD_TOKEN": self.tokens["alice"]})
         if code != 0 or out.count('"op":"ok"') != len(lines):

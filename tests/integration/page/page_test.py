@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""The web page in a real browser: what people come to it for, without a shell.
+"""Runs typical user tasks against the web UI in a real browser.
 
-    page_test.py --pictures      also draws the pictures of apps/page/README.md anew
+    page_test.py --pictures      also regenerates the screenshots in apps/page/pictures
 
-All stories share one cluster and one browser, and each leaves the cluster as it found it. After each, the browser must
-have nothing to complain of: no exception, and nothing that the content security policy has forbidden.
+All tests share one cluster and one browser, so each test must restore the cluster's state. After each test, the browser
+console must be free of errors, such as exceptions and violations of the Content Security Policy.
 """
 import pathlib
 import shutil
@@ -17,41 +17,42 @@ sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import counting_disk  # noqa: E402
 from browser import BACKSPACE, CONTROL, DOWN, END, ENTER, ESCAPE, Browser  # noqa: E402
 from harness import eventually, full, main  # noqa: E402
-from demo_cluster import VMS, Scene  # noqa: E402
+from demo_cluster import VMS, DemoCluster  # noqa: E402
 
-PICTURES = "--pictures" in sys.argv
-DESK, PHONE = (1280, 800), (390, 800)
+SAVE_SCREENSHOTS = "--pictures" in sys.argv
+DESKTOP, PHONE = (1280, 800), (390, 800)
 MARKUP = "<img src=x onerror=alert(1)>\"'ü"
-LOSE_FIRST_ANSWER = """
+# Makes the first POST request fail in the browser after the node has processed it.
+DROP_FIRST_RESPONSE = """
     let changes = 0;
     window.realFetch = window.fetch;
-    window.fetch = (url, options) => realFetch(url, options).then(answer =>
-      options?.method === 'POST' && !changes++ ? Promise.reject(new Error('lost')) : answer);
+    window.fetch = (url, options) => realFetch(url, options).then(response =>
+      options?.method === 'POST' && !changes++ ? Promise.reject(new Error('lost')) : response);
 """
 
 
-class Stories(unittest.TestCase):
+class WebUiTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        folder = cls.folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-test."))
-        cls.addClassCleanup(shutil.rmtree, folder, ignore_errors=True)
-        cls.scene = Scene(folder)
-        cls.addClassCleanup(cls.scene.nodes.end)
-        cls.scene.start()
-        cls.url = cls.scene.nodes[0].ready["http"]
-        cls.b = Browser(folder)
+        directory = cls.directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-test."))
+        cls.addClassCleanup(shutil.rmtree, directory, ignore_errors=True)
+        cls.demo = DemoCluster(directory)
+        cls.addClassCleanup(cls.demo.nodes.end)
+        cls.demo.start()
+        cls.url = cls.demo.nodes[0].ready["http"]
+        cls.b = Browser(directory)
         cls.addClassCleanup(cls.b.end)
         cls.b.go(cls.url)
 
     def setUp(self):
-        self.b.screen(*DESK)
+        self.b.screen(*DESKTOP)
         self.sign_in("alice")
         self.open("")
 
     def tearDown(self):
         self.assertEqual(self.b.complaints(), [])
-        asked = self.b.run("return performance.getEntriesByType('resource').map(entry => entry.name)")
-        self.assertEqual([url for url in asked if not url.startswith(self.url)], [])
+        requested = self.b.run("return performance.getEntriesByType('resource').map(entry => entry.name)")
+        self.assertEqual([url for url in requested if not url.startswith(self.url)], [])
 
     def sign_in(self, name):
         found = self.b.sees(r"Sign in to|Sign out (\w+)")
@@ -59,69 +60,71 @@ class Stories(unittest.TestCase):
             return
         if found[1]:
             self.b.click("Sign out " + found[1])
-        self.b.fill("Token", self.scene.tokens[name] + ENTER)
+        self.b.fill("Token", self.demo.tokens[name] + ENTER)
         self.b.sees("Sign out " + name)
 
     def open(self, path):
         self.b.keys(ESCAPE)
-        self.close_news()
+        self.close_toasts()
         self.b.go(f"{self.url}/#/{path}")
         self.b.sees(".", "main h1")
 
-    def close_news(self):
+    def close_toasts(self):
         self.b.run("document.querySelectorAll('.toast .close').forEach(button => button.click())")
 
-    def keep_news(self):
-        """Good news stays, however slow the machine is."""
-        def last(ms):
-            script = "import('/components/toasts.js').then(m => arguments[1](m.goodNews.shownMs = arguments[0]))"
+    def keep_toasts(self):
+        """Keeps success notifications open, so that they cannot time out on a slow machine."""
+        def set_duration(ms):
+            script = """const [ms, done] = arguments;
+                import('/components/toasts.js').then(({ toastSettings }) => done(toastSettings.durationMs = ms));"""
             self.b.call("/execute/async", {"script": script, "args": [ms]})
-        last(3_600_000)
-        self.addCleanup(last, 8000)
+        set_duration(3_600_000)
+        self.addCleanup(set_duration, 8000)
 
-    def picture(self, name):
-        if PICTURES:
-            self.close_news()
-            self.b.picture(ROOT / f"apps/page/pictures/{name}.png")
+    def screenshot(self, name):
+        if SAVE_SCREENSHOTS:
+            self.close_toasts()
+            self.b.screenshot(ROOT / f"apps/page/pictures/{name}.png")
 
-    def test_a_wrong_token_is_refused_and_a_right_one_is_kept_from_scripts(self):
+    def test_an_invalid_token_is_rejected_and_scripts_cannot_read_a_valid_one(self):
         b = self.b
         b.click("Sign out alice")
         b.fill("Token", "blx1wrong" + ENTER)
         b.sees(".", "[role=alert]")
         self.assertNotIn("web-1", b.text())
         self.sign_in("alice")
-        b.sees(r"^Live from host-1$", ".liveness")
+        b.sees(r"^Live from host-1$", ".connection")
         self.assertNotIn("blx1", b.run("return document.cookie + JSON.stringify([localStorage, sessionStorage])"))
 
-    def test_a_cause_of_waiting_is_found_from_the_overview_and_mended(self):
+    def test_a_cause_of_a_pending_vm_is_found_from_the_overview_and_fixed(self):
         b = self.b
-        b.sees("Everything is all right", "h1")
-        fourth = self.scene.add_host("--label", "ssd=true")
+        b.sees("Everything is healthy", "h1")
+        fourth = self.demo.add_node("--label", "ssd=true")
         self.addCleanup(fourth.end)
-        self.scene.nodes.wait_voters()
-        self.scene.shell("blixard vm create reports --vcpus 2 --memory 11G --require ssd=true --label team=office")
-        self.addCleanup(self.scene.shell, "blixard vm delete reports --now")
-        self.scene.shell("blixard wait vm reports")
-        self.scene.shell("blixard cluster remove 4 --no-drain")
-        b.sees("1 thing needs you", "h1")
-        b.sees(r"May one host fail\? Yes .* If it failed now host-1 .* VMs start elsewhere")
-        self.picture("overview")
-        b.click("pending", ".needs a")
-        b.sees(r"Why it waits .*host-1.* needs label ssd=true.* needs 11 GiB memory.* What would help: ", ".why")
-        self.picture("waiting")
-        b.click("Change the VM")
+        self.demo.nodes.wait_voters()
+        self.demo.shell("blixard vm create reports --vcpus 2 --memory 11G --require ssd=true --label team=office")
+        self.addCleanup(self.demo.shell, "blixard vm delete reports --now")
+        self.demo.shell("blixard wait vm reports")
+        self.demo.shell("blixard cluster remove 4 --no-drain")
+        b.sees("1 issue needs attention", "h1")
+        b.sees(r"Can one node fail safely\? Yes .* If it fails host-1 .* VMs start on other nodes")
+        self.screenshot("overview")
+        b.click("pending", ".issues a")
+        b.sees(r"Why this VM is waiting .*host-1.* needs label ssd=true.* needs 11 GiB memory.* Suggested fix: ",
+               ".diagnosis")
+        self.screenshot("waiting")
+        b.click("Edit the VM")
         b.fill("Memory", "1G")
         b.fill("No require", "ssd")
         b.sees(r"^blixard vm set reports --memory 1G --no-require ssd$", "dialog .command pre")
         b.keys(ENTER)
-        b.sees("running on host-", ".standing")
-        self.assertEqual((b.count(".why"), self.scene.vm("reports")["memory_bytes"]), (0, 1 << 30))
+        b.sees("running on host-", ".subtitle")
+        self.assertEqual((b.count(".diagnosis"), self.demo.vm("reports")["memory_bytes"]), (0, 1 << 30))
 
-    def test_a_vm_is_found_by_keys_alone_and_its_console_takes_what_is_typed(self):
+    def test_a_vm_is_opened_with_the_keyboard_and_its_console_accepts_input(self):
         b = self.b
         b.keys("/shop web")
-        b.sees(r"^web-1 web-2 web-3$", ".rows .of-name")
+        b.sees(r"^web-1 web-2 web-3$", ".rows .col-name")
         b.keys(DOWN + DOWN + ENTER)
         b.sees("web-2", "h1")
         b.sees(r"web-2\$", ".xterm-accessibility-tree")
@@ -129,35 +132,35 @@ class Stories(unittest.TestCase):
         b.sees(r"NAME=.*web-2\$", ".xterm-accessibility-tree")
         b.keys("echo $((6 * 7)) answerz" + BACKSPACE + "s" + ENTER)
         b.sees("42 answers", ".xterm-accessibility-tree")
-        self.assertIn("42 answers", "\n".join(self.scene.shell("blixard vm logs web-2")["lines"]))
+        self.assertIn("42 answers", "\n".join(self.demo.shell("blixard vm logs web-2")["lines"]))
         b.sees(r"Memory [\d.]+ [KM]iB", ".charts")
         b.sees("created alice", ".events")
-        self.picture("console")
+        self.screenshot("console")
         b.keys("]", holding=CONTROL)
         b.keys(ESCAPE)
         b.sees(rf"^3 of {len(VMS)} VMs$", "h1")
 
-    def test_a_refused_vm_keeps_what_was_typed_and_its_command_works_in_a_shell(self):
+    def test_a_rejected_form_keeps_its_input_and_its_command_line_works_in_a_shell(self):
         b = self.b
         b.keys("ccache")
         b.fill("Memory", "64G")
         b.fill("Label", "app=shop 'note=two words'" + ENTER)
-        b.sees(r"No node can take .*needs 64 GiB memory.* What would help: ", "dialog [role=alert]")
+        b.sees(r"No node can take .*needs 64 GiB memory.* Suggested fix: ", "dialog [role=alert]")
         b.fill("Memory", "512M")
         b.click("More")
         b.click("Stopped")
         line = b.sees(r"^blixard vm create cache .*--stopped$", "dialog .command pre")[0]
-        by_shell = self.scene.shell(line.replace("cache", "twin"))
+        from_shell = self.demo.shell(line.replace("cache", "twin"))
         b.click("Create")
-        b.sees("stopped", ".standing")
-        by_page = self.scene.vm("cache")
-        for vm in (by_page, by_shell):
+        b.sees("stopped", ".subtitle")
+        from_web_ui = self.demo.vm("cache")
+        for vm in (from_web_ui, from_shell):
             self.assertEqual((vm["memory_bytes"], vm["labels"]), (512 << 20, {"app": "shop", "note": "two words"}))
-        self.scene.shell("blixard vm delete cache twin --now")
+        self.demo.shell("blixard vm delete cache twin --now")
 
-    def test_a_deleted_vm_is_taken_back(self):
+    def test_a_deleted_vm_is_restored_from_the_trash(self):
         b = self.b
-        self.keep_news()
+        self.keep_toasts()
         self.open("vm/default/staging")
         b.click("More")
         b.click("Delete")
@@ -166,163 +169,173 @@ class Stories(unittest.TestCase):
         b.click("Undo")
         b.sees(rf"\b{len(VMS) - 1} VMs$", "h1")
         b.click("Undelete")
-        b.sees("^stopped", ".standing")
-        self.assertEqual(self.scene.vm("staging")["labels"]["env"], "staging")
+        b.sees("^stopped", ".subtitle")
+        self.assertEqual(self.demo.vm("staging")["labels"]["env"], "staging")
 
-    def test_of_two_deleted_vms_with_one_name_the_chosen_one_is_taken_back(self):
+    def test_undelete_restores_the_selected_one_of_two_vms_with_the_same_name(self):
         b = self.b
         for memory in ("100M", "200M"):
-            self.scene.shell(f"blixard vm create old --stopped --memory {memory} --tenant crm")
-            self.scene.shell("blixard vm delete old --tenant crm")
-            self.scene.shell("blixard wait vm old --for deleted --tenant crm")
+            self.demo.shell(f"blixard vm create old --stopped --memory {memory} --tenant crm")
+            self.demo.shell("blixard vm delete old --tenant crm")
+            self.demo.shell("blixard wait vm old --for deleted --tenant crm")
         self.open("activity")
-        b.sees(r"^crm/old deleted .* crm/old deleted", ".things")
-        b.click("Undelete", ".things li:nth-child(2) button")
+        b.sees(r"^crm/old deleted .* crm/old deleted", ".items")
+        b.click("Undelete", ".items li:nth-child(2) button")
         b.click("Undelete")
-        self.addCleanup(self.scene.shell, "blixard vm delete old --now --tenant crm")
+        self.addCleanup(self.demo.shell, "blixard vm delete old --now --tenant crm")
         b.sees("Size 1 vCPU, 100 MiB", "main")
 
-    def test_namesakes_are_told_apart_by_tenant_and_a_second_try_does_nothing_twice(self):
+    def test_vms_with_the_same_name_are_distinguished_by_tenant_and_a_retry_is_idempotent(self):
         b = self.b
         for tenant in ("crm", "default", "shop"):
-            self.scene.shell(f"blixard vm create twin --tenant {tenant} --stop-timeout 1 --label of={tenant == 'crm'}")
-            self.addCleanup(self.scene.shell, f"blixard vm delete twin --now --tenant {tenant}")
+            self.demo.shell(f"blixard vm create twin --tenant {tenant} --stop-timeout 1 --label of={tenant == 'crm'}")
+            self.addCleanup(self.demo.shell, f"blixard vm delete twin --now --tenant {tenant}")
         self.open("vm/default/twin")
         b.click("Stop")
         b.sees("^blixard vm stop twin$", "dialog .command pre")
         self.assertNotIn("--tenant", b.text("dialog"))
         self.open("vms?q=twin+of=False+running")
-        b.sees("^shop/twin twin$", ".rows .of-name")
-        self.keep_news()
-        b.run(LOSE_FIRST_ANSWER)
+        b.sees("^shop/twin twin$", ".rows .col-name")
+        self.keep_toasts()
+        b.run(DROP_FIRST_RESPONSE)
         self.addCleanup(b.run, "window.fetch = window.realFetch")
-        b.click("Choose all")
+        b.click("Select all")
         b.click("Restart")
         b.click("Restart")
-        b.sees("It may have been done", "dialog")
+        b.sees("The command may still have been applied", "dialog")
         b.click("Restart")
-        b.sees("2 VMs: told to restart", ".toasts")
-        told = self.scene.shell("blixard event list --name twin --kind vm.restart")["events"]
-        self.assertEqual(sorted(event["tenant"] for event in told), ["default", "shop"])
+        b.sees("2 VMs: restart requested", ".toasts")
+        events = self.demo.shell("blixard event list --name twin --kind vm.restart")["events"]
+        self.assertEqual(sorted(event["tenant"] for event in events), ["default", "shop"])
 
-    def test_a_search_for_a_host_or_a_label_finds_no_longer_one(self):
+    def test_a_search_for_a_full_node_name_or_label_does_not_match_longer_ones(self):
         script = """const [queries, done] = arguments, exact = ['host-12', 'env=production'];
-            import('/lib/search.js').then(({ found }) => done(queries.filter(query =>
-              found(query, [{ exact, text: ['web', ...exact].join(' ') }], ['host-1', 'host-12']).length)));"""
-        finding = ["host-12", "host", "env=production", "env=", "prod"]
-        queries = [*finding, "host-1", "env=prod"]
-        self.assertEqual(self.b.call("/execute/async", {"script": script, "args": [queries]}), finding)
+            import('/lib/search.js').then(({ searchRows }) => done(queries.filter(query =>
+              searchRows(query, [{ exact, text: ['web', ...exact].join(' ') }], ['host-1', 'host-12']).length)));"""
+        matching = ["host-12", "host", "env=production", "env=", "prod"]
+        queries = [*matching, "host-1", "env=prod"]
+        self.assertEqual(self.b.call("/execute/async", {"script": script, "args": [queries]}), matching)
 
-    def test_a_host_is_drained_after_a_look_at_what_would_happen(self):
+    def test_bookmarks_that_use_host_for_node_still_work(self):
         b = self.b
-        host = "[aria-label=host-3] "
         self.open("hosts")
-        had = b.sees(r"VMs ([1-9]\d*) VM", host)[1]
-        b.click("Drain", host + "button")
-        b.sees(rf"{had} VMs? moves? .* to host-[12]", "dialog .notice")
-        self.picture("drain")
+        b.sees("3 nodes ready", "h1")
+        b.sees("^Nodes", "nav [aria-current]")
+        self.open("activity?only=hosts")
+        b.sees("^Nodes$", "main [aria-pressed=true]")
+        self.open("vms?sort=-host")
+        eventually("the list is sorted by node", lambda: b.count(".head .col-node [data-shape=up]") == 1)
+
+    def test_a_node_is_drained_after_a_preview(self):
+        b = self.b
+        card = "[aria-label=host-3] "
+        self.open("nodes")
+        vm_count = b.sees(r"VMs ([1-9]\d*) VM", card)[1]
+        b.click("Drain", card + "button")
+        b.sees(rf"{vm_count} VMs? migrates? .* to host-[12]", "dialog .notice")
+        self.screenshot("drain")
         b.click("Drain")
-        b.sees("VMs 0 VMs", host)
-        self.assertEqual(self.scene.shell("blixard vm list --node host-3")["vms"], [])
+        b.sees("VMs 0 VMs", card)
+        self.assertEqual(self.demo.shell("blixard vm list --node host-3")["vms"], [])
         b.click("Undrain")
-        b.sees("3 hosts ready", "h1")
+        b.sees("3 nodes ready", "h1")
         self.open("activity")
         b.sees(r"host-3 [^:]*drain[^:]* alice", ".events")
 
-    def test_a_viewer_is_offered_no_change_and_an_operator_is_told_who_can_help(self):
-        b, nodes = self.b, self.scene.nodes
+    def test_a_viewer_gets_no_action_buttons_and_a_denied_command_shows_the_required_grant(self):
+        b, nodes = self.b, self.demo.nodes
         self.sign_in("bob")
-        for path, says in (("vm/default/mail", "History"), ("hosts", "leader"), ("vms", "web-1")):
+        for path, text in (("vm/default/mail", "History"), ("nodes", "leader"), ("vms", "web-1")):
             self.open(path)
-            b.sees(says, "main")
-            self.assertNotRegex(b.text("button, summary"), "Stop|Change|Drain|Add a host|Create VM|From a file")
+            b.sees(text, "main")
+            self.assertNotRegex(b.text("button, summary"), "Stop|Edit|Drain|Add a node|Create VM|Upload")
         nodes.ok("access", "grant", "dora", "viewer", "--tenant", "*")
         nodes.ok("access", "grant", "dora", "operator", "--tenant", "crm")
-        self.scene.tokens["dora"] = nodes.ok("token", "create", "dora")["word"]
+        self.demo.tokens["dora"] = nodes.ok("token", "create", "dora")["token"]
         self.sign_in("dora")
         self.open("vm/default/mail")
         b.click("More")
-        b.sees("^Explain vm explain Read its log vm logs$", ".title .menu button")
+        b.sees("^Explain placement vm explain Show log vm logs$", ".title .menu button")
         self.open("")
         b.keys(":vm stop" + ENTER)
         b.fill("Name", "mail" + ENTER)
         b.sees(r"dora is .*viewer.* access grant dora operator", "dialog [role=alert]")
-        self.assertEqual(self.scene.vm("mail")["desired"], "running")
+        self.assertEqual(self.demo.vm("mail")["desired"], "running")
         self.open("activity?only=refused")
         b.sees(r"mail .* dora", ".events")
 
     @unittest.skipUnless(shutil.which("qemu-system-x86_64"), "QEMU is not installed")
     @full
     def test_an_image_is_uploaded_and_a_backup_is_downloaded_and_restored(self):
-        b, nodes = self.b, self.scene.nodes
-        disk = self.folder / "counter.raw"
+        b, nodes = self.b, self.demo.nodes
+        disk = self.directory / "counter.raw"
         disk.write_bytes(counting_disk.image())
-        host = self.scene.add_host("--backend", "qemu", "--disk", "1G")
-        self.addCleanup(host.end)
-        self.addCleanup(self.scene.shell, f"blixard cluster remove {host.number} --yes --no-drain")
+        node = self.demo.add_node("--backend", "qemu", "--disk", "1G")
+        self.addCleanup(node.end)
+        self.addCleanup(self.demo.shell, f"blixard cluster remove {node.number} --yes --no-drain")
         self.open("vms")
-        self.keep_news()
-        b.click("From a file")
+        self.keep_toasts()
+        b.click("Upload")
         b.click("Upload an image")
-        b.choose("File", disk)
+        b.choose_file("File", disk)
         b.fill("Image", "counter" + ENTER)
         b.sees("Image counter: added blixard image add counter FILE", ".toasts")
         nodes.ok("vm", "create", "first", "--image", "counter", "--memory", "32M", "--backend", "qemu")
-        self.addCleanup(self.scene.shell, "blixard vm delete first --now --force --yes")
+        self.addCleanup(self.demo.shell, "blixard vm delete first --now --force --yes")
         nodes.ok("wait", "vm", "first")
         self.open("vm/default/first")
         b.click("More")
-        b.click("Copy a file out of it")
+        b.click("Copy a file from the guest")
         b.fill("From", "first:/etc/hostname" + ENTER)
         b.sees("agent", "dialog [role=alert]")
-        for item, button, said in (("List its backups", None, "There are none"),
-                                   ("Test its backup", "Test", "knows no target"),
-                                   ("Restore a backup beside it", "Restore", "knows no target")):
+        for item, button, text in (("List backups", None, "No results"),
+                                   ("Test a backup", "Test", "has no target"),
+                                   ("Restore as a new VM", "Restore", "has no target")):
             self.open("vm/default/first")
             b.click("More")
             b.click(item)
             if button:
                 b.click(button, "dialog button")
-            b.sees(said, "dialog .outcome")
+            b.sees(text, "dialog .outcome")
         self.open("vm/default/first")
-        b.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(self.folder))
+        b.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(self.directory))
         b.click("More")
         b.click("Download a backup")
         b.click("Download")
-        eventually("the browser has saved it", (self.folder / "first.tar").exists)
+        eventually("the browser has saved the backup", (self.directory / "first.tar").exists)
         self.open("vms")
-        b.click("From a file")
+        b.click("Upload")
         b.click("Restore a backup")
-        b.choose("File", self.folder / "first.tar")
+        b.choose_file("File", self.directory / "first.tar")
         b.click("Stopped")
         b.fill("VM", "second" + ENTER)
         b.sees("second: restored", ".toasts")
-        self.addCleanup(self.scene.shell, "blixard vm delete second --now --yes")
+        self.addCleanup(self.demo.shell, "blixard vm delete second --now --yes")
         b.sees("Size 1 vCPU, 32 MiB", "main")
 
-    def test_what_users_write_stays_text(self):
+    def test_user_input_is_shown_as_text_and_not_as_html(self):
         b = self.b
-        self.scene.nodes.ok("vm", "create", "odd", "--stopped", "--label", "note=" + MARKUP, "--command", "x" * 1000)
-        self.addCleanup(self.scene.shell, "blixard vm delete odd --now")
+        self.demo.nodes.ok("vm", "create", "odd", "--stopped", "--label", "note=" + MARKUP, "--command", "x" * 1000)
+        self.addCleanup(self.demo.shell, "blixard vm delete odd --now")
         self.open("vm/default/odd")
         b.click("note=" + MARKUP)
-        b.sees("^odd$", ".rows .of-name")
+        b.sees("^odd$", ".rows .col-name")
         self.open("vm/default/%3Cimg%20src=x%3E" + "y" * 1000)
         b.sees("<img src=x>y{1000}", "h1")
         self.assertEqual(b.count("main img"), 0)
-        self.assertTrue(b.fits())
+        self.assertTrue(b.fits_width())
 
     def test_every_screen_fits_a_phone(self):
         self.b.screen(*PHONE, dark=True)
-        for path, says in (("vms", "web-1"), ("vm/default/db", "History"), ("hosts", "leader"), ("activity", "created"),
-                           ("", "Last events")):
+        for path, text in (("vms", "web-1"), ("vm/default/db", "History"), ("nodes", "leader"), ("activity", "created"),
+                           ("", "Recent events")):
             self.open(path)
-            self.b.sees(says, "main")
-            self.assertTrue(self.b.fits(), path)
+            self.b.sees(text, "main")
+            self.assertTrue(self.b.fits_width(), path)
 
     def test_any_command_is_run_from_its_form(self):
         b = self.b
-        self.keep_news()
+        self.keep_toasts()
         b.keys(":quota set" + ENTER)
         b.fill("Tenant", "shop")
         b.fill("vCPUs", "7" + ENTER)
@@ -330,7 +343,7 @@ class Stories(unittest.TestCase):
         b.keys(":quota list" + ENTER)
         b.sees("shop 7", "dialog table")
 
-    def test_a_command_in_a_hint_is_read_as_it_is_written(self):
+    def test_a_command_line_is_parsed_and_formatted_back_with_current_names(self):
         script = """const [lines, done] = arguments;
             import('/data/commands.js').then(({ commandLine, parseCommand }) => done(lines.map(line => {
               const found = parseCommand(line);
@@ -339,19 +352,21 @@ class Stories(unittest.TestCase):
         known = ["blixard vm stop a b --force --tenant shop", "blixard vm exec db --tenant shop -- df -h",
                  "blixard vm set db --label 'a=it'\\''s' --label b=2", "blixard vm logs db -n 5"]
         unknown = ["vm stop a --fast", "vm fly a", "node uncordon 1 2", "blixard guest"]
-        self.assertEqual(self.b.call("/execute/async", {"script": script, "args": [known + unknown]}),
-                         known + [None] * len(unknown))
+        aliases = {"vm move db --cold": "blixard vm migrate db --cold",
+                   "vm set db --copies 2": "blixard vm set db --replicas 2"}
+        self.assertEqual(self.b.call("/execute/async", {"script": script, "args": [[*known, *unknown, *aliases]]}),
+                         [*known, *[None] * len(unknown), *aliases.values()])
 
-    def test_a_tab_that_slept_catches_up_and_one_whose_token_is_revoked_shows_nothing(self):
-        b, nodes = self.b, self.scene.nodes
+    def test_a_hidden_tab_catches_up_and_a_revoked_token_signs_the_user_out(self):
+        b, nodes = self.b, self.demo.nodes
         nodes.ok("access", "grant", "carol", "viewer", "--tenant", "*")
         token = nodes.ok("token", "create", "carol")
-        self.scene.tokens["carol"] = token["word"]
+        self.demo.tokens["carol"] = token["token"]
         self.sign_in("carol")
         self.open("vms")
         tab = b.call("/window")
         b.call("/window", {"handle": b.call("/window/new", {"type": "tab"})["handle"]})
-        self.scene.shell("blixard vm set grafana --label woke=up")
+        self.demo.shell("blixard vm set grafana --label woke=up")
         b.call("/window", {"handle": tab})
         b.sees("woke=up", ".rows")
         nodes.ok("token", "revoke", token["id"])
@@ -359,21 +374,21 @@ class Stories(unittest.TestCase):
         self.assertNotIn("grafana", b.text())
 
     @full
-    def test_a_thousand_vms_are_searched_and_deleted_and_are_one_line_of_activity(self):
+    def test_a_thousand_vms_are_searched_and_deleted_and_their_events_are_grouped(self):
         b = self.b
         self.open("vms")
-        b.screen(*DESK, dark=True)
-        b.sees("ci-runner-2 ci-runner-10", ".rows .of-name")
-        self.picture("vms")
-        self.scene.many([f"vm create load-{n} --stopped --label batch={n % 2}" for n in range(1000)])
+        b.screen(*DESKTOP, dark=True)
+        b.sees("ci-runner-2 ci-runner-10", ".rows .col-name")
+        self.screenshot("vms")
+        self.demo.run_batch([f"vm create load-{n} --stopped --label batch={n % 2}" for n in range(1000)])
         b.sees(rf"^1,0{len(VMS)} VMs$", "h1")
         self.assertLess(b.count(".rows .row"), 50)
         b.keys("/batch=1 load-99")
-        b.sees("^load-99 load-991 load-993 load-995 load-997 load-999$", ".rows .of-name")
+        b.sees("^load-99 load-991 load-993 load-995 load-997 load-999$", ".rows .col-name")
         b.fill("Find VMs", "load" + DOWN)
         b.keys(END)
-        b.sees("^load-999$", ".cursor .of-name")
-        b.click("Choose all")
+        b.sees("^load-999$", ".cursor .col-name")
+        b.click("Select all")
         b.click("Delete")
         b.click("Now")
         b.fill("Type 1000 to confirm", "100" + ENTER)
@@ -384,22 +399,22 @@ class Stories(unittest.TestCase):
         b.sees("1,000 VMs", ".events")
 
     @full
-    def test_without_its_host_or_a_majority_it_says_so_and_recovers_by_itself(self):
-        b, nodes = self.b, self.scene.nodes
+    def test_without_the_node_or_a_majority_a_banner_is_shown_until_the_connection_recovers(self):
+        b, nodes = self.b, self.demo.nodes
         self.open("vms")
-        for frozen, says in ((nodes[1:3], "has no majority"), (nodes[:1], "does not answer")):
+        for frozen, text in ((nodes[1:3], "has no majority"), (nodes[:1], "is not responding")):
             for node in frozen:
                 self.addCleanup(node.resume)
                 node.suspend()
-            b.sees(rf"This host {says}\. This is how things were at \d\d:\d\d:\d\d", ".banner")
-            b.sees("^Not live$", ".liveness")
+            b.sees(rf"This node {text}\. Showing data from \d\d:\d\d:\d\d", ".banner")
+            b.sees("^Not live$", ".connection")
             self.assertIn("web-1", b.text(".rows"))
             self.assertEqual(b.count(".top .primary:disabled"), 1)
             for node in frozen:
                 node.resume()
-            b.sees("^Live", ".liveness")
+            b.sees("^Live", ".connection")
         nodes.wait_ready()
-        self.scene.shell("blixard vm set mail --label seen=again")
+        self.demo.shell("blixard vm set mail --label seen=again")
         b.sees("seen=again", ".rows")
 
 

@@ -1,45 +1,46 @@
-// A new VM: name, image or program, size and labels. While one types, the node says where it would start.
+// The form that creates a VM. While the user types, a dry run shows which node the VM would run on.
 import { openForm } from '../components/form.js';
-import { sentence } from '../components/message.js';
-import { sayDone } from '../components/run.js';
-import { mark } from '../components/widgets.js';
+import { sentenceView } from '../components/message.js';
+import { notifyDone } from '../components/run.js';
+import { badge } from '../components/widgets.js';
 import { change } from '../data/api.js';
-import { fullName, hostName, hosts } from '../data/cluster.js';
-import { live } from '../data/connection.js';
-import { go, vmLink } from '../lib/route.js';
+import { fullName, nodeName, nodes } from '../data/cluster.js';
+import { connection } from '../data/connection.js';
+import { navigate, vmLink } from '../lib/route.js';
 import { h, redraw } from '../lib/view.js';
 
-const TYPING_MS = 350;
+const DEBOUNCE_MS = 350;
 
 export function openCreate(values = {}) {
-  const hasGuests = hosts()?.some(host => host.backends.includes('qemu')) ?? true;
-  const own = live.who.roles.filter(({ role }) => role !== 'viewer').map(({ tenant }) => tenant);
-  const tenant = own.includes('*') || own.includes('default') ? undefined : own[0];
+  const hasQemu = nodes()?.some(node => node.backends.includes('qemu')) ?? true;
+  const ownTenants = connection.who.roles.filter(({ role }) => role !== 'viewer').map(({ tenant }) => tenant);
+  const tenant = ownTenants.includes('*') || ownTenants.includes('default') ? undefined : ownTenants[0];
   const filled = { ...tenant && { tenant }, ...values };
   openForm('vm create', {
     title: 'Create a VM',
-    text: 'Only the name is needed.',
+    text: 'Only the name is required.',
     button: 'Create',
     values: filled,
-    first: [...new Set(['name', 'label', 'vcpus', 'memory', ...hasGuests ? ['image', 'disk'] : ['command'],
+    first: [...new Set(['name', 'label', 'vcpus', 'memory', ...hasQemu ? ['image', 'disk'] : ['command'],
       ...Object.keys(filled)])],
-    preview: trial(),
+    preview: dryRunPreview(),
     done: (vm, line) => {
-      sayDone(`${fullName(vm)}: created`, line);
-      go(vmLink(vm));
+      notifyDone(`${fullName(vm)}: created`, line);
+      navigate(vmLink(vm));
     },
   });
 }
 
-function trial() {
+/** Returns the form's preview function, which starts a dry run whenever the user pauses typing. */
+function dryRunPreview() {
   let last = '';
   let timer = 0;
-  let says = null;
-  const ask = async (values, text) => {
-    const answer = await change('vm create', { ...values, dry_run: true }).then(
-      vm => mark('good', 'fine', vm.node ? `It would run on ${hostName(vm.node)}.` : 'It can be created.'),
-      failure => mark('warn', 'alarm', h('span.cut', sentence(failure.message))));
-    if (text === last) says = answer;
+  let status = null;
+  const runDryRun = async (values, text) => {
+    const result = await change('vm create', { ...values, dry_run: true }).then(
+      vm => badge('good', 'check', vm.node ? `The VM would run on ${nodeName(vm.node)}.` : 'The VM can be created.'),
+      failure => badge('warn', 'warning', h('span.truncate', sentenceView(failure.message))));
+    if (text === last) status = result;
     redraw();
   };
   return values => {
@@ -47,9 +48,9 @@ function trial() {
     if (text !== last) {
       last = text;
       clearTimeout(timer);
-      if (values.name) timer = setTimeout(ask, TYPING_MS, values, text);
-      else says = null;
+      if (values.name) timer = setTimeout(runDryRun, DEBOUNCE_MS, values, text);
+      else status = null;
     }
-    return h('p.trial', { role: 'status' }, says);
+    return h('p.dry-run', { role: 'status' }, status);
   };
 }

@@ -1,11 +1,11 @@
-// What can be done to one VM or to a thousand alike: start, stop, restart, pause, suspend, resume, delete.
+// Lifecycle actions on one or many VMs: start, stop, restart, pause, suspend, resume and delete.
 import { openForm } from '../components/form.js';
-import { runNow, sayDone } from '../components/run.js';
-import { fullName, reference } from '../data/cluster.js';
-import { capital, count, some } from '../lib/format.js';
-import { go, here, link, listLink, vmLink } from '../lib/route.js';
+import { notifyDone, runNow } from '../components/run.js';
+import { fullName, vmParams } from '../data/cluster.js';
+import { capitalize, plural, shortList } from '../lib/format.js';
+import { currentRoute, link, listLink, navigate, vmLink } from '../lib/route.js';
 
-/** Whether a verb would change anything for that VM. */
+/** For each action, a predicate that is true if the action would have an effect on the VM. */
 export const APPLIES = {
   start: vm => vm.desired === 'stopped' || vm.phase === 'failed',
   resume: vm => ['paused', 'suspended'].includes(vm.phase),
@@ -16,47 +16,47 @@ export const APPLIES = {
   delete: vm => vm.phase !== 'deleting',
 };
 
-const subject = vms => vms.length === 1 ? fullName(vms[0]) : count(vms.length, 'VM');
+const subject = vms => vms.length === 1 ? fullName(vms[0]) : plural(vms.length, 'VM');
 
-/** A command is for one tenant. For many VMs it may need more than the usual time. */
+/** Builds one request per tenant, because a command applies to only one. Raises the timeout for many VMs. */
 function byTenant(vms) {
   return [...new Set(vms.map(vm => vm.tenant))].map(tenant => ({
-    ...reference({ tenant, name: vms.filter(vm => vm.tenant === tenant).map(vm => vm.name) }),
+    ...vmParams({ tenant, name: vms.filter(vm => vm.tenant === tenant).map(vm => vm.name) }),
     ...vms.length > 100 && { timeout: 300 },
   }));
 }
 
-/** What interrupts a guest's work asks first. */
-export function act(verb, vms) {
-  const told = `${subject(vms)}: told to ${verb}`;
-  if (['start', 'pause', 'suspend', 'resume'].includes(verb)) return runNow(`vm ${verb}`, byTenant(vms), told);
+/** Runs an action. Asks for confirmation before stopping, restarting or deleting. */
+export function runVmAction(verb, vms) {
+  const message = `${subject(vms)}: ${verb} requested`;
+  if (['start', 'pause', 'suspend', 'resume'].includes(verb)) return runNow(`vm ${verb}`, byTenant(vms), message);
   const isDelete = verb === 'delete';
   return openForm(`vm ${verb}`, {
-    title: `${capital(verb)} ${subject(vms)}?`,
-    text: vms.length > 1 ? some(vms.map(fullName), 8) : '',
-    button: capital(verb),
+    title: `${capitalize(verb)} ${subject(vms)}?`,
+    text: vms.length > 1 ? shortList(vms.map(fullName), 8) : '',
+    button: capitalize(verb),
     targets: byTenant(vms),
     without: ['label', 'tenant'],
     danger: isDelete,
     confirm: isDelete && vms.length > 1 ? String(vms.length) : '',
-    done: (_, line, values) => isDelete ? deleted(vms, line, values) : sayDone(told, line),
+    done: (_, line, values) => isDelete ? onDeleted(vms, line, values) : notifyDone(message, line),
   });
 }
 
-function deleted(vms, line, { now }) {
+function onDeleted(vms, line, { now }) {
   const undo = vms.length === 1 && !now ? { title: 'Undo', run: () => undelete(vms[0]) } : undefined;
-  sayDone(`${subject(vms)}: deleted`, line, undo);
-  if (link(here().path) === vmLink(vms[0])) go(listLink());
+  notifyDone(`${subject(vms)}: deleted`, line, undo);
+  if (link(currentRoute().path) === vmLink(vms[0])) navigate(listLink());
 }
 
-/** The trash may have several VMs of one name: `id` says which. */
+/** Passes `id` because the trash can contain several VMs with the same name. */
 export const undelete = vm => openForm('vm undelete', {
-  title: `Take ${fullName(vm)} back?`,
+  title: `Restore ${fullName(vm)} from the trash?`,
   button: 'Undelete',
-  targets: [{ ...reference(vm), id: vm.id }],
+  targets: [{ ...vmParams(vm), id: vm.id }],
   without: ['tenant'],
-  done: (back, line) => {
-    sayDone(`${fullName(back)} is back`, line);
-    go(vmLink(back));
+  done: (restored, line) => {
+    notifyDone(`${fullName(restored)}: restored from the trash`, line);
+    navigate(vmLink(restored));
   },
 });

@@ -1,22 +1,23 @@
-// Controls that change something. They are shown to who may use them, and work only while the page is up to date.
+// Buttons and menus for actions that change something. They are shown only to users with the operator role, and are
+// disabled while the connection is down.
 import { commands } from '../data/commands.js';
-import { trouble } from '../data/connection.js';
-import { operates } from '../data/permissions.js';
-import { here } from '../lib/route.js';
+import { outage } from '../data/connection.js';
+import { isOperator } from '../data/permissions.js';
+import { currentRoute } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { menu } from './menu.js';
 
-/** The screen of a VM is about its tenant, that of hosts about all. */
+/** A VM's screen requires the role in the VM's tenant, the Nodes screen in all tenants, and other screens in any. */
 function mayChangeHere() {
-  const [screen, tenant] = here().path;
-  return operates(screen === 'vm' ? tenant : screen === 'hosts' ? '*' : '');
+  const [screen, tenant] = currentRoute().path;
+  return isOperator(screen === 'vm' ? tenant : screen === 'nodes' ? '*' : '');
 }
 
 export const changeButton = (title, onclick, classes = '', applies = true) => mayChangeHere() &&
-  h('button', { key: title, class: classes, disabled: !applies || Boolean(trouble()), onclick }, title);
+  h('button', { key: title, class: classes, disabled: !applies || Boolean(outage()), onclick }, title);
 
-/** The `note` of an item is its command. */
+/** Each item's `note` is the name of its command. Viewers get only the read-only commands. */
 export function changeMenu(title, items) {
   const offered = items.filter(item => mayChangeHere() || commands.get(item.note)?.reads);
-  return offered.length > 0 && menu(title, offered.map(item => ({ ...item, disabled: Boolean(trouble()) })));
+  return offered.length > 0 && menu(title, offered.map(item => ({ ...item, disabled: Boolean(outage()) })));
 }

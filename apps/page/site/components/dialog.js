@@ -1,29 +1,29 @@
-// The one dialog in front of the page. The browser keeps the focus in it, and gives it back afterwards.
+// The modal dialog; only one is open at a time. The browser keeps the focus inside it and restores the focus on close.
 import { h, redraw } from '../lib/view.js';
 import { icon } from './icons.js';
 
-let shown = null;
+let current = null;
 
-/** Takes the place of the dialog that is open. `content` is called at each redraw. Returns what closes this one. */
+/** Opens a dialog, replacing any open one. `content` is called on every redraw. Returns a function that closes it. */
 export function openDialog(title, content) {
-  const mine = { title, content };
+  const opened = { title, content };
   closeDialog();
-  shown = mine;
-  return () => shown === mine && closeDialog();
+  current = opened;
+  return () => current === opened && closeDialog();
 }
 
 export function closeDialog() {
   document.querySelector('dialog')?.close();
-  shown = null;
+  current = null;
   redraw();
 }
 
-export const hasDialog = () => shown !== null;
+export const hasDialog = () => current !== null;
 
-export const dialog = () => shown && h('dialog', {
-  key: shown,
-  'aria-label': shown.title,
+export const dialog = () => current && h('dialog', {
+  key: current,
+  'aria-label': current.title,
   mount: element => element.showModal(),
   oncancel: closeDialog,
-}, h('h2', shown.title), shown.content(),
+}, h('h2', current.title), current.content(),
 h('button.plain.close', { 'aria-label': 'Close', onclick: closeDialog }, icon('close')));

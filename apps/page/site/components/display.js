@@ -1,140 +1,141 @@
-// A VM's screen. Who may type gets it live: noVNC, loaded when the first one is shown, at one end of a WebSocket. Who
-// may only look gets a picture every few seconds. A tab that is hidden asks for neither.
-import { address } from '../data/api.js';
-import { reference, withHostNames } from '../data/cluster.js';
-import { operates } from '../data/permissions.js';
-import { capital } from '../lib/format.js';
+// A VM's graphical screen. Operators get a live VNC session over a WebSocket; the client library, noVNC, is loaded on
+// first use. Viewers get a screenshot every few seconds. A hidden tab requests neither.
+import { apiUrl } from '../data/api.js';
+import { vmParams, withNodeNames } from '../data/cluster.js';
+import { isOperator } from '../data/permissions.js';
+import { capitalize } from '../lib/format.js';
 import { h, redraw } from '../lib/view.js';
 import { card } from './widgets.js';
 
 const RETRY_MAX_MS = 10000;
-const PICTURE_EVERY_MS = 2000;
-const NO_ANSWER = 'Not connected. Trying again…';
+const SCREENSHOT_INTERVAL_MS = 2000;
+const NOT_CONNECTED = 'Not connected. Retrying…';
 
 let isLarge = false;
 let note = '';
-/** noVNC's connection, while it is up. */
+/** The noVNC connection while it is established, otherwise null. */
 let viewer = null;
 
-function say(text) {
-  note = text && capital(withHostNames(text));
+function setNote(text) {
+  note = text && capitalize(withNodeNames(text));
   redraw();
 }
 
-/** `other` leads to the VM's console. */
-export function displayCard(vm, other) {
-  const isLive = operates(vm.tenant);
-  const usual = isLive ? h('span.keys', h('kbd', 'Ctrl ]'), ' leaves it') : 'A picture every 2 s';
-  const shown = card('Screen', [
-    h('small.cut', { role: 'status' }, note || usual),
-    isLive && h('button.plain.small', { key: 'keys', disabled: !viewer, onclick: pressThreeKeys }, 'Ctrl-Alt-Del'),
-    other,
-    h('button.plain.small', { key: 'size', onclick: () => { isLarge = !isLarge; } }, isLarge ? 'Smaller' : 'Larger'),
+/** `switchButton` switches to the VM's text console. */
+export function displayCard(vm, switchButton) {
+  const isLive = isOperator(vm.tenant);
+  const hint = isLive ? h('span.key-hint', h('kbd', 'Ctrl ]'), ' releases the keyboard') : 'Updated every 2 s';
+  const content = card('Screen', [
+    h('small.truncate', { role: 'status' }, note || hint),
+    isLive && h('button.plain.small', { key: 'keys', disabled: !viewer, onclick: sendCtrlAltDel }, 'Ctrl-Alt-Del'),
+    switchButton,
+    h('button.plain.small', { key: 'size', onclick: () => { isLarge = !isLarge; } }, isLarge ? 'Shrink' : 'Expand'),
   ], h('div.screen', h('div', { key: `${vm.id} ${isLive}`, mount: element => attach(element, vm, isLive) })));
-  return h('div.console.display', { key: 'display', class: isLarge && 'large' }, shown);
+  return h('div.console.display', { key: 'display', class: isLarge && 'large' }, content);
 }
 
 export const focusDisplay = () => viewer?.focus();
 
-function pressThreeKeys() {
+function sendCtrlAltDel() {
   viewer?.sendCtrlAltDel();
   viewer?.focus();
 }
 
 function attach(element, vm, isLive) {
-  const left = new AbortController();
-  let shown = new AbortController();
+  const mounted = new AbortController();
+  let session = new AbortController();
   isLarge = false;
   note = '';
-  const follow = () => {
-    shown.abort();
-    shown = new AbortController();
-    if (!document.hidden) (isLive ? showLive : showPictures)(element, vm, shown.signal);
+  const restartSession = () => {
+    session.abort();
+    session = new AbortController();
+    if (!document.hidden) (isLive ? showLive : showScreenshots)(element, vm, session.signal);
   };
-  document.addEventListener('visibilitychange', follow, { signal: left.signal });
-  // Before noVNC, which takes every key.
+  document.addEventListener('visibilitychange', restartSession, { signal: mounted.signal });
+  // Listen in the capture phase, because noVNC consumes every key.
   element.addEventListener('keydown', event => {
     if (!event.ctrlKey || event.key !== ']') return;
     event.stopPropagation();
     viewer?.sendKey(0xffe3, 'ControlLeft', false);
     viewer?.sendKey(0xffe4, 'ControlRight', false);
     element.closest('.card').querySelector('button:last-of-type').focus();
-  }, { capture: true, signal: left.signal });
-  follow();
+  }, { capture: true, signal: mounted.signal });
+  restartSession();
   return () => {
-    left.abort();
-    shown.abort();
+    mounted.abort();
+    session.abort();
   };
 }
 
-const pause = ms => new Promise(resolve => { setTimeout(resolve, ms); });
+const sleep = ms => new Promise(resolve => { setTimeout(resolve, ms); });
 
-/** A picture, or why there is none. */
-async function fetchPicture(vm, signal) {
+/** Returns { screenshot }, or { reason } if the request failed. */
+async function fetchScreenshot(vm, signal) {
   try {
-    const response = await fetch(address('vm screen', reference(vm)), { signal });
-    if (response.ok) return { picture: await createImageBitmap(await response.blob()) };
+    const response = await fetch(apiUrl('vm screen', vmParams(vm)), { signal });
+    if (response.ok) return { screenshot: await createImageBitmap(await response.blob()) };
     const { message, hint } = (await response.json()).error;
-    return { why: hint ? `${message}: ${hint.replaceAll('`', '')}` : message };
+    return { reason: hint ? `${message}: ${hint.replaceAll('`', '')}` : message };
   } catch {
-    return { why: NO_ANSWER };
+    return { reason: NOT_CONNECTED };
   }
 }
 
-async function showPictures(element, vm, left) {
+async function showScreenshots(element, vm, signal) {
   const canvas = element.appendChild(document.createElement('canvas'));
-  canvas.className = 'picture';
-  left.addEventListener('abort', () => canvas.remove());
-  while (!left.aborted) {
-    const { picture, why = '' } = await fetchPicture(vm, left);
-    if (left.aborted) return;
-    if (picture) {
-      Object.assign(canvas, { width: picture.width, height: picture.height }).getContext('2d').drawImage(picture, 0, 0);
-      picture.close();
+  canvas.className = 'screenshot';
+  signal.addEventListener('abort', () => canvas.remove());
+  while (!signal.aborted) {
+    const { screenshot, reason = '' } = await fetchScreenshot(vm, signal);
+    if (signal.aborted) return;
+    if (screenshot) {
+      const { width, height } = screenshot;
+      Object.assign(canvas, { width, height }).getContext('2d').drawImage(screenshot, 0, 0);
+      screenshot.close();
     }
-    canvas.classList.toggle('old', !picture);
-    say(why);
-    await pause(PICTURE_EVERY_MS);
+    canvas.classList.toggle('outdated', !screenshot);
+    setNote(reason);
+    await sleep(SCREENSHOT_INTERVAL_MS);
   }
 }
 
-/** Connects again and again until `left`: a viewer ends when its VM restarts or moves. */
-async function showLive(element, vm, left) {
-  // @ts-ignore: the build makes this file
-  const library = await import('../novnc.js').catch(() => say('The viewer could not be loaded. Load the page again.'));
+/** Reconnects until `signal` is aborted, because a VNC session ends whenever the VM restarts or migrates. */
+async function showLive(element, vm, signal) {
+  // @ts-ignore: this file is generated by the build
+  const library = await import('../novnc.js').catch(() => setNote('The viewer could not be loaded. Reload the page.'));
   let hadFocus = false;
-  for (let failures = 0; library && !left.aborted; failures++) {
-    const end = await connect(library.RFB, element, vm, left, hadFocus);
-    if (left.aborted) return;
-    if (end.wasUp) ({ hadFocus } = end);
-    if (end.wasUp) failures = 0;
-    // A browser does not tell why a WebSocket was refused.
-    const why = end.reason || (await fetchPicture(vm, left)).why || NO_ANSWER;
-    if (!left.aborted) say(why);
-    await pause(Math.min(RETRY_MAX_MS, 500 * 2 ** failures));
+  for (let failures = 0; library && !signal.aborted; failures++) {
+    const end = await connect(library.RFB, element, vm, signal, hadFocus);
+    if (signal.aborted) return;
+    if (end.wasConnected) ({ hadFocus } = end);
+    if (end.wasConnected) failures = 0;
+    // Browsers do not expose why a WebSocket was rejected, so request a screenshot to get the error message.
+    const reason = end.reason || (await fetchScreenshot(vm, signal)).reason || NOT_CONNECTED;
+    if (!signal.aborted) setNote(reason);
+    await sleep(Math.min(RETRY_MAX_MS, 500 * 2 ** failures));
   }
 }
 
-/** Resolves when the connection has ended. */
-function connect(RFB, element, vm, left, takesFocus) {
-  const socket = new WebSocket(location.origin.replace(/^http/, 'ws') + address('vm screen', reference(vm)));
-  let wasUp = false;
-  const leave = () => own.disconnect();
-  // Before noVNC hears of it, and takes its canvas away.
+/** Opens one VNC session. The promise resolves when the session has ended. */
+function connect(RFB, element, vm, signal, takesFocus) {
+  const socket = new WebSocket(location.origin.replace(/^http/, 'ws') + apiUrl('vm screen', vmParams(vm)));
+  let wasConnected = false;
+  const disconnect = () => rfb.disconnect();
+  // Register this listener before noVNC's, because noVNC removes its canvas on close, and the focus is then lost.
   const ended = new Promise(resolve => {
     socket.addEventListener('close', ({ reason }) => {
-      left.removeEventListener('abort', leave);
-      if (viewer === own) viewer = null;
-      resolve({ reason, wasUp, hadFocus: element.contains(document.activeElement) });
+      signal.removeEventListener('abort', disconnect);
+      if (viewer === rfb) viewer = null;
+      resolve({ reason, wasConnected, hadFocus: element.contains(document.activeElement) });
     });
   });
-  const own = Object.assign(new RFB(element, socket), { scaleViewport: true, background: 'none' });
-  own.addEventListener('connect', () => {
-    wasUp = true;
-    viewer = own;
-    if (takesFocus && document.activeElement === document.body) own.focus();
-    say('');
+  const rfb = Object.assign(new RFB(element, socket), { scaleViewport: true, background: 'none' });
+  rfb.addEventListener('connect', () => {
+    wasConnected = true;
+    viewer = rfb;
+    if (takesFocus && document.activeElement === document.body) rfb.focus();
+    setNote('');
   });
-  left.addEventListener('abort', leave);
+  signal.addEventListener('abort', disconnect);
   return ended;
 }

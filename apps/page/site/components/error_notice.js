@@ -1,35 +1,35 @@
-// Why something was not done, or why a VM has no host.
-import { hostName } from '../data/cluster.js';
-import { some } from '../lib/format.js';
+// Explains why a command failed, or why a VM cannot be placed on any node.
+import { nodeName } from '../data/cluster.js';
+import { shortList } from '../lib/format.js';
 import { h } from '../lib/view.js';
-import { prose, sentence } from './message.js';
+import { messageView, sentenceView } from './message.js';
 
 const LINES_MAX = 8;
 
-/** Host by host; those with the same reasons share a line. */
+/** Lists why each node rejected a VM. Nodes with the same reasons share a line. */
 export function rejections(rejected) {
-  const hostsOf = new Map();
+  const nodesByReasons = new Map();
   for (const { node, reasons } of rejected) {
     const key = reasons.join('\n');
-    hostsOf.set(key, [...hostsOf.get(key) ?? [], hostName(node)]);
+    nodesByReasons.set(key, [...nodesByReasons.get(key) ?? [], nodeName(node)]);
   }
-  return lines([...hostsOf].map(([reasons, names]) =>
-    [some(names), reasons.split('\n').map(reason => h('p', prose(reason)))]));
+  return lines([...nodesByReasons].map(([reasons, names]) =>
+    [shortList(names), reasons.split('\n').map(reason => h('p', messageView(reason)))]));
 }
 
 const lines = rows => rows.length > 0 && h('dl.reasons',
-  rows.slice(0, LINES_MAX).map(([name, why]) => h('div', h('dt', name), h('dd', why))),
+  rows.slice(0, LINES_MAX).map(([name, reason]) => h('div', h('dt', name), h('dd', reason))),
   rows.length > LINES_MAX && h('div', h('dt', `${rows.length - LINES_MAX} more`)));
 
 /** @param {import('../data/api.js').Failure} failure */
-export function refusal({ message, hint, result, mayHaveHappened }) {
+export function errorNotice({ message, hint, result, mayHaveHappened }) {
   const failed = result?.vms?.filter(one => one.error) ?? [];
   const rejected = result?.rejected ?? [];
   const advice = result?.fix || hint;
   return h('div.notice', { class: mayHaveHappened ? 'warn' : 'bad', role: 'alert' },
-    h('h3', sentence(rejected.length ? message.split('\n')[0] : message)),
-    mayHaveHappened && h('p', 'It may have been done all the same.'),
+    h('h3', sentenceView(rejected.length ? message.split('\n')[0] : message)),
+    mayHaveHappened && h('p', 'The command may still have been applied.'),
     rejections(rejected),
-    failed.length > 0 && result.vms.length > 1 && lines(failed.map(one => [one.name, prose(one.error.message)])),
-    advice && h('p', result?.fix && h('b', 'What would help: '), sentence(advice)));
+    failed.length > 0 && result.vms.length > 1 && lines(failed.map(one => [one.name, messageView(one.error.message)])),
+    advice && h('p', result?.fix && h('b', 'Suggested fix: '), sentenceView(advice)));
 }

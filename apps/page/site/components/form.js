@@ -1,38 +1,38 @@
-// The form of any command, made from the node's description of it. The command line grows along with what is typed, and
-// a refusal leaves all of it in place.
+// Builds the form for any command from the node's description of it. The form shows the equivalent command line as the
+// user types, and keeps the input if the command fails.
 import { commands } from '../data/commands.js';
-import { trouble } from '../data/connection.js';
-import { capital } from '../lib/format.js';
+import { outage } from '../data/connection.js';
+import { capitalize } from '../lib/format.js';
 import { quoted } from '../lib/shell.js';
 import { h, redraw } from '../lib/view.js';
 import { commandBox } from './command_box.js';
 import { openDialog } from './dialog.js';
-import { refusal } from './error_notice.js';
+import { errorNotice } from './error_notice.js';
 import { fieldView, valueOf } from './fields.js';
 import { icon } from './icons.js';
 import { hasContent, resultView } from './result.js';
-import { linesOf, sayDone, sayFailed, sendAll } from './run.js';
+import { commandLines, notifyDone, notifyFailed, sendAll } from './run.js';
 import { toast } from './toasts.js';
 
 const FIRST_MAX = 6;
-/** These are answered when their work begins. */
-const GO_ON = ['vm move', 'disk verify', 'node drain'];
+/** These commands return as soon as their work has started. */
+const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'node drain'];
 
 /**
  * @typedef {object} Options
  * @property {string} [title]
- * @property {string} [text]       below the title; otherwise the command's summary
- * @property {string} [button]
- * @property {string} [dismiss]    the other button
- * @property {object[]} [targets]  members that the form does not ask for; the command is sent once for each
- * @property {object} [values]     filled in
- * @property {object} [current]    what holds now: shown in empty fields, in the place of the defaults
- * @property {string[]} [first]    these fields come first; the others are under "More"
- * @property {string[]} [without]  these are left out
- * @property {boolean} [danger]
- * @property {string} [confirm]    has to be typed
- * @property {(values: object) => any} [preview]  what would happen
- * @property {(result: any, line: string, values: object) => void} [done]  in the place of the usual news
+ * @property {string} [text]       shown below the title; defaults to the command's summary
+ * @property {string} [button]     the label of the submit button
+ * @property {string} [dismiss]    the label of the cancel button
+ * @property {object[]} [targets]  fixed parameters that get no field; the command is sent once for each entry
+ * @property {object} [values]     the initial values of the fields
+ * @property {object} [current]    the current settings, shown in empty fields instead of the defaults
+ * @property {string[]} [first]    the fields to show first; the others are under "More"
+ * @property {string[]} [without]  the fields to omit
+ * @property {boolean} [danger]    styles the submit button as destructive
+ * @property {string} [confirm]    text that the user must type before submitting
+ * @property {(values: object) => any} [preview]  renders a preview of the command's effect
+ * @property {(result: any, line: string, values: object) => void} [done]  replaces the default notification
  */
 
 /** @param {string} name @param {Options} options */
@@ -42,14 +42,14 @@ export function openForm(name, options = {}) {
   const fields = command.fields.filter(field => !targets.some(target => field.name in target) &&
     !without.includes(field.name));
   const first = options.first?.flatMap(wanted => fields.filter(field => field.name === wanted)) ??
-    fields.filter((field, i) => !field.isRare && i < FIRST_MAX || field.name in values);
+    fields.filter((field, i) => !field.isAdvanced && i < FIRST_MAX || field.name in values);
   const typed = Object.fromEntries(Object.entries(values).map(([member, value]) =>
     [member, Array.isArray(value) ? value.map(quoted).join(' ') : value]));
   const form = {
     ...options, command, targets, fields, first, typed, keys: new Map(), confirmed: '', showsAll: false, close: null,
   };
   form.close = openDialog(options.title ?? name, () => formView(form));
-  if (command.reads && !fields.some(field => field.required) && !trouble()) submit(form);
+  if (command.reads && !fields.some(field => field.required) && !outage()) submit(form);
 }
 
 function valuesOf({ fields, typed }) {
@@ -62,21 +62,21 @@ const requestsOf = form => form.targets.map(target => ({ ...target, ...valuesOf(
 async function submit(form) {
   const { command } = form;
   const requests = requestsOf(form);
-  const line = linesOf(command.name, requests);
+  const line = commandLines(command.name, requests);
   Object.assign(form, { busy: true, failure: null, result: null });
   try {
     const result = await sendAll(command.name, requests, form.keys);
     if (!form.done && (command.reads || hasContent(result))) {
       form.result = result;
-      if (form.isClosed && !command.reads) toast(() => [resultView(result), commandBox(line)], { stays: true });
+      if (form.isClosed && !command.reads) toast(() => [resultView(result), commandBox(line)], { persistent: true });
     } else {
       form.close();
       if (form.done) form.done(result, line, requests[0]);
-      else sayDone(GO_ON.includes(command.name) ? 'Begun' : 'Done', line);
+      else notifyDone(BACKGROUND_COMMANDS.includes(command.name) ? 'Started' : 'Done', line);
     }
   } catch (failure) {
     form.failure = failure;
-    if (form.isClosed) sayFailed(failure, line);
+    if (form.isClosed) notifyFailed(failure, line);
   }
   form.busy = false;
   redraw();
@@ -86,9 +86,9 @@ function formView(form) {
   const { command, first, typed, current } = form;
   const others = form.fields.filter(field => !first.includes(field));
   const focused = form.confirm ? null : first.find(field => !field.isSwitch);
-  const standard = field => current ? String(current[field.name] ?? '') : field.standard;
-  const view = field => fieldView(field, typed, standard(field), field === focused);
-  const isReady = !form.busy && !trouble() && (!form.confirm || form.confirmed.trim() === form.confirm);
+  const defaultOf = field => current ? String(current[field.name] ?? '') : field.defaultValue;
+  const view = field => fieldView(field, typed, defaultOf(field), field === focused);
+  const isReady = !form.busy && !outage() && (!form.confirm || form.confirmed.trim() === form.confirm);
   const onsubmit = event => {
     event.preventDefault();
     if (isReady) submit(form);
@@ -96,8 +96,8 @@ function formView(form) {
   const preview = !form.failure && form.preview?.(requestsOf(form)[0]);
   const reveal = element => element.scrollIntoView({ block: 'nearest' });
   return h('form', { onsubmit, mount: () => () => { form.isClosed = true; } },
-    h('div.scrolls', { tabindex: -1 },
-      h('p.quiet', form.text ?? `${capital(command.summary)}.`),
+    h('div.dialog-body', { tabindex: -1 },
+      h('p.muted', form.text ?? `${capitalize(command.summary)}.`),
       first.length > 0 ? h('div.fields', first.map(view)) : preview,
       others.length > 0 && h('button.plain.small.more', {
         type: 'button',
@@ -107,12 +107,12 @@ function formView(form) {
       form.showsAll && h('div.fields.others', others.map(view)),
       form.confirm && confirmation(form),
       first.length > 0 && preview,
-      form.failure && h('div.outcome', { key: form.failure, mount: reveal }, refusal(form.failure)),
+      form.failure && h('div.outcome', { key: form.failure, mount: reveal }, errorNotice(form.failure)),
       form.result && h('div.outcome', { key: form.result, mount: reveal }, resultView(form.result))),
     h('footer',
-      commandBox(linesOf(command.name, requestsOf(form))),
+      commandBox(commandLines(command.name, requestsOf(form))),
       h('div.buttons',
-        trouble() && h('small', `${trouble().title}.`),
+        outage() && h('small', `${outage().title}.`),
         h('button', { type: 'button', onclick: form.close },
           form.busy || form.result ? 'Close' : form.dismiss ?? 'Cancel'),
         h('button.primary', {
@@ -120,7 +120,7 @@ function formView(form) {
           disabled: !isReady && !form.busy,
           'aria-busy': form.busy,
           autofocus: !focused && !form.confirm,
-        }, form.busy && icon('turns'), form.button ?? 'Run'))));
+        }, form.busy && icon('spinner'), form.button ?? 'Run'))));
 }
 
 const confirmation = form => h('div.field',

@@ -1,27 +1,27 @@
-// Line drawings on a grid of 16 by 16. Words stand beside them, so screen readers skip them.
+// Line icons on a 16 by 16 grid. They always accompany a label, so they are hidden from screen readers.
 import { h } from '../lib/view.js';
 
 const RING = 'M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5Z';
 const PATHS = {
   overview: 'M2.5 2.5h4v6h-4ZM9.5 2.5h4v3h-4ZM9.5 8.5h4v5h-4ZM2.5 11.5h4v2h-4Z',
   vms: 'M8 1.75 13.5 4.75v6.5L8 14.25l-5.5-3v-6.5ZM2.5 4.75 8 7.75l5.5-3M8 7.75v6.5',
-  hosts: 'M2.25 2.5h11.5v4.25H2.25ZM2.25 9.25h11.5v4.25H2.25ZM4.75 4.6h.01M4.75 11.4h.01',
+  nodes: 'M2.25 2.5h11.5v4.25H2.25ZM2.25 9.25h11.5v4.25H2.25ZM4.75 4.6h.01M4.75 11.4h.01',
   activity: 'M1.5 8h3l2-5 3 10 2-5h3',
   prompt: 'm3 4.5 3.5 3.5L3 11.5M8.5 12H13',
   search: 'M7 2.5a4.5 4.5 0 1 0 0 9 4.5 4.5 0 0 0 0-9ZM10.5 10.5l3 3',
   theme: `${RING}M8 2v12M8 5l3-2M8 8.5l5.2-3.4M8 12l6-4`,
-  leave: 'M6.5 2.5h-4v11h4M10.5 5l3 3-3 3M13.5 8H6',
+  logout: 'M6.5 2.5h-4v11h4M10.5 5l3 3-3 3M13.5 8H6',
   plus: 'M8 3v10M3 8h10',
   close: 'm4 4 8 8M12 4l-8 8',
   right: 'm6 4 4 4-4 4',
   down: 'm4 6 4 4 4-4',
   up: 'm4 10 4-4 4 4',
-  fine: `${RING}M5.4 8.2l1.8 1.8 3.4-3.8`,
-  waits: `${RING}M8 4.75V8l2.2 1.4`,
-  barred: `${RING}M5.25 8h5.5`,
-  alarm: 'M8 2 14.5 13.5h-13ZM8 6.5v3M8 11.5h.01',
-  turns: 'M8 2.5A5.5 5.5 0 1 1 2.5 8',
-  runs: 'M5 3.75v8.5L12 8Z',
+  check: `${RING}M5.4 8.2l1.8 1.8 3.4-3.8`,
+  clock: `${RING}M8 4.75V8l2.2 1.4`,
+  blocked: `${RING}M5.25 8h5.5`,
+  warning: 'M8 2 14.5 13.5h-13ZM8 6.5v3M8 11.5h.01',
+  spinner: 'M8 2.5A5.5 5.5 0 1 1 2.5 8',
+  play: 'M5 3.75v8.5L12 8Z',
   paused: 'M5.75 4v8M10.25 4v8',
   stopped: 'M4.25 4.25h7.5v7.5h-7.5Z',
 };

@@ -1,4 +1,4 @@
-// A button that opens a list of actions. Arrows move in it; Esc and a click elsewhere close it.
+// A drop-down menu of actions. The arrow keys move through it; Esc or a click outside closes it.
 import { h } from '../lib/view.js';
 import { icon } from './icons.js';
 

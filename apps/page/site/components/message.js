@@ -1,8 +1,8 @@
-// What the node says, for a person: hosts by their names, and commands that can be run from here.
-import { withHostNames } from '../data/cluster.js';
+// Renders messages from the node. Node ids are replaced with names, and quoted commands become buttons.
+import { withNodeNames } from '../data/cluster.js';
 import { parseCommand } from '../data/commands.js';
 import { mayRun } from '../data/permissions.js';
-import { capital } from '../lib/format.js';
+import { capitalize } from '../lib/format.js';
 import { h } from '../lib/view.js';
 
 let openForm = null;
@@ -12,13 +12,14 @@ export function setFormOpener(opener) {
   openForm = opener;
 }
 
-/** A command between backticks opens its form, filled in. */
-export const prose = text => withHostNames(text).split(/`([^`]+)`/).map((part, i) => {
+/** Renders a message. A command in backticks becomes a button that opens the prefilled form. */
+export const messageView = text => withNodeNames(text).split(/`([^`]+)`/).map((part, i) => {
   if (i % 2 === 0) return part;
   const { command, values } = parseCommand(part) ?? {};
   if (!command || !mayRun(command)) return h('code', part);
   return h('button.inline', { type: 'button', onclick: () => openForm(command.name, { values }) }, h('code', part));
 });
 
-/** Only a word that is surely no name gets a capital. */
-export const sentence = text => prose(/^(no|the|there|it|its|an?|this|you) /.test(text) ? capital(text) : text);
+/** Like messageView(), but capitalises the first word if it is a common word rather than a name. */
+export const sentenceView = text =>
+  messageView(/^(no|the|there|it|its|an?|this|you) /.test(text) ? capitalize(text) : text);

@@ -1,33 +1,33 @@
-// Carries out commands, and says what came of them.
-import { change, download, newKey, read, upload } from '../data/api.js';
+// Sends commands and reports their results as notifications.
+import { change, download, newIdempotencyKey, read, upload } from '../data/api.js';
 import { commandLine, commands } from '../data/commands.js';
-import { changed } from '../data/connection.js';
+import { invalidateQueries } from '../data/connection.js';
 import { h } from '../lib/view.js';
 import { commandBox } from './command_box.js';
-import { refusal } from './error_notice.js';
+import { errorNotice } from './error_notice.js';
 import { toast } from './toasts.js';
-import { mark } from './widgets.js';
+import { badge } from './widgets.js';
 
-/** `keys` keeps the idempotency key of a change that was done, or may have been. */
+/** `keys` stores the idempotency key of each request that was applied, or may have been. */
 async function send(name, values, keys) {
   const { reads, file, words } = commands.get(name);
   if (reads) return read(name, values);
-  if (file) return (file === 'upload' ? upload : download)(words, values).finally(changed);
+  if (file) return (file === 'upload' ? upload : download)(words, values).finally(invalidateQueries);
   const request = JSON.stringify(values);
-  if (!keys.has(request)) keys.set(request, newKey());
+  if (!keys.has(request)) keys.set(request, newIdempotencyKey());
   try {
     return await change(name, values, keys.get(request));
   } catch (failure) {
     if (!failure.mayHaveHappened) keys.delete(request);
     throw failure;
   } finally {
-    changed();
+    invalidateQueries();
   }
 }
 
 /**
- * One request for each of `requests`. All are tried; the first failure is thrown. Returns the last result.
- * Another try with the same `keys` does nothing twice.
+ * Sends the command once for each of `requests`, even if some fail. Throws the first failure, or returns the last
+ * result. A retry with the same `keys` does not apply any request twice.
  */
 export async function sendAll(name, requests, keys = new Map()) {
   let result;
@@ -38,18 +38,19 @@ export async function sendAll(name, requests, keys = new Map()) {
   return result;
 }
 
-export const linesOf = (name, requests) => requests.map(values => commandLine(name, values)).join('\n');
+export const commandLines = (name, requests) => requests.map(values => commandLine(name, values)).join('\n');
 
-/** @param {{title: string, run: () => void}} [next] a button beside the news */
-export const sayDone = (text, line, next) => toast(close => [
-  h('p', mark('good', 'fine', h('b', text)),
+/** @param {{title: string, run: () => void}} [next] a follow-up action, shown as a button in the notification */
+export const notifyDone = (text, line, next) => toast(close => [
+  h('p', badge('good', 'check', h('b', text)),
     next && h('button.small', { onclick: () => [close(), next.run()] }, next.title)),
   commandBox(line)]);
 
-export const sayFailed = (failure, line) => toast(() => [refusal(failure), commandBox(line)], { stays: true });
+export const notifyFailed = (failure, line) =>
+  toast(() => [errorNotice(failure), commandBox(line)], { persistent: true });
 
-/** Without a form: for what is harmless, and has nothing to choose. */
+/** Runs a command without a form. Use it for harmless commands that need no input. */
 export function runNow(name, requests, doneText) {
-  const line = linesOf(name, requests);
-  sendAll(name, requests).then(() => sayDone(doneText, line), failure => sayFailed(failure, line));
+  const line = commandLines(name, requests);
+  sendAll(name, requests).then(() => notifyDone(doneText, line), failure => notifyFailed(failure, line));
 }

@@ -1,63 +1,64 @@
-// What a VM has used in the last hour or day. What is not known is a gap in the curve, never 0.
-import { reference } from '../data/cluster.js';
-import { asked } from '../data/query.js';
+// Charts of a VM's resource usage in the last hour or day. Missing samples are drawn as gaps, never as 0.
+import { vmParams } from '../data/cluster.js';
+import { cachedQuery } from '../data/query.js';
 import { clock, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
-import { card, nothing } from './widgets.js';
+import { card, emptyNote } from './widgets.js';
 
 const PERIOD_SECONDS = { hour: 3600, day: 86400 };
+const perSecond = (...names) => names.map(name => `${name}_bytes_per_second`);
 const rate = bytes => `${size(bytes)}/s`;
 
 let period = 'hour';
-let pointed = null;  // steps before the last one
+let hovered = null;  // the hovered sample, counted back from the newest, or null
 
-/** `keys` are added up. `top` is the least that the upper edge stands for, so that noise looks like noise. */
+/** A chart shows the sum of its `keys`. `minScale` is the smallest range of the y axis, so noise is not magnified. */
 function charts(vm, now) {
   const memory = 'guest_memory_bytes' in now ? 'guest_memory_bytes' : 'host_memory_bytes';
   return [
-    { title: 'CPU', keys: ['cpu'], top: vm.vcpus, text: cpus => `${Math.round(100 * cpus / vm.vcpus)} %` },
-    { title: 'Memory', keys: [memory], top: vm.memory_bytes, text: size },
-    { title: 'Disk', keys: ['disk_read_bytes_per_second', 'disk_write_bytes_per_second'], top: 1e5, text: rate },
-    { title: 'Network', keys: ['network_in_bytes_per_second', 'network_out_bytes_per_second'], top: 1e4, text: rate },
+    { title: 'CPU', keys: ['cpu'], minScale: vm.vcpus, text: cpus => `${Math.round(100 * cpus / vm.vcpus)} %` },
+    { title: 'Memory', keys: [memory], minScale: vm.memory_bytes, text: size },
+    { title: 'Disk', keys: perSecond('disk_read', 'disk_write'), minScale: 1e5, text: rate },
+    { title: 'Network', keys: perSecond('network_in', 'network_out'), minScale: 1e4, text: rate },
   ];
 }
 
 const sum = values => values.every(value => value == null) ? null : values.reduce((a, b) => a + (b ?? 0), 0);
 
-export function figuresCard(vm) {
-  const { value, failure } = asked('vm figures', reference(vm), { everyMs: 5000 });
-  const past = value?.[period];
+export function statsCard(vm) {
+  const { value, failure } = cachedQuery('vm stats', vmParams(vm), { everyMs: 5000 });
+  const history = value?.[period];
   const now = value?.figures ?? {};
   const choice = name => h('button.plain.small', { 'aria-pressed': period === name, onclick: () => { period = name; } },
     `Last ${name}`);
-  const when = past && pointed !== null && clock(past.end_ms - 1000 * pointed * past.step_seconds);
-  return card('Use', [h('small', when), choice('hour'), choice('day')],
-    failure && !value ? nothing('Its host does not say what it uses.')
-      : h('div.charts', charts(vm, now).map(one => chart(one, now, past))));
+  const when = history && hovered !== null && clock(history.end_ms - 1000 * hovered * history.step_seconds);
+  return card('Statistics', [h('small', when), choice('hour'), choice('day')],
+    failure && !value ? emptyNote("The VM's node is not reporting statistics.")
+      : h('div.charts', charts(vm, now).map(one => chart(one, now, history))));
 }
 
-function chart({ title, keys, top, text }, now, past) {
-  const slots = past ? PERIOD_SECONDS[period] / past.step_seconds : 1;
-  const steps = Array.from({ length: slots }, (_, i) => sum(keys.map(key => past?.figures[key]?.at(i - slots))));
-  const shown = pointed === null ? sum(keys.map(key => now[key])) : steps[slots - 1 - pointed];
+function chart({ title, keys, minScale, text }, now, history) {
+  const slots = history ? PERIOD_SECONDS[period] / history.step_seconds : 1;
+  const steps = Array.from({ length: slots }, (_, i) => sum(keys.map(key => history?.figures[key]?.at(i - slots))));
+  const shown = hovered === null ? sum(keys.map(key => now[key])) : steps[slots - 1 - hovered];
   const onpointermove = ({ clientX, currentTarget }) => {
     const { right, width } = currentTarget.getBoundingClientRect();
-    pointed = Math.max(0, Math.min(slots - 1, Math.floor(slots * (right - clientX) / width)));
+    hovered = Math.max(0, Math.min(slots - 1, Math.floor(slots * (right - clientX) / width)));
   };
-  return h('figure', { onpointermove, onpointerleave: () => { pointed = null; } },
-    h('figcaption', h('small', title), shown == null ? h('span.quiet', 'not known') : h('b', text(shown))),
+  return h('figure', { onpointermove, onpointerleave: () => { hovered = null; } },
+    h('figcaption', h('small', title), shown == null ? h('span.muted', 'no data') : h('b', text(shown))),
     h('svg', { viewBox: `0 0 ${slots} 100`, preserveAspectRatio: 'none', 'aria-hidden': true },
-      curves(steps, Math.max(top, ...steps)),
-      pointed !== null && h('path.pointer', { d: `M${slots - pointed - 0.5} 0v100` })));
+      curves(steps, Math.max(minScale, ...steps)),
+      hovered !== null && h('path.pointer', { d: `M${slots - hovered - 0.5} 0v100` })));
 }
 
-/** A line and the area below it for each run of known steps. */
-function curves(steps, top) {
+/** Returns a line, and the area below it, for each run of consecutive samples. */
+function curves(steps, scale) {
   const runs = [];
   steps.forEach((value, x) => {
     if (value === null) return;
     if (x === 0 || steps[x - 1] === null) runs.push({ from: x, heights: [] });
-    runs.at(-1).heights.push((98 - 96 * value / top).toFixed(1));
+    runs.at(-1).heights.push((98 - 96 * value / scale).toFixed(1));
   });
   return runs.map(({ from, heights }) => {
     const line = `M${from} ${heights[0]}${heights.map((y, i) => `L${from + i + 0.5} ${y}`).join('')}h.5`;

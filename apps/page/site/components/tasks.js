@@ -1,20 +1,20 @@
-// What takes its time: how far it is, what it waits for, and a way to end it.
-import { withHostNames } from '../data/cluster.js';
+// The list of running tasks, with each task's progress, what it is waiting for, and a button to cancel it.
+import { withNodeNames } from '../data/cluster.js';
 import { now } from '../data/connection.js';
-import { operates } from '../data/permissions.js';
-import { capital, count, duration } from '../lib/format.js';
+import { isOperator } from '../data/permissions.js';
+import { capitalize, duration, plural } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { changeButton } from './buttons.js';
 import { openForm } from './form.js';
-import { prose } from './message.js';
-import { mark, meter } from './widgets.js';
+import { messageView } from './message.js';
+import { badge, meter } from './widgets.js';
 
 const SHOWN_MAX = 20;
 
 const cancel = task => openForm('task cancel', {
-  title: `Cancel: ${withHostNames(task.what)}?`,
+  title: `Cancel: ${withNodeNames(task.what)}?`,
   button: 'Cancel the task',
-  dismiss: 'Let it go on',
+  dismiss: 'Keep running',
   danger: true,
   targets: [{ id: task.id }],
 });
@@ -22,11 +22,12 @@ const cancel = task => openForm('task cancel', {
 export const taskList = tasks => h('ul.tasks',
   tasks.slice(0, SHOWN_MAX).map(task => h('li', { key: task.key },
     h('div',
-      mark('busy', 'turns', h('b', capital(withHostNames(task.what)))),
+      badge('busy', 'spinner', h('b', capitalize(withNodeNames(task.what)))),
       h('small', [task.by && `by ${task.by}`, task.since_ms && `for ${duration(now() - task.since_ms)}`]
         .filter(Boolean).join(', ')),
-      task.waits.map(wait => h('p.quiet', prose(wait.text)))),
-    task.percent !== null ? meter('Done', task.percent, 100, task.progress)
+      task.waits.map(wait => h('p.muted', messageView(wait.text)))),
+    task.percent !== null ? meter('Progress', task.percent, 100, task.progress)
       : task.progress !== '-' && h('small', task.progress),
-    task.id && !task.cancelled && operates(task.tenant || '*') && changeButton('Cancel', () => cancel(task), 'small'))),
-  tasks.length > SHOWN_MAX && h('li.quiet', `and ${count(tasks.length - SHOWN_MAX, 'more task')}`));
+    task.id && !task.cancelled && isOperator(task.tenant || '*') &&
+      changeButton('Cancel', () => cancel(task), 'small'))),
+  tasks.length > SHOWN_MAX && h('li.muted', `and ${plural(tasks.length - SHOWN_MAX, 'more task')}`));

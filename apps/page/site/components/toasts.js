@@ -1,31 +1,31 @@
-// What came of the last changes, each with its command. Good news goes away by itself; a refusal stays.
+// Notifications about recent commands. A success disappears after a few seconds; an error stays until it is closed.
 import { h, redraw } from '../lib/view.js';
 import { icon } from './icons.js';
 
 const SHOWN_MAX = 3;
-/** A test on a slow machine makes it longer. */
-export const goodNews = { shownMs: 8000 };
+/** Exported so that tests can extend the duration on slow machines. */
+export const toastSettings = { durationMs: 8000 };
 
 let shown = [];
 
-function remove(one) {
-  shown = shown.filter(other => other !== one);
+function remove(entry) {
+  shown = shown.filter(other => other !== entry);
   redraw();
 }
 
-function removeUnlessInUse(one) {
-  if (document.querySelector('.toasts:is(:hover, :focus-within)')) setTimeout(removeUnlessInUse, 1000, one);
-  else remove(one);
+function removeUnlessInUse(entry) {
+  if (document.querySelector('.toasts:is(:hover, :focus-within)')) setTimeout(removeUnlessInUse, 1000, entry);
+  else remove(entry);
 }
 
 /** @param {(close: () => void) => any} content */
-export function toast(content, { stays = false } = {}) {
-  const one = { content };
-  shown = [...shown, one].slice(-SHOWN_MAX);
-  if (!stays) setTimeout(removeUnlessInUse, goodNews.shownMs, one);
+export function toast(content, { persistent = false } = {}) {
+  const entry = { content };
+  shown = [...shown, entry].slice(-SHOWN_MAX);
+  if (!persistent) setTimeout(removeUnlessInUse, toastSettings.durationMs, entry);
   redraw();
 }
 
-export const toasts = () => h('div.toasts', { role: 'status' }, shown.map(one => h('div.toast', { key: one },
-  one.content(() => remove(one)),
-  h('button.plain.close', { 'aria-label': 'Close', onclick: () => remove(one) }, icon('close')))));
+export const toasts = () => h('div.toasts', { role: 'status' }, shown.map(entry => h('div.toast', { key: entry },
+  entry.content(() => remove(entry)),
+  h('button.plain.close', { 'aria-label': 'Close', onclick: () => remove(entry) }, icon('close')))));

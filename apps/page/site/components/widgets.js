@@ -1,26 +1,26 @@
-// Small things that all screens show alike: states, meters, labels, cards.
+// Small components that all screens use: state badges, meters, labels and cards.
 import { link } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { icon } from './icons.js';
 
-/** Each state has a word, a shape and a colour: any one of them is enough. */
-const LOOKS = [
-  ['good', 'runs', 'running'],
-  ['good', 'fine', 'ready'],
-  ['busy', 'turns', 'scheduled starting stopping deleting joining draining leaving recovering'],
-  ['warn', 'waits', 'pending'],
-  ['warn', 'barred', 'cordoned degraded expiring'],
+/** The colour and icon of each state. The state's name is always shown too, so colour is never the only cue. */
+const STATE_STYLES = [
+  ['good', 'play', 'running'],
+  ['good', 'check', 'ready'],
+  ['busy', 'spinner', 'scheduled starting stopping deleting joining draining leaving recovering'],
+  ['warn', 'clock', 'pending'],
+  ['warn', 'blocked', 'cordoned degraded expiring'],
   ['idle', 'paused', 'paused suspended'],
   ['idle', 'stopped', 'stopped left deleted'],
 ];
 
-/** A state that is not listed is trouble: failed, down, unreachable, disk_full. */
-export function state(word) {
-  const [tone, shape] = LOOKS.find(([, , words]) => words.split(' ').includes(word)) ?? ['bad', 'alarm'];
-  return mark(tone, shape, word);
+/** Renders a state. Any state that is not listed above is shown as an error: failed, down, unreachable, disk_full. */
+export function stateBadge(name) {
+  const [tone, iconName] = STATE_STYLES.find(([, , names]) => names.split(' ').includes(name)) ?? ['bad', 'warning'];
+  return badge(tone, iconName, name);
 }
 
-export const mark = (tone, shape, ...text) => h('span.state', { class: tone }, icon(shape), ...text);
+export const badge = (tone, iconName, ...text) => h('span.state', { class: tone }, icon(iconName), ...text);
 
 export function meter(name, part, whole, text) {
   const share = whole ? Math.min(1, part / whole) : 0;
@@ -32,16 +32,16 @@ export function meter(name, part, whole, text) {
 
 export const labelTexts = labels => Object.entries(labels ?? {}).map(([key, value]) => `${key}=${value}`);
 
-/** Each leads to the VMs that have it. */
+/** Renders labels as links, each to a search for the VMs with that label. */
 export const labelLinks = (labels, tabindex = 0) =>
   labelTexts(labels).map(text => h('a.label', { href: link(['vms'], { q: text }), tabindex }, text));
 
-/** `beside` stands right of the title. */
-export const card = (title, beside, ...content) =>
-  h('section.card', { key: title, 'aria-label': title }, h('header', h('h2', title), beside), ...content);
+/** `headerItems` are shown to the right of the title. */
+export const card = (title, headerItems, ...content) =>
+  h('section.card', { key: title, 'aria-label': title }, h('header', h('h2', title), headerItems), ...content);
 
-export const nothing = (...text) => h('p.nothing', ...text);
+export const emptyNote = (...text) => h('p.empty', ...text);
 
-/** Rows of a name and a value. A row without a value is left out. */
-export const pairs = rows => h('dl.pairs', rows.filter(([, value]) => value && value.length !== 0)
+/** Renders [name, value] rows, and omits those without a value. */
+export const propertyList = rows => h('dl.properties', rows.filter(([, value]) => value && value.length !== 0)
   .map(([name, value]) => h('div', { key: name }, h('dt', name), h('dd', value))));

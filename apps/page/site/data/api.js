@@ -1,12 +1,15 @@
-// Requests to the node that has served the page. A command is named as on the command line: 'vm list'.
+// Sends HTTP API requests to the node that serves the web UI. Commands are named as on the command line: 'vm list'.
 
-const PATIENCE_MS = 15000;
-/** A larger file is not fetched by the page, but by the browser, which writes it to the disk as it comes. */
+const TIMEOUT_MS = 15000;
+/** Larger downloads are left to the browser, which streams them to disk instead of holding them in memory. */
 const FETCHED_MAX_BYTES = 256 << 20;
-const LOST = { op: 'info', error: { code: 'connection_lost', message: 'The connection to this host was lost' } };
+const CONNECTION_LOST = {
+  op: 'info',
+  error: { code: 'connection_lost', message: 'The connection to this node was lost' },
+};
 
 export class Failure extends Error {
-  /** An answer whose `op` is not "ok". */
+  /** Takes a response whose `op` is not "ok". An `op` of "info" means that the outcome is unknown. */
   constructor({ op, error, result = null }) {
     super(error.message);
     this.code = error.code;
@@ -16,39 +19,39 @@ export class Failure extends Error {
   }
 }
 
-export function address(command, values = {}) {
+export function apiUrl(command, values = {}) {
   const query = new URLSearchParams(Object.entries(values).flatMap(([name, value]) =>
-    [value].flat().filter(one => one != null).map(one => [name, one])));
+    [value].flat().filter(item => item != null).map(item => [name, item])));
   return `/v1/${command.replaceAll(' ', '/')}${String(query) && `?${query}`}`;
 }
 
-async function request(url, options, lost) {
-  const answer = await fetch(url, options).then(response => response.json()).catch(() => lost);
-  if (answer.op !== 'ok') throw new Failure(answer);
-  return answer.result;
+async function request(url, options, fallback) {
+  const body = await fetch(url, options).then(response => response.json()).catch(() => fallback);
+  if (body.op !== 'ok') throw new Failure(body);
+  return body.result;
 }
 
 export function read(command, values = {}) {
-  const patience = new AbortController();
-  const timer = setTimeout(() => patience.abort(), PATIENCE_MS + 1000 * (parseInt(values.timeout) || 0));
-  const lost = { op: 'fail', error: { code: 'unavailable', message: 'This host does not answer' } };
-  return request(address(command, values), { signal: patience.signal }, lost).finally(() => clearTimeout(timer));
+  const controller = new AbortController();
+  const timer = setTimeout(() => controller.abort(), TIMEOUT_MS + 1000 * (parseInt(values.timeout) || 0));
+  const fallback = { op: 'fail', error: { code: 'unavailable', message: 'This node is not responding' } };
+  return request(apiUrl(command, values), { signal: controller.signal }, fallback).finally(() => clearTimeout(timer));
 }
 
-/** Takes as long as the command does. Sent again with the same `key`, it is not carried out again. */
-export const change = (command, values, key = '') => request(address(command), {
+/** Sends a write command, without a timeout. A retry with the same idempotency `key` is not applied again. */
+export const change = (command, values, key = '') => request(apiUrl(command), {
   method: 'POST',
   headers: { 'Content-Type': 'application/json', ...key && { 'Idempotency-Key': key } },
   body: JSON.stringify(values),
-}, LOST);
+}, CONNECTION_LOST);
 
 export const upload = (command, { file, ...values }) =>
-  request(address(command, values), { method: 'PUT', body: file }, LOST);
+  request(apiUrl(command, values), { method: 'PUT', body: file }, CONNECTION_LOST);
 
-/** The page asks first: the browser would not say why a file was refused. */
+/** Starts with fetch(), because a plain browser download would not show the node's error message. */
 export async function download(command, values) {
-  const url = address(command, values);
-  const fail = () => { throw new Failure({ ...LOST, op: 'fail' }); };
+  const url = apiUrl(command, values);
+  const fail = () => { throw new Failure({ ...CONNECTION_LOST, op: 'fail' }); };
   const response = await fetch(url).catch(fail);
   if (!response.ok) throw new Failure(await response.json().catch(fail));
   const name = response.headers.get('Content-Disposition').split('filename=')[1];
@@ -57,9 +60,9 @@ export async function download(command, values) {
     await response.body.cancel();
     return save(url);
   }
-  const whole = URL.createObjectURL(await response.blob().catch(fail));
-  setTimeout(URL.revokeObjectURL, PATIENCE_MS, whole);
-  return save(whole);
+  const blobUrl = URL.createObjectURL(await response.blob().catch(fail));
+  setTimeout(URL.revokeObjectURL, TIMEOUT_MS, blobUrl);
+  return save(blobUrl);
 }
 
-export const newKey = () => `page-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
+export const newIdempotencyKey = () => `page-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;

@@ -1,15 +1,19 @@
-// The node's commands, read from its OpenAPI document: the page has no list of flags of its own.
+// Loads the commands and their flags from the node's OpenAPI document, so the web UI needs no list of its own. Also
+// converts between request parameters and command lines.
 import { quoted, split } from '../lib/shell.js';
 
-/** Members that only the API has. */
-const NOT_OF_THE_COMMAND_LINE = ['fields', 'wait', 'dry_run'];
-/** Flags that say how a command is carried out, and not what it does. */
-const RARE = ['timeout', 'stale', 'limit', 'after'];
-/** They stream, or are no commands. */
+/** Parameters that exist only in the API. */
+const API_ONLY_PARAMS = ['fields', 'wait', 'dry_run'];
+/** Flags that affect how a command runs, not what it does. Forms show them under "More". */
+const ADVANCED_FLAGS = ['timeout', 'stale', 'limit', 'after'];
+/** Routes that are streams or are not commands. */
 const WITHOUT_FORM = ['login', 'logout', 'vm console', 'event follow'];
 
-/** By name: 'vm stop'. One with a file says which way that goes: 'vm copy (upload)'. */
+/** The commands by name, such as 'vm stop'. A file transfer has its direction in the name: 'vm copy (upload)'. */
 export const commands = new Map();
+
+/** Maps the alias of a command to its current name. An alias gets no form, but messages may contain it. */
+const aliases = new Map();
 
 export async function loadCommands() {
   if (commands.size) return;
@@ -18,17 +22,28 @@ export async function loadCommands() {
     const words = path.split('/').slice(2).join(' ');
     if (WITHOUT_FORM.includes(words)) continue;
     for (const [method, operation] of Object.entries(operations)) {
-      const command = commandOf(words, method, operation);
-      commands.set(command.name, command);
+      const usage = operation['x-usage'];
+      if (usage.startsWith(words)) {
+        const command = commandOf(words, method, operation);
+        commands.set(command.name, command);
+      } else {
+        aliases.set(words, usage.split(' ', 2).join(' '));
+      }
     }
   }
 }
+
+const isAlias = ({ description = '' }) => description.startsWith('alias of ');
+
+const flagOf = name => name.length === 1 ? `-${name}` : `--${name.replaceAll('_', '-')}`;
 
 function commandOf(words, method, operation) {
   const { summary, 'x-usage': usage = '', 'x-file-argument': fileAt } = operation;
   const members = method === 'post' ? membersOfBody(operation)
     : operation.parameters.map(one => ({ ...one.schema, ...one }));
-  const fields = members.filter(one => !NOT_OF_THE_COMMAND_LINE.includes(one.name)).map(one => fieldOf(one, usage));
+  const aliasOf = ({ name }) => members.find(other => other.description === `alias of ${name}`)?.name;
+  const fields = members.filter(one => !API_ONLY_PARAMS.includes(one.name) && !isAlias(one))
+    .map(one => fieldOf({ ...one, alias: aliasOf(one) }, usage));
   if (fileAt === undefined) return { name: words, words, summary, reads: method === 'get', fields };
   const file = method === 'put' ? 'upload' : 'download';
   if (file === 'upload') fields.unshift({ ...fieldOf({ name: 'file', required: true }, usage), isUpload: true });
@@ -40,26 +55,27 @@ function membersOfBody({ requestBody }) {
   return Object.entries(properties).map(([name, schema]) => ({ ...schema, name, required: required.includes(name) }));
 }
 
-/** A flag has the description of `help`, with its default in brackets. An argument has none. */
+/** Builds a form field. A flag's description is its help text, with the default in brackets; an argument has none. */
 function fieldOf(member, usage) {
-  const { name, type, items, enum: choices, required, description = '' } = member;
-  const flag = description && (name.length === 1 ? `-${name}` : `--${name.replaceAll('_', '-')}`);
+  const { name, alias, type, items, enum: choices, required, description = '' } = member;
+  const flag = description && flagOf(name);
   return {
     name,
     flag,
-    word: flag && (usage.match(`\\[${flag} ([^\\]]+)`)?.[1] ?? ''),  // what stands for its value: HOST:GUEST
+    aliasFlag: alias && flagOf(alias),
+    valueName: flag && (usage.match(`\\[${flag} ([^\\]]+)`)?.[1] ?? ''),  // for example, HOST:GUEST
     help: description.replace(/ \[[^\]]*\]/, '').replace(/^the text of a local /, 'the text of a '),
-    standard: description.match(/ \[([^\]]*)\]/)?.[1] ?? '',
+    defaultValue: description.match(/ \[([^\]]*)\]/)?.[1] ?? '',
     choices: choices ?? items?.enum,
     required,
     repeated: type === 'array',
     isSwitch: type === 'boolean',
     isFile: description.startsWith('the text of a '),
-    isRare: RARE.includes(name),
+    isAdvanced: ADVANCED_FLAGS.includes(name),
   };
 }
 
-/** What does the same in a shell. */
+/** Returns the shell command that is equivalent to a request. */
 export function commandLine(name, values) {
   const args = [];
   const flags = [];
@@ -77,17 +93,19 @@ export function commandLine(name, values) {
   return ['blixard', command.words, ...words].join(' ');
 }
 
-/** The other way round. Null unless `line` is a command with nothing that the node does not know. */
+/** The inverse of commandLine(). Returns null if `line` has an unknown command or flag. */
 export function parseCommand(line) {
   const words = split(line.replace(/^(sudo )?blixard /, ''));
-  const command = commands.get(words.splice(0, 2).join(' '));
+  const name = words.splice(0, 2).join(' ');
+  const command = commands.get(aliases.get(name) ?? name);
   if (!command) return null;
   const args = command.fields.filter(field => !field.flag);
   const values = {};
   const rest = words.includes('--') ? words.splice(words.indexOf('--')).slice(1) : [];
   while (words.length || rest.length) {
     const flag = words[0]?.startsWith('-') && words.shift();
-    const field = flag ? command.fields.find(one => one.flag === flag) : args[0]?.repeated ? args[0] : args.shift();
+    const field = flag ? command.fields.find(one => one.flag === flag || one.aliasFlag === flag)
+      : args[0]?.repeated ? args[0] : args.shift();
     if (!field || field.isFile) return null;
     const value = field.isSwitch || (words.shift() ?? rest.shift() ?? '');
     values[field.name] = field.repeated ? [...values[field.name] ?? [], value] : value;

@@ -1,119 +1,125 @@
-// Who the user is, and whether the page is up to date.
+// Tracks the signed-in user and the connection to the node.
 //
-// The node's stream of events says when something has changed, and its pulse tells silence from death. The page never
-// applies an event: it asks again for what it shows (query.js). So a stream that was away for a day just begins anew.
+// The node's event stream signals changes, and its periodic `pulse` event distinguishes an idle cluster from a lost
+// connection. The web UI never applies events to its data; it only repeats its queries (query.js). A stream can
+// therefore simply be reopened after an interruption of any length.
 import { redraw } from '../lib/view.js';
-import { address, change, read } from './api.js';
+import { apiUrl, change, read } from './api.js';
 import { commands, loadCommands } from './commands.js';
 
 const SILENCE_MS = 6000;     // three pulses
-const LEADERLESS_MS = 3000;  // an election takes less
-const GATHER_MS = 100;       // events that come so close together cause one redraw
+const LEADERLESS_MS = 3000;  // longer than a normal election
+const DEBOUNCE_MS = 100;     // events within this interval cause only one redraw
 
-export const live = {
-  who: undefined,  // the answer of `whoami`; null: nobody has signed in; undefined: not known yet
-  changes: 0,      // grows when an answer may have become another one
+export const connection = {
+  who: undefined,  // the result of `whoami`; null if signed out; undefined until the first response
+  changes: 0,      // incremented whenever cached responses may be out of date
   leader: 0,
-  node: 0,         // that serves the page
+  node: 0,         // the node that serves the web UI
 };
 
 let stream = null;
-let begunAt = 0;
-let heardAt = 0;
-let ledAt = 0;       // the last pulse with a leader
-let lostAt = 0;      // the first of the pulses without one
-let trustedUntil = Date.now() + SILENCE_MS;
+let connectStartedAt = 0;
+let receivedAt = 0;
+let leaderSeenAt = 0;  // the time of the last pulse that reported a leader
+let leaderLostAt = 0;  // the time of the first pulse since then without a leader, or 0
+let aliveUntil = Date.now() + SILENCE_MS;
 let skewMs = 0;
-let isGathering = false;
+let isRedrawPending = false;
 
-/** By the node's clock: the user's may be wrong. */
+/** Returns the current time by the node's clock, because the browser's clock may be wrong. */
 export const now = () => Date.now() + skewMs;
 
-/** Null while the page is up to date. Otherwise why it is not, and when it last was (0: never). */
-export function trouble() {
-  const since = ledAt && ledAt + skewMs;
-  if (Date.now() > trustedUntil) return { silent: true, title: 'This host does not answer', since };
-  if (lostAt && heardAt - lostAt >= LEADERLESS_MS) return { silent: false, title: 'This host has no majority', since };
+/**
+ * Returns null while the data is current. Otherwise returns the reason, and in `since` the time at which the data was
+ * last current (0 if it never was).
+ */
+export function outage() {
+  const since = leaderSeenAt && leaderSeenAt + skewMs;
+  if (Date.now() > aliveUntil) return { silent: true, title: 'This node is not responding', since };
+  if (leaderLostAt && receivedAt - leaderLostAt >= LEADERLESS_MS) {
+    return { silent: false, title: 'This node has no majority', since };
+  }
   return null;
 }
 
-export function changed() {
-  live.changes++;
-  if (isGathering) return;
-  isGathering = true;
+export function invalidateQueries() {
+  connection.changes++;
+  if (isRedrawPending) return;
+  isRedrawPending = true;
   setTimeout(() => {
-    isGathering = false;
+    isRedrawPending = false;
     redraw();
-  }, GATHER_MS);
+  }, DEBOUNCE_MS);
 }
 
-function hear() {
-  heardAt = Date.now();
-  trustedUntil = heardAt + SILENCE_MS;
+function markAlive() {
+  receivedAt = Date.now();
+  aliveUntil = receivedAt + SILENCE_MS;
 }
 
-function takePulse({ node, leader, time_ms }) {
-  if (heardAt < begunAt || leader !== live.leader) changed();
-  hear();
-  Object.assign(live, { node, leader });
-  skewMs = time_ms - heardAt;
-  lostAt = leader ? 0 : lostAt || heardAt;
-  if (leader) ledAt = heardAt;
+function onPulse({ node, leader, time_ms }) {
+  if (receivedAt < connectStartedAt || leader !== connection.leader) invalidateQueries();
+  markAlive();
+  Object.assign(connection, { node, leader });
+  skewMs = time_ms - receivedAt;
+  leaderLostAt = leader ? 0 : leaderLostAt || receivedAt;
+  if (leader) leaderSeenAt = receivedAt;
 }
 
-function hangUp() {
+function disconnect() {
   stream?.close();
   stream = null;
 }
 
 async function connect() {
-  hangUp();
-  const begun = begunAt = Date.now();
+  disconnect();
+  const startedAt = connectStartedAt = Date.now();
   try {
-    live.who = await read('whoami', { stale: true });
+    connection.who = await read('whoami', { stale: true });
     await loadCommands();
   } catch (failure) {
     if (failure.code === 'unauthenticated') signedOut();
   }
   redraw();
-  if (!live.who || !commands.size || begun !== begunAt || document.hidden) return;
-  stream = new EventSource(address('event follow'));
-  stream.addEventListener('pulse', event => takePulse(JSON.parse(event.data)));
+  if (!connection.who || !commands.size || startedAt !== connectStartedAt || document.hidden) return;
+  stream = new EventSource(apiUrl('event follow'));
+  stream.addEventListener('pulse', event => onPulse(JSON.parse(event.data)));
   stream.addEventListener('event', () => {
-    hear();
-    changed();
+    markAlive();
+    invalidateQueries();
   });
-  stream.onerror = hangUp;
+  stream.onerror = disconnect;
 }
 
-/** Nothing that one user has seen stays in the page for the next. */
+/** Reloads the page after a sign-out, so that the next user cannot see the previous user's data. */
 function signedOut() {
-  if (live.who) location.reload();
-  live.who = live.who ? undefined : null;  // nobody is to type into a page that is about to go
+  if (connection.who) location.reload();
+  connection.who = connection.who ? undefined : null;  // hide the sign-in form while the page reloads
   commands.clear();
 }
 
 export async function signIn(token) {
   await change('login', { token });
-  trustedUntil = Date.now() + SILENCE_MS;
+  aliveUntil = Date.now() + SILENCE_MS;
   await connect();
 }
 
 export const signOut = () => change('logout', {}).then(signedOut);
 
 function tick() {
-  if (document.hidden || live.who === null) return;
-  const quietMs = Date.now() - Math.max(heardAt, begunAt);
-  if (quietMs > (stream || heardAt < begunAt ? SILENCE_MS : 1000)) connect();
+  if (document.hidden || connection.who === null) return;
+  const quietMs = Date.now() - Math.max(receivedAt, connectStartedAt);
+  if (quietMs > (stream || receivedAt < connectStartedAt ? SILENCE_MS : 1000)) connect();
   redraw();
 }
 
-export function begin() {
+export function startConnection() {
   setInterval(tick, 1000);
-  // A browser has six connections to a host: a tab that nobody sees gives its own back.
+  // Browsers allow only six connections per server, so a hidden tab closes its stream.
   document.addEventListener('visibilitychange', () => {
-    if (document.hidden) return hangUp();
-    trustedUntil = Date.now() + 1000;
+    if (document.hidden) return disconnect();
+    aliveUntil = Date.now() + 1000;
     return connect();
   });
   connect();

@@ -1,13 +1,14 @@
-// What is worth offering to who has signed in. The node decides all the same, and may refuse what is offered.
-import { live } from './connection.js';
+// Decides which actions to offer to the signed-in user. The node enforces the permissions, and may still reject an
+// action that is offered.
+import { connection } from './connection.js';
 
 const ROLES = ['viewer', 'operator', 'admin'];
 
-/** Whether the user has at least that role in the tenant; without a tenant, in any. */
-export const hasRole = (least, tenant = '') => live.who.roles.some(grant =>
-  ROLES.indexOf(grant.role) >= ROLES.indexOf(least) && (!tenant || ['*', tenant].includes(grant.tenant)));
+/** Returns true if the user has at least this role in `tenant`, or in any tenant if none is given. */
+export const hasRole = (minimumRole, tenant = '') => connection.who.roles.some(grant =>
+  ROLES.indexOf(grant.role) >= ROLES.indexOf(minimumRole) && (!tenant || ['*', tenant].includes(grant.tenant)));
 
-export const operates = (tenant = '') => hasRole('operator', tenant);
+export const isOperator = (tenant = '') => hasRole('operator', tenant);
 
-/** Everybody may make and revoke tokens of their own. */
-export const mayRun = ({ reads, words }) => reads || words.startsWith('token ') || operates();
+/** Returns true if the command should be offered. All users may create and revoke their own tokens. */
+export const mayRun = ({ reads, words }) => reads || words.startsWith('token ') || isOperator();

@@ -1,9 +1,11 @@
-// What has happened to many things at once is one line.
+// Groups similar events that happen close together, so that a bulk operation takes one line in an event list.
 
+/** The longest pause between two events of a burst. */
 export const GAP_MS = 10000;
-const MANY = 5;
+/** A burst is collapsed into one line if it affects at least this many objects. */
+const MIN_OBJECTS = 5;
 
-/** Each line is a list of events. Events and lines have the newest first. */
+/** Returns one array of events for each line to show. Both the input and the result are ordered newest first. */
 export function bursts(events) {
   const open = new Map();
   const burstOf = new Map();
@@ -18,7 +20,7 @@ export function bursts(events) {
   }
   return events.flatMap(event => {
     const burst = burstOf.get(event);
-    if (burst.names.size < MANY) return [[event]];
+    if (burst.names.size < MIN_OBJECTS) return [[event]];
     return burst.events[0] === event ? [burst.events] : [];
   });
 }

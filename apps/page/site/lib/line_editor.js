@@ -1,11 +1,11 @@
-// Echo and Backspace for a program that has no terminal: it gets whole lines.
+// Provides echo and line editing for a process that has no terminal. The process receives only complete lines.
 
-/** Returns what takes typed text. */
+/** Returns a function that handles typed text. It calls `echo` to update the display and `send` for each full line. */
 export function lineEditor(echo, send) {
   let line = [];
   const erase = n => echo('\b \b'.repeat(line.splice(-n).length));
   return typed => {
-    if (typed.startsWith('\x1b')) return;  // arrows and the like
+    if (typed.startsWith('\x1b')) return;  // ignore escape sequences, such as arrow keys
     for (const key of typed) {
       if (key === '\r' || key === '\n') {
         echo('\r\n');

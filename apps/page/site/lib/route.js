@@ -1,4 +1,4 @@
-// Where the user is. All of it is in the address, after the #, so that each view can be bookmarked and sent to others.
+// Client-side routing. The URL fragment holds the complete view state, so that every view can be bookmarked and shared.
 import { redraw } from './view.js';
 
 function decoded(part) {
@@ -9,10 +9,18 @@ function decoded(part) {
   }
 }
 
-/** "#/vm/shop/web?tab=log" has the path ['vm', 'shop', 'web']. */
-export function here() {
+/** Returns the current route. For "#/vm/shop/web?tab=log", the path is ['vm', 'shop', 'web']. */
+export function currentRoute() {
   const [, path, query] = location.hash.match(/^#?\/?([^?]*)\??(.*)$/s);
-  return { path: path.split('/').map(decoded), query: Object.fromEntries(new URLSearchParams(query)) };
+  return resolveAliases(path.split('/').map(decoded), Object.fromEntries(new URLSearchParams(query)));
+}
+
+/** Bookmarks may use "host" for "node": #/hosts, #/vms?sort=host and #/activity?only=hosts. */
+function resolveAliases(path, query) {
+  if (query.sort) query.sort = query.sort.replace(/^(-?)host$/, '$1node');
+  if (query.only === 'hosts') query.only = 'nodes';
+  if (path[0] === 'hosts') path[0] = 'nodes';
+  return { path, query };
 }
 
 export function link(path, query = {}) {
@@ -24,21 +32,21 @@ export const vmLink = ({ tenant, name }) => link(['vm', tenant || 'default', nam
 
 let lastList = '#/vms';
 
-/** The list of VMs as the user has left it, with its search and its order. */
+/** Returns the URL of the VM list as it was last shown, including its search and sort order. */
 export const listLink = () => lastList;
 
-export function noteList() {
+export function rememberListLink() {
   lastList = location.hash;
 }
 
-export function go(address) {
-  location.hash = address;
+export function navigate(url) {
+  location.hash = url;
   redraw();
 }
 
-/** Changes the query, and leaves no step in the browser's history. */
-export function refine(changes) {
-  const { path, query } = here();
+/** Updates the query parameters without adding an entry to the browser's history. */
+export function updateQuery(changes) {
+  const { path, query } = currentRoute();
   history.replaceState(null, '', link(path, { ...query, ...changes }));
   redraw();
 }

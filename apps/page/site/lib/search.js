@@ -1,18 +1,20 @@
-// Which VMs a search means: those that fit each of its words, in any order.
+// The VM search. A VM matches if it matches every search term, in any order.
 
 /**
- * `key=value` is that label exactly, and a word that is the whole name of a state or a host means just that: "host-1"
- * does not find what is on host-12. Any other word may be part of a name, tenant, state, host, label or address.
+ * Returns the rows that match `query`. A term of the form `key=value` must match a label exactly. So must a term that
+ * is the full name of a state or a node: "host-1" does not find the VMs on host-12. Any other term can match part of a
+ * name, tenant, state, node, label or address.
  *
  * @param {string} query
- * @param {{exact: string[], text: string}[]} rows `exact`: state, host and labels; `text`: all of it; in lower case
- * @param {string[]} hosts the names of all, also of those that have no VM
+ * @param {{exact: string[], text: string}[]} rows `exact` has the state, node and labels, and `text` has all
+ *   searchable text; both are in lower case
+ * @param {string[]} nodeNames the names of all nodes, including those without VMs
  */
-export function found(query, rows, hosts) {
-  const tests = query.toLowerCase().split(/\s+/).filter(Boolean).map(word => {
-    if (/.=./.test(word)) return row => ` ${row.text} `.includes(` ${word} `);  // a value may have several words
-    if (hosts.includes(word) || rows.some(row => row.exact.includes(word))) return row => row.exact.includes(word);
-    return row => row.text.includes(word);
+export function searchRows(query, rows, nodeNames) {
+  const tests = query.toLowerCase().split(/\s+/).filter(Boolean).map(term => {
+    if (/.=./.test(term)) return row => ` ${row.text} `.includes(` ${term} `);  // a label's value may contain spaces
+    if (nodeNames.includes(term) || rows.some(row => row.exact.includes(term))) return row => row.exact.includes(term);
+    return row => row.text.includes(term);
   });
-  return rows.filter(row => tests.every(fits => fits(row)));
+  return rows.filter(row => tests.every(matches => matches(row)));
 }

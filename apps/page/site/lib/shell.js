@@ -1,10 +1,10 @@
-// Words of a command line, quoted and split as a shell does.
+// Quotes and splits the words of a command line in the same way as a POSIX shell.
 
 export const quoted = word => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
 export function split(line) {
-  const part = /'([^']*)'|"((?:\\.|[^"\\])*)"|\\(.)/gs;
+  const quotedSegment = /'([^']*)'|"((?:\\.|[^"\\])*)"|\\(.)/gs;
   const words = line.match(/(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|\S)+/gs) ?? [];
-  return words.map(word =>
-    word.replace(part, (_, single, double, escaped) => single ?? double?.replace(/\\(["\\])/g, '$1') ?? escaped));
+  return words.map(word => word.replace(quotedSegment,
+    (_, single, double, escaped) => single ?? double?.replace(/\\(["\\])/g, '$1') ?? escaped));
 }

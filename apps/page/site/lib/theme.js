@@ -1,9 +1,9 @@
-// Light or dark: as the system has it, unless the user has chosen the other one.
+// The light or dark theme. It follows the system setting unless the user has selected the other theme.
 
 const system = () => matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light';
 const root = document.documentElement;
 
-/** A browser may forbid all storage. The choice then lasts as long as the page. */
+/** Accesses local storage. If the browser blocks it, the selected theme lasts only until the next reload. */
 function stored(use) {
   try {
     return use(localStorage);

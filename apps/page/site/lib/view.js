@@ -1,26 +1,33 @@
-// Drawing. A screen is a function that says what the page should look like; redraw() changes what differs from that.
+// A minimal virtual DOM. A screen is a function that describes the page with h(), and redraw() updates the document
+// where it differs from that description.
 //
-//     h('a.quiet', { href: '#/vms' }, 'VMs ', count)
+//     h('a.muted', { href: '#/vms' }, 'VMs ', count)
 //
-// A string among the children becomes a text node, and there is no way to hand in markup: users' text stays text.
-// Each handler (`onclick`) is followed by a redraw. Two properties are not the element's:
+// String children become text nodes. There is no way to pass in markup, so text from users cannot inject HTML. Every
+// event handler, such as `onclick`, is followed by a redraw. Two properties are handled here and are not set on the
+// element:
 //
-//     key      an element stays the same one while its key does, wherever it moves among its siblings
-//     mount    is called once the element is in the document. It may return what to call when the element has left.
+//     key      identifies an element across redraws, even if its position among its siblings changes
+//     mount    is called once the element is in the document; it may return a function to call on removal
 
 const SVG = 'http://www.w3.org/2000/svg';
-/** The user changes these, so the element is asked what they are. */
-const LIVE = new Set(['value', 'checked', 'indeterminate']);
+/** The user can change these properties, so they are compared with the element and not with the previous render. */
+const USER_PROPERTIES = new Set(['value', 'checked', 'indeterminate']);
 
-const drawnFrom = new WeakMap();
+const descriptions = new WeakMap();
 const mounted = new Map();
-let arrived = [];
+let pendingMounts = [];
 let page = () => [];
-let due = false;
+let isScheduled = false;
 
 const flat = children => children.flat(Infinity).filter(child => child != null && child !== false && child !== '');
 
-/** @param {string} selector the tag, and classes after dots @param {...any} rest properties, if any; then children */
+/**
+ * Describes an element.
+ *
+ * @param {string} selector the tag name, followed by classes: 'a.muted'
+ * @param {...any} rest an optional object of properties, followed by the children
+ */
 export function h(selector, ...rest) {
   const [tag, ...classes] = selector.split('.');
   const props = rest[0]?.constructor === Object && !rest[0].tag ? rest.shift() : {};
@@ -28,44 +35,44 @@ export function h(selector, ...rest) {
   return { tag, props: { ...props, class: names || null }, children: flat(rest) };
 }
 
-export function draw(wholePage) {
-  page = wholePage;
+export function draw(render) {
+  page = render;
   redraw();
 }
 
-/** Before the browser's next event, so that a key finds what the key before it has opened. */
+/** Schedules a redraw before the next browser event, so a key press reaches a dialog that the previous key opened. */
 export function redraw() {
-  if (due) return;
-  due = true;
+  if (isScheduled) return;
+  isScheduled = true;
   queueMicrotask(() => {
-    due = false;
+    isScheduled = false;
     patch(document.body, flat([page()]));
-    for (const [element, leave] of mounted) {
-      if (!element.isConnected && mounted.delete(element)) leave();
+    for (const [element, unmount] of mounted) {
+      if (!element.isConnected && mounted.delete(element)) unmount();
     }
-    const elements = arrived;
-    arrived = [];
+    const elements = pendingMounts;
+    pendingMounts = [];
     for (const element of elements) {
-      const leave = drawnFrom.get(element).props.mount(element);
-      if (typeof leave === 'function') mounted.set(element, leave);
+      const unmount = descriptions.get(element).props.mount(element);
+      if (typeof unmount === 'function') mounted.set(element, unmount);
     }
   });
 }
 
-/** Moves only what has changed its order: an element that is moved loses the focus. */
+/** Updates the children of `parent`. Moves an element only if its order has changed, because a move loses the focus. */
 function patch(parent, children) {
   const keys = new Set(children.map(child => child.props?.key));
   const keyed = new Map();
   const others = [];
   for (const node of [...parent.childNodes]) {
-    const key = drawnFrom.get(node)?.props.key;
+    const key = descriptions.get(node)?.props.key;
     if (key == null) others.push(node);
     else if (keys.has(key)) keyed.set(key, node);
     else node.remove();
   }
   const nodes = children.map(child => {
     if (child.props?.key != null) return keyed.get(child.props.key) ?? create(child, parent);
-    const at = others.findIndex(node => isLike(node, child));
+    const at = others.findIndex(node => canReuse(node, child));
     return at < 0 ? create(child, parent) : others.splice(at, 1)[0];
   });
   for (const node of others) node.remove();
@@ -80,8 +87,8 @@ function patch(parent, children) {
 
 const firstClass = ({ props }) => props.class?.split(' ')[0];
 
-function isLike(node, child) {
-  const old = drawnFrom.get(node);
+function canReuse(node, child) {
+  const old = descriptions.get(node);
   return child.tag ? old?.tag === child.tag && firstClass(old) === firstClass(child) : node instanceof Text;
 }
 
@@ -92,22 +99,23 @@ function create({ tag }, parent) {
 }
 
 function update(element, wanted) {
-  const old = drawnFrom.get(element);
-  drawnFrom.set(element, wanted);
-  if (!old && wanted.props.mount) arrived.push(element);
-  // What `mount` has put into an empty element stays. The options of a select come before its value.
+  const old = descriptions.get(element);
+  descriptions.set(element, wanted);
+  if (!old && wanted.props.mount) pendingMounts.push(element);
+  // Leave childless elements alone, to keep content that `mount` has added. Update children before properties, because
+  // a select needs its options before its value can be set.
   if (wanted.children.length || old?.children.length) patch(element, wanted.children);
   for (const name in { ...old?.props, ...wanted.props }) {
     const value = wanted.props[name];
-    const has = LIVE.has(name) ? element[name] : old?.props[name];
-    if (value !== has && name !== 'key' && name !== 'mount') set(element, name, value);
+    const current = USER_PROPERTIES.has(name) ? element[name] : old?.props[name];
+    if (value !== current && name !== 'key' && name !== 'mount') set(element, name, value);
   }
 }
 
 function set(element, name, value) {
   if (name.startsWith('on')) element[name] = value ? event => { value(event); redraw(); } : null;
-  else if (LIVE.has(name)) element[name] = value ?? '';
-  else if (name === 'style') Object.assign(element.style, value);  // the content security policy forbids the attribute
+  else if (USER_PROPERTIES.has(name)) element[name] = value ?? '';
+  else if (name === 'style') Object.assign(element.style, value);  // the Content Security Policy blocks the attribute
   else if (name.startsWith('aria-') && value != null) element.setAttribute(name, value);
   else if (value == null || value === false) element.removeAttribute(name);
   else element.setAttribute(name, value === true ? '' : value);

@@ -1,70 +1,70 @@
-// Is there room, who leads, and may I drain this host?
-import { bringBack, drain, invite, tell } from '../actions/nodes.js';
+// The Nodes screen: each node's state, capacity and usage, with buttons to drain or cordon it.
+import { drain, invite, migrateBack, runNodeCommand } from '../actions/nodes.js';
 import { changeButton } from '../components/buttons.js';
-import { prose } from '../components/message.js';
+import { messageView } from '../components/message.js';
 import { taskList } from '../components/tasks.js';
-import { card, labelTexts, meter, pairs, state } from '../components/widgets.js';
-import { hosts, tasks, vms } from '../data/cluster.js';
-import { live } from '../data/connection.js';
-import { forecastText } from '../data/issues.js';
+import { card, labelTexts, meter, propertyList, stateBadge } from '../components/widgets.js';
+import { nodes, tasks, vms } from '../data/cluster.js';
+import { connection } from '../data/connection.js';
+import { forecastText } from '../data/forecast.js';
 import { hasRole } from '../data/permissions.js';
-import { asked } from '../data/query.js';
-import { count, size, sizeOf } from '../lib/format.js';
+import { cachedQuery } from '../data/query.js';
+import { plural, size, sizeOf } from '../lib/format.js';
 import { link } from '../lib/route.js';
 import { h } from '../lib/view.js';
-import { room } from './overview.js';
+import { freeCapacity } from './overview.js';
 
-export function hostList() {
-  const all = hosts();
-  const ready = all.filter(host => host.state === 'ready').length;
-  const { memory, vcpus } = room(all);
+export function nodesScreen() {
+  const all = nodes();
+  const ready = all.filter(node => node.state === 'ready').length;
+  const { memory, vcpus } = freeCapacity(all);
   const drains = tasks()?.filter(task => task.kind === 'drain') ?? [];
-  const used = new Map(asked('node top', {}, { everyMs: 5000 }).value?.nodes.map(node => [node.node, node]));
+  const usage = new Map(cachedQuery('node top', {}, { everyMs: 5000 }).value?.nodes.map(node => [node.node, node]));
   const vmsOn = new Map();
   for (const { node } of vms()) vmsOn.set(node, (vmsOn.get(node) ?? 0) + 1);
   return {
-    title: 'Hosts',
+    title: 'Nodes',
     content: [
       h('header.title',
         h('div',
-          h('h1', `${ready === all.length ? '' : `${ready} of `}${count(all.length, 'host')} ready`),
-          h('p.standing.quiet', `There is room for ${size(memory)} of memory and ${count(vcpus, 'vCPU')}.`)),
-        hasRole('admin', '*') && changeButton('Add a host', invite)),
-      drains.length > 0 && card('Under way', null, taskList(drains)),
-      h('div.host-cards', all.map(host => hostCard(host, vmsOn.get(host.id) ?? 0, used.get(host.id)))),
+          h('h1', `${ready === all.length ? '' : `${ready} of `}${plural(all.length, 'node')} ready`),
+          h('p.subtitle.muted', `Free capacity: ${size(memory)} of memory and ${plural(vcpus, 'vCPU')}`)),
+        hasRole('admin', '*') && changeButton('Add a node', invite)),
+      drains.length > 0 && card('Running tasks', null, taskList(drains)),
+      h('div.node-cards', all.map(node => nodeCard(node, vmsOn.get(node.id) ?? 0, usage.get(node.id)))),
     ],
   };
 }
 
-function inUse({ figures, cpus, memory_bytes }) {
+function usageLines({ figures: stats, cpus, memory_bytes }) {
   return [
-    'cpu' in figures && cpus && `${Math.round(100 * figures.cpu / cpus)} % of ${count(cpus, 'CPU')}`,
-    'host_memory_bytes' in figures && memory_bytes && sizeOf(figures.host_memory_bytes, memory_bytes),
+    'cpu' in stats && cpus && `${Math.round(100 * stats.cpu / cpus)} % of ${plural(cpus, 'CPU')}`,
+    'host_memory_bytes' in stats && memory_bytes && sizeOf(stats.host_memory_bytes, memory_bytes),
   ].filter(Boolean).map(text => h('p', text));
 }
 
-function hostCard(host, vmCount, used) {
-  const { name, allocated, capacity, ifItFailed } = host;
-  const given = (title, key, text) =>
+function nodeCard(node, vmCount, usage) {
+  const { name, allocated, capacity, failureForecast } = node;
+  const allocationRow = (title, key, text) =>
     [title, capacity[key] > 0 && meter(title, allocated[key], capacity[key], text(allocated[key], capacity[key]))];
-  return h('section.card.host', { key: host.id, 'aria-label': name },
-    h('header', h('h2', name, host.id === live.leader && h('span.label', 'leader')), state(host.state)),
-    pairs([
-      ['VMs', h('a', { href: link(['vms'], { q: name }) }, count(vmCount, 'VM'))],
-      given('vCPUs', 'vcpus', (part, whole) => `${part} of ${whole}`),
-      given('Memory', 'memory_bytes', sizeOf),
-      given('Disk', 'disk_bytes', sizeOf),
-      ['In use now', used ? inUse(used) : h('span.quiet', 'not known')],
-      ['If it failed', ifItFailed && forecastText(ifItFailed)],
-      ['Labels', labelTexts(host.labels).map(text => h('span.label', text))],
-      ['Network', host.backends.includes('qemu') && host.network_reason && prose(host.network_reason)],
-      ['QEMU', host.qemu && [host.qemu.version, host.qemu.cpus[0]].filter(Boolean).join(', ')],
-      ['Address', h('code', host.address)],
-      ['Version', host.version],
+  return h('section.card.node', { key: node.id, 'aria-label': name },
+    h('header', h('h2', name, node.id === connection.leader && h('span.label', 'leader')), stateBadge(node.state)),
+    propertyList([
+      ['VMs', h('a', { href: link(['vms'], { q: name }) }, plural(vmCount, 'VM'))],
+      allocationRow('vCPUs', 'vcpus', (part, whole) => `${part} of ${whole}`),
+      allocationRow('Memory', 'memory_bytes', sizeOf),
+      allocationRow('Disk', 'disk_bytes', sizeOf),
+      ['Usage', usage ? usageLines(usage) : h('span.muted', 'no data')],
+      ['If it fails', failureForecast && forecastText(failureForecast)],
+      ['Labels', labelTexts(node.labels).map(text => h('span.label', text))],
+      ['Network', node.backends.includes('qemu') && node.network_reason && messageView(node.network_reason)],
+      ['QEMU', node.qemu && [node.qemu.version, node.qemu.cpus[0]].filter(Boolean).join(', ')],
+      ['Address', h('code', node.address)],
+      ['Version', node.version],
     ]),
-    h('footer.buttons', host.draining ? changeButton('Undrain', () => tell('undrain', host), 'small') : [
-      changeButton('Drain', () => drain(host), 'small'),
-      host.cordoned ? changeButton('Uncordon', () => tell('uncordon', host), 'small')
-        : changeButton('Cordon', () => tell('cordon', host), 'small'),
-    ], host.drained_vms > 0 && changeButton('Bring VMs back', () => bringBack(host), 'small')));
+    h('footer.buttons', node.draining ? changeButton('Undrain', () => runNodeCommand('undrain', node), 'small') : [
+      changeButton('Drain', () => drain(node), 'small'),
+      node.cordoned ? changeButton('Uncordon', () => runNodeCommand('uncordon', node), 'small')
+        : changeButton('Cordon', () => runNodeCommand('cordon', node), 'small'),
+    ], node.drained_vms > 0 && changeButton('Migrate VMs back', () => migrateBack(node), 'small')));
 }

@@ -1,19 +1,19 @@
-// The way in. The page does not keep the token: the node answers with a cookie that scripts cannot read.
+// The sign-in screen. The web UI does not store the token: the node sets a cookie that scripts cannot read.
 import { commandBox } from '../components/command_box.js';
 import { signIn } from '../data/connection.js';
-import { capital } from '../lib/format.js';
+import { capitalize } from '../lib/format.js';
 import { h, redraw } from '../lib/view.js';
 
-let refused = '';
+let errorMessage = '';
 
 async function onsubmit(event) {
   event.preventDefault();
-  refused = '';
-  await signIn(event.target.elements.token.value).catch(failure => { refused = failure.message; });
+  errorMessage = '';
+  await signIn(event.target.elements.token.value).catch(failure => { errorMessage = failure.message; });
   redraw();
 }
 
-export const signInScreen = () => h('main.door', { key: 'door' }, h('form.card', { onsubmit },
+export const signInScreen = () => h('main.sign-in', { key: 'sign-in' }, h('form.card', { onsubmit },
   h('img', { src: 'icon.svg', alt: '', width: 40, height: 40 }),
   h('h1', 'Sign in to Blixard'),
   h('div.field',
@@ -22,7 +22,7 @@ export const signInScreen = () => h('main.door', { key: 'door' }, h('form.card',
       id: 'token', type: 'password', required: true, placeholder: 'blx1…', autocomplete: 'current-password',
       mount: input => input.focus(),
     })),
-  refused && h('p.notice.bad', { role: 'alert' }, capital(refused)),
+  errorMessage && h('p.notice.bad', { role: 'alert' }, capitalize(errorMessage)),
   h('button.primary', 'Sign in'),
-  h('small', 'You have no token? An admin makes one on any host:'),
+  h('small', 'No token? An admin can create one on any node:'),
   commandBox('sudo blixard token create NAME')));

@@ -1,108 +1,114 @@
-// Does it run, and where? If not: why, and what would help. Its console, what it uses, its history.
-import { edit, moreFor } from '../actions/vm.js';
-import { APPLIES, act, undelete } from '../actions/vms.js';
+// The screen for a single VM: its state and node, the reason and a fix if it is not running, and its console,
+// statistics and history.
+import { edit, vmMenuItems } from '../actions/vm.js';
+import { APPLIES, runVmAction, undelete } from '../actions/vms.js';
 import { changeButton, changeMenu } from '../components/buttons.js';
 import { consoleCard } from '../components/console.js';
 import { displayCard } from '../components/display.js';
-import { refusal, rejections } from '../components/error_notice.js';
+import { errorNotice, rejections } from '../components/error_notice.js';
 import { eventList, linesOfEvents } from '../components/events.js';
-import { prose, sentence } from '../components/message.js';
-import { figuresCard } from '../components/stats.js';
+import { messageView, sentenceView } from '../components/message.js';
+import { statsCard } from '../components/stats.js';
 import { taskList } from '../components/tasks.js';
-import { card, state } from '../components/widgets.js';
-import { fullName, hostName, reference, tasks, vmReason, vmSince, vmState } from '../data/cluster.js';
+import { card, stateBadge } from '../components/widgets.js';
+import { fullName, nodeName, tasks, vmParams, vmReason, vmSince, vmState } from '../data/cluster.js';
 import { now } from '../data/connection.js';
-import { asked } from '../data/query.js';
-import { capital, duration } from '../lib/format.js';
+import { cachedQuery } from '../data/query.js';
+import { capitalize, duration } from '../lib/format.js';
 import { link, listLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
-import { facts } from './vm_details.js';
+import { vmDetails } from './vm_details.js';
 
 const HISTORY_MAX = 20;
 const WITH_CONSOLE = ['starting', 'running', 'paused', 'stopping'];
-const TROUBLE = { pending: 'Why it waits', failed: 'Why it has failed', unwell: 'Why it is not well' };
+const PROBLEM_TITLES = {
+  pending: 'Why this VM is waiting',
+  failed: 'Why this VM failed',
+  unhealthy: 'Why this VM is unhealthy',
+};
 
-export function oneVm(tenant, name) {
+export function vmScreen(tenant, name) {
   const wanted = { tenant, name };
-  const { value: vm, failure } = asked('vm show', reference(wanted), { everyMs: 5000 });
+  const { value: vm, failure } = cachedQuery('vm show', vmParams(wanted), { everyMs: 5000 });
   const title = fullName(wanted);
-  if (!vm) return { title, content: [heading(wanted), failure && absent(wanted, failure)] };
-  const underWay = tasks()?.filter(task => task.vm === name && task.tenant === tenant) ?? [];
+  if (!vm) return { title, content: [heading(wanted), failure && notFound(wanted, failure)] };
+  const runningTasks = tasks()?.filter(task => task.vm === name && task.tenant === tenant) ?? [];
   const isUp = WITH_CONSOLE.includes(vm.phase);
   return {
     title,
     content: [
-      heading(vm, standing(vm), buttons(vm)),
-      why(vm),
-      underWay.length > 0 && card('Under way', null, taskList(underWay)),
+      heading(vm, statusLine(vm), buttons(vm)),
+      diagnosis(vm),
+      runningTasks.length > 0 && card('Running tasks', null, taskList(runningTasks)),
       h('div.columns',
-        h('div.stack', isUp ? [screenOrConsole(vm), figuresCard(vm)] : lastOutput(vm), history(vm)),
-        h('div.stack', facts(vm))),
+        h('div.stack', isUp ? [screenOrConsole(vm), statsCard(vm)] : lastOutput(vm), history(vm)),
+        h('div.stack', vmDetails(vm))),
     ],
   };
 }
 
-/** The ids of VMs with a screen whose console was asked for. */
-const shownByConsole = new Set();
+/** The ids of VMs that have a graphical screen, but for which the user has switched to the console. */
+const showsConsole = new Set();
 
 function screenOrConsole(vm) {
   if (!vm.screen) return consoleCard(vm);
-  const isConsole = shownByConsole.has(vm.id);
-  const onclick = () => isConsole ? shownByConsole.delete(vm.id) : shownByConsole.add(vm.id);
-  const other = h('button.plain.small', { key: 'other', onclick }, isConsole ? 'Show screen' : 'Show console');
-  return isConsole ? consoleCard(vm, other) : displayCard(vm, other);
+  const isConsole = showsConsole.has(vm.id);
+  const onclick = () => isConsole ? showsConsole.delete(vm.id) : showsConsole.add(vm.id);
+  const switchButton = h('button.plain.small', { key: 'switch', onclick }, isConsole ? 'Show screen' : 'Show console');
+  return isConsole ? consoleCard(vm, switchButton) : displayCard(vm, switchButton);
 }
 
-const heading = (vm, below = null, beside = null) => h('header.title',
-  h('div', h('h1', h('a.quiet', { href: listLink() }, 'VMs'), h('span.slash', '/'), fullName(vm)), below), beside);
+const heading = (vm, subtitle = null, actions = null) => h('header.title',
+  h('div', h('h1', h('a.muted', { href: listLink() }, 'VMs'), h('span.slash', '/'), fullName(vm)), subtitle), actions);
 
-function standing(vm) {
-  const host = hostName(vm.node);
-  return h('p.standing', state(vmState(vm)),
-    host && h('span', 'on ', h('a', { href: link(['vms'], { q: host }) }, host)),
-    vmSince(vm) > 0 && h('span.quiet', `for ${duration(now() - vmSince(vm))}`),
-    vm.reason && !TROUBLE[vmState(vm)] && h('span.quiet', '· ', prose(vm.reason)));
+function statusLine(vm) {
+  const node = nodeName(vm.node);
+  return h('p.subtitle', stateBadge(vmState(vm)),
+    node && h('span', 'on ', h('a', { href: link(['vms'], { q: node }) }, node)),
+    vmSince(vm) > 0 && h('span.muted', `for ${duration(now() - vmSince(vm))}`),
+    vm.reason && !PROBLEM_TITLES[vmState(vm)] && h('span.muted', '· ', messageView(vm.reason)));
 }
 
 function buttons(vm) {
   const item = verb =>
-    ({ title: capital(verb), note: `vm ${verb}`, danger: verb === 'delete', run: () => act(verb, [vm]) });
-  const those = verbs => verbs.filter(verb => APPLIES[verb](vm)).map(item);
+    ({ title: capitalize(verb), note: `vm ${verb}`, danger: verb === 'delete', run: () => runVmAction(verb, [vm]) });
+  const itemsFor = verbs => verbs.filter(verb => APPLIES[verb](vm)).map(item);
   return h('div.buttons',
-    those(['start', 'resume', 'restart', 'stop']).map(({ title, run }) => changeButton(title, run)),
-    changeButton('Change', () => edit(vm)),
-    changeMenu('More', [...those(['pause', 'suspend']), ...moreFor(vm), ...those(['delete'])]));
+    itemsFor(['start', 'resume', 'restart', 'stop']).map(({ title, run }) => changeButton(title, run)),
+    changeButton('Edit', () => edit(vm)),
+    changeMenu('More', [...itemsFor(['pause', 'suspend']), ...vmMenuItems(vm), ...itemsFor(['delete'])]));
 }
 
-function why(vm) {
-  const title = TROUBLE[vmState(vm)];
-  return title && h('section.notice.why', { class: vm.phase === 'pending' ? 'warn' : 'bad' },
+function diagnosis(vm) {
+  const title = PROBLEM_TITLES[vmState(vm)];
+  return title && h('section.notice.diagnosis', { class: vm.phase === 'pending' ? 'warn' : 'bad' },
     h('h2', title),
-    h('p', sentence(vmReason(vm) || 'the cluster is choosing a host for it')),
+    h('p', sentenceView(vmReason(vm) || 'the cluster is selecting a node')),
     rejections(vm.rejected),
-    vm.fix && h('p.help', h('span', h('b', 'What would help: '), prose(vm.fix)),
-      changeButton('Change the VM', () => edit(vm), 'small')));
+    vm.fix && h('p.help', h('span', h('b', 'Suggested fix: '), messageView(vm.fix)),
+      changeButton('Edit the VM', () => edit(vm), 'small')));
 }
 
 function lastOutput(vm) {
-  const lines = asked('vm logs', { ...reference(vm), n: 20 }).value?.lines;
-  // Without the sequences that move the cursor or choose colours.
+  const lines = cachedQuery('vm logs', { ...vmParams(vm), n: 20 }).value?.lines;
+  // Strip control characters and the escape sequences for cursor movement and colours.
   const text = lines?.join('\n').replace(/\x1b\[[0-?]*[ -/]*[@-~]|[\x00-\x08\x0b-\x1f]/g, '').trim();
-  return text && card('What it printed last', null, h('pre.output', { tabindex: 0 }, text));
+  return text && card('Last console output', null, h('pre.output', { tabindex: 0 }, text));
 }
 
-/** The stream knows who did it. What has left the stream, the VM itself still knows. */
+/** Prefers the cluster's events, which include the user. Falls back to the VM's own history once those have expired. */
 function history(vm) {
-  const answer = asked('event list', { vm: vm.name, tenant: vm.tenant, n: HISTORY_MAX }).value;
+  const result = cachedQuery('event list', { vm: vm.name, tenant: vm.tenant, n: HISTORY_MAX }).value;
   const own = (vm.events ?? []).toReversed().map(event => ({ events: [event] }));
-  const lines = answer?.events.length ? linesOfEvents(answer, HISTORY_MAX) : own;
-  return answer && lines.length > 0 && card('History', null, eventList(lines.slice(0, HISTORY_MAX), { named: false }));
+  const lines = result?.events.length ? linesOfEvents(result, HISTORY_MAX) : own;
+  return result && lines.length > 0 &&
+    card('History', null, eventList(lines.slice(0, HISTORY_MAX), { showSubject: false }));
 }
 
-function absent(wanted, failure) {
-  if (failure.code !== 'not_found') return refusal(failure);
-  const deleted = asked('trash list').value?.vms.find(vm => fullName(vm) === fullName(wanted));
-  const text = deleted ? 'This VM was deleted. It can still be taken back.' : 'There is no such VM.';
-  const wayBack = deleted && changeButton('Undelete', () => undelete(deleted), 'small');
-  return [h('div.notice.idle', h('p.help', text, wayBack)), history(wanted)];
+function notFound(wanted, failure) {
+  if (failure.code !== 'not_found') return errorNotice(failure);
+  const deleted = cachedQuery('trash list').value?.vms.find(vm => fullName(vm) === fullName(wanted));
+  const text = deleted ? 'This VM was deleted. You can still restore it.' : 'This VM does not exist.';
+  const undeleteButton = deleted && changeButton('Undelete', () => undelete(deleted), 'small');
+  return [h('div.notice.idle', h('p.help', text, undeleteButton)), history(wanted)];
 }

@@ -1,40 +1,45 @@
-// Beside one VM: what its policies have done for it, and what they will do.
+// The card on a VM's screen that shows the policies that cover the VM, and the results of their last runs.
 import { backUp } from '../actions/vm.js';
 import { changeButton } from '../components/buttons.js';
-import { prose } from '../components/message.js';
-import { card, mark, nothing } from '../components/widgets.js';
-import { hostName } from '../data/cluster.js';
+import { messageView } from '../components/message.js';
+import { badge, card, emptyNote } from '../components/widgets.js';
+import { nodeName } from '../data/cluster.js';
 import { clock } from '../lib/format.js';
 import { h } from '../lib/view.js';
 
-const DOES = { backup: 'backs it up', snapshot: 'takes snapshots', start: 'starts it', stop: 'stops it' };
+const ACTIONS = {
+  backup: 'backs up this VM',
+  snapshot: 'takes snapshots',
+  start: 'starts this VM',
+  stop: 'stops this VM',
+};
 
-function standing({ state, good_ms, late_ms }) {
-  const last = good_ms ? `last good one ${clock(good_ms)}` : 'none yet';
-  if (state === 'late') return mark('bad', 'alarm', `late since ${clock(late_ms)}; ${last}`);
-  if (state === 'failing') return mark('warn', 'alarm', `failing; ${last}`);
-  return good_ms ? mark('good', 'fine', last) : mark('idle', 'waits', last);
+function runStatus({ state, good_ms, late_ms }) {
+  const last = good_ms ? `last successful run ${clock(good_ms)}` : 'no successful run yet';
+  if (state === 'late') return badge('bad', 'warning', `overdue since ${clock(late_ms)}; ${last}`);
+  if (state === 'failing') return badge('warn', 'warning', `failing; ${last}`);
+  return good_ms ? badge('good', 'check', last) : badge('idle', 'clock', last);
 }
 
-const tested = ({ result, time_ms }) => result === 'passed'
-  ? mark('good', 'fine', `restored and booted ${clock(time_ms)}`)
-  : mark('bad', 'alarm', `failed the test ${clock(time_ms)}`);
+const testStatus = ({ result, time_ms }) => result === 'passed'
+  ? badge('good', 'check', `restore test passed ${clock(time_ms)}`)
+  : badge('bad', 'warning', `restore test failed ${clock(time_ms)}`);
 
-const cover = one => h('li', { key: one.policy }, h('div',
-  h('b', one.policy), ' ', h('span.quiet', DOES[one.do]),
+const policyRow = policy => h('li', { key: policy.policy }, h('div',
+  h('b', policy.policy), ' ', h('span.muted', ACTIONS[policy.do]),
   [
-    one.state && standing(one),
-    one.running_on && mark('busy', 'turns', `under way on ${hostName(one.running_on)}`),
-    one.test && tested(one.test),
-    (one.trouble || one.warning) && h('small', prose(one.trouble || one.warning)),
+    policy.state && runStatus(policy),
+    policy.running_on && badge('busy', 'spinner', `running on ${nodeName(policy.running_on)}`),
+    policy.test && testStatus(policy.test),
+    (policy.trouble || policy.warning) && h('small', messageView(policy.trouble || policy.warning)),
   ].filter(Boolean).map(line => h('p', line))));
 
 export function backups(vm) {
-  const covers = vm.policies ?? [];
-  const isBackedUp = covers.some(one => one.do === 'backup');
-  const lacksOne = !isBackedUp && vm.backend !== 'process' && vm.disks.length > 0;
-  return (covers.length > 0 || lacksOne) && card('Backups and policies',
+  const policies = vm.policies ?? [];
+  const isBackedUp = policies.some(policy => policy.do === 'backup');
+  const lacksBackup = !isBackedUp && vm.backend !== 'process' && vm.disks.length > 0;
+  return (policies.length > 0 || lacksBackup) && card('Backups and policies',
     isBackedUp && changeButton('Back up now', () => backUp(vm), 'plain small'),
-    covers.length > 0 && h('ul.things', covers.map(cover)),
-    lacksOne && nothing(prose('No policy backs it up: see `policy create`.')));
+    policies.length > 0 && h('ul.items', policies.map(policyRow)),
+    lacksBackup && emptyNote(messageView('No policy backs up this VM. To add one, run `policy create`.')));
 }
