@@ -1,11 +1,12 @@
-// One command for several VMs: `vm stop a b c`, `vm delete --label tier=test`,
+// Runs one command for several VMs, as in `vm stop a b c`, `vm delete --label tier=test` or
 // `vm create job-{1..50}`.
 //
-//   [list, page by page] ─► names ─► [delete these?] ─► a task each ─► all answers
-//                                                        up to 32 under way
+//   [list, page by page] ─► names ─► [confirm deletion] ─► one task per VM ─► combined result
+//                                                          up to 32 in parallel
 //
-// Each is tried whatever becomes of the others, and a failure of one is a failure of the whole: the
-// first one's. What is not begun when time is up surely did not happen.
+// Every VM is attempted, even if others fail. If any VM fails, the command fails with the first
+// VM's error. A task that has not started when the timeout expires is never sent, so it has no
+// effect.
 #include <algorithm>
 #include <limits>
 #include <map>
@@ -25,21 +26,22 @@ constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
 using kind = task::step::kind;
 
-/// The list that --label is looked up in: one tenant's.
+/// Builds the `vm list` command that resolves --label to names, within one tenant.
 std::vector<std::string> names_given(const invocation& inv) {
   std::vector<std::string> out{"vm", "list", "--tenant=" + build::tenant_of(inv)};
   for (const auto& l : inv.values("--label")) out.push_back("--label=" + l);
   return out;
 }
 
-class several final : public procedure {
+class vm_batch final : public procedure {
  public:
-  explicit several(const procedure_plan& plan)
+  explicit vm_batch(const procedure_plan& plan)
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), who_(plan.who) {
     std::unordered_set<std::string_view> seen;
     for (const auto& name : inv_.args)
       if (seen.insert(name).second) names_.push_back(name);
-    const bool are_there = inv_.spec->act == action::several;  // else --label is for the new ones
+    // With `vm create`, --label sets labels on the new VMs instead of selecting existing ones.
+    const bool are_there = inv_.spec->act == action::several;
     if (are_there && inv_.has("--label")) list_.emplace(names_given(inv_));
     looks_ = are_there && !list_ && names_.size() == 1;
     one_.spec = inv_.spec;
@@ -48,7 +50,8 @@ class several final : public procedure {
     one_.texts = inv_.texts;
     if (are_there) one_.flags.erase("--label");
     one_.flags.erase("--timeout");
-    if (inv_.spec->verb == "delete") one_.flags["--yes"] = {""};  // somebody was asked
+    // The batch is confirmed once, as a whole.
+    if (inv_.spec->verb == "delete") one_.flags["--yes"] = {""};
   }
 
   task::step start(task_clock now) override {
@@ -61,7 +64,8 @@ class several final : public procedure {
     if (std::exchange(looks_, false)) return look_at_disks(result_of(r), now);
     if (std::exchange(asks_level_, false)) {
       const auto status = result_of(r);
-      constexpr std::uint32_t attached_stay = 2;  // from that level of the cluster on
+      // From this feature level on, attached disks outlive their VM.
+      constexpr std::uint32_t attached_stay = 2;
       const bool stay = status.ok() && status.answer->status().level() >= attached_stay;
       if (!stay) attached_.clear();
       has_disk_ = has_disk_ || !stay;
@@ -99,21 +103,22 @@ class several final : public procedure {
 
   task::step on_choice(bool yes, task_clock now) override {
     if (!yes) return finish_with(make_error(errc::cancelled, "nothing was done"));
-    until_ = deadline(now, timeout_ms_);  // however long the answer took
+    until_ = deadline(now, timeout_ms_);  // the wait for confirmation does not count
     return begin_more({.what = kind::send}, now);
   }
 
  private:
-  /// What is under way. It goes when it has ended: there may be thousands.
+  /// The task for one VM. It is destroyed as soon as it finishes, because a batch may have
+  /// thousands of VMs.
   struct running {
     std::unique_ptr<task> work;
     std::uint64_t timer_ms = never;
-    std::size_t asked = 0;  // how many requests it gave out
+    std::size_t asked = 0;  // number of requests that the task has sent
   };
 
-  /// One VM that was named, by a person: is there anything to lose?
+  /// Fetches the only named VM, to find out whether deleting it would lose data.
   task::step look(task_clock now) {
-    asked_.emplace_back();  // nobody's
+    asked_.emplace_back();  // keeps the request numbers aligned; no task owns this request
     request_context c;
     c.now_ms = now.wall_ms;
     c.timeout_ms = until_.left_ms(now);
@@ -121,7 +126,9 @@ class several final : public procedure {
     return send_one(std::move(r));
   }
 
-  /// Disks that were attached to it outlive it, once all members' programs know that.
+  /// Sorts the VM's disks into those that are deleted with the VM and attached disks. Attached
+  /// disks are kept only if the cluster's feature level is high enough, so the level is queried
+  /// next.
   task::step look_at_disks(const command_result& vm, task_clock now) {
     has_disk_ = false;
     for (int i = 0; vm.ok() && i < vm.answer->vm().disks_size(); ++i) {
@@ -135,23 +142,23 @@ class several final : public procedure {
     }
     if (attached_.empty() || inv_.has("--keep-disk")) return confirm(now);
     asks_level_ = true;
-    asked_.emplace_back();  // nobody's
+    asked_.emplace_back();  // no task owns this request
     return send_one(build::local_status(until_.left_ms(now)));
   }
 
   task::step ask_list(task_clock now) {
-    asked_.emplace_back();  // nobody's
+    asked_.emplace_back();  // no task owns this request
     return list_->ask(now, until_.left_ms(now));
   }
 
-  /// None of them is touched then.
+  /// Returns the error for a --label that matches too many VMs. None of the VMs is changed.
   [[nodiscard]] error too_many() const {
     const auto told = std::to_string(std::min(names_.size(), items_max));
     return make_error(errc::too_large, "more than " + told + " VMs have these labels",
-                      "give their names, or one more --label");
+                      "specify the VMs by name, or add another --label");
   }
 
-  /// What is deleted is soon gone: a person is asked, unless it is one VM without a disk.
+  /// Asks the user to confirm a deletion, unless it affects only one VM that has no disk to lose.
   task::step confirm(task_clock now) {
     const bool asks = asks_first(inv_, who_) && !names_.empty() && has_disk_;
     if (!asks) return begin_more({.what = kind::send}, now);
@@ -160,20 +167,21 @@ class several final : public procedure {
     task::step out{.what = kind::ask};
     const std::string disks = names_.size() == 1 ? "its disk?" : "their disks?";
     std::string stay;
-    for (const auto& name : attached_) stay += (stay.empty() ? " Kept: disk " : ", ") + name;
-    out.question = "Delete " + some.text() + (inv_.has("--now") ? " for good" : "") +
+    for (const auto& name : attached_)
+      stay += (stay.empty() ? " Attached disks are kept: " : ", ") + name;
+    out.question = "Delete " + some.text() + (inv_.has("--now") ? " permanently" : "") +
                    (inv_.has("--keep-disk") ? ", and keep " : ", with ") + disks + stay;
     return out;
   }
 
-  /// The command for one of them, by its name alone.
+  /// Returns the command for a single VM of the batch.
   [[nodiscard]] invocation command_for(const std::string& name) const {
     auto out = one_;
     out.args.push_back(name);
     return out;
   }
 
-  /// Adds what one of them wants to what all want.
+  /// Merges the next step of task `i` into `out`, the step of the whole batch.
   void take(std::size_t i, task::step s, task_clock now, task::step& out) {
     auto& one = running_.at(i);
     for (auto& r : s.send) {
@@ -195,7 +203,9 @@ class several final : public procedure {
       work =
           std::make_unique<task>(command_for(names_[i]), operation_id{}, until_.left_ms(now), who_);
       if (until_.passed(now))
-        take(i, finish_with(make_error(errc::cancelled, "timed out before its turn")), now, out);
+        take(i,
+             finish_with(make_error(errc::cancelled, "not attempted: the timeout expired first")),
+             now, out);
       else
         take(i, work->start(now), now, out);
     }
@@ -207,9 +217,9 @@ class several final : public procedure {
     return out;
   }
 
-  /// The answers together; what failed first gives the whole its error.
+  /// Combines the results of all VMs. The first failure becomes the error of the batch.
   command_result whole() {
-    if (inv_.args.size() == 1) {  // as if nobody had been asked
+    if (inv_.args.size() == 1) {  // One name: return the same result as the plain command.
       results_[0].about.clear();
       return std::move(results_[0]);
     }
@@ -223,26 +233,27 @@ class several final : public procedure {
     }
     if (failed != 0)
       out.failure.message = std::to_string(failed) + " of " + std::to_string(results_.size()) +
-                            " failed, the first: " + out.failure.message;
+                            " failed; first error: " + out.failure.message;
     out.each = std::make_shared<const std::vector<command_result>>(std::move(results_));
     return out;
   }
 
   invocation inv_;
-  invocation one_;  // for one of them, but for its name
+  invocation one_;  // the per-VM command, without a VM name
   std::uint32_t timeout_ms_;
   caller who_;
   deadline until_;
-  std::optional<pages> list_;  // while the names are looked up
+  std::optional<pages> list_;  // set while --label is being resolved
   std::vector<std::string> names_;
-  bool looks_ = false;                      // at the one VM that was named
-  bool has_disk_ = true;                    // as far as is known
-  bool asks_level_ = false;                 // whether that VM's attached disks stay
-  std::vector<std::string> attached_;       // of it, which stay
-  std::map<std::size_t, running> running_;  // by name
+  bool looks_ = false;                      // waiting for the details of the only named VM
+  bool has_disk_ = true;                    // false once it is known that no disk would be lost
+  bool asks_level_ = false;                 // waiting for the cluster's feature level
+  std::vector<std::string> attached_;       // that VM's attached disks, which are kept
+  std::map<std::size_t, running> running_;  // by index in names_
   std::size_t begun_ = 0;
-  std::vector<command_result> results_;                     // of all names
-  std::vector<std::pair<std::size_t, std::size_t>> asked_;  // by request: whose, which of its own
+  std::vector<command_result> results_;  // by index in names_
+  // For each request sent: the index of its task, and the request's number within that task.
+  std::vector<std::pair<std::size_t, std::size_t>> asked_;
 };
 
 }  // namespace
@@ -254,7 +265,8 @@ bool asks_first(const invocation& inv, caller who) {
 tl::expected<bool, error> names_several(const invocation& inv) {
   const bool labels = inv.has("--label");
   if (labels && !inv.args.empty())
-    return tl::unexpected(make_error(errc::invalid_argument, "give names or --label, not both"));
+    return tl::unexpected(
+        make_error(errc::invalid_argument, "specify either VM names or --label, not both"));
   return labels || inv.args.size() > 1;
 }
 
@@ -264,7 +276,7 @@ bool creates_several(const invocation& inv) {
 }
 
 std::unique_ptr<procedure> make_several(const procedure_plan& plan) {
-  return std::make_unique<several>(plan);
+  return std::make_unique<vm_batch>(plan);
 }
 
 }  // namespace blixard::cli

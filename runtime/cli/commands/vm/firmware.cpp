@@ -33,11 +33,11 @@ std::string firmware_word(const pb::Image& image) {
 }
 
 std::string firmware_text(const pb::Image& image) {
-  if (image.firmware() == pb::FIRMWARE_BIOS) return "starts with a BIOS\n";
-  if (image.firmware() == pb::FIRMWARE_UEFI) return "starts with UEFI\n";
-  if (image.firmware() == pb::FIRMWARE_BOTH) return "starts with a BIOS or with UEFI\n";
+  if (image.firmware() == pb::FIRMWARE_BIOS) return "boots with BIOS\n";
+  if (image.firmware() == pb::FIRMWARE_UEFI) return "boots with UEFI\n";
+  if (image.firmware() == pb::FIRMWARE_BOTH) return "boots with BIOS or UEFI\n";
   if (image.firmware() != pb::FIRMWARE_NONE || image.has_source()) return {};
-  return "does not start: it has neither boot code nor an EFI partition\n";
+  return "not bootable: the image has neither boot code nor an EFI partition\n";
 }
 
 std::vector<std::string> firmware_words(const pb::QemuOffer& qemu) {
@@ -51,8 +51,8 @@ std::string firmware_text(const pb::Node& node) {
   if (!node.has_qemu()) return {};
   std::string out;
   for (const auto& word : firmware_words(node.qemu())) out += (out.empty() ? "" : ", ") + word;
-  if (!node.qemu().uefi()) out += "; UEFI needs the package ovmf";
-  return out + (node.qemu().swtpm() ? "; TPM" : "; a TPM needs the package swtpm");
+  if (!node.qemu().uefi()) out += "; UEFI requires the ovmf package";
+  return out + (node.qemu().swtpm() ? "; TPM" : "; a TPM requires the swtpm package");
 }
 
 }  // namespace blixard::cli

@@ -1,4 +1,4 @@
-// The firmware of VMs, images and nodes, as commands name and show it (INTERNAL).
+// Parses --firmware, and formats the firmware of VMs, images and nodes (internal to the CLI).
 #pragma once
 
 #include <string>
@@ -10,20 +10,22 @@
 
 namespace blixard::cli {
 
-/// Of a word that `--firmware` takes.
+/// Converts a value of `--firmware` to its enum.
 [[nodiscard]] pb::Firmware firmware_named(std::string_view word);
 
-/// "uefi, variables on node 1, 2". Empty: a process, or a BIOS that nobody has asked for.
+/// Returns text such as "uefi, variables on node 1, 2". Empty for a process, and for a VM that uses
+/// BIOS only by default.
 [[nodiscard]] std::string firmware_text(const pb::Vm& vm, const node_names& names);
-/// Empty: a process.
+/// Returns "bios", "uefi" or "secure". Empty for a process.
 [[nodiscard]] std::string firmware_word(const pb::Vm& vm);
 
-/// A line that says what a VM of it starts with. Empty: nobody has looked.
+/// Returns a line that states which firmware can boot the image. Empty if the image has not been
+/// inspected.
 [[nodiscard]] std::string firmware_text(const pb::Image& image);
-/// "bios", "uefi", "both" or "none". Empty: nobody has looked.
+/// Returns "bios", "uefi", "both" or "none". Empty if the image has not been inspected.
 [[nodiscard]] std::string firmware_word(const pb::Image& image);
 
-/// Empty: the node has no QEMU.
+/// Lists the firmware and TPM support that the node offers. Empty if the node has no QEMU.
 [[nodiscard]] std::string firmware_text(const pb::Node& node);
 [[nodiscard]] std::vector<std::string> firmware_words(const pb::QemuOffer& qemu);
 

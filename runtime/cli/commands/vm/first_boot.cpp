@@ -22,7 +22,7 @@ namespace {
 using build::checked;
 using build::refuse;
 
-// ---------------------------------------------------------------- text of any editor
+// ---------------------------------------------------------------- text encodings
 
 void append_utf8(std::string& to, std::uint32_t c) {
   const auto rest = [&](int shift) { to += static_cast<char>(0x80 | (c >> shift & 0x3F)); };
@@ -43,7 +43,8 @@ void append_utf8(std::string& to, std::uint32_t c) {
   }
 }
 
-/// Half a pair stays half, and is no UTF-8 then.
+/// Converts UTF-16 to UTF-8. An unpaired surrogate is encoded as it is, so that the result fails
+/// UTF-8 validation.
 std::string from_utf16(std::string_view bytes, bool little) {
   std::string out;
   const auto unit = [&](std::size_t i) {
@@ -63,7 +64,7 @@ std::string from_utf16(std::string_view bytes, bool little) {
   return out;
 }
 
-/// Windows ends lines with \r\n, and old programs of Macs with \r.
+/// Converts Windows (\r\n) and classic Mac OS (\r) line endings to \n.
 std::string with_our_line_ends(std::string_view text) {
   std::string out;
   for (std::size_t i = 0; i < text.size(); ++i)
@@ -85,7 +86,8 @@ constexpr std::array key_types{"ssh-ed25519",
                                "sk-ssh-ed25519@openssh.com",
                                "sk-ecdsa-sha2-nistp256@openssh.com"};
 
-/// A key is a row of fields with their lengths in front, the first of which is its type.
+/// Returns true if `text` is a complete key in Base64: a sequence of length-prefixed fields, the
+/// first of which equals `type`.
 bool is_whole_key(std::string_view type, std::string_view text) {
   const auto bytes = bytes_of_base64(text);
   if (!bytes) return false;
@@ -100,7 +102,7 @@ bool is_whole_key(std::string_view type, std::string_view text) {
   return !bytes->empty();
 }
 
-/// Words between blanks; in quotes (options have them) there may be some.
+/// Splits a line at spaces and tabs, except inside double quotes, which key options may contain.
 std::vector<std::string_view> split_fields(std::string_view line) {
   std::vector<std::string_view> out;
   bool quoted = false;
@@ -125,7 +127,7 @@ bool has_whole_key(std::string_view line) {
 checked add_keys(const invocation& i, pb::FirstBoot& to) {
   if (i.has("--ssh-key")) to.clear_ssh_keys();
   for (const auto& value : i.values("--ssh-key")) {
-    // The key itself is what people paste where a file is asked for.
+    // Users often paste the key itself instead of a file name, so accept both.
     const bool is_key = value.find(' ') != std::string::npos && has_whole_key(value);
     const auto text = is_key ? value : text_of_file(i, "--ssh-key", value);
     if (!text) return tl::unexpected(text.error());
@@ -147,7 +149,8 @@ bool begins_with_any(std::string_view text, std::initializer_list<std::string_vi
   return std::ranges::any_of(all, [&](std::string_view begin) { return text.starts_with(begin); });
 }
 
-/// By the parser that cloud-init's is made after: what it refuses, a guest refuses.
+/// Validates YAML with libyaml. cloud-init's parser is modelled on libyaml, so the guest would
+/// reject the same input.
 checked check_yaml(std::string_view text) {
   yaml_parser_t parser;
   if (yaml_parser_initialize(&parser) == 0) return {};
@@ -181,7 +184,7 @@ checked add_user_data(const invocation& i, pb::FirstBoot& to) {
   if (!name) return {};
   if (i.has("--user") || i.has("--password-hash") || i.has("--ssh-password"))
     return refuse("--user-data cannot be combined with --user, --password-hash or --ssh-password",
-                  "write users: into the user data, or leave it out");
+                  "define the user under `users:` in the user data, or omit --user-data");
   const auto text = text_of_file(i, "--user-data", *name);
   if (!text) return tl::unexpected(text.error());
   if (auto ok = check_user_data(*text); !ok) {
@@ -221,7 +224,7 @@ tl::expected<std::string, error> plain_text(std::string_view bytes) {
   else
     text = bytes.substr(bytes.starts_with("\xEF\xBB\xBF") ? 3 : 0);
   if (!is_utf8(text) || text.find('\0') != std::string::npos)
-    return refuse("is not UTF-8", "save it as UTF-8");
+    return refuse("is not UTF-8", "save the file as UTF-8");
   return with_our_line_ends(text);
 }
 
@@ -236,16 +239,16 @@ tl::expected<std::vector<std::string>, error> public_keys(std::string_view text)
     if (line.empty() || line.starts_with('#')) continue;
     if (line.starts_with("---- BEGIN SSH2"))
       return refuse("has a key that is not in OpenSSH format",
-                    "`ssh-keygen -i -f FILE` converts it");
+                    "convert the key with `ssh-keygen -i -f FILE`");
     if (begins_with_any(line, {"-----BEGIN", "PuTTY-User-Key-File"}))
-      return refuse("is a private key", "give the public key, usually FILE.pub");
+      return refuse("is a private key", "use the public key, usually FILE.pub");
     if (!has_whole_key(line))
-      return refuse(
-          "has no public key in line " + std::to_string(number) + ", or an incomplete one",
-          "each line is a key as in FILE.pub: ssh-ed25519 AAAA... COMMENT");
+      return refuse("has no complete public key in line " + std::to_string(number),
+                    "each line must be a key as in FILE.pub: ssh-ed25519 AAAA... COMMENT");
     out.emplace_back(line);
   }
-  if (out.empty()) return refuse("has no public key", "`ssh-keygen` makes one: FILE.pub");
+  if (out.empty())
+    return refuse("has no public key", "create a key with `ssh-keygen`, and use its .pub file");
   return out;
 }
 
@@ -258,7 +261,7 @@ checked check_user_data(std::string_view text) {
                  "## template: jinja", "Content-Type:", "MIME-Version:"}))
     return {};
   return refuse("does not start with a line that cloud-init recognizes",
-                "start it with #cloud-config, #! for a script, or a MIME header");
+                "start the file with #cloud-config, #! for a script, or a MIME header");
 }
 
 checked fill_first_boot(const invocation& i, pb::VmSpec& spec) {
@@ -267,21 +270,20 @@ checked fill_first_boot(const invocation& i, pb::VmSpec& spec) {
   if (std::ranges::none_of(flags, [&](const char* flag) { return i.has(flag); })) return {};
   if (spec.backend() == pb::BACKEND_PROCESS)
     return refuse(
-        "--hostname, --user, --ssh-key, --password-hash and --user-data are for the qemu "
-        "backend",
+        "--hostname, --user, --ssh-key, --password-hash and --user-data require the qemu backend",
         "a process does not boot");
   auto& to = *spec.mutable_first_boot();
   if (const auto name = i.value("--hostname")) to.set_hostname(*name);
   if (const auto name = i.value("--user")) to.set_user(*name);
   if (const auto hash = i.value("--password-hash")) {
     if (!hash->starts_with('$') || std::ranges::count(*hash, '$') < 3)
-      return refuse(
-          "--password-hash is not a password hash",
-          "`openssl passwd -6` makes one; put it in single quotes, because it contains $");
+      return refuse("--password-hash is not a password hash",
+                    "create a hash with `openssl passwd -6`, and put it in single quotes because "
+                    "it contains $");
     to.set_password_hash(*hash);
   }
   if (i.has("--ssh-password")) to.set_ssh_password(true);
-  // What a user's own data says of users takes the place of these, and the other way round.
+  // --user and --password-hash replace existing user data. add_user_data() does the reverse.
   if (i.has("--user") || i.has("--password-hash")) to.clear_user_data();
   return add_keys(i, to).and_then([&] { return add_user_data(i, to); });
 }
@@ -296,7 +298,7 @@ std::string first_boot_text(const pb::VmSpec& spec) {
   add(!f.user().empty(), "user " + f.user());
   add(!f.ssh_keys().empty(),
       std::to_string(f.ssh_keys_size()) + (f.ssh_keys_size() == 1 ? " key" : " keys"));
-  add(!f.password_hash().empty(), f.ssh_password() ? "a password, also for SSH" : "a password");
+  add(!f.password_hash().empty(), f.ssh_password() ? "password (also for SSH)" : "password");
   add(!f.user_data().empty(), format_size(f.user_data().size()) + " of user data");
   return out;
 }

@@ -1,5 +1,5 @@
-// What a guest with cloud-init is to find at its first boot, from files as people have them
-// (INTERNAL to `vm create`, whose flags these are).
+// The cloud-init flags of `vm create` and `vm set`: reads SSH keys and user data from local files,
+// validates them, and formats the resulting first-boot settings (internal to the CLI).
 #pragma once
 
 #include <string>
@@ -13,32 +13,34 @@
 
 namespace blixard::cli {
 
-/// Reads --hostname, --user, --ssh-key, --password-hash, --ssh-password and --user-data, and the
-/// files they name. Writes what is given.
+/// Parses --hostname, --user, --ssh-key, --password-hash, --ssh-password and --user-data, and reads
+/// the files that they name. Changes only the fields whose flags are given.
 [[nodiscard]] build::checked fill_first_boot(const invocation& i, pb::VmSpec& spec);
 
-/// The text of a file on this side, as plain_text(). Errors name the flag that names the file.
-/// One that the invocation carries is not opened.
+/// Reads a local file and normalises it with plain_text(). Errors mention `flag`. If the invocation
+/// already contains the file's contents (invocation::texts), the file is not opened.
 [[nodiscard]] tl::expected<std::string, error> text_of_file(const invocation& i,
                                                             std::string_view flag,
                                                             const std::string& name);
 
-/// Text of a file in UTF-8: without a byte-order mark, with line ends of this system. UTF-16 is
-/// read where its mark says so. Errors: errc::invalid_argument (another encoding). Pure.
+/// Converts file contents to UTF-8 with Unix line endings and no byte-order mark. UTF-16 is
+/// recognised by its byte-order mark. Fails with errc::invalid_argument for any other encoding.
+/// Does no I/O.
 [[nodiscard]] tl::expected<std::string, error> plain_text(std::string_view bytes);
 
-/// The public keys of a text as in ~/.ssh/authorized_keys: one a line, with or without options and
-/// comments. Errors: errc::invalid_argument (none, a private one, another form, one that is not
-/// whole). Pure.
+/// Parses public keys in the format of ~/.ssh/authorized_keys: one per line, with optional options
+/// and comments. Fails with errc::invalid_argument if there is no key, or if a key is private,
+/// truncated or in another format. Does no I/O.
 [[nodiscard]] tl::expected<std::vector<std::string>, error> public_keys(std::string_view text);
 
-/// Refuses what cloud-init would leave out without a word that anybody sees: data of no kind that
-/// it knows, and a #cloud-config that is no YAML. Pure.
+/// Rejects user data that cloud-init would silently ignore: data of an unknown type, and a
+/// #cloud-config that is not valid YAML. Does no I/O.
 [[nodiscard]] build::checked check_user_data(std::string_view text);
 
-/// "host web, user alice, 2 keys"; empty: nothing was given.
+/// Returns text such as "host web, user alice, 2 keys". Empty if there are no first-boot settings.
 [[nodiscard]] std::string first_boot_text(const pb::VmSpec& spec);
-/// Null where nothing was given. A password's hash and user data may be secrets.
+/// Returns null if there are no first-boot settings. Omits the password hash and the user data,
+/// which may be secret.
 [[nodiscard]] json first_boot_json(const pb::VmSpec& spec);
 
 }  // namespace blixard::cli

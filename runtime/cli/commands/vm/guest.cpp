@@ -1,4 +1,5 @@
-// Commands and files in guests: `vm exec` and `vm copy`, their grammar and their answers.
+// `vm exec` and `vm copy`: command definitions, requests and output. The multi-step procedures are
+// in guest_steps.cpp.
 #include <algorithm>
 #include <array>
 
@@ -30,9 +31,13 @@ constexpr std::uint32_t guest_pause_max_ms = 250;
 constexpr std::array exec_args{arg_spec{.name = "NAME", .kind = completes::vm},
                                arg_spec{.name = "COMMAND", .rest = true}};
 constexpr std::array exec_flags{
-    flag_spec{.name = "--input", .value = "TEXT", .help = "its standard input", .bytes = true},
-    flag_spec{.name = "--timeout", .value = "S", .help = "kill it after S seconds [3600]"},
-    flag_spec{.name = "--last", .help = "a VM with --on-exit delete ends with this command"},
+    flag_spec{.name = "--input",
+              .value = "TEXT",
+              .help = "text to send to the command's standard input",
+              .bytes = true},
+    flag_spec{.name = "--timeout", .value = "S", .help = "kill the command after S seconds [3600]"},
+    flag_spec{.name = "--last",
+              .help = "delete the VM when the command exits; the VM must have --on-exit delete"},
     tenant};
 constexpr std::array copy_args{arg_spec{.name = "FROM", .kind = completes::file},
                                arg_spec{.name = "TO", .kind = completes::file}};
@@ -43,10 +48,10 @@ bool is_plain_text(const std::string& word) {
 }
 
 result vm_exec(const invocation& i, const request_context& c) {
-  return exec_order(i).map([&](const pb::GuestExec& order) {
+  return exec_order(i).map([&](const pb::GuestExec& exec_request) {
     pb::Query query;
-    *query.mutable_guest_exec() = order;
-    return ask_guest(query, c.timeout_ms);
+    *query.mutable_guest_exec() = exec_request;
+    return guest_query(query, c.timeout_ms);
   });
 }
 
@@ -59,10 +64,11 @@ result vm_copy(const invocation& i, const request_context& c) {
   file.set_tenant(tenant_of(i));
   file.set_name(inside.vm);
   file.set_path(inside.path);
-  return ask_guest(query, c.timeout_ms);
+  return guest_query(query, c.timeout_ms);
 }
 
-/// As scp has it: what stands before a colon is a VM, unless it has a slash.
+/// Parses one argument of `vm copy` as scp does: the text before a colon is a VM name, unless it
+/// contains a slash.
 copy_end end_in(const std::string& word) {
   const auto at = word.find_first_of(":/");
   if (at == 0 || at == std::string::npos || word[at] == '/') return {{}, word};
@@ -89,9 +95,9 @@ json copied_json(const pb::GuestPiece& all) {
 
 }  // namespace
 
-// ---------------------------------------------------------------- what is asked for
+// ---------------------------------------------------------------- requests
 
-request ask_guest(const pb::Query& query, std::uint32_t timeout_ms) {
+request guest_query(const pb::Query& query, std::uint32_t timeout_ms) {
   request_context c;
   c.timeout_ms = timeout_ms;
   return make_request(frame_kind::query, query, c);
@@ -99,32 +105,32 @@ request ask_guest(const pb::Query& query, std::uint32_t timeout_ms) {
 
 tl::expected<pb::GuestExec, error> exec_order(const invocation& i) {
   if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
-  pb::GuestExec order;
-  order.set_tenant(tenant_of(i));
-  order.set_name(i.args[0]);
+  pb::GuestExec exec_request;
+  exec_request.set_tenant(tenant_of(i));
+  exec_request.set_name(i.args[0]);
   for (std::size_t n = 1; n < i.args.size(); ++n) {
     if (!is_plain_text(i.args[n]))
       return refuse("the command is not UTF-8, or contains a NUL character",
-                    "--input takes any bytes");
-    order.add_argv(i.args[n]);
+                    "pass binary data with --input");
+    exec_request.add_argv(i.args[n]);
   }
-  order.set_input(i.value("--input").value_or(""));
-  order.set_timeout_ms(usual_command_ms);
-  order.set_last(i.has("--last"));
-  if (!i.has(has_time_limit)) return order;
+  exec_request.set_input(i.value("--input").value_or(""));
+  exec_request.set_timeout_ms(usual_command_ms);
+  exec_request.set_last(i.has("--last"));
+  if (!i.has(has_time_limit)) return exec_request;
   const auto ms = parse_duration_ms(i.value("--timeout").value_or(""));
   if (!ms) return at_flag("--timeout", ms.error());
   if (*ms == 0 || *ms > guest_limits::command_ms)
-    return refuse("--timeout must be more than 0, and at most 24h");
-  order.set_timeout_ms(static_cast<std::uint32_t>(*ms));
-  return order;
+    return refuse("--timeout must be greater than 0 and at most 24h");
+  exec_request.set_timeout_ms(static_cast<std::uint32_t>(*ms));
+  return exec_request;
 }
 
 tl::expected<std::pair<copy_end, copy_end>, error> ends_of_copy(const invocation& i) {
   std::pair ends{end_in(i.args[0]), end_in(i.args[1])};
   if (ends.first.vm.empty() == ends.second.vm.empty())
     return refuse(
-        "vm copy needs one file in a VM, as VM:/PATH, and one on this machine",
+        "vm copy needs one path in a VM, written as VM:/PATH, and one local path",
         "such as `vm copy app.conf web:/etc/`; write ./a:b for a local name with a colon");
   const auto& inside = ends.first.vm.empty() ? ends.second : ends.first;
   auto about = i;
@@ -136,37 +142,37 @@ tl::expected<std::pair<copy_end, copy_end>, error> ends_of_copy(const invocation
   return ends;
 }
 
-// ---------------------------------------------------------------- until it has ended
+// ---------------------------------------------------------------- polling a guest command
 
 task::step guest_run::ask() const {
   pb::Query query;
   auto& exec = *query.mutable_guest_exec();
-  exec = order_;
+  exec = exec_request_;
   exec.set_wait_ms(waits_at_node_ms);
-  return send_one(ask_guest(query, exec_answer_ms));
+  return send_one(guest_query(query, exec_answer_ms));
 }
 
 std::optional<task::step> guest_run::take(command_result& got, task_clock now) {
   if (got.ok()) {
     if (got.answer->guest_output().ended()) return std::nullopt;
-    order_.set_step(pb::GuestExec::WAIT);
-    order_.clear_argv();
-    order_.clear_input();
+    exec_request_.set_step(pb::GuestExec::WAIT);
+    exec_request_.clear_argv();
+    exec_request_.clear_input();
     timeout_ = deadline{now, timeout_ms};
     return ask();
   }
   if (!timeout_) return wait_for_guest(got.failure, now);
-  // What a node says with an index is what came of the command.
+  // A reply with a log index is the node's final result for the command, so it is not retried.
   const auto code = got.failure.code;
   const bool is_lost = !got.index && (is_passing(got) || code == errc::no_leader ||
                                       code == errc::not_leader || code == errc::leadership_lost);
   if (is_lost && !timeout_->passed(now))
     return task::step{.what = task::step::kind::wait, .wait_ms = exec_again_ms};
-  // It has been started: no error may say that nothing was done.
+  // The command has already started, so the error code must not imply that it had no effect.
   if (outcome_of(code) == outcome::fail) {
     got.failure.code = errc::connection_lost;
     got.failure.message =
-        "the command was started, and its end is not known: " + got.failure.message;
+        "the command was started, but its outcome is unknown: " + got.failure.message;
   }
   return std::nullopt;
 }
@@ -184,14 +190,14 @@ std::optional<task::step> guest_run::wait_for_guest(const error& refusal, task_c
 request guest_run::cancel() const {
   pb::Query query;
   auto& exec = *query.mutable_guest_exec();
-  exec.set_tenant(order_.tenant());
-  exec.set_name(order_.name());
-  exec.set_id(order_.id());
+  exec.set_tenant(exec_request_.tenant());
+  exec.set_name(exec_request_.name());
+  exec.set_id(exec_request_.id());
   exec.set_step(pb::GuestExec::CANCEL);
-  return ask_guest(query, exec_answer_ms);
+  return guest_query(query, exec_answer_ms);
 }
 
-// ---------------------------------------------------------------- what came of it
+// ---------------------------------------------------------------- results
 
 std::string errors_of_guest(const command_result& r) {
   if (!r.ok() || !r.answer) return {};
@@ -199,7 +205,7 @@ std::string errors_of_guest(const command_result& r) {
   if (!o.truncated()) return o.err();
   return o.err() + (o.err().empty() || o.err().ends_with('\n') ? "" : "\n") +
          "note: output beyond " + format_size(guest_limits::output_bytes) +
-         " was dropped: write it to a file, and see `help vm copy`\n";
+         " was dropped; redirect the output to a file and fetch it with `vm copy`\n";
 }
 
 int exit_code_of(const command_result& r) {
@@ -211,10 +217,10 @@ int exit_code_of(const command_result& r) {
 const resource& guest_resource() {
   static const resource all{
       .commands = {command_spec{"vm", "exec", exec_args, exec_flags,
-                                "run a command in a VM, by the guest's agent",
+                                "run a command in a VM through the guest agent",
                                 "vm exec db -- df -h", action::request, vm_exec, make_guest_exec},
                    command_spec{"vm", "copy", copy_args, copy_flags,
-                                "copy a file into a VM or out of it, by the guest's agent",
+                                "copy a file to or from a VM through the guest agent",
                                 "vm copy app.conf web:/etc/", action::request, vm_copy,
                                 make_guest_copy}},
       .views = {plain_view<&pb::Answer::guest_output, output_text, output_json>(

@@ -1,4 +1,5 @@
-// `vm exec` ends as its command did: what that adds to the text and the exit code of a result.
+// `vm exec` passes on the stderr and the exit code of the command that ran in the guest. These
+// functions extract both from a result.
 #pragma once
 
 #include <string>
@@ -7,9 +8,11 @@
 
 namespace blixard::cli {
 
-/// What goes to stderr beside render_text(): bytes of a guest, not fit for a terminal.
+/// Returns the guest command's stderr, to be printed in addition to render_text(). The bytes come
+/// from the guest and are not sanitised for a terminal.
 [[nodiscard]] std::string errors_of_guest(const command_result& r);
-/// Of `ctl`: that of the guest's command where one has run, else ctl_exit_code().
+/// Returns the exit code for `ctl`: the guest command's exit code if a command ran, otherwise
+/// ctl_exit_code().
 [[nodiscard]] int exit_code_of(const command_result& r);
 
 }  // namespace blixard::cli

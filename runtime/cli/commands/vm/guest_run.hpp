@@ -1,6 +1,6 @@
-// One command in a guest, from the client's side (INTERNAL to `vm exec` and `vm copy`): it is
-// started, and then asked for until it has ended. Its node starts no id twice, so whatever gets
-// lost is simply asked again.
+// The client side of one command in a guest (internal to `vm exec` and `vm copy`). The client
+// starts the command and then polls until it exits. The VM's node never starts the same command id
+// twice, so a lost request can safely be repeated.
 #pragma once
 
 #include <cstdint>
@@ -17,50 +17,54 @@ namespace blixard::cli {
 
 class guest_run {
  public:
-  /// For so long no node may answer about a command that runs.
+  /// How long to keep polling a running command while no node replies.
   static constexpr std::uint32_t timeout_ms = 30'000;
 
-  /// For a guest that is on its way up, and its agent. Its node stops saying so sooner, as a rule.
+  /// How long to wait for a booting guest and its agent. The node usually stops asking for retries
+  /// sooner.
   static constexpr std::uint32_t guest_comes_ms = 600'000;
 
-  /// `order`: with all but step and wait_ms.
-  explicit guest_run(pb::GuestExec order, std::uint32_t comes_ms = guest_comes_ms)
-      : order_(std::move(order)), comes_ms_(comes_ms) {}
+  /// `exec_request` must have all fields set except step and wait_ms.
+  explicit guest_run(pb::GuestExec exec_request, std::uint32_t comes_ms = guest_comes_ms)
+      : exec_request_(std::move(exec_request)), comes_ms_(comes_ms) {}
 
-  /// The next question, also after a wait.
+  /// Returns the next request. Also call this after a wait.
   [[nodiscard]] task::step ask() const;
-  /// Takes its answer. Nothing: it has ended, and `got` says how.
+  /// Handles a reply and returns the next step. Returns nullopt if the command has finished; `got`
+  /// then holds the result.
   [[nodiscard]] std::optional<task::step> take(command_result& got, task_clock now);
-  /// Kills it.
+  /// Returns the request that kills the command.
   [[nodiscard]] request cancel() const;
 
  private:
-  /// Before it has been started. Nothing: no guest is on its way, or it has had its time.
+  /// Handles a rejection before the command has started. Returns a wait step if the guest is still
+  /// booting, or nullopt if it is not booting or the boot timeout has expired.
   [[nodiscard]] std::optional<task::step> wait_for_guest(const error& refusal, task_clock now);
 
-  pb::GuestExec order_;
+  pb::GuestExec exec_request_;
   std::uint32_t comes_ms_;
   std::optional<deadline> comes_;
   std::uint32_t pause_ms_ = 0;
-  std::optional<deadline> timeout_;  // nothing: its node has not answered yet
+  std::optional<deadline> timeout_;  // unset until the VM's node first replies
 };
 
-/// To the node of the VM that it names, by way of any.
-[[nodiscard]] request ask_guest(const pb::Query& query, std::uint32_t timeout_ms);
+/// Builds a request that any node accepts and forwards to the node of the VM named in `query`.
+[[nodiscard]] request guest_query(const pb::Query& query, std::uint32_t timeout_ms);
 
-/// One end of `vm copy`.
+/// The source or destination of `vm copy`.
 struct copy_end {
-  std::string vm;  // empty: this machine
+  std::string vm;  // empty for a local path
   std::string path;
 };
-/// From where, and to where: one of them is in a VM.
+/// Parses the source and the destination of `vm copy`. Exactly one of them must be in a VM.
 [[nodiscard]] tl::expected<std::pair<copy_end, copy_end>, error> ends_of_copy(const invocation& i);
 
-// These draw ids, and the second reads and writes files (guest_steps.cpp).
+// These procedures generate random ids, and the second also reads and writes local files. They are
+// defined in guest_steps.cpp.
 [[nodiscard]] std::unique_ptr<procedure> make_guest_exec(const procedure_plan& plan);
 [[nodiscard]] std::unique_ptr<procedure> make_guest_copy(const procedure_plan& plan);
 
-/// What `vm exec` asks for, without an id.
+/// Builds the request for `vm exec`, without a command id.
 [[nodiscard]] tl::expected<pb::GuestExec, error> exec_order(const invocation& i);
 
 }  // namespace blixard::cli

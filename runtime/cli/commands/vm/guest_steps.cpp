@@ -1,11 +1,13 @@
-// The steps of `vm exec` and `vm copy`. A copy is made of commands and pieces:
+// The procedures behind `vm exec` and `vm copy`. A copy combines shell scripts in the guest with
+// chunked transfers:
 //
-//   into a VM   make an empty file beside the target ─► write its pieces ─► rename it
-//   out of one  ask for size and mode ─► read its pieces ─► rename the local file
+//   to a VM     create an empty file next to the target ─► write the chunks ─► rename the file
+//   from a VM   get the size and mode ─► read the chunks ─► rename the local file
 //
-// So the target is the old file or all of the new one, and nobody else can read the new one
-// meanwhile. The agent alone could do neither: it makes files that everybody may write. Over HTTP a
-// stream (file_stream.hpp) stands for the local file.
+// The target is therefore always either the old file or the complete new one, and other users
+// cannot read the new file during the transfer. The guest agent alone guarantees neither, because
+// it creates world-writable files. In the HTTP API, a stream (file_stream.hpp) replaces the local
+// file.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -37,18 +39,18 @@ namespace {
 
 class guest_exec final : public procedure {
  public:
-  explicit guest_exec(const procedure_plan& plan) : order_(exec_order(plan.inv)) {
-    if (!order_) return;
-    // The same operation again is the same command to its node.
+  explicit guest_exec(const procedure_plan& plan) : exec_request_(exec_order(plan.inv)) {
+    if (!exec_request_) return;
+    // Derive the command id from the operation id, so that a retry does not run the command twice.
     const auto& op = plan.op;
     const auto id =
         op.client.empty() ? random_bits() : hash_text(op.client + "/" + std::to_string(op.seq));
-    order_->set_id(id | 1U);
-    run_.emplace(*order_, std::min(order_->timeout_ms(), guest_run::guest_comes_ms));
+    exec_request_->set_id(id | 1U);
+    run_.emplace(*exec_request_, std::min(exec_request_->timeout_ms(), guest_run::guest_comes_ms));
   }
 
   task::step start(task_clock /*now*/) override {
-    return run_ ? run_->ask() : finish_with(order_.error());
+    return run_ ? run_->ask() : finish_with(exec_request_.error());
   }
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
@@ -61,43 +63,45 @@ class guest_exec final : public procedure {
   }
 
  private:
-  tl::expected<pb::GuestExec, error> order_;
+  tl::expected<pb::GuestExec, error> exec_request_;
   std::optional<guest_run> run_;
 };
 
-// ---------------------------------------------------------------- a copy
+// ---------------------------------------------------------------- vm copy
 
 constexpr std::uint32_t script_ms = 120'000;
 constexpr std::uint32_t chunk_ms = 60'000;
 constexpr int chunk_tries = 5;
 constexpr std::uint32_t chunk_again_ms = 1000;
-/// Of a file that says that it is empty, as those of /proc do.
+/// The most that is read from a file that reports a size of 0, such as a file in /proc.
 constexpr std::uint64_t unsized_max_bytes = std::uint64_t{16} << 20U;
 constexpr unsigned mode_bits = 0777;
 constexpr unsigned usual_mode = 0644;
 
-// Their exit codes are those of `ctl`.
+// The scripts use the same exit codes as `ctl`.
 constexpr std::uint32_t exit_not_found = 3;
-/// $1: target, $2: the file's name, $3: what its name ends with until it is whole. Prints the
-/// target.
+/// Creates the temporary file and prints the resolved target. $1: target, $2: file name to use if
+/// the target is a directory, $3: suffix of the temporary file.
 constexpr const char* begin_script = R"sh(to=$1
 [ ! -d "$to" ] || to=${to%/}/$2
 [ ! -L "$to" ] || to=$(readlink -f "$to") || exit
-[ -d "${to%/*}/" ] || { echo "there is no folder ${to%/*}" >&2; exit 3; }
+[ -d "${to%/*}/" ] || { echo "directory ${to%/*} does not exist" >&2; exit 3; }
 [ ! -e "$to" ] || [ -f "$to" ] || { echo "$to is not a regular file" >&2; exit 2; }
 umask 077; set -C; : >"${to%/*}/.${to##*/}$3" && printf %s "$to")sh";
-/// $1: what was written, $2: target, $3: mode. A file that is replaced passes on owner and mode.
+/// Renames the temporary file to the target. $1: temporary file, $2: target, $3: mode. If the
+/// target exists, its owner and mode are preserved.
 constexpr const char* end_script = R"sh(set -e; mode=$3
 if [ -e "$2" ]; then mode=$(stat -c %a "$2"); chown "$(stat -c %u:%g "$2")" "$1"; fi
 chmod "$mode" "$1"; sync "$1"; mv -f "$1" "$2")sh";
 constexpr const char* drop_script = R"sh(rm -f "$1")sh";
-constexpr const char* look_script = R"sh([ -e "$1" ] || { echo "there is no file $1" >&2; exit 3; }
+constexpr const char* look_script =
+    R"sh([ -e "$1" ] || { echo "file $1 does not exist" >&2; exit 3; }
 [ -f "$1" ] || { echo "$1 is not a regular file" >&2; exit 2; }
 stat -L -c '%s %a' "$1")sh";
 
 std::string base_name(const std::string& path) { return path.substr(path.rfind('/') + 1); }
 
-/// What both directions share: scripts, pieces and their repetition.
+/// Base class for both directions: runs the scripts, and sends and retries chunk requests.
 class guest_copy : public procedure {
  public:
   guest_copy(const invocation& i, copy_end inside, const std::string& local)
@@ -126,19 +130,19 @@ class guest_copy : public procedure {
 
  protected:
   [[nodiscard]] virtual task::step script_ended(const std::string& printed) = 0;
-  /// The one at done_, or what follows the last.
+  /// Requests the chunk at offset done_, or finishes the copy after the last chunk.
   [[nodiscard]] virtual task::step next_chunk() = 0;
   [[nodiscard]] virtual tl::expected<void, error> chunk_ended(const pb::GuestPiece& piece) = 0;
 
   [[nodiscard]] task::step run(const char* script, std::initializer_list<std::string> words) {
-    pb::GuestExec order;
-    order.set_tenant(tenant_);
-    order.set_name(inside_.vm);
-    order.set_id(random_bits() | 1U);
-    order.set_timeout_ms(script_ms);
-    for (const char* word : {"/bin/sh", "-c", script, "sh"}) order.add_argv(word);
-    for (const auto& word : words) order.add_argv(word);
-    return run_.emplace(std::move(order)).ask();
+    pb::GuestExec exec_request;
+    exec_request.set_tenant(tenant_);
+    exec_request.set_name(inside_.vm);
+    exec_request.set_id(random_bits() | 1U);
+    exec_request.set_timeout_ms(script_ms);
+    for (const char* word : {"/bin/sh", "-c", script, "sh"}) exec_request.add_argv(word);
+    for (const auto& word : words) exec_request.add_argv(word);
+    return run_.emplace(std::move(exec_request)).ask();
   }
 
   [[nodiscard]] task::step send(pb::GuestFile piece) const {
@@ -147,12 +151,12 @@ class guest_copy : public procedure {
     piece.set_offset(done_);
     pb::Query query;
     *query.mutable_guest_file() = std::move(piece);
-    auto out = send_one(ask_guest(query, chunk_ms));
+    auto out = send_one(guest_query(query, chunk_ms));
     if (done_ != 0) out.progress = format_size(done_) + " of " + format_size(size_);
     return out;
   }
 
-  /// Behind taking away what was begun in the guest.
+  /// Removes the temporary file in the guest, if there is one, and then fails with `why`.
   [[nodiscard]] task::step fail(const error& why) {
     if (unfinished_.empty()) return finish_with(why);
     failed_ = why;
@@ -168,8 +172,8 @@ class guest_copy : public procedure {
 
   const copy_end inside_;
   std::string local_;
-  file_stream* const stream_;  // instead of that
-  std::string unfinished_;     // a file in the guest
+  file_stream* const stream_;  // if not null, replaces the local file
+  std::string unfinished_;     // temporary file in the guest; empty if there is none
   std::uint64_t size_ = 0;
   std::uint64_t done_ = 0;
 
@@ -201,18 +205,19 @@ class copy_into_guest final : public guest_copy {
       return finish_with(make_error(code, system_error("cannot read " + local_).message));
     }
     if (!S_ISREG(was_.st_mode) || !is_utf8(local_))
-      return finish_with(make_error(errc::invalid_argument,
-                                    local_ + " is not a regular file with a name in UTF-8",
-                                    "pack a folder with tar, and unpack it in the guest"));
+      return finish_with(make_error(
+          errc::invalid_argument, local_ + " is not a regular file, or its name is not UTF-8",
+          "to copy a directory, pack it with tar and unpack it in the guest"));
     size_ = static_cast<std::uint64_t>(was_.st_size);
     return run(begin_script, {inside_.path, base_name(local_), temporary_});
   }
 
  private:
-  /// A stream has neither name nor mode.
+  /// A stream has no file name or mode, so the target must name a file and gets the default mode.
   task::step start_from_stream() {
     if (inside_.path.ends_with('/'))
-      return finish_with(make_error(errc::invalid_argument, "the file needs a name in the guest",
+      return finish_with(make_error(errc::invalid_argument,
+                                    "the path in the guest must include a file name",
                                     "such as " + inside_.vm + ":/tmp/app.conf"));
     size_ = stream_->unread();
     was_.st_mode = usual_mode;
@@ -222,13 +227,15 @@ class copy_into_guest final : public guest_copy {
   task::step script_ended(const std::string& printed) override {
     if (!target_.empty()) return copied(inside_.vm + ":" + target_);
     if (!printed.starts_with('/') || !is_utf8(printed) || printed.size() > guest_limits::path_bytes)
-      return fail(make_error(errc::invalid_argument, "the guest has named no file to write to"));
+      return fail(
+          make_error(errc::invalid_argument, "the guest did not return a valid destination path"));
     target_ = printed;
     unfinished_ = target_.substr(0, target_.rfind('/') + 1) + "." + base_name(target_) + temporary_;
     return next_chunk();
   }
 
-  /// Nothing: it is not the file that it was.
+  /// Reads the next chunk of the local file. Returns nullopt if the file has changed since it was
+  /// opened.
   [[nodiscard]] std::optional<std::string> read_local(std::size_t bytes) const {
     std::string data(bytes, '\0');
     struct stat is {};
@@ -243,8 +250,7 @@ class copy_into_guest final : public guest_copy {
     const auto bytes = std::min<std::uint64_t>(guest_limits::chunk_bytes, size_ - done_);
     if (!data_) data_ = stream_ != nullptr ? stream_->take(bytes) : read_local(bytes);
     if (!data_ && stream_ != nullptr) return wait_for_stream();
-    if (!data_)
-      return fail(make_error(errc::conflict, local_ + " has changed while it was copied"));
+    if (!data_) return fail(make_error(errc::conflict, local_ + " changed during the copy"));
     if (data_->empty()) {
       const auto mode = was_.st_mode & mode_bits;
       const auto octal = std::to_string((mode >> 6U) * 100 + (mode >> 3U & 7U) * 10 + (mode & 7U));
@@ -256,7 +262,7 @@ class copy_into_guest final : public guest_copy {
     return send(std::move(piece));
   }
 
-  tl::expected<void, error> chunk_ended(const pb::GuestPiece& /*piece*/) override {
+  tl::expected<void, error> chunk_ended(const pb::GuestPiece& /*chunk*/) override {
     done_ += data_->size();
     data_.reset();
     return {};
@@ -266,7 +272,7 @@ class copy_into_guest final : public guest_copy {
   unique_fd file_;
   struct stat was_ {};
   std::string target_;
-  std::optional<std::string> data_;  // at done_, until the guest has it
+  std::optional<std::string> data_;  // the chunk at done_, kept until the guest confirms it
 };
 
 class copy_out_of_guest final : public guest_copy {
@@ -282,14 +288,16 @@ class copy_out_of_guest final : public guest_copy {
   }
 
  private:
-  /// A guest says the size, and gets no more room on this machine than it said.
+  /// Parses the size and mode that the guest printed. The guest is not trusted: at most that size
+  /// is written locally.
   task::step script_ended(const std::string& printed) override {
     const auto* const last = printed.data() + printed.size();
     const auto size = std::from_chars(printed.data(), last, size_);
     unsigned mode = 0;
     if (size.ec != std::errc{} || size.ptr == last ||
         std::from_chars(size.ptr + 1, last, mode, 8).ec != std::errc{})
-      return fail(make_error(errc::invalid_argument, "the guest has not said how large it is"));
+      return fail(
+          make_error(errc::invalid_argument, "the guest did not report the size of the file"));
     if (stream_ != nullptr) return next_chunk();
     std::error_code unknown;
     const auto there = std::filesystem::status(local_, unknown);
@@ -315,7 +323,8 @@ class copy_out_of_guest final : public guest_copy {
       return send(std::move(piece));
     }
     if (size_ == 0 && !is_over_)
-      return fail(make_error(errc::too_large, inside_.path + " has no size, and does not end"));
+      return fail(make_error(errc::too_large,
+                             inside_.path + " reports a size of 0 and is too long to copy"));
     if (stream_ != nullptr) return copied(local_);
     if (const auto placed = file_->end().and_then([&] { return file_->place(); }); !placed)
       return fail(placed.error());
@@ -327,7 +336,7 @@ class copy_out_of_guest final : public guest_copy {
     is_over_ = data.empty();
     const auto at = std::exchange(done_, done_ + data.size());
     if (stream_ == nullptr) return file_->write(at, data);
-    // Without its size: a file may be shorter than it says, as those of /sys are.
+    // Announce no size: a file may be shorter than its reported size, as files in /sys are.
     if (at == 0) stream_->open(base_name(inside_.path), std::nullopt);
     stream_->write(data);
     return {};
@@ -345,7 +354,7 @@ std::unique_ptr<procedure> make_guest_exec(const procedure_plan& plan) {
 
 std::unique_ptr<procedure> make_guest_copy(const procedure_plan& plan) {
   const auto ends = ends_of_copy(plan.inv);
-  if (!ends) return nullptr;  // as one request, which says what is wrong
+  if (!ends) return nullptr;  // the plain request then reports the error
   const auto& [from, to] = *ends;
   if (from.vm.empty())
     return within_time_limit(plan, std::make_unique<copy_into_guest>(plan.inv, to, from.path));

@@ -10,7 +10,7 @@
 namespace blixard::cli {
 namespace {
 
-/// What comes, and what is there until then.
+/// Builds a comma-separated list of pending changes, most in the form "NEW instead of CURRENT".
 class changes {
  public:
   void add(bool differs, const std::string& what, const std::string& then, const std::string& now) {
@@ -40,7 +40,7 @@ std::string command_line_text(const pb::ProcessImage& process) {
   return out;
 }
 
-/// What its node could not change while the VM ran.
+/// Adds the changes to vCPUs, memory and ports that the node could not apply to the running VM.
 void add_size(const pb::Vm& vm, changes& to) {
   if (!vm.has_runs_as()) return;
   const auto& has = vm.runs_as();
@@ -53,13 +53,15 @@ void add_size(const pb::Vm& vm, changes& to) {
   to.add(forwards_of(has) != forwards_of(gets), "ports ", forwards_of(gets), forwards_of(has));
 }
 
-/// What no node could.
+/// Adds the changes that always require a restart.
 void add_next(const pb::Vm& vm, changes& to) {
   const auto& has = vm.spec();
   const auto& next = vm.next();
   if (next.copies() != 0)
-    to.say("copies of its disk on " + std::to_string(next.copies()) + " nodes");
-  to.add(next.has_copy_lag_seconds(), "copy lag ", std::to_string(next.copy_lag_seconds()) + " s",
+    to.say(std::to_string(next.copies()) +
+           (next.copies() == 1 ? " disk replica" : " disk replicas"));
+  to.add(next.has_copy_lag_seconds(), "replica lag ",
+         std::to_string(next.copy_lag_seconds()) + " s",
          std::to_string(has.copy_lag_seconds()) + " s");
   pb::Vm then;
   *then.mutable_nics() = next.nics();
@@ -82,14 +84,15 @@ void add_next(const pb::Vm& vm, changes& to) {
 
 std::string next_start_text(const pb::Vm& vm) {
   changes out;
-  if (vm.desired() == pb::DESIRED_DELETED) return {};  // there is no next one
+  if (vm.desired() == pb::DESIRED_DELETED) return {};  // a deleted VM does not start again
   add_size(vm, out);
   if (const auto cpu = next_cpu_text(vm); !cpu.empty()) out.say(cpu);
   add_next(vm, out);
   if (const auto devices = next_devices_text(vm); !devices.empty()) out.say(devices);
   if (vm.outgrown() && vm.node() != 0 && vm.desired() != pb::DESIRED_STOPPED)
     out.say("on another node: '" +
-            command_about("vm restart", vm.spec().tenant(), vm.spec().name()) + "' moves it there");
+            command_about("vm restart", vm.spec().tenant(), vm.spec().name()) +
+            "' migrates the VM");
   return out.text();
 }
 

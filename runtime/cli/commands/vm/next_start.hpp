@@ -1,4 +1,4 @@
-// What `vm set` has given a VM and its next start brings (INTERNAL to how a VM is shown).
+// Formats the changes from `vm set` that take effect at a VM's next start (internal to the CLI).
 #pragma once
 
 #include <string>
@@ -8,9 +8,11 @@
 
 namespace blixard::cli {
 
-/// "4 vcpus instead of 2, address 10.77.0.50 instead of 10.77.0.5"; empty: nothing waits.
+/// Returns text such as "4 vcpus instead of 2, address 10.77.0.50 instead of 10.77.0.5". Empty if
+/// no change is pending.
 [[nodiscard]] std::string next_start_text(const pb::Vm& vm);
-/// What is not among `runs_as`; null where nothing of that waits.
+/// Returns the pending changes that the JSON key `runs_as` does not cover, or null if there are
+/// none.
 [[nodiscard]] json next_start_json(const pb::Vm& vm);
 
 }  // namespace blixard::cli

@@ -19,7 +19,7 @@ bool same_bytes(const google::protobuf::MessageLite& a, const google::protobuf::
   return a.SerializeAsString() == b.SerializeAsString();
 }
 
-/// All of them are there, whatever else is.
+/// Returns true if the existing items include all requested items.
 template <class Items>
 bool has_all(const Items& there, const Items& asked) {
   return std::all_of(asked.begin(), asked.end(), [&](const auto& item) {
@@ -28,7 +28,7 @@ bool has_all(const Items& there, const Items& asked) {
   });
 }
 
-/// Nothing was asked for, or that.
+/// Returns true if the value was not requested, or equals the existing value.
 template <class Value>
 bool is_so(const Value& asked, const Value& there) {
   return asked == Value{} || asked == there;
@@ -64,7 +64,7 @@ constexpr std::array compared_settings{
     row{"--vcpus", [](const vm_spec& a, const vm_spec& t) { return is_so(a.vcpus(), t.vcpus()); }},
     row{"--memory", [](const vm_spec& a,
                        const vm_spec& t) { return is_so(a.memory_bytes(), t.memory_bytes()); }},
-    // It may have grown.
+    // The disk may have been enlarged since.
     row{"--disk",
         [](const vm_spec& a, const vm_spec& t) { return a.disk_bytes() <= t.disk_bytes(); }},
     row{"--replicas",
@@ -225,7 +225,7 @@ constexpr std::array compared_settings{
         }},
 };
 
-/// Each address that was asked for is one of its own.
+/// Returns true if the VM has every requested address.
 bool has_addresses(const vm_spec& asked, const pb::Vm& there) {
   return std::all_of(asked.nics().begin(), asked.nics().end(), [&](const pb::NicSpec& nic) {
     return nic.address().empty() ||
@@ -238,7 +238,7 @@ bool has_addresses(const vm_spec& asked, const pb::Vm& there) {
 
 std::vector<std::string_view> flags_that_differ(const vm_spec& asked, pb::Vm there) {
   take_next(there);
-  // Who names no backend gets what the node has.
+  // A VM created without --backend is compared by the backend that its node chose.
   if (there.spec().backend() == pb::BACKEND_AUTO)
     there.mutable_spec()->set_backend(there.backend() != pb::BACKEND_AUTO ? there.backend()
                                                                           : asked.backend());

@@ -1,4 +1,4 @@
-// Whether a VM that is there is the one that somebody asks for (INTERNAL to `vm create`).
+// Compares an existing VM with a requested one, for `vm create --if-missing` (internal to the CLI).
 #pragma once
 
 #include <string_view>
@@ -8,8 +8,9 @@
 
 namespace blixard::cli {
 
-/// The flags of `vm create` by which the VM is another one than `asked`. What was not asked for may
-/// be as it likes: its owner has changed it since, or the cluster chose it. Pure.
+/// Returns the `vm create` flags whose requested values differ from the existing VM. Settings that
+/// were not requested are ignored, because the cluster may have chosen them or the user may have
+/// changed them since. Does no I/O.
 [[nodiscard]] std::vector<std::string_view> flags_that_differ(const pb::VmSpec& asked,
                                                               pb::Vm there);
 

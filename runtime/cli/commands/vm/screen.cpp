@@ -1,5 +1,5 @@
-// `vm screen`: its row of the grammar, and the picture on its way from the VM's node into a file,
-// which appears when it is whole. `--open` is runtime/cli/shell/viewer.hpp.
+// `vm screen`: downloads a screenshot from the VM's node in chunks. The file appears only once it
+// is complete. `--open` is implemented in runtime/cli/shell/viewer.hpp.
 #include "runtime/cli/commands/vm/screen.hpp"
 
 #include <array>
@@ -25,14 +25,14 @@
 namespace blixard::cli {
 namespace {
 
-/// Twice what the card's memory holds.
+/// Twice the memory of the VM's graphics card.
 constexpr std::uint64_t picture_max_bytes = std::uint64_t{32} << 20U;
 
 constexpr std::array screen_args{
     arg_spec{.name = "NAME", .kind = completes::vm},
     arg_spec{.name = "FILE", .kind = completes::file, .optional = true}};
 constexpr std::array screen_flags{
-    flag_spec{.name = "--open", .help = "show it live in a VNC viewer, with keyboard and mouse"},
+    flag_spec{.name = "--open", .help = "open the screen in a VNC viewer, with keyboard and mouse"},
     tenant};
 
 request ask_screen(const pb::ScreenCall& call, std::uint32_t timeout_ms) {
@@ -46,12 +46,12 @@ request ask_screen(const pb::ScreenCall& call, std::uint32_t timeout_ms) {
 build::result vm_screen(const invocation& i, const request_context& c) {
   if (i.has("--open"))
     return build::refuse("a viewer cannot be opened from here",
-                         "in a terminal: blixard vm screen " + i.args[0] + " --open",
+                         "run this in a terminal: blixard vm screen " + i.args[0] + " --open",
                          errc::unsupported);
   return screen_call_of(i).map([&](const auto& call) { return ask_screen(call, c.timeout_ms); });
 }
 
-/// Width and height stand at 16 and 20 in every PNG.
+/// Reads a big-endian number from a PNG. Every PNG has its width at offset 16 and its height at 20.
 std::uint32_t png_number_at(std::string_view png, std::size_t offset) {
   std::uint32_t out = 0;
   for (const char c : png.substr(offset, 4)) out = out << 8U | static_cast<unsigned char>(c);
@@ -76,11 +76,12 @@ class picture_taking final : public procedure {
     const auto there = fs::status(path_, unknown);
     if (const auto directory = fs::path{path_}.parent_path();
         !directory.empty() && fs::status(directory, unknown).type() == fs::file_type::not_found)
-      return finish_with(
-          make_error(errc::not_found, "there is no folder " + excerpt(directory.string())));
-    if ((exists(there) && !is_regular_file(there)) || !is_utf8(path_))
       return finish_with(make_error(
-          errc::invalid_argument, excerpt(path_) + " is not a regular file with a name in UTF-8"));
+          errc::not_found, "directory " + excerpt(directory.string()) + " does not exist"));
+    if ((exists(there) && !is_regular_file(there)) || !is_utf8(path_))
+      return finish_with(
+          make_error(errc::invalid_argument,
+                     excerpt(path_) + " is not a regular file, or its name is not UTF-8"));
     constexpr mode_t usual_mode = 0640;
     file_.emplace(path_, usual_mode, path_ + ".blixard-" + hex_digits(random_bits()));
     const auto begun = file_->begin();
@@ -105,8 +106,7 @@ class picture_taking final : public procedure {
     if (at == 0) whole_.set_bytes(piece.bytes());
     if (data.size() < (at == 0 ? head_bytes : 1) || at + data.size() > whole_.bytes() ||
         whole_.bytes() > picture_max_bytes)
-      return tl::unexpected(
-          make_error(errc::internal, "what the VM's node has sent is no picture"));
+      return tl::unexpected(make_error(errc::internal, "the VM's node sent an invalid screenshot"));
     if (at == 0) {
       whole_.set_width(png_number_at(data, 16));
       whole_.set_height(png_number_at(data, 20));
@@ -133,9 +133,9 @@ class picture_taking final : public procedure {
     return finish_with(command_result{.answer = std::move(answer)});
   }
 
-  pb::ScreenCall call_;  // for the next piece
+  pb::ScreenCall call_;  // the request for the next chunk
   const std::uint32_t timeout_ms_;
-  file_stream* const stream_;  // instead of the file
+  file_stream* const stream_;  // if not null, replaces the file
   std::string path_;
   std::optional<archive::atomic_file> file_;
   pb::ScreenPiece whole_;
@@ -143,7 +143,7 @@ class picture_taking final : public procedure {
 
 std::unique_ptr<procedure> make_picture(const procedure_plan& plan) {
   auto call = screen_call_of(plan.inv);
-  if (!call || plan.inv.has("--open")) return nullptr;  // as one request, which says what is wrong
+  if (!call || plan.inv.has("--open")) return nullptr;  // The plain request then reports the error.
   return std::make_unique<picture_taking>(plan, std::move(*call));
 }
 
@@ -163,7 +163,7 @@ bool is_vm_screen(const command_spec& c) { return c.build == vm_screen; }
 tl::expected<pb::ScreenCall, error> screen_call_of(const invocation& i) {
   if (auto ok = build::check_vm(i); !ok) return tl::unexpected(ok.error());
   if (i.has("--open") && i.args.size() > 1)
-    return build::refuse("--open writes no file", "leave out one of the two");
+    return build::refuse("--open cannot be combined with FILE", "omit one of them");
   pb::ScreenCall call;
   call.set_tenant(build::tenant_of(i));
   call.set_name(i.args[0]);
@@ -180,8 +180,8 @@ error screen_failure_of(const command_result& r) {
 const resource& screen_resource() {
   static const resource all{
       .commands = {command_spec{"vm", "screen", screen_args, screen_flags,
-                                "write a picture of a VM's screen to FILE [NAME.png]",
-                                "vm screen web", action::request, vm_screen, make_picture}},
+                                "save a screenshot of a VM to FILE [NAME.png]", "vm screen web",
+                                action::request, vm_screen, make_picture}},
       .views = {plain_view<&pb::Answer::screen, picture_text, picture_json>(
           pb::Answer::kScreenFieldNumber)}};
   return all;

@@ -1,4 +1,4 @@
-// `vm screen`: what its picture and its viewers share.
+// The parts of `vm screen` that screenshots and the VNC viewer (--open) share.
 #pragma once
 
 #include <tl/expected.hpp>
@@ -10,9 +10,9 @@
 namespace blixard::cli {
 
 [[nodiscard]] bool is_vm_screen(const command_spec& c);
-/// About the VM that the command names. Errors: invalid_argument.
+/// Builds the screen request for the VM that the command names. Fails with errc::invalid_argument.
 [[nodiscard]] tl::expected<pb::ScreenCall, error> screen_call_of(const invocation& i);
-/// Why that is no answer to a pb::ScreenCall; errc::ok: it is one.
+/// Returns the error in a reply to a pb::ScreenCall, or errc::ok if the reply is valid.
 [[nodiscard]] error screen_failure_of(const command_result& r);
 
 }  // namespace blixard::cli

@@ -1,4 +1,5 @@
-// VMs: grammar, requests, answers. `vm create` is in vm_create.cpp, how a VM looks in vm_show.cpp.
+// The `vm` commands: definitions, requests and output. `vm create` is implemented in vm_create.cpp,
+// and vm_show.cpp formats VMs.
 #include "runtime/cli/commands/vm/vm.hpp"
 
 #include <algorithm>
@@ -37,58 +38,66 @@ constexpr std::string_view listed_phases =
 constexpr flag_spec by_label{
     .name = "--label",
     .value = "K=V",
-    .help = "all VMs with this label, instead of names; also K, !K and K!=V",
+    .help = "select VMs by label instead of by name; also K (any value), !K and K!=V",
     .repeated = true};
 constexpr std::array vm_flags{by_label, tenant};
 constexpr flag_spec force{.name = "--force",
-                          .help = "switch it off at once, without asking the guest"};
+                          .help = "power off immediately, without shutting down the guest"};
 constexpr std::array stop_flags{force, by_label, tenant};
 constexpr std::array vm_delete_flags{
-    force,
-    flag_spec{.name = "--keep-disk", .help = "keep its disks, for another VM"},
-    flag_spec{.name = "--now", .help = "delete it for good, without the trash"},
+    flag_spec{.name = "--force",
+              .help = "not needed: a running VM is always powered off immediately"},
+    flag_spec{.name = "--keep-disk",
+              .help = "keep the VM's disks as detached disks; the VM does not go to the trash"},
+    flag_spec{.name = "--now", .help = "delete permanently instead of moving the VM to the trash"},
     by_label,
     yes,
     tenant};
 constexpr std::array start_flags{
     flag_spec{.name = "--accept-loss",
-              .help = "skip unreachable disk copies: use an older copy, or an empty disk"},
-    flag_spec{.name = "--discard-memory", .help = "boot a suspended VM, as after a power cut"},
-    by_label, tenant};
-constexpr std::array vm_list_flags{
-    with_label,
+              .help = "accept data loss: if the newest replica is unreachable, start from an older "
+                      "replica or an empty disk"},
     flag_spec{
-        .name = "--node", .value = "NODE", .help = "only on this node", .kind = completes::node},
-    flag_spec{.name = "--phase",
-              .value = "PHASE",
-              .help = "only in this phase",
-              .kind = completes::choice,
-              .repeated = true,
-              .choices = listed_phases},
-    flag_spec{.name = "--tenant",
-              .value = "T",
-              .help = "only of this tenant [all]",
-              .kind = completes::name},
-    flag_spec{.name = "--sort",
-              .value = "BY",
-              .help = "what to sort by [name]",
-              .kind = completes::choice,
-              .choices = "name|node|phase|created|vcpus|memory"},
-    limit,
-    after,
-    stale};
+        .name = "--discard-memory",
+        .help = "discard a suspended VM's saved memory and boot the VM, as after a power failure"},
+    by_label, tenant};
+constexpr std::array vm_list_flags{with_label,
+                                   flag_spec{.name = "--node",
+                                             .value = "NODE",
+                                             .help = "list only VMs on this node",
+                                             .kind = completes::node},
+                                   flag_spec{.name = "--phase",
+                                             .value = "PHASE",
+                                             .help = "list only VMs in this phase",
+                                             .kind = completes::choice,
+                                             .repeated = true,
+                                             .choices = listed_phases},
+                                   flag_spec{.name = "--tenant",
+                                             .value = "T",
+                                             .help = "list only VMs of this tenant [all tenants]",
+                                             .kind = completes::name},
+                                   flag_spec{.name = "--sort",
+                                             .value = "BY",
+                                             .help = "property to sort by [name]",
+                                             .kind = completes::choice,
+                                             .choices = "name|node|phase|created|vcpus|memory"},
+                                   limit,
+                                   after,
+                                   stale};
 constexpr std::array read_vm_flags{tenant, stale};
 constexpr std::array explain_flags{reach, tenant, stale};
 constexpr std::array logs_flags{
-    flag_spec{.name = "-n", .value = "N", .help = "the last N lines [100]"},
-    flag_spec{.name = "--follow", .help = "also print new lines, until Ctrl-C"},
-    flag_spec{.name = "--after",
-              .value = "NEXT",
-              .help = "only new lines: `next` of the previous answer"},
+    flag_spec{.name = "-n", .value = "N", .help = "number of lines to print [100]"},
+    flag_spec{.name = "--follow", .help = "keep printing new lines until you press Ctrl-C"},
+    flag_spec{
+        .name = "--after",
+        .value = "NEXT",
+        .help = "print only lines after this cursor, the `next` value in the previous JSON output"},
     tenant, stale};
 
 constexpr std::array console_flags{
-    flag_spec{.name = "--read-only", .help = "only watch: nothing that you type is sent"}, tenant};
+    flag_spec{.name = "--read-only", .help = "show the console without sending keyboard input"},
+    tenant};
 
 template <pb::VmActionKind Kind>
 result act(const invocation& i, const request_context& c) {
@@ -102,7 +111,8 @@ result act(const invocation& i, const request_context& c) {
   action.set_accept_loss(i.has("--accept-loss"));
   action.set_discard_memory(i.has("--discard-memory"));
   action.set_keep_disks(i.has("--keep-disk"));
-  action.set_now(i.has("--now"));  // as members of earlier releases do anyway
+  // Earlier releases ignore this field, but they always delete permanently.
+  action.set_now(i.has("--now"));
   return propose(frame_kind::command, command, c);
 }
 
@@ -152,7 +162,7 @@ result vm_explain(const invocation& i, const request_context& c) {
   return ask(query, i, c);
 }
 
-// ---------------------------------------------------------------- answers
+// ---------------------------------------------------------------- output
 
 std::string three_digits(double value) {
   std::array<char, 32> text{};
@@ -160,13 +170,15 @@ std::string three_digits(double value) {
   return {text.data(), end};
 }
 
-/// Each VM of the group in a node's zone takes 1 from its score. Below 0 otherwise: see "Placement"
-/// in runtime/state/README.md.
+/// Formats one candidate node. The scheduler subtracts 1 from the score for each VM of the group in
+/// the node's zone, which is added back here. A score that is still negative marks a last resort;
+/// see "Placement" in runtime/state/README.md.
 std::string candidate_text(const pb::Decision& d, const pb::NodeScore& c) {
   const auto own_score = c.score() + c.zone_vms();
-  auto out = own_score < 0
-                 ? "only if no other fits: it gave this VM up, or the VM's group is full there"
-                 : "score " + three_digits(own_score);
+  auto out =
+      own_score < 0
+          ? "last resort: the VM has failed on this node, or its anti-affinity group is full there"
+          : "score " + three_digits(own_score);
   if (d.spread().empty()) return out;
   const auto zone = c.zone().empty() ? "no " + d.spread() : d.spread() + " " + c.zone();
   const auto others = c.zone_vms() == 0   ? std::string{"no other VM"}
@@ -175,15 +187,16 @@ std::string candidate_text(const pb::Decision& d, const pb::NodeScore& c) {
   return printable(zone) + ", with " + others + " of its group; " + out;
 }
 
-/// The decision for a VM: where it is or would go, then every node, the best first.
+/// Formats the output of `vm explain`: the VM's current or expected node, then all nodes, best
+/// first.
 std::string decision_text(const pb::Decision& d, const command_result& r, const invocation& inv) {
   const auto& names = inv.names();
   std::string out = std::string(inv.arg(0)) + ": ";
-  out += d.node() == 0 ? "fits nowhere" : "node " + names.of(d.node());
+  out += d.node() == 0 ? "fits on no node" : "node " + names.of(d.node());
   out += " (at index " + to_string(r.index) + ")";
   const auto best = d.candidates_size() == 0 ? 0 : d.candidates(0).node();
   if (d.node() != 0 && best != 0 && best != d.node())
-    out += "; placed now, it would go to node " + names.of(best);
+    out += "; a new placement would choose node " + names.of(best);
   out += "\n";
   for (const auto& c : d.candidates())
     out += "  node " + names.of(c.node()) + ": " + candidate_text(d, c) + "\n";
@@ -192,7 +205,8 @@ std::string decision_text(const pb::Decision& d, const command_result& r, const 
   return out;
 }
 
-/// `goes_on`: a last line without an end is continued by the next answer.
+/// Joins console lines. With `continues`, an unterminated last line gets no newline, because the
+/// next reply continues it.
 std::string lines_text(const pb::TextLines& lines, bool goes_on) {
   std::string out;
   for (const auto& line : lines.lines()) out += line + "\n";
@@ -215,7 +229,7 @@ json decision_json(const pb::Decision& d, std::string_view name, log_index index
           {"fix", d.fix()}};
 }
 
-/// A console also says where the next question goes on (`vm logs --after`).
+/// For a console, the JSON also contains `next`, the cursor for `vm logs --after`.
 json lines_json(const command_result& r, const invocation* inv) {
   const auto& lines = r.answer->lines();
   auto out = list_json("lines", lines.lines(), [](const std::string& l) { return json(l); });
@@ -245,7 +259,7 @@ result build::vm_show(const invocation& i, const request_context& c) {
 
 void build::drop_unlisted(const invocation& list, pb::VmItems& items) {
   pb::VmList wanted;
-  if (!fill_list(list, wanted)) return;  // nothing was asked then
+  if (!fill_list(list, wanted)) return;  // invalid flags: no request was sent
   const auto is_other = [&](const pb::Vm& vm) {
     return (wanted.node() != 0 && wanted.node() != vm.node()) ||
            (!wanted.tenant().empty() && wanted.tenant() != vm.spec().tenant()) ||
@@ -294,49 +308,52 @@ std::vector<view> vm_views() {
 
 const resource& vm_resource() {
   static const resource all{
-      .commands =
-          {command_spec{"vm", "create", new_vm_arg, create_flags(),
-                        "create a VM, or many as job-{1..50}; place and start it",
-                        "vm create web --vcpus 2 --memory 512M", action::request, vm_create,
-                        make_vm_creation},
-           command_spec{"vm", "start", vms_arg, start_flags, "start stopped VMs", "vm start web",
-                        action::several, act<pb::VM_START>},
-           command_spec{"vm", "stop", vms_arg, stop_flags, "shut VMs down", "vm stop web db",
-                        action::several, act<pb::VM_STOP>},
-           command_spec{"vm", "restart", vms_arg, vm_flags, "restart VMs where they are",
-                        "vm restart web", action::several, act<pb::VM_RESTART>},
-           command_spec{"vm", "pause", vms_arg, vm_flags, "pause VMs", "vm pause web",
-                        action::several, act<pb::VM_PAUSE>},
-           command_spec{"vm", "suspend", vms_arg, vm_flags, "save the memory of VMs, and stop them",
-                        "vm suspend web", action::several, act<pb::VM_SUSPEND>},
-           command_spec{"vm", "resume", vms_arg, vm_flags, "continue paused or suspended VMs",
-                        "vm resume web", action::several, act<pb::VM_RESUME>},
-           command_spec{"vm", "set", vm_arg, set_flags(),
-                        "change a VM: at once, or from its next start on", "vm set db --memory 2G",
-                        action::request, vm_set, make_vm_setting},
-           command_spec{"vm", "migrate", vm_arg, move_flags,
-                        "move a VM to another node, while it runs if it can",
-                        "vm migrate db --to 2", action::request, vm_move, make_move},
-           command_spec{"vm", "delete", vms_arg, vm_delete_flags,
-                        "delete VMs, with their own disks", "vm delete web", action::several,
-                        act<pb::VM_DELETE>},
-           command_spec{"vm", "undelete", deleted_vm_arg, undelete_flags,
-                        "take a deleted VM back from the trash, with its disks", "vm undelete db",
-                        action::request, vm_undelete},
-           vm_import_command(),
-           command_spec{"vm", "list", no_args, vm_list_flags, "list all VMs", "vm list",
-                        action::request, vm_list, make_sorted_list},
-           command_spec{"vm", "show", vm_arg, read_vm_flags, "show everything about a VM",
-                        "vm show web", action::request, vm_show, make_vm_showing},
-           vm_top_command(), vm_stats_command(),
-           command_spec{"vm", "logs", vm_arg, logs_flags, "print the last lines of a VM's console",
-                        "vm logs web -n 20", action::follow, vm_logs},
-           command_spec{"vm", "console", vm_arg, console_flags,
-                        "open the console of a VM; Ctrl-] leaves it", "vm console web",
-                        action::console},
-           command_spec{"vm", "explain", vm_arg, explain_flags,
-                        "say why a VM runs where it runs, or nowhere", "vm explain web",
-                        action::request, vm_explain}},
+      .commands = {command_spec{"vm", "create", new_vm_arg, create_flags(),
+                                "create and start a VM, or several as in job-{1..50}",
+                                "vm create web --vcpus 2 --memory 512M", action::request, vm_create,
+                                make_vm_creation},
+                   command_spec{"vm", "start", vms_arg, start_flags, "start stopped VMs",
+                                "vm start web", action::several, act<pb::VM_START>},
+                   command_spec{"vm", "stop", vms_arg, stop_flags, "shut down VMs",
+                                "vm stop web db", action::several, act<pb::VM_STOP>},
+                   command_spec{"vm", "restart", vms_arg, vm_flags, "restart VMs", "vm restart web",
+                                action::several, act<pb::VM_RESTART>},
+                   command_spec{"vm", "pause", vms_arg, vm_flags,
+                                "pause VMs, keeping their memory in RAM", "vm pause web",
+                                action::several, act<pb::VM_PAUSE>},
+                   command_spec{"vm", "suspend", vms_arg, vm_flags,
+                                "save the memory of VMs to disk and stop them", "vm suspend web",
+                                action::several, act<pb::VM_SUSPEND>},
+                   command_spec{"vm", "resume", vms_arg, vm_flags, "resume paused or suspended VMs",
+                                "vm resume web", action::several, act<pb::VM_RESUME>},
+                   command_spec{"vm", "set", vm_arg, set_flags(),
+                                "change a VM's settings; some apply only at its next start",
+                                "vm set db --memory 2G", action::request, vm_set, make_vm_setting},
+                   command_spec{"vm", "migrate", vm_arg, move_flags,
+                                "migrate a VM to another node, live if possible",
+                                "vm migrate db --to 2", action::request, vm_migrate, make_move},
+                   command_spec{"vm", "delete", vms_arg, vm_delete_flags,
+                                "power off and delete VMs; attached disks are kept",
+                                "vm delete web", action::several, act<pb::VM_DELETE>},
+                   command_spec{"vm", "undelete", deleted_vm_arg, undelete_flags,
+                                "restore a deleted VM and its disks from the trash",
+                                "vm undelete db", action::request, vm_undelete},
+                   vm_import_command(),
+                   command_spec{"vm", "list", no_args, vm_list_flags, "list all VMs", "vm list",
+                                action::request, vm_list, make_sorted_list},
+                   command_spec{"vm", "show", vm_arg, read_vm_flags,
+                                "show a VM's settings, state and recent events", "vm show web",
+                                action::request, vm_show, make_vm_showing},
+                   vm_top_command(), vm_stats_command(),
+                   command_spec{"vm", "logs", vm_arg, logs_flags,
+                                "print the last lines of a VM's console", "vm logs web -n 20",
+                                action::follow, vm_logs},
+                   command_spec{"vm", "console", vm_arg, console_flags,
+                                "attach to a VM's serial console; press Ctrl-] to detach",
+                                "vm console web", action::console},
+                   command_spec{"vm", "explain", vm_arg, explain_flags,
+                                "explain which nodes can run a VM, and why others cannot",
+                                "vm explain web", action::request, vm_explain}},
       .views = vm_views()};
   return all;
 }

@@ -1,4 +1,4 @@
-// What others need of the noun `vm` (INTERNAL to the command line).
+// The parts of the `vm` commands that other commands use (internal to the CLI).
 #pragma once
 
 #include <memory>
@@ -17,20 +17,22 @@ namespace build {
 result vm_create(const invocation& i, const request_context& c);
 result vm_set(const invocation& i, const request_context& c);
 result vm_list(const invocation& i, const request_context& c);
-/// --port
+/// Parses --port and adds the forwarded ports to `spec`.
 [[nodiscard]] checked add_ports(const invocation& i, pb::VmSpec& spec);
 }  // namespace build
 
-/// A VM in one line, all of it, and in a list.
+/// Format a VM as one line (vm_line), in full (vm_text), or as a row of a table (vms_text).
 [[nodiscard]] std::string vm_line(const pb::Vm& vm, const node_names& names);
 [[nodiscard]] std::string vm_text(const pb::Vm& vm, const node_names& names);
 [[nodiscard]] std::string vms_text(const pb::VmItems& items, const invocation& list,
                                    std::size_t columns);
 [[nodiscard]] json vm_json(const pb::Vm& vm);
 
-/// With --like or --if-missing; null: it is one request (vm_create.cpp).
+/// Returns the procedure for `vm create`, or null if one request is enough. Several names, --like,
+/// --if-missing and flags that need a feature level check require the procedure (vm_create.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan);
-/// Sets, and says what of it waits for the VM's next start (vm_set.cpp).
+/// Returns the procedure for `vm set`, which applies the changes and reports those that wait for
+/// the VM's next start (vm_set.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_vm_setting(const procedure_plan& plan);
 
 [[nodiscard]] std::string disks_text(const disk_items& disks, const invocation& inv,

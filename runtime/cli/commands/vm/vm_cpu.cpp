@@ -20,7 +20,8 @@ const pb::Machine& machine_of(const pb::Vm& vm) {
   return has_guest_now(vm) ? vm.started_as() : vm.machine();
 }
 
-/// A VM of the first releases has what its host has, as if it had asked for that.
+/// Returns the value of --cpu. A VM created by an early release has no machine record and behaves
+/// as with `--cpu host`.
 std::string cpu_asked_for(const pb::Vm& vm) {
   if (!vm.spec().cpu().empty()) return vm.spec().cpu();
   return std::string{vm.has_machine() ? auto_cpu : host_cpu};
@@ -30,7 +31,7 @@ std::string model_in(const pb::Machine& machine) {
   return machine.cpu().empty() ? std::string{host_cpu} : machine.cpu();
 }
 
-/// No node has had it yet.
+/// Returns true if the CPU model is not chosen yet, because the VM has never been placed.
 bool is_to_be_chosen(const pb::Vm& vm) {
   return vm.node() == 0 && vm.has_machine() && vm.machine().cpu().empty() &&
          vm.spec().cpu() != host_cpu;
@@ -45,7 +46,7 @@ std::string cpu_text(const pb::Vm& vm) {
   auto out = printable(model_in(has));
   if (!has.type().empty()) out += ", machine " + printable(has.type());
   if (cpu_asked_for(vm) == host_cpu && has.cpu().empty())
-    return out + "; it cannot move live: `--cpu auto` changes that";
+    return out + "; live migration requires `--cpu auto`";
   return vm.spec().cpu().empty() ? out : out + "; --cpu " + printable(vm.spec().cpu());
 }
 

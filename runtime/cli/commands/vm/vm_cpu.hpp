@@ -1,4 +1,5 @@
-// The processor model and the machine type of a VM, and those that a node has (INTERNAL).
+// Formats the CPU model and machine type of a VM, and the models and types that a node offers
+// (internal to the CLI).
 #pragma once
 
 #include <string>
@@ -8,13 +9,15 @@
 
 namespace blixard::cli {
 
-/// "Haswell-v4, machine pc-q35-7.2", and whether that keeps it from moving live. Empty: a process.
+/// Returns text such as "Haswell-v4, machine pc-q35-7.2", with a note if the model prevents live
+/// migration. Empty for a process.
 [[nodiscard]] std::string cpu_text(const pb::Vm& vm);
-/// Null: a process.
+/// Returns null for a process.
 [[nodiscard]] json cpu_json(const pb::Vm& vm);
-/// "CPU Haswell-v4 instead of host"; empty: its next start brings no other one.
+/// Returns text such as "CPU Haswell-v4 instead of host". Empty if the model does not change at the
+/// next start.
 [[nodiscard]] std::string next_cpu_text(const pb::Vm& vm);
-/// Null: the node has no QEMU, or does not say what that has.
+/// Returns null if the node has no QEMU or does not report QEMU's capabilities.
 [[nodiscard]] json qemu_json(const pb::Node& node);
 
 }  // namespace blixard::cli

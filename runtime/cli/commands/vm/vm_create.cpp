@@ -1,9 +1,8 @@
-// `vm create`: mostly one request. What another VM was asked for is looked up first, and whether
-// one that is there is what a script asks for again is looked at behind a refusal.
+// `vm create`. Usually this is a single request, but some flags need more steps:
 //
-//   --like VM      vm show VM ─► what it was asked for, and the flags ─► image show ─► vm create
-//   NAME...        all names and flags are checked ─► one such command for each (batch.cpp)
-//   --if-missing   vm create ─► refused ─► vm show NAME ─► is all of this so?
+//   --like VM      vm show VM ─► merge its spec with the flags ─► image show ─► vm create
+//   NAME...        validate all names and flags ─► one command per name (batch.cpp)
+//   --if-missing   vm create ─► rejected ─► vm show NAME ─► compare the VM with the flags
 #include <algorithm>
 #include <array>
 #include <optional>
@@ -26,27 +25,28 @@ namespace {
 
 using namespace build;
 
-/// What `backup restore` calls the disks of a backup: "backup-" and 16 digits; `vm import`
-/// likewise.
+/// Returns true for the temporary images that `backup restore` and `vm import` create. Their names
+/// are "backup-" or "import-" followed by 16 hex digits.
 bool is_of_backup(std::string_view image) {
   const std::string_view begin = image.starts_with("import-") ? "import-" : "backup-";
   return image.starts_with(begin) && image.size() == begin.size() + hex_digits(0).size() &&
          image.find_first_not_of("0123456789abcdef", begin.size()) == std::string_view::npos;
 }
 
-/// What a VM was asked for, but for what one VM alone can have: names, addresses, ports of hosts,
-/// what is on its disks.
+/// Returns the VM's spec as a template for --like. Omits everything that only one VM can have:
+/// names, addresses, host ports and disk contents.
 pb::VmSpec template_of(pb::Vm vm) {
   take_next(vm);
   pb::VmSpec out = vm.spec();
   out.clear_attached_bytes();
   out.clear_boots_own_disk();
-  if (out.screen()) out.clear_screen();  // the new one gets one if it can
+  if (out.screen()) out.clear_screen();  // the new VM gets a screen by default where possible
   if (is_of_backup(out.image())) out.clear_image();
   out.clear_ports();
   out.clear_new_tpm();
-  if (goes_on_exit(out)) out.mutable_restart()->clear_when();  // that came with it
-  out.clear_ttl_seconds();                                     // no VM goes by itself unasked
+  // This restart policy was implied by --on-exit.
+  if (goes_on_exit(out)) out.mutable_restart()->clear_when();
+  out.clear_ttl_seconds();  // A VM deletes itself only on explicit request.
   out.clear_on_exit();
   out.clear_devices();
   out.clear_publish();
@@ -68,20 +68,21 @@ tl::expected<pb::VmSpec, error> spec_for(const invocation& i, pb::VmSpec spec) {
   spec.set_tenant(tenant_of(i));
   spec.set_desired(i.has("--stopped") ? pb::DESIRED_STOPPED : pb::DESIRED_RUNNING);
   const auto ok =
-      check_vm(i).and_then([&] { return fill_spec(i, spec, spec_of::new_vm); }).and_then([&] {
+      check_vm(i).and_then([&] { return fill_spec(i, spec, spec_kind::new_vm); }).and_then([&] {
         return fill_first_boot(i, spec);
       });
   if (!ok) return tl::unexpected(ok.error());
   return spec;
 }
 
-/// None of several VMs is made where one of them, or all, would be refused for what was typed.
+/// Validates the names and flags for several VMs, so that no VM is created if any of the input is
+/// invalid.
 checked check_several(const invocation& i) {
   for (const char* flag : {"--ip", "--mac", "--uuid", "--hostname", "--publish", "--disk-image"})
     if (i.has(flag))
-      return refuse(
-          std::string{flag} + " is for one VM, and " + std::to_string(i.args.size()) + " are named",
-          "leave it out, or create each VM with a command of its own");
+      return refuse(std::string{flag} + " applies to a single VM, but " +
+                        std::to_string(i.args.size()) + " VMs are named",
+                    "omit the flag, or create each VM with a separate command");
   invocation one = i;
   for (const auto& name : i.args) {
     one.args = {name};
@@ -97,7 +98,8 @@ result create_request(const pb::VmSpec& spec, const invocation& i, const request
   return propose(frame_kind::planned, command, c);
 }
 
-/// In `vm set` the first of these needs the second beside it, or takes back what that has said.
+/// Flag pairs for the suggested `vm set` command. There the first flag either requires the second
+/// or resets its value, so both must be given.
 constexpr std::array<std::pair<std::string_view, std::string_view>, 7> go_together{
     {{"--kernel", "--initrd"},
      {"--initrd", "--kernel"},
@@ -109,7 +111,7 @@ constexpr std::array<std::pair<std::string_view, std::string_view>, 7> go_togeth
 
 constexpr std::uint32_t newer_flags_level = 2;
 
-/// Members of earlier releases would leave out what it asks for, without a word.
+/// Returns true if the command has flags that nodes of earlier releases would silently ignore.
 bool has_newer_flags(const invocation& i) {
   if (i.has("--tpm") || i.has("--new-tpm") || i.has("--os") || i.has("--hardware")) return true;
   if (has_device_flags(i)) return true;
@@ -128,9 +130,9 @@ class vm_creation final : public procedure {
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
 
   task::step start(task_clock now) override {
-    if (creates_several(inv_))  // it is here only to be refused
+    if (creates_several(inv_))  // Several names reach this procedure only if invalid.
       if (const auto ok = check_several(inv_); !ok) return finish_with(ok.error());
-    const auto typed = spec_for(inv_, {});  // before anybody is asked
+    const auto typed = spec_for(inv_, {});  // validate before sending any request
     if (!typed) return finish_with(typed.error());
     wanted_ = *typed;
     if (!has_newer_flags(inv_)) return begin(now);
@@ -153,8 +155,9 @@ class vm_creation final : public procedure {
         if (got.failure.code == errc::not_found && lacks_image_)
           got.failure.hint = "VM " + *inv_.value("--like") +
                              " was created from that image: choose another with --image IMAGE";
-        // Whatever keeps it from being made now, it may have been made before. But who may not make
-        // it may not see all of it either, and so cannot compare it.
+        // Whatever the error is, the VM may already exist, so --if-missing looks it up. The
+        // exception is a caller without permission to create the VM, who may not see enough of it
+        // to compare.
         if (got.ok() || is_passing(got) || got.failure.code == errc::permission_denied ||
             !inv_.has("--if-missing"))
           return finish_with(std::move(got));
@@ -196,17 +199,15 @@ class vm_creation final : public procedure {
     if (!file.empty() && !has_beginning)
       return finish_with(make_error(
           errc::invalid_argument,
-          "--like: the disk of VM " + other.spec().name() + " is a file that no other VM can have",
-          "give this VM its own file with --disk-image FILE, or an image with "
-          "--image IMAGE"));
+          "--like: the disk of VM " + other.spec().name() + " is a host file that cannot be shared",
+          "specify another file with --disk-image FILE, or an image with --image IMAGE"));
     if (is_of_backup(other.spec().image()) && !has_beginning)
       return finish_with(make_error(
           errc::invalid_argument,
           "--like: VM " + other.spec().name() +
-              (other.spec().image().starts_with("import-") ? " was imported from a source"
+              (other.spec().image().starts_with("import-") ? " was imported"
                                                            : " was restored from a backup") +
-              ", which contains its data and "
-              "cannot be an image for other VMs",
+              ", so it has no image that other VMs can use",
           "choose an image for this VM with --image IMAGE"));
     const auto spec = spec_for(inv_, template_of(other));
     if (!spec) return finish_with(spec.error());
@@ -218,7 +219,7 @@ class vm_creation final : public procedure {
     return send_one(request_for(query));
   }
 
-  /// The size of the other VM's disk gives way to an image that needs more.
+  /// Enlarges the disk size inherited through --like if the image needs more, then creates the VM.
   task::step take_image(const command_result& got, task_clock now) {
     lacks_image_ = got.failure.code == errc::not_found && !inv_.has("--image");
     auto spec = wanted_;
@@ -240,7 +241,8 @@ class vm_creation final : public procedure {
     return send_one(create_request(spec, inv_, c));
   }
 
-  /// The VM of that name is what somebody asks for, or the refusal says what it is not.
+  /// Returns the existing VM if it matches the request. Otherwise returns the error of the create
+  /// request, listing the differing flags if the VM exists.
   command_result compare(command_result got) {
     if (!got.ok()) return std::move(refused_);
     const auto& vm = got.answer->vm();
@@ -256,7 +258,8 @@ class vm_creation final : public procedure {
     return std::move(refused_);
   }
 
-  /// The command that makes it so, where that can be.
+  /// Returns a hint with the `vm set` command that would make the VM match, if there is such a
+  /// command.
   [[nodiscard]] std::string way_to(const pb::VmSpec& vm,
                                    std::vector<std::string_view> flags) const {
     const auto is_named = [&](std::string_view flag) {
@@ -274,7 +277,7 @@ class vm_creation final : public procedure {
       for (const auto& value : inv_.values(flag))
         command += " " + std::string{flag} + (value.empty() ? "" : " " + quote_word(value));
     }
-    return "`" + command + "` changes it to match";
+    return "`" + command + "` changes the VM to match";
   }
 
   const invocation inv_;
@@ -282,7 +285,7 @@ class vm_creation final : public procedure {
   const operation_id op_;
   work doing_ = work::create;
   pb::VmSpec wanted_;
-  bool lacks_image_ = false;  // that of the other VM has been deleted
+  bool lacks_image_ = false;  // the image of the --like VM has been deleted
   command_result refused_;
 };
 

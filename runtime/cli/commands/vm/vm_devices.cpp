@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::string_view empty_drive = "none";
 
-/// A flag that gives a field of the spec anew, and the one that takes it away.
+/// A field of the spec, with the flag that replaces it and the flag that clears it.
 struct device_field {
   std::string_view flag;
   std::string_view opposite;
@@ -63,7 +63,7 @@ build::checked build::fill_limits(const invocation& i, pb::IoLimits& io) {
       (*bytes < device_limits::bandwidth_min || *bytes > device_limits::bandwidth_max))
     return refuse("--bandwidth must be from " + format_size(device_limits::bandwidth_min) + " to " +
                       format_size(device_limits::bandwidth_max),
-                  "it is bytes a second, such as 100M; 0 lifts the limit");
+                  "the unit is bytes per second, such as 100M; 0 removes the limit");
   io.set_bandwidth(*bytes);
   return {};
 }
@@ -73,13 +73,13 @@ build::checked build::fill_devices(const invocation& i, pb::VmSpec& spec) {
   for (const auto& name : i.values("--cdrom")) {
     if (!is_dns_label(name))
       return refuse("--cdrom: " + build::quoted(name) + " is not the name of an image",
-                    "make an image of the file first: see `help image add`");
+                    "add the file as an image first: see `help image add`");
     spec.add_cdroms(name == empty_drive ? std::string{} : name);
   }
   for (const auto& name : i.values("--device")) {
     if (!is_dns_label(name))
       return refuse("--device: " + build::quoted(name) + " is not the name of a device",
-                    "a node gives it a name in its settings; `node show NODE` lists them");
+                    "devices are named in the node settings; `node show NODE` lists them");
     spec.add_devices(name);
   }
   if (const auto first = i.value("--boot")) spec.set_cdrom_first(*first == "cdrom");
@@ -92,12 +92,12 @@ build::checked build::name_devices(const invocation& i, pb::VmSet& set) {
   for (const auto& [flag, opposite, field] : device_fields) {
     if (i.has(flag) && i.has(opposite))
       return refuse(std::string{flag} + " and " + std::string{opposite} + " cannot be combined",
-                    "give one of them");
+                    "use only one of them");
     if (i.has(flag) || i.has(opposite)) set.add_fields(static_cast<std::uint32_t>(field));
   }
   if (!i.has("--eject")) return {};
   if (i.has("--cdrom"))
-    return refuse("--cdrom and --eject cannot be combined", "--cdrom alone changes the CD");
+    return refuse("--cdrom and --eject cannot be combined", "to change the CD, use only --cdrom");
   set.mutable_without()->add_cdroms("any");
   return {};
 }
@@ -107,7 +107,7 @@ void add_differing_devices(const pb::VmSpec& asked, const pb::VmSpec& there,
   const auto add = [&flags](std::string_view flag, bool is_asked, bool is_so) {
     if (is_asked && !is_so) flags.push_back(flag);
   };
-  // A CD from which a system was installed has been ejected since.
+  // An empty drive also matches, because an installer CD is usually ejected after use.
   const auto is_in_drive = [](const std::string& wanted, const std::string& has) {
     return has.empty() || has == wanted;
   };
@@ -122,13 +122,13 @@ void add_differing_devices(const pb::VmSpec& asked, const pb::VmSpec& there,
   add("--bandwidth", asked.io().has_bandwidth(), asked.io().bandwidth() == there.io().bandwidth());
 }
 
-// ---------------------------------------------------------------- answers
+// ---------------------------------------------------------------- output
 
 std::string limits_text(const pb::IoLimits& io) {
   if (!is_limited(io)) return {};
   return (io.iops() == 0 ? "" : std::to_string(io.iops()) + " operations") +
          (io.iops() == 0 || io.bandwidth() == 0 ? "" : " and ") +
-         (io.bandwidth() == 0 ? "" : format_size(io.bandwidth())) + " a second";
+         (io.bandwidth() == 0 ? "" : format_size(io.bandwidth())) + " per second";
 }
 
 json limits_json(const pb::IoLimits& io) {
@@ -144,12 +144,13 @@ void add_devices(const pb::Vm& vm, text_fields& to) {
                  (disk.name().empty() ? spec.name() : disk.name()) + ": " + limits_text(disk.io());
   to.add("disk limits", limited);
   if (!spec.cdroms().empty())
-    to.add("cdrom", names_text(spec.cdroms()) + (spec.cdrom_first() ? "; before its disk" : ""));
+    to.add("cdrom",
+           names_text(spec.cdroms()) + (spec.cdrom_first() ? "; boots from CD first" : ""));
   auto others = spec.devices();
-  if (spec.watchdog()) others.Add("a watchdog");
-  if (spec.returns_memory()) others.Add("a balloon that returns free memory");
+  if (spec.watchdog()) others.Add("watchdog");
+  if (spec.returns_memory()) others.Add("memory balloon");
   to.add("devices", names_text(others));
-  to.add("not yet", printable(vm.devices_reason()));
+  to.add("devices pending", printable(vm.devices_reason()));
 }
 
 json devices_json(const pb::Vm& vm) {
@@ -170,10 +171,10 @@ std::string next_devices_text(const pb::Vm& vm) {
                         : std::to_string(drives) + (drives == 1 ? " CD drive (" : " CD drives (") +
                               names_text(gets.cdroms()) + ")");
   if (gets.cdrom_first() != has.cdrom_first())
-    out.Add(gets.cdrom_first() ? "its CDs before its disk" : "its disk before its CDs");
+    out.Add(gets.cdrom_first() ? "boot from CD first" : "boot from disk first");
   if (gets.watchdog() != has.watchdog()) out.Add(gets.watchdog() ? "a watchdog" : "no watchdog");
   if (gets.returns_memory() != has.returns_memory())
-    out.Add(gets.returns_memory() ? "free memory is returned" : "free memory is kept");
+    out.Add(gets.returns_memory() ? "a memory balloon" : "no memory balloon");
   return names_text(out);
 }
 
@@ -207,12 +208,12 @@ std::string format_of(const pb::Image& image) {
 std::string cd_text(const pb::Image& image) {
   if (!image.has_cd()) return {};
   const auto& cd = image.cd();
-  const char* starts = cd.bios() && cd.uefi() ? "boots with BIOS and with UEFI"
+  const char* starts = cd.bios() && cd.uefi() ? "boots with BIOS or UEFI"
                        : cd.bios()            ? "boots with BIOS"
                        : cd.uefi()            ? "boots with UEFI"
                                               : "does not boot";
-  return std::string{"a CD that "} + starts + ": for --cdrom" +
-         (cd.is_disk_too() ? ", and for --image\n" : "\n");
+  return std::string{"a CD that "} + starts + "; use it with --cdrom" +
+         (cd.is_disk_too() ? " or --image\n" : "\n");
 }
 
 json cd_json(const pb::Image& image) {

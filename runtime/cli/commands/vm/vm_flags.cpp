@@ -28,41 +28,51 @@ constexpr std::string_view strategies = "most_available|least_available|round_ro
 constexpr std::array all_flags{
     flag_spec{.name = "--like",
               .value = "VM",
-              .help = "make it like this VM, without its addresses, ports and data; other flags "
-                      "change the rest",
+              .help = "copy the settings of this VM, except its addresses, ports and data; other "
+                      "flags override them",
               .kind = completes::vm},
-    flag_spec{.name = "--if-missing", .help = "succeed also if such a VM exists already"},
-    flag_spec{.name = "--vcpus", .value = "N", .help = "virtual CPUs [1]"},
+    flag_spec{.name = "--if-missing",
+              .help = "succeed if the VM already exists with matching settings"},
+    flag_spec{.name = "--vcpus", .value = "N", .help = "number of virtual CPUs [1]"},
     flag_spec{.name = "--cpu",
               .value = "MODEL",
-              .help = "auto: the best that all nodes have; host: moves only cold [auto]"},
-    flag_spec{.name = "--memory", .value = "SIZE", .help = "memory, such as 512M [256M]"},
-    flag_spec{.name = "--disk", .value = "SIZE", .help = "size of a disk of its own [none]"},
+              .help = "CPU model; auto picks the best model that all nodes support, and host "
+                      "prevents live migration [auto]"},
+    flag_spec{
+        .name = "--memory", .value = "SIZE", .help = "memory size, such as 512M or 4G [256M]"},
+    flag_spec{.name = "--disk",
+              .value = "SIZE",
+              .help = "size of the VM's system disk, such as 20G [the image's size, or no disk]"},
     flag_spec{.name = "--replicas",
               .value = "N",
-              .help = "how many nodes have a copy of that disk, 1 to 3 [2]"},
+              .help = "number of nodes that store a replica of the VM's disk, 1 to 3 [2]"},
     flag_spec{.name = "--replica-lag",
               .value = "S",
-              .help = "how far the other copies may be behind, for a faster disk [0]"},
+              .help = "seconds by which replicas may lag; writes are faster, but a failover can "
+                      "lose the last S seconds [0]"},
     flag_spec{.name = "--backend",
               .value = "B",
-              .help = "qemu or process [what the node offers]",
+              .help = "run the VM in QEMU or as a plain process [qemu, if the node has it]",
               .kind = completes::choice,
               .choices = "qemu|process"},
     flag_spec{.name = "--kernel",
               .value = "FILE",
-              .help = "kernel on the node [the node's default guest]"},
-    flag_spec{.name = "--initrd", .value = "FILE", .help = "initial ramdisk on the node"},
-    flag_spec{.name = "--append", .value = "TEXT", .help = "more arguments for the kernel"},
+              .help = "boot this kernel, a file on the host [the default guest, a small Linux]"},
+    flag_spec{.name = "--initrd",
+              .value = "FILE",
+              .help = "initial ramdisk for --kernel, a file on the host"},
+    flag_spec{
+        .name = "--append", .value = "TEXT", .help = "extra arguments for the kernel command line"},
     flag_spec{.name = "--image",
               .value = "IMAGE",
-              .help = "start from this image; see image list",
+              .help = "create the disk from this image or snapshot; see `image list`",
               .kind = completes::listed,
               .choices = "image"},
-    flag_spec{.name = "--cold", .help = "boot, although the image is a snapshot with its memory"},
+    flag_spec{.name = "--cold",
+              .help = "boot normally, even if --image is a snapshot with saved memory"},
     flag_spec{.name = "--firmware",
               .value = "F",
-              .help = "bios, uefi, or secure: UEFI with secure boot [what its image needs]",
+              .help = "firmware type; secure is UEFI with secure boot [detected from the image]",
               .kind = completes::choice,
               .choices = "bios|uefi|secure"},
     os_flag,
@@ -70,10 +80,12 @@ constexpr std::array all_flags{
     tpm_flag,
     no_tpm_flag,
     new_tpm_flag,
-    flag_spec{.name = "--disk-image", .value = "FILE", .help = "disk image on the node"},
+    flag_spec{.name = "--disk-image",
+              .value = "FILE",
+              .help = "use this raw or qcow2 file on the host as the disk; it is not replicated"},
     flag_spec{.name = "--backing-image",
               .value = "FILE",
-              .help = "file that the disk image is based on",
+              .help = "backing file that --disk-image is allowed to use",
               .repeated = true},
     device_flag::cdrom,
     device_flag::boot,
@@ -84,56 +96,58 @@ constexpr std::array all_flags{
     device_flag::device,
     flag_spec{.name = "--command",
               .value = "TEXT",
-              .help = "program and arguments, for the process backend"},
+              .help = "program and arguments to run with the process backend"},
     flag_spec{.name = "--env",
               .value = "K=V",
-              .help = "environment variable for the program",
+              .help = "environment variable for --command",
               .repeated = true},
     flag_spec{.name = "--node",
               .value = "NODE",
-              .help = "run it only on this node",
+              .help = "pin the VM to this node; a pinned VM does not migrate or fail over",
               .kind = completes::node},
     flag_spec{.name = "--strategy",
               .value = "S",
-              .help = "how a node is chosen [most_available]",
+              .help = "placement strategy for choosing a node [most_available]",
               .kind = completes::choice,
               .choices = strategies},
     flag_spec{.name = "--require",
               .value = "K=V",
-              .help = "only nodes with this label; also K (any value), !K and K!=V",
+              .help = "place the VM only on nodes with this label; also K (any value), !K and K!=V",
               .repeated = true},
     flag_spec{.name = "--anti-affinity",
               .value = "GROUP",
-              .help = "keep the VMs of this group on different nodes",
+              .help = "add the VM to this group, whose VMs are placed on different nodes",
               .kind = completes::name},
     flag_spec{.name = "--max-per-node",
               .value = "N",
-              .help = "how many VMs of the group may be on one node [1]"},
-    flag_spec{.name = "--soft", .help = "put them together if there is no other way"},
+              .help = "maximum number of VMs of the anti-affinity group on one node [1]"},
+    flag_spec{.name = "--soft", .help = "allow exceeding --max-per-node if no other node fits"},
     flag_spec{.name = "--spread",
               .value = "LABEL",
-              .help = "spread the --anti-affinity group by this node label (zone), if possible"},
-    flag_spec{.name = "--label", .value = "K=V", .help = "a label of the VM", .repeated = true},
-    flag_spec{.name = "--priority",
-              .value = "N",
-              .help = "0 to 1000 [500]; after a failure the highest gets room first"},
-    flag_spec{.name = "--no-preempt", .help = "changes nothing: no VM is ever displaced"},
+              .help = "spread the anti-affinity group across the values of this node label, such "
+                      "as zone, where possible"},
+    flag_spec{.name = "--label", .value = "K=V", .help = "add a label to the VM", .repeated = true},
+    flag_spec{
+        .name = "--priority",
+        .value = "N",
+        .help = "failover priority, 0 to 1000; VMs with a higher priority are placed first [500]"},
+    flag_spec{.name = "--no-preempt", .help = "has no effect: VMs are never preempted"},
     flag_spec{.name = "--after",
               .value = "VM",
-              .help = "start it after this VM runs; it waits 5 min at most",
+              .help = "wait up to 5 minutes for this other VM to run before starting",
               .kind = completes::vm,
               .repeated = true},
     flag_spec{.name = "--restart",
               .value = "WHEN",
-              .help = "when to start it again after it has exited by itself [on-failure]",
+              .help = "when to restart the VM after it exits [on-failure]",
               .kind = completes::choice,
               .choices = "always|on-failure|never"},
     flag_spec{.name = "--restarts",
               .value = "N",
-              .help = "restarts on one node before it moves to another; 0: none [3]"},
+              .help = "number of restarts on one node before the VM is placed on another [3]"},
     flag_spec{.name = "--backoff",
               .value = "S",
-              .help = "seconds before the first restart; doubles each time [5]"},
+              .help = "seconds before the first restart; the delay doubles with each failure [5]"},
     ttl_flag,
     on_exit_flag,
     health_flag,
@@ -143,20 +157,22 @@ constexpr std::array all_flags{
     health_boot,
     flag_spec{.name = "--stop-timeout",
               .value = "S",
-              .help = "seconds to shut down [90]; at most 30 min if its host shuts down"},
-    flag_spec{.name = "--screen",
-              .value = "on|off",
-              .help = "a screen and a mouse [on, if it boots from a disk or a CD]",
-              .kind = completes::choice,
-              .choices = "on|off"},
+              .help = "seconds to wait for the guest to shut down before powering it off; limited "
+                      "to 30 minutes during a host shutdown [90]"},
+    flag_spec{
+        .name = "--screen",
+        .value = "on|off",
+        .help = "give the VM a graphical screen and a mouse [on if the VM boots from a disk or CD]",
+        .kind = completes::choice,
+        .choices = "on|off"},
     flag_spec{.name = "--on-host-stop",
               .value = "WHAT",
-              .help = "what it does when its host shuts down [move]",
+              .help = "action when the VM's host shuts down; move is an alias of migrate [migrate]",
               .kind = completes::choice,
               .choices = "migrate|move|suspend|shutdown"},
     flag_spec{.name = "--port",
               .value = "HOST:GUEST",
-              .help = "forward a port of its node to the VM",
+              .help = "forward a port on the VM's current host to a guest port",
               .repeated = true},
     on_network,
     with_address,
@@ -165,27 +181,29 @@ constexpr std::array all_flags{
     publish,
     flag_spec{.name = "--hostname",
               .value = "NAME",
-              .help = "host name of a guest with cloud-init [the VM's name]",
+              .help = "host name that cloud-init sets in the guest [the VM's name]",
               .kind = completes::name},
-    flag_spec{.name = "--user", .value = "NAME", .help = "who may log in [the image's own user]"},
+    flag_spec{.name = "--user",
+              .value = "NAME",
+              .help = "user account that cloud-init creates [the image's default user]"},
     flag_spec{.name = "--ssh-key",
               .value = "FILE",
-              .help = "local file with public keys that may log in",
+              .help = "local file with SSH public keys to authorize in the guest",
               .kind = completes::file,
               .repeated = true},
     flag_spec{.name = "--password-hash",
               .value = "HASH",
-              .help = "hash of the user's password; `openssl passwd -6` makes one"},
-    flag_spec{.name = "--ssh-password", .help = "the password also works for SSH"},
+              .help = "hash of the user's password, from `openssl passwd -6`"},
+    flag_spec{.name = "--ssh-password", .help = "allow SSH logins with the password"},
     flag_spec{.name = "--user-data",
               .value = "FILE",
-              .help = "local file with your own user data for cloud-init",
+              .help = "local file with cloud-init user data",
               .kind = completes::file},
-    flag_spec{.name = "--stopped", .help = "create it without starting it"},
+    flag_spec{.name = "--stopped", .help = "create the VM without starting it"},
     tenant,
 };
 
-/// The row of `vm create` with that name.
+/// Returns the `vm create` flag with this name, for reuse in `vm set`.
 constexpr flag_spec as_created(std::string_view name) {
   return *std::ranges::find(all_flags, name, &flag_spec::name);
 }
@@ -194,19 +212,20 @@ constexpr std::array changing_flags{
     as_created("--vcpus"),
     as_created("--cpu"),
     as_created("--memory"),
-    flag_spec{.name = "--disk", .value = "SIZE", .help = "make its own disk larger"},
+    flag_spec{
+        .name = "--disk", .value = "SIZE", .help = "enlarge the VM's system disk to this size"},
     as_created("--replicas"),
     as_created("--replica-lag"),
     flag_spec{.name = "--firmware",
               .value = "F",
-              .help = "bios, uefi, or secure: UEFI with secure boot; while it is stopped",
+              .help = "firmware type; secure is UEFI with secure boot; the VM must be stopped",
               .kind = completes::choice,
               .choices = "bios|uefi|secure"},
     flag_spec{
         .name = "--renew-keys",
-        .help = "trust Microsoft's keys of 2023, too; BitLocker then asks for its recovery key"},
+        .help = "add Microsoft's 2023 secure boot keys; BitLocker then asks for its recovery key"},
     flag_spec{.name = "--reset-variables",
-              .help = "UEFI forgets its boot entries, settings and added keys"},
+              .help = "reset the UEFI variables: boot entries, settings and added keys"},
     device_flag::iops,
     device_flag::bandwidth,
     device_flag::other_cdrom,
@@ -221,52 +240,53 @@ constexpr std::array changing_flags{
     device_flag::no_device,
     flag_spec{.name = "--port",
               .value = "HOST:GUEST",
-              .help = "forward one more port of its node",
+              .help = "also forward this port on the VM's current host to a guest port",
               .repeated = true},
     flag_spec{.name = "--no-port",
               .value = "HOST",
-              .help = "stop forwarding this port of its node",
+              .help = "stop forwarding this host port",
               .repeated = true},
-    flag_spec{.name = "--no-ports", .help = "remove all its forwarded ports"},
+    flag_spec{.name = "--no-ports", .help = "remove all forwarded ports"},
     as_created("--network"),
     as_created("--ip"),
     as_created("--mac"),
     as_created("--publish"),
     flag_spec{.name = "--no-publish",
               .value = "HOST",
-              .help = "stop publishing this port; add /udp for UDP",
+              .help = "stop publishing this host port; add /udp for UDP",
               .repeated = true},
     flag_spec{.name = "--label", .value = "K=V", .help = "add or change a label", .repeated = true},
     flag_spec{.name = "--no-label", .value = "K", .help = "remove this label", .repeated = true},
-    flag_spec{.name = "--no-labels", .help = "remove all its labels"},
+    flag_spec{.name = "--no-labels", .help = "remove all labels"},
     flag_spec{.name = "--node",
               .value = "NODE",
-              .help = "run it only on this node; any: on any node",
+              .help = "pin the VM to this node, or `any` to unpin it",
               .kind = completes::node},
     as_created("--strategy"),
-    flag_spec{.name = "--require",
-              .value = "K=V",
-              .help = "require this node label; replaces the requirement for K",
-              .repeated = true},
+    flag_spec{
+        .name = "--require",
+        .value = "K=V",
+        .help = "place the VM only on nodes with this label; replaces any requirement for label K",
+        .repeated = true},
     flag_spec{.name = "--no-require",
               .value = "K",
               .help = "remove the requirement for label K",
               .repeated = true},
     as_created("--anti-affinity"),
-    flag_spec{.name = "--no-anti-affinity", .help = "take it out of its group"},
+    flag_spec{.name = "--no-anti-affinity", .help = "remove the VM from its anti-affinity group"},
     as_created("--max-per-node"),
     as_created("--soft"),
     as_created("--spread"),
-    flag_spec{.name = "--no-spread", .help = "undo --spread"},
+    flag_spec{.name = "--no-spread", .help = "remove the --spread setting"},
     as_created("--priority"),
     flag_spec{.name = "--after",
               .value = "VM",
-              .help = "start it after this VM; replaces those that were named before",
+              .help = "wait for this other VM to run before starting; replaces the previous list",
               .kind = completes::vm,
               .repeated = true},
-    flag_spec{.name = "--no-after", .help = "start it without waiting for other VMs"},
+    flag_spec{.name = "--no-after", .help = "start without waiting for other VMs"},
     as_created("--no-preempt"),
-    flag_spec{.name = "--preempt", .help = "undo --no-preempt"},
+    flag_spec{.name = "--preempt", .help = "undo --no-preempt; has no effect"},
     as_created("--restart"),
     as_created("--restarts"),
     as_created("--backoff"),
@@ -291,10 +311,10 @@ constexpr std::array changing_flags{
     as_created("--append"),
     flag_spec{.name = "--command",
               .value = "TEXT",
-              .help = "other program and arguments, for the process backend"},
+              .help = "replace the program and arguments of the process backend"},
     flag_spec{.name = "--env",
               .value = "K=V",
-              .help = "add or change an environment variable of the program",
+              .help = "add or change an environment variable for --command",
               .repeated = true},
     flag_spec{.name = "--no-env",
               .value = "K",
@@ -309,9 +329,9 @@ constexpr std::array changing_flags{
     tenant,
 };
 
-// ---------------------------------------------------------------- numbers and times
+// ---------------------------------------------------------------- numbers and durations
 
-/// Writes the number of a flag, where it is given.
+/// Parses a numeric flag and passes the value to `set`, if the flag is given.
 template <class Set>
 checked put_number(const invocation& i, std::string_view flag, bounds b, Set set) {
   if (!i.has(flag)) return {};
@@ -321,7 +341,7 @@ checked put_number(const invocation& i, std::string_view flag, bounds b, Set set
   return {};
 }
 
-/// The same of bytes.
+/// Parses a size flag and passes the number of bytes to `set`, if the flag is given.
 template <class Set>
 checked put_size(const invocation& i, std::string_view flag, Set set) {
   if (!i.has(flag)) return {};
@@ -331,7 +351,7 @@ checked put_size(const invocation& i, std::string_view flag, Set set) {
   return {};
 }
 
-/// Whole seconds, of which a part counts as one.
+/// Parses --replica-lag, rounding up to whole seconds.
 checked fill_copy_lag(const invocation& i, pb::VmSpec& spec) {
   const auto text = i.value("--replica-lag");
   if (!text) return {};
@@ -351,7 +371,7 @@ checked fill_resources(const invocation& i, pb::VmSpec& spec) {
       .and_then([&] {
         return put_number(i, "--replicas", {1, 3}, [&](auto n) {
           spec.set_copies(n);
-          if (n == 1) spec.clear_copy_lag_seconds();  // there is nothing to be behind
+          if (n == 1) spec.clear_copy_lag_seconds();  // a single replica cannot lag
         });
       })
       .and_then([&] { return fill_copy_lag(i, spec); });
@@ -366,19 +386,20 @@ checked fill_stop_timeout(const invocation& i, pb::VmSpec& spec) {
   const auto seconds = (*ms + 999) / 1000;
   if (seconds == 0 || seconds > most)
     return refuse("--stop-timeout must be from 1 s to " + std::to_string(most / 3600) + "h",
-                  "`vm stop NAME --force` cuts the power at once");
+                  "to power off a VM immediately, use `vm stop NAME --force`");
   spec.set_stop_timeout_seconds(static_cast<std::uint32_t>(seconds));
   return {};
 }
 
-/// What is not given is left to the state machine; 0 restarts is a value.
+/// Parses the restart policy. The state machine fills in omitted values; `--restarts 0` counts as a
+/// given value.
 checked fill_restart(const invocation& i, pb::VmSpec& spec) {
   const auto restarts = number_flag(i, "--restarts", {0, 1000}, 0);
   if (!restarts) return tl::unexpected(restarts.error());
   const auto when = i.value("--restart");
   if (when == "never" && (*restarts != 0 || i.has("--backoff")))
     return refuse("--restarts and --backoff cannot be combined with --restart never",
-                  "leave them out, or write --restart on-failure");
+                  "omit those flags, or use --restart on-failure");
   if (when)
     spec.mutable_restart()->set_when(when == "always"  ? pb::RESTART_ALWAYS
                                      : when == "never" ? pb::RESTART_NEVER
@@ -389,11 +410,11 @@ checked fill_restart(const invocation& i, pb::VmSpec& spec) {
                     [&](auto n) { spec.mutable_restart()->set_backoff_seconds(n); });
 }
 
-// ---------------------------------------------------------------- what it runs
+// ---------------------------------------------------------------- what the VM runs
 
 using pairs = google::protobuf::RepeatedPtrField<pb::Label>;
 
-/// KEY=VALUE; one with that key takes the value.
+/// Parses the KEY=VALUE values of `flag` into `to`, overwriting entries that have the same key.
 checked put_pairs(const invocation& i, std::string_view flag, pairs& to) {
   std::unordered_set<std::string_view> seen;
   for (const auto& text : i.values(flag)) {
@@ -404,7 +425,7 @@ checked put_pairs(const invocation& i, std::string_view flag, pairs& to) {
     const auto key = std::string_view(text).substr(0, equals);
     if (!seen.insert(key).second)
       return refuse(std::string(flag) + ": " + excerpt(key) + " is given twice",
-                    "each key has one value");
+                    "a key can have only one value");
     const auto there =
         std::find_if(to.begin(), to.end(), [&](const auto& l) { return l.key() == key; });
     auto& label = there == to.end() ? *to.Add() : *there;
@@ -414,12 +435,13 @@ checked put_pairs(const invocation& i, std::string_view flag, pairs& to) {
   return {};
 }
 
-/// Images are files of the node: what is relative here, or begins with ~, means nothing there.
+/// Parses --disk-image and --backing-image. The files are on the node's host, so relative paths and
+/// ~ are rejected.
 checked add_image_files(const invocation& i, pb::QemuImage& image) {
   const auto check = [](std::string_view flag, const std::string& file) -> checked {
     if (file.starts_with('/')) return {};
     return refuse(std::string(flag) + ": " + build::quoted(file) + " is not an absolute path",
-                  "the file is on the node: write its whole path, from /");
+                  "the file is on the node's host, so its path must start with /");
   };
   if (const auto file = i.value("--disk-image")) {
     if (auto ok = check("--disk-image", *file); !ok) return ok;
@@ -433,7 +455,7 @@ checked add_image_files(const invocation& i, pb::QemuImage& image) {
   return {};
 }
 
-/// What its disk begins as.
+/// Parses the flags that choose the disk's initial contents.
 checked fill_disk(const invocation& i, pb::VmSpec& spec) {
   if (const auto v = i.value("--image")) {
     const auto snapshot = snapshot_meant(i, *v);
@@ -441,11 +463,12 @@ checked fill_disk(const invocation& i, pb::VmSpec& spec) {
       return refuse("--image: " + build::quoted(*v) + " is not the name of an image",
                     "see `image list`; for a file on the node, use --disk-image");
     if (i.has("--disk-image"))
-      return refuse("--image and --disk-image cannot be combined", "give one of them");
+      return refuse("--image and --disk-image cannot be combined", "use only one of them");
     spec.set_image(snapshot ? snapshot->text() : *v);
   }
   if (i.has("--backing-image") && !i.has("--disk-image"))
-    return refuse("--backing-image needs --disk-image", "it is what the disk image is based on");
+    return refuse("--backing-image needs --disk-image",
+                  "--backing-image names a backing file of that disk image");
   if (!i.has("--disk-image")) return {};
   spec.clear_image();
   return add_image_files(i, *spec.mutable_qemu());
@@ -457,10 +480,12 @@ checked fill_backend(const invocation& i, pb::VmSpec& spec) {
   const bool guest = i.has("--kernel") || i.has("--initrd") || i.has("--append") ||
                      i.has("--disk-image") || i.has("--backing-image") || i.has("--image");
   if (program && (guest || backend == "qemu"))
-    return refuse("--command and --env are for the process backend, the others for qemu",
-                  "give either --command or --kernel, --initrd, --append, --disk-image");
+    return refuse(
+        "--command and --env require the process backend, but other flags require qemu",
+        "use either --command, or --image, --disk-image, --kernel, --initrd and --append");
   if (guest && backend == "process")
-    return refuse("--kernel, --initrd, --append and --disk-image are for the qemu backend");
+    return refuse(
+        "--image, --kernel, --initrd, --append and --disk-image require the qemu backend");
   const auto wanted = backend == "process" || program ? pb::BACKEND_PROCESS
                       : backend == "qemu" || guest    ? pb::BACKEND_QEMU
                                                       : pb::BACKEND_AUTO;
@@ -468,15 +493,16 @@ checked fill_backend(const invocation& i, pb::VmSpec& spec) {
   if (spec.backend() != pb::BACKEND_AUTO && spec.backend() != wanted)
     return refuse("--like: VM " + *i.value("--like") + " runs " +
                       (wanted == pb::BACKEND_QEMU ? "as a process" : "in QEMU"),
-                  "leave out --like, or the flags for the other backend");
+                  "omit either --like or the flags for the other backend");
   spec.set_backend(wanted);
   return {};
 }
 
-/// What it boots, or runs. An initial ramdisk belongs to its kernel.
+/// Parses the kernel or the process to run. --kernel also resets the initrd, which belongs to its
+/// kernel.
 checked fill_program(const invocation& i, pb::VmSpec& spec) {
   if (i.has("--initrd") && !i.has("--kernel"))
-    return refuse("--initrd needs --kernel", "the default guest has an initrd of its own");
+    return refuse("--initrd needs --kernel", "the default guest has its own initrd");
   if (const auto v = i.value("--kernel")) {
     spec.mutable_qemu()->set_kernel(*v);
     spec.mutable_qemu()->set_initrd(i.value("--initrd").value_or(""));
@@ -493,7 +519,7 @@ checked fill_program(const invocation& i, pb::VmSpec& spec) {
   return {};
 }
 
-// ---------------------------------------------------------------- where
+// ---------------------------------------------------------------- placement
 
 pb::Strategy strategy_of(std::string_view name) {
   if (name == "least_available") return pb::STRATEGY_LEAST_AVAILABLE;
@@ -502,7 +528,7 @@ pb::Strategy strategy_of(std::string_view name) {
   return pb::STRATEGY_MOST_AVAILABLE;
 }
 
-/// Those of a label take the place of what was asked of it before.
+/// Parses --require. New constraints replace existing constraints on the same label.
 checked fill_requirements(const invocation& i, pb::Placement& placement) {
   constraints wanted;
   if (auto ok = add_constraints(i, "--require", wanted); !ok) return ok;
@@ -516,7 +542,7 @@ checked fill_requirements(const invocation& i, pb::Placement& placement) {
   return {};
 }
 
-checked fill_group(const invocation& i, pb::Placement& placement, spec_of what) {
+checked fill_group(const invocation& i, pb::Placement& placement, spec_kind what) {
   if (const auto group = i.value("--anti-affinity")) {
     placement.set_anti_affinity_group(*group);
     placement.clear_max_per_node();
@@ -527,12 +553,12 @@ checked fill_group(const invocation& i, pb::Placement& placement, spec_of what) 
     if (label->empty() || label->find('=') != std::string::npos)
       return refuse("--spread: " + build::quoted(*label) + " is not the key of a node label",
                     "such as --spread zone");
-    if (what == spec_of::new_vm && placement.anti_affinity_group().empty())
+    if (what == spec_kind::new_vm && placement.anti_affinity_group().empty())
       return refuse("--spread needs --anti-affinity",
                     "name the group of VMs to spread, such as --anti-affinity web");
     placement.set_spread(*label);
   }
-  if (what == spec_of::new_vm && placement.anti_affinity_group().empty() &&
+  if (what == spec_kind::new_vm && placement.anti_affinity_group().empty() &&
       (i.has("--max-per-node") || i.has("--soft")))
     return refuse("--max-per-node and --soft need --anti-affinity");
   if (i.has("--soft")) placement.set_soft(true);
@@ -544,22 +570,22 @@ bool has_any(const invocation& i, std::span<const std::string_view> flags) {
   return std::ranges::any_of(flags, [&](std::string_view flag) { return i.has(flag); });
 }
 
-checked fill_placement(const invocation& i, pb::VmSpec& spec, spec_of what) {
+checked fill_placement(const invocation& i, pb::VmSpec& spec, spec_kind what) {
   constexpr std::array<std::string_view, 7> flags{"--spread",  "--strategy",      "--node",
                                                   "--require", "--anti-affinity", "--max-per-node",
                                                   "--soft"};
-  if (what == spec_of::change && !has_any(i, flags)) return {};
+  if (what == spec_kind::change && !has_any(i, flags)) return {};
   auto& placement = *spec.mutable_placement();
   if (const auto name = i.value("--strategy")) placement.set_strategy(strategy_of(*name));
   if (const auto text = i.value("--node")) {
-    const bool is_any = what == spec_of::change && text == "any";
+    const bool is_any = what == spec_kind::change && text == "any";
     const auto node = is_any ? tl::expected<std::uint64_t, error>{0} : node_number(*text);
     if (!node) return at_flag("--node", node.error());
     placement.set_node(*node);
   }
-  if (what == spec_of::new_vm && placement.strategy() == pb::STRATEGY_MANUAL &&
+  if (what == spec_kind::new_vm && placement.strategy() == pb::STRATEGY_MANUAL &&
       placement.node() == 0)
-    return refuse("--strategy manual needs --node", "--node N says where");
+    return refuse("--strategy manual needs --node", "choose the node with --node NODE");
   return fill_requirements(i, placement).and_then([&] { return fill_group(i, placement, what); });
 }
 
@@ -568,7 +594,7 @@ checked fill_after(const invocation& i, pb::VmSpec& spec) {
   for (const auto& name : i.values("--after")) {
     if (!is_dns_label(name))
       return refuse("--after: " + build::quoted(name) + " is not the name of a VM",
-                    "name a VM of the same tenant; give --after once for each");
+                    "name a VM of the same tenant, and repeat --after for each VM");
     if (std::ranges::find(spec.after(), name) == spec.after().end()) spec.add_after(name);
   }
   return {};
@@ -586,11 +612,12 @@ checked fill_policy(const invocation& i, pb::VmSpec& spec) {
       .and_then([&] { return put_pairs(i, "--label", *spec.mutable_labels()); });
 }
 
-checked fill_ports(const invocation& i, pb::VmSpec& spec, spec_of what) {
+checked fill_ports(const invocation& i, pb::VmSpec& spec, spec_kind what) {
   if (i.has("--port") && spec.backend() == pb::BACKEND_PROCESS)
-    return refuse("--port is for the qemu backend", "a process listens on the host's ports itself");
-  // Whose address each is shows where the VM's networks are known.
-  if (what == spec_of::change && !i.has("--network"))
+    return refuse("--port requires the qemu backend",
+                  "a process listens directly on the host's ports");
+  // Without --network, add unnamed NICs; the state machine matches them to the VM's networks.
+  if (what == spec_kind::change && !i.has("--network"))
     for (auto n = std::max(i.values("--ip").size(), i.values("--mac").size()); n > 0; --n)
       spec.add_nics();
   return add_ports(i, spec).and_then([&] { return add_networks(i, spec); }).and_then([&] {
@@ -614,7 +641,7 @@ checked build::add_ports(const invocation& i, pb::VmSpec& spec) {
     if (!host || !guest || *host == 0 || *guest == 0)
       return refuse("--port: " + build::quoted(text) + " is not HOST:GUEST", "such as 8080:80");
     if (!seen.insert(*host).second)
-      return refuse("--port: the host's port " + std::to_string(*host) + " is given twice");
+      return refuse("--port: host port " + std::to_string(*host) + " is given twice");
     auto& port = *spec.add_ports();
     port.set_host(static_cast<std::uint32_t>(*host));
     port.set_guest(static_cast<std::uint32_t>(*guest));
@@ -622,7 +649,7 @@ checked build::add_ports(const invocation& i, pb::VmSpec& spec) {
   return {};
 }
 
-checked build::fill_spec(const invocation& i, pb::VmSpec& spec, spec_of what) {
+checked build::fill_spec(const invocation& i, pb::VmSpec& spec, spec_kind what) {
   return fill_resources(i, spec)
       .and_then([&] { return fill_backend(i, spec); })
       .and_then([&] { return fill_disk(i, spec); })

@@ -1,8 +1,8 @@
-// What `vm create` and `vm set` take, as flags, and what becomes of them in a VM's spec (INTERNAL
-// to the two).
+// The flags of `vm create` and `vm set`, and their translation into a VM spec (internal to the
+// CLI).
 //
-// Only what is given is written: the defaults are the state machine's
-// (runtime/state/rules/vm/spec.cpp), and `vm create --like` begins with what another VM has.
+// Only the fields whose flags are given are written. The state machine supplies the defaults
+// (runtime/state/rules/vm/spec.cpp), and `vm create --like` starts from another VM's spec.
 #pragma once
 
 #include <span>
@@ -19,12 +19,13 @@ namespace blixard::cli {
 
 namespace build {
 
-/// Whether the spec is all that a new VM is to be, or what changes of one that is there: then it
-/// may lack what the VM has.
-enum class spec_of : bool { change, new_vm };
+/// Whether a spec holds only the changes to an existing VM, or describes a new VM completely. A
+/// change may rely on settings that the VM already has.
+enum class spec_kind : bool { change, new_vm };
 
-/// All but what is for the first boot (first_boot.hpp). Errors name the flag.
-[[nodiscard]] checked fill_spec(const invocation& i, pb::VmSpec& spec, spec_of what);
+/// Parses all flags into `spec`, except the first-boot flags (first_boot.hpp). Errors mention the
+/// flag.
+[[nodiscard]] checked fill_spec(const invocation& i, pb::VmSpec& spec, spec_kind what);
 
 }  // namespace build
 }  // namespace blixard::cli

@@ -30,13 +30,13 @@ build::checked fill_check(std::string_view text, pb::HealthCheck& check) {
     if (kind == "http")
       check.set_path(slash == std::string_view::npos ? "/" : std::string{rest.substr(slash)});
   } else {
-    return build::refuse("--health: " + build::quoted(text) + " is not a check",
+    return build::refuse("--health: " + build::quoted(text) + " is not a valid health check",
                          "such as http:80/path, tcp:5432, agent or 'exec:pg_isready -q'");
   }
   return {};
 }
 
-/// Whole seconds, of which a part counts as one.
+/// Parses a duration flag, rounding up to whole seconds, and passes the value to `set`.
 template <class Set>
 build::checked put_health_time(const invocation& i, std::string_view flag, std::uint32_t most,
                                Set set) {
@@ -50,7 +50,7 @@ build::checked put_health_time(const invocation& i, std::string_view flag, std::
   return {};
 }
 
-/// As --health takes it.
+/// Formats the check in the syntax of --health.
 std::string as_typed(const pb::HealthCheck& check) {
   if (check.kind() == pb::HealthCheck::EXEC) return "exec:" + check.command();
   if (check.kind() == pb::HealthCheck::AGENT) return "agent";
@@ -78,14 +78,20 @@ build::checked build::fill_health(const invocation& i, pb::VmSpec& spec) {
                          [&](auto s) { check.set_boot_seconds(s); });
   if (!ok || check.ByteSizeLong() == 0) return ok;
   if (i.has(no_health.name))
-    return refuse("--no-health cannot be combined with the other flags of the health check");
+    return refuse("--no-health cannot be combined with other health check flags");
   *spec.mutable_health() = check;
   return {};
 }
 
+std::string health_label(pb::Health health) {
+  if (health == pb::HEALTH_WELL) return "healthy";
+  if (health == pb::HEALTH_UNWELL) return "unhealthy";
+  return std::string{health_name(health)};
+}
+
 std::string health_text(const pb::Vm& vm) {
   if (vm.health() == pb::HEALTH_UNKNOWN) return {};
-  return std::string{health_name(vm.health())} + " since " + format_utc(vm.health_ms());
+  return health_label(vm.health()) + " since " + format_utc(vm.health_ms());
 }
 
 std::string health_check_text(const pb::VmSpec& spec) {

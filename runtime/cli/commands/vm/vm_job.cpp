@@ -1,7 +1,8 @@
-// A job may be gone before anybody asks for it, so its end is taken from the events:
+// Waits for a job to end. The job may be deleted before the client sees it, so the result is read
+// from the events:
 //
-//   wait job   vm show, until it has ended or is gone ─► event list ─► its output and exit code
-//   wait vm    ... no such VM ─► event list ─► what became of it
+//   wait job   poll `vm show` until the job ends or is deleted ─► event list ─► output and exit
+//   code wait vm    the VM is not found ─► event list ─► report how the job ended
 #include "runtime/cli/commands/vm/vm_job.hpp"
 
 #include <algorithm>
@@ -21,9 +22,10 @@ namespace {
 constexpr std::uint32_t first_pause_ms = 25;
 constexpr std::uint32_t longest_pause_ms = 500;
 constexpr std::uint32_t job_look_ms = 5'000;
-/// For so long no node may answer.
+/// How long to keep polling while no node replies.
 constexpr std::uint32_t job_timeout_ms = 60'000;
-/// Refused commands, and notes of missing events, may stand behind the one that counts.
+/// Fetch this many events, because rejected commands and notices of dropped events may follow the
+/// job's last event.
 constexpr std::uint32_t job_events = 100;
 
 bool may_look_for_job_again(const command_result& r) {
@@ -32,7 +34,8 @@ bool may_look_for_job_again(const command_result& r) {
          code == errc::leadership_lost;
 }
 
-/// Null: the last VM of that name was no job.
+/// Returns the event that reports the job's end, or null if the last VM with this name was not a
+/// job.
 const pb::Event* last_job_end(const pb::EventItems& events) {
   const auto& all = events.items();
   const auto last = std::find_if(all.rbegin(), all.rend(), [](const pb::Event& e) {
@@ -65,8 +68,9 @@ class job_wait final : public procedure {
     if (!vm.has_lifetime())
       return finish_with(make_error(
           errc::invalid_state, "VM " + shown_name(vm.spec()) + " has neither --ttl nor --on-exit",
-          "`" + about("wait vm") + " --for stopped` waits until it has stopped"));
-    // Of one that is being deleted the name and the room are free only when it is gone.
+          "`" + about("wait vm") + " --for stopped` waits until the VM has stopped"));
+    // If the VM is being deleted, keep waiting: its name and capacity are released only when the
+    // deletion is complete.
     has_ended_ = vm.lifetime().has_end() && vm.desired() != pb::DESIRED_DELETED;
     return has_ended_ ? ask() : pause();
   }
@@ -93,7 +97,7 @@ class job_wait final : public procedure {
     wanted.set_name(inv_.args[0]);
     wanted.set_limit(job_events);
     wanted.add_kinds("vm.job_ended");
-    // The end of an earlier VM of that name is not this one's.
+    // Also fetch creations, so that the end of an earlier VM with this name is not reported.
     if (missing_)
       for (const char* kind : {"vm.create", "vm.undelete"}) wanted.add_kinds(kind);
     return send_one(build::make_request(frame_kind::query, query, c));
@@ -104,26 +108,28 @@ class job_wait final : public procedure {
     if (end != nullptr) return is_wait_vm() ? has_gone(*end) : as_command(*end, events);
     if (!events.ok() && !is_wait_vm()) return events;
     if (missing_) return std::move(*missing_);
-    return result_of(make_error(errc::not_found, "the event of its end is not kept any more",
-                                "`" + about("vm show") + "` says how it ended"));
+    return result_of(make_error(errc::not_found,
+                                "the event that recorded the job's end has been discarded",
+                                "`" + about("vm show") + "` shows how the job ended"));
   }
 
-  /// What has gone has stopped, too.
+  /// Returns the result of `wait vm` for a deleted job. A deleted job satisfies `--for stopped`.
   [[nodiscard]] command_result has_gone(const pb::Event& end) {
     auto out = std::move(*missing_);
     out.failure = inv_.value("--for") == "stopped"
                       ? error{errc::ok, {}, {}, 0}
-                      : make_error(errc::not_found, end.text() + "; it is deleted",
-                                   "`" + about("wait job") + "` prints its last output");
+                      : make_error(errc::not_found, end.text() + "; the VM has been deleted",
+                                   "`" + about("wait job") + "` prints the job's last output");
     return out;
   }
 
-  /// As `vm exec` answers.
+  /// Converts the job's end event into a result of the same form as that of `vm exec`.
   [[nodiscard]] command_result as_command(const pb::Event& end, command_result events) const {
     const auto code = job_exit_code(end.why());
     if (!code)
-      return result_of(make_error(errc::invalid_state, end.text(),
-                                  "`event list --vm " + end.name() + "` shows its last output"));
+      return result_of(
+          make_error(errc::invalid_state, end.text(),
+                     "`event list --vm " + end.name() + "` shows the job's last output"));
     auto answer = std::make_shared<pb::Answer>();
     auto& output = *answer->mutable_guest_output();
     output.set_ended(true);
@@ -134,26 +140,26 @@ class job_wait final : public procedure {
   }
 
   const invocation inv_;
-  std::optional<command_result> missing_;  // the answer that there is no such VM
-  bool has_ended_;                         // the events are asked
-  std::optional<deadline> timeout_;        // nothing: no node has answered yet
+  std::optional<command_result> missing_;  // the "not found" reply, if the VM is deleted
+  bool has_ended_;                         // if true, query the events instead of the VM
+  std::optional<deadline> timeout_;        // unset until a node first replies
   std::uint32_t pause_ms_ = 0;
 };
 
 }  // namespace
 
-build::checked build::fill_job(const invocation& i, pb::VmSpec& spec, spec_of what) {
+build::checked build::fill_job(const invocation& i, pb::VmSpec& spec, spec_kind what) {
   if (const auto word = i.value("--on-exit"))
     spec.set_on_exit(word == "delete" ? pb::ON_EXIT_DELETE : pb::ON_EXIT_KEEP);
   const bool says_restart = i.has("--restart") || i.has("--restarts") || i.has("--backoff");
-  if (what == spec_of::new_vm && goes_on_exit(spec) && !says_restart)
+  if (what == spec_kind::new_vm && goes_on_exit(spec) && !says_restart)
     spec.mutable_restart()->set_when(pb::RESTART_NEVER);
   const auto text = i.value("--ttl");
   if (!text || text == "never") return {};
   const auto ms = parse_duration_ms(*text);
   if (!ms) return at_flag("--ttl", ms.error());
-  // To some programs that is "at once", to others "never".
-  if (*ms == 0) return refuse("--ttl must be more than 0", "such as --ttl 10m, or --ttl never");
+  // Reject 0 as ambiguous: it means "immediately" in some programs and "never" in others.
+  if (*ms == 0) return refuse("--ttl must be greater than 0", "such as --ttl 10m, or --ttl never");
   spec.set_ttl_seconds(static_cast<std::uint32_t>((*ms + 999) / 1000));
   return {};
 }
@@ -162,8 +168,8 @@ std::string job_text(const pb::Vm& vm) {
   if (!vm.has_lifetime() || vm.desired() == pb::DESIRED_DELETED) return {};
   const auto& lifetime = vm.lifetime();
   std::string out = lifetime.since_index() == 0 ? "" : "at " + format_utc(lifetime.ends_ms());
-  if (goes_on_exit(vm.spec())) out += out.empty() ? "when it has ended" : " or when it has ended";
-  return out + (lifetime.to_trash() ? ", into the trash" : ", for good");
+  if (goes_on_exit(vm.spec())) out += out.empty() ? "on exit" : " or on exit";
+  return out + (lifetime.to_trash() ? ", to the trash" : ", permanently");
 }
 
 std::string job_cell(const pb::Vm& vm) {

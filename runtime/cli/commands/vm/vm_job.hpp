@@ -1,4 +1,5 @@
-// Jobs: `--ttl` and `--on-exit`, what is shown of them, and the wait for the end of one (INTERNAL).
+// Jobs, which are VMs that delete themselves: the flags --ttl and --on-exit, the formatting of a
+// job's settings, and `wait job` (internal to the CLI).
 #pragma once
 
 #include <memory>
@@ -14,31 +15,36 @@
 namespace blixard::cli {
 
 inline constexpr flag_spec ttl_flag{
-    .name = "--ttl", .value = "TIME", .help = "delete it with its disk after 10m, 2h, 7d [never]"};
+    .name = "--ttl",
+    .value = "TIME",
+    .help = "delete the VM and its disk after this time, such as 10m, 2h or 7d [never]"};
 inline constexpr flag_spec other_ttl_flag{
-    .name = "--ttl", .value = "TIME", .help = "delete it after this time from now on; or never"};
+    .name = "--ttl",
+    .value = "TIME",
+    .help = "delete the VM after this time, counted from now; `never` removes the limit"};
 inline constexpr flag_spec on_exit_flag{
     .name = "--on-exit",
     .value = "WHAT",
-    .help = "delete: it goes with its disk when it has ended by itself [keep]",
+    .help = "keep or delete the VM and its disk when the guest exits [keep]",
     .kind = completes::choice,
     .choices = "keep|delete"};
 
 namespace build {
 
-/// Behind the restart policy: a new VM that goes when it ends is not restarted unasked.
-[[nodiscard]] checked fill_job(const invocation& i, pb::VmSpec& spec, spec_of what);
+/// Parses --ttl and --on-exit. Call this after the restart policy is parsed: a new VM with
+/// `--on-exit delete` defaults to `--restart never`.
+[[nodiscard]] checked fill_job(const invocation& i, pb::VmSpec& spec, spec_kind what);
 
 }  // namespace build
 
-// Of a VM that is no job: empty, or null.
-/// "at 2026-12-22 14:12:11Z, or when it has ended; for good"
+// For a VM that is not a job, the next three functions return an empty string or null.
+/// Returns text such as "at 2026-12-22 14:12:11Z or on exit, permanently".
 [[nodiscard]] std::string job_text(const pb::Vm& vm);
-/// For a list: "on exit, 12-22 14:12Z".
+/// Returns the short form for a table, such as "on exit, 12-22 14:12Z".
 [[nodiscard]] std::string job_cell(const pb::Vm& vm);
 [[nodiscard]] json job_json(const pb::Vm& vm);
 
-/// `wait job`
+/// Returns the procedure for `wait job`.
 [[nodiscard]] std::unique_ptr<procedure> make_job_wait(const procedure_plan& plan);
 
 }  // namespace blixard::cli

@@ -1,8 +1,9 @@
-// `vm migrate`: says how the VM will move, has it move in that way, and looks at it until it has.
+// `vm migrate`: announces whether the migration will be live or cold, starts it as announced, and
+// polls until it ends.
 //
-//   what would happen? ─► tell the person ─► the command ─► vm show, ... ─► it is there, or stays
+//   query the plan ─► print it ─► send the command ─► poll `vm show` ─► report success or failure
 //
-// The cluster does the work: whoever stops waiting stops nothing.
+// The cluster performs the migration, so it continues if the client stops waiting.
 #include "runtime/cli/commands/vm/vm_migrate.hpp"
 
 #include <cstdint>
@@ -19,7 +20,8 @@ namespace {
 
 constexpr std::uint32_t live_moves_level = 2;
 
-/// Members of earlier releases would move it cold all the same.
+/// Returns true if the flags require a live migration. Nodes of earlier releases would ignore them
+/// and migrate cold.
 bool insists_on_live(const invocation& i) { return i.has("--live") || i.has("--verify"); }
 
 tl::expected<pb::VmMove, error> move_of(const invocation& i) {
@@ -32,7 +34,7 @@ tl::expected<pb::VmMove, error> move_of(const invocation& i) {
                              {"--cold", "--verify"},
                              {"--until-done", "--no-wait"}})
     if (i.has(a) && i.has(b))
-      return build::refuse(std::string{a} + " and " + b + " contradict each other");
+      return build::refuse(std::string{a} + " and " + b + " cannot be combined");
   pb::VmMove move;
   move.set_tenant(build::tenant_of(i));
   move.set_name(i.args[0]);
@@ -56,37 +58,37 @@ build::result propose_move(const pb::VmMove& move, const request_context& c) {
 }
 
 std::string plan_text(const pb::MovePlan& plan, const std::string& vm, const node_names& names) {
-  auto out = vm + " moves " + (plan.live() ? "live" : "cold") + " from node " +
+  auto out = "migrating " + vm + (plan.live() ? " live" : " cold") + " from node " +
              names.of(plan.from()) + " to node " + names.of(plan.to());
-  out += plan.live() ? ": its guest goes on"
-                     : ", so it is shut down and started there: " + printable(plan.reason());
+  out += plan.live() ? "" : " (shutdown and restart): " + printable(plan.reason());
   if (plan.disk_bytes() != 0)
     out += "; its disk (" + format_size(plan.disk_bytes()) + ") is copied first";
   if (plan.disk_bytes() != 0 && plan.why().code() == pb::Why::COLD_ONE_COPY)
-    out += ", and for that it is restarted here, too";
+    out += ", which requires an extra restart on the source node";
   return out;
 }
 
 std::string step_text(const pb::Vm& vm, const node_names& names) {
   if (const auto* copy = copy_on(vm, node_id{vm.move_to()}); copy != nullptr && !is_good(*copy))
-    return "copying its disk, " + std::to_string(copy->percent()) + " %";
+    return "copying the disk, " + std::to_string(copy->percent()) + " %";
   if (!vm.moving().live()) return "shutting down on node " + names.of(vm.node());
   const auto& sent = vm.moving().progress();
-  if (sent.total_bytes() == 0) return "sending its memory";
-  if (sent.left_bytes() == 0 && vm.moving().verify()) return "comparing its memory";
+  if (sent.total_bytes() == 0) return "sending memory";
+  if (sent.left_bytes() == 0 && vm.moving().verify()) return "comparing memory";
   auto out = "sent " + format_size(sent.sent_bytes()) + " of memory, " +
              format_size(sent.left_bytes()) + " left";
   if (sent.throttle_percent() != 0)
-    out += "; the guest is slowed down by " + std::to_string(sent.throttle_percent()) + " %";
+    out += "; the guest is throttled by " + std::to_string(sent.throttle_percent()) + " %";
   return out;
 }
 
 std::string downtime_text(const pb::Moved& moved) {
-  return "the guest stood still for " + std::to_string(moved.still_ms()) + " ms" +
-         (moved.verified() ? ", and its memory was equal on both nodes" : "");
+  return "downtime: " + std::to_string(moved.still_ms()) + " ms" +
+         (moved.verified() ? "; the memory was identical on both nodes" : "");
 }
 
-/// Nothing copies the disk of a VM that is stopped.
+/// Returns true if the VM stopped before the target had its disk. The disk of a stopped VM is not
+/// copied, so the migration cannot proceed.
 bool is_stuck(const pb::Vm& vm) {
   return vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED &&
          !is_ready_to_move(vm);
@@ -112,7 +114,7 @@ class moving final : public procedure {
     if (which == 0) return begin(std::move(got), now);
     if (which == 1 && (!got.ok() || !waits_ || got.answer->vm().move_to() == 0))
       return finish_with(std::move(got));
-    if (!got.ok()) {  // a leader may be on its way
+    if (!got.ok()) {  // a leader election may be in progress
       const auto code = got.failure.code;
       const bool is_final = code == errc::not_found || code == errc::permission_denied ||
                             code == errc::unauthenticated;
@@ -132,20 +134,21 @@ class moving final : public procedure {
 
   [[nodiscard]] std::string what_goes_on() const override {
     if (to_ == 0) return {};
-    return "the move continues: `" + about("vm show") + "` says how far it is, and `" +
+    return "the migration continues: `" + about("vm show") + "` shows its progress, and `" +
            about("vm migrate") + " --abort` cancels it";
   }
 
  private:
   static constexpr std::uint32_t look_every_ms = 100;
   static constexpr std::uint32_t one_look_ms = 5'000;
-  static constexpr int failures_max = 100;  // of looks, in a row
+  static constexpr int failures_max = 100;  // consecutive failed polls
 
   [[nodiscard]] std::string about(const char* command) const {
     return command_about(command, move_.tenant(), move_.name());
   }
 
-  /// Without a plan the command itself says what is wrong, or is one of an earlier release.
+  /// Sends the command. It is sent even if there is no plan: the command then reports the error
+  /// itself, or runs on a cluster of an earlier release.
   task::step begin(command_result planned, task_clock now) {
     const bool has_plan = planned.ok() && planned.answer->has_move_plan();
     if (!has_plan && insists_on_live(inv_))
@@ -157,7 +160,7 @@ class moving final : public procedure {
       const auto& plan = planned.answer->move_plan();
       note = plan_text(plan, move_.name(), inv_.names());
       waits_ = !inv_.has("--no-wait");
-      // What was said holds.
+      // Bind the command to the plan that was announced.
       move_.set_to(plan.to());
       move_.clear_anywhere();
       move_.set_only_live(plan.live());
@@ -172,40 +175,43 @@ class moving final : public procedure {
 
   task::step look_at(command_result got, task_clock now) {
     const auto& vm = got.answer->vm();
-    if (id_ == 0) return finish_with(std::move(got));  // moves have no numbers below level 2
+    // Below feature level 2, migrations have no id.
+    if (id_ == 0) return finish_with(std::move(got));
     if (vm.move().index() == id_ && is_stuck(vm))
       return finish_with(make_error(
           errc::invalid_state,
-          move_.name() + " was stopped before its disk was on node " + inv_.names().of(to_),
-          "`" + about("vm start") + "`, then move it again: a copy is made while it runs"));
+          move_.name() + " was stopped before its disk was copied to node " + inv_.names().of(to_),
+          "run `" + about("vm start") +
+              "` and migrate again: the disk is copied only while the VM runs"));
     if (vm.move().index() == id_ || vm.arrival().moved().index() == id_)
-      return wait(now, move_.name() + " moves " + move_text(vm, inv_.names()));
+      return wait(now, "migrating " + move_.name() + " " + move_text(vm, inv_.names()));
     const auto& moved = vm.moved();
     if (moved.index() != id_) {
       if (vm.node() == to_) return finish_with(std::move(got));
       const auto last = vm.events().empty() ? std::string{} : vm.events().rbegin()->text();
-      return finish_with(make_error(
-          errc::cancelled,
-          move_.name() + " has not moved to node " + inv_.names().of(to_) + ": " + printable(last),
-          "`" + about("vm show") + "` has its history"));
+      return finish_with(make_error(errc::cancelled,
+                                    move_.name() + " did not migrate to node " +
+                                        inv_.names().of(to_) + ": " + printable(last),
+                                    "`" + about("vm show") + "` shows the VM's history"));
     }
     if (moved.outcome() == pb::Moved::FAILED)
       return finish_with(
           make_error(errc::conflict,
                      move_.name() + " stays on node " + inv_.names().of(moved.from()) + ": " +
                          printable(moved.reason()),
-                     "`" + about("vm migrate") + " --cold` shuts it down and moves it"));
+                     "`" + about("vm migrate") + " --cold` shuts down the VM and migrates it"));
     if (moved.outcome() != pb::Moved::ARRIVED)
       return finish_with(make_error(
-          errc::conflict, move_.name() + " has moved, but its memory was lost: it starts anew",
-          "`" + about("vm show") + "` has its history"));
+          errc::conflict, move_.name() + " was migrated, but lost its memory and is restarting",
+          "`" + about("vm show") + "` shows the VM's history"));
     auto note = downtime_text(moved);
     auto step = finish_with(std::move(got));
     step.note = std::move(note);
     return step;
   }
 
-  /// It takes as long as disk and memory are large: only --timeout ends the wait.
+  /// Waits for the next poll. A migration takes longer with larger disks and memory, so only an
+  /// explicit --timeout ends the wait.
   [[nodiscard]] task::step wait(task_clock now, std::string progress) const {
     if (inv_.has("--timeout") && until_.passed(now))
       return finish_with(make_error(errc::timeout, "timed out", what_goes_on()));
@@ -219,19 +225,19 @@ class moving final : public procedure {
   deadline until_;
   pb::VmMove move_;
   bool waits_ = false;
-  std::uint64_t id_ = 0;  // pb::Begun.index
-  std::uint64_t to_ = 0;  // 0: the command has not been answered
+  std::uint64_t id_ = 0;  // the migration's id (pb::Begun.index)
+  std::uint64_t to_ = 0;  // target node; 0 until the command is answered
   int failures_ = 0;
 };
 
 }  // namespace
 
-build::result build::vm_move(const invocation& i, const request_context& c) {
+build::result build::vm_migrate(const invocation& i, const request_context& c) {
   return move_of(i).and_then([&](const pb::VmMove& move) { return propose_move(move, c); });
 }
 
-/// Without these flags it is one command, with the answer and the exit code that scripts know. On a
-/// terminal as_run_for() adds --until-done.
+/// Without --until-done or --no-wait, `vm migrate` is a single request, with the reply and exit
+/// code that scripts expect. On a terminal, as_run_for() adds --until-done.
 std::unique_ptr<procedure> make_move(const procedure_plan& plan) {
   const auto& inv = plan.inv;
   const bool is_read = plan.who == caller::person && inv.value("-o") != "json";
@@ -243,14 +249,15 @@ std::unique_ptr<procedure> make_move(const procedure_plan& plan) {
 std::string move_text(const pb::Vm& vm, const node_names& names) {
   if (vm.move_to() == 0)
     return vm.has_arrival()
-               ? "live to node " + names.of(vm.node()) + ": its guest is about to go on"
+               ? "live to node " + names.of(vm.node()) + ": the guest is about to resume"
                : std::string{};
   const auto& how = vm.moving();
   auto out = std::string{how.live() ? "live" : "cold"} + " to node " + names.of(vm.move_to()) +
              ": " + step_text(vm, names);
   if (how.reason().empty()) return out;
   return out + " (" +
-         (how.live() ? "try " + std::to_string(how.failures() + 1) + ", after: " : "") +
+         (how.live() ? "attempt " + std::to_string(how.failures() + 1) + "; previous failure: "
+                     : "") +
          printable(how.reason()) + ")";
 }
 
@@ -258,10 +265,9 @@ std::string last_move_text(const pb::Vm& vm, const node_names& names) {
   if (!vm.has_moved()) return {};
   const auto& moved = vm.moved();
   const auto out = "from node " + names.of(moved.from()) + " to node " + names.of(moved.to()) +
-                   ", " + format_utc(moved.time_ms()) + ": ";
+                   ", " + format_utc(moved.time_ms()) + "; ";
   if (moved.outcome() == pb::Moved::FAILED) return out + "failed: " + printable(moved.reason());
-  if (moved.outcome() != pb::Moved::ARRIVED)
-    return out + "its memory was lost, and it started anew";
+  if (moved.outcome() != pb::Moved::ARRIVED) return out + "the VM lost its memory and restarted";
   return out + downtime_text(moved);
 }
 

@@ -1,4 +1,4 @@
-// `vm migrate`, and how moves look in `vm show`.
+// `vm migrate`, and the formatting of migrations in `vm show`.
 #pragma once
 
 #include <array>
@@ -18,27 +18,33 @@ namespace blixard::cli {
 inline constexpr std::array move_flags{
     flag_spec{.name = "--to",
               .value = "NODE",
-              .help = "the new node [the best other one]",
+              .help = "target node [the best other node]",
               .kind = completes::node},
-    flag_spec{.name = "--cold",
-              .help = "shut it down and start it there, even if it could go live"},
-    flag_spec{.name = "--live", .help = "refuse if it would have to be shut down"},
-    flag_spec{.name = "--verify", .help = "live, and compare its memory on both nodes first"},
-    flag_spec{.name = "--abort", .help = "cancel the move, if the VM has not left yet"},
-    flag_spec{.name = "--until-done", .help = "wait until it has moved, as on a terminal"},
-    flag_spec{.name = "--no-wait", .help = "only begin it: `vm show` says how far it is"},
+    flag_spec{
+        .name = "--cold",
+        .help = "shut down the VM and start it on the target, even if live migration is possible"},
+    flag_spec{.name = "--live", .help = "fail if live migration is not possible"},
+    flag_spec{
+        .name = "--verify",
+        .help = "migrate live, and compare the memory on both nodes before the guest resumes"},
+    flag_spec{.name = "--abort",
+              .help = "cancel the migration, if the VM is still on the source node"},
+    flag_spec{.name = "--until-done",
+              .help = "wait for the migration to finish; this is the default on a terminal"},
+    flag_spec{.name = "--no-wait",
+              .help = "start the migration and return; `vm show` reports its progress"},
     tenant};
 
 namespace build {
-[[nodiscard]] result vm_move(const invocation& i, const request_context& c);
+[[nodiscard]] result vm_migrate(const invocation& i, const request_context& c);
 }
 
 [[nodiscard]] std::unique_ptr<procedure> make_move(const procedure_plan& plan);
 
-// Empty: there is none.
-/// "live to node 2: sent 120 MiB, 72 MiB left"
+// These functions return an empty string or null if there is no such migration.
+/// Describes the migration in progress, such as "live to node 2: sent 120M of memory, 72M left".
 [[nodiscard]] std::string move_text(const pb::Vm& vm, const node_names& names);
-/// Of the last live one.
+/// Describes the last live migration.
 [[nodiscard]] std::string last_move_text(const pb::Vm& vm, const node_names& names);
 
 [[nodiscard]] json move_json(const pb::Vm& vm);

@@ -12,7 +12,7 @@ namespace {
 
 using namespace build;
 
-/// "53/udp" is 53, by UDP; without a word it is TCP.
+/// Removes a "/udp" or "/tcp" suffix from `text`, and returns true for UDP. The default is TCP.
 bool take_protocol(std::string_view& text) {
   const bool udp = text.ends_with("/udp");
   if (udp || text.ends_with("/tcp")) text = text.substr(0, text.find('/'));
@@ -46,8 +46,8 @@ checked build::add_networks(const invocation& i, pb::VmSpec& spec) {
   const auto addresses = i.values("--ip");
   const bool any = !networks.empty() || !addresses.empty() || i.has("--publish");
   if (any && spec.backend() == pb::BACKEND_PROCESS)
-    return refuse("--network, --ip and --publish are for the qemu backend",
-                  "a process has the network of its host");
+    return refuse("--network, --ip and --publish require the qemu backend",
+                  "a process uses its host's network");
   if (!networks.empty()) spec.clear_nics();
   for (const auto& name : networks) spec.add_nics()->set_network(name);
   if (spec.nics().empty() && !addresses.empty()) spec.add_nics();
@@ -66,10 +66,10 @@ checked build::add_networks(const invocation& i, pb::VmSpec& spec) {
 checked build::add_identity(const invocation& i, pb::VmSpec& spec) {
   const auto macs = i.values("--mac");
   if ((!macs.empty() || i.has("--uuid")) && spec.backend() == pb::BACKEND_PROCESS)
-    return refuse("--mac and --uuid are for the qemu backend", "a process has no machine");
+    return refuse("--mac and --uuid require the qemu backend", "a process has no virtual hardware");
   if (spec.nics().empty() && !macs.empty()) spec.add_nics();
   if (macs.size() > static_cast<std::size_t>(spec.nics_size()))
-    return refuse("--mac is given more often than --network", "a VM has one card on each network");
+    return refuse("--mac is given more often than --network", "a VM has one NIC on each network");
   for (std::size_t n = 0; n < macs.size(); ++n) {
     const auto mac = mac_in(macs[n]);
     if (const auto why = why_no_mac(mac); !why.empty())
@@ -80,7 +80,7 @@ checked build::add_identity(const invocation& i, pb::VmSpec& spec) {
   if (const auto text = i.value("--uuid")) {
     spec.set_uuid(uuid_in(*text));
     if (!is_machine_uuid(spec.uuid()))
-      return refuse("--uuid: " + build::quoted(*text) + " is not the UUID of a machine",
+      return refuse("--uuid: " + build::quoted(*text) + " is not a valid machine UUID",
                     "such as 4c4c4544-0042-3510-8054-b7c04f4e3432");
   }
   return {};
@@ -103,7 +103,7 @@ checked build::fill_unpublished(const invocation& i, pb::VmSpec& gone) {
 
 checked build::fill_reach(const invocation& i, pb::VmReach& query) {
   auto given = *i.value("--reach");
-  for (char& c : given)  // names are the same in capitals
+  for (char& c : given)  // names are case-insensitive
     if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
   std::string_view text = given;
   query.set_tenant(tenant_of(i));
@@ -114,7 +114,8 @@ checked build::fill_reach(const invocation& i, pb::VmReach& query) {
   }
   if (const auto colon = text.find(':'); colon != std::string_view::npos) {
     const auto port = parse_unsigned(text.substr(colon + 1), 65535);
-    if (!port || *port == 0) return refuse("--reach: " + build::quoted(text) + " has no port");
+    if (!port || *port == 0)
+      return refuse("--reach: " + build::quoted(text) + " has no valid port");
     query.set_port(static_cast<std::uint32_t>(*port));
     text = text.substr(0, colon);
   } else {
@@ -125,13 +126,13 @@ checked build::fill_reach(const invocation& i, pb::VmReach& query) {
     text.remove_prefix(slash + 1);
   }
   if (!is_dns_label(text))
-    return refuse("--reach: " + build::quoted(text) + " is not a VM", "such as db:5432");
+    return refuse("--reach: " + build::quoted(text) + " is not a valid VM name", "such as db:5432");
   query.set_to(std::string{text});
   return {};
 }
 
-bool has_links(const pb::Vm& vm) {
-  // A backend is set by the first report of a node.
+bool guest_has_nics(const pb::Vm& vm) {
+  // The backend is set when a node first reports on the VM.
   return !vm.nics().empty() && vm.backend() != pb::BACKEND_AUTO &&
          vm.missing_addresses() != pb::MISSING_ALL;
 }
@@ -139,21 +140,22 @@ bool has_links(const pb::Vm& vm) {
 std::string addresses_text(const pb::Vm& vm) {
   std::string out;
   for (const auto& nic : vm.nics()) {
-    out += (out.empty() ? "" : ", ") + (nic.address().empty() ? "by the LAN" : nic.address());
+    out +=
+        (out.empty() ? "" : ", ") + (nic.address().empty() ? "assigned by the LAN" : nic.address());
     if (nic.network() != "default") out += " (" + nic.network() + ")";
   }
   return out;
 }
 
 std::string address_line(const pb::Vm& vm) {
-  if (vm.nics().empty() || has_links(vm)) return addresses_text(vm);
-  if (vm.missing_addresses() != pb::MISSING_ALL) return addresses_text(vm) + ", reserved for it";
-  return "none: it gets its network cards when it boots on a node with a network";
+  if (vm.nics().empty() || guest_has_nics(vm)) return addresses_text(vm);
+  if (vm.missing_addresses() != pb::MISSING_ALL) return addresses_text(vm) + " (reserved)";
+  return "none: the VM gets its NICs when it boots on a node with VM networking";
 }
 
 std::string addresses6_text(const pb::Vm& vm) {
   std::string out;
-  if (!has_links(vm) || vm.missing_addresses() != pb::MISSING_NONE) return out;
+  if (!guest_has_nics(vm) || vm.missing_addresses() != pb::MISSING_NONE) return out;
   for (const auto& nic : vm.nics())
     if (!nic.address6().empty()) out += (out.empty() ? "" : ", ") + nic.address6();
   return out;
@@ -180,13 +182,14 @@ std::string published_text(const pb::VmSpec& spec) {
 json nics_json(const pb::Vm& vm) {
   json out = json::array();
   for (const auto& nic : vm.nics())
-    out.push_back({{"network", nic.network()},
-                   {"address", nic.address()},
-                   {"address6", nic.address6()},
-                   {"mac", hex_of(nic.mac(), ":")},
-                   {"has_address", has_links(vm) && !nic.address().empty()},
-                   {"has_address6", has_links(vm) && vm.missing_addresses() == pb::MISSING_NONE &&
-                                        !nic.address6().empty()}});
+    out.push_back(
+        {{"network", nic.network()},
+         {"address", nic.address()},
+         {"address6", nic.address6()},
+         {"mac", hex_of(nic.mac(), ":")},
+         {"has_address", guest_has_nics(vm) && !nic.address().empty()},
+         {"has_address6", guest_has_nics(vm) && vm.missing_addresses() == pb::MISSING_NONE &&
+                              !nic.address6().empty()}});
   return out;
 }
 

@@ -1,4 +1,5 @@
-// The networks of a VM: what `vm create` takes, and how a VM shows what it has (INTERNAL).
+// The network flags of `vm create`, `vm set` and `vm explain`, and the formatting of a VM's
+// addresses and published ports (internal to the CLI).
 #pragma once
 
 #include <string>
@@ -12,50 +13,53 @@ namespace blixard::cli {
 inline constexpr flag_spec on_network{
     .name = "--network",
     .value = "NET",
-    .help = "network of the VM, or bridge:LINK of the hosts [default]",
+    .help = "network for each NIC of the VM, or bridge:NAME for a bridge on the hosts [default]",
     .kind = completes::name,
     .repeated = true};
-inline constexpr flag_spec with_address{.name = "--ip",
-                                        .value = "ADDRESS",
-                                        .help = "its address on that network [the next free one]",
-                                        .repeated = true};
-inline constexpr flag_spec with_mac{.name = "--mac",
-                                    .value = "ADDRESS",
-                                    .help = "its MAC address on that network [one of the cluster]",
-                                    .repeated = true};
+inline constexpr flag_spec with_address{
+    .name = "--ip",
+    .value = "ADDRESS",
+    .help = "IPv4 address, one for each --network in order [the next free address]",
+    .repeated = true};
+inline constexpr flag_spec with_mac{
+    .name = "--mac",
+    .value = "ADDRESS",
+    .help = "MAC address, one for each --network in order [generated]",
+    .repeated = true};
 inline constexpr flag_spec with_uuid{
-    .name = "--uuid",
-    .value = "UUID",
-    .help = "the machine's UUID, as its guest sees it [a new one]"};
+    .name = "--uuid", .value = "UUID", .help = "machine UUID that the guest sees [generated]"};
 inline constexpr flag_spec publish{
     .name = "--publish",
     .value = "HOST:GUEST",
-    .help = "make a port of the VM reachable on every node; add /udp for UDP",
+    .help = "forward a port on every host in the cluster to a guest port; add /udp for UDP",
     .repeated = true};
 
-/// --network, --ip and --publish.
-inline constexpr flag_spec reach{.name = "--reach",
-                                 .value = "VM:PORT",
-                                 .help = "say why it does not reach that VM; also TENANT/VM:PORT"};
+/// A flag of `vm explain`.
+inline constexpr flag_spec reach{
+    .name = "--reach",
+    .value = "VM:PORT",
+    .help = "explain whether the VM can connect to this port of another VM; also TENANT/VM:PORT"};
 
 namespace build {
+/// Parses --network, --ip and --publish.
 [[nodiscard]] checked add_networks(const invocation& i, pb::VmSpec& spec);
-/// --mac, in the order of the networks, and --uuid.
+/// Parses --mac, whose values follow the order of the networks, and --uuid.
 [[nodiscard]] checked add_identity(const invocation& i, pb::VmSpec& spec);
-/// --no-publish: the ports, by their number on the nodes.
+/// Parses --no-publish, and adds the host ports that it names to `removed`.
 [[nodiscard]] checked fill_unpublished(const invocation& i, pb::VmSpec& gone);
-/// What --reach asks.
+/// Parses --reach into a reachability query.
 [[nodiscard]] checked fill_reach(const invocation& i, pb::VmReach& query);
 }  // namespace build
 
-/// "10.77.0.5", or "10.77.0.5, 10.88.0.5 (shop)".
+/// Returns text such as "10.77.0.5" or "10.77.0.5, 10.88.0.5 (shop)".
 [[nodiscard]] std::string addresses_text(const pb::Vm& vm);
-/// For `vm show`: its addresses, or why its guest does not have them.
+/// Returns the address line of `vm show`: the VM's addresses, or why the guest does not have them
+/// yet.
 [[nodiscard]] std::string address_line(const pb::Vm& vm);
-/// Whether the guest has the network cards that these addresses belong to.
-[[nodiscard]] bool has_links(const pb::Vm& vm);
+/// Returns true if the guest has the NICs to which the VM's addresses belong.
+[[nodiscard]] bool guest_has_nics(const pb::Vm& vm);
 [[nodiscard]] std::string addresses6_text(const pb::Vm& vm);
-/// Of all its cards, where one was given; else empty.
+/// Lists the MAC addresses of all NICs if the user chose at least one of them. Otherwise empty.
 [[nodiscard]] std::string given_macs_text(const pb::Vm& vm);
 [[nodiscard]] std::string published_text(const pb::VmSpec& spec);
 [[nodiscard]] json nics_json(const pb::Vm& vm);

@@ -1,10 +1,10 @@
-// `vm set`: what is given becomes the VM's; and what its node makes of that while it runs is waited
-// for, for a moment, so that the answer says what is left for its next start.
+// `vm set`: changes the given settings. The client then waits briefly for the node to apply the
+// changes to the running VM, so that the output can list those that remain for the next start.
 //
-//   [vm show] ─► [cluster status] ─► vm set ─► [what does its node make of it?] ─► [disk set]
+//   [vm show] ─► [cluster status] ─► vm set ─► [poll until the node has applied it] ─► [disk set]
 //
-// Members of an earlier release would leave out what they do not know, without a word: so the
-// cluster's level is asked first where that matters.
+// Nodes of earlier releases would silently ignore settings that they do not support, so the client
+// first checks the cluster's feature level if any such flag is given.
 #include <algorithm>
 #include <array>
 
@@ -24,14 +24,15 @@ using namespace build;
 
 constexpr std::uint32_t change_poll_ms = 200;
 constexpr std::uint32_t looks_max = 15;
-constexpr std::uint32_t changes_all = 2;  // level of the cluster from which on a VM can have these
-/// What members of every level change.
+// The feature level from which `vm set` supports all of its flags.
+constexpr std::uint32_t changes_all = 2;
+/// The flags that every feature level supports.
 constexpr std::array<std::string_view, 15> of_every_level{
     "--vcpus",   "--memory",       "--disk",     "--port",    "--no-ports",
     "--label",   "--no-labels",    "--priority", "--restart", "--restarts",
     "--backoff", "--stop-timeout", "--tenant",   "--timeout", "-o"};
 
-/// What a flag gives anew, by number in its message.
+/// A flag, and the number of a Protobuf field that the flag replaces.
 struct given {
   std::string_view flag;
   int field;
@@ -70,7 +71,8 @@ constexpr std::array placement_fields{
     given{"--no-spread", pb::Placement::kSpreadFieldNumber},
     given{"--max-per-node", pb::Placement::kMaxPerNodeFieldNumber},
     given{"--soft", pb::Placement::kSoftFieldNumber}};
-// User data takes the place of what is said of the user, and the other way round.
+// --user-data clears the user and password settings, and --user and --password-hash clear the user
+// data.
 constexpr std::array first_boot_fields{
     given{"--hostname", pb::FirstBoot::kHostnameFieldNumber},
     given{"--ssh-key", pb::FirstBoot::kSshKeysFieldNumber},
@@ -93,13 +95,13 @@ void name_fields(const invocation& i, const Rows& rows,
   }
 }
 
-/// What goes, by its key.
+/// Collects the entries to remove, identified by their keys.
 checked fill_without(const invocation& i, pb::VmSpec& gone) {
   for (const auto& key : i.values("--no-label")) gone.add_labels()->set_key(key);
   for (const auto& key : i.values("--no-env")) gone.mutable_process()->add_env()->set_key(key);
   for (const auto& key : i.values("--no-require"))
     gone.mutable_placement()->add_constraints()->set_key(key);
-  // An empty one is none. Whichever the VM has goes.
+  // An empty value removes the setting. The placeholder "any" removes whatever value the VM has.
   if (i.value("--kernel") == "") gone.mutable_qemu()->set_kernel("any");
   if (i.value("--append") == "") gone.mutable_qemu()->set_append("any");
   for (const auto& text : i.values("--no-port")) {
@@ -110,18 +112,18 @@ checked fill_without(const invocation& i, pb::VmSpec& gone) {
   return fill_unpublished(i, gone);
 }
 
-/// What is given; a field that is named beside that is given anew
-/// (runtime/state/rules/vm/vm_changes.cpp).
+/// Builds the change request. It holds the given values, and the numbers of the fields that are
+/// replaced rather than merged (runtime/state/rules/vm/vm_changes.cpp).
 tl::expected<pb::VmSet, error> set_of(const invocation& i) {
   pb::VmSet set;
   auto& spec = *set.mutable_spec();
   const auto ok = check_vm(i)
-                      .and_then([&] { return fill_spec(i, spec, spec_of::change); })
+                      .and_then([&] { return fill_spec(i, spec, spec_kind::change); })
                       .and_then([&] { return fill_first_boot(i, spec); })
                       .and_then([&] { return name_devices(i, set); })
                       .and_then([&] { return fill_without(i, *set.mutable_without()); });
   if (!ok) return tl::unexpected(ok.error());
-  // What was asked of these labels before goes.
+  // Remove the previous constraints on the labels that --require names.
   for (const auto& c : spec.placement().constraints())
     set.mutable_without()->mutable_placement()->add_constraints()->set_key(c.key());
   if (set.without().ByteSizeLong() == 0) set.clear_without();
@@ -131,7 +133,7 @@ tl::expected<pb::VmSet, error> set_of(const invocation& i) {
   set.set_renew_keys(i.has("--renew-keys"));
   set.set_reset_variables(i.has("--reset-variables"));
   spec.clear_backend();
-  spec.clear_disk_bytes();  // a disk grows by a command of its own
+  spec.clear_disk_bytes();  // the disk is enlarged by a separate `disk set` command
   set.set_name(i.args[0]);
   set.set_tenant(tenant_of(i));
   return set;
@@ -143,7 +145,7 @@ bool says_something(const pb::VmSet& set) {
          !set.first_boot().empty();
 }
 
-/// Its node has not said yet what it can change while the VM runs.
+/// Returns true if the node has not yet reported which changes it could apply to the running VM.
 bool is_being_taken(const pb::Vm& vm) {
   const bool runs = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
   return runs && vm.has_runs_as() && !vm.outgrown() && vm.taken_index() < vm.set_index();
@@ -176,7 +178,7 @@ class vm_setting final : public procedure {
         if (!got.ok()) return finish_with(std::move(got));
         return look(std::move(got), now);
       case work::look:
-        if (!got.ok()) return end(now);  // that was done
+        if (!got.ok()) return end(now);  // only the poll failed; the change was made
         return look(std::move(got), now);
       case work::grow:
         if (!got.ok()) return finish_with(std::move(got));
@@ -204,8 +206,8 @@ class vm_setting final : public procedure {
 
   [[nodiscard]] error no_disk() const {
     return make_error(errc::invalid_state,
-                      "VM '" + inv_.args[0] + "' has no disk of its own that could grow",
-                      "it can get another disk: see `help disk attach`");
+                      "VM '" + inv_.args[0] + "' has no system disk to enlarge",
+                      "you can attach a disk instead: see `help disk attach`");
   }
 
   task::step begin(task_clock now) {
@@ -225,7 +227,8 @@ class vm_setting final : public procedure {
     return send_one(inv_.spec->build(inv_, context(now)));
   }
 
-  /// Until its node has said what it can change while the VM runs.
+  /// Polls until the node has reported which changes it could apply to the running VM, or the poll
+  /// limit is reached.
   task::step look(command_result got, task_clock now) {
     set_ = std::move(got);
     if (!is_being_taken(set_.answer->vm()) || ++looks_ > looks_max) return end(now);
@@ -239,11 +242,11 @@ class vm_setting final : public procedure {
     pb::Command command;
     auto& disk = *command.mutable_disk_set();
     disk.set_tenant(tenant_of(inv_));
-    disk.set_name(inv_.args[0]);  // a VM's own disk goes by its name
+    disk.set_name(inv_.args[0]);  // a VM's system disk has the VM's name
     disk.set_bytes(bytes.value_or(0));
     doing_ = work::grow;
     auto c = context(now);
-    if (set_.answer) c.client.clear();  // that operation was the change of the VM
+    if (set_.answer) c.client.clear();  // the change to the VM has already used the operation id
     return send_one(propose(frame_kind::command, command, c));
   }
 
@@ -270,7 +273,8 @@ result build::vm_set(const invocation& i, const request_context& c) {
   const auto set = set_of(i);
   if (!set) return tl::unexpected(set.error());
   if (!says_something(*set) && !i.has("--disk"))
-    return refuse("vm set needs something to set", "such as --memory 2G; see help vm set");
+    return refuse("vm set needs at least one setting to change",
+                  "such as --memory 2G; see `help vm set`");
   pb::Command command;
   *command.mutable_vm_set() = *set;
   return propose(frame_kind::command, command, c);

@@ -1,4 +1,5 @@
-// A VM as people and programs see it.
+// Formats VMs as text and JSON, for `vm show`, `vm list` and the one-line output of other `vm`
+// commands.
 #include <algorithm>
 #include <array>
 
@@ -41,11 +42,12 @@ std::string backend_text(const pb::Vm& vm) {
   return vm.accelerator().empty() ? out : out + " (" + vm.accelerator() + ")";
 }
 
-/// Who gave the VM up matters less than why.
+/// Returns the text of the REASON column. If a node gave up on the VM, only the cause is shown, to
+/// save space.
 std::string_view reason_in_a_list(const pb::Vm& vm) {
   const std::string_view reason = vm.reason();
   if (reason.empty()) return vm.health_reason();
-  // Levels 0 and 1 say it in words only.
+  // Feature levels 0 and 1 have no reason code, so the text is matched instead.
   const bool was_given_up = vm.has_why() ? vm.why().code() == pb::Why::NODE_GAVE_UP
                                          : reason.starts_with("node ") &&
                                                reason.find(" gave it up: ") != std::string::npos;
@@ -53,23 +55,22 @@ std::string_view reason_in_a_list(const pb::Vm& vm) {
   return cause == std::string_view::npos ? reason : reason.substr(cause + 2);
 }
 
-/// A list of VMs whose rows have one line each: columns that say nothing are left out, and others
-/// give way to the reasons why VMs do not run. `vm show` has all of it.
+/// The table of `vm list`, with one line per VM. Empty columns are omitted. If the terminal is too
+/// narrow, further columns are dropped to leave space for REASON. `vm show` has the full details.
 class vm_rows {
  public:
   vm_rows(const std::vector<const pb::Vm*>& vms, const node_names& names) {
     for (const auto* vm : vms) {
       const auto failures = vm->restarts() + vm->crashes();
-      rows_.push_back(
-          {shown_name(vm->spec()), shown_phase(*vm),
-           dash_if(vm->health() == pb::HEALTH_UNKNOWN, std::string{health_name(vm->health())}),
-           dash_if(vm->node() == 0, names.of(vm->node())),
-           dash_if(!has_links(*vm), addresses_text(*vm)), backend_text(*vm),
-           std::to_string(vm->spec().vcpus()), format_size(vm->spec().memory_bytes()),
-           std::to_string(failures), dash_if(!vm->has_lifetime(), job_cell(*vm)),
-           printable(reason_in_a_list(*vm))});
+      rows_.push_back({shown_name(vm->spec()), shown_phase(*vm),
+                       dash_if(vm->health() == pb::HEALTH_UNKNOWN, health_label(vm->health())),
+                       dash_if(vm->node() == 0, names.of(vm->node())),
+                       dash_if(!guest_has_nics(*vm), addresses_text(*vm)), backend_text(*vm),
+                       std::to_string(vm->spec().vcpus()), format_size(vm->spec().memory_bytes()),
+                       std::to_string(failures), dash_if(!vm->has_lifetime(), job_cell(*vm)),
+                       printable(reason_in_a_list(*vm))});
       some_restarted_ = some_restarted_ || failures != 0;
-      some_address_ = some_address_ || has_links(*vm);
+      some_address_ = some_address_ || guest_has_nics(*vm);
       some_reason_ = some_reason_ || !reason_in_a_list(*vm).empty();
       some_check_ = some_check_ || has_health_check(vm->spec());
       some_job_ = some_job_ || vm->has_lifetime();
@@ -117,10 +118,10 @@ class vm_rows {
     reason
   };
   static constexpr std::array<std::string_view, 11> titles{
-      "NAME",   "PHASE",   "HEALTH",    ">NODE", "ADDRESS", "BACKEND",
-      ">VCPUS", ">MEMORY", ">RESTARTS", "GOES",  "REASON"};
+      "NAME",   "PHASE",   "HEALTH",    ">NODE",   "ADDRESS", "BACKEND",
+      ">VCPUS", ">MEMORY", ">RESTARTS", "EXPIRES", "REASON"};
 
-  /// Of a row with these columns.
+  /// Returns the width of a row that has these columns.
   [[nodiscard]] std::size_t width(const std::vector<std::size_t>& columns) const {
     std::size_t out = 0;
     for (const auto i : columns) {
@@ -143,31 +144,31 @@ std::string quoted_command(std::string_view command, const pb::VmSpec& vm) {
   return "'" + command_about(command, vm.tenant(), vm.name()) + "'";
 }
 
-/// Says in one line why a VM is not what was asked for.
+/// Explains in one line why the VM is not running or not healthy. Empty if there is no such reason.
 std::string why_text(const pb::Vm& vm) {
   if (!vm.reason().empty()) return vm.reason();
   if (!vm.health_reason().empty()) return vm.health_reason();
   if (vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_PENDING)
-    return "no node has room for it yet";
+    return "no node has enough free capacity yet";
   if (is_suspended(vm))
-    return "its memory is saved; " + quoted_command("vm resume", vm.spec()) + " resumes it";
+    return "suspended on request; " + quoted_command("vm resume", vm.spec()) + " resumes the VM";
   if (vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED)
-    return "it was told to stop; " + quoted_command("vm start", vm.spec()) + " starts it";
+    return "stopped on request; " + quoted_command("vm start", vm.spec()) + " starts the VM";
   if (vm.desired() == pb::DESIRED_PAUSED && vm.phase() == pb::PHASE_PAUSED)
-    return "it was told to pause; " + quoted_command("vm resume", vm.spec()) + " resumes it";
+    return "paused on request; " + quoted_command("vm resume", vm.spec()) + " resumes the VM";
   return {};
 }
 
 std::string restart_text(const pb::RestartPolicy& p) {
   if (p.when() == pb::RESTART_NEVER) return "never";
-  const std::string when = p.when() == pb::RESTART_ALWAYS ? "always" : "when it failed";
+  const std::string when = p.when() == pb::RESTART_ALWAYS ? "always" : "on failure";
   if (p.max_restarts() == 0) return when + ", on another node";
-  return when + ", " + std::to_string(p.max_restarts()) + " times; after " +
-         std::to_string(p.backoff_seconds()) + " s, then x2 up to " +
+  return when + ", " + std::to_string(p.max_restarts()) + " times; delay " +
+         std::to_string(p.backoff_seconds()) + " s, doubling up to " +
          std::to_string(p.backoff_max_seconds()) + " s";
 }
 
-/// What happened to it, oldest first: why it is where it is, and why it restarted.
+/// Formats the VM's recent events, oldest first. They explain its placement and its restarts.
 std::string history_text(const google::protobuf::RepeatedPtrField<pb::VmEvent>& events) {
   if (events.empty()) return {};
   std::string out = "history:\n";
@@ -184,7 +185,7 @@ void add_image_rows(const pb::VmSpec& spec, text_fields& f) {
     f.add("initrd", spec.qemu().initrd());
     f.add("append", spec.qemu().append());
     f.add("disk image", spec.qemu().disk_image());
-    for (const auto& file : spec.qemu().backing_images()) f.add("based on", file);
+    for (const auto& file : spec.qemu().backing_images()) f.add("backing image", file);
   }
   std::string command;
   for (const auto& word : spec.process().argv())
@@ -204,7 +205,7 @@ std::string ports_text(const google::protobuf::RepeatedPtrField<pb::PortForward>
   return out;
 }
 
-/// What was asked for beyond "any node will do".
+/// Adds the placement settings that differ from the defaults.
 void add_placement(const pb::VmSpec& spec, const node_names& names, text_fields& f) {
   const auto& p = spec.placement();
   f.add("pinned to", p.node() == 0 ? "" : "node " + names.of(p.node()));
@@ -215,7 +216,7 @@ void add_placement(const pb::VmSpec& spec, const node_names& names, text_fields&
   f.add("requires", requires_text);
   if (const auto most = max_per_node_of(p); most != 0)
     f.add("anti-affinity", p.anti_affinity_group() + ", at most " + std::to_string(most) +
-                               " on a node" + (p.soft() ? ", if possible" : ""));
+                               " per node" + (p.soft() ? ", if possible" : ""));
   f.add("spread by", p.spread());
   std::string after_text;
   for (const auto& name : spec.after()) after_text += (after_text.empty() ? "" : ", ") + name;
@@ -226,20 +227,21 @@ void add_placement(const pb::VmSpec& spec, const node_names& names, text_fields&
   f.add("preempted", spec.not_preemptible() ? "never" : "");
 }
 
-/// Those that it gets or gives away while it runs, and why that has not happened; empty: none.
+/// Lists the disks that are being attached to or detached from the running VM, and why that is
+/// delayed. Empty if there are none.
 std::string disks_to_come(const pb::Vm& vm) {
   std::string out;
   const auto add = [&](const char* what, const std::string& disk) {
     out += (out.empty() ? "" : ", ") + std::string{what} + " " + disk;
   };
-  for (const auto& name : vm.joining()) add("gets", name);
+  for (const auto& name : vm.joining()) add("attaching", name);
   for (const auto& d : vm.disks())
-    if (d.leaving()) add("gives away", d.name());
+    if (d.leaving()) add("detaching", d.name());
   if (!vm.disks_reason().empty()) out += (out.empty() ? "" : ": ") + printable(vm.disks_reason());
   return out;
 }
 
-/// One line per disk: which, how large, and where it is.
+/// Adds one line per disk, with its id, size, format and replicas.
 void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
   for (const auto& d : vm.disks()) {
     if (is_firmware(d)) continue;
@@ -251,27 +253,29 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
               (d.format().empty() ? "" : ", " + d.format()) +
               (nodes.empty() ? ", not used yet" : "," + nodes));
   }
-  f.add("next disks", disks_to_come(vm));
+  f.add("disks pending", disks_to_come(vm));
   const auto copies = vm.disks().empty() ? 0U : static_cast<unsigned>(vm.disks(0).copies_size());
   if (is_copied(vm) && copies != 0 && copies < vm.spec().copies())
-    f.add("copies", std::to_string(copies) + " of " + std::to_string(vm.spec().copies()) +
-                        ": no other node has room for one");
+    f.add("replicas", std::to_string(copies) + " of " + std::to_string(vm.spec().copies()) +
+                          ": no other node has capacity for a replica");
   if (is_unsure_of_copies(vm) && copies > 1)
-    f.add("newest copy", "not known: copies are compared when all of their nodes are reachable");
+    f.add("newest replica",
+          "unknown: the replicas are compared once all of their nodes are reachable");
   if (const auto lag = vm.spec().copy_lag_seconds(); lag != 0)
-    f.add("copy lag",
-          "up to " + std::to_string(lag) + " s: writes of that time are lost if its node is lost");
+    f.add("replica lag",
+          "up to " + std::to_string(lag) + " s; a failover can lose the writes of that period");
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0)
     f.add("disk", format_size(vm.spec().disk_bytes()));
   if (!vm.traces().empty())
-    f.add("set aside", "on node " + names.of(vm.traces()) + "; see `disk list`");
+    f.add("leftover files", "on node " + names.of(vm.traces()) + "; see `disk list`");
 }
 
-/// What is still to come, behind what is true: a command answers before a node has acted on it.
+/// Describes the pending action, for appending to the current phase. A command returns before the
+/// node has acted on it.
 std::string to_come(const pb::Vm& vm, const node_names& names) {
   const bool placed = vm.node() != 0;
   if (vm.move_to() != 0)
-    return (vm.moving().live() ? ", moves live to node " : ", moves to node ") +
+    return (vm.moving().live() ? ", migrating live to node " : ", migrating to node ") +
            names.of(vm.move_to());
   if (is_to_be_suspended(vm) && !is_suspended(vm)) return ", to be suspended";
   if (vm.desired() == pb::DESIRED_PAUSED && vm.phase() != pb::PHASE_PAUSED) return ", to be paused";
@@ -370,14 +374,15 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("name", shown_name(spec));
   f.add("phase",
         shown_phase(vm) + (vm.phase_ms() == 0 ? "" : " since " + format_utc(vm.phase_ms())));
-  if (vm.has_test()) f.add("tests", "the backup of " + vm.test().of() + "; it is deleted then");
+  if (vm.has_test())
+    f.add("purpose", "tests the backup of " + vm.test().of() + ", and is deleted afterwards");
   f.add("health", health_text(vm));
-  f.add("why", why_text(vm));
+  f.add("reason", why_text(vm));
   f.add("desired", shown_desired(vm));
-  f.add("is deleted", job_text(vm));
+  f.add("auto-delete", job_text(vm));
   f.add("node", dash_if(vm.node() == 0, names.of(vm.node())));
-  f.add("moves", move_text(vm, names));
-  f.add("last live move", last_move_text(vm, names));
+  f.add("migration", move_text(vm, names));
+  f.add("last live migration", last_move_text(vm, names));
   f.add("backend", backend_text(vm));
   f.add("pid", vm.pid() == 0 ? "" : std::to_string(vm.pid()));
   f.add("vcpus", std::to_string(spec.vcpus()));
@@ -396,7 +401,8 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("note", too_small_for_windows_text(spec));
   f.add("first boot", first_boot_text(spec));
   if (has_screen(spec))
-    f.add("screen", "'" + command_about("vm screen", spec.tenant(), spec.name()) + "' shows it");
+    f.add("screen",
+          "'" + command_about("vm screen", spec.tenant(), spec.name()) + "' takes a screenshot");
   f.add("address", address_line(vm));
   f.add("ipv6", addresses6_text(vm));
   f.add("mac", given_macs_text(vm));
@@ -404,17 +410,17 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("published", published_text(spec));
   f.add("labels", labels_text(spec.labels()));
   add_placement(spec, names, f);
-  f.add("check", health_check_text(spec));
+  f.add("health check", health_check_text(spec));
   f.add("restart", spec.has_restart() ? restart_text(spec.restart()) : "");
-  f.add("stop", std::to_string(stop_timeout_of(spec)) + " s for an orderly shutdown");
+  f.add("stop timeout", std::to_string(stop_timeout_of(spec)) + " s");
   if (spec.on_host_stop() != pb::HOST_STOP_MOVE)
-    f.add("host stop", host_stop_name(spec.on_host_stop()));
+    f.add("on host stop", host_stop_name(spec.on_host_stop()));
   if (vm.restarts() + vm.crashes() != 0)
-    f.add("restarts", std::to_string(vm.restarts()) + " asked for; failed " +
+    f.add("restarts", std::to_string(vm.restarts()) + " requested; failed " +
                           std::to_string(vm.crashes()) + (vm.crashes() == 1 ? " time" : " times"));
   if (!vm.gave_up().empty())
-    f.add("given up by", "node " + names.of(vm.gave_up()) + "; may run there again after " +
-                             format_utc(vm.retry_ms()));
+    f.add("failed on", "node " + names.of(vm.gave_up()) + "; may run there again after " +
+                           format_utc(vm.retry_ms()));
   f.add("id", std::to_string(vm.id()) + ", generation " + std::to_string(vm.generation()));
   f.add("uuid", guest_uuid(spec, uuid_text(vm.uuid())));
   auto out = f.str() + rejected_text(vm.rejected(), names);
@@ -427,12 +433,13 @@ std::string vm_line(const pb::Vm& vm, const node_names& names) {
   std::string out = shown_name(vm.spec()) + ": " + shown_phase(vm);
   if (vm.node() != 0) out += " on node " + names.of(vm.node());
   out += warm_to_come(vm);
-  if (vm.health() != pb::HEALTH_UNKNOWN) out += ", " + std::string{health_name(vm.health())};
+  if (vm.health() != pb::HEALTH_UNKNOWN) out += ", " + health_label(vm.health());
   if (const auto& why = vm.reason().empty() ? vm.health_reason() : vm.reason(); !why.empty())
     out += " (" + printable(why) + ")";
-  if (const auto waits = next_start_text(vm); !waits.empty()) out += "; at its next start " + waits;
+  if (const auto waits = next_start_text(vm); !waits.empty())
+    out += "; at the next start: " + waits;
   if (const auto disks = disks_to_come(vm); !disks.empty()) out += "; " + disks;
-  if (const auto when = job_text(vm); !when.empty()) out += "; is deleted " + when;
+  if (const auto when = job_text(vm); !when.empty()) out += "; will be deleted " + when;
   out += to_come(vm, names) + way_back_text(vm) + "\n" + rejected_text(vm.rejected(), names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
   return out;

@@ -11,7 +11,7 @@
 namespace blixard::cli {
 namespace {
 
-// The least with which Windows 11 installs itself. Windows Server takes less.
+// The minimum requirements of the Windows 11 installer. Windows Server needs less.
 constexpr std::uint32_t windows_vcpus = 2;
 constexpr std::uint64_t windows_memory_bytes = 4 * limits::GiB;
 constexpr std::uint64_t windows_disk_bytes = 64 * limits::GiB;
@@ -26,7 +26,7 @@ struct windows_devices {
   std::string links;
   windows_devices(bool emulated_disk, bool emulated_links)
       : disk(emulated_disk ? "sata" : "virtio"), links(emulated_links ? "e1000e" : "virtio") {}
-  [[nodiscard]] std::string text() const { return "disk " + disk + ", links " + links; }
+  [[nodiscard]] std::string text() const { return "disk " + disk + ", NICs " + links; }
 };
 
 windows_devices devices_at_next_start(const pb::Vm& vm) {
@@ -40,7 +40,7 @@ windows_devices devices_now(const pb::Vm& vm) {
   return {last.emulated_disk(), last.emulated_links()};
 }
 
-/// "UTC+5:30"
+/// Formats a UTC offset, such as "UTC+5:30".
 std::string zone_text(std::int32_t offset_seconds) {
   const auto minutes = std::abs(offset_seconds / 60);
   if (minutes == 0) return "UTC";
@@ -48,7 +48,8 @@ std::string zone_text(std::int32_t offset_seconds) {
   return minutes % 60 == 0 ? hours : hours + ":" + std::to_string(minutes % 60);
 }
 
-/// An image may be of a Windows that was installed with a BIOS: it says itself what it needs.
+/// Applies the defaults for Windows. With --image, the image determines the firmware and disk size,
+/// because its Windows may have been installed with BIOS.
 void fill_for_windows(const invocation& i, pb::VmSpec& spec) {
   if (!i.has("--no-tpm")) spec.set_tpm(true);
   if (spec.vcpus() == 0) spec.set_vcpus(windows_vcpus);
@@ -60,21 +61,21 @@ void fill_for_windows(const invocation& i, pb::VmSpec& spec) {
 
 }  // namespace
 
-build::checked build::fill_tpm_and_os(const invocation& i, pb::VmSpec& spec, spec_of what) {
+build::checked build::fill_tpm_and_os(const invocation& i, pb::VmSpec& spec, spec_kind what) {
   if (i.has("--no-tpm") && (i.has("--tpm") || i.has("--new-tpm")))
-    return refuse("--no-tpm cannot be combined with --tpm or --new-tpm", "give one of them");
+    return refuse("--no-tpm cannot be combined with --tpm or --new-tpm", "use only one of them");
   if (i.has("--tpm") || i.has("--no-tpm")) spec.set_tpm(i.has("--tpm"));
   if (i.has("--new-tpm")) spec.set_new_tpm(true);
   if (const auto os = i.value("--os")) spec.set_os(os == "windows" ? pb::OS_WINDOWS : pb::OS_OTHER);
-  if (spec.os() != pb::OS_WINDOWS) spec.clear_hardware();  // of --like
+  if (spec.os() != pb::OS_WINDOWS) spec.clear_hardware();  // may be inherited through --like
   if (const auto kind = i.value("--hardware"))
     spec.set_hardware(kind == "virtio"     ? pb::HARDWARE_VIRTIO
                       : kind == "emulated" ? pb::HARDWARE_EMULATED
                                            : pb::HARDWARE_AUTO);
-  if (what == spec_of::change || i.value("--os") != "windows") return {};
+  if (what == spec_kind::change || i.value("--os") != "windows") return {};
   if (spec.image().empty() && spec.cdroms().empty() && !i.has("--kernel") && !i.has("--like"))
-    return refuse("--os windows needs Windows to start from",
-                  "give --cdrom IMAGE to install it, or --image IMAGE; see `help image add`");
+    return refuse("--os windows needs a Windows installer or image to boot from",
+                  "use --cdrom IMAGE for an installer, or --image IMAGE; see `help image add`");
   fill_for_windows(i, spec);
   return {};
 }
@@ -88,14 +89,15 @@ const char* tpm_name(const pb::Vm& vm) {
 
 std::string tpm_text(const pb::Vm& vm) {
   if (!vm.spec().tpm()) return {};
-  return vm.spec().new_tpm() ? "2.0; its next start makes a new one" : "2.0, kept with its disks";
+  return vm.spec().new_tpm() ? "2.0; an empty TPM is created at the next start"
+                             : "2.0, stored with the VM's disks";
 }
 
 std::string windows_text(const pb::Vm& vm) {
   if (vm.spec().os() != pb::OS_WINDOWS) return {};
   auto out = devices_now(vm).text();
   if (const auto next = devices_at_next_start(vm).text(); next != out)
-    out += " (from its next start: " + next + ")";
+    out += " (at the next start: " + next + ")";
   const auto& last = vm.windows().last();
   return last.has_clock_offset_seconds() ? out + "; clock " + zone_text(last.clock_offset_seconds())
                                          : out;
@@ -117,7 +119,7 @@ std::string too_small_for_windows_text(const pb::VmSpec& spec) {
   if (spec.os() != pb::OS_WINDOWS || spec.cdroms().empty()) return {};
   std::string out;
   const auto lacks = [&out](bool does, std::string_view flag) {
-    if (does) out.append(out.empty() ? "Windows 11 installs only with " : " ").append(flag);
+    if (does) out.append(out.empty() ? "installing Windows 11 requires " : " ").append(flag);
   };
   lacks(spec.vcpus() < windows_vcpus, "--vcpus 2");
   lacks(spec.memory_bytes() < windows_memory_bytes, "--memory 4G");

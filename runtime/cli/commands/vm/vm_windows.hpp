@@ -1,4 +1,5 @@
-// `--tpm` and `--os windows`: their flags, and what `vm show` says of them (INTERNAL).
+// The flags for Windows guests and the TPM, and the related lines of `vm show` (internal to the
+// CLI).
 #pragma once
 
 #include <string>
@@ -11,39 +12,47 @@
 
 namespace blixard::cli {
 
-inline constexpr flag_spec os_flag{
-    .name = "--os",
-    .value = "OS",
-    .help = "windows: a machine for it; no Windows was tried with it [other]",
-    .kind = completes::choice,
-    .choices = "windows|other"};
+inline constexpr flag_spec os_flag{.name = "--os",
+                                   .value = "OS",
+                                   .help =
+                                       "guest OS; windows sets up hardware for Windows, but has "
+                                       "not been tested with Windows [other]",
+                                   .kind = completes::choice,
+                                   .choices = "windows|other"};
 inline constexpr flag_spec hardware_flag{
     .name = "--hardware",
     .value = "KIND",
-    .help = "disk and links of Windows: emulated (SATA, e1000e) or virtio [auto]",
+    .help =
+        "disk and NIC type for a Windows guest; emulated is SATA and e1000e, and auto switches the "
+        "disk to virtio once the guest has the driver [auto]",
     .kind = completes::choice,
     .choices = "auto|emulated|virtio"};
-inline constexpr flag_spec tpm_flag{.name = "--tpm",
-                                    .help = "give it a TPM 2.0, which is kept with its disks"};
-inline constexpr flag_spec no_tpm_flag{.name = "--no-tpm", .help = "run it without a TPM"};
+inline constexpr flag_spec tpm_flag{
+    .name = "--tpm", .help = "add a TPM 2.0, whose state is stored with the VM's disks"};
+inline constexpr flag_spec no_tpm_flag{.name = "--no-tpm", .help = "run the VM without a TPM"};
 inline constexpr flag_spec new_tpm_flag{
-    .name = "--new-tpm", .help = "start it with an empty TPM: the keys of the former one are lost"};
+    .name = "--new-tpm",
+    .help = "start the VM with an empty TPM; all keys in the previous TPM are lost"};
 
 namespace build {
 
-/// Behind the other flags: a new VM gets what Windows 11 needs, where nothing else was said.
-[[nodiscard]] checked fill_tpm_and_os(const invocation& i, pb::VmSpec& spec, spec_of what);
+/// Parses the TPM flags, --os and --hardware. Call this after the resource and disk flags are
+/// parsed: a new Windows VM gets Windows 11's minimum requirements for every setting that is still
+/// unset.
+[[nodiscard]] checked fill_tpm_and_os(const invocation& i, pb::VmSpec& spec, spec_kind what);
 
 }  // namespace build
 
-/// Empty: it has none.
+/// Returns an empty string if the VM has no TPM.
 [[nodiscard]] std::string tpm_text(const pb::Vm& vm);
-/// "none"; "new": its next start makes one; "kept"; "unseen": no run has had this disk yet.
+/// Returns the TPM state for JSON: "none", "new" (created at the next start), "kept", or "unseen"
+/// (the VM has not run with this firmware disk yet).
 [[nodiscard]] const char* tpm_name(const pb::Vm& vm);
-/// Empty, or null: its guest is another one.
+/// These return an empty string or null if the guest is not Windows.
 [[nodiscard]] std::string windows_text(const pb::Vm& vm);
 [[nodiscard]] json windows_json(const pb::Vm& vm);
-/// What it has less of than Windows 11 asks for; empty: nothing.
+/// Lists the flags that the VM needs to meet Windows 11's installation requirements. Empty if it
+/// meets them.
 [[nodiscard]] std::string too_small_for_windows_text(const pb::VmSpec& spec);
 
 }  // namespace blixard::cli

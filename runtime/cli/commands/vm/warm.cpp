@@ -12,7 +12,7 @@
 namespace blixard::cli {
 namespace {
 
-/// Those that have all of its files.
+/// Returns the nodes that store all of the snapshot's memory files.
 google::protobuf::RepeatedField<std::uint64_t> nodes_with_memory(const pb::Image& image) {
   google::protobuf::RepeatedField<std::uint64_t> out;
   if (image.memory_files().empty()) return out;
@@ -33,19 +33,21 @@ std::string memory_text(const pb::Image& image, const node_names& names) {
   const auto& cpu = memory.machine().cpu();
   return "with its memory: " + format_size(memory.memory_bytes()) + ", " +
          std::to_string(memory.vcpus()) + (memory.vcpus() == 1 ? " vcpu" : " vcpus") + ", on " +
-         (nodes.empty() ? "no node" : "node " + names.of(nodes)) + "\nthe memory needs " +
+         (nodes.empty() ? "no node" : "node " + names.of(nodes)) +
+         "\nresuming this memory requires " +
          printable("QEMU " + memory.qemu() + " (" + memory.accelerator() + ") and " +
                    (cpu.empty() ? "the same processor" : "processor " + cpu)) +
-         (memory.prepared() ? "\n" : "; it can be resumed, but not copied\n");
+         (memory.prepared() ? "\n" : "; the memory can be restored, but not cloned\n");
 }
 
 std::string template_advice(const pb::Image& image) {
   if (!has_saved_memory(image)) return {};
   if (!image.memory().prepared())
-    return "No agent has prepared this guest for copies: only VM " + image.source().vm() +
-           " itself can continue from this memory, when the snapshot is restored.\n";
-  return "Each VM from this snapshot gets all that was in this memory.\n"
-         "It must not contain keys, tokens or open sessions that these VMs may not share.\n";
+    return "No guest agent prepared this guest for cloning. Only VM " + image.source().vm() +
+           " can resume from this memory, with `snapshot restore`.\n";
+  return "Every VM created from this snapshot gets a copy of the guest's entire memory.\n"
+         "The memory must not contain keys, tokens or open sessions that those VMs must not "
+         "share.\n";
 }
 
 json memory_json(const pb::Image& image) {
@@ -70,16 +72,18 @@ std::string warm_text(const pb::Vm& vm) {
   if (!vm.has_warm()) return {};
   const auto& start = vm.warm();
   const auto memory = "the memory of " + start.image();
-  if (start.step() == pb::WarmStart::PLANNED) return "its next start is from " + memory;
-  if (start.step() == pb::WarmStart::WARM) return "yes, from " + memory + "; later starts boot";
-  return "no, without " + memory + ": " + printable(start.reason());
+  if (start.step() == pb::WarmStart::PLANNED) return "the next start resumes from " + memory;
+  if (start.step() == pb::WarmStart::WARM)
+    return "yes, from " + memory + "; later starts boot normally";
+  return "no, boots without " + memory + ": " + printable(start.reason());
 }
 
 std::string warm_to_come(const pb::Vm& vm) {
-  if (is_to_start_warm(vm)) return vm.warm().itself() ? ", continues from its memory" : ", warm";
+  if (is_to_start_warm(vm))
+    return vm.warm().itself() ? ", resumes from its saved memory" : ", warm start";
   const bool is_new = !vm.disks().empty() && vm.disks(0).format().empty();
   const bool is_cold = vm.has_warm() && vm.warm().step() == pb::WarmStart::COLD;
-  return is_cold && is_new ? ", cold (" + printable(vm.warm().reason()) + ")" : "";
+  return is_cold && is_new ? ", cold start (" + printable(vm.warm().reason()) + ")" : "";
 }
 
 json warm_json(const pb::Vm& vm) {

@@ -1,4 +1,5 @@
-// How snapshots with a memory, and VMs that begin from one, look (INTERNAL to the nouns).
+// Formats snapshots that include the guest's memory, and the warm starts of VMs created from them
+// (internal to the CLI).
 #pragma once
 
 #include <string>
@@ -9,16 +10,18 @@
 
 namespace blixard::cli {
 
-/// Lines about the memory of one snapshot; empty: it has none.
+/// Describes a snapshot's saved memory in two lines. Empty if the snapshot has no memory.
 [[nodiscard]] std::string memory_text(const pb::Image& image, const node_names& names);
-/// What somebody should know who has just taken it.
+/// Returns the warning to print after a snapshot with memory is created. Empty for other snapshots.
 [[nodiscard]] std::string template_advice(const pb::Image& image);
-/// Null: it has none.
+/// Returns null if the snapshot has no memory.
 [[nodiscard]] json memory_json(const pb::Image& image);
 
-/// For `vm show`; empty: its disks began as no snapshot with a memory.
+/// Returns the "warm start" line of `vm show`. Empty unless the VM's disks come from a snapshot
+/// with memory.
 [[nodiscard]] std::string warm_text(const pb::Vm& vm);
-/// Behind the VM's phase, until it has started.
+/// Returns a suffix for the VM's phase that states whether its coming start is warm or cold. Empty
+/// once the VM has started.
 [[nodiscard]] std::string warm_to_come(const pb::Vm& vm);
 [[nodiscard]] json warm_json(const pb::Vm& vm);
 
