@@ -1,8 +1,9 @@
-// `cluster backup FILE`: a file that a node makes piece by piece, kept on this side.
+// `cluster backup FILE`: downloads the cluster state from a node in chunks, and writes it to a
+// local file.
 //
-// It holds the whole state of one moment, with a checksum over every byte and a version
-// (runtime/consensus/storage/README.md, "Snapshot file"). It is FILE.tmp until all of it is there
-// and durable.
+// The file is a consistent snapshot of the whole state, with a format version and a checksum over
+// every byte (runtime/consensus/storage/README.md, "Snapshot file"). It is named FILE.tmp until it
+// is complete and synced to disk.
 
 #include <filesystem>
 
@@ -26,14 +27,14 @@ class backup final : public procedure {
         file_(path_) {}
 
   task::step start(task_clock now) override {
-    // What cannot be written costs the node nothing.
+    // Check that the file can be written before the node does any work.
     std::error_code unknown;
     const auto there = std::filesystem::status(path_, unknown);
     if (exists(there) && !is_regular_file(there))
       return finish_with(make_error(
           errc::invalid_argument,
-          inv_.args[0] + (is_directory(there) ? " is a folder" : " is not a regular file"),
-          "a backup is one file"));
+          inv_.args[0] + (is_directory(there) ? " is a directory" : " is not a regular file"),
+          "specify the name of the file to write"));
     if (auto begun = file_.begin(); !begun) return finish_with(begun.error());
     request_context c;
     c.now_ms = now.wall_ms;
@@ -47,13 +48,13 @@ class backup final : public procedure {
     if (!got.ok()) {
       if (got.failure.code == errc::unsupported)
         got.failure.hint =
-            "an older release answered: ask an updated node, with an updated leader (cluster "
-            "transfer N)";
+            "a node of an earlier release replied: connect to an updated node, and make sure that "
+            "the leader is updated too (`cluster transfer N`)";
       return finish_with(std::move(got));
     }
     const auto& piece = got.answer->backup();
     if (piece.offset() != bytes_ || piece.data().empty())
-      return finish_with(make_error(errc::unsupported, "a piece of the backup is missing"));
+      return finish_with(make_error(errc::unsupported, "a chunk of the backup is missing"));
     if (auto added = file_.write(bytes_, piece.data()); !added) return finish_with(added.error());
     bytes_ += piece.data().size();
     if (!piece.last()) return send_one(next(piece.id(), got.node));
@@ -66,7 +67,7 @@ class backup final : public procedure {
   }
 
  private:
-  /// Each piece has the whole time.
+  /// Builds the request for the next chunk. Each chunk gets the full timeout.
   [[nodiscard]] request next(std::uint64_t id, node_id from) const {
     pb::Query query;
     query.mutable_backup()->set_id(id);

@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::size_t tar_block = 512;
 constexpr std::size_t tar_extra_max_bytes = 16 * tar_block;
-/// What archive_reader::member() says in the place of a size.
+/// Returned by archive_reader::member() instead of a size at the end of the archive.
 constexpr std::uint64_t no_more_members = UINT64_MAX;
 
 struct tar_field {
@@ -33,7 +33,8 @@ std::uint64_t in_blocks(std::uint64_t bytes) {
   return (bytes + tar_block - 1) / tar_block * tar_block;
 }
 
-/// Octal; what is too large for that in binary, behind a mark.
+/// Writes a header field in octal, or in GNU's base-256 format (first byte 0x80) if the value is
+/// too large.
 void put_tar_number(std::string& head, tar_field field, std::uint64_t value) {
   const bool is_octal = value >> (3 * (field.bytes - 1)) == 0;
   if (!is_octal) head[field.at] = '\x80';
@@ -66,7 +67,7 @@ std::string head_of_type(char type, std::string_view name, std::uint64_t bytes,
                          std::int64_t time_ms) {
   std::string head(tar_block, '\0');
   name.copy(head.data(), tar_name.bytes);
-  put_tar_number(head, tar_mode, 0600);  // a password's hash may be in it
+  put_tar_number(head, tar_mode, 0600);  // the manifest may contain a password hash
   put_tar_number(head, tar_owner, 0);
   put_tar_number(head, tar_group, 0);
   put_tar_number(head, tar_size, bytes);
@@ -84,7 +85,7 @@ std::string filled_up(std::string_view text) {
   return out;
 }
 
-/// POSIX has no other way to say 8 GiB or more.
+/// Returns the size in a pax extended header, which is how POSIX tar stores sizes of 8 GiB or more.
 std::optional<std::uint64_t> size_in_extra(std::string_view records) {
   constexpr std::string_view key = " size=";
   const auto at = records.find(key);
@@ -95,10 +96,11 @@ std::optional<std::uint64_t> size_in_extra(std::string_view records) {
 }
 
 tl::unexpected<error> bad_archive(const std::string& why, errc code = errc::invalid_argument) {
-  return build::refuse(why,
-                       "it takes what GET /v1/backup/create gives, or a tar archive of FILE.json, "
-                       "FILE and the attached disks, in the order of FILE.json",
-                       code);
+  return build::refuse(
+      why,
+      "send the output of GET /v1/backup/create, or a tar archive that contains FILE.json, FILE "
+      "and then the attached disks in the order that FILE.json lists them",
+      code);
 }
 
 std::string disk_in_words(const archive::manifest::file& f) {
@@ -123,11 +125,12 @@ std::string tar_end() { return std::string(2 * tar_block, '\0'); }
 // ---------------------------------------------------------------- reading
 
 archive_reader::read<std::string> archive_reader::take(std::size_t bytes) {
-  if (bytes > from_.unread()) return bad_archive("the body is no whole tar archive");
+  if (bytes > from_.unread()) return bad_archive("the request body is not a complete tar archive");
   return from_.take(bytes);
 }
 
-/// What is left of the file that is being read, or else of the next one.
+/// Returns the number of unread bytes of the current member. Between members, reads the next header
+/// first.
 archive_reader::read<std::uint64_t> archive_reader::member() {
   while (!left_) {
     const auto got = take(extra_.value_or(tar_block));
@@ -139,13 +142,13 @@ archive_reader::read<std::uint64_t> archive_reader::member() {
     } else if (bytes.find_first_not_of('\0') == std::string::npos) {
       left_ = no_more_members;
     } else if (tar_number(bytes, tar_sum) != sum_of_head(bytes)) {
-      return bad_archive("the body is no tar archive, or it is damaged");
+      return bad_archive("the request body is not a tar archive, or is damaged");
     } else if (const auto size = tar_number(bytes, tar_size);
                bytes[tar_type_at] == '0' || bytes[tar_type_at] == '\0') {
       left_ = std::min(std::exchange(larger_, std::nullopt).value_or(size), no_more_members - 1);
       extra_heads_ = 0;
     } else if (size > tar_extra_max_bytes || ++extra_heads_ > extra_heads_max) {
-      return bad_archive("the archive has something else than plain files");
+      return bad_archive("the archive contains entries other than regular files");
     } else {
       extra_ = in_blocks(size);
     }
@@ -155,13 +158,13 @@ archive_reader::read<std::uint64_t> archive_reader::member() {
 
 archive_reader::read<archive::manifest> archive_reader::manifest_member() {
   if (*left_ > manifest_max_bytes)
-    return bad_archive("the archive has no manifest where one belongs");
+    return bad_archive("the archive has no valid manifest at the expected position");
   const auto got = take(in_blocks(*left_));
   if (!got) return tl::unexpected(got.error());
   if (!*got) return std::nullopt;
   auto parsed = archive::parse_manifest(std::string_view{**got}.substr(0, *left_), {});
   left_.reset();
-  if (!parsed) return bad_archive("the archive has no manifest where one belongs");
+  if (!parsed) return bad_archive("the archive has no valid manifest at the expected position");
   return std::move(*parsed);
 }
 
@@ -176,9 +179,9 @@ archive_reader::read<archive::manifest> archive_reader::begin() {
   for (auto& f : about_.files) {
     f.path = disk_in_words(f);
     if (f.bytes == 0)
-      return build::refuse("the manifest is of an early release, and does not say the files' sizes",
-                           "`blixard backup restore FILE` takes it");
-    if (f.bytes > left) return bad_archive("the archive ends before " + f.path + " does");
+      return build::refuse("the manifest was written by an early release and has no file sizes",
+                           "restore this backup with `blixard backup restore FILE`");
+    if (f.bytes > left) return bad_archive("the archive is truncated in " + f.path);
     left -= f.bytes;
   }
   return about_;
@@ -191,7 +194,7 @@ archive_reader::read<std::string> archive_reader::chunk_of_disk(std::size_t most
   if (!left) return tl::unexpected(left.error());
   if (!*left) return std::nullopt;
   const auto another = [&] {
-    return bad_archive("the next file of the archive is not " + file.path + " of this backup",
+    return bad_archive("the next file in the archive is not " + file.path + " of this backup",
                        errc::conflict);
   };
   if (is_new && *left_ != file.bytes) return another();
@@ -228,7 +231,7 @@ archive_reader::read<std::string> archive_reader::next(std::size_t most) {
   const auto& files = (*again)->files;
   if (!std::ranges::equal(files, about_.files, {}, &archive::manifest::file::id,
                           &archive::manifest::file::id))
-    return bad_archive("the two manifests of the archive are of different backups", errc::conflict);
+    return bad_archive("the archive's two manifests belong to different backups", errc::conflict);
   for (std::size_t i = 0; i < files.size(); ++i) about_.files[i].sha256 = files[i].sha256;
   return std::move(last_);
 }

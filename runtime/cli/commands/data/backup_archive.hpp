@@ -1,10 +1,12 @@
-// A backup as one file, for who has only one: a tar archive of the files of manifest.hpp (INTERNAL
-// to the procedures).
+// Writes and reads a backup as a single tar archive, for HTTP clients, which transfer only one
+// stream (internal to the CLI). The archive contains the files that manifest.hpp describes, in this
+// order:
 //
-//   web.qcow2.json ─► web.qcow2 ─► attached disks, as the manifest lists them ─► [web.qcow2.json]
+//   web.qcow2.json ─► web.qcow2 ─► attached disks, in manifest order ─► [web.qcow2.json]
 //
-// Who restores needs the manifest first, and who makes a backup knows its hashes last. So it may
-// come again at the end; `tar -x`, too, keeps the later one.
+// A restore needs the manifest first, but the hashes of the disks are known only at the end of a
+// backup. The manifest may therefore appear a second time, with the hashes. `tar -x` also keeps the
+// later one.
 #pragma once
 
 #include <cstddef>
@@ -20,32 +22,34 @@
 
 namespace blixard::cli {
 
-/// What stands before a file's bytes, in GNU's format.
+/// Returns the GNU tar header that precedes a file's contents.
 [[nodiscard]] std::string tar_head(std::string_view name, std::uint64_t bytes,
                                    std::int64_t time_ms);
-/// A small file with all that stands before and behind it.
+/// Returns a complete archive member for a small file: header, contents and padding.
 [[nodiscard]] std::string tar_member(std::string_view name, std::string_view text,
                                      std::int64_t time_ms);
 [[nodiscard]] std::string tar_end();
 
-/// Takes an archive apart as it comes. It holds one piece at a time, and believes nothing.
+/// Parses an archive incrementally from a stream. The reader buffers only one chunk at a time, and
+/// treats all input as untrusted.
 class archive_reader {
  public:
   static constexpr std::size_t manifest_max_bytes = std::size_t{512} * 1024;
-  static constexpr int extra_heads_max = 16;  // before one file: long names, times, folders
-  /// Of nothing: the stream has not got so far, see wait_for_stream(). Errors: invalid_argument,
-  /// conflict.
+  /// The most non-file headers (long names, times, directories) that may precede one file.
+  static constexpr int extra_heads_max = 16;
+  /// The result of a read. It holds nullopt if the stream has not delivered enough data yet; see
+  /// wait_for_stream(). Errors: invalid_argument, conflict.
   template <class T>
   using read = tl::expected<std::optional<T>, error>;
 
   explicit archive_reader(file_stream& from) : from_(from) {}
 
-  /// First.
+  /// Reads the leading manifest. Call this first.
   [[nodiscard]] read<archive::manifest> begin();
-  /// The next bytes of the disks, one disk after the other: `most`, or the rest of that disk. The
-  /// very last ones come only when the archive has proved whole.
+  /// Reads the next `most` bytes of the current disk, or the rest of that disk. The disks follow
+  /// one another. The final chunk is withheld until the archive is known to be complete.
   [[nodiscard]] read<std::string> next(std::size_t most);
-  /// After those: with the hashes, if the archive has any.
+  /// Returns the manifest. After the final chunk it includes the hashes, if the archive has them.
   [[nodiscard]] const archive::manifest& about() const noexcept { return about_; }
 
  private:
@@ -56,12 +60,12 @@ class archive_reader {
 
   file_stream& from_;
   archive::manifest about_;
-  std::size_t disk_ = 0;                 // that is being read
-  std::optional<std::uint64_t> left_;    // of the member whose head has been read
-  std::optional<std::size_t> extra_;     // bytes behind a head that is no file's
-  std::optional<std::uint64_t> larger_;  // the size that such a head gives the next file
+  std::size_t disk_ = 0;                 // index of the disk being read
+  std::optional<std::uint64_t> left_;    // unread bytes of the current member
+  std::optional<std::size_t> extra_;     // bytes that follow a non-file header
+  std::optional<std::uint64_t> larger_;  // the next file's size, from a pax header
   int extra_heads_ = 0;
-  std::optional<std::string> last_;  // of the last disk, held back
+  std::optional<std::string> last_;  // the final chunk, while it is withheld
 };
 
 }  // namespace blixard::cli

@@ -21,7 +21,7 @@ task::step backup_taking::start(task_clock now) {
 
 task::step backup_taking::on_reply(const reply& r, task_clock /*now*/, std::size_t which) {
   if (doing_ == work::vm) return take_vm(result_of(r));
-  if (doing_ == work::copy) return take_chunk(which, result_of(r));
+  if (doing_ == work::copy) return on_chunk(which, result_of(r));
   if (doing_ == work::snapshot) {
     if (auto next = job_.on_reply(r)) return std::move(*next);
     end_ = job_.end();
@@ -40,24 +40,24 @@ task::step backup_taking::on_reply(const reply& r, task_clock /*now*/, std::size
 
 task::step backup_taking::on_timer(task_clock /*now*/) {
   if (doing_ == work::conclude) return conclude();
-  return doing_ == work::snapshot ? job_.on_timer() : go_on();
+  return doing_ == work::snapshot ? job_.on_timer() : continue_copy();
 }
 
 std::vector<request> backup_taking::last_words() {
   if (doing_ == work::snapshot) return job_.last_words();
-  return doing_ == work::copy || doing_ == work::forget ? what_forgets() : std::vector<request>{};
+  return doing_ == work::copy || doing_ == work::release ? what_forgets() : std::vector<request>{};
 }
 
 task::step backup_taking::take_vm(command_result got) {
   if (!got.ok()) return finish_with(std::move(got));
   auto vm = got.answer->vm();
-  take_next(vm);  // what it gets with its next start
+  take_next(vm);  // include the changes that wait for the next start
   manifest_.spec = vm.spec();
   manifest_.had.set_uuid(vm.uuid());
   *manifest_.had.mutable_nics() = vm.nics();
   doing_ = work::snapshot;
   pb::JobStart what;
-  auto& take = *what.mutable_snapshot();  // without a name it is nobody's but ours
+  auto& take = *what.mutable_snapshot();  // An unnamed snapshot is private to this backup.
   take.set_tenant(build::tenant_of(inv_));
   take.set_vm(inv_.args[0]);
   return job_.start(std::move(what), {});
@@ -76,7 +76,8 @@ request backup_taking::ask_its_node(const pb::Query& q) const {
   return ask_node(q, on_, timeout_ms_);
 }
 
-/// Who asks for what lies behind the end of a snapshot has read it.
+/// Builds the requests that release the snapshot. A read at the end of a file tells the node that
+/// the client has finished with that file.
 std::vector<request> backup_taking::what_forgets() const {
   std::vector<request> out;
   for (const auto& one : image_.files()) {
@@ -87,9 +88,9 @@ std::vector<request> backup_taking::what_forgets() const {
   return out;
 }
 
-task::step backup_taking::forget(command_result end) {
+task::step backup_taking::release_snapshot(command_result end) {
   end_ = std::move(end);
-  doing_ = work::forget;
+  doing_ = work::release;
   task::step out{.what = task::step::kind::send, .send = what_forgets()};
   to_forget_ = out.send.size();
   return out;

@@ -1,8 +1,9 @@
-// What `backup create` does wherever the backup goes (INTERNAL to the procedures):
+// The steps of `backup create` that are the same for files and for streams (internal to the CLI):
 //
-//   vm show ─► snapshot ─► (its disks are copied) ─► the node forgets it ─► (the end)
+//   vm show ─► snapshot ─► [subclass: copy the disks] ─► release the snapshot ─► [subclass: finish]
 //
-// The guest waits for none of it: the snapshot is taken on its node before anything is sent.
+// The guest does not wait for the transfer, because its node takes the snapshot before any data is
+// sent.
 #pragma once
 
 #include <cstddef>
@@ -28,33 +29,36 @@ class backup_taking : public procedure {
   std::vector<request> last_words() final;
 
  protected:
-  // As upload.cpp has it.
+  // The same values as in upload.cpp.
   static constexpr std::uint64_t chunk_bytes = 256 * limits::KiB;
   static constexpr std::uint32_t try_again_ms = 1000;
   static constexpr int tries_max = 30;
 
-  /// The snapshot is there. `which`: the number that the next request gets.
+  /// Starts the copy once the snapshot exists. `which` is the number that the next request will
+  /// get.
   [[nodiscard]] virtual task::step begin_copy(std::size_t which) = 0;
-  [[nodiscard]] virtual task::step take_chunk(std::size_t which, command_result got) = 0;
-  /// After a wait of the copy.
-  [[nodiscard]] virtual task::step go_on() = 0;
-  /// All is copied, and forgotten on the node. Called again after each wait.
+  [[nodiscard]] virtual task::step on_chunk(std::size_t which, command_result got) = 0;
+  /// Continues the copy after a wait.
+  [[nodiscard]] virtual task::step continue_copy() = 0;
+  /// Finishes after all disks are copied and the snapshot is released. Called again after each
+  /// wait.
   [[nodiscard]] virtual task::step conclude() { return finish_with(std::move(end_)); }
 
   [[nodiscard]] const pb::ImageFile& disk() const { return image_.files(disk_); }
   [[nodiscard]] static pb::Query read_at(const pb::ImageFile& file, std::uint64_t offset);
   [[nodiscard]] request ask_its_node(const pb::Query& q) const;
-  /// Ends the copy, whatever came of it. Without that the node forgets the snapshot after a while.
-  [[nodiscard]] task::step forget(command_result end);
+  /// Ends the copy, successful or not, and asks the node to release the snapshot. Otherwise the
+  /// node would keep the snapshot until a timeout.
+  [[nodiscard]] task::step release_snapshot(command_result end);
 
   const invocation inv_;
-  archive::manifest manifest_;  // its files are the copy's
+  archive::manifest manifest_;  // the subclass fills in its files
   pb::Image image_;
-  int disk_ = 0;  // all before it are copied
+  int disk_ = 0;  // index of the disk being copied
   command_result end_;
 
  private:
-  enum class work : std::uint8_t { vm, snapshot, copy, forget, conclude };
+  enum class work : std::uint8_t { vm, snapshot, copy, release, conclude };
 
   [[nodiscard]] task::step take_vm(command_result got);
   [[nodiscard]] std::vector<request> what_forgets() const;
@@ -62,11 +66,12 @@ class backup_taking : public procedure {
   const std::uint32_t timeout_ms_;
   work doing_ = work::vm;
   node_job job_;
-  node_id on_;  // that has the snapshot
+  node_id on_;  // the node that has the snapshot
   std::size_t to_forget_ = 0;
 };
 
-/// Into invocation::stream, as backup_archive.hpp has it (backup_stream.cpp).
+/// Returns the procedure that writes a backup to invocation::stream, in the format of
+/// backup_archive.hpp (backup_stream.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_backup_stream(const procedure_plan& plan);
 
 }  // namespace blixard::cli

@@ -1,5 +1,6 @@
-// `backup restore --vm` and `backup test`: a node does all of it (runtime/images/job_restore.cpp),
-// and goes on without this side. Here it is only started and waited for.
+// `backup restore --vm` and `backup test`. A node does all the work
+// (runtime/images/job_restore.cpp), and continues if the client disconnects. The client only starts
+// the job and waits for it.
 #include <memory>
 #include <string>
 #include <utility>
@@ -23,7 +24,7 @@ tl::expected<pb::TestWishes, error> test_wishes_of(const invocation& i) {
   out.set_seconds(static_cast<std::uint32_t>(*seconds));
   out.set_expect(i.value("--expect").value_or(""));
   if (i.has("--expect") && (out.expect().empty() || !is_in_bounds(out)))
-    return build::refuse("--expect: the text has 1 to " +
+    return build::refuse("--expect: the text must have 1 to " +
                          std::to_string(test_limits::expect_bytes) + " bytes");
   return out;
 }
@@ -84,7 +85,8 @@ class backup_fetch final : public procedure {
  private:
   enum class work : std::uint8_t { level, job, vm };
 
-  /// An older node would take it for an image without a file.
+  /// Checks the feature level. A node of an earlier release would mistake the job for an image
+  /// import without a file.
   task::step take_level(command_result got) {
     if (!got.ok()) return finish_with(std::move(got));
     if (got.answer->status().level() < fetch_level) return finish_with(members_are_older());
@@ -120,7 +122,7 @@ class backup_fetch final : public procedure {
 std::string test_job_text(const pb::Job& job) {
   const auto& fetched = job.fetched();
   return fetched.vm() + ": the backup of " + format_utc(fetched.taken_ms()) +
-         " has passed its test after " + std::to_string(fetched.test().seconds()) +
+         " passed the test after " + std::to_string(fetched.test().seconds()) +
          " s: " + fetched.test().reason() + (fetched.note().empty() ? "" : "; " + fetched.note()) +
          "\n";
 }

@@ -1,7 +1,9 @@
-// Backups that policies put on a target: `backup list`, `backup run`, `backup delete`.
+// `backup list`, `backup run` and `backup delete`: the commands for backups that policies store on
+// a target.
 //
-//   list, delete   a node looks at the target itself (target_request.hpp)
-//   run            PolicyRun ─► `vm show`, until each policy of the VM has ended a run since
+//   list, delete   a node accesses the target for the client (target_request.hpp)
+//   run            send PolicyRun ─► poll `vm show` until each of the VM's policies has finished a
+//   run
 #include <algorithm>
 #include <array>
 #include <memory>
@@ -27,22 +29,27 @@ constexpr std::string_view a_date = "2026-12-26";
 
 constexpr std::array any_vm_arg{arg_spec{.name = "VM", .kind = completes::vm, .optional = true}};
 constexpr std::array one_vm_arg{arg_spec{.name = "VM", .kind = completes::vm}};
-constexpr std::array backup_list_flags{from_flag, secrets_flag,
-                                       flag_spec{.name = "--tenant",
-                                                 .value = "T",
-                                                 .help = "the tenant [default; without a VM: all]",
-                                                 .kind = completes::name}};
-constexpr std::array run_flags{flag_spec{.name = "--policy",
-                                         .value = "NAME",
-                                         .help = "only by this policy [each one that backs it up]",
-                                         .kind = completes::listed,
-                                         .choices = "policy"},
-                               tenant, time_limit};
+constexpr std::array backup_list_flags{
+    from_flag, secrets_flag,
+    flag_spec{.name = "--tenant",
+              .value = "T",
+              .help = "tenant whose backups to list [`default` if VM is given, otherwise all]",
+              .kind = completes::name}};
+constexpr std::array run_flags{
+    flag_spec{.name = "--policy",
+              .value = "NAME",
+              .help = "run only this policy [every backup policy of the VM]",
+              .kind = completes::listed,
+              .choices = "policy"},
+    tenant, time_limit};
 constexpr std::array backup_delete_flags{
     flag_spec{.name = "--taken",
               .value = "TIME",
-              .help = "those of this date or time (UTC), as `backup list` shows it"},
-    flag_spec{.name = "--all", .help = "all of them"},
+              .help = "delete the backups taken on this date or at this time (UTC), as shown by "
+                      "`backup list`"},
+    flag_spec{.name = "--all",
+              .help = "delete all of the VM's backups; if the VM still exists, its newest good "
+                      "backup is kept"},
     from_flag,
     secrets_flag,
     tenant,
@@ -50,7 +57,8 @@ constexpr std::array backup_delete_flags{
 
 // ---------------------------------------------------------------- list, delete
 
-/// Without its target, whose secrets can be read only once.
+/// Builds the request for `backup list` or `backup delete`. The target is added later, because its
+/// secrets may come from a pipe and can be read only once.
 tl::expected<pb::StoreErrand, error> errand_of(const invocation& i) {
   if (!i.args.empty())
     if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
@@ -62,10 +70,10 @@ tl::expected<pb::StoreErrand, error> errand_of(const invocation& i) {
   }
   const auto taken = i.value("--taken");
   if (taken.has_value() == i.has("--all"))
-    return refuse("say which backups are to go: --taken TIME, or --all",
+    return refuse("specify the backups to delete with either --taken TIME or --all",
                   "see `" + command_about("backup list", tenant_of(i), i.args[0]) + "`");
   if (taken && taken->size() < a_date.size())
-    return refuse("--taken: " + build::quoted(*taken) + " is not a whole date",
+    return refuse("--taken: " + build::quoted(*taken) + " is not a complete date",
                   "such as 2026-12-26 or 2026-12-26T02:00:07");
   auto& removal = *out.mutable_remove();
   removal.set_tenant(tenant_of(i));
@@ -102,7 +110,7 @@ class on_target final : public procedure {
             .question = "Delete " + std::string{removal.all() ? "all" : "the"} + " backups of " +
                         shown_name(removal.tenant(), removal.vm()) +
                         (removal.all() ? "" : " taken " + printable(removal.taken())) +
-                        " for good?"};
+                        " permanently?"};
   }
 
   task::step on_choice(bool agreed, task_clock /*now*/) override {
@@ -175,7 +183,7 @@ class run_now final : public procedure {
   }
 
   [[nodiscard]] std::string what_goes_on() const override {
-    return asked_ == 0 ? std::string{} : "the backup goes on: see `task list`";
+    return asked_ == 0 ? std::string{} : "the backup continues: see `task list`";
   }
 
  private:
@@ -192,15 +200,16 @@ class run_now final : public procedure {
     for (const auto& cover : got.answer->vm().policies()) {
       if (!is_meant(cover, &inv_)) continue;
       has_any = true;
-      if (cover.ended_id() <= asked_ || cover.asked() == asked_)  // again, if its node was lost
+      if (cover.ended_id() <= asked_ ||
+          cover.asked() == asked_)  // A run is repeated if its node fails.
         return wait(subject + ": " +
                     (cover.has_running() ? "running"
                      : cover.has_waits() ? printable(cover.trouble())
-                                         : "waiting for its turn"));
+                                         : "queued"));
       if (cover.good_id() <= asked_) failed = &cover;
     }
     if (!has_any)
-      return finish_with(make_error(errc::invalid_state, "no policy backs the VM up any more",
+      return finish_with(make_error(errc::invalid_state, "the VM is no longer in any backup policy",
                                     "see `policy list`"));
     if (failed != nullptr)
       return finish_with(make_error(errc::invalid_state,
@@ -211,11 +220,11 @@ class run_now final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const operation_id op_;
-  std::uint64_t asked_ = 0;  // log index of the command
+  std::uint64_t asked_ = 0;  // log index of the PolicyRun command
   int unanswered_ = 0;
 };
 
-// ---------------------------------------------------------------- answers
+// ---------------------------------------------------------------- output
 
 std::string place_of(const pb::BackupStore& s) { return s.url() + "/" + s.path(); }
 
@@ -226,7 +235,7 @@ std::string cluster_of(const pb::BackupStore& s) {
 std::string stores_text(const pb::StoreReport& report) {
   text_table table({"VM", "CLUSTER", "SINCE", "STORE"});
   for (const auto& s : report.stores())
-    table.add({s.vm().empty() ? "(state)" : printable(shown_name(s.tenant(), s.vm())),
+    table.add({s.vm().empty() ? "(cluster state)" : printable(shown_name(s.tenant(), s.vm())),
                cluster_of(s), format_utc(s.since_ms()), printable(place_of(s))});
   return table.str();
 }
@@ -250,7 +259,7 @@ std::string store_report_text(const command_result& r, const invocation& inv,
   else if (!report.backups().empty())
     out = backups_text(report);
   else
-    out = report.stores().empty() ? "there are no backups\n" : stores_text(report);
+    out = report.stores().empty() ? "no backups\n" : stores_text(report);
   for (const auto& note : report.notes()) out += printable(note) + "\n";
   return out;
 }
@@ -284,8 +293,8 @@ std::string runs_text(const command_result& r, const invocation& inv, std::size_
   for (const auto& c : r.answer->vm().policies()) {
     if (!is_meant(c, &inv)) continue;
     out += "backup of " + format_utc(c.good_ms()) + " is good: " + format_size(c.bytes()) + ", " +
-           format_size(c.added_bytes()) + " of it new, in " + printable(c.url() + "/" + c.store()) +
-           "\n";
+           format_size(c.added_bytes()) + " of it new, stored in " +
+           printable(c.url() + "/" + c.store()) + "\n";
     if (!c.warning().empty()) out += printable(c.warning()) + "\n";
   }
   return out;
@@ -310,15 +319,15 @@ json runs_json(const command_result& r, const invocation* inv) {
 const resource& backup_store_resource() {
   static const resource all{
       .commands = {{"backup", "list", any_vm_arg, backup_list_flags,
-                    "list the VMs that have backups on a target, or the backups of one",
-                    "backup list web", action::request, errand_request, make_on_target},
-                   {"backup", "run", one_vm_arg, run_flags, "back up a VM now, as its policy does",
+                    "list the VMs that have backups, or the backups of one VM", "backup list web",
+                    action::request, errand_request, make_on_target},
+                   {"backup", "run", one_vm_arg, run_flags, "run a VM's backup policies now",
                     "backup run web", action::request, run_request,
                     [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
                       return within_time_limit(plan, std::make_unique<run_now>(plan));
                     }},
                    {"backup", "delete", one_vm_arg, backup_delete_flags,
-                    "delete backups of a VM from their target",
+                    "delete a VM's backups from the backup target",
                     "backup delete web --taken 2026-12-26", action::request, errand_request,
                     make_on_target}},
       .views = {{pb::Answer::kStoreReportFieldNumber, store_report_text, store_report_json},

@@ -1,10 +1,11 @@
-// `backup create` into a stream (file_stream.hpp): the files of a backup, as one archive
-// (backup_archive.hpp). Nothing can be written out of turn, and a size stands before each file. So
-// the node is first asked where the disks have data.
+// `backup create` into a stream (file_stream.hpp), as a single tar archive (backup_archive.hpp). A
+// stream must be written in order, and tar needs each file's size in advance. The client therefore
+// first asks the node which ranges of the disks contain data.
 //
-//   snapshot ─► its map ─► manifest ─► for each disk: tables, data ─► manifest with the hashes
+//   snapshot ─► data map ─► manifest ─► for each disk: qcow2 tables, data ─► manifest with hashes
 //
-// One piece is under way at a time, and only when the reader has taken the one before.
+// Only one chunk is in flight at a time, and it is requested only after the stream's reader has
+// consumed the previous chunk.
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -39,27 +40,27 @@ class backup_stream final : public backup_taking {
                                  .disk_bytes = file.disk_bytes(),
                                  .id = id});
     }
-    return go_on();
+    return continue_copy();
   }
 
-  task::step go_on() override { return is_open_ ? send_more() : ask_map(); }
+  task::step continue_copy() override { return is_open_ ? send_more() : ask_map(); }
 
-  task::step take_chunk(std::size_t /*which*/, command_result got) override {
+  task::step on_chunk(std::size_t /*which*/, command_result got) override {
     if (!got.ok() && is_passing(got) && ++tries_ <= tries_max)
       return {.what = task::step::kind::wait, .wait_ms = try_again_ms};
-    if (!got.ok()) return forget(std::move(got));
+    if (!got.ok()) return release_snapshot(std::move(got));
     tries_ = 0;
     const auto& piece = got.answer->piece();
     const auto taken = is_open_ ? take_data(piece) : take_map(piece);
-    return taken ? go_on() : forget(result_of(taken.error()));
+    return taken ? continue_copy() : release_snapshot(result_of(taken.error()));
   }
 
   static tl::unexpected<error> wrong_chunk() {
     return tl::unexpected(
-        make_error(errc::internal, "the node sent the wrong piece of the backup"));
+        make_error(errc::internal, "the node sent the wrong chunk of the backup"));
   }
 
-  // ---------------------------------------------------------------- where the data is
+  // ---------------------------------------------------------------- the data map
 
   task::step ask_map() {
     for (; mapped_ < layouts_.size(); ++mapped_, at_ = 0) {
@@ -77,10 +78,9 @@ class backup_stream final : public backup_taking {
   }
 
   tl::expected<void, error> take_map(const pb::FilePiece& map) {
-    if (!map.data().empty())  // it does not know the question
-      return tl::unexpected(make_error(errc::unsupported,
-                                       "the node of this VM runs an earlier release",
-                                       "update it, or use `blixard backup create`"));
+    if (!map.data().empty())  // an earlier release ignores `map` and sends data
+      return tl::unexpected(make_error(errc::unsupported, "the VM's node runs an earlier release",
+                                       "update that node, or use `blixard backup create`"));
     if (map.offset() <= at_) return wrong_chunk();
     for (int i = 0; i + 1 < map.extents_size(); i += 2)
       layouts_[mapped_].add_data(map.extents(i), map.extents(i + 1));
@@ -130,7 +130,7 @@ class backup_stream final : public backup_taking {
         return send_one(ask_its_node(q));
       } else if (end_disk()) {
         out_.write(member_of(manifest_) + tar_end());
-        return forget(std::move(end_));
+        return release_snapshot(std::move(end_));
       }
     }
     return wait_for_stream();
@@ -140,7 +140,8 @@ class backup_stream final : public backup_taking {
     return std::min(chunk_bytes, layout().runs()[run_].end * cluster_bytes - at_);
   }
 
-  /// It may begin behind a hole, and end with the disk.
+  /// Writes one chunk, padded with zeros. The data may start after a hole, and may end early at the
+  /// end of the disk.
   tl::expected<void, error> take_data(const pb::FilePiece& piece) {
     std::string all(wanted(), '\0');
     const auto end = std::min(at_ + all.size(), disk().bytes());
@@ -154,7 +155,7 @@ class backup_stream final : public backup_taking {
     return {};
   }
 
-  /// True: that was the last one.
+  /// Finishes the current disk. Returns true if it was the last disk.
   bool end_disk() {
     auto file = manifest_.files.begin() + disk_++;
     file->sha256 = std::exchange(hash_, sha256{}).end();
@@ -166,11 +167,11 @@ class backup_stream final : public backup_taking {
   }
 
   file_stream& out_ = *inv_.stream;
-  std::vector<archive::qcow2_layout> layouts_;  // as the manifest's files
-  std::size_t mapped_ = 0;                      // of these
+  std::vector<archive::qcow2_layout> layouts_;  // one for each file of the manifest
+  std::size_t mapped_ = 0;                      // number of layouts that are complete
   bool is_open_ = false;
-  std::size_t run_ = 0;   // of the disk that is being sent
-  std::uint64_t at_ = 0;  // of the disk: what is asked for next
+  std::size_t run_ = 0;   // index of the current run of data clusters
+  std::uint64_t at_ = 0;  // disk offset of the next request
   sha256 hash_;
   int tries_ = 0;
 };

@@ -16,7 +16,7 @@ bool is_hex(char c) {
   return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
 }
 
-/// The longest run of digits in a line, and what stands around it.
+/// A line, split at its longest run of hex digits.
 struct sum_line {
   std::string_view digits;
   std::string_view before;
@@ -35,7 +35,8 @@ sum_line read_line(std::string_view line) {
   return out;
 }
 
-/// Whether that file is named there: behind a folder, in brackets, marked as binary.
+/// Returns true if `text` mentions the file `name`, possibly after a directory, in parentheses or
+/// quotes, or with the binary marker `*`.
 bool names_file(std::string_view text, std::string_view name) {
   for (auto at = text.find(name); at != std::string_view::npos; at = text.find(name, at + 1)) {
     constexpr std::string_view before = " \t*(/\\\"";
@@ -52,16 +53,18 @@ bool is_sum(std::string_view digits) {
   return digits.size() == sha256_digits || digits.size() == sha512_digits;
 }
 
-/// Of another length they are another algorithm's, or not whole.
+/// Returns the error for text without a usable checksum. `digits` is the length of its longest hex
+/// run, which reveals MD5 and SHA-1.
 tl::unexpected<error> no_sum(std::size_t digits) {
   constexpr std::size_t md5_digits = 32;
   constexpr std::size_t sha1_digits = 40;
-  const char* const hint = "`sha256sum FILE` and `sha512sum FILE` print them";
+  const char* const hint = "compute a checksum with `sha256sum FILE` or `sha512sum FILE`";
   if (digits == md5_digits || digits == sha1_digits)
     return build::refuse(std::string{"is an "} + (digits == md5_digits ? "MD5" : "SHA-1") +
-                             " sum, which is not secure: a sha256 or sha512 is needed",
+                             " checksum, which is not secure: use SHA-256 or SHA-512",
                          hint);
-  return build::refuse("has no sha256 (64 hexadecimal digits) or sha512 (128)", hint);
+  return build::refuse(
+      "contains no SHA-256 (64 hexadecimal digits) or SHA-512 (128 digits) checksum", hint);
 }
 
 }  // namespace
@@ -78,7 +81,7 @@ tl::expected<std::string, error> sum_in(std::string_view text, std::string_view 
     if (is_sum(found.digits)) sums.push_back(found);
   }
   if (sums.empty()) return no_sum(longest);
-  // The longer one where a file has both.
+  // If the file has both checksums, prefer SHA-512.
   const sum_line* best = nullptr;
   for (const auto& sum : sums)
     if (!name.empty() && (names_file(sum.before, name) || names_file(sum.behind, name)) &&
@@ -86,9 +89,9 @@ tl::expected<std::string, error> sum_in(std::string_view text, std::string_view 
       best = &sum;
   if (best == nullptr && sums.size() == 1) best = &sums.front();
   if (best != nullptr) return bytes_of_hex(best->digits);
-  return build::refuse("has " + std::to_string(sums.size()) + " sums, and none for " +
+  return build::refuse("has " + std::to_string(sums.size()) + " checksums, but none for " +
                            (name.empty() ? "this image" : std::string{name}),
-                       "write only the digits, or a line of that file");
+                       "pass the checksum itself with --sha256 or --sha512");
 }
 
 }  // namespace blixard::cli

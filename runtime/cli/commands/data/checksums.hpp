@@ -1,9 +1,11 @@
-// The sha256 or sha512 of a file, from what people have of it: the digits alone, a line of
-// sha512sum, or the whole file of sums that stands beside an image (INTERNAL to `image add`). Pure.
+// Extracts a file's SHA-256 or SHA-512 checksum from text (internal to `image add`). The text may
+// be the bare digits, one line of a checksum tool's output, or a whole file such as SHA512SUMS.
+// These formats are recognised:
 //
-//   e3b0...  debian.qcow2        sha256sum, sha512sum        SHA512 (debian.qcow2) = cf83...   BSD
-//   SHA256   E3B0...  C:\d.img   PowerShell                  SHA2-512(debian.qcow2)= cf83...
-//   OpenSSL
+//   e3b0...  debian.qcow2              sha256sum, sha512sum
+//   SHA512 (debian.qcow2) = cf83...    BSD
+//   SHA2-512(debian.qcow2)= cf83...    OpenSSL
+//   SHA256   E3B0...  C:\d.img         PowerShell
 #pragma once
 
 #include <string>
@@ -14,8 +16,9 @@
 
 namespace blixard::cli {
 
-/// 32 or 64 bytes. `name`: the file's, where the text has several; empty: it has one. Errors:
-/// errc::invalid_argument with what is wrong: none of such a length, another algorithm, not named.
+/// Returns the checksum as 32 or 64 bytes. `name` selects the file if the text has several
+/// checksums, and may be empty otherwise. Fails with errc::invalid_argument if the text has no
+/// checksum of the right length, uses another algorithm, or does not list `name`. Does no I/O.
 [[nodiscard]] tl::expected<std::string, error> sum_in(std::string_view text, std::string_view name);
 
 }  // namespace blixard::cli

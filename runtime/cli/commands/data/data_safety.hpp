@@ -1,5 +1,5 @@
-// What the nouns `vm` and `disk` need of the trash (trash.cpp) and of comparisons of copies
-// (verify.cpp). (INTERNAL to the command line)
+// The parts of the trash (trash.cpp) and of replica verification (verify.cpp) that the `vm` and
+// `disk` commands use (internal to the CLI).
 #pragma once
 
 #include <array>
@@ -18,37 +18,46 @@ namespace blixard::cli {
 inline constexpr std::array deleted_vm_arg{
     arg_spec{.name = "NAME", .kind = completes::listed, .choices = "trash"}};
 inline constexpr flag_spec deleted_id{
-    .name = "--id", .value = "ID", .help = "which VM of that name, from `trash list` [the last]"};
+    .name = "--id",
+    .value = "ID",
+    .help =
+        "id from `trash list`, if several deleted VMs have this name [the most recently deleted]"};
 inline constexpr std::array undelete_flags{
     flag_spec{.name = "--as",
               .value = "NAME",
-              .help = "its new name [the one that it had]",
+              .help = "restore the VM under this name [its previous name]",
               .kind = completes::name},
     deleted_id,
-    flag_spec{.name = "--force",
-              .help = "also if its disk cannot be found now, or an attached disk is gone"},
+    flag_spec{
+        .name = "--force",
+        .help =
+            "restore the VM even if its disk is unreachable or an attached disk is unavailable"},
     tenant};
 inline constexpr std::array verify_flags{
     flag_spec{.name = "--repair",
-              .help = "overwrite what differs with the data of the node that runs the VM"},
-    flag_spec{.name = "--no-wait", .help = "only begin it: `disk show` has the result"},
-    flag_spec{.name = "--abort", .help = "end the comparison that is under way"}, tenant};
+              .help = "overwrite differing blocks with the replica on the node that runs the VM"},
+    flag_spec{.name = "--no-wait",
+              .help = "start the comparison and return; `disk show` reports the result"},
+    flag_spec{.name = "--abort", .help = "cancel the comparison in progress"}, tenant};
 
 namespace build {
 result vm_undelete(const invocation& i, const request_context& c);
 result disk_verify(const invocation& i, const request_context& c);
 }  // namespace build
 
-/// "; 'vm undelete db' takes it back for 1 day", of a VM that is being deleted with a disk.
+/// Returns a suffix such as "; 'vm undelete db' can restore it within 1 day". Empty unless the VM
+/// is going to the trash with a disk.
 [[nodiscard]] std::string way_back_text(const pb::Vm& vm);
-/// The answer to `vm undelete`, with what the VM is back without.
+/// Formats the output of `vm undelete`, including anything that could not be restored.
 [[nodiscard]] std::string undeleted_text(const command_result& r, const node_names& names);
 
-/// Waits for the result; null: nobody wants to.
+/// Returns the procedure that waits for the result of `disk verify`, or null if the caller does not
+/// wait.
 [[nodiscard]] std::unique_ptr<procedure> make_verify(const procedure_plan& plan);
-/// Lines about the comparison that is under way and the last one; empty: it has one copy.
+/// Describes the verification in progress and the result of the last one. Empty for a disk with one
+/// replica that was never verified.
 [[nodiscard]] std::string verify_text(const pb::NamedDisk& disk, const node_names& names);
-/// Adds `verifying` and `verified`.
+/// Adds the JSON keys `verifying` and `verified`.
 void add_verify_json(const pb::NamedDisk& disk, json& to);
 
 }  // namespace blixard::cli

@@ -1,4 +1,5 @@
-// Disks, whoever has them, and what nodes have set aside: grammar, requests, answers.
+// The `disk` commands: definitions, requests and output. They cover the disks of VMs, detached
+// disks, and leftover files on nodes.
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -20,28 +21,31 @@ using namespace build;
 constexpr std::array disk_arg{arg_spec{.name = "DISK", .kind = completes::name}};
 constexpr std::array attach_args{arg_spec{.name = "DISK", .kind = completes::name},
                                  arg_spec{.name = "VM", .kind = completes::vm}};
-constexpr flag_spec size{.name = "--size", .value = "SIZE", .help = "its size, such as 50G"};
+constexpr flag_spec size{.name = "--size", .value = "SIZE", .help = "disk size, such as 50G"};
 constexpr std::array set_disk_flags{size, device_flag::iops, device_flag::bandwidth, tenant};
 constexpr std::array create_disk_flags{
     size,
     flag_spec{.name = "--replicas",
               .value = "N",
-              .help = "how many nodes have a copy, 1 to 3 [as the other disks of its VM]"},
+              .help = "number of replicas, 1 to 3 [same as the VM that the disk is attached to]"},
     tenant};
 constexpr std::array tenant_flags{tenant};
 constexpr std::array show_flags{tenant, stale, wide};
 constexpr std::array disk_list_flags{
-    flag_spec{
-        .name = "--node", .value = "NODE", .help = "only on this node", .kind = completes::node},
-    flag_spec{.name = "--limit", .value = "N", .help = "at most N [100000]"}, after, wide};
+    flag_spec{.name = "--node",
+              .value = "NODE",
+              .help = "list only disks on this node",
+              .kind = completes::node},
+    flag_spec{.name = "--limit", .value = "N", .help = "list at most N disks [100000]"}, after,
+    wide};
 constexpr std::array disk_delete_flags{
     flag_spec{.name = "--node",
               .value = "NODE",
-              .help = "delete set-aside files only on this node [on all]",
+              .help = "delete leftover files only on this node [all nodes]",
               .kind = completes::node},
     tenant};
 
-/// As people copy it, with its dashes or without.
+/// Parses a disk id, with or without its dashes. Returns an empty string if `text` is not an id.
 std::string id_of(std::string_view text) {
   std::string digits{text};
   std::erase(digits, '-');
@@ -62,7 +66,7 @@ checked name_disk(const invocation& i, Part& part) {
   return {};
 }
 
-/// `disk create` and `disk set`.
+/// Builds the request for `disk create` or `disk set --size`.
 template <auto Part>
 result disk_sized(const invocation& i, const request_context& c) {
   pb::Command command;
@@ -84,7 +88,7 @@ result disk_set(const invocation& i, const request_context& c) {
   if (!i.has("--iops") && !i.has("--bandwidth"))
     return disk_sized<&pb::Command::mutable_disk_set>(i, c);
   if (i.has("--size"))
-    return refuse("--size cannot be combined with --iops or --bandwidth", "give two commands");
+    return refuse("--size cannot be combined with --iops or --bandwidth", "run `disk set` twice");
   pb::Command command;
   auto& set = *command.mutable_disk_set();
   const auto ok = name_disk(i, set).and_then([&] { return fill_limits(i, *set.mutable_io()); });
@@ -115,12 +119,13 @@ result disk_show(const invocation& i, const request_context& c) {
   return ask(query, i, c);
 }
 
-/// A disk by its name, or by its id what nodes have set aside.
+/// Deletes a disk by its name, or leftover files by their id.
 result disk_delete(const invocation& i, const request_context& c) {
   const auto id = id_of(i.arg(0));
   pb::Command command;
   if (id.empty()) {
-    if (i.has("--node")) return refuse("--node works only with the id of a set-aside file");
+    if (i.has("--node"))
+      return refuse("--node applies only to leftover files, specified by their id");
     if (auto ok = name_disk(i, *command.mutable_disk_delete()); !ok)
       return tl::unexpected(ok.error());
     return propose(frame_kind::command, command, c);
@@ -135,14 +140,14 @@ result disk_delete(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-// ---------------------------------------------------------------- answers
+// ---------------------------------------------------------------- output
 
 json disk_row_json(const disk_row& row) {
   json copies = json::array();
   for (const auto& c : row.copies) copies.push_back(copy_json(c));
   return {{"id", row.id},
           {"name", row.name},
-          {"what", row.disk ? "disk" : "work folder"},
+          {"what", row.disk ? "disk" : "work folder"},  // released name
           {"vm", row.vm},
           {"tenant", row.tenant},
           {"bytes", row.bytes},
@@ -171,24 +176,25 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
       used = used || !c.set_aside();
     }
     kept = kept || row.kept;
-    const std::string what = row.disk ? "disk" : "work folder";
+    const std::string what = row.disk ? "disk" : "work directory";
     const std::string unnamed = with_ids ? "-" : row.id;
     std::vector<std::string> cells{row.name.empty() ? unnamed : shown_name(row.tenant, row.name),
                                    dash_if(row.vm.empty(), shown_name(row.tenant, row.vm)),
                                    dash_if(row.bytes == 0, format_size(row.bytes)),
                                    dash_if(nodes.empty(), nodes),
-                                   row.kept                 ? what + " set aside"
-                                   : !row.waits_for.empty() ? "comes to " + row.waits_for
-                                   : row.leaving            ? "leaves " + row.vm
-                                   : row.vm.empty()         ? "no VM's"
+                                   row.kept                 ? "leftover " + what
+                                   : !row.waits_for.empty() ? "attaching to " + row.waits_for
+                                   : row.leaving            ? "detaching from " + row.vm
+                                   : row.vm.empty()         ? "detached"
                                    : used                   ? "in use"
                                                             : "not used yet"};
     if (with_ids) cells.insert(cells.begin(), row.id);
     table.add(std::move(cells));
   }
-  const std::string column = with_ids ? "ID" : "DISK";  // that has their ids
+  const std::string column = with_ids ? "ID" : "DISK";  // the column that shows the leftovers' ids
   return table.str() +
-         (kept ? "'disk delete " + column + "' deletes what is set aside, and no other copy\n"
+         (kept ? "'disk delete " + column +
+                     "' deletes only the leftover files, not the replicas in use\n"
                : "") +
          more_text(disks.truncated, disks.next);
 }
@@ -217,29 +223,28 @@ result build::list_detached_disks(const invocation& list, std::string_view from,
 const resource& disk_resource() {
   static const resource all{
       .commands = {command_spec{"disk", "create", disk_arg, create_disk_flags,
-                                "make an empty disk that belongs to no VM yet",
-                                "disk create data --size 50G", action::request,
-                                disk_sized<&pb::Command::mutable_disk_create>},
+                                "create an empty, detached disk", "disk create data --size 50G",
+                                action::request, disk_sized<&pb::Command::mutable_disk_create>},
                    command_spec{"disk", "attach", attach_args, tenant_flags,
-                                "give a disk to a VM, even while it runs", "disk attach data db",
-                                action::request, disk_attach},
+                                "attach a disk to a VM, even while the VM runs",
+                                "disk attach data db", action::request, disk_attach},
                    command_spec{"disk", "detach", disk_arg, tenant_flags,
-                                "take a disk from its VM, even while it runs, and keep the disk",
+                                "detach a disk from its VM, even while the VM runs",
                                 "disk detach data", action::request, disk_detach},
                    command_spec{"disk", "set", disk_arg, set_disk_flags,
-                                "make a disk larger, or limit its speed",
-                                "disk set data --size 100G", action::request, disk_set},
+                                "enlarge a disk or set its I/O limits", "disk set data --size 100G",
+                                action::request, disk_set},
                    command_spec{"disk", "show", disk_arg, show_flags,
-                                "show a disk, and where it is", "disk show data", action::request,
+                                "show a disk and its replicas", "disk show data", action::request,
                                 disk_show},
                    command_spec{"disk", "verify", disk_arg, verify_flags,
-                                "compare the copies of a running VM's disks", "disk verify db",
+                                "compare the replicas of a running VM's disks", "disk verify db",
                                 action::request, disk_verify, make_verify},
                    command_spec{"disk", "list", no_args, disk_list_flags,
-                                "list disks, and files that nodes have set aside", "disk list",
+                                "list disks, and leftover files on nodes", "disk list",
                                 action::request, vm_list, make_disk_list},
                    command_spec{"disk", "delete", disk_arg, disk_delete_flags,
-                                "delete a disk that no VM has, or set-aside files by their id",
+                                "delete a detached disk by name, or leftover files by id",
                                 "disk delete data", action::request, disk_delete}},
       .views = {{pb::Answer::kDisksFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {

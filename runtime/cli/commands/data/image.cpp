@@ -1,4 +1,5 @@
-// Images, what disks begin as: grammar, requests, answers.
+// The `image` commands: definitions, requests and output. An image is a stored disk or ISO file
+// from which VMs are created.
 #include "runtime/cli/commands/data/image.hpp"
 
 #include <algorithm>
@@ -31,17 +32,20 @@ constexpr std::array add_args{
     arg_spec{.name = "IMAGE", .kind = completes::name},
     arg_spec{.name = "FILE|URL", .kind = completes::file, .optional = true}};
 constexpr std::array add_flags{
-    flag_spec{.name = "--on-node", .value = "FILE", .help = "take a file that is on the node"},
-    flag_spec{
-        .name = "--sha256", .value = "HEX", .help = "SHA-256 of the file; a URL needs a checksum"},
-    flag_spec{.name = "--sha512", .value = "HEX", .help = "SHA-512 of the file"},
+    flag_spec{.name = "--on-node",
+              .value = "FILE",
+              .help = "import this file from the node's host instead of uploading one"},
+    flag_spec{.name = "--sha256",
+              .value = "HEX",
+              .help = "expected SHA-256 checksum; a URL requires --sha256, --sha512 or --sums"},
+    flag_spec{.name = "--sha512", .value = "HEX", .help = "expected SHA-512 checksum"},
     flag_spec{.name = "--sums",
               .value = "FILE",
-              .help = "local file that lists its checksum, such as SHA512SUMS",
+              .help = "local file that lists the image's checksum, such as SHA512SUMS",
               .kind = completes::file},
     flag_spec{.name = "--tenant",
               .value = "T",
-              .help = "only who has a role in this tenant sees it [everybody]",
+              .help = "make the image visible only to users of this tenant [all tenants]",
               .kind = completes::name},
     time_limit};
 constexpr std::array image_list_flags{limit, after, stale};
@@ -52,14 +56,14 @@ checked check_image_name(const invocation& i) {
   return refuse(build::quoted(i.arg(0)) + " is not the name of an image", label_hint(i.arg(0)));
 }
 
-/// The sum that the file must have, by whichever flag; empty: none was given. `from`: the file, as
-/// the ones who offer it call it, too.
+/// Returns the expected checksum from --sha256, --sha512 or --sums, or an empty string if none is
+/// given. `from` is the image's path or URL; its file name selects the line in a list of checksums.
 tl::expected<std::string, error> checksum_of(const invocation& i, std::string_view from) {
   std::string out;
   for (const std::string_view flag : {"--sha256", "--sha512", "--sums"}) {
     const auto given = i.value(flag);
     if (!given) continue;
-    if (!out.empty()) return refuse("give only one of --sha256, --sha512 or --sums");
+    if (!out.empty()) return refuse("use only one of --sha256, --sha512 or --sums");
     const bool is_file = flag == "--sums";
     const auto text = is_file ? text_of_file(i, flag, *given) : *given;
     if (!text) return tl::unexpected(text.error());
@@ -74,7 +78,7 @@ tl::expected<std::string, error> checksum_of(const invocation& i, std::string_vi
   return out;
 }
 
-/// The procedure does it; this checks what was typed.
+/// Validates the command line. The procedure in image_add.cpp does the actual work.
 result add_image(const invocation& i, const request_context& c) {
   const auto wanted = image_to_add(i);
   if (!wanted) return tl::unexpected(wanted.error());
@@ -106,9 +110,9 @@ result list_images(const invocation& i, const request_context& c) {
   return ask(query, i, c);
 }
 
-// ---------------------------------------------------------------- answers
+// ---------------------------------------------------------------- output
 
-/// Snapshots have a list of their own.
+/// Removes the snapshots, which `snapshot list` shows instead.
 pb::ImageItems without_snapshots(const pb::ImageItems& all) {
   pb::ImageItems out = all;
   auto& items = *out.mutable_items();
@@ -122,9 +126,8 @@ std::string source_text(const pb::Image& image, const node_names& names) {
   const auto& source = image.source();
   const auto taken = "taken from VM " + shown_name(source.tenant(), source.vm());
   if (const auto memory = memory_text(image, names); !memory.empty()) return taken + " " + memory;
-  return taken + (source.frozen()
-                      ? ", whose guest agent paused the file systems for it\n"
-                      : " as after a power failure: no guest agent paused its file systems\n");
+  return taken + (source.frozen() ? ", with the file systems frozen by the guest agent\n"
+                                  : ", crash-consistent: no guest agent froze the file systems\n");
 }
 
 std::string images_text(const pb::ImageItems& images, const node_names& names) {
@@ -197,11 +200,11 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
   const bool is_url = from.starts_with("http://") || from.starts_with("https://");
   const auto on_node = i.value("--on-node");
   if (from.empty() == !on_node)
-    return refuse("an image is made from one file: a local file, a URL, or --on-node FILE",
+    return refuse("specify exactly one source: a local file, a URL, or --on-node FILE",
                   "such as image add debian12 ./debian.qcow2");
   if (on_node && !on_node->starts_with('/'))
     return refuse("--on-node: " + build::quoted(*on_node) + " is not an absolute path",
-                  "the file is on the node: write its whole path, from /");
+                  "the file is on the node's host, so its path must start with /");
   const auto sum = checksum_of(i, on_node ? std::string_view{*on_node} : from);
   if (!sum) return tl::unexpected(sum.error());
   out.set_hash(*sum);
@@ -216,15 +219,17 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
 
 const resource& image_resource() {
   static const resource all{
-      .commands =
-          {{"image", "add", add_args, add_flags, "make an image from a qcow2, raw or ISO file",
-            "image add debian12 ./debian.qcow2", action::request, add_image, make_image_add},
-           {"image", "show", image_arg, stale_flag, "show an image, where it is and who uses it",
-            "image show debian12", action::request, show_image},
-           {"image", "list", no_args, image_list_flags, "list all images", "image list",
-            action::request, list_images},
-           {"image", "delete", image_arg, no_flags, "delete an image that no VM uses",
-            "image delete debian12", action::request, delete_image}},
+      .commands = {{"image", "add", add_args, add_flags,
+                    "add an image from a qcow2, raw or ISO file, or from a URL",
+                    "image add debian12 ./debian.qcow2", action::request, add_image,
+                    make_image_add},
+                   {"image", "show", image_arg, stale_flag,
+                    "show an image, its nodes and the VMs that use it", "image show debian12",
+                    action::request, show_image},
+                   {"image", "list", no_args, image_list_flags, "list all images", "image list",
+                    action::request, list_images},
+                   {"image", "delete", image_arg, no_flags, "delete an image that no VM uses",
+                    "image delete debian12", action::request, delete_image}},
       .views = {{pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    const auto& images = r.answer->images();

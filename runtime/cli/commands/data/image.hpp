@@ -1,4 +1,4 @@
-// What the procedures about images need of the noun (INTERNAL to the command line).
+// The parts of the `image` commands that procedures and other commands use (internal to the CLI).
 #pragma once
 
 #include <cstdint>
@@ -15,13 +15,13 @@
 
 namespace blixard::cli {
 
-/// What `image add` asks a node for; without an upload yet.
+/// Builds the import request of `image add`, without an upload id.
 [[nodiscard]] tl::expected<pb::ImageImport, error> image_to_add(const invocation& i);
 
 [[nodiscard]] json image_json(const pb::Image& image);
 
-/// VM@NAME is a snapshot of the command's tenant, TENANT/VM@NAME one of that tenant. Nothing: the
-/// text is neither.
+/// Parses VM@NAME as a snapshot in the command's tenant, or TENANT/VM@NAME as a snapshot in that
+/// tenant. Returns nullopt for any other text.
 [[nodiscard]] std::optional<snapshot_name> snapshot_meant(const invocation& i,
                                                           std::string_view text);
 

@@ -1,5 +1,5 @@
-// `image add NAME FILE`: a file of this side goes to a node and becomes an image there; or one that
-// is there already, or on a web server.
+// The procedure for `image add`. It uploads a local file to a node and runs the import job there.
+// For a URL or --on-node there is no upload, because the node fetches the file itself.
 #include <algorithm>
 
 #include "runtime/cli/commands/cluster/access.hpp"
@@ -19,7 +19,7 @@ class image_add final : public procedure {
         job_("image " + plan.inv.args[0], timeout_ms_) {}
 
   task::step start(task_clock now) override {
-    // The name first: nobody uploads gigabytes to hear that it is taken.
+    // The name is checked first, so that a conflict is reported before a large upload.
     request_context c;
     c.now_ms = now.wall_ms;
     c.timeout_ms = timeout_ms_;
@@ -69,7 +69,8 @@ class image_add final : public procedure {
  private:
   enum class work : std::uint8_t { level, name, permissions, upload, job };
 
-  /// An older member would make it everybody's.
+  /// Checks the feature level. A node of an earlier release would ignore --tenant and make the
+  /// image visible to all tenants.
   task::step take_level(command_result got) {
     if (!got.ok()) return finish_with(std::move(got));
     if (got.answer->status().level() < permissions_level) return finish_with(members_are_older());
@@ -89,7 +90,7 @@ class image_add final : public procedure {
     if (got.ok())
       return finish_with(result_of(
           make_error(errc::already_exists, "image '" + inv_.args[0] + "' already exists",
-                     "choose another name, or `image delete " + inv_.args[0] + "` first")));
+                     "choose another name, or run `image delete " + inv_.args[0] + "` first")));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     if (!file_) return begin_job({});
     doing_ = work::permissions;
@@ -100,7 +101,8 @@ class image_add final : public procedure {
     return send_one(build::make_request(frame_kind::query, q, c));
   }
 
-  /// Who may not add it hears the node's refusal before the upload. Released nodes know no rights.
+  /// Skips the upload if the caller lacks the required role, so that the node rejects the job
+  /// immediately. Nodes of earlier releases have no roles, so a failed query is ignored.
   task::step take_permissions(const command_result& got) {
     const auto is_enough = [&](const pb::Access::Grant& has) {
       return has.role() >= pb::ROLE_OPERATOR &&
@@ -124,7 +126,7 @@ class image_add final : public procedure {
   const std::uint32_t timeout_ms_;
   work doing_ = work::name;
   pb::ImageImport wanted_;
-  std::optional<upload> file_;  // nothing: it comes from elsewhere
+  std::optional<upload> file_;  // unset for a URL or --on-node
   node_job job_;
 };
 

@@ -20,13 +20,13 @@ namespace {
 
 using report_row = pb::ImportReport::Row;
 
-// Of a disk that comes without a word about its VM.
+// Defaults for a source that is only a disk, without a description of its VM.
 constexpr std::uint64_t unsaid_vcpus = 2;
 constexpr std::uint64_t unsaid_memory_bytes = 2 * limits::GiB;
 
-/// "Web Server (old)" is "web-server-old".
+/// Converts a name to a DNS label: "Web Server (old)" becomes "web-server-old".
 std::string label_like(std::string_view text) {
-  constexpr std::size_t longest = 55;  // those of its disks are longer
+  constexpr std::size_t longest = 55;  // leaves space for the "-diskN" suffix
   std::string out;
   for (const char c : imports::lower(text)) {
     const bool fits = (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9');
@@ -59,13 +59,15 @@ class import_planner {
     take_description();
     const auto described = spec_;
     auto flags = inv_;
-    flags.flags.erase("--os");  // which asks for the machine of a new Windows
-    if (auto ok = build::fill_spec(flags, spec_, build::spec_of::new_vm); !ok)
+    // In fill_spec(), --os applies the defaults for a new Windows installation.
+    flags.flags.erase("--os");
+    if (auto ok = build::fill_spec(flags, spec_, build::spec_kind::new_vm); !ok)
       return tl::unexpected(ok.error());
     out_.report.set_name(spec_.name());
     out_.report.set_source(std::string{was_.kind});
     if (!is_dns_label(spec_.name()))
-      problem({"'" + was_.name + "' gives no name for a VM", "write one behind the file"});
+      problem({"'" + was_.name + "' cannot be converted to a valid VM name",
+               "specify a NAME after the file"});
     tell_machine(described);
     take_identity();
     take_cards();
@@ -89,10 +91,11 @@ class import_planner {
     r.set_was(was);
     r.set_becomes(becomes);
   }
-  /// Taken where it stays the same; `was` is empty where the source does not say.
+  /// Adds a report row: TAKEN if the value is unchanged, otherwise TRANSLATED. `was` is empty if
+  /// the source does not specify the value.
   void compare(const std::string& what, const std::string& was, const std::string& becomes) {
     row(was == becomes ? report_row::TAKEN : report_row::TRANSLATED, what,
-        was.empty() ? "not said" : was, becomes);
+        was.empty() ? "not specified" : was, becomes);
   }
   void problem(const imports::problem& p) {
     if (p.is_acceptable && inv_.has("--accept-loss"))
@@ -122,7 +125,7 @@ class import_planner {
     notes.set_key("notes");
     notes.set_value(was_.notes);
     std::ranges::replace(*notes.mutable_value(), '\n', ' ');
-    row(report_row::TAKEN, "notes", notes.value(), "the label notes");
+    row(report_row::TAKEN, "notes", notes.value(), "label `notes`");
   }
 
   void tell_machine(const pb::VmSpec& described) {
@@ -134,34 +137,33 @@ class import_planner {
     const auto name = [](const pb::VmSpec& s, const char* unsaid) {
       return std::string{s.firmware() == pb::FIRMWARE_UNKNOWN ? unsaid : firmware_name(s)};
     };
-    compare("firmware", name(described, ""), name(spec_, "what its disk needs"));
-    if (spec_.watchdog()) row(report_row::TAKEN, "watchdog", "", "resets it");
+    compare("firmware", name(described, ""), name(spec_, "detected from the disk"));
+    if (spec_.watchdog()) row(report_row::TAKEN, "watchdog", "", "resets a hung guest");
     if (spec_.os() == pb::OS_WINDOWS)
       row(report_row::TRANSLATED, "system", "Windows", "--os windows");
     else
-      row(report_row::TRANSLATED, "drivers", "", "virtio, for its disks and cards");
+      row(report_row::TRANSLATED, "drivers", "", "virtio, for disks and NICs");
   }
 
   void take_identity() {
     const bool is_known = is_machine_uuid(was_.uuid);
     if (spec_.uuid().empty() && is_known && !inv_.has("--new-identity")) spec_.set_uuid(was_.uuid);
     compare("UUID", is_known ? uuid_text(was_.uuid) : "",
-            spec_.uuid().empty() ? "a new one" : uuid_text(spec_.uuid()));
+            spec_.uuid().empty() ? "generated" : uuid_text(spec_.uuid()));
   }
 
   void take_cards() {
     if (!was_.cards.empty() && !inv_.has("--network"))
-      problem(
-          {"it is not said which network each of its cards is on",
-           "give --network for each: bridge:LINK is a LAN of the hosts, where fixed addresses go "
-           "on working, and default the cluster's own"});
+      problem({"no network is specified for the VM's NICs",
+               "add one --network for each NIC: bridge:NAME for a LAN of the hosts, where static "
+               "addresses keep working, or default for the cluster's network"});
     if (was_.cards.empty() && !inv_.has("--network"))
-      row(report_row::TRANSLATED, "network", "not said", "default");
+      row(report_row::TRANSLATED, "network", "not specified", "default");
     for (int n = 0; const auto& card : was_.cards) {
       const auto what = "card " + std::to_string(++n);
       const auto was = card.model + (card.model.empty() ? "on " : " on ") + card.network;
       if (inv_.has("--network") && n > spec_.nics_size()) {
-        row(report_row::LOST, what, was, "there is no --network for it");
+        row(report_row::LOST, what, was, "no --network for this NIC");
         continue;
       }
       pb::NicSpec unplaced;
@@ -170,7 +172,7 @@ class import_planner {
         nic.set_mac(card.mac);
       row(report_row::TRANSLATED, what, was, nic.network().empty() ? "?" : "on " + nic.network());
       compare("MAC of " + what, hex_of(card.mac, ":"),
-              nic.mac().empty() ? "a new one" : hex_of(nic.mac(), ":"));
+              nic.mac().empty() ? "generated" : hex_of(nic.mac(), ":"));
     }
   }
 
@@ -179,7 +181,7 @@ class import_planner {
       auto& part = *to.add_extents();
       part.set_bytes(extent.bytes);
       for (const auto& layer : extent.layers) {
-        // Several disks may be based on one file.
+        // Several disks may share a backing file, which is uploaded only once.
         const auto same = std::ranges::find_if(out_.files, [&](const imports::layer& other) {
           return other.file.path == layer.file.path && other.file.offset == layer.file.offset;
         });
@@ -204,27 +206,29 @@ class import_planner {
       row(report_row::TAKEN, "disk " + std::to_string(n),
           (files == 0 ? "empty" : disk.name) +
               (files > 1 ? " in " + std::to_string(files) + " files" : ""),
-          format_size(disk.bytes()) + (n == 1 ? ", its own" : ", " + to.name()));
+          format_size(disk.bytes()) + (n == 1 ? ", system disk" : ", " + to.name()));
       const auto& layers = disk.extents.front().layers;
       for (std::size_t below = 1; below < layers.size(); ++below)
         row(report_row::TRANSLATED, "base of disk " + std::to_string(n), layers[below].file.name,
-            "a part of that disk");
+            "merged into that disk");
     }
     if (out_.files.empty() && was_.problems.empty())
-      problem({"all its disks are empty", "see `help vm create`"});
+      problem({"all of the VM's disks are empty", "see `help vm create`"});
     if (from_.variables && is_uefi(spec_)) {
       add_files(*from_.variables, *out_.disks.mutable_variables());
-      row(report_row::TAKEN, "UEFI variables", from_.variables->name, "with their boot entries");
+      row(report_row::TAKEN, "UEFI variables", from_.variables->name, "including boot entries");
     }
     if (from_.tpm && spec_.tpm()) {
       add_files(*from_.tpm, *out_.disks.mutable_tpm());
-      row(report_row::TAKEN, "TPM", from_.tpm->name, "with its keys; BitLocker may still ask");
+      row(report_row::TAKEN, "TPM", from_.tpm->name,
+          "including keys; BitLocker may still ask for its recovery key");
     } else if (was_.has_tpm) {
-      row(report_row::LOST, "TPM", "its keys", spec_.tpm() ? "an empty one" : "none");
+      row(report_row::LOST, "TPM", "stored keys", spec_.tpm() ? "an empty TPM" : "none");
     }
   }
 
-  /// Each disk had its own. Here they share their sum.
+  /// Converts I/O limits. The source has a limit for each disk; the imported disks share the sum of
+  /// these limits.
   void take_limits() {
     const auto sum = [&](std::uint64_t imports::described_disk::*limit, const char* what) {
       std::uint64_t all = 0;
@@ -233,19 +237,20 @@ class import_planner {
         all += std::min<std::uint64_t>(disk.*limit, limits::GiB << 10U);
         each = each && disk.*limit != 0;
       }
-      if (all != 0 && !each) row(report_row::LOST, what, "of some disks", "see `help disk set`");
+      if (all != 0 && !each)
+        row(report_row::LOST, what, "limit on some disks", "see `help disk set`");
       return each ? all : 0;
     };
     const auto outcome = was_.disks.size() == 1 ? report_row::TAKEN : report_row::TRANSLATED;
     if (const auto all = sum(&imports::described_disk::iops, "IOPS");
         all != 0 && !spec_.io().has_iops()) {
       spec_.mutable_io()->set_iops(all);
-      row(outcome, "IOPS", std::to_string(all), "for its disks together");
+      row(outcome, "IOPS", std::to_string(all), "shared by all disks");
     }
     if (const auto all = sum(&imports::described_disk::bandwidth, "bandwidth");
         all != 0 && !spec_.io().has_bandwidth()) {
       spec_.mutable_io()->set_bandwidth(all);
-      row(outcome, "bandwidth", format_size(all) + "/s", "for its disks together");
+      row(outcome, "bandwidth", format_size(all) + "/s", "shared by all disks");
     }
   }
 

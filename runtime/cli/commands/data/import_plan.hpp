@@ -1,5 +1,6 @@
-// What a source and the flags of `vm import` come to: the VM, the files to upload and what a node
-// makes of them, and the report that says so. Pure (INTERNAL).
+// Plans `vm import` (internal to the CLI). From a source and the flags, it derives the VM's spec,
+// the files to upload, how the node assembles them into disks, and the report for the user. It does
+// no I/O.
 #pragma once
 
 #include <string>
@@ -14,12 +15,12 @@ namespace blixard::cli {
 
 struct import_plan {
   pb::VmSpec spec;                    // without its image
-  pb::ForeignVm disks;                // as ImageImport has them
-  std::vector<imports::layer> files;  // by pb::ForeignFile.place
-  pb::ImportReport report;            // with a problem, the rest may be incomplete
+  pb::ForeignVm disks;                // for ImageImport.foreign
+  std::vector<imports::layer> files;  // indexed by pb::ForeignFile.place
+  pb::ImportReport report;            // if it lists problems, the plan may be incomplete
 };
 
-/// The flags go before what the source says. Errors: invalid_argument, of the flags.
+/// Flags override the source's settings. Fails with invalid_argument if a flag is invalid.
 [[nodiscard]] tl::expected<import_plan, error> plan_import(const invocation& i,
                                                            const imports::source& from);
 

@@ -1,11 +1,11 @@
-// Lists that no node makes: `vm list --sort` and `disk list`. All pages go by, and the first items
-// in the wanted order are kept:
+// Lists that the client assembles itself: `vm list --sort` and `disk list`. The client reads all
+// pages from the cluster, and keeps only the first items in the requested order:
 //
-//   page ─► page ─► ... ─► the last     each item is offered to `first_items`, which forgets what
-//                                       will not be in the answer
+//   page ─► page ─► ... ─► last page     each item is offered to `first_items`, which discards
+//                                        the items that cannot be in the result
 //
-// `next` of such an answer says where its last item stands in that order, so that the question that
-// has it as --after goes on behind it, whatever came and went meanwhile.
+// The result's `next` cursor holds the sort key of its last item. A request with that cursor as
+// --after therefore continues after that item, even if items were added or deleted in between.
 #include <algorithm>
 #include <charconv>
 #include <map>
@@ -24,7 +24,7 @@ namespace {
 
 using kind = task::step::kind;
 
-/// The first `most` of what it is offered.
+/// Keeps the `most` smallest of the items that are offered.
 template <class T, class Less>
 class first_items {
  public:
@@ -41,7 +41,7 @@ class first_items {
     more_ = true;
   }
   [[nodiscard]] bool more() const noexcept { return more_; }
-  /// In their order. Nothing is left.
+  /// Removes all items and returns them in order.
   [[nodiscard]] std::vector<T> take() {
     std::vector<T> out;
     out.reserve(items_.size());
@@ -55,13 +55,14 @@ class first_items {
   std::set<T, Less> items_;
 };
 
-/// @pre The list's build has checked it.
+/// Returns the value of --limit. @pre The command's build function has validated it.
 std::size_t limit_of(const invocation& inv) {
   const auto n = parse_unsigned(inv.value("--limit").value_or(""));
   return n ? static_cast<std::size_t>(*n) : items_max;
 }
 
-/// "7/default/web" in `n` parts; nothing where it does not have them.
+/// Splits a cursor such as "7/default/web" at its slashes. Returns nullopt unless it has exactly
+/// `n` parts.
 std::optional<std::vector<std::string_view>> parts_of(std::string_view text, std::size_t n) {
   std::vector<std::string_view> out;
   for (auto slash = text.find('/'); slash != std::string_view::npos; slash = text.find('/')) {
@@ -73,13 +74,15 @@ std::optional<std::vector<std::string_view>> parts_of(std::string_view text, std
 }
 
 error no_place(std::string_view list) {
-  return make_error(errc::invalid_argument, "--after is not from an answer to " + std::string(list),
-                    "it takes the `next` of the previous answer, with the same flags");
+  return make_error(
+      errc::invalid_argument, "--after is not a cursor from " + std::string(list),
+      "use the `next` value from the previous output, and keep the other flags the same");
 }
 
 // ---------------------------------------------------------------- vm list --sort
 
-/// Where a VM stands: by one property, of which the largest amounts come first, then by its name.
+/// A VM's sort key: the --sort property, then the tenant and name. Sizes are negated so that the
+/// largest come first.
 struct standing {
   std::int64_t rank = 0;
   std::string_view tenant;
@@ -104,7 +107,7 @@ std::string list_status_text(const standing& s) {
   return std::to_string(s.rank) + "/" + std::string(s.tenant) + "/" + std::string(s.name);
 }
 
-std::optional<standing> standing_of_text(std::string_view text) {
+std::optional<standing> sort_key_of_text(std::string_view text) {
   const auto parts = parts_of(text, 3);
   if (!parts) return std::nullopt;
   standing out{.tenant = (*parts)[1], .name = (*parts)[2]};
@@ -113,7 +116,8 @@ std::optional<standing> standing_of_text(std::string_view text) {
   return read.ec == std::errc{} && read.ptr == end ? std::optional(out) : std::nullopt;
 }
 
-/// The list command without what is done here: the order, where to begin, and how many.
+/// Returns the plain `vm list` command, without the flags that the client handles: --sort, --after
+/// and --limit.
 std::vector<std::string> unsorted(const invocation& inv) {
   std::vector<std::string> out{"vm", "list"};
   for (const auto& [flag, values] : inv.flags) {
@@ -140,7 +144,7 @@ class sorted_list final : public procedure {
     if (const auto checked = inv_.spec->build(inv_, {}); !checked)
       return finish_with(checked.error());
     if (!after_.empty()) {
-      behind_ = standing_of_text(after_);
+      behind_ = sort_key_of_text(after_);
       if (!behind_) return finish_with(no_place("vm list --sort " + by_));
     }
     return all_.ask(now, timeout_ms_);
@@ -178,7 +182,7 @@ class sorted_list final : public procedure {
   const std::uint32_t timeout_ms_;
   const std::string by_;
   const std::string after_;
-  std::optional<standing> behind_;  // what after_ says
+  std::optional<standing> behind_;  // parsed from after_
   deadline until_;
   pages all_;
   first_items<pb::Vm, less> found_;
@@ -186,7 +190,7 @@ class sorted_list final : public procedure {
 
 // ---------------------------------------------------------------- disk list
 
-/// The disks of VMs first, each group by tenant and name.
+/// Sorts disks before leftover files, and each of these groups by tenant and VM name.
 struct disk_less {
   static auto place_of(const disk_row& d) { return std::tie(d.kept, d.tenant, d.vm, d.id); }
   bool operator()(const disk_row& a, const disk_row& b) const { return place_of(a) < place_of(b); }
@@ -205,8 +209,8 @@ std::optional<disk_row> place_of_text(std::string_view text) {
                   .kept = (*parts)[0] == "kept"};
 }
 
-/// The nodes say what they have set aside, the VMs where their disks are, the cluster which disks
-/// no VM has.
+/// Builds `disk list` from three lists: the nodes (leftover files), the VMs (their disks), and the
+/// detached disks.
 class disk_list final : public procedure {
  public:
   explicit disk_list(const procedure_plan& plan)
@@ -264,18 +268,18 @@ class disk_list final : public procedure {
                .bytes = k.bytes(),
                .disk = k.disk(),
                .kept = true};
-      row.copies.push_back({.node = node.id(), .state = "set aside"});
+      row.copies.push_back({.node = node.id(), .state = "set aside"});  // released name
     }
   }
 
   void offer_disks(const pb::Vm& vm) {
-    // What is set aside of a firmware disk has to be seen, so that it can be deleted.
+    // Firmware disks are hidden, unless one has leftover files that the user may want to delete.
     for (const auto& d : vm.disks())
       if (!is_firmware(d) || kept_.contains(uuid_text(d.id())))
         offer_disk(shown_disk(d, vm.spec().tenant(), vm.spec().name()));
   }
 
-  /// What a node has set aside may be a copy of it.
+  /// Offers a disk, merged with any leftover replicas of it.
   void offer_disk(disk_row row) {
     if (const auto old = kept_.extract(row.id)) {
       const auto known = row.copies;
@@ -305,14 +309,15 @@ class disk_list final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const std::uint64_t node_ = parse_unsigned(inv_.value("--node").value_or("")).value_or(0);
-  std::optional<disk_row> behind_;  // what --after says
+  std::optional<disk_row> behind_;  // parsed from --after
   deadline until_;
   pages nodes_;
   pages vms_;
   detached_disks detached_;
   stage at_ = stage::nodes;
-  std::map<std::string, disk_row, std::less<>> kept_;  // by id: no VM seen so far has it
-  bool some_unlisted_ = false;                         // a node has set more aside than it lists
+  // Leftover files by id that match no disk seen so far.
+  std::map<std::string, disk_row, std::less<>> kept_;
+  bool some_unlisted_ = false;  // A node has more leftover files than it lists.
   first_items<disk_row, disk_less> found_;
 };
 

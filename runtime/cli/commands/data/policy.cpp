@@ -1,6 +1,7 @@
-// Policies: grammar and requests.
+// The `policy` commands: definitions and requests. A command that sets a target or its secrets
+// first has a node test the target:
 //
-//   create, set with a target:  policy list ─► a node's first contact with it ─► the command
+//   policy create, policy set:  policy list ─► a node connects to the target ─► send the command
 #include "runtime/cli/commands/data/policy.hpp"
 
 #include <algorithm>
@@ -39,38 +40,46 @@ constexpr flag_spec on_or_off(std::string_view name, std::string_view help) {
 constexpr std::array shared_flags{
     flag_spec{.name = "--label",
               .value = "K=V",
-              .help = "VMs with this label; also K (any value), !K and K!=V",
+              .help = "select VMs with this label; also K (any value), !K and K!=V",
               .repeated = true},
     flag_spec{.name = "--vm",
               .value = "NAME",
-              .help = "this VM",
+              .help = "select this VM",
               .kind = completes::vm,
               .repeated = true},
-    flag_spec{.name = "--all", .help = "all VMs of the tenant"},
-    flag_spec{.name = "--at", .value = "HH:MM", .help = "the time of day [02:00]"},
-    flag_spec{.name = "--on", .value = "DAYS", .help = "such as mon-fri or sat,sun [daily]"},
-    flag_spec{.name = "--zone", .value = "ZONE", .help = "such as Europe/Berlin [this host's]"},
+    flag_spec{.name = "--all", .help = "select all VMs of the tenant"},
+    flag_spec{
+        .name = "--at", .value = "HH:MM", .help = "time of day at which the policy runs [02:00]"},
+    flag_spec{.name = "--on",
+              .value = "DAYS",
+              .help = "days on which the policy runs, such as mon-fri or sat,sun [daily]"},
+    flag_spec{.name = "--zone",
+              .value = "ZONE",
+              .help = "time zone for --at, such as Europe/Berlin [your local time zone]"},
     flag_spec{.name = "--keep",
               .value = "RULES",
-              .help = "one for each of the last days, weeks, months, years; a plain number keeps "
-                      "the last so many [7d,4w,6m; snapshots: 7d]"},
+              .help = "retention rules: 7d,4w,6m,1y keeps one backup or snapshot for each of the "
+                      "last 7 days, 4 weeks, 6 months and 1 year, and 3 keeps the last three "
+                      "[7d,4w,6m; for snapshots 7d]"},
     flag_spec{.name = "--to",
               .value = "URL",
-              .help = "where backups go: s3://HOST/BUCKET/DIR, sftp://USER@HOST/DIR, or a /FOLDER "
-                      "that all nodes have"},
+              .help = "backup target: s3://HOST/BUCKET/DIR, sftp://USER@HOST/DIR, or a /DIRECTORY "
+                      "that is shared by all hosts"},
     secrets_flag,
-    flag_spec{.name = "--limit-upload",
-              .value = "SIZE",
-              .help = "at most so much a second for each backup, or none [none]"},
+    flag_spec{
+        .name = "--limit-upload",
+        .value = "SIZE",
+        .help =
+            "maximum upload per second for each backup, such as 10M; `none` means no limit [none]"},
     flag_spec{.name = "--time-limit",
               .value = "TIME",
-              .help = "end a backup or a snapshot that takes longer, such as 90m [12h]"},
-    on_or_off("--test", "restore one VM each time, and see whether it boots [on]"),
+              .help = "stop a backup or snapshot that takes longer than this, such as 90m [12h]"},
+    on_or_off("--test", "on each run, restore the backup of one VM and check that it boots [on]"),
     flag_spec{.name = "--expect",
               .value = "TEXT",
-              .help = "what the console shows when such a VM has booted [login:]"},
+              .help = "console text that shows that the tested VM has booted [login:]"},
     on_or_off("--cluster-state",
-              "also back up the state of the cluster [on for the tenants default and '*']")};
+              "also back up the cluster state [on for the tenants default and '*']")};
 
 constexpr auto with_shared(flag_spec first, flag_spec last) {
   std::array<flag_spec, shared_flags.size() + 2> out{};
@@ -82,27 +91,28 @@ constexpr auto with_shared(flag_spec first, flag_spec last) {
 constexpr auto policy_create_flags =
     with_shared({.name = "--do",
                  .value = "WHAT",
-                 .help = "what it does to its VMs [backup]",
+                 .help = "action to perform on the selected VMs [backup]",
                  .kind = completes::choice,
                  .choices = "backup|snapshot|start|stop"},
                 {.name = "--tenant",
                  .value = "T",
-                 .help = "whose VMs; '*': those of all tenants [default]",
+                 .help = "tenant whose VMs are selected, or '*' for all tenants [default]",
                  .kind = completes::name});
-constexpr auto policy_set_flags =
-    with_shared({.name = "--pause", .help = "do nothing until --resume"},
-                {.name = "--resume", .help = "go on, from its next time"});
-constexpr std::array policy_list_flags{
-    flag_spec{
-        .name = "--tenant", .value = "T", .help = "only of this tenant", .kind = completes::name},
-    stale};
+constexpr auto policy_set_flags = with_shared(
+    {.name = "--pause", .help = "pause the policy and its alerts until --resume"},
+    {.name = "--resume", .help = "resume the policy, starting with its next scheduled time"});
+constexpr std::array policy_list_flags{flag_spec{.name = "--tenant",
+                                                 .value = "T",
+                                                 .help = "list only the policies of this tenant",
+                                                 .kind = completes::name},
+                                       stale};
 constexpr std::array policy_show_flags{
-    flag_spec{.name = "--limit", .value = "N", .help = "at most N VMs [1000]"}, after, stale};
+    flag_spec{.name = "--limit", .value = "N", .help = "show at most N VMs [1000]"}, after, stale};
 constexpr std::array forget_flags{yes};
 
-// ---------------------------------------------------------------- values
+// ---------------------------------------------------------------- flag values
 
-/// Between commas, without blanks, in small letters.
+/// Splits `text` at commas, removes spaces, and converts it to lower case.
 std::vector<std::string> comma_parts(std::string_view text) {
   std::vector<std::string> out(1);
   for (const char c : text)
@@ -151,14 +161,15 @@ checked read_days(std::string_view text, P& to) {
 
 checked read_zone(const std::string& text, P& to) {
   if (!calendar::is_known_zone(text))
-    return refuse("--zone: " + build::quoted(text) + " is not a time zone that this host knows",
-                  "such as Europe/Berlin or UTC; `timedatectl list-timezones` names all");
+    return refuse("--zone: " + build::quoted(text) + " is not a known time zone on this machine",
+                  "such as Europe/Berlin or UTC; `timedatectl list-timezones` lists all zones");
   to.set_zone(text);
   return {};
 }
 
 checked read_keep(std::string_view text, P& to) {
-  constexpr std::string_view units = "dwmy";  // as the fields of pb::KeepRules behind `last`
+  // In the order of the fields of pb::KeepRules that follow `last`.
+  constexpr std::string_view units = "dwmy";
   std::array<std::uint32_t, 5> counts{};
   for (const std::string_view part : comma_parts(text)) {
     const auto unit = part.empty() ? std::string_view::npos : units.find(part.back());
@@ -168,7 +179,7 @@ checked read_keep(std::string_view text, P& to) {
     if (!count || *count == 0 || rule != 0)
       return refuse(
           "--keep: " + build::quoted(part) +
-              (count && *count != 0 ? " repeats a rule" : " is not a rule"),
+              (count && *count != 0 ? " repeats a rule" : " is not a retention rule"),
           "such as 7d,4w,6m,1y for days, weeks, months and years, or 3 for the last three");
     rule = static_cast<std::uint32_t>(*count);
   }
@@ -192,19 +203,20 @@ checked read_upload(std::string_view text, P& to) {
   const auto bytes = parse_size(text == "none" ? "0" : text);
   if (!bytes) return at_flag("--limit-upload", bytes.error());
   if ((*bytes != 0 && *bytes < 1024) || *bytes / 1024 > UINT32_MAX)
-    return refuse("--limit-upload: " + build::quoted(text) + " is not from 1K to 4T",
+    return refuse("--limit-upload: " + build::quoted(text) + " is not between 1K and 4T",
                   "such as 10M");
   to.set_upload_kib(static_cast<std::uint32_t>(*bytes / 1024));
   return {};
 }
 
-/// A plain number would be seconds, and be meant as hours.
+/// Parses --time-limit. A unit is required, because a plain number would mean seconds although
+/// users would intend hours.
 checked read_limit(std::string_view text, P& to) {
   const auto seconds = parse_duration_ms(text).value_or(0) / 1000;
   if (seconds == 0 || seconds > run_limit::most_seconds || parse_fraction(text, {0, 1e9}))
-    return refuse("--time-limit: " + build::quoted(text) + " is not a time from 1s to " +
+    return refuse("--time-limit: " + build::quoted(text) + " is not a duration from 1s to " +
                       run_limit::text_of(run_limit::most_seconds),
-                  "with its unit, such as 90m or 36h");
+                  "include the unit, such as 90m or 36h");
   to.set_limit_seconds(static_cast<std::uint32_t>(seconds));
   return {};
 }
@@ -216,10 +228,10 @@ checked read_switch(std::string_view text, P& to) {
   return {};
 }
 
-/// Each of the three flags replaces all of what the policy took.
+/// Parses --label, --vm and --all. Any of them replaces the policy's whole selection of VMs.
 checked read_choice(const invocation& i, pb::PolicySet& to) {
   const bool names_some = i.has("--label") || i.has("--vm");
-  if (names_some && i.has("--all")) return refuse("--all does not go with --label or --vm");
+  if (names_some && i.has("--all")) return refuse("--all cannot be combined with --label or --vm");
   if (!names_some && !i.has("--all")) return {};
   constraints labels;
   if (auto ok = add_constraints(i, "--label", labels); !ok) return ok;
@@ -240,7 +252,7 @@ checked read_choice(const invocation& i, pb::PolicySet& to) {
   return {};
 }
 
-/// What the flags give goes over what `to` has.
+/// Parses the flags. Given values replace those in `to`.
 checked read_flags(const invocation& i, pb::PolicySet& to) {
   auto& policy = *to.mutable_policy();
   checked ok = read_choice(i, to);
@@ -263,7 +275,8 @@ checked read_flags(const invocation& i, pb::PolicySet& to) {
     into.set_expect(text);
     return checked{};
   });
-  // Those of a file are read once, by who makes the first contact.
+  // Only inline secrets are set here. A secrets file is read once, by the procedure that tests the
+  // target.
   if (const auto carried = i.texts.find(i.value("--secrets").value_or(""));
       carried != i.texts.end())
     to.set_secrets(carried->second);
@@ -277,7 +290,7 @@ checked check_policy_name(const invocation& i) {
 
 // ---------------------------------------------------------------- requests
 
-/// A policy of that action with what is not given.
+/// Sets a new policy's action and the defaults for that action.
 checked begin_policy(const invocation& i, P& policy) {
   const auto action = i.value("--do").value_or("backup");
   const auto known = split_choices(policy_create_flags.front().choices);
@@ -289,7 +302,7 @@ checked begin_policy(const invocation& i, P& policy) {
   policy.set_minute(2 * 60);
   if (!i.has("--zone")) policy.set_zone(calendar::own_zone());
   if (!i.has("--label") && !i.has("--vm") && !i.has("--all"))
-    return refuse("say which VMs the policy takes", "--label K=V, --vm NAME or --all");
+    return refuse("the policy must select VMs", "add --label K=V, --vm NAME or --all");
   if (policy.action() != P::BACKUP && (i.has("--to") || i.has("--secrets")))
     return refuse("--to and --secrets are only for --do backup");
   if (policy.action() == P::START || policy.action() == P::STOP)
@@ -299,7 +312,8 @@ checked begin_policy(const invocation& i, P& policy) {
   if (!i.has("--to"))
     return refuse("backups need a target", "add --to URL --secrets FILE; see `help policy create`");
   policy.set_tests(true);
-  // It has the VMs of all tenants, and this target may be one tenant's own.
+  // The cluster state describes the VMs of all tenants, and the target may belong to a single
+  // tenant.
   policy.set_with_state(policy.tenant() == default_tenant || policy.tenant() == "*");
   return read_keep("7d,4w,6m", policy);
 }
@@ -315,11 +329,12 @@ tl::expected<pb::Command, error> change_of(const invocation& i) {
   if (!ok) return tl::unexpected(ok.error());
   policy.set_name(i.args[0]);
   if (i.has("--pause") && i.has("--resume"))
-    return refuse("--pause and --resume contradict each other");
+    return refuse("--pause and --resume cannot be combined");
   if (i.has("--pause") || i.has("--resume")) change.add_fields(P::kPausedFieldNumber);
   policy.set_paused(i.has("--pause"));
   if (change.fields().empty() && !i.has("--secrets"))
-    return refuse("no change is given", "such as --at 03:00 or --pause; see `help policy set`");
+    return refuse("policy set needs at least one setting to change",
+                  "such as --at 03:00 or --pause; see `help policy set`");
   return command;
 }
 
@@ -365,7 +380,7 @@ result show_policy(const invocation& i, const request_context& c) {
 
 // ---------------------------------------------------------------- procedures
 
-/// What the procedures here have in common: they end with the command of their plan.
+/// Base class for procedures that do some preparation and then send the command of their plan.
 class before_command : public procedure {
  protected:
   explicit before_command(const procedure_plan& plan)
@@ -380,7 +395,8 @@ class before_command : public procedure {
   const operation_id op_;
 };
 
-/// A wrong passphrase or a folder that is not there shows now, and not in the first night.
+/// Tests the target before the policy is stored, so that a wrong passphrase or a missing directory
+/// is reported now and not at the first scheduled run.
 class first_contact final : public before_command {
  public:
   explicit first_contact(const procedure_plan& plan)
@@ -411,10 +427,11 @@ class first_contact final : public before_command {
   task::step contact(const pb::PolicyItems& known, task_clock now) {
     const bool is_new = command_.has_policy_create();
     const auto own = std::ranges::find(known.items(), inv_.args[0], &P::name);
-    // The cluster will say what is wrong, and nothing is made on the target.
+    // The name is taken (create) or unknown (set). Let the cluster report that, and leave the
+    // target untouched.
     if ((own == known.items().end()) != is_new) return propose_it(now);
     if (!is_new && own->action() != P::BACKUP)
-      return finish_with(refuse("--to and --secrets are only for backups").value());
+      return finish_with(refuse("--to and --secrets are only for backup policies").value());
     if (!inv_.has("--to")) inv_.flags["--to"] = {own->url()};
     const auto target = target_of(inv_, "--to");
     if (!target) return finish_with(target.error());
@@ -429,7 +446,7 @@ class first_contact final : public before_command {
     change.set_secrets(target->secrets());
     pb::StoreErrand errand;
     *errand.mutable_target() = *target;
-    // A target that was in use and is empty now is not mounted.
+    // If a known target is empty, it is not mounted, so do not initialise it again.
     errand.mutable_contact()->set_may_create(!is_known);
     return errand_.start(std::move(errand));
   }
@@ -452,7 +469,9 @@ class forgetting final : public before_command {
     if (const auto whole = forget_target(inv_, context(now)); !whole)
       return finish_with(whole.error());
     return {.what = task::step::kind::ask,
-            .question = "Without its passphrase the backups there are lost. Forget it?"};
+            .question =
+                "The backups on this target cannot be read without the passphrase. Remove the "
+                "stored secrets?"};
   }
   task::step on_choice(bool agreed, task_clock now) override {
     return agreed ? send_one(forget_target(inv_, context(now)))
@@ -477,28 +496,27 @@ std::unique_ptr<procedure> make_forgetting(const procedure_plan& plan) {
 
 const resource& policy_resource() {
   static const resource all{
-      .commands = {{"policy", "create", new_policy_arg, policy_create_flags,
-                    "back up, snapshot, start or stop VMs by the clock",
-                    "policy create nightly --label env=prod --to /mnt/backups --secrets FILE",
-                    action::request, change_policy, make_contact},
-                   {"policy", "set", policy_arg, policy_set_flags,
-                    "change a policy, pause it, or give it its secrets",
-                    "policy set nightly --keep 14d,6m", action::request, change_policy,
-                    make_contact},
-                   {"policy", "show", policy_arg, policy_show_flags,
-                    "show a policy, and how each of its VMs stands", "policy show nightly",
-                    action::request, show_policy},
-                   {"policy", "list", no_args, policy_list_flags,
-                    "list all policies, and what is wrong", "policy list", action::request,
-                    list_policies},
-                   {"policy", "run", policy_arg, no_flags, "do now what a policy does at its time",
-                    "policy run nightly", action::request, about_policy},
-                   {"policy", "delete", policy_arg, no_flags,
-                    "delete a policy; its backups and snapshots stay", "policy delete nightly",
-                    action::request, about_policy},
-                   {"policy", "forget", target_arg, forget_flags,
-                    "forget the secrets of a target that no policy has",
-                    "policy forget /mnt/backups", action::request, forget_target, make_forgetting}},
+      .commands =
+          {{"policy", "create", new_policy_arg, policy_create_flags,
+            "schedule backups, snapshots, starts or stops of VMs",
+            "policy create nightly --label env=prod --to /mnt/backups --secrets FILE",
+            action::request, change_policy, make_contact},
+           {"policy", "set", policy_arg, policy_set_flags,
+            "change, pause or resume a policy, or set its secrets",
+            "policy set nightly --keep 14d,6m", action::request, change_policy, make_contact},
+           {"policy", "show", policy_arg, policy_show_flags,
+            "show a policy and the status of each of its VMs", "policy show nightly",
+            action::request, show_policy},
+           {"policy", "list", no_args, policy_list_flags, "list all policies and their problems",
+            "policy list", action::request, list_policies},
+           {"policy", "run", policy_arg, no_flags, "run a policy now, in addition to its schedule",
+            "policy run nightly", action::request, about_policy},
+           {"policy", "delete", policy_arg, no_flags,
+            "delete a policy; its backups and snapshots are kept", "policy delete nightly",
+            action::request, about_policy},
+           {"policy", "forget", target_arg, forget_flags,
+            "remove the stored secrets of an unused backup target", "policy forget /mnt/backups",
+            action::request, forget_target, make_forgetting}},
       .views = {policy_answers()}};
   return all;
 }

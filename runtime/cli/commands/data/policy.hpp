@@ -1,4 +1,5 @@
-// Policies on the command line (INTERNAL): policy.cpp has the grammar, policy_show.cpp the answers.
+// The `policy` commands (internal to the CLI). policy.cpp defines the commands and builds their
+// requests, and policy_show.cpp formats their output.
 #pragma once
 
 #include <string>
@@ -11,7 +12,7 @@
 namespace blixard::cli {
 
 [[nodiscard]] view policy_answers();
-/// The lines of `vm show` about its backups, its snapshots and its times.
+/// Adds the lines of `vm show` about the VM's scheduled backups, snapshots, starts and stops.
 void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f);
 [[nodiscard]] json policies_json(const pb::Vm& vm);
 

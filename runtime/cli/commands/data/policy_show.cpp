@@ -1,4 +1,4 @@
-// Policies, and what they have done for a VM, as people and programs see them. See policy.hpp.
+// Formats policies, and their status for each VM, as text and JSON. See policy.hpp.
 #include <algorithm>
 #include <array>
 #include <set>
@@ -35,14 +35,14 @@ void append(std::string& to, std::string_view between, const std::string& more) 
   to += more;
 }
 
-// ---------------------------------------------------------------- as the flags take them
+// ---------------------------------------------------------------- values in flag syntax
 
 std::string time_of_day(const P& p) {
   const auto two = [](std::uint32_t n) { return (n < 10 ? "0" : "") + std::to_string(n); };
   return two(p.minute() / 60) + ":" + two(p.minute() % 60);
 }
 
-/// "mon-fri", "sat,sun", "daily".
+/// Returns text such as "mon-fri", "sat,sun" or "daily".
 std::string days_text(const P& p) {
   constexpr std::array<const char*, 7> days{"mon", "tue", "wed", "thu", "fri", "sat", "sun"};
   const auto has = [&](unsigned day) {
@@ -88,7 +88,7 @@ std::vector<std::string> selector_texts(const P& p) {
 
 // ---------------------------------------------------------------- text
 
-/// "env=prod", "web, db of shop", "all VMs of all tenants".
+/// Describes the selected VMs, such as "env=prod", "web, db of shop" or "all VMs of all tenants".
 std::string choice_text(const P& p) {
   std::string out;
   for (const auto& vm : p.vms()) append(out, ", ", vm);
@@ -107,7 +107,7 @@ std::string next_text(const P& p) {
   return p.next_ms() == 0 ? "-" : calendar::local_text(p.zone(), p.next_ms());
 }
 
-/// "40 good, 1 late".
+/// Returns text such as "40 good, 1 late".
 std::string counts_text(const P& p) {
   if (!keeps_some(p.action())) return {};
   std::string out;
@@ -119,15 +119,16 @@ std::string counts_text(const P& p) {
   add(p.counts().failing(), " failing");
   add(p.counts().late(), " late");
   add(p.counts().failed_tests(), " failed the test");
-  add(p.counts().owed(), " to do");
+  add(p.counts().owed(), " pending");
   return out.empty() ? "none" : out;
 }
 
 std::string subject_of(const pb::Cover& c) {
-  return c.vm_id() == 0 ? "the cluster's state" : shown_name(c.tenant(), c.vm());
+  return c.vm_id() == 0 ? "cluster state" : shown_name(c.tenant(), c.vm());
 }
 
-/// What is wrong with it, what is being done, and what comes next; empty: nothing is to be said.
+/// Describes the VM's problem or warning, and its running or next attempt. Empty if there is
+/// nothing to report.
 std::string remark_of(const pb::Cover& c, const node_names& names) {
   std::string out = printable(c.trouble().empty() ? c.warning() : c.trouble());
   if (c.has_running())
@@ -137,11 +138,11 @@ std::string remark_of(const pb::Cover& c, const node_names& names) {
   else if (c.owed() && c.retry_ms() != 0 && !c.has_waits())
     append(out, "; ", "next attempt " + format_utc(c.retry_ms()));
   else if ((c.owed() || c.asked() != 0) && !c.has_waits())
-    append(out, "; ", "waits for its turn");
+    append(out, "; ", "queued");
   return out;
 }
 
-/// "late since T; last good T; why".
+/// Returns text such as "LATE since TIME; last good TIME; REASON".
 std::string cover_text(const pb::Cover& c, const node_names& names) {
   std::string out;
   if (c.standing() == pb::Cover::LATE) out = "LATE since " + format_utc(c.late_ms());
@@ -157,37 +158,39 @@ std::string test_text(const pb::Cover& c) {
     out = c.test().verdict() == pb::BackupTest::PASSED ? "passed " + format_utc(c.test().time_ms())
                                                        : "FAILED " + format_utc(c.test().time_ms());
   if (c.has_untried())
-    append(
-        out, "; ",
-        "not tried " + format_utc(c.untried().time_ms()) + ": " + printable(c.untried().reason()));
+    append(out, "; ",
+           "could not be tested " + format_utc(c.untried().time_ms()) + ": " +
+               printable(c.untried().reason()));
   return out;
 }
 
-/// A misspelt name or label is no error, since the VM may come later.
+/// Warns about a selection that matches too few VMs. A misspelt name or label is not an error,
+/// because the VM may be created later.
 std::string missing_text(const P& p) {
   if (!keeps_some(p.action()) || p.has_sweep()) return {};
   const auto& n = p.counts();
   const auto taken = n.never() + n.good() + n.failing() + n.late();
   const auto named = std::set<std::string>(p.vms().begin(), p.vms().end()).size();
-  if (taken == 0) return p.name() + " takes no VM: check its labels, names and tenant\n";
+  if (taken == 0)
+    return p.name() + " matches no VMs: check the policy's labels, VM names and tenant\n";
   if (taken >= named) return {};
-  return p.name() + " takes only " + std::to_string(taken) + " of the " + std::to_string(named) +
+  return p.name() + " matches only " + std::to_string(taken) + " of the " + std::to_string(named) +
          " VMs that it names\n";
 }
 
-/// A line for each thing that somebody has to see to.
+/// Returns one line for each problem that needs the user's attention.
 std::string warnings_of(const P& p) {
   std::string out = missing_text(p);
   if (p.lacks_secrets())
-    out += p.name() + " waits for its secrets: `policy set " + p.name() + " --secrets FILE`\n";
+    out += p.name() + " is missing its secrets: run `policy set " + p.name() + " --secrets FILE`\n";
   if (p.zone_unknown())
-    out += p.name() + " goes by UTC: the leader does not know the zone " + printable(p.zone()) +
-           "; update its package tzdata\n";
+    out += p.name() + " uses UTC, because the leader's host lacks the time zone " +
+           printable(p.zone()) + "; update the tzdata package there\n";
   return out;
 }
 
 std::string policies_text(const pb::PolicyItems& all, const node_names& names) {
-  text_table table({"POLICY", "DOES", "WHEN", "NEXT", "VMS"});
+  text_table table({"POLICY", "ACTION", "WHEN", "NEXT", "VMS"});
   std::string below;
   for (const auto& p : all.items()) {
     table.add({p.name(), action_word(p.action()), when_text(p), next_text(p),
@@ -199,10 +202,10 @@ std::string policies_text(const pb::PolicyItems& all, const node_names& names) {
     for (const auto& c : p.covers())
       below += p.name() + ", " + subject_of(c) + ": " + cover_text(c, names) + "\n";
     if (p.counts().failing() + p.counts().late() > static_cast<std::uint64_t>(p.covers_size()))
-      below += "`policy show " + p.name() + "` has the others\n";
+      below += "`policy show " + p.name() + "` lists the remaining VMs\n";
   }
   for (const auto& url : all.idle_targets())
-    below += "no policy has " + printable(url) + "; the cluster keeps its secrets\n";
+    below += "no policy uses " + printable(url) + "; the cluster still stores its secrets\n";
   return (table.empty() ? "no policies\n" : table.str()) + (below.empty() ? "" : "\n" + below);
 }
 
@@ -210,23 +213,23 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
   const auto& p = page.items(0);
   text_fields f;
   f.add("policy", p.name());
-  f.add("does", action_word(p.action()));
-  f.add("takes", choice_text(p));
-  f.add("when", when_text(p));
-  f.add("last", p.due_ms() == 0 ? "" : calendar::local_text(p.zone(), p.due_ms()));
-  f.add("next", next_text(p));
+  f.add("action", action_word(p.action()));
+  f.add("selects", choice_text(p));
+  f.add("schedule", when_text(p));
+  f.add("last run", p.due_ms() == 0 ? "" : calendar::local_text(p.zone(), p.due_ms()));
+  f.add("next run", next_text(p));
   f.add("keeps", keep_text(p.keep()));
   f.add("target", printable(p.url()));
   f.add("upload",
         p.upload_kib() == 0
             ? ""
-            : "at most " + format_size(std::uint64_t{p.upload_kib()} * 1024) + " a second");
+            : "at most " + format_size(std::uint64_t{p.upload_kib()} * 1024) + " per second");
   if (keeps_some(p.action()))
     f.add("time limit", run_limit::text_of(run_limit::seconds_of(p)) + " for each VM");
   if (p.action() == P::BACKUP) {
     f.add("test", !p.tests()           ? "off"
-                  : p.expect().empty() ? "one VM each time"
-                                       : "one VM each time, until " + printable(p.expect()));
+                  : p.expect().empty() ? "one VM per run"
+                                       : "one VM per run, expecting " + printable(p.expect()));
     f.add("cluster state", p.has_state() ? cover_text(p.state(), names) : "off");
   }
   f.add("VMs", counts_text(p));
@@ -243,17 +246,18 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
 
 std::string changed_text(const P& p, const invocation& inv) {
   if (inv.spec->verb == "run")
-    return p.name() + " runs now: " +
+    return p.name() + " has started: " +
            (keeps_some(p.action()) ? "`policy show " + p.name() + "`" : "`vm list`") +
-           " says how far it is\n";
+           " shows the progress\n";
   std::string out = p.name() + ": " + action_word(p.action()) + " of " + choice_text(p) + ", " +
                     (p.weekdays() == 0 ? "daily " : "") + when_text(p);
   if (keeps_some(p.action())) out += ", keeps " + keep_text(p.keep());
   out += p.paused() ? "; paused\n" : "\n";
   if (inv.spec->verb == "create" && p.action() == P::BACKUP)
     out +=
-        "Who loses the passphrase loses the backups: keep it outside the cluster.\n`policy run " +
-        p.name() + "` makes the first ones now.\n";
+        "The backups cannot be read without the passphrase: keep a copy outside the "
+        "cluster.\n`policy run " +
+        p.name() + "` takes the first backups now.\n";
   return out;
 }
 
@@ -354,7 +358,7 @@ void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f) {
       f.add(c.action() == P::START ? "started by" : "stopped by", "policy " + c.policy());
       continue;
     }
-    f.add(action_word(c.action()), "by " + c.policy() + ": " + cover_text(c, names));
+    f.add(action_word(c.action()), "policy " + c.policy() + ": " + cover_text(c, names));
     f.add("backup test", test_text(c));
   }
 }

@@ -1,4 +1,5 @@
-// Snapshots of VMs: images that were taken of one. Grammar, requests, answers.
+// The `snapshot` commands: definitions, requests and output. A snapshot is an image taken from a
+// VM.
 #include <algorithm>
 #include <array>
 
@@ -25,34 +26,36 @@ constexpr std::array name_arg{
 constexpr std::array snapshot_flags{tenant};
 constexpr std::array snapshot_create_flags{
     flag_spec{.name = "--memory",
-              .help = "also the running guest's memory, for warm starts; copies share its secrets"},
+              .help = "also save the running guest's memory, for warm starts; clones get any "
+                      "secrets in that memory"},
     tenant, time_limit};
 constexpr std::array snapshot_restore_flags{
-    flag_spec{.name = "--cold", .help = "boot, although the snapshot has the guest's memory"},
+    flag_spec{.name = "--cold", .help = "boot normally, even if the snapshot has saved memory"},
     tenant};
 constexpr std::uint32_t memory_level = 2;
 constexpr std::array snapshot_list_flags{limit, after, stale};
 
-/// As the cluster knows it.
+/// Returns the full name under which the cluster stores the snapshot.
 tl::expected<std::string, error> whole_name(const invocation& i, std::string_view name) {
   if (is_dns_label(name)) return std::string{name};
   if (const auto with_vm = snapshot_meant(i, name)) return with_vm->text();
   return refuse(build::quoted(name) + " is not a name", label_hint(name));
 }
 
-/// Which snapshot, of which VM.
+/// A snapshot's full name, and the VM that it belongs to.
 struct wanted_snapshot {
   std::string tenant;
   std::string vm;
   std::string name;
 };
 
-/// "VM SNAPSHOT", or "VM@SNAPSHOT", of which each VM may have one of that name.
+/// Parses "VM SNAPSHOT" or "VM@SNAPSHOT". In the second form the name is scoped to the VM, so
+/// several VMs can use the same name.
 tl::expected<wanted_snapshot, error> snapshot_named_in(const invocation& i) {
   if (i.args.size() > 1) {
     const auto name = check_vm(i).and_then([&] { return whole_name(i, i.arg(1)); });
     if (!name) return tl::unexpected(name.error());
-    // A memory is for one tenant, so its name is none of the whole cluster's.
+    // Saved memory belongs to one tenant, so such a snapshot never gets a cluster-wide name.
     if (i.has("--memory") && is_dns_label(*name))
       return wanted_snapshot{tenant_of(i), i.args[0],
                              snapshot_name{tenant_of(i), i.args[0], *name}.text()};
@@ -60,15 +63,15 @@ tl::expected<wanted_snapshot, error> snapshot_named_in(const invocation& i) {
   }
   const auto whole = snapshot_meant(i, i.arg(0));
   if (!whole)
-    return refuse(build::quoted(i.arg(0)) + " names no snapshot of a VM",
-                  "name the VM too, such as web@before-update");
+    return refuse(build::quoted(i.arg(0)) + " is not of the form VM@SNAPSHOT",
+                  "include the VM's name, such as web@before-update");
   if (i.has("--tenant") && whole->tenant != tenant_of(i))
     return refuse(build::quoted(i.arg(0)) + " is not a snapshot of tenant " + tenant_of(i),
-                  "leave out --tenant, or the tenant in the name");
+                  "omit either --tenant or the tenant in the name");
   return wanted_snapshot{whole->tenant, whole->vm, whole->text()};
 }
 
-/// The procedure does it; this checks what was typed.
+/// Validates the command line. The procedure below does the actual work.
 result create_snapshot(const invocation& i, const request_context& c) {
   const auto wanted = snapshot_named_in(i);
   if (!wanted) return tl::unexpected(wanted.error());
@@ -91,7 +94,7 @@ class snapshot_create final : public procedure {
 
   task::step start(task_clock /*now*/) override {
     if (!wanted_) return finish_with(wanted_.error());
-    // A node of an earlier release would leave the memory out, without a word.
+    // Check the feature level first: a node of an earlier release would silently omit the memory.
     return asks_level_ ? send_one(local_status(timeout_ms_)) : look_for_name();
   }
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t which) override {
@@ -107,11 +110,12 @@ class snapshot_create final : public procedure {
     }
     auto got = result_of(r);
     if (got.ok())
-      return finish_with(result_of(make_error(
-          errc::already_exists, "image '" + wanted_->name + "' already exists",
-          !is_dns_label(wanted_->name) ? "choose another name, or delete that one first"
-                                       : "`snapshot create " + wanted_->vm + "@" + wanted_->name +
-                                             "` uses that name for this VM only")));
+      return finish_with(
+          result_of(make_error(errc::already_exists, "image '" + wanted_->name + "' already exists",
+                               !is_dns_label(wanted_->name)
+                                   ? "choose another name, or delete the existing snapshot first"
+                                   : "`snapshot create " + wanted_->vm + "@" + wanted_->name +
+                                         "` uses that name for this VM only")));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     pb::JobStart what;
     what.set_lasts(true);
@@ -175,7 +179,7 @@ result list_snapshots(const invocation& i, const request_context& c) {
   return ask(query, i, c);
 }
 
-// ---------------------------------------------------------------- answers
+// ---------------------------------------------------------------- output
 
 std::vector<pb::Image> snapshots_in(const pb::ImageItems& images) {
   std::vector<pb::Image> out;
@@ -212,13 +216,13 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
 const resource& snapshot_resource() {
   static const resource all{
       .commands = {{"snapshot", "create", vm_and_name, snapshot_create_flags,
-                    "keep a VM's disks as they are now; also an image for new VMs",
+                    "snapshot a VM's disks, for a rollback or as an image",
                     "snapshot create web@before-update", action::request, create_snapshot,
                     make_create},
                    {"snapshot", "list", no_args, snapshot_list_flags, "list all snapshots",
                     "snapshot list", action::request, list_snapshots},
                    {"snapshot", "restore", vm_and_name, snapshot_restore_flags,
-                    "replace the disks of a stopped VM by those of a snapshot",
+                    "roll back a stopped VM's disks to a snapshot",
                     "snapshot restore web@before-update", action::request, restore},
                    {"snapshot", "delete", name_arg, snapshot_flags,
                     "delete a snapshot that no VM uses", "snapshot delete web@before-update",

@@ -18,19 +18,22 @@ namespace {
 constexpr std::uint32_t errand_pause_ms = 100;
 constexpr int errand_lost_max = 30;
 
-/// As a file would have them. A passphrase that may become that of a new target is asked twice.
+/// Prompts for the secrets, and returns them in the format of a secrets file. If the target may be
+/// new, the passphrase must be entered twice.
 tl::expected<std::string, error> typed_secrets(const backup_target& place, bool may_be_new) {
   if (place.is == backup_target::kind::sftp)
-    return build::refuse("a private key cannot be typed", "name a file, or give it through a pipe");
+    return build::refuse("an SFTP private key cannot be entered at a prompt",
+                         "specify a file, or pipe the secrets to standard input");
   std::string out;
   const auto add = [&](const std::string& name, std::string_view question) {
     auto line = ask_hidden_line(question);
     out += name + "='" + line.value_or("") + "'\n";
     return line;
   };
-  const auto passphrase = add("RESTIC_PASSWORD", "passphrase (it is not shown): ");
-  const auto again = passphrase && may_be_new ? ask_hidden_line("the same again: ") : passphrase;
-  if (again && again != passphrase) return build::refuse("the two passphrases differ");
+  const auto passphrase = add("RESTIC_PASSWORD", "passphrase (hidden): ");
+  const auto again =
+      passphrase && may_be_new ? ask_hidden_line("repeat the passphrase: ") : passphrase;
+  if (again && again != passphrase) return build::refuse("the passphrases do not match");
   if (again &&
       (place.is != backup_target::kind::s3 ||
        (add("AWS_ACCESS_KEY_ID", "access key: ") && add("AWS_SECRET_ACCESS_KEY", "secret key: "))))
@@ -41,8 +44,9 @@ tl::expected<std::string, error> typed_secrets(const backup_target& place, bool 
 tl::expected<std::string, error> secrets_in(const invocation& i, const std::string& name,
                                             const backup_target& place) {
   if (const auto carried = i.texts.find(name); carried != i.texts.end()) return carried->second;
-  if (name.starts_with("RESTIC_PASSWORD="))  // the next error would repeat it
-    return build::refuse("it takes a file, not the passphrase itself", "--secrets - asks for it");
+  if (name.starts_with("RESTIC_PASSWORD="))  // reject it here: a later error would print it
+    return build::refuse("expected a file name, not the passphrase itself",
+                         "`--secrets -` prompts for the passphrase");
   const bool is_input = name == "-";
   if (is_input && ::isatty(STDIN_FILENO) != 0) return typed_secrets(place, i.has("--to"));
   const auto path = is_input ? "/dev/stdin" : expand_home(name, home_directory());

@@ -1,5 +1,5 @@
-// Work that a node does for a command on a target of backups (pb::StoreErrand), and the flags that
-// name a target (INTERNAL to the procedures).
+// Has a node perform an operation on a backup target (pb::StoreErrand) and polls for the result.
+// Also defines the flags that name a target (internal to the CLI).
 #pragma once
 
 #include <cstdint>
@@ -12,15 +12,19 @@
 namespace blixard::cli {
 
 inline constexpr flag_spec from_flag{
-    .name = "--from", .value = "URL", .help = "the target [those of the cluster's policies]"};
+    .name = "--from",
+    .value = "URL",
+    .help = "backup target to use [the targets of the cluster's policies]"};
 inline constexpr flag_spec secrets_flag{
     .name = "--secrets",
     .value = "FILE",
-    .help = "file with the target's passphrase and keys (-: standard input; a terminal is asked)",
+    .help =
+        "local file with the backup target's passphrase and keys; `-` reads standard input, or "
+        "prompts on a terminal",
     .kind = completes::file};
 
-/// What `flag` and --secrets say, checked. Each is empty where it is not given. Errors:
-/// invalid_argument.
+/// Parses and validates the target's URL, given by `flag`, and --secrets. Each field is empty if
+/// its flag is not given. Fails with invalid_argument.
 [[nodiscard]] tl::expected<pb::BackupTarget, error> target_of(const invocation& i,
                                                               std::string_view flag);
 
@@ -29,17 +33,18 @@ class target_request {
   explicit target_request(std::uint32_t timeout_ms) : timeout_ms_(timeout_ms) {}
 
   [[nodiscard]] task::step start(pb::StoreErrand what);
-  /// Takes an answer. Nothing: it has ended, see end().
+  /// Handles a reply and returns the next step. Returns nullopt once the operation has finished;
+  /// see end().
   [[nodiscard]] std::optional<task::step> on_reply(const reply& r);
   [[nodiscard]] task::step on_timer() const;
-  /// With a pb::StoreReport; or why there is none.
+  /// Returns the result: a pb::StoreReport or an error.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
 
  private:
   const std::uint32_t timeout_ms_;
   pb::Query question_;
   node_id on_;
-  int lost_ = 0;  // answers in a row
+  int lost_ = 0;  // consecutive lost replies
   command_result end_;
 };
 

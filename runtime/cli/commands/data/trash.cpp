@@ -1,4 +1,5 @@
-// VMs that were deleted and can be taken back: grammar, requests, answers.
+// The `trash` commands and `vm undelete`: definitions, requests and output. The trash holds deleted
+// VMs that can still be restored.
 #include "messages/domain/trash.hpp"
 
 #include <algorithm>
@@ -41,7 +42,7 @@ result trash_delete(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-/// There is no way back from here: a person is asked.
+/// Asks the user for confirmation, because a deletion from the trash cannot be undone.
 class trash_deletion final : public procedure {
  public:
   explicit trash_deletion(const procedure_plan& plan)
@@ -50,7 +51,7 @@ class trash_deletion final : public procedure {
   task::step start(task_clock /*now*/) override {
     if (const auto typed = trash_delete(inv_, {}); !typed) return finish_with(typed.error());
     return {.what = task::step::kind::ask,
-            .question = "Delete " + inv_.args[0] + " for good, with its disks?"};
+            .question = "Delete " + inv_.args[0] + " permanently, with its disks?"};
   }
   task::step on_choice(bool is_wanted, task_clock now) override {
     if (!is_wanted) return finish_with(make_error(errc::cancelled, "nothing was done"));
@@ -81,9 +82,9 @@ result trash_list(const invocation& i, const request_context& c) {
   return ask(query, i, c);
 }
 
-// ---------------------------------------------------------------- answers
+// ---------------------------------------------------------------- output
 
-/// "1 day", "36 hours", "90 seconds".
+/// Returns text such as "1 day", "36 hours" or "90 seconds".
 std::string trash_period_text(std::uint32_t seconds) {
   constexpr std::array<std::pair<std::uint32_t, const char*>, 4> units{
       {{86'400, "day"}, {3'600, "hour"}, {60, "minute"}, {1, "second"}}};
@@ -93,7 +94,7 @@ std::string trash_period_text(std::uint32_t seconds) {
   return std::to_string(count) + " " + unit.second + (count == 1 ? "" : "s");
 }
 
-/// With a good copy of its disks.
+/// Returns the nodes that have an in-sync replica of the deleted VM's disks.
 std::vector<std::uint64_t> locations_in_trash(const pb::DeletedVm& deleted) {
   std::vector<std::uint64_t> out;
   if (deleted.vm().disks().empty()) return out;
@@ -102,7 +103,7 @@ std::vector<std::uint64_t> locations_in_trash(const pb::DeletedVm& deleted) {
   return out;
 }
 
-/// The one that was deleted last comes first.
+/// Sorts the deleted VMs, most recently deleted first.
 std::vector<const pb::DeletedVm*> newest_first(const pb::TrashItems& trash) {
   std::vector<const pb::DeletedVm*> out;
   out.reserve(static_cast<std::size_t>(trash.items_size()));
@@ -127,7 +128,7 @@ std::string trash_text(const pb::TrashItems& trash, const node_names& names) {
                dash_if(bytes == 0, format_size(bytes)), dash_if(nodes.empty(), nodes),
                format_utc(deleted->deleted_ms()),
                dash_if(vm.trashing().by().empty(), printable(vm.trashing().by())),
-               until_ms == 0 ? "deleted by hand" : format_utc(until_ms)});
+               until_ms == 0 ? "deleted manually" : format_utc(until_ms)});
   }
   return table.str() + more_text(trash.truncated(), trash.next());
 }
@@ -168,7 +169,7 @@ std::string way_back_text(const pb::Vm& vm) {
   const auto goes = [](const pb::Disk& disk) { return disk.image().empty() && !disk.leaving(); };
   if (!vm.has_trashing() || std::ranges::none_of(vm.disks(), goes)) return {};
   return "; '" + command_about("vm undelete", vm.spec().tenant(), vm.spec().name()) +
-         "' takes it back for " + trash_period_text(vm.trashing().seconds());
+         "' can restore it within " + trash_period_text(vm.trashing().seconds());
 }
 
 std::string undeleted_text(const command_result& r, const node_names& names) {
@@ -177,16 +178,16 @@ std::string undeleted_text(const command_result& r, const node_names& names) {
   for (const auto& event : vm.events())
     if (event.index() == r.index.value()) out += printable(event.text()) + "\n";
   return out + "'" + command_about("vm start", vm.spec().tenant(), vm.spec().name()) +
-         "' starts it\n";
+         "' starts the VM\n";
 }
 
 const resource& trash_resource() {
   static const resource all{
       .commands = {{"trash", "list", no_args, trash_list_flags,
-                    "list deleted VMs that can be taken back", "trash list", action::request,
-                    trash_list},
+                    "list deleted VMs that `vm undelete` can restore", "trash list",
+                    action::request, trash_list},
                    {"trash", "delete", deleted_vm_arg, trash_delete_flags,
-                    "delete a VM from the trash for good, with its disks", "trash delete db",
+                    "permanently delete a VM and its disks from the trash", "trash delete db",
                     action::request, trash_delete, make_trash_deletion}},
       .views = {{pb::Answer::kTrashFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {

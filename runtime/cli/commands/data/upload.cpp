@@ -17,14 +17,15 @@
 namespace blixard::cli {
 namespace {
 
-// Small enough that both sides' heaps keep the memory for them: new pages cost more than the way.
+// Small enough that the allocators on both sides reuse the memory. Faulting in new pages would cost
+// more than the transfer.
 constexpr std::size_t chunk_bytes = 256 * limits::KiB;
 constexpr int upload_window = 8;
 constexpr std::uint32_t try_again_ms = 1000;
 constexpr int tries_max = 30;
-constexpr std::uint64_t stat_block_bytes = 512;  // of st_blocks
+constexpr std::uint64_t stat_block_bytes = 512;  // the unit of st_blocks
 
-/// `offset`: of the part that is sent; several may be sent of one file.
+/// Derives the upload id. It includes `offset`, because several ranges of one file may be uploaded.
 std::uint64_t upload_id(const std::string& path, const struct stat& info, std::uint64_t offset) {
   const auto whole = std::filesystem::absolute(path).lexically_normal().string();
   return hash_text(whole + '\0' + std::to_string(info.st_size) + '\0' +
@@ -60,7 +61,7 @@ tl::expected<void, error> upload::open() {
         make_error(errc::invalid_argument, path + " is empty, or not a regular file"));
   if (!is_part_) size_ = static_cast<std::uint64_t>(info.st_size);
   takes_ = std::min(size_, static_cast<std::uint64_t>(info.st_blocks) * stat_block_bytes);
-  // Nothing says when a device was written to: what an earlier try has sent may be old.
+  // A block device has no reliable modification time, so data from an earlier attempt may be stale.
   id_ = is_device ? random_bits() : upload_id(path, info, offset_);
   return {};
 }
@@ -77,8 +78,8 @@ task::step upload::start(node_id on, pb::Upload::Purpose purpose) {
   return ask_how_far();
 }
 
-/// By a piece without data. What is there by then is not sent again, and what the node cannot take
-/// is not sent at all.
+/// Asks for the node's offset by sending a chunk without data. Data that the node already has is
+/// not sent again, and a node without enough space rejects the upload before any data is sent.
 task::step upload::ask_how_far() {
   failed_.reset();
   is_in_order_ = true;
@@ -97,8 +98,9 @@ std::optional<task::step> upload::finish(command_result r) {
   return std::nullopt;
 }
 
-/// Several pieces are under way. The node takes each only where it is the next one: when one was
-/// lost, all behind it are, and it goes on from there when their answers have come.
+/// Several chunks are in flight, and the node accepts them only in order. If one is lost, all later
+/// chunks are dropped too. The upload then waits for their replies and continues from the node's
+/// offset.
 std::optional<task::step> upload::on_reply(const reply& r) {
   auto got = result_of(r);
   --under_way_;
@@ -119,11 +121,12 @@ std::optional<task::step> upload::on_reply(const reply& r) {
     return task::step{.what = task::step::kind::wait, .wait_ms = try_again_ms};
   if (failed_) return finish(std::move(*failed_));
   if (done_ == size_ && archive_ == nullptr && is_changed())
-    return finish(result_of(
-        make_error(errc::conflict, path_ + " was changed while it was uploaded", "try again")));
+    return finish(
+        result_of(make_error(errc::conflict, path_ + " changed during the upload", "try again")));
   if (done_ < size_) return ask_how_far();
   if (done_ > size_)
-    return finish(result_of(make_error(errc::conflict, path_ + " has become shorter")));
+    return finish(
+        result_of(make_error(errc::conflict, path_ + " was truncated during the upload")));
   return finish(std::move(got));
 }
 
@@ -157,7 +160,7 @@ task::step upload::send_next() {
   }
   if (*sent_ + held_.size() != taken_)
     return finish_with(
-        make_error(errc::unavailable, "the node has lost a part of the upload", "try again"));
+        make_error(errc::unavailable, "the node lost part of the upload", "try again"));
   return send_one(chunk_with(held_));
 }
 
@@ -168,9 +171,9 @@ task::step upload::send_more() {
     const auto n =
         ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(offset_ + *sent_));
     if (n <= 0)
-      return finish_with(
-          make_error(errc::invalid_argument,
-                     path_ + ": " + (n == 0 ? std::string{"has become shorter"} : system_text())));
+      return finish_with(make_error(
+          errc::invalid_argument,
+          path_ + ": " + (n == 0 ? std::string{"truncated during the upload"} : system_text())));
     data.resize(static_cast<std::size_t>(n));
     out.send.push_back(chunk_with(std::move(data)));
   }
@@ -180,7 +183,7 @@ task::step upload::send_more() {
 
 command_result in_words_of(command_result r, const std::string& path, const std::string& word) {
   rename_in(r.failure.message, word, path);
-  // Commands have it in quotes, in which a shell finds no home directory.
+  // Hints put the path in single quotes, where a shell does not expand ~.
   auto quoted = expand_home(path, home_directory());
   rename_in(quoted, "'", "'\\''");
   rename_in(r.failure.hint, word, quoted);

@@ -1,6 +1,6 @@
-// A file of this side goes to a node, piece by piece (INTERNAL to the procedures). One that was
-// broken off goes on where it ended: the upload's id is made of the file's path, size and time, so
-// that the next try finds it.
+// Uploads a local file to a node in chunks (internal to the CLI). An interrupted upload is resumed:
+// the upload id is derived from the file's path, size and modification time, so the next attempt
+// finds the partial upload on the node.
 #pragma once
 
 #include <cstdint>
@@ -18,26 +18,29 @@ namespace blixard::cli {
 
 class upload {
  public:
-  /// `subject`: what the progress is about, as in "image web". `path`: as the user gave it.
+  /// `subject` labels the progress line, as in "image web". `path` is the path as the user typed
+  /// it.
   upload(std::string subject, std::string path, std::uint32_t timeout_ms)
       : subject_(std::move(subject)), path_(std::move(path)), timeout_ms_(timeout_ms) {}
 
-  /// Errors: not_found, invalid_argument.
+  /// Opens the whole file. Errors: not_found, invalid_argument.
   [[nodiscard]] tl::expected<void, error> open();
-  /// Instead: `bytes` of the file or block device, from `offset` on. Errors: as above.
+  /// Opens `bytes` bytes of the file or block device, starting at `offset`. Errors: as above.
   [[nodiscard]] tl::expected<void, error> open(std::uint64_t offset, std::uint64_t bytes);
-  /// Instead: it is the next disk of that archive, and has so many bytes. It is sent as it comes,
-  /// and only its last piece can be sent again.
+  /// Reads from the next disk in the archive instead of a file; that disk has `bytes` bytes. The
+  /// data is sent as it arrives, so only the latest chunk can be resent.
   void open(archive_reader& from, std::uint64_t bytes);
-  /// `on`: which node; 0: the one that is asked. @pre open()
+  /// Starts the upload to node `on`, or to the node that the client is connected to if `on` is 0.
+  /// @pre open() has succeeded.
   [[nodiscard]] task::step start(node_id on, pb::Upload::Purpose purpose);
-  /// Takes an answer. Nothing: it has ended, see end().
+  /// Handles a reply and returns the next step. Returns nullopt once the upload has finished; see
+  /// end().
   [[nodiscard]] std::optional<task::step> on_reply(const reply& r);
   [[nodiscard]] task::step on_timer() { return awaits_archive_ ? send_next() : ask_how_far(); }
-  /// Whether all of it is on node().
+  /// Returns the result, which is a success if node() has the whole file.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
   [[nodiscard]] node_id node() const noexcept { return on_; }
-  /// pb::Upload.id. Another one when the file changes.
+  /// Returns pb::Upload.id. The id changes when the file changes.
   [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
  private:
@@ -52,27 +55,28 @@ class upload {
   const std::string path_;
   const std::uint32_t timeout_ms_;
   unique_fd file_;
-  archive_reader* archive_ = nullptr;  // instead
-  std::string held_;                   // the last piece of that
-  std::uint64_t taken_ = 0;            // up to its end
+  archive_reader* archive_ = nullptr;  // if not null, replaces file_
+  std::string held_;                   // the latest chunk from the archive
+  std::uint64_t taken_ = 0;            // bytes read from the archive so far
   bool awaits_archive_ = false;
   std::uint64_t id_ = 0;
-  std::uint64_t offset_ = 0;  // in the file, of what is sent
+  std::uint64_t offset_ = 0;  // file offset at which the uploaded range starts
   bool is_part_ = false;
   std::uint64_t size_ = 0;
-  std::uint64_t takes_ = 0;  // of these, without holes
+  std::uint64_t takes_ = 0;  // bytes of size_ that are allocated, excluding holes
   node_id on_;
   pb::Upload::Purpose purpose_;
-  std::optional<std::uint64_t> sent_;  // up to there; nothing: it is not known how far it is
-  std::uint64_t done_ = 0;             // that is there
-  int under_way_ = 0;                  // pieces
-  bool is_in_order_ = true;            // none was lost
+  std::optional<std::uint64_t> sent_;  // bytes sent; unset until the node reports its offset
+  std::uint64_t done_ = 0;             // bytes that the node has confirmed
+  int under_way_ = 0;                  // requests in flight
+  bool is_in_order_ = true;            // false once a chunk is lost
   std::optional<command_result> failed_;
   int tries_ = 0;
   command_result end_;
 };
 
-/// Nodes know a file that was uploaded by no name: FILE in their words is that path.
+/// Replaces the placeholder `word` with `path` in an error's message and hint. Nodes do not know
+/// the name of an uploaded file, so they call it FILE.
 [[nodiscard]] command_result in_words_of(command_result r, const std::string& path,
                                          const std::string& word = "FILE");
 

@@ -1,4 +1,5 @@
-// `disk verify`: asks for a comparison of the copies, and looks at the disk until it has ended.
+// `disk verify`: starts a comparison of a disk's replicas, polls until it ends, and formats the
+// result.
 #include <algorithm>
 #include <cstdint>
 #include <string>
@@ -22,53 +23,58 @@ std::string blocks_of(std::uint64_t n) {
   return std::to_string(n) + (n == 1 ? " block" : " blocks") + " of 64 KiB";
 }
 
-/// "node 2 is equal to node 1", "node 2 differs from node 1 in 3 blocks of 64 KiB, ...".
+/// Describes the result for one replica, such as "node 2 is identical to node 1" or "node 2 differs
+/// from node 1 in 3 blocks of 64 KiB, ...".
 std::string finding_text(const pb::Verified& found, const pb::Verified::Copy& c,
                          const node_names& names) {
   const bool is_earlier = c.earlier_ms() != 0;
   const auto from = "node " + names.of(is_earlier ? c.earlier_node() : found.node());
   std::string out = "node " + names.of(c.node());
   if (!is_flawed(c))
-    return out + " is equal to " + from + (found.unreadable() == 0 ? "" : " in all other blocks");
+    return out + " is identical to " + from +
+           (found.unreadable() == 0 ? "" : " in all other blocks");
   if (c.differing() != 0) {
     out +=
         " differs from " + from + " in " + (c.more() ? "at least " : "") + blocks_of(c.differing());
     if (found.disks_size() == 1)
-      out += ", from byte " + std::to_string(c.first_block() * block_bytes) + " on";
+      out += ", starting at byte " + std::to_string(c.first_block() * block_bytes);
   }
   if (c.unreadable() != 0)
     out +=
-        (c.differing() != 0 ? ", and" : "") + (" cannot read all of " + blocks_of(c.unreadable()));
+        (c.differing() != 0 ? ", and" : "") + (" has read errors in " + blocks_of(c.unreadable()));
   if (is_earlier)
-    return out + ", as found " + format_utc(c.earlier_ms()) + "; it was not in sync this time";
-  return out + (c.repaired() ? "; repaired with the data of " + from : "; nothing was overwritten");
+    return out + ", detected " + format_utc(c.earlier_ms()) +
+           "; the replica was not in sync for the latest comparison";
+  return out +
+         (c.repaired() ? "; repaired with the data from " + from : "; nothing was overwritten");
 }
 
-/// A sentence each.
+/// Returns one sentence for each replica's result.
 std::vector<std::string> findings_of(const pb::NamedDisk& disk, const node_names& names) {
   const auto& found = disk.verified();
   std::vector<std::string> out;
   if (found.unreadable() != 0)
-    out.push_back("node " + names.of(found.node()) + " cannot read all of " +
+    out.push_back("node " + names.of(found.node()) + " has read errors in " +
                   blocks_of(found.unreadable()));
   for (const auto& c : found.copies()) out.push_back(finding_text(found, c, names));
   for (const auto& c : disk.disk().copies())
     if (c.node() != found.node() &&
         std::ranges::find(found.copies(), c.node(), &pb::Verified::Copy::node) ==
             found.copies().end())
-      out.push_back("node " + names.of(c.node()) + " was not compared: it had no copy in sync");
+      out.push_back("node " + names.of(c.node()) + " was not compared: it had no in-sync replica");
   return out;
 }
 
 std::string verify_progress_text(const pb::NamedDisk& disk) {
   const auto& copies = disk.disk().copies();
   if (std::ranges::count_if(copies, [](const auto& c) { return is_good(c); }) < 2)
-    return "waiting until another copy is in sync";
+    return "waiting until another replica is in sync";
   if (!disk.verifying().begun()) return "waiting for the node that runs " + disk.vm();
   return std::to_string(disk.verifying().percent()) + " %";
 }
 
-/// Nothing says which of two copies is right.
+/// Returns the hint on how to repair the disk. With two replicas there is no way to determine which
+/// is correct, so the user must choose.
 std::string way_to_repair(const pb::NamedDisk& disk, const node_names& names) {
   const auto& found = disk.verified();
   const auto about = [&](const char* command, const std::string& name) {
@@ -77,16 +83,18 @@ std::string way_to_repair(const pb::NamedDisk& disk, const node_names& names) {
   const auto repair = about("disk verify", disk.disk().name()) + " --repair`";
   const auto other = std::ranges::find_if(found.copies(), is_flawed);
   const auto& to = other == found.copies().end() ? found.copies(0) : *other;
-  // A guest that went on would remember what it has read from the other copy.
+  // Migrate cold: after a live migration the guest would still have cached data from the other
+  // replica.
   const auto move = about("vm migrate", disk.vm()) + " --to " + names.of(to.node()) + " --cold`";
-  if (found.unreadable() != 0) return move + ", then " + repair + ", writes these blocks anew";
-  if (to.differing() == 0) return repair + " writes these blocks anew";
+  if (found.unreadable() != 0)
+    return "to rewrite these blocks, run " + move + " and then " + repair;
+  if (to.differing() == 0) return "to rewrite these blocks, run " + repair;
   const auto own = "node " + names.of(found.node());
   if (is_outvoted(found))
-    return "the copy on " + own + " is probably the wrong one: " + move + ", then " + repair +
-           ", overwrites it";
-  return repair + " keeps the copy where the VM runs, which was " + own +
-         "; to keep that on node " + names.of(to.node()) + ", " + move + " first";
+    return "the replica on " + own + " is probably the damaged one: to overwrite it, run " + move +
+           " and then " + repair;
+  return repair + " keeps the replica on the node that runs the VM, which was " + own +
+         "; to keep the replica on node " + names.of(to.node()) + " instead, first run " + move;
 }
 
 class verification final : public procedure {
@@ -105,7 +113,7 @@ class verification final : public procedure {
     auto got = result_of(r);
     const bool has_disk = got.ok() && got.answer->disks().items_size() == 1;
     if (!has_disk) {
-      // A leader may be on its way.
+      // A leader election may be in progress.
       const bool is_final = got.ok() || got.failure.code == errc::not_found ||
                             got.failure.code == errc::permission_denied ||
                             got.failure.code == errc::unauthenticated;
@@ -118,9 +126,10 @@ class verification final : public procedure {
     name_ = disk.disk().name();
     if (disk.verified().id() >= id_) return finish_with(judged(got));
     if (!disk.has_verifying())
-      return finish_with(make_error(errc::cancelled, "the comparison ended without a result",
-                                    "it was aborted, or the VM was stopped or lost the disk"));
-    return wait(now, "comparing the copies of " + name_ + ": " + verify_progress_text(disk));
+      return finish_with(
+          make_error(errc::cancelled, "the comparison ended without a result",
+                     "the comparison was aborted, the VM was stopped, or the disk was detached"));
+    return wait(now, "comparing the replicas of " + name_ + ": " + verify_progress_text(disk));
   }
 
   task::step on_timer(task_clock now) override {
@@ -133,15 +142,16 @@ class verification final : public procedure {
   [[nodiscard]] std::string what_goes_on() const override {
     if (id_ == 0) return {};
     return "the comparison continues: `" +
-           command_about("disk show", build::tenant_of(inv_), name_) + "` has its result";
+           command_about("disk show", build::tenant_of(inv_), name_) + "` reports the result";
   }
 
  private:
   static constexpr std::uint32_t look_every_ms = 500;
   static constexpr std::uint32_t one_look_ms = 5'000;
-  static constexpr int failures_max = 20;  // of looks, in a row
+  static constexpr int failures_max = 20;  // consecutive failed polls
 
-  /// It takes as long as the disk is large: only --timeout ends the wait.
+  /// Waits for the next poll. A comparison takes longer with a larger disk, so only an explicit
+  /// --timeout ends the wait.
   [[nodiscard]] task::step wait(task_clock now, std::string progress) const {
     if (inv_.has("--timeout") && until_.passed(now))
       return finish_with(make_error(errc::timeout, "timed out", what_goes_on()));
@@ -149,7 +159,7 @@ class verification final : public procedure {
         .what = task::step::kind::wait, .wait_ms = look_every_ms, .progress = std::move(progress)};
   }
 
-  /// A script hears of a difference by the exit code.
+  /// Turns a difference into an error, so that scripts can detect it from the exit code.
   [[nodiscard]] command_result judged(command_result r) const {
     const auto& disk = r.answer->disks().items(0);
     if (!needs_attention(disk.verified())) return r;
@@ -164,8 +174,8 @@ class verification final : public procedure {
   const std::uint32_t timeout_ms_;
   const operation_id op_;
   deadline until_;
-  std::uint64_t id_ = 0;  // pb::Verifying.id; 0: the command has not been answered
-  std::string name_;      // of the disk
+  std::uint64_t id_ = 0;  // pb::Verifying.id; 0 until the command is answered
+  std::string name_;      // the disk's name
   int failures_ = 0;
 };
 
@@ -174,7 +184,7 @@ class verification final : public procedure {
 build::result build::disk_verify(const invocation& i, const request_context& c) {
   if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
   if (i.has("--abort") && i.has("--repair"))
-    return refuse("--repair and --abort contradict each other");
+    return refuse("--repair and --abort cannot be combined");
   pb::Command command;
   auto& verify = *command.mutable_disk_verify();
   verify.set_tenant(tenant_of(i));
@@ -193,11 +203,11 @@ std::unique_ptr<procedure> make_verify(const procedure_plan& plan) {
 std::string verify_text(const pb::NamedDisk& disk, const node_names& names) {
   std::string out;
   if (disk.has_verifying())
-    out += "comparing its copies since " + format_utc(disk.verifying().since_ms()) + ": " +
+    out += "comparing replicas since " + format_utc(disk.verifying().since_ms()) + ": " +
            verify_progress_text(disk) + "\n";
   if (!disk.has_verified())
     return out.empty() && disk.disk().copies_size() > 1 && !disk.vm().empty()
-               ? "its copies have not been compared yet\n"
+               ? "the replicas have not been compared yet\n"
                : out;
   out += "compared " + format_utc(disk.verified().time_ms()) + ":\n";
   for (const auto& line : findings_of(disk, names)) out += "  " + line + "\n";

@@ -1,7 +1,8 @@
-// `backup create`: a VM as files of this side, an ordinary qcow2 for each of its disks and beside
-// them what VM it was (manifest.hpp).
+// `backup create` into local files: a standard qcow2 file for each disk, and a manifest with the
+// VM's settings (manifest.hpp). This file also defines the commands `backup restore` and `backup
+// test`.
 //
-//   snapshot (backup_create.hpp) ─► its pieces, into files ─► hashes ─► all files appear
+//   snapshot (backup_create.hpp) ─► write chunks to temporary files ─► hash ─► rename all files
 #include <algorithm>
 #include <array>
 #include <filesystem>
@@ -29,7 +30,7 @@ namespace {
 using namespace build;
 namespace fs = std::filesystem;
 
-constexpr std::size_t download_window = 8;  // as upload.cpp has it
+constexpr std::size_t download_window = 8;  // the same as in upload.cpp
 constexpr std::uint64_t hashed_at_once = 16 * limits::MiB;
 constexpr std::array create_args{arg_spec{.name = "VM", .kind = completes::vm},
                                  arg_spec{.name = "FILE|FOLDER", .kind = completes::file}};
@@ -47,9 +48,9 @@ result create_backup(const invocation& i, const request_context& c) {
   return make_request(frame_kind::query, query, c);
 }
 
-// ---------------------------------------------------------------- where it goes
+// ---------------------------------------------------------------- file names
 
-/// 20261222-180632Z
+/// Formats a time for a file name, such as 20261222-180632Z.
 std::string text_of_time(std::int64_t now_ms) {
   auto time = format_utc(now_ms);
   std::erase_if(time, [](char c) { return c == ':' || c == '-'; });
@@ -57,18 +58,20 @@ std::string text_of_time(std::int64_t now_ms) {
   return time;
 }
 
-/// Whether a name is VM, a time and what is not finished: that nobody else gives.
+/// Returns true if `name` is a temporary file of an unfinished backup of `vm`. Such names have the
+/// form VM-TIMESTAMP...tmp, which no other program is likely to use.
 bool is_half_of(const std::string& vm, const std::string& name) {
   const auto begin = vm + "-";
   if (!name.starts_with(begin) || !name.ends_with(".tmp")) return false;
-  const auto like = text_of_time(1);  // 0 is no time
+  const auto like = text_of_time(1);  // a sample timestamp; 0 would mean "no time"
   const auto time = std::string_view{name}.substr(begin.size(), like.size());
   return std::ranges::equal(time, like, [](char a, char b) {
     return (a >= '0' && a <= '9') == (b >= '0' && b <= '9') && (b != '-' || a == '-');
   });
 }
 
-/// FILE, or in a folder one that has the VM's name, the time, and a tenant other than the default.
+/// Returns the path of the backup. If the argument is a directory, the file name consists of the
+/// VM's name, the time, and the tenant unless it is the default.
 std::string file_for(const invocation& i, std::int64_t now_ms) {
   const auto path = expand_home(i.args[1], home_directory());
   std::error_code unknown;
@@ -79,7 +82,7 @@ std::string file_for(const invocation& i, std::int64_t now_ms) {
   return (fs::path(path) / (i.args[0] + "-" + text_of_time(now_ms) + whose + ".qcow2")).string();
 }
 
-/// A backup takes the place of a former one, and of nothing else.
+/// Checks that the backup would overwrite only an earlier backup or an empty file.
 checked check_place(const std::string& path) {
   std::error_code unknown;
   const bool is_backup = fs::exists(archive::manifest_of(path), unknown);
@@ -87,7 +90,7 @@ checked check_place(const std::string& path) {
   if (fs::is_regular_file(path, unknown) && fs::file_size(path, unknown) == 0) return {};
   return refuse(
       path + " exists and is not a VM backup: " + archive::manifest_of(path) + " is missing",
-      "it may be a disk of another backup: choose another name, or delete it first",
+      "the file may be a disk of another backup: choose another name, or delete the file first",
       errc::conflict);
 }
 
@@ -99,7 +102,7 @@ class backup_create final : public backup_taking {
 
   task::step start(task_clock now) override {
     path_ = file_for(inv_, now.wall_ms);
-    // Before anything is done for it: can it be written?
+    // Check that the file can be written before the node does any work.
     if (auto begun = check_place(path_).and_then([&] { return begin_file({}); }); !begun)
       return finish_with(begun.error());
     return backup_taking::start(now);
@@ -113,7 +116,7 @@ class backup_create final : public backup_taking {
 
   task::step give_up(command_result why) {
     files_.clear();
-    return forget(std::move(why));
+    return release_snapshot(std::move(why));
   }
 
   tl::expected<void, error> begin_file(const std::string& disk) {
@@ -130,11 +133,12 @@ class backup_create final : public backup_taking {
     next_ = 0;
     if (disk_ != 0)
       if (auto begun = begin_file(disk().disk()); !begun) return give_up(result_of(begun.error()));
-    return go_on();
+    return continue_copy();
   }
 
-  /// Several are under way, and answered in any order: a busy node refuses the last ones first.
-  task::step go_on() override {
+  /// Keeps several requests in flight. Replies arrive in any order, because a busy node rejects the
+  /// latest requests first.
+  task::step continue_copy() override {
     task::step out{.what = task::step::kind::send};
     while (asked_.size() < download_window && (!again_.empty() || next_ < disk().bytes())) {
       auto at = next_;
@@ -152,7 +156,7 @@ class backup_create final : public backup_taking {
     return out;
   }
 
-  task::step take_chunk(std::size_t which, command_result got) override {
+  task::step on_chunk(std::size_t which, command_result got) override {
     const auto at = asked_.extract(which).mapped();
     if (got.ok()) {
       tries_ = 0;
@@ -162,24 +166,24 @@ class backup_create final : public backup_taking {
     } else {
       failed_ = std::move(got);
     }
-    const bool waits = failed_ || !again_.empty();  // for all answers
+    const bool waits = failed_ || !again_.empty();  // drain all requests in flight first
     if (waits && !asked_.empty()) return {.what = task::step::kind::send};
     if (failed_) return give_up(std::move(*failed_));
     if (waits) return {.what = task::step::kind::wait, .wait_ms = try_again_ms};
-    return asked_.empty() && next_ >= disk().bytes() ? end_disk() : go_on();
+    return asked_.empty() && next_ >= disk().bytes() ? end_disk() : continue_copy();
   }
 
-  /// Its data may begin behind what was asked for: there is a hole.
+  /// Writes a chunk to the file. If there is a hole, the data starts after the requested offset.
   tl::expected<void, error> keep(std::uint64_t at, const pb::FilePiece& piece) {
     const auto end = std::min(at + chunk_bytes, disk().bytes());
     if (piece.offset() < at || piece.offset() + piece.data().size() > std::max(end, piece.offset()))
       return tl::unexpected(
-          make_error(errc::internal, "the node sent the wrong piece of the backup"));
-    if (piece.data().empty()) {  // nothing in it up to there
+          make_error(errc::internal, "the node sent the wrong chunk of the backup"));
+    if (piece.data().empty()) {  // a hole: skip ahead to its end
       next_ = std::max(next_, piece.offset() / chunk_bytes * chunk_bytes);
       return {};
     }
-    // In whole clusters, whatever the holes of the node's file system are.
+    // Align to a qcow2 cluster, because holes in the node's file system need not be aligned.
     const auto before = piece.offset() % archive::qcow2_file::cluster_bytes;
     if (before == 0) return files_.back()->put(piece.offset(), piece.data());
     return files_.back()->put(piece.offset() - before, std::string(before, '\0') + piece.data());
@@ -190,10 +194,11 @@ class backup_create final : public backup_taking {
     manifest_.files.back().disk_bytes = disk().disk_bytes();
     manifest_.files.back().bytes = files_.back()->bytes();
     if (done && ++disk_ < image_.files_size()) return begin_disk();
-    return done ? forget(std::move(end_)) : give_up(result_of(done.error()));
+    return done ? release_snapshot(std::move(end_)) : give_up(result_of(done.error()));
   }
 
-  /// As it is on the disk here. In turns: it may take minutes.
+  /// Hashes the files as they are stored locally. This can take minutes, so each call hashes only a
+  /// part.
   task::step conclude() override {
     auto& file = *files_[hashed_];
     std::string some(limits::MiB, '\0');
@@ -219,16 +224,15 @@ class backup_create final : public backup_taking {
     return finish_with(std::move(end_));
   }
 
-  /// Together: a former backup is there as it was until this one is whole.
+  /// Renames all files into place. An earlier backup stays intact until the new backup is complete.
   tl::expected<void, error> place_all() {
     const auto former = archive::read_manifest(path_);
-    archive::atomic_file about{archive::manifest_of(path_),
-                               0600};  // a password's hash may be in it
+    archive::atomic_file about{archive::manifest_of(path_), 0600};  // may contain a password hash
     auto done =
         about.begin().and_then([&] { return about.write(0, text_of(manifest_)); }).and_then([&] {
           return about.end();
         });
-    // Attached disks first: nobody knows their names before the manifest says them.
+    // Attached disks go first: their unique names are not in use until the manifest lists them.
     for (std::size_t i = files_.size(); done && i-- > 0;) done = files_[i]->file().appear();
     if (done) done = about.place();
     if (!done) {
@@ -242,17 +246,17 @@ class backup_create final : public backup_taking {
     return done;
   }
 
-  std::string path_;  // of its own disk
+  std::string path_;  // the file of the VM's system disk
   std::vector<std::unique_ptr<archive::qcow2_file>>
-      files_;                                   // as the manifest's; the last one is being written
-  std::uint64_t next_ = 0;                      // to ask for
-  std::size_t given_out_ = 0;                   // requests so far
-  std::map<std::size_t, std::uint64_t> asked_;  // pieces that are under way, by request
-  std::vector<std::uint64_t> again_;            // to be asked for again
+      files_;                                   // in manifest order; the last is being written
+  std::uint64_t next_ = 0;                      // disk offset of the next request
+  std::size_t given_out_ = 0;                   // number of requests sent so far
+  std::map<std::size_t, std::uint64_t> asked_;  // offsets in flight, by request number
+  std::vector<std::uint64_t> again_;            // offsets to request again
   std::optional<command_result> failed_;
   int tries_ = 0;
-  std::size_t hashed_ = 0;  // files
-  std::uint64_t at_ = 0;    // of the next one
+  std::size_t hashed_ = 0;  // number of files that are hashed
+  std::uint64_t at_ = 0;    // offset in the file being hashed
   sha256 hash_;
 };
 
@@ -266,16 +270,16 @@ std::unique_ptr<procedure> make_backup_create(const procedure_plan& plan) {
 const resource& backup_resource() {
   static const resource all{
       .commands = {{"backup", "create", create_args, backup_flags,
-                    "save a VM in a local file, while it runs, with its settings in FILE.json",
+                    "back up a VM to a local file, with settings in FILE.json",
                     "backup create web web.qcow2", action::request, create_backup,
                     make_backup_create},
                    {"backup", "restore", restore_args, restore_flags,
-                    "create a VM from such a file, or from a backup on a target",
+                    "restore a VM from a local file or a backup target",
                     "backup restore web.qcow2 web2", action::request, backup_restore,
                     make_backup_restore},
                    {"backup", "test", test_args, test_flags,
-                    "boot a VM's backup without a network, to see that it can be restored",
-                    "backup test web", action::request, fetch_backup, make_backup_fetch}},
+                    "test a VM's backup by booting it without a network", "backup test web",
+                    action::request, fetch_backup, make_backup_fetch}},
       .views = {test_view(),
                 {pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) { return r.text; },

@@ -1,4 +1,5 @@
-// The two halves of the noun `backup` (INTERNAL to the command line).
+// Declarations that `backup create`, `backup restore` and `backup test` share (internal to the
+// CLI).
 #pragma once
 
 #include <array>
@@ -14,30 +15,33 @@
 namespace blixard::cli {
 
 inline constexpr flag_spec taken_flag{
-    .name = "--taken", .value = "TIME", .help = "which backup, as `backup list` shows it [newest]"};
+    .name = "--taken",
+    .value = "TIME",
+    .help = "date or time of the backup, as shown by `backup list` [the newest]"};
 
 inline constexpr std::array restore_flags{
     flag_spec{.name = "--vm",
               .value = "VM",
-              .help = "take a backup of this VM from its target, instead of a FILE",
+              .help = "restore this VM's backup from a backup target instead of from FILE",
               .kind = completes::vm},
     taken_flag,
     from_flag,
     secrets_flag,
     flag_spec{.name = "--as",
               .value = "NAME",
-              .help = "the name of the new VM [as before]",
+              .help = "name of the restored VM [the original name]",
               .kind = completes::name},
-    flag_spec{.name = "--stopped", .help = "create it without starting it"},
-    flag_spec{.name = "--no-publish", .help = "publish none of its ports"},
+    flag_spec{.name = "--stopped", .help = "restore the VM without starting it"},
+    flag_spec{.name = "--no-publish", .help = "do not restore the VM's published ports"},
     flag_spec{.name = "--ip",
               .value = "ADDRESS",
-              .help = "its address on one of its networks [as before]",
+              .help = "IPv4 address on one of the VM's networks [the original address]",
               .repeated = true},
-    flag_spec{.name = "--port",
-              .value = "HOST:GUEST",
-              .help = "forward this port of its node, and none of the former ones",
-              .repeated = true},
+    flag_spec{
+        .name = "--port",
+        .value = "HOST:GUEST",
+        .help = "forward this host port to a guest port, instead of the original forwarded ports",
+        .repeated = true},
     tenant,
     time_limit};
 
@@ -45,26 +49,28 @@ inline constexpr std::array test_flags{
     taken_flag,
     flag_spec{.name = "--expect",
               .value = "TEXT",
-              .help = "it has passed when this is on its console, or its agent answers [login:]"},
-    flag_spec{.name = "--within", .value = "S", .help = "seconds that it has for that [600]"},
+              .help = "the test passes when the console shows this text or the guest agent "
+                      "responds [login:]"},
+    flag_spec{
+        .name = "--within", .value = "S", .help = "seconds to wait for the guest to boot [600]"},
     from_flag,
     secrets_flag,
     tenant,
     time_limit};
 
-/// Of `backup restore`.
+/// Parses the flags of `backup restore` that change the restored VM.
 [[nodiscard]] tl::expected<pb::RestoreWishes, error> wishes_of(const invocation& i);
 
 namespace build {
-/// `backup restore --vm` and `backup test`: what starts the job of a node.
+/// Builds the request that starts a node's job for `backup restore --vm` or `backup test`.
 result fetch_backup(const invocation& i, const request_context& c);
-/// The procedure does it; this checks what was typed.
+/// Validates the command line of `backup restore`. A procedure does the actual work.
 result backup_restore(const invocation& i, const request_context& c);
 }  // namespace build
 
 [[nodiscard]] std::unique_ptr<procedure> make_backup_restore(const procedure_plan& plan);
 [[nodiscard]] std::unique_ptr<procedure> make_backup_fetch(const procedure_plan& plan);
-/// Of a test that has passed.
+/// Formats the result of a successful `backup test`.
 [[nodiscard]] view test_view();
 
 }  // namespace blixard::cli

@@ -68,7 +68,7 @@ task::step vm_from_files::check(pb::VmCheck wanted, task_clock now) {
   return send_one(build::propose(frame_kind::command, c, context(now)));
 }
 
-task::step vm_from_files::bring(std::string subject) {
+task::step vm_from_files::transfer(std::string subject) {
   doing_ = work::image;
   job_.emplace(std::move(subject), timeout_ms_);
   wanted_ = image_to_add();
@@ -89,7 +89,8 @@ task::step vm_from_files::of_upload(task::step s) {
   return s;
 }
 
-/// All of them to the node that has the first.
+/// Starts the next upload, or the import job after the last. All files go to the node that received
+/// the first.
 task::step vm_from_files::send_next() {
   const auto on = files_[sent_].sent.node();
   if (++sent_ < files_.size()) return files_[sent_].sent.start(on, job_->purpose_of(wanted_));
@@ -100,7 +101,8 @@ task::step vm_from_files::send_next() {
   return job_->start(std::move(what), on);
 }
 
-/// "FILE:data2" goes before "FILE:data", and that before "FILE".
+/// Replaces the node's placeholders with file names, longest match first: "FILE:data2", then
+/// "FILE:data", then "FILE".
 command_result vm_from_files::with_names_of_files(command_result r) const {
   std::map<std::string, std::string, std::greater<>> names{{"FILE", files_.front().name}};
   for (std::size_t i = 1; i < files_.size(); ++i)
@@ -131,7 +133,8 @@ task::step vm_from_files::take_back(command_result why, task_clock now) {
   return send_one(delete_image(now));
 }
 
-/// Refused where the VM was made all the same, and needs it.
+/// Builds the request that deletes the image. The cluster rejects it if the VM was created after
+/// all and uses the image.
 request vm_from_files::delete_image(task_clock now) const {
   pb::Command c;
   c.set_image_delete(wanted_.name());

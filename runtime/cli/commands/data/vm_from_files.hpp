@@ -1,10 +1,11 @@
-// A VM is made of files of this side: what `backup restore` and `vm import` both do (INTERNAL).
+// Creates a VM from local files. This is the base class of `backup restore` and `vm import`
+// (internal to the CLI).
 //
-//   a question of its own ─► can it be? ─► the files to a node ─► one image of all ─► vm create
-//                                      └─ an earlier try has made that image ────────┘
+//   first query ─► dry run ─► upload the files ─► build one image from them ─► vm create
+//                     └─ an earlier attempt has built the image ────────────────┘
 //
-// Whatever cannot work is said before the first file is sent. The image is there for as long as the
-// VM has not written to its disks, and is deleted if no VM comes of it.
+// The dry run reports any foreseeable failure before the first file is sent. The image exists until
+// the VM has written to its disks, and is deleted if the VM cannot be created.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +22,8 @@
 
 namespace blixard::cli {
 
-/// start() is the command's own. It sends one question, or waits and is then called again.
+/// The subclass implements start(), which either sends the first query, or waits and is then called
+/// again.
 class vm_from_files : public procedure {
  public:
   [[nodiscard]] task::step on_reply(const reply& r, task_clock now, std::size_t which) final;
@@ -29,30 +31,34 @@ class vm_from_files : public procedure {
   [[nodiscard]] std::vector<request> last_words() final;
 
  protected:
-  /// When the node keeps what was uploaded, for the next try.
+  /// Whether the node keeps uploaded data for a later attempt.
   enum class uploads_stay : std::uint8_t { always, unless_given_up, never };
 
   vm_from_files(const procedure_plan& plan, uploads_stay stay)
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), stay_(stay) {}
 
-  /// The answer to what start() has asked. Goes on with check(), or ends.
+  /// Handles the reply to the query of start(). Must continue with check(), or finish.
   [[nodiscard]] virtual task::step on_first_answer(command_result got, task_clock now) = 0;
-  /// The answer to check(). Goes on with bring(), or ends.
+  /// Handles the reply to check(). Must continue with transfer(), or finish.
   [[nodiscard]] virtual task::step on_check(command_result got) = 0;
-  /// Of all files, in their order. Its hashes count only once these are sent.
+  /// Returns the import request for all files, in the order in which they were added. Its hashes
+  /// are used only after the files are uploaded.
   [[nodiscard]] virtual pb::ImageImport image_to_add() const = 0;
-  /// `on`: the node that has made the image, or has found it. An error deletes the image.
+  /// Returns the command that creates the VM. `on` is the node that built or found the image. If
+  /// this returns an error, the image is deleted.
   [[nodiscard]] virtual tl::expected<pb::VmCreate, error> vm_to_create(const pb::Image& image,
                                                                        node_id on) const = 0;
-  /// For a person, when the VM is there. `found`: pb::Job.notes.
+  /// Returns a note to print once the VM is created. `found` is pb::Job.notes.
   [[nodiscard]] virtual std::string last_note(const std::vector<std::string>& found) const;
 
-  /// The next file, not yet open. `name`: what errors of the node call it.
+  /// Adds a file to upload, which the caller must still open. `name` identifies the file in the
+  /// node's errors.
   upload& add_file(upload file, std::string name);
   [[nodiscard]] std::uint64_t id_of_file(std::size_t i) const { return files_[i].sent.id(); }
   [[nodiscard]] task::step check(pb::VmCheck wanted, task_clock now);
-  /// `subject`: what the node's progress is about, as in "VM web".
-  [[nodiscard]] task::step bring(std::string subject);
+  /// Uploads the files, builds the image and creates the VM. `subject` labels the progress line, as
+  /// in "VM web".
+  [[nodiscard]] task::step transfer(std::string subject);
 
   [[nodiscard]] const invocation& inv() const noexcept { return inv_; }
   [[nodiscard]] request_context context(task_clock now = {}) const;
@@ -78,7 +84,7 @@ class vm_from_files : public procedure {
   const uploads_stay stay_;
   work doing_ = work::first;
   std::vector<named_upload> files_;
-  std::size_t sent_ = 0;  // of these
+  std::size_t sent_ = 0;  // number of files that are uploaded
   pb::ImageImport wanted_;
   std::optional<node_job> job_;
   command_result end_;

@@ -1,7 +1,8 @@
-// `vm import`: a VM of another hypervisor (runtime/imports) becomes one of the cluster, by the way
-// that a backup takes (vm_from_files.hpp). First comes a report; --check ends with that.
+// `vm import`: converts a VM from another hypervisor (runtime/imports) into a VM of this cluster,
+// using the same steps as a restore (vm_from_files.hpp). The command first prints a report; with
+// --check it stops there.
 //
-// An upload that was broken off goes on where it ended when the command is given again.
+// Repeating the command resumes an interrupted upload.
 #include "runtime/cli/commands/data/vm_import.hpp"
 
 #include <algorithm>
@@ -38,21 +39,24 @@ constexpr std::array import_args{
     arg_spec{.name = "FILE", .kind = completes::file},
     arg_spec{.name = "NAME", .kind = completes::name, .optional = true}};
 
-/// Those of `vm create` that mean the same here, without their defaults: the source has these.
+/// Returns the flags of `vm import`. Some are reused from `vm create`; their help omits the default
+/// where the source supplies the value.
 std::span<const flag_spec> import_flags() {
   static const auto all = [] {
     std::vector<flag_spec> out{
-        {.name = "--check", .help = "only say what is taken, translated and lost"},
+        {.name = "--check", .help = "only report which settings would be kept, translated or lost"},
         {.name = "--files",
          .value = "DIR",
-         .help = "a local folder in which its disks may be, too",
+         .help = "additional local directory to search for the VM's disk files",
          .kind = completes::file,
          .repeated = true},
-        {.name = "--accept-loss", .help = "go on without what stays behind, such as a TPM's keys"},
-        {.name = "--new-identity", .help = "give it new MAC addresses and a new UUID"},
+        {.name = "--accept-loss",
+         .help = "import even if some data would be lost, such as the keys in a TPM"},
+        {.name = "--new-identity", .help = "generate new MAC addresses and a new UUID"},
         {.name = "--network",
          .value = "NET",
-         .help = "network of its next card, or bridge:LINK of the hosts",
+         .help =
+             "network for each NIC of the VM, in order, or bridge:NAME for a bridge on the hosts",
          .kind = completes::name,
          .repeated = true}};
     for (auto flag : create_flags()) {
@@ -83,10 +87,11 @@ std::string import_report_text(const pb::ImportReport& report, std::size_t colum
     constexpr std::size_t uuid_columns = 36;
     return columns == any_width ? printable(text) : abridged(printable(text), uuid_columns);
   };
-  text_table table{{"FATE", "WHAT", "WAS", "BECOMES"}};
+  text_table table{{"OUTCOME", "ITEM", "SOURCE", "RESULT"}};
   for (const auto& r : report.rows()) {
     const bool is_same = r.was() == r.becomes();
-    table.add({outcome_name(r.fate()), cell(r.what()), cell(r.was()),
+    const bool is_kept = r.fate() == pb::ImportReport::Row::TAKEN;
+    table.add({is_kept ? "kept" : outcome_name(r.fate()), cell(r.what()), cell(r.was()),
                is_same ? "" : printable(r.becomes())});
   }
   auto out = "VM " + printable(report.name()) + ": " + format_size(report.upload_bytes()) +
@@ -122,10 +127,10 @@ error failure_of(const pb::ImportReport& report) {
   return make_error(
       errc::unsupported,
       problems[0].message() + (more == 0 ? "" : " (and " + std::to_string(more) + " more)"),
-      can_go_on ? "--accept-loss imports it all the same" : problems[0].hint());
+      can_go_on ? "add --accept-loss to import the VM anyway" : problems[0].hint());
 }
 
-// ---------------------------------------------------------------- the steps
+// ---------------------------------------------------------------- the procedure
 
 class vm_import final : public vm_from_files {
  public:
@@ -147,7 +152,8 @@ class vm_import final : public vm_from_files {
   }
 
  private:
-  /// The image has the same name for the same files: what an earlier try has made is used.
+  /// Opens the files and prepares the import request. The same files give the same image name, so
+  /// an image from an earlier attempt is reused.
   tl::expected<void, error> open_files() {
     auto& spec = plan_.spec;
     for (const auto& layer : plan_.files) {
@@ -187,7 +193,8 @@ class vm_import final : public vm_from_files {
     return s;
   }
 
-  /// Asked as of a VM that runs: one that no node could start is of no use.
+  /// Starts the dry run. The VM is checked as if it were to run, because importing a VM that no
+  /// node can start is pointless.
   task::step on_first_answer(command_result got, task_clock now) override {
     if (!got.ok()) return end_with_report(std::move(got));
     if (got.answer->status().level() < imports_level) return finish_with(members_are_older());
@@ -211,11 +218,11 @@ class vm_import final : public vm_from_files {
   task::step on_check(command_result got) override {
     if (got.failure.code == errc::already_exists)
       got.failure.hint =
-          "a second VM of the same source needs a NAME behind the file, and --new-identity";
-    if (got.answer && got.answer->has_decision())  // which says what each node lacks
+          "to import the same source again, add a NAME after the file, and --new-identity";
+    if (got.answer && got.answer->has_decision())  // the decision lists what each node lacks
       return with_report(finish_with(std::move(got)));
     if (!got.ok() || inv().has("--check")) return end_with_report(std::move(got));
-    return with_report(bring("VM " + plan_.spec.name()));
+    return with_report(transfer("VM " + plan_.spec.name()));
   }
 
   [[nodiscard]] pb::ImageImport image_to_add() const override { return image_; }
@@ -233,15 +240,15 @@ class vm_import final : public vm_from_files {
   [[nodiscard]] std::string last_note(const std::vector<std::string>& found) const override {
     std::string out;
     for (const auto& note : found) out += printable(note) + "; ";
-    return out + "once its source is shut down, `" +
-           command_about("vm start", plan_.spec.tenant(), plan_.spec.name()) + "` starts it";
+    return out + "shut down the source VM, then run `" +
+           command_about("vm start", plan_.spec.tenant(), plan_.spec.name()) + "`";
   }
 
   import_plan plan_;
   pb::ImageImport image_;
 };
 
-/// What can be said of the words alone.
+/// Validates the command line without reading the source.
 build::result import_as_typed(const invocation& i, const request_context& c) {
   if (i.args.size() > 1 && !is_dns_label(i.args[1]))
     return build::refuse(build::quoted(i.args[1]) + " is not a name", label_hint(i.args[1]));
@@ -263,7 +270,7 @@ command_spec vm_import_command() {
           "import",
           import_args,
           import_flags(),
-          "import a VM or disk of another hypervisor",
+          "import a VM or disk from another hypervisor",
           "vm import server.ova --network bridge:br0",
           action::request,
           import_as_typed,

@@ -1,4 +1,5 @@
-// `vm import`: its row of the grammar, and how its report is shown (INTERNAL to the noun `vm`).
+// The command definition of `vm import`, and the formatting of its report (internal to the `vm`
+// commands).
 #pragma once
 
 #include "runtime/cli/core/commands.hpp"

@@ -1,5 +1,6 @@
-// `backup restore`: the VM of a backup (manifest.hpp) is made again (vm_from_files.hpp). What is
-// given up half way leaves nothing with the nodes.
+// `backup restore` from a file or stream: recreates the VM that a backup's manifest describes
+// (manifest.hpp), using the steps of vm_from_files.hpp. A cancelled restore leaves nothing on the
+// nodes.
 #include <algorithm>
 #include <optional>
 
@@ -23,7 +24,7 @@ using namespace build;
 
 class restore_from_file final : public vm_from_files {
  public:
-  /// No next try can use a part of an archive.
+  /// Uploads from an archive are never kept, because a later attempt cannot resume them.
   explicit restore_from_file(const procedure_plan& plan)
       : vm_from_files(plan, plan.inv.stream != nullptr ? uploads_stay::never
                                                        : uploads_stay::unless_given_up) {
@@ -50,7 +51,8 @@ class restore_from_file final : public vm_from_files {
   }
 
  private:
-  /// Each is sent from the file that was looked at, whatever its name leads to by then.
+  /// Validates and opens all files up front, so that each upload reads the validated file even if
+  /// its path is replaced later.
   tl::expected<void, error> open_files() {
     if (auto ok = archive_ ? checked{} : archive::check_files(manifest_); !ok) return ok;
     std::string all;
@@ -63,21 +65,22 @@ class restore_from_file final : public vm_from_files {
         return ok;
       all += std::to_string(file.id()) + "/";
     }
-    // Another tenant's image is not seen, but its name is taken.
+    // Image names are cluster-wide, even where another tenant's image is invisible, so include the
+    // tenant.
     if (const auto whose = tenant_or_default(create_.spec().tenant()); whose != default_tenant)
       all += whose;
-    // The same for the same files: what an earlier try has brought there is not sent again.
+    // The same files give the same image name, so the result of an earlier attempt is reused.
     image_ = image_of(manifest_, "backup-" + hex_digits(hash_text(all)), create_.spec().name());
     create_.mutable_spec()->set_image(image_.name());
     return {};
   }
 
-  /// Clusters of all levels know this much.
+  /// Checks that the VM's name is free. This check works at every feature level.
   task::step on_first_answer(command_result got, task_clock now) override {
     if (got.ok())
       return finish_with(make_error(errc::already_exists,
-                                    "VM '" + create_.spec().name() + "' exists",
-                                    "give it another name: `backup restore FILE NAME`"));
+                                    "VM '" + create_.spec().name() + "' already exists",
+                                    "restore under another name with `backup restore FILE NAME`"));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     pb::VmCheck wanted;
     *wanted.mutable_create() = create_;
@@ -86,14 +89,14 @@ class restore_from_file final : public vm_from_files {
   }
 
   task::step on_check(command_result got) override {
-    // Members with older programs find out when it is made. The first release says "not allowed"
-    // of what it does not know, before the log has it.
+    // Earlier releases have no dry run, so errors appear only when the VM is created. The first
+    // release rejects an unknown command with permission_denied and no log index.
     const bool is_known = got.failure.code != errc::unsupported &&
                           (got.failure.code != errc::permission_denied || got.index);
     if (!got.ok() && is_known) return finish_with(std::move(got));
-    // Who knows the check knows tenants of images.
+    // A cluster that supports the dry run also supports images that belong to a tenant.
     if (is_known) image_.set_tenant(std::string{tenant_or_default(create_.spec().tenant())});
-    auto next = bring("backup " + inv().args[0]);
+    auto next = transfer("backup " + inv().args[0]);
     next.note =
         archive::what_differs(manifest_, create_, image_, got.ok() ? &got.answer->vm() : nullptr);
     return next;
@@ -123,10 +126,10 @@ class restore_from_file final : public vm_from_files {
     return tl::unexpected(make_error(
         errc::unsupported,
         "node " + to_string(on) + " runs an older release, which can restore only one disk",
-        "ask a node that has been updated (--connect)"));
+        "use --connect to reach a node that has been updated"));
   }
 
-  std::optional<archive_reader> archive_;  // instead of files of this side
+  std::optional<archive_reader> archive_;  // if set, replaces the local files
   archive::manifest manifest_;
   pb::VmCreate create_;
   pb::Image image_;
@@ -135,8 +138,7 @@ class restore_from_file final : public vm_from_files {
 }  // namespace
 
 tl::expected<pb::RestoreWishes, error> wishes_of(const invocation& i) {
-  if (i.has("--as") && !i.arg(1).empty())
-    return refuse("the new name is given twice", "leave --as out");
+  if (i.has("--as") && !i.arg(1).empty()) return refuse("the new name is given twice", "omit --as");
   pb::RestoreWishes out;
   out.set_name(i.value("--as").value_or(std::string{i.arg(1)}));
   if (const auto& name = out.name(); (i.has("--as") || !name.empty()) && !is_dns_label(name))
@@ -161,16 +163,15 @@ tl::expected<pb::RestoreWishes, error> wishes_of(const invocation& i) {
 
 result build::backup_restore(const invocation& i, const request_context& c) {
   if (i.has("--vm") && !i.args.empty())
-    return refuse("a backup comes from a FILE, or with --vm from a target, not from both",
-                  "--as NAME gives the new VM another name");
+    return refuse("FILE and --vm cannot be combined", "to rename the restored VM, use --as NAME");
   if (i.has("--vm")) return fetch_backup(i, c);
   if (i.args.empty())
-    return refuse("there is no backup to restore",
-                  "give the FILE of a backup, or --vm VM for a backup on a target");
+    return refuse("no backup is specified",
+                  "specify a backup FILE, or --vm VM for a backup on a target");
   for (const std::string_view flag : {"--taken", "--from", "--secrets"})
     if (i.has(flag))
       return refuse(std::string{flag} + " is for a backup on a target, not for a FILE",
-                    "give --vm VM instead of the FILE");
+                    "use --vm VM instead of FILE");
   const auto wishes = wishes_of(i);
   if (!wishes) return tl::unexpected(wishes.error());
   pb::Command command;
