@@ -55,7 +55,7 @@ def children_megabytes(pid: int) -> Iterator[float]:
 
 def create(cluster: Cluster, options: argparse.Namespace) -> Guest:
     import writing_guest  # where the cluster's library is
-    image, secrets, target = (cluster.folder / name for name in ("image", "secrets", "target"))
+    image, secrets, target = (cluster.directory / name for name in ("image", "secrets", "target"))
     with open(image, "wb") as file:
         file.seek(WRITTEN_MIB * MIB)
         for _ in range(options.mebibytes):
@@ -63,7 +63,7 @@ def create(cluster: Cluster, options: argparse.Namespace) -> Guest:
         file.truncate(options.disk_mebibytes * MIB)
     cluster.ok("image", "add", "data", "--on-node", str(image), timeout=300)
     files = {"writer": START.encode(), "measure": pathlib.Path(options.guest).read_bytes()}
-    vm = cluster.ok("vm", "create", "web", "--image", "data", *writing_guest.flags(cluster.folder, files))
+    vm = cluster.ok("vm", "create", "web", "--image", "data", *writing_guest.flags(cluster.directory, files))
     secrets.write_text("RESTIC_PASSWORD=of a benchmark\n")
     target.mkdir()
     at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))

@@ -116,7 +116,7 @@ def two_files_us(paths: Sequence[pathlib.Path], mebibytes: int) -> float:
 def create(cluster: Cluster, options: argparse.Namespace, copies: int) -> tuple[pathlib.Path, Guest]:
     """A VM on the first node; its folder there."""
     import writing_guest  # where the cluster's library is
-    folder = cluster.folder / f"guest{copies}"
+    folder = cluster.directory / f"guest{copies}"
     folder.mkdir()
     files = {"writer": START.encode(), "measure": pathlib.Path(options.guest).read_bytes()}
     vm = cluster.ok("vm", "create", f"copies{copies}", "--node", "1", "--disk", "128M", "--copies", str(copies),
@@ -154,7 +154,7 @@ def longest_us(cluster: Cluster, guest: Guest, writes: int, snapshot: str = "") 
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
-    folder = cluster.folder
+    folder = cluster.directory
     files = [folder / "file1", folder / "file2"]
     for file in files:
         file.write_bytes(b"x" * 64 * MIB)

@@ -87,7 +87,7 @@ def puts(node: Node, options: argparse.Namespace) -> list[Figure]:
             load = bench(options.bin, [node], 64, options.seconds)
             while opened and load.poll() is None:
                 for stream in opened:
-                    stream.to_pulse()
+                    stream.skip_to_pulse()
         return float(result_of(load)["ops_per_second"])
     rate(0)  # the keys, and a warm log
     ratios = []
@@ -122,7 +122,7 @@ def memory(folder: pathlib.Path, options: argparse.Namespace) -> list[Figure]:
         if refused := [one.body for one in streams if one.status != 200]:
             raise Failed(json.dumps(refused[0]))
         for stream in 2 * streams:
-            stream.to_pulse()
+            stream.skip_to_pulse()
         with_streams = megabytes()
         for _ in range(options.streams // 10):
             stack.enter_context(contextlib.closing(api.Console(client, name="loud")))
@@ -135,7 +135,7 @@ def memory(folder: pathlib.Path, options: argparse.Namespace) -> list[Figure]:
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     node = cluster.leader()
-    return {"figures": calls(node, options) + puts(node, options) + memory(pathlib.Path(cluster.folder), options)}
+    return {"figures": calls(node, options) + puts(node, options) + memory(pathlib.Path(cluster.directory), options)}
 
 
 def print_report(report: Report) -> None:

@@ -45,8 +45,8 @@ def convert(*words: str | pathlib.Path) -> None:
 
 
 def turn_of(cluster: Cluster, kind: str) -> tuple[float, float]:
-    source, plain = cluster.folder / f"source.{kind}", cluster.folder / "plain.raw"
-    convert("-t", "writeback", "-f", "raw", "-O", kind, *OPTIONS[kind], cluster.folder / "disk.raw", source)
+    source, plain = cluster.directory / f"source.{kind}", cluster.directory / "plain.raw"
+    convert("-t", "writeback", "-f", "raw", "-O", kind, *OPTIONS[kind], cluster.directory / "disk.raw", source)
     theirs = seconds_of(convert, "-t", "writeback", "-f", kind, "-O", "raw", source, plain)
     plain.unlink()
     ours = seconds_of(lambda: cluster.ok("vm", "import", str(source), "--memory", "64M", timeout=PATIENCE))
@@ -60,7 +60,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Iterator[Figure]:
     for what, kind, times_larger in DISKS:
         turns = []
         for _ in range(1 if options.smoke else 3):
-            make_disk(cluster.folder / "disk.raw", 1 if options.smoke else 128, times_larger)
+            make_disk(cluster.directory / "disk.raw", 1 if options.smoke else 128, times_larger)
             turns.append(turn_of(cluster, kind))
         ours, theirs = medians(turns)
         yield Figure(f"{what}, beside qemu-img", "s", ours, theirs, None)

@@ -63,7 +63,7 @@ def stare(viewer: Viewer, pieces: list[int]) -> None:
             left = 1_000_000
             while left > 0:
                 pieces.append(len(viewer.next(viewer.BINARY)))
-                viewer.shown = b""
+                viewer.output = b""
                 left -= pieces[-1]
 
 
@@ -128,7 +128,7 @@ def main() -> int:
     sys.path.insert(0, str(ROOT / "tests/integration/lib"))
     import lan
     try:
-        lan.need("tc")
+        lan.require("tc")
         lan.enter()
     except unittest.SkipTest as why:
         say(f"many_viewers.py: {why}")

@@ -142,7 +142,7 @@ def measure(plain: Cluster, options: argparse.Namespace) -> Report:
     import certificates
     import harness
     import writing_guest
-    folder = pathlib.Path(plain.folder)
+    folder = pathlib.Path(plain.directory)
     guest = writing_guest.flags(folder, {"writer": FILLS.format(options.mebibytes // 2 - 64).encode()})[:6]
     figures = []
     with contextlib.ExitStack() as stack:

@@ -36,7 +36,7 @@ PINGS = 200
 def fetch(node: object, peer: str, address: str, mebibytes: int) -> float:
     """MiB/s at which `peer` gets a page from `address`."""
     import hosts
-    said = hosts.says(node, peer, f"time wget -qO /dev/null http://{address}/page", 300)
+    said = hosts.run_in_guest(node, peer, f"time wget -qO /dev/null http://{address}/page", 300)
     minutes, seconds = re.findall(r"real\s+(\d+)m ([\d.]+)s", said)[0]
     return mebibytes / (60 * int(minutes) + float(seconds))
 
@@ -44,7 +44,7 @@ def fetch(node: object, peer: str, address: str, mebibytes: int) -> float:
 def ping(node: object, peer: str, address: str) -> float:
     """Round trip in us: the mean of many."""
     import hosts
-    said = hosts.says(node, peer, f"ping -q -c {PINGS} -i 0.01 {address}", 300)
+    said = hosts.run_in_guest(node, peer, f"ping -q -c {PINGS} -i 0.01 {address}", 300)
     return 1000 * float(re.findall(r"min/avg/max = [\d.]+/([\d.]+)/", said)[0])
 
 
@@ -56,12 +56,12 @@ def start_vms(cluster: Hosts, options: argparse.Namespace) -> dict[str, tuple[st
     found = {}
     for number, (what, node) in enumerate(places.items()):
         made = cluster.ok("vm", "create", f"vm{number}", "--memory", f"{128 + options.mebibytes}M", "--node", str(node),
-                          *hosts.guest(cluster.folder), "--network", "default", "--network", "bridge:br0")
+                          *hosts.guest(cluster.directory), "--network", "default", "--network", "bridge:br0")
         found[what] = (made["nics"][0]["address"], f"{lan.PREFIX}{100 + number}")
     for routed, bridged in found.values():
-        hosts.comes_up(cluster[0], routed)
-        hosts.says(cluster[0], routed, f"ip addr add {bridged}/24 dev eth1")
-        hosts.says(cluster[0], routed, f"dd if=/dev/zero of=/tmp/www/page bs=1M count={options.mebibytes}", 60)
+        hosts.wait_for_guest(cluster[0], routed)
+        hosts.run_in_guest(cluster[0], routed, f"ip addr add {bridged}/24 dev eth1")
+        hosts.run_in_guest(cluster[0], routed, f"dd if=/dev/zero of=/tmp/www/page bs=1M count={options.mebibytes}", 60)
     return found
 
 

@@ -38,19 +38,19 @@ WAYS = ("the VM's node", "another node")
 def start_nodes(cluster: Cluster) -> list[Callable[[], Api]]:
     """With the guest's image. For each node what makes a client of its API."""
     import painting_disk
-    from api import Api, trusting
+    from api import Api, tls_context
     from certificates import Certificates
     from harness import eventually
-    certs = Certificates(cluster.folder / "certs", 1, 2)
+    certs = Certificates(cluster.directory / "certs", 1, 2)
     cluster.client_env = certs.env("node-1")
     for number in (1, 2):
         cluster.add(*certs.flags(f"node-{number}"))
     cluster.wait_ready().wait_voters()
     eventually("the cluster knows screens", lambda: cluster.ok("cluster", "status")["level"] >= 2)
-    (cluster.folder / "paints.raw").write_bytes(painting_disk.image())
-    cluster.ok("image", "add", "paints", str(cluster.folder / "paints.raw"))
+    (cluster.directory / "paints.raw").write_bytes(painting_disk.image())
+    cluster.ok("image", "add", "paints", str(cluster.directory / "paints.raw"))
     cluster.ok("access", "grant", "olga", "operator", "--tenant", "default")
-    token, tls = cluster.ok("token", "create", "olga")["word"], trusting(cluster.client_env["BLIXARD_TLS_CA"])
+    token, tls = cluster.ok("token", "create", "olga")["word"], tls_context(cluster.client_env["BLIXARD_TLS_CA"])
     return [functools.partial(Api, node.url, token, tls) for node in cluster]
 
 
@@ -164,7 +164,7 @@ def at_rest(cluster: Cluster, seconds: float) -> Figure:
 def measure(cluster: Cluster, options: argparse.Namespace) -> Iterator[Figure]:
     clients = start_nodes(cluster)
     yield at_rest(cluster, 0.2 if options.smoke else 5)
-    yield from one_viewer(cluster.folder, clients, *((1, 1) if options.smoke else (7, 10)))
+    yield from one_viewer(cluster.directory, clients, *((1, 1) if options.smoke else (7, 10)))
 
 
 if __name__ == "__main__":

@@ -255,7 +255,7 @@ def main() -> int:
     many, times = (2, 1) if options.smoke else (10, 3) if options.quick else (50, 7)
     folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
     try:
-        lan.need("qemu-system-x86_64", "nft")
+        lan.require("qemu-system-x86_64", "nft")
         guest = guests.make(agent=True)  # which may need the outside
         lan.enter()
         report = measure(folder, guest, many, times)

@@ -22,9 +22,9 @@ class Secured(Case):
         return what
 
     def three_hosts(self):
-        hosts = Cluster(self.folder, [])
+        hosts = Cluster(self.directory, [])
         self.clusters.append(hosts)
-        hosts.nodes += [Host(self.folder, number) for number in (1, 2, 3)]
+        hosts.nodes += [Host(self.directory, number) for number in (1, 2, 3)]
         word = WORD.search(hosts[0].does("init", "--http-name", "cloud.example"))[1]
         hosts[0].start()
         hosts[1].joins(word)
@@ -48,7 +48,7 @@ class Secured(Case):
 
         # Nobody without a word, whatever `*` may do.
         self.assertEqual(nobody.raw("GET", "/").status, 200)
-        self.assertIn(("DNS", "cloud.example"), nobody.line.sock.getpeercert()["subjectAltName"])
+        self.assertIn(("DNS", "cloud.example"), nobody.connection.sock.getpeercert()["subjectAltName"])
         for header in ({}, {"Authorization": "Bearer blx1"}, {"Authorization": "Basic YTpi"}):
             for path in ("/v1/vm/list", "/v1/openapi.json", "/v1/event/follow"):
                 got = nobody.raw("GET", path, headers=header)
@@ -81,7 +81,7 @@ class Secured(Case):
         browser.headers = {"Cookie": "other=1; " + cookie.partition(";")[0], "Origin": hosts[1].url}
         console = self.opened(Console(browser, name="db", tenant="crm"))
         console.next(Console.TEXT)
-        console.shows(b"ready")
+        console.wait_for_output(b"ready")
         console.send(b"x\n")
         self.assertRegex(console.next(Console.TEXT)["note"], "^nothing was typed: alice is viewer in crm")
         self.assertEqual(browser.raw("GET", "/v1/whoami", headers={"Origin": root.url}).status, 403)
@@ -118,7 +118,7 @@ class Secured(Case):
         stream = self.opened(Events(there, tenant="t"))
         first = there.post("vm/create", "a key", name="one", tenant="t", stopped=True)
         stream.until(lambda event: event["name"] == "one")
-        stream.to_pulse()
+        stream.skip_to_pulse()
         leader.kill()
 
         def once(key, name):
@@ -136,7 +136,7 @@ class Secured(Case):
         self.assertEqual(resumed.next(), (None, None))
 
     def test_a_client_certificate_counts_and_an_own_certificate_is_shown_and_renewed(self):
-        certs, web = Certificates(self.folder / "certs", 1), (self.folder / "web.pem", self.folder / "web.key")
+        certs, web = Certificates(self.directory / "certs", 1), (self.directory / "web.pem", self.directory / "web.key")
 
         def new_certificate(name):
             subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
@@ -159,7 +159,7 @@ class Secured(Case):
         second = new_certificate("second")
         eventually("the new one is shown", lambda: who(second) == "admin")
         foreign = ssl.create_default_context(cafile=web[0])
-        foreign.load_cert_chain(*Certificates(self.folder / "foreign").files("client")[1:])
+        foreign.load_cert_chain(*Certificates(self.directory / "foreign").files("client")[1:])
         with self.assertRaises(OSError):
             who(foreign)
 

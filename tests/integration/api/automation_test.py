@@ -29,7 +29,7 @@ main();
 
 class Tools(SharedCluster):
     def tool(self, *words, **env):
-        return subprocess.run(words, cwd=self.folder, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+        return subprocess.run(words, cwd=self.directory, stdin=subprocess.DEVNULL, capture_output=True, text=True,
                               timeout=240, check=False, env=environment(**env))
 
     def works(self, *words, **env):
@@ -44,7 +44,7 @@ class Tools(SharedCluster):
 
         def play():
             said = self.works("ansible-playbook", str(HERE / "shop.yml"), "-e", json.dumps(values), no_proxy="*",
-                              HOME=str(self.folder), ANSIBLE_REMOTE_TMP=str(self.folder), LC_ALL="C.UTF-8")
+                              HOME=str(self.directory), ANSIBLE_REMOTE_TMP=str(self.directory), LC_ALL="C.UTF-8")
             return (re.search(r"changed=(\d+)", said)[1], node.ok("vm", "show", "web"),
                     node.ok("network", "show", "shop"))
         changed, vm, network = play()
@@ -60,8 +60,8 @@ class Tools(SharedCluster):
                         "--fetch-retries=0", "--cache", "cache", "--logs-max=0", *GENERATOR)
         if got.returncode != 0:
             self.skipTest(f"npm cannot get the generator: {got.stderr[:200]}")
-        (self.folder / "openapi.json").write_text(run("texts", "openapi")[1])
-        (self.folder / "main.mts").write_text(PROGRAM % self.nodes[0].url)
+        (self.directory / "openapi.json").write_text(run("texts", "openapi")[1])
+        (self.directory / "main.mts").write_text(PROGRAM % self.nodes[0].url)
         self.works("node_modules/.bin/oazapfts", "openapi.json", "blixard.mts")
         self.works("node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "node16", "main.mts")
         self.assertEqual(json.loads(self.works("node", "main.mjs")), [["typed", 2, "b"]])

@@ -12,7 +12,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 from api import Api, Console, Events, connect  # noqa: E402
-from harness import PATIENCE, Case, Exited, Node, SharedCluster, environment, eventually, fetch, main, run  # noqa: E402
+from harness import TIMEOUT, Case, Exited, Node, SharedCluster, environment, eventually, fetch, main, run  # noqa: E402
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl alice"
 SMALL = {"memory": "32M", "command": "sleep 1000"}
@@ -54,7 +54,7 @@ class OneNode(SharedCluster):
         ok("disk/create", disk="data", size="16M")
         ok("disk/set", disk="data", size="32M")
         ok("quota/set", tenant="acme", vms=5)
-        image = self.folder / "tiny.raw"
+        image = self.directory / "tiny.raw"
         image.write_bytes(bytes(range(256)) * 256)
         sums = f"{hashlib.sha256(image.read_bytes()).hexdigest()}  tiny.raw\n"
         ok("image/add", image="tiny", on_node=str(image), sums=sums)
@@ -85,8 +85,8 @@ class OneNode(SharedCluster):
     def run_readme(self, first_words):
         readme = (ROOT / "apps/manual/reference/api.md").read_text()
         [script] = [block for block in re.findall("```sh\n(.*?)```", readme, re.S) if block.startswith(first_words)]
-        done = subprocess.run(["sh", "-ec", script], cwd=self.folder, capture_output=True, text=True, check=False,
-                              timeout=PATIENCE, env=environment(API=self.node.url, AUTH="X-Unused: 1", no_proxy="*"))
+        done = subprocess.run(["sh", "-ec", script], cwd=self.directory, capture_output=True, text=True, check=False,
+                              timeout=TIMEOUT, env=environment(API=self.node.url, AUTH="X-Unused: 1", no_proxy="*"))
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return done.stdout
 
@@ -96,18 +96,18 @@ class OneNode(SharedCluster):
         self.assertEqual(listed["result"]["vms"], [{"name": "web", "node": 1}])
         self.assertTrue(tried["dry_run"])
         self.assertEqual([vm["result"]["phase"] for vm in stopped["result"]["vms"]], ["stopped"])
-        self.assertEqual(json.loads((self.folder / "openapi.json").read_text())["openapi"], "3.0.3")
+        self.assertEqual(json.loads((self.directory / "openapi.json").read_text())["openapi"], "3.0.3")
 
     def test_an_image_is_uploaded_and_a_backup_downloaded(self):
         data = os.urandom(3 * 2**20 + 512) * 2
-        (self.folder / "debian.qcow2").write_bytes(data)
+        (self.directory / "debian.qcow2").write_bytes(data)
         for i in range(6):  # more than one piece
             self.api.ok("kv/put", key=f"large/{i}", value=os.urandom(250_000).hex())
         added = json.loads(self.run_readme("# Upload"))["result"]
         self.assertEqual(added["files"][0]["sha256"], hashlib.sha256(data).hexdigest())
-        backup = self.folder / "cluster.backup"
+        backup = self.directory / "cluster.backup"
         self.assertGreater(backup.stat().st_size, 1_500_000)
-        code, _, err = run("restore", str(backup), "--data-dir", str(self.folder / "restored"), "--others-are-off")
+        code, _, err = run("restore", str(backup), "--data-dir", str(self.directory / "restored"), "--others-are-off")
         self.assertEqual(code, 0, err)  # it has a checksum over every byte
 
         def put(query, body=data[:4096]):
@@ -183,17 +183,18 @@ class OneNode(SharedCluster):
         self.is_refused(got, 504, "timeout", "the command was carried out, but still is not running")
 
     def test_no_request_names_a_file_of_the_node(self):
-        secret = self.folder / "secret.pub"
+        secret = self.directory / "secret.pub"
         secret.write_text(KEY)
         guest = {"name": "x", "backend": "qemu", "stopped": True}
         self.is_refused(self.api.post("vm/create", ssh_key=str(secret), **guest), 400, "invalid_argument",
                         "no public key")
         self.is_refused(self.api.post("image/add", image="x", url=str(secret)), 400, "invalid_argument", "https://")
-        self.is_refused(self.api.get("backup/create", vm="x", file=str(self.folder / "made")), 400, "invalid_argument")
+        self.is_refused(self.api.get("backup/create", vm="x", file=str(self.directory / "made")), 400,
+                        "invalid_argument")
         self.is_refused(self.api.get("vm/copy", **{"from": str(secret)}), 400, "invalid_argument", "one file in a VM")
-        self.is_refused(self.api.get("cluster/backup", file=str(self.folder / "made")), 400, "invalid_argument")
+        self.is_refused(self.api.get("cluster/backup", file=str(self.directory / "made")), 400, "invalid_argument")
         self.is_refused(self.api.post("source", file=str(secret)), 404, "not_found")
-        self.assertEqual(list(self.folder.iterdir()), [secret])
+        self.assertEqual(list(self.directory.iterdir()), [secret])
 
     def test_wrong_requests_are_told_what_is_wrong(self):
         as_json = {"Content-Type": "application/json"}
@@ -233,7 +234,7 @@ class OneNode(SharedCluster):
         self.assertEqual((kind, pulse["node"], pulse["leader"]), ("pulse", 1, 1))
         self.api.ok("vm/create", name="e2", tenant="seen", stopped=True, **SMALL)
         got = stream.until(lambda e: e["name"] == "e2")
-        stream.to_pulse()
+        stream.skip_to_pulse()
         self.assertEqual(fresh.until(lambda e: True), got[-1:])
         self.api.ok("vm/create", name="e3", tenant="seen", stopped=True, **SMALL)
         resumed = self.closed_later(Events(self.api, stream.last_id, after=index, tenant="seen"))
@@ -245,14 +246,14 @@ class OneNode(SharedCluster):
                     command="sh -c 'echo ready; while read line; do echo got $line; done'")
         watcher, console = (self.closed_later(Console(self.api, name="talk", read_only=only)) for only in (True, False))
         self.assertEqual((console.status, console.next(Console.TEXT)), (101, {"terminal": False}))
-        watcher.shows(b"ready")
+        watcher.wait_for_output(b"ready")
         watcher.send(b"unheard\n")
         watcher.send(b"still there?", Console.PING)
         self.assertEqual(watcher.next(Console.PONG), b"still there?")
         console.send("grüß".encode())
         console.send(b" dich\n", Console.TEXT)
-        watcher.shows("got grüß dich".encode())
-        self.assertNotIn(b"unheard", watcher.shown)
+        watcher.wait_for_output("got grüß dich".encode())
+        self.assertNotIn(b"unheard", watcher.output)
         watcher.send(b"\x03\xe8", Console.CLOSE)
         self.assertEqual(watcher.next(Console.CLOSE), b"\x03\xe8")
         self.api.ok("vm/delete", name="talk", force=True)
@@ -288,17 +289,17 @@ class Settings(Case):
         self.assertEqual(stream.until(lambda event: True)[0]["name"], "seen")
 
     def test_a_folder_takes_the_place_of_the_pages_files_and_nothing_beside_it_is_served(self):
-        (self.folder / "site").mkdir()
-        (self.folder / "beside.html").write_text("secret")
-        node = self.cluster(1, "--page-dir", str(self.folder / "site"))[0]
+        (self.directory / "site").mkdir()
+        (self.directory / "beside.html").write_text("secret")
+        node = self.cluster(1, "--page-dir", str(self.directory / "site"))[0]
         api = Api(node.url)
         self.addCleanup(api.close)
         for text in ("one", "two"):
-            (self.folder / "site/index.html").write_text(text)
+            (self.directory / "site/index.html").write_text(text)
             self.assertEqual(api.raw("GET", "/").body, text.encode())
         self.assertEqual([api.raw("GET", path).status for path in ("/xterm.js", "/../beside.html")], [200, 404])
 
-        other = Node(self.folder, 2, ["--backend", "process", "--bootstrap"])
+        other = Node(self.directory, 2, ["--backend", "process", "--bootstrap"])
         self.addCleanup(other.end)
         with self.assertRaisesRegex(Exited, "exited with 4: .*http: cannot listen on"):
             other.start("--http", node.url.removeprefix("http://"))

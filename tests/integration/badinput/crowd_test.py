@@ -67,7 +67,7 @@ class Crowd(Case):
             node.ok("kv", "put", f"k{i}", "v" * 20_000)
 
     def with_descriptors(self, command, nodes):
-        wrapper = self.folder / "limited"
+        wrapper = self.directory / "limited"
         wrapper.write_text(f'#!/bin/sh\nulimit {command}\nexec {harness.BIN} "$@"\n')
         wrapper.chmod(0o700)
         with unittest.mock.patch("harness.BIN", str(wrapper)):

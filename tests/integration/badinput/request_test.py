@@ -12,7 +12,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import (  # noqa: E402
     BIN,
-    PATIENCE,
+    TIMEOUT,
     Case,
     SharedCluster,
     environment,
@@ -265,7 +265,7 @@ class Requests(SharedCluster):
             p.stdout.close()
             p.stdin.write(b"kv put killed 2\n")
             p.stdin.close()
-            p.wait(PATIENCE)
+            p.wait(TIMEOUT)
         self.node.ok("kv", "delete", "killed")
 
 
@@ -274,11 +274,11 @@ class Qemu(Case):
 
     def guest(self):
         """A folder that looks like one with the default guest."""
-        folder = self.folder / "guest"
-        folder.mkdir()
+        directory = self.directory / "guest"
+        directory.mkdir()
         for name in ("vmlinuz", "initrd.img"):
-            (folder / name).write_bytes(b"not a kernel")
-        return str(folder)
+            (directory / name).write_bytes(b"not a kernel")
+        return str(directory)
 
     def reason(self, node, name, word):
         def look():
@@ -288,7 +288,7 @@ class Qemu(Case):
         return eventually(lambda: f"{word!r} in {node.ok('vm', 'show', name)}", look)
 
     def test_without_qemu_a_node_offers_processes_only_and_says_why(self):
-        missing = str(self.folder / "qemu")
+        missing = str(self.directory / "qemu")
         cluster = self.cluster(
             1,
             "--backend",
@@ -319,7 +319,7 @@ class Qemu(Case):
         self.assertIn("/bin/false does not work", cluster[0].log())
 
     def test_the_last_words_of_a_qemu_that_dies_are_the_reason_of_the_vm(self):
-        qemu = self.folder / "qemu"
+        qemu = self.directory / "qemu"
         qemu.write_text(DYING_QEMU)
         qemu.chmod(0o755)
         cluster = self.cluster(
@@ -344,7 +344,7 @@ class Qemu(Case):
             ("kernel", ["--kernel", "/no/such/kernel"]),
             (
                 "initrd",
-                ["--kernel", str(self.folder / "guest" / "vmlinuz"), "--initrd", "/no/such/initrd"],
+                ["--kernel", str(self.directory / "guest" / "vmlinuz"), "--initrd", "/no/such/initrd"],
             ),
             ("disk-image", ["--disk-image", "/no/such/disk-image"]),
         ):

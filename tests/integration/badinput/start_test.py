@@ -69,7 +69,7 @@ class Start(Case):
         for name in ("snap", "wal", "vms"):
             with self.subTest(name):
                 flags = ["--bootstrap", "--backend", "process"]
-                node = Node(self.folder / f"of-{name}", 1, flags)
+                node = Node(self.directory / f"of-{name}", 1, flags)
                 node.data.mkdir(parents=True)
                 (node.data / name).write_text("mine")
                 self.assertIn(str(node.data / name), self.refused(CONFIGURATION, node))
@@ -91,18 +91,18 @@ class Start(Case):
             got, err = check(node.data, bind=taken)
         self.assertEqual(got, BIND, err)
         self.assertIn(taken, err)
-        got, err = check(self.folder / "typo")
+        got, err = check(self.directory / "typo")
         self.assertEqual(got, CONFIGURATION, err)
         self.assertIn("holds no cluster yet", err)
-        self.assertFalse((self.folder / "typo").exists())
-        self.assertEqual(check(self.folder / "new", "--bootstrap"), (0, ""))
+        self.assertFalse((self.directory / "typo").exists())
+        self.assertEqual(check(self.directory / "new", "--bootstrap"), (0, ""))
         self.serves(node)
 
     def test_a_port_in_use_is_exit_4_and_names_the_address(self):
         node = self.one()
         for taken in ("address", "metrics"):
             for number, how in ((9, ["--bootstrap"]), (8, ["--join", node.address])):
-                other = Node(self.folder, number, [*how, "--backend", "process"])
+                other = Node(self.directory, number, [*how, "--backend", "process"])
                 self.addCleanup(other.end)
                 setattr(other, taken, getattr(node, taken))
                 self.assertIn(getattr(node, taken), self.refused(BIND, other))
@@ -112,14 +112,14 @@ class Start(Case):
 
     def test_a_data_directory_in_use_is_exit_5_and_names_it(self):
         node = self.one()
-        twin = Node(self.folder, 1, ["--backend", "process"])
+        twin = Node(self.directory, 1, ["--backend", "process"])
         self.assertIn(str(node.data), self.refused(LOCKED, twin))
         self.serves(node)
 
     def test_data_of_another_node_is_exit_6(self):
         node = self.one()
         node.kill()
-        thief = Node(self.folder, 2, ["--backend", "process"])
+        thief = Node(self.directory, 2, ["--backend", "process"])
         thief.data = node.data
         self.assertIn("node 1", self.refused(FOREIGN, thief))
         self.serves_again(node)
@@ -130,7 +130,7 @@ class Start(Case):
         for node in cluster:
             node.kill()
         first, second = cluster
-        kept = self.folder / "kept"
+        kept = self.directory / "kept"
         shutil.move(first.data / "wal", kept)
         shutil.copytree(second.data / "wal", first.data / "wal")
         with self.assertRaises(Exited) as exited:
@@ -145,8 +145,8 @@ class Start(Case):
 
     def other_cluster(self):
         """Another cluster of one node with id 1, stopped."""
-        (self.folder / "other").mkdir()
-        theirs = Cluster(self.folder / "other", ["--backend", "process"])
+        (self.directory / "other").mkdir()
+        theirs = Cluster(self.directory / "other", ["--backend", "process"])
         self.clusters.append(theirs)
         theirs.add()
         theirs.wait_ready()
@@ -177,9 +177,9 @@ class Start(Case):
     @full
     def test_a_node_of_another_cluster_is_kept_out_and_says_so(self):
         ours = self.one()
-        folder = self.folder / "other"
-        folder.mkdir()
-        theirs = Cluster(folder, ["--backend", "process"])
+        directory = self.directory / "other"
+        directory.mkdir()
+        theirs = Cluster(directory, ["--backend", "process"])
         self.clusters.append(theirs)
         theirs.add()
         theirs.add()
@@ -235,17 +235,17 @@ class Start(Case):
         self.assertEqual(node.log().count("--bootstrap is ignored"), 1)
 
     def test_a_node_without_a_cluster_must_be_told_which(self):
-        said = self.refused(CONFIGURATION, Node(self.folder, 1, ["--backend", "process"]))
+        said = self.refused(CONFIGURATION, Node(self.directory, 1, ["--backend", "process"]))
         self.assertIn("--bootstrap", said)
         self.assertIn("--join", said)
 
     def test_a_file_where_the_data_directory_should_be_is_an_error_that_names_it(self):
-        for path in (self.folder / "file", self.folder / "file" / "below"):
-            (self.folder / "file").write_text("in the way")
-            node = Node(self.folder, 1, ["--bootstrap", "--backend", "process"])
+        for path in (self.directory / "file", self.directory / "file" / "below"):
+            (self.directory / "file").write_text("in the way")
+            node = Node(self.directory, 1, ["--bootstrap", "--backend", "process"])
             node.data = path
             self.assertIn("file", self.refused(CONFIGURATION, node))
-        self.assertEqual((self.folder / "file").read_text(), "in the way")
+        self.assertEqual((self.directory / "file").read_text(), "in the way")
 
     def test_stray_files_in_the_data_directory_are_left_alone(self):
         node = self.one()
@@ -291,7 +291,7 @@ class Start(Case):
             with self.subTest(f"{flag} {value}"):
                 flags = {
                     "--id": "1",
-                    "--data-dir": str(self.folder / "d"),
+                    "--data-dir": str(self.directory / "d"),
                     "--bind": "127.0.0.1:0",
                     "--metrics": "127.0.0.1:0",
                     flag: value,
@@ -299,7 +299,7 @@ class Start(Case):
                 code, out, err = run("node", *(word for pair in flags.items() for word in pair))
                 self.assertEqual((code, out), (USAGE, ""), err)
                 self.assertIn(flag.removeprefix("--"), err)
-        self.assertFalse((self.folder / "d").exists())
+        self.assertFalse((self.directory / "d").exists())
 
     def test_values_that_make_no_sense_together_exit_3_and_name_the_key(self):
         for word, flags in (
@@ -318,14 +318,14 @@ class Start(Case):
                     "--id",
                     "1",
                     "--data-dir",
-                    str(self.folder / "d"),
+                    str(self.directory / "d"),
                     "--bootstrap",
                     *(["--bind", "127.0.0.1:0"] if "--bind" not in flags else []),
                     *flags,
                 )
                 self.assertEqual((code, json.loads(out)["code"]), (CONFIGURATION,) * 2, err)
                 self.assertIn(word, err)
-        self.assertFalse((self.folder / "d").exists())
+        self.assertFalse((self.directory / "d").exists())
 
 
 class FileSystems(Case):
@@ -344,7 +344,7 @@ class FileSystems(Case):
         node.ok("kv", "put", "k", "v")
         node.kill()
         subprocess.run(["mount", "-o", "remount,ro", path], check=True)
-        node.log_path = self.folder / "node1.log"
+        node.log_path = self.directory / "node1.log"
         with self.assertRaises(Exited) as exited:
             node.start()
         self.assertEqual((exited.exception.code, exited.exception.fatal["code"]), (12, 12))
@@ -369,7 +369,7 @@ class FileSystems(Case):
         ballast = fill(path)
         cluster = self.node(path)
         node = Node(path, 1, ["--bootstrap", *cluster.flags])
-        node.log_path = self.folder / "node1.log"
+        node.log_path = self.directory / "node1.log"
         cluster.nodes.append(node)
         with self.assertRaises(Exited) as exited:
             node.start()

@@ -110,7 +110,7 @@ class Garbage(SharedCluster):
         self.leader.ok("kv", "put", "beside", "1")
         self.assertLess(resident_bytes(self.leader) - before, 256 << 20)
         for w in halves:
-            w.vanish()
+            w.reset()
 
     def test_a_frame_that_ends_in_the_middle_closes_the_connection_and_is_not_applied(self):
         whole = wire.frame(wire.COMMAND, wire.kv_put(b"half", b"v" * 1000))
@@ -259,7 +259,7 @@ class Garbage(SharedCluster):
                 + wire.header(wire.QUERY, 1000)
             )
             if i % 3 == 0:
-                w.vanish()
+                w.reset()
             else:
                 w.socket.close()
         for node in self.nodes:

@@ -15,7 +15,7 @@ import time
 import unittest
 import urllib.request
 
-from node import BIN, PATIENCE, Node, run
+from node import BIN, TIMEOUT, Node, run
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from ports import free_port  # noqa: E402
@@ -25,7 +25,7 @@ from suite import main  # noqa: E402
 def wait_until_unread(address):
     """Until a connection of `address` has bytes that its (stopped) process did not read."""
     port = int(address.rsplit(":", 1)[1])
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while time.monotonic() < deadline:
         with open("/proc/net/tcp", encoding="ascii") as table:
             for row in list(table)[1:]:
@@ -96,19 +96,19 @@ class Ctl(WithNode):
 
     def test_a_node_that_is_no_text_ends_no_process(self):
         for words in (["cluster", "remove"], ["node", "show"], ["metrics"], ["vm", "show"]):
-            done = subprocess.run([BIN, "ctl", *self.connect, *words, b"\xff"], timeout=PATIENCE,
+            done = subprocess.run([BIN, "ctl", *self.connect, *words, b"\xff"], timeout=TIMEOUT,
                                   capture_output=True)
             self.assertEqual(done.returncode, 2, (words, done.stderr))
 
     def test_a_list_goes_on_behind_a_key_that_is_no_text(self):
         for key in (b"bytes/a\xff", b"bytes/b\xfe"):
             subprocess.run([BIN, "ctl", *self.connect, "kv", "put", key, "v"], check=True,
-                           timeout=PATIENCE, capture_output=True)
+                           timeout=TIMEOUT, capture_output=True)
         first = self.json("kv", "list", "bytes/", "--limit", "1")[1]["result"]
         after = base64.b64decode(first["next_base64"])
         self.assertEqual(after, b"bytes/a\xff")
         rest = subprocess.run([BIN, "ctl", *self.connect, "-o", "json", "kv", "list", "bytes/",
-                               "--after", after], timeout=PATIENCE, capture_output=True, check=True)
+                               "--after", after], timeout=TIMEOUT, capture_output=True, check=True)
         items = json.loads(rest.stdout)["result"]["items"]
         self.assertEqual([base64.b64decode(i["key_base64"]) for i in items], [b"bytes/b\xfe"])
 
@@ -116,7 +116,7 @@ class Ctl(WithNode):
         self.ctl("vm", "create", "chatty", "--memory", "16M", "--command",
                  "sh -c 'seq -f %050.0f 60000; echo done; sleep 600'")
         self.assertEqual(self.ctl("wait", "vm", "chatty")[0], 0)
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         while self.ctl("vm", "logs", "chatty", "-n", "1")[1] != "done\n":
             self.assertLess(time.monotonic(), deadline)
         logs = self.json("vm", "logs", "chatty", "-n", "100000")[1]["result"]
@@ -243,7 +243,7 @@ class Ctl(WithNode):
                 with self.assertRaises(subprocess.TimeoutExpired):
                     put.wait(2)  # it gave up after one second
                 self.node.resume()
-                self.assertEqual(put.wait(PATIENCE), 0)
+                self.assertEqual(put.wait(TIMEOUT), 0)
         finally:
             self.node.resume()
 
@@ -365,7 +365,7 @@ class JsonLines(WithNode):
                 p.stdin.write(f"kv put open {i}\n")
                 self.assertEqual(json.loads(p.stdout.readline())["op"], "ok")
             p.stdin.close()
-            self.assertEqual(p.wait(PATIENCE), 0)
+            self.assertEqual(p.wait(TIMEOUT), 0)
 
     def test_a_node_that_hangs_is_an_unknown_outcome_in_time(self):
         with subprocess.Popen([BIN, "ctl", *self.connect, "--jsonl"], stdin=subprocess.PIPE,
@@ -385,7 +385,7 @@ class JsonLines(WithNode):
             self.assertEqual(sorted(o["id"] for o in out), list(range(10)))
             self.assertLess(took, 5)  # 0.4 s is promised; this only says that it did not wait 10 s
             p.stdin.close()
-            self.assertEqual(p.wait(PATIENCE), 0)
+            self.assertEqual(p.wait(TIMEOUT), 0)
 
 
 class LostNode(unittest.TestCase):
@@ -406,7 +406,7 @@ class LostNode(unittest.TestCase):
                 p.stdin.write("kv put a 3\n")
                 self.assertEqual(json.loads(p.stdout.readline())["error"]["code"], "unavailable")
                 p.stdin.close()
-                self.assertEqual(p.wait(PATIENCE), 0)
+                self.assertEqual(p.wait(TIMEOUT), 0)
         finally:
             node.stop()
 
@@ -415,7 +415,7 @@ class Streams(WithNode):
     """Standard streams that are closed or full."""
 
     def with_closed(self, fd, *words):
-        return subprocess.run([BIN, *words], preexec_fn=lambda: os.close(fd), timeout=PATIENCE,
+        return subprocess.run([BIN, *words], preexec_fn=lambda: os.close(fd), timeout=TIMEOUT,
                               stdout=None if fd == 1 else subprocess.PIPE,
                               stderr=subprocess.PIPE, stdin=None, text=True)
 
@@ -431,7 +431,7 @@ class Streams(WithNode):
                                 (7, ["ctl", *self.connect, "--jsonl"]), (1, ["--help"]),
                                 (1, ["wal", "verify", os.path.join(self.node.directory, "data")])):
                 done = subprocess.run([BIN, *words], input=" ".join(put) + "\n", stdout=full,
-                                      text=True, stderr=subprocess.PIPE, timeout=PATIENCE)
+                                      text=True, stderr=subprocess.PIPE, timeout=TIMEOUT)
                 self.assertEqual(done.returncode, code, words)
                 self.assertIn("No space left on device", done.stderr, words)
         done = self.with_closed(1, "ctl", *self.connect, *put)
@@ -469,7 +469,7 @@ class Script(WithNode):
         self.assertEqual((code, err), (0, ""))
         self.assertTrue(out.endswith("\n1\n"), out)
         done = subprocess.run([BIN, "repl", *self.connect], input="kv get saved\n".encode("utf-16"),
-                              capture_output=True, timeout=PATIENCE)
+                              capture_output=True, timeout=TIMEOUT)
         self.assertEqual(done.returncode, 2)
         self.assertIn(b"save it as UTF-8", done.stderr)
         self.assertIn(b"line 1 of the input", done.stderr)
@@ -602,7 +602,7 @@ class NodeFlags(unittest.TestCase):
                         break
                 waiting.send_signal(number)
                 # On its own it gives up after a minute, with exit code 3.
-                self.assertEqual(waiting.wait(PATIENCE), 0)
+                self.assertEqual(waiting.wait(TIMEOUT), 0)
                 self.assertEqual(waiting.stdout.read(), "")
 
     def test_help_and_version(self):

@@ -13,7 +13,7 @@ import pexpect
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 from certificates import Certificates  # noqa: E402
-from harness import BIN, PATIENCE, Case, Cluster, environment, eventually, main, run  # noqa: E402
+from harness import BIN, TIMEOUT, Case, Cluster, environment, eventually, main, run  # noqa: E402
 
 USAGE, NOT_ALLOWED = 2, 4
 KIND, AUTHORITY, SECRET = 0, 2, 18  # where they are in the bytes of a word
@@ -32,8 +32,8 @@ class Person(Case):
 
     def setUp(self):
         super().setUp()
-        self.env = {"XDG_CONFIG_HOME": str(self.folder / "home/.config")}
-        self.file = self.folder / "home/.config/blixard/login"
+        self.env = {"XDG_CONFIG_HOME": str(self.directory / "home/.config")}
+        self.file = self.directory / "home/.config/blixard/login"
 
     def says(self, *words, stdin=None, **env):
         code, out, err = run(*words, stdin=stdin, env={**self.env, **env})
@@ -50,7 +50,7 @@ class Person(Case):
 class Login(Person):
     def setUp(self):
         super().setUp()
-        self.certs = Certificates(self.folder / "certs", 1)
+        self.certs = Certificates(self.directory / "certs", 1)
         self.node = self.cluster(1, *self.certs.flags("node-1"), client_env=self.certs.env("node-1"))[0]
         eventually("the cluster knows rights", lambda: self.node.ok("cluster", "status")["level"] >= 2)
         self.node.ok("access", "grant", "alice", "operator", "--tenant", "shop")
@@ -84,8 +84,8 @@ class Login(Person):
         self.assertEqual(self.says("complete", "access revoke "), "alice\n")
 
         # Neither a login nor the ruins of one get in the way of a local cluster without TLS.
-        (self.folder / "plain").mkdir()
-        self.clusters.append(Cluster(self.folder / "plain", ["--backend", "process"]))
+        (self.directory / "plain").mkdir()
+        self.clusters.append(Cluster(self.directory / "plain", ["--backend", "process"]))
         plain = self.clusters[-1].add()
         self.clusters[-1].wait_ready()
         self.says("kv", "put", "k", "v", "--connect", plain.address)
@@ -100,7 +100,7 @@ class Login(Person):
         self.assertEqual(self.says("logout"), "you were not logged in\n")
 
         ca, cert, key = self.certs.files("node-1")
-        config = self.folder / "node.toml"
+        config = self.directory / "node.toml"
         config.write_text(f'id = 1\nbind = "{self.node.address}"\n'
                           f'tls_ca = "{ca}"\ntls_cert = "{cert}"\ntls_key = "{key}"\n')
         host = {"BLIXARD_CONFIG": str(config)}
@@ -133,7 +133,7 @@ class Login(Person):
     def test_a_login_moves_on_to_a_newer_authority_and_never_back(self):
         self.says("login", self.word)
         ca, cert, key = self.certs.files("node-1")
-        first, newer = cert.read_text(), self.folder / "newer"
+        first, newer = cert.read_text(), self.directory / "newer"
 
         def sign(name, by, *flags):
             command = ["openssl", "req", "-x509", "-subj", f"/CN={name}", "-CA", by.with_suffix(".pem"),
@@ -155,11 +155,11 @@ class Login(Person):
         eventually("the first authority is not trusted", lambda: run("whoami", env=self.env)[0] == NOT_ALLOWED)
 
     def test_in_a_terminal_the_word_is_not_shown_or_remembered_and_the_prompt_has_the_name(self):
-        history = self.folder / "history"
+        history = self.directory / "history"
 
         def spawn(program):
             env = environment(**self.env, TERM="xterm", BLIXARD_HISTORY=str(history))
-            child = pexpect.spawn(BIN, [program], env=env, timeout=PATIENCE, encoding="utf-8", dimensions=(40, 200))
+            child = pexpect.spawn(BIN, [program], env=env, timeout=TIMEOUT, encoding="utf-8", dimensions=(40, 200))
             self.addCleanup(child.close, force=True)
             return child
 

@@ -10,7 +10,7 @@ import threading
 import time
 
 BIN = os.environ["BLIXARD_BIN"]
-PATIENCE = 60  # seconds for anything that should happen soon, on a busy machine
+TIMEOUT = 60  # seconds for anything that should happen soon, on a busy machine
 
 
 class Node:
@@ -31,10 +31,10 @@ class Node:
             preexec_fn=lambda: [os.close(fd) for fd in closed])
         self.events = queue.Queue()
         threading.Thread(target=self._read_events, daemon=True).start()
-        self.ready = self.events.get(timeout=PATIENCE)
+        self.ready = self.events.get(timeout=TIMEOUT)
         assert self.ready["event"] == "ready", self.ready
         self.address = self.ready["bind"]
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         while not self._is_registered():  # which takes a leader first
             assert time.monotonic() < deadline, "the node never became ready"
 
@@ -49,7 +49,7 @@ class Node:
     def pause(self):
         """Stops every thread of the node; returns when they stand still."""
         self.process.send_signal(signal.SIGSTOP)
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         while not all(_is_stopped(task) for task in _tasks(self.process.pid)):
             assert time.monotonic() < deadline, "the node does not stop"
 
@@ -61,7 +61,7 @@ class Node:
             self.process.send_signal(signal.SIGCONT)
             self.process.terminate()
             try:
-                self.process.wait(timeout=PATIENCE)
+                self.process.wait(timeout=TIMEOUT)
             except subprocess.TimeoutExpired:
                 self.process.kill()
                 self.process.wait()
@@ -81,7 +81,7 @@ def _is_stopped(stat):
         return f.read().rsplit(")", 1)[1].split()[0] == "T"
 
 
-def run(*words, stdin=None, env=None, timeout=PATIENCE):
+def run(*words, stdin=None, env=None, timeout=TIMEOUT):
     """Runs the binary to its end: (exit code, stdout, stderr)."""
     done = subprocess.run([BIN, *words], input=stdin, capture_output=True, text=True,
                           errors="replace", timeout=timeout, env={**os.environ, **(env or {})},

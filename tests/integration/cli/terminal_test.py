@@ -14,7 +14,7 @@ import unittest
 
 import pexpect
 
-from node import BIN, PATIENCE, Node, run
+from node import BIN, TIMEOUT, Node, run
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from suite import main  # noqa: E402
@@ -46,7 +46,7 @@ class Terminal(unittest.TestCase):
         environment = {**os.environ, "TERM": "xterm", "HOME": self.home, "LC_ALL": "C.UTF-8",
                        "BLIXARD_HISTORY": self.history, **env}
         shell = pexpect.spawn(BIN, ["repl", "--connect", self.node.address], env=environment,
-                              timeout=PATIENCE, encoding="utf-8", dimensions=(40, 120))
+                              timeout=TIMEOUT, encoding="utf-8", dimensions=(40, 120))
         self.shells.append(shell)
         shell.expect(PROMPT)
         return shell
@@ -268,7 +268,7 @@ class Terminal(unittest.TestCase):
 
     def test_a_shell_finds_its_node_again_after_a_restart(self):
         node = Node(directory=tempfile.mkdtemp(prefix="blixard-cli-"))
-        shell = pexpect.spawn(BIN, ["repl", "--connect", node.address], timeout=PATIENCE,
+        shell = pexpect.spawn(BIN, ["repl", "--connect", node.address], timeout=TIMEOUT,
                               encoding="utf-8", env={**os.environ, "BLIXARD_HISTORY": self.history})
         self.shells.append(shell)
         try:
@@ -291,7 +291,7 @@ class ShellInTheNode(unittest.TestCase):
                   "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--bootstrap", "--backend", "process",
                   "--log-level", "off", "--repl"],
             env={**os.environ, "TERM": "xterm", "BLIXARD_HISTORY": os.path.join(home, "history")},
-            timeout=PATIENCE, encoding="utf-8", dimensions=(40, 120))
+            timeout=TIMEOUT, encoding="utf-8", dimensions=(40, 120))
         try:
             shell.expect('"event":"ready"')
             shell.expect("blixard n1 ")

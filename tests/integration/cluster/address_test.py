@@ -15,7 +15,7 @@ class SecondCluster(Case):
         cluster = self.cluster(3)
         first = cluster[0]
         first.kill()
-        first.data.rename(self.folder / "not-mounted")
+        first.data.rename(self.directory / "not-mounted")
         eventually("the others dial it seldom by now", lambda: cluster.ok("node", "show", "1")["state"] == "down")
         codes, started = [], threading.Event()
 

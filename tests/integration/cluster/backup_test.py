@@ -50,11 +50,11 @@ class Writer(threading.Thread):
 class Backup(Case):
     def restore(self, file, name, *flags):
         """Into a folder of that name: (exit code, stderr, the node that may be started there)."""
-        cluster = Cluster(self.folder / name, ["--backend", "process", "--vcpus", "8"])
+        cluster = Cluster(self.directory / name, ["--backend", "process", "--vcpus", "8"])
         self.clusters.append(cluster)
-        cluster.folder.mkdir(exist_ok=True)
+        cluster.directory.mkdir(exist_ok=True)
         code, out, err = run(
-            "restore", str(file), "--data-dir", str(cluster.folder / "node1"), "--others-are-off",
+            "restore", str(file), "--data-dir", str(cluster.directory / "node1"), "--others-are-off",
             *flags,
         )
         self.assertEqual(out == "", code != 0, out + err)
@@ -81,7 +81,7 @@ class Backup(Case):
         writer = Writer(cluster)
         for node in cluster:
             eventually("writes go on", lambda goal=writer.done + 5: writer.done >= goal)
-            before, file = writer.done, self.folder / f"of-{node.number}"
+            before, file = writer.done, self.directory / f"of-{node.number}"
             told = node.ok("cluster", "backup", str(file))
             self.assertEqual(told, {"bytes": file.stat().st_size})
             after = writer.done
@@ -95,7 +95,7 @@ class Backup(Case):
             self.assertLessEqual(len(found), after + 1)
             alone.end()
         writer.stop()
-        self.assertEqual([p.name for p in self.folder.glob("*.tmp")], [])
+        self.assertEqual([p.name for p in self.directory.glob("*.tmp")], [])
 
     def test_restored_it_has_keys_vms_labels_quotas_and_answers_and_goes_on_counting(self):
         cluster = self.cluster(1, "--vcpus", "8")
@@ -108,16 +108,16 @@ class Backup(Case):
         node.ok("quota", "set", "default", "--vms", "4")
         once = self.put_once(node)
         node.ok("kv", "put", "once", "changed")
-        file = self.folder / "today"
+        file = self.directory / "today"
         node.ok("cluster", "backup", str(file))
         # What comes behind the backup is lost, but its numbers are taken.
         later = node.ok("vm", "create", "later", *words)
         version = node.ok("kv", "put", "later", "v")["version"]
         node.end()
 
-        (self.folder / "restored" / "node1").mkdir(parents=True)
+        (self.directory / "restored" / "node1").mkdir(parents=True)
         for kept in ("disks", "vms"):
-            shutil.move(node.data / kept, self.folder / "restored" / "node1" / kept)
+            shutil.move(node.data / kept, self.directory / "restored" / "node1" / kept)
         code, err, restored = self.restore(file, "restored")
         self.assertEqual(code, 0, err)
         back = restored.add()
@@ -136,9 +136,9 @@ class Backup(Case):
         node = self.cluster(1, "--vcpus", "8")[0]
         node.ok("vm", "create", "db", "--disk", "1M", "--memory", "32M", "--command", WRITER)
         node.ok("wait", "vm", "db", "--timeout", "60")
-        node.ok("cluster", "backup", str(self.folder / "today"))
+        node.ok("cluster", "backup", str(self.directory / "today"))
         node.end()
-        _, _, restored = self.restore(self.folder / "today", "restored")
+        _, _, restored = self.restore(self.directory / "today", "restored")
         back = restored.add()
         lost = "its disk is not on this node any more"
         eventually("it says so", lambda: lost in back.ok("vm", "show", "db")["reason"])
@@ -157,7 +157,7 @@ class Backup(Case):
         wires = [Wire(cluster[0], hello()) for _ in range(AT_ONCE)]
         self.addCleanup(lambda: [w.socket.close() for w in wires])
         self.assertEqual(len({begin(wire) for wire in wires}), AT_ONCE)
-        file = str(self.folder / "one-more")
+        file = str(self.directory / "one-more")
         code, answer = cluster[0].ctl("cluster", "backup", file)
         self.assertEqual((code, answer["error"]["code"]), (1, "overloaded"))
         self.assertGreater(answer["error"]["retry_after_ms"], 0)
@@ -170,7 +170,7 @@ class Backup(Case):
 
     def test_bad_input_is_told_by_its_cause(self):
         node = self.cluster(1)[0]
-        file = self.folder / "today"
+        file = self.directory / "today"
         node.ok("kv", "put", "k", "v" * 1000)
         node.ok("cluster", "backup", str(file))
         whole = file.read_bytes()
@@ -179,7 +179,7 @@ class Backup(Case):
         newer[8:12] = struct.pack("<I", crc32c(newer[12 : struct.unpack("<I", newer[16:20])[0]]))
         changed = bytearray(whole)
         changed[len(whole) // 2] ^= 1
-        bad = self.folder / "bad"
+        bad = self.directory / "bad"
         for content, said in (
             (whole[:-20], "bad is damaged: it ends too early"),
             (changed, "bad is damaged: its content is not what was written"),
@@ -190,8 +190,8 @@ class Backup(Case):
             code, err, nothing = self.restore(bad, "nothing")
             self.assertEqual(code, 1)
             self.assertIn(said, err)
-            self.assertFalse((nothing.folder / "node1").exists(), "nothing was made")
-        self.assertIn("No such file", self.restore(self.folder / "none", "nothing")[1])
+            self.assertFalse((nothing.directory / "node1").exists(), "nothing was made")
+        self.assertIn("No such file", self.restore(self.directory / "none", "nothing")[1])
         code, _, err = run("restore", str(file), "--data-dir", str(node.data))
         self.assertEqual(code, 1)
         self.assertIn("is not empty: it has", err)
@@ -206,7 +206,7 @@ class Backup(Case):
             code, out, err = run("restore", *words)
             self.assertEqual((code, out), (2, ""), words)
             self.assertIn(said, err)
-        self.assertEqual(node.ctl("cluster", "backup", str(self.folder / "no/file"))[0], 3)
+        self.assertEqual(node.ctl("cluster", "backup", str(self.directory / "no/file"))[0], 3)
         self.assertEqual(node.ok("kv", "get", "k")["value"], "v" * 1000)
 
 

@@ -15,7 +15,7 @@ from collections import Counter
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import (  # noqa: E402
     BIN,
-    PATIENCE,
+    TIMEOUT,
     Case,
     SharedCluster,
     environment,
@@ -42,7 +42,7 @@ class JsonLines(SharedCluster):
                 boxes = [session.send(["kv", "put", f"many/{i:03}", str(i)]) for i in range(256)]
             finally:
                 node.resume()
-            answers = [box.get(timeout=PATIENCE) for box in boxes]
+            answers = [box.get(timeout=TIMEOUT) for box in boxes]
             self.assertEqual({a["op"] for a in answers}, {"ok"}, answers[:3])
             self.assertEqual(len({a["index"] for a in answers}), 256)
             self.assertEqual(session.close(), 0)
@@ -59,7 +59,7 @@ class JsonLines(SharedCluster):
                     slow.get_nowait()
             for i in range(20):
                 session.ask(f"kv put order {i}")
-            self.assertGreaterEqual(slow.get(timeout=PATIENCE)["result"]["index"], index + 20)
+            self.assertGreaterEqual(slow.get(timeout=TIMEOUT)["result"]["index"], index + 20)
 
     def test_a_request_that_cannot_finish_is_answered_when_its_time_is_up(self):
         with Session([self.nodes[0]]) as session:
@@ -83,10 +83,10 @@ class JsonLines(SharedCluster):
         with Session([node]) as session, Session([node]) as writer:
             for _ in range(20):
                 boxes = [writer.send("kv put busy v") for _ in range(100)]
-                boxes[50].get(timeout=PATIENCE)
+                boxes[50].get(timeout=TIMEOUT)
                 status = session.ask("cluster status")["result"]
                 for box in boxes[:50] + boxes[51:]:
-                    box.get(timeout=PATIENCE)
+                    box.get(timeout=TIMEOUT)
                 has = sorted(n["match_index"] for n in status["nodes"])
                 self.assertGreaterEqual(has[1], status["commit_index"], status)
                 self.assertGreaterEqual(status["commit_index"], status["applied_index"], status)
@@ -258,7 +258,7 @@ class Retries(Case):
             victim.start()
             cluster.wait_ready()
         enough.set()
-        counting.join(PATIENCE)
+        counting.join(TIMEOUT)
         self.assertEqual((counting.is_alive(), errors), (False, []))
         self.assertEqual(cluster.ok("kv", "get", "counter")["value"], str(done[0]))
 
@@ -269,7 +269,7 @@ class Credits(Case):
     def all_at_once(self, session, command, timeout_ms):
         """256 of one command outstanding together: how many had which outcome."""
         boxes = [session.send(command, timeout_ms=timeout_ms) for _ in range(256)]
-        answers = [box.get(timeout=PATIENCE) for box in boxes]
+        answers = [box.get(timeout=TIMEOUT) for box in boxes]
         return Counter(a.get("error", {}).get("code", a["op"]) for a in answers)
 
     @full
@@ -319,7 +319,7 @@ class HungNodes(Case):
                 self.assertEqual(session.ask(f"kv put k {i}", timeout_ms=20_000)["op"], "ok")
                 self.assertEqual(session.ask("kv list --stale")["node"], other.number)
             hung.resume()
-            self.assertEqual(late.get(timeout=PATIENCE)["node"], hung.number, "it was kept for it")
+            self.assertEqual(late.get(timeout=TIMEOUT)["node"], hung.number, "it was kept for it")
             self.assertEqual(session.ask("kv list --stale")["node"], other.number)
 
     def test_plain_writes_keep_their_order_when_a_leader_wakes_that_hung(self):
@@ -348,7 +348,7 @@ class HungNodes(Case):
             )
             put("second")
             hung.resume()
-            answers = [json.loads(line) for line in lines.communicate(timeout=PATIENCE)[0].splitlines()]
+            answers = [json.loads(line) for line in lines.communicate(timeout=TIMEOUT)[0].splitlines()]
         self.assertEqual([a["op"] for a in answers][1:], ["ok"], answers)
         self.assertEqual(cluster.ok("kv", "get", "ord")["value"], "second", answers)
 
@@ -360,8 +360,8 @@ class HungNodes(Case):
             hung.suspend()
             begin = time.monotonic()
             write, read = session.send("kv put k w"), session.send("kv get k")
-            self.assertEqual(write.get(timeout=PATIENCE)["error"]["code"], "leadership_lost")
-            self.assertEqual(read.get(timeout=PATIENCE)["op"], "ok")
+            self.assertEqual(write.get(timeout=TIMEOUT)["error"]["code"], "leadership_lost")
+            self.assertEqual(read.get(timeout=TIMEOUT)["op"], "ok")
             self.assertLess(time.monotonic() - begin, 6, "the default timeout is 10 s")
             self.assertEqual(session.ask("kv put k x")["op"], "ok")
             hung.resume()
@@ -439,7 +439,7 @@ class Facts(Case):
             for name in ("term", "commit", "applied", "keys"):
                 values = [getattr(f, name) for f in seen]
                 self.assertEqual(values, sorted(values), f"{name} went back")
-            self.assertTrue(all(b.get(timeout=PATIENCE)["op"] == "ok" for b in boxes))
+            self.assertTrue(all(b.get(timeout=TIMEOUT)["op"] == "ok" for b in boxes))
             old = page.pid
             node.kill()
             self.assertEqual(page.pid, old)

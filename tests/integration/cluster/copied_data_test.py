@@ -8,13 +8,13 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import Case, Exited, Node, eventually, full, main  # noqa: E402
-from wire import Crowd  # noqa: E402
+from wire import ClientFlood  # noqa: E402
 
 
 class Copies(Case):
     def copy(self, node, name="copy"):
         """As a backup makes it, beside the others of this test."""
-        target = self.folder / f"{name}{node.number}"
+        target = self.directory / f"{name}{node.number}"
         subprocess.run(["cp", "-a", str(node.data), str(target)], check=True)
         return target
 
@@ -101,7 +101,7 @@ class Copies(Case):
         self.assertIn("is the only member, so it continues", node.log())
 
     def refuses_to_run_beside(self, original, copy, *flags):
-        twin = Node(self.folder / "twin", original.number, original.flags, original.env)
+        twin = Node(self.directory / "twin", original.number, original.flags, original.env)
         twin.data.parent.mkdir()
         copy.rename(twin.data)
         self.addCleanup(twin.end)
@@ -130,7 +130,7 @@ class Copies(Case):
 
     def test_an_original_without_a_place_for_another_client_is_found_all_the_same(self):
         node = self.cluster(1)[0]
-        with Crowd(node, self.folder):
+        with ClientFlood(node, self.directory):
             self.refuses_to_run_beside(node, self.copy(node))
 
 

@@ -30,14 +30,14 @@ class Disk(Case):
         """Three nodes; the data of one of them is on a file system of its own."""
         path = mount(self, size)
         (path / "data").mkdir()
-        (self.folder / f"node{number}").symlink_to(path / "data")
+        (self.directory / f"node{number}").symlink_to(path / "data")
         return self.cluster(3, *FLAGS), path
 
     @full
     def test_a_node_without_free_inodes_has_a_full_disk(self):
         path = mount(self, "256m", "nr_inodes=200")
         (path / "data").mkdir()
-        (self.folder / "node1").symlink_to(path / "data")
+        (self.directory / "node1").symlink_to(path / "data")
         node = self.cluster(1, *FLAGS)[0]
         ballast = [path / f"empty{i}" for i in range(os.statvfs(path).f_favail - 8)]
         for file in ballast:
@@ -129,8 +129,8 @@ class Disk(Case):
     @full
     def test_when_all_disks_are_full_commands_are_refused_and_nothing_is_lost(self):
         path = mount(self, "48m")  # a node is ready again with 16 MiB
-        self.folder, outside = path, self.folder
-        self.addCleanup(setattr, self, "folder", outside)
+        self.directory, outside = path, self.directory
+        self.addCleanup(setattr, self, "directory", outside)
         cluster = self.cluster(3, *FLAGS)
         outcomes = {}
 
@@ -169,7 +169,7 @@ class Disk(Case):
         size = 24 << 20
         for number in (1, 2, 3):
             mount(self, f"{size + number}")
-            (self.folder / f"node{number}").symlink_to(self.folder / f"mount{size + number}")
+            (self.directory / f"node{number}").symlink_to(self.directory / f"mount{size + number}")
         cluster = self.cluster(3, *FLAGS)
 
         def written():

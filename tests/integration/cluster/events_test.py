@@ -17,7 +17,7 @@ class Events(TlsCase):
 
     def follow(self, who: Person, nodes, name):
         """The process, and a function for the events that it has printed."""
-        path = self.folder / name
+        path = self.directory / name
         with path.open("w") as out:
             process = subprocess.Popen(
                 [BIN, "ctl", "--connect", ",".join(n.address for n in nodes), "-o", "json", "event", "follow",
@@ -49,7 +49,7 @@ class Events(TlsCase):
         # Reads that matter, and what the door refuses.
         run("ctl", "--connect", nodes[1].address, "vm", "console", "web", "--tenant", "shop", stdin="hush\n\x1d",
             env=carol.env)
-        carol.ok(f"cluster backup {self.folder}/backup", at=nodes[1])
+        carol.ok(f"cluster backup {self.directory}/backup", at=nodes[1])
         alice.fails(NOT_ALLOWED, "cluster remove 3")
         self.assertEqual([(e["who"], e["node"]) for e in self.comes("--kind vm.console")], [("carol", 1)])
         self.assertEqual([e["who"] for e in self.comes("--kind cluster.backup")], ["carol"])

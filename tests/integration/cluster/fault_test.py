@@ -19,7 +19,7 @@ class Faults(Case):
         """A cluster whose links can be cut one by one."""
         network = Network(size)
         self.addCleanup(network.close)
-        cluster = Cluster(self.folder, ["--backend", "process"])
+        cluster = Cluster(self.directory, ["--backend", "process"])
         self.clusters.append(cluster)
         for number in range(1, size + 1):
             cluster.add(*network.flags_of(number))

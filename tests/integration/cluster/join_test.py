@@ -14,20 +14,21 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from clock import later  # noqa: E402
+from clock import shifted_clock_env  # noqa: E402
 from harness import (  # noqa: E402
-    BIN, PATIENCE, Case, Cluster, Exited, Node, environment, eventually, free_port, full, main, run)
+    BIN, TIMEOUT, Case, Cluster, Exited, Node, environment, eventually, free_port, full, main, run)
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 WORD = re.compile(r"sudo blixard join (blx1\w+)")
 
 
 class Host(Node):
-    def __init__(self, folder, number):
-        super().__init__(folder, number, [])
-        self.config = pathlib.Path(folder) / f"node{number}.toml"
+    def __init__(self, directory, number):
+        super().__init__(directory, number, [])
+        self.config = pathlib.Path(directory) / f"node{number}.toml"
         self.address = f"127.0.0.{number}:{free_port()}"
-        self.client_env = {"BLIXARD_CONFIG": str(self.config), "HOME": str(folder), "XDG_CONFIG_HOME": str(folder)}
+        self.client_env = {"BLIXARD_CONFIG": str(self.config), "HOME": str(directory),
+                           "XDG_CONFIG_HOME": str(directory)}
         self.line = None
 
     def setup_flags(self):
@@ -69,11 +70,11 @@ class Host(Node):
 class Hosts(Case):
     def setUp(self):
         super().setUp()
-        self.all = Cluster(self.folder, [])
+        self.all = Cluster(self.directory, [])
         self.clusters.append(self.all)
 
     def host(self):
-        self.all.nodes.append(Host(self.folder, len(self.all.nodes) + 1))
+        self.all.nodes.append(Host(self.directory, len(self.all.nodes) + 1))
         return self.all.nodes[-1]
 
     def first(self):
@@ -149,7 +150,7 @@ class Hosts(Case):
             c.start()
         except Exited:
             pass
-        self.assertEqual(c.process.wait(PATIENCE), 13)
+        self.assertEqual(c.process.wait(TIMEOUT), 13)
         self.is_refused(c, 6, "node invite --id 3", "join", a.invite())
         self.assertIn("former-1", c.does("join", a.invite("--id", "3")))
         c.start()
@@ -174,7 +175,7 @@ class Hosts(Case):
         self.is_refused(b, 2, "not an IP address", "join", word, "--address", "beta")
         for offset, year in (("-365d", -1), ("+365d", 1)):
             done = subprocess.run(["faketime", "-f", offset, BIN, "join", word, *b.setup_flags()], text=True,
-                                  check=False, capture_output=True, timeout=PATIENCE, env=environment(**FAKED))
+                                  check=False, capture_output=True, timeout=TIMEOUT, env=environment(**FAKED))
             its, ours = re.search(r"this host says (\d{4})-.* node 1 says (\d{4})-", done.stderr).groups()
             self.assertAlmostEqual(int(its) - int(ours), year, delta=1)
             self.assertEqual(done.returncode, 6)
@@ -189,15 +190,15 @@ class Hosts(Case):
 
         # Two hours later, on both hosts.
         a.terminate()
-        a.env = later(2, self.folder)
+        a.env = shifted_clock_env(2, self.directory)
         a.start()
         code, _, err = run("join", short, *self.host().setup_flags(), env=a.env)
         self.assertRegex(err, r"this invitation expired at 20\d\d-")
         self.assertEqual(code, 4)
 
     def test_of_two_hosts_with_one_word_one_gets_in_and_clients_may_have_their_own_authority(self):
-        certs = self.folder / "certs"
-        subprocess.run([ROOT / "scripts/certs", certs, "1"], check=True, capture_output=True, timeout=PATIENCE)
+        certs = self.directory / "certs"
+        subprocess.run([ROOT / "scripts/certs", certs, "1"], check=True, capture_output=True, timeout=TIMEOUT)
         a = self.host()
         word = WORD.search(a.does("init", "--tls-ca", str(certs / "ca.pem")))[1]
         a.start()
@@ -260,7 +261,7 @@ class Hosts(Case):
         self.are_ready(a, 1, 2, 3)
 
         c.kill()
-        stolen = c.data.rename(self.folder / "stolen")
+        stolen = c.data.rename(self.directory / "stolen")
         c.joins(eventually_invited(a, "3"))
         self.are_ready(a, 1, 2, 3)
         self.assertEqual(c.root("kv", "get", "k", "--stale"), "v\n")
@@ -308,7 +309,7 @@ class Hosts(Case):
         a, word = self.first()
         a.root("kv", "put", "k", "v")
         a.root("access", "grant", "alice", "viewer", "--tenant", "shop")
-        backup = self.folder / "today.blx"
+        backup = self.directory / "today.blx"
         a.root("cluster", "backup", str(backup))
         a.terminate()
         plain = backup.read_bytes()  # so small a one is not compressed

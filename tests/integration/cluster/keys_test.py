@@ -11,7 +11,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import wire  # noqa: E402
-from harness import PATIENCE, Case, Cluster, Exited, eventually, full, main  # noqa: E402
+from harness import TIMEOUT, Case, Cluster, Exited, eventually, full, main  # noqa: E402
 from join_test import WORD, Host  # noqa: E402
 from tls_test import Certificates, tls_failures  # noqa: E402
 
@@ -59,7 +59,7 @@ class KeysCase(Case):
 
 class OwnCertificates(KeysCase):
     def test_a_removed_node_is_not_followed_until_it_has_joined_again(self):
-        certs = Certificates(self.folder / "certs", 1, 2, 3, 4)
+        certs = Certificates(self.directory / "certs", 1, 2, 3, 4)
         cluster = self.cluster(
             4, each=[certs.flags(f"node-{i}") for i in (1, 2, 3, 4)], client_env=certs.env("client")
         )
@@ -67,7 +67,7 @@ class OwnCertificates(KeysCase):
         gone = cluster.leader()
         away, *others = cluster.followers()
         cluster.ok("cluster", "remove", str(gone.number))
-        self.assertEqual(gone.process.wait(PATIENCE), REMOVED)
+        self.assertEqual(gone.process.wait(TIMEOUT), REMOVED)
         cluster.digests()
         for node in (away, *others):
             self.assert_not_followed(node, cluster_id, gone.number, certs.files(f"node-{gone.number}"))
@@ -86,9 +86,9 @@ class OwnAuthority(KeysCase):
 
     def setUp(self):
         super().setUp()
-        self.all = Cluster(self.folder, [])
+        self.all = Cluster(self.directory, [])
         self.clusters.append(self.all)
-        self.all.nodes = [Host(self.folder, n) for n in range(1, 6)]
+        self.all.nodes = [Host(self.directory, n) for n in range(1, 6)]
         first = self.all[0]
         word = WORD.search(first.does("init"))[1]
         first.start()
@@ -104,7 +104,7 @@ class OwnAuthority(KeysCase):
 
     def signed_by(self, host, number):
         """Files for node `number` with a new key, made with the authority's key on that host."""
-        authority, own = host.data / "tls/authority.pem", self.folder / f"forged-{number}.pem"
+        authority, own = host.data / "tls/authority.pem", self.directory / f"forged-{number}.pem"
         key = own.with_suffix(".key")
         subprocess.run(
             ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc",
@@ -116,8 +116,8 @@ class OwnAuthority(KeysCase):
         return [self.all[0].data / "tls/ca.pem", own, key]
 
     def copy_of_files(self, host):
-        folder = shutil.copytree(host.data / "tls", self.folder / f"stolen-{host.number}")
-        return [folder / name for name in ("ca.pem", "node.pem", "node.key")]
+        directory = shutil.copytree(host.data / "tls", self.directory / f"stolen-{host.number}")
+        return [directory / name for name in ("ca.pem", "node.pem", "node.key")]
 
     def assert_refused(self, target, number, files):
         for channel in (wire.MAIN, wire.BULK, wire.DISK):
@@ -141,7 +141,7 @@ class OwnAuthority(KeysCase):
         with self.subTest("node 4 gets a new disk while node 2 is off, then it leads"):
             stolen = self.copy_of_files(four)
             word = one.invite("--id", "4")
-            code, said = Host(self.folder, 6).tries("join", word)
+            code, said = Host(self.directory, 6).tries("join", word)
             self.assertEqual((code, "node 4 is a member and is running" in said), (CONFLICT, True), said)
             two.kill()
             four.kill()
@@ -164,7 +164,7 @@ class OwnAuthority(KeysCase):
             stolen = self.copy_of_files(three)
             with contextlib.suppress(Exited):
                 three.start()
-            self.assertEqual(three.process.wait(PATIENCE), REMOVED)
+            self.assertEqual(three.process.wait(TIMEOUT), REMOVED)
             for node in (one, witness):
                 self.assert_not_followed(node, self.cluster_id, 3, stolen)
 

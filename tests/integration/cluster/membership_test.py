@@ -89,9 +89,9 @@ class Membership(Case):
 
     def test_a_node_may_join_in_the_first_instant_of_a_cluster(self):
         for attempt in range(5):
-            folder = self.folder / str(attempt)
-            folder.mkdir()
-            cluster = Cluster(folder, ["--backend", "process"])
+            directory = self.directory / str(attempt)
+            directory.mkdir()
+            cluster = Cluster(directory, ["--backend", "process"])
             self.clusters.append(cluster)
             cluster.add()
             cluster.add()
@@ -263,8 +263,8 @@ class Membership(Case):
         eventually("it votes", lambda: self.roles(cluster).get(3) == "witness")
         self.addCleanup(hung.end)
         hung.suspend()
-        (self.folder / "heir").mkdir()
-        heir = Node(self.folder / "heir", 3, hung.flags, hung.env)
+        (self.directory / "heir").mkdir()
+        heir = Node(self.directory / "heir", 3, hung.flags, hung.env)
         cluster.nodes[2] = heir
         heir.start("--join", cluster[0].address)
 
@@ -384,7 +384,7 @@ class Membership(Case):
         digests = cluster.digests()
         for taken in (cluster.leader(), cluster.followers()[0]):
             code, _, err = run(
-                *("node", "--id", str(taken.number), "--data-dir", str(self.folder / f"second{taken.number}")),
+                *("node", "--id", str(taken.number), "--data-dir", str(self.directory / f"second{taken.number}")),
                 *("--join", cluster.leader().address),
                 *("--bind", "127.0.0.1:0", "--metrics", "127.0.0.1:0"),
             )
@@ -406,7 +406,7 @@ class Membership(Case):
         self.assertEqual(len(cluster.ok("cluster", "status")["nodes"]), 1)
         for address in ("0.0.0.0:7009", "nohost.invalid:7009"):
             code, out, _ = run(
-                *("node", "--id", "1", "--bootstrap", "--data-dir", str(self.folder / "lone")),
+                *("node", "--id", "1", "--bootstrap", "--data-dir", str(self.directory / "lone")),
                 *("--bind", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--advertise", address),
             )
             self.assertEqual(code, 3, out)

@@ -9,8 +9,8 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import wire  # noqa: E402
-from api import connect, trusting  # noqa: E402
-from harness import BIN, PATIENCE, Case, environment, eventually, main, run  # noqa: E402
+from api import connect, tls_context  # noqa: E402
+from harness import BIN, TIMEOUT, Case, environment, eventually, main, run  # noqa: E402
 from tls_test import TlsCase  # noqa: E402
 
 NOT_FOUND, NOT_ALLOWED, NO_NODE, CONFLICT = 3, 4, 5, 6
@@ -61,7 +61,7 @@ class Locked(TlsCase):
         return Person(self, self.nodes, {"BLIXARD_TOKEN": word})
 
     def line_to(self, node, name="client"):
-        return wire.Wire(node, wire.hello(), tls=trusting(*self.certs.files(name)))
+        return wire.Wire(node, wire.hello(), tls=tls_context(*self.certs.files(name)))
 
     def test_people_of_a_tenant_do_and_see_what_is_theirs_by_way_of_any_node(self):
         nodes = self.locked(3)
@@ -85,7 +85,7 @@ class Locked(TlsCase):
                     there, absent = (alice.fails(NOT_FOUND, line.format(n), at=node) for n in ("ledger", "absent"))
                     self.assertEqual(json.dumps(there).replace("ledger", "absent"), json.dumps(absent))
                 for line in ("kv put k v", "kv get k", "cluster remove 3", "node cordon 1", "quota set shop --vms 9",
-                             f"cluster backup {self.folder}/backup", "vm create x --tenant shop --command id",
+                             f"cluster backup {self.directory}/backup", "vm create x --tenant shop --command id",
                              "access grant alice admin --tenant shop"):
                     alice.fails(NOT_ALLOWED, line, at=node)
                 self.anybody.fails(NOT_ALLOWED, "vm list", at=node)
@@ -117,7 +117,7 @@ class Locked(TlsCase):
         self.root.ok("vm create db --tenant crm", *CHATTY)
         self.root.ok("wait vm db --tenant crm")
         bob = self.person("bob", "operator --tenant crm")
-        file = self.folder / "gold.raw"
+        file = self.directory / "gold.raw"
         file.write_bytes(b"\1" * 4096)
         self.assertIn("without --tenant", bob.fails(NOT_ALLOWED, f"image add gold {file}")["message"])
         self.assertEqual(list(node.data.glob("images/upload-*")), [], "he heard it before the upload")
@@ -148,7 +148,7 @@ class Locked(TlsCase):
             try:
                 self.assertIn("hello\n", following.stdout)
                 self.root.ok("access revoke bob")
-                _, err = following.communicate(timeout=PATIENCE)
+                _, err = following.communicate(timeout=TIMEOUT)
             finally:
                 following.kill()
         self.assertEqual(following.returncode, NOT_ALLOWED, err)
@@ -157,7 +157,7 @@ class Locked(TlsCase):
         nodes = self.locked(2)
         alice, bob = self.person("alice", "operator --tenant shop"), self.person("bob", "viewer --tenant shop")
         eve = self.person("eve", "operator --tenant crm")
-        with connect(nodes[1].url, trusting(self.certs.files("client")[0])) as line:
+        with connect(nodes[1].url, tls_context(self.certs.files("client")[0])) as line:
             line.sendall(b"PUT /v1/image/add?image=half&tenant=shop HTTP/1.1\r\nContent-Length: 1000000\r\n"
                          b"Authorization: Bearer " + alice.env["BLIXARD_TOKEN"].encode() + b"\r\n\r\n")
 

@@ -13,21 +13,21 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, PATIENCE, Case, Exited, environment, computes, eventually, full, main, run  # noqa: E402
-from vm_watch import VmWatch, lone_command  # noqa: E402
-from wire import Crowd  # noqa: E402
+from harness import BIN, TIMEOUT, Case, Exited, environment, is_executing, eventually, full, main, run  # noqa: E402
+from vm_watch import VmWatch, overlap_detecting_command  # noqa: E402
+from wire import ClientFlood  # noqa: E402
 
 WRITER = "sh -c 'echo $BLIXARD_VM >> data; exec sleep 100000'"
 
 
-def content(folder):
+def content(directory):
     """Every file below it, by path: size, time of change, bytes."""
     found = {}
-    for path in sorted(folder.rglob("*")):
+    for path in sorted(directory.rglob("*")):
         if path.is_file():
             facts = path.stat()
             digest = hashlib.sha256(path.read_bytes()).hexdigest()
-            found[str(path.relative_to(folder))] = (facts.st_size, facts.st_mtime_ns, digest)
+            found[str(path.relative_to(directory))] = (facts.st_size, facts.st_mtime_ns, digest)
     return found
 
 
@@ -53,7 +53,7 @@ class Recover(Case):
                     said += more
             except OSError:  # the other side is closed
                 pass
-            return process.wait(PATIENCE), said.decode()
+            return process.wait(TIMEOUT), said.decode()
 
     def refused(self, node, code, said, *flags):
         """It fails so, and nothing has changed."""
@@ -103,7 +103,7 @@ class Recover(Case):
     def end_by_themselves(self, old, *nodes):
         """Former members that have met one of the new cluster: their last words say what to do."""
         for node in nodes:
-            self.assertEqual(node.process.wait(PATIENCE), 6)
+            self.assertEqual(node.process.wait(TIMEOUT), 6)
             last = node.log().splitlines()[-1]
             for said in ("has been replaced", f"not talk to members of cluster {old}", "--join HOST:PORT"):
                 self.assertIn(said, last)
@@ -180,9 +180,9 @@ class Recover(Case):
     def test_a_majority_that_comes_back_ends_when_it_meets_the_new_cluster(self):
         cluster = self.cluster(3)
         first, *others = cluster
-        watch = VmWatch(self.folder)
+        watch = VmWatch(self.directory)
         self.addCleanup(watch.stop)
-        words = ("--memory", "32M", "--command", lone_command(self.folder))
+        words = ("--memory", "32M", "--command", overlap_detecting_command(self.directory))
         cluster.ok("vm", "create", "web", *words)
         vm = cluster.ok("wait", "vm", "web", "--timeout", "60")["id"]
         old = cluster.ok("cluster", "status")["cluster_id"]
@@ -190,7 +190,7 @@ class Recover(Case):
             node.end()
 
         def runs_on():
-            return [node for node, pid in watch.alive().get(vm, ()) if computes(pid)]
+            return [node for node, pid in watch.alive().get(vm, ()) if is_executing(pid)]
 
         eventually("its lease has ended", lambda: runs_on() == [])
         self.assertEqual(self.recover(first, "--cluster-id", old)[0], 0)
@@ -215,7 +215,7 @@ class Recover(Case):
     def test_a_backup_that_is_tried_elsewhere_ends_nobody(self):
         cluster = self.cluster(2)
         first, second = cluster
-        file = self.folder / "backup"
+        file = self.directory / "backup"
         cluster.ok("cluster", "backup", str(file))
         first.end()
         shutil.rmtree(first.data)
@@ -258,7 +258,7 @@ class Recover(Case):
         first.end()
         second.end()
         self.refused(first, 1, f"node 3 at {third.address} is not lost: it answers", *id_flag)
-        with Crowd(third, self.folder):
+        with ClientFlood(third, self.directory):
             self.refused(first, 1, "is not lost: it answers", *id_flag)
         third.suspend()
         code, out, err = self.recover(first, "--dry-run")
@@ -271,11 +271,11 @@ class Recover(Case):
         self.refused(node, 1, "is the only voter of its cluster: just start it")
 
     def test_bad_input_is_told_by_its_cause(self):
-        none = self.folder / "none"
+        none = self.directory / "none"
         for flags, code, said in (
             ((), 2, "--data-dir is missing"),
             (("--data-dir", str(none)), 1, "No such file"),
-            (("--data-dir", str(self.folder)), 1, "No such file"),
+            (("--data-dir", str(self.directory)), 1, "No such file"),
             (("--data-dir", str(none), "--dry-rum"), 2, "did you mean --dry-run"),
             (("--data-dir", str(none), "now"), 2, "unexpected word"),
         ):
@@ -283,7 +283,7 @@ class Recover(Case):
             self.assertEqual((got, out), (code, ""), err)
             self.assertIn(said, err)
         self.assertFalse(none.exists())
-        self.assertEqual(list(self.folder.iterdir()), [])
+        self.assertEqual(list(self.directory.iterdir()), [])
 
 
 if __name__ == "__main__":

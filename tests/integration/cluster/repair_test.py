@@ -224,7 +224,7 @@ class Repair(Case):
         digest = cluster.digests()[0]
         for node in cluster:
             node.kill()
-        copies = [self.folder / f"copy{n.number}" for n in cluster]
+        copies = [self.directory / f"copy{n.number}" for n in cluster]
         for node, copy in zip(cluster, copies):
             shutil.copytree(node.data, copy)
         for victim in (cluster[0], cluster[1]):

@@ -33,7 +33,7 @@ def tls_failures(node, reason):
 class TlsCase(Case):
     def setUp(self):
         super().setUp()
-        self.certs = Certificates(self.folder / "certs", 1, 2, 3)
+        self.certs = Certificates(self.directory / "certs", 1, 2, 3)
 
     def tls_cluster(self, size, *flags):
         return self.cluster(
@@ -45,7 +45,7 @@ class TlsCase(Case):
 
     def refused_start(self, code, *flags, says, number=1):
         """A node that must not start: its exit code, and the words of its fatal event."""
-        node = Node(self.folder / "refused", number, ["--backend", "process", *flags])
+        node = Node(self.directory / "refused", number, ["--backend", "process", *flags])
         node.log_path.parent.mkdir(exist_ok=True)
         with self.assertRaises(Exited) as refused:
             node.start()
@@ -161,7 +161,7 @@ class Works(TlsCase):
         first, _, third = cluster
         pids = [n.pid for n in cluster]
         third.kill()
-        (self.certs.folder / "node-1.pem").write_text("nonsense")
+        (self.certs.directory / "node-1.pem").write_text("nonsense")
         third.start()
         eventually("node 1 tells of the bad file", lambda: "but cannot be used" in first.log())
         self.assertIn("node-1.pem holds no certificate", first.log())
@@ -174,7 +174,7 @@ class Works(TlsCase):
         )
         until = subprocess.run(
             ["openssl", "x509", "-enddate", "-noout", "-dateopt", "iso_8601",
-             "-in", self.certs.folder / "node-1.pem"], capture_output=True, text=True, check=True,
+             "-in", self.certs.directory / "node-1.pem"], capture_output=True, text=True, check=True,
         ).stdout.strip().removeprefix("notAfter=").replace("Z", "+00:00")  # fmt: skip
         ends = f"{datetime.datetime.fromisoformat(until).timestamp():.0f}"
         eventually(
@@ -194,11 +194,11 @@ class Refuses(TlsCase):
     def test_clients_without_the_right_certificate_are_told_why(self):
         cluster = self.tls_cluster(1)
         node = cluster[0]
-        other = Certificates(self.folder / "other", 1)
+        other = Certificates(self.directory / "other", 1)
         self.refused_client(node, says=["node 1 speaks TLS only", "--tls-ca"])
         self.refused_client(node, *other.flags("client"), says=["from another authority", "tls-ca"])
         # One that trusts this authority and has a certificate of the other: its own check tells.
-        shutil.copy(self.certs.folder / "ca.pem", other.folder / "ca.pem")
+        shutil.copy(self.certs.directory / "ca.pem", other.directory / "ca.pem")
         self.refused_client(node, *other.flags("client"), says=["not a valid certificate from the authority"])
         self.certs.make(7, days=-1)
         self.refused_client(node, *self.certs.flags("node-7"), says=["has expired on", "new one"])
@@ -231,12 +231,12 @@ class Refuses(TlsCase):
     def test_a_node_with_wrong_files_does_not_start(self):
         ca, cert, key = self.certs.flags("node-1")[1::2]
         self.certs.make(5, days=-1)
-        other = Certificates(self.folder / "other", 1)
+        other = Certificates(self.directory / "other", 1)
 
         def flags(ca=ca, cert=cert, key=key):
             return ["--tls-ca", ca, "--tls-cert", cert, "--tls-key", key, "--bootstrap"]
 
-        none = str(self.folder / "none.pem")
+        none = str(self.directory / "none.pem")
         other_key = self.certs.flags("node-2")[-1]
         for wrong, says in (
             (flags(ca=none), ["tls-ca", none, "No such file"]),
@@ -245,7 +245,7 @@ class Refuses(TlsCase):
             (flags(key=other_key), [other_key, "is not the key of", cert]),
             (flags(cert=key), [key, "holds no certificate"]),
             (flags(key=cert), [cert, "holds no private key"]),
-            (flags(ca=str(other.folder / "ca.pem")), [cert, "not a valid certificate from the authority"]),
+            (flags(ca=str(other.directory / "ca.pem")), [cert, "not a valid certificate from the authority"]),
             (self.certs.flags("client") + ["--bootstrap"], ["client admin", "this is node 1"]),
             (self.certs.flags("node-2") + ["--bootstrap"], ["certificate of node 2", "node 1"]),
         ):
@@ -254,15 +254,15 @@ class Refuses(TlsCase):
         self.refused_start(
             TLS, *self.certs.flags("node-5"), "--bootstrap", says=["has expired on"], number=5
         )
-        self.assertFalse((self.folder / "refused/node1").exists(), "before anything is made")
+        self.assertFalse((self.directory / "refused/node1").exists(), "before anything is made")
 
     def test_a_check_of_settings_ends_as_the_start_with_them_does(self):
         first, node = self.tls_cluster(2)
-        stranger = Node(self.folder / "stranger", 1, ["--backend", "process", "--bootstrap"])
+        stranger = Node(self.directory / "stranger", 1, ["--backend", "process", "--bootstrap"])
         stranger.log_path.parent.mkdir()
         self.addCleanup(stranger.end)
         stranger.start(*self.certs.flags("node-1"))
-        foreign = Certificates(self.folder / "foreign", 2)
+        foreign = Certificates(self.directory / "foreign", 2)
         own = self.certs.flags("node-2")
         usual = {"--bind": node.address, "--metrics": node.metrics, **dict(zip(own[::2], own[1::2]))}
         ca, cert, key = foreign.files("node-2")
@@ -296,7 +296,7 @@ class Refuses(TlsCase):
 
     def test_a_node_that_does_not_belong_is_not_admitted(self):
         first = self.tls_cluster(1)[0]
-        other = Certificates(self.folder / "other", 2)
+        other = Certificates(self.directory / "other", 2)
         join = ["--join", first.address]
         self.refused_start(TLS, *join, *other.flags("node-2"), says=["another authority"], number=2)
         self.refused_start(TLS, *join, says=["node 1 speaks TLS only"], number=2)
@@ -326,7 +326,7 @@ class Refuses(TlsCase):
         cluster = self.tls_cluster(3)
         follower = cluster.followers()[0]
         follower.kill()
-        other = Certificates(self.folder / "other", 1, 2, 3)
+        other = Certificates(self.directory / "other", 1, 2, 3)
         follower.flags += other.flags(f"node-{follower.number}")
         for flag in ("--tls-ca", "--tls-cert", "--tls-key"):
             at = follower.flags.index(flag)
@@ -358,7 +358,7 @@ class RealAddresses(TlsCase):
             subprocess.run([ip, "addr", "add", f"10.77.0.{n}/24", "dev", "lo"], check=True)
 
     def test_nodes_meet_on_addresses_that_are_not_loopback(self):
-        cluster = Cluster(self.folder, [])
+        cluster = Cluster(self.directory, [])
         cluster.client_env = self.certs.env("client")
         self.clusters.append(cluster)
         # Two bind to an address, the third to all and says where it can be dialled.
@@ -366,7 +366,7 @@ class RealAddresses(TlsCase):
         places.append(("0.0.0.0:7003", ["--advertise", "10.77.0.3:7003"]))
         for number, (bind, more) in enumerate(places, 1):
             flags = ["--backend", "process", *self.certs.flags(f"node-{number}"), *more]
-            node = Node(self.folder, number, flags)
+            node = Node(self.directory, number, flags)
             node.address, node.client_env = bind, cluster.client_env
             cluster.nodes.append(node)
             node.start(*(["--bootstrap"] if number == 1 else ["--join", "10.77.0.1:7001"]))
@@ -379,7 +379,7 @@ class RealAddresses(TlsCase):
         )
 
     def test_without_tls_they_are_refused_as_ever(self):
-        node = Node(self.folder, 1, ["--bootstrap"])
+        node = Node(self.directory, 1, ["--bootstrap"])
         node.address = "10.77.0.1:7001"
         with self.assertRaises(Exited) as refused:
             node.start()

@@ -13,7 +13,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, Case, Node, computes, eventually, full, is_alive, main, run  # noqa: E402
+from harness import BIN, Case, Node, is_executing, eventually, full, is_alive, main, run  # noqa: E402
 from heartbeats import Heartbeats  # noqa: E402
 
 NOTICE_SECONDS = 5  # a VM that crashed is noticed within 1 s; this much is left to a busy machine
@@ -26,7 +26,7 @@ class Vms(Case):
 
     def create(self, cluster, name, *flags):
         """Creates a VM that writes heartbeats, and waits until it runs."""
-        self.beats[name] = Heartbeats(self.folder, name)
+        self.beats[name] = Heartbeats(self.directory, name)
         made = cluster.ok(
             "vm", "create", name, "--memory", "32M", "--command", self.beats[name].command, *flags
         )
@@ -297,7 +297,7 @@ class Vms(Case):
 
     def test_a_drain_fails_where_a_vm_does_not_run_on_its_new_node(self):
         cluster = self.cluster(2, each=[["--name", "alpha"], ["--name", "beta"]])
-        script = self.folder / "service"
+        script = self.directory / "service"
         script.write_text("#!/bin/sh\necho up\nexec sleep 1000\n")
         script.chmod(0o755)
         cluster.ok("node", "cordon", "2")
@@ -331,7 +331,7 @@ class Vms(Case):
 
     def test_a_vm_that_keeps_failing_is_given_up_and_tried_on_another_node(self):
         cluster = self.cluster(2)
-        tried = self.folder / "tried"
+        tried = self.directory / "tried"
         cluster.ok(
             "vm",
             "create",
@@ -426,8 +426,8 @@ class Vms(Case):
         stay = [self.create(cluster, f"stay{n.number}", "--node", str(n.number)) for n in others]
         victim.kill()
         elsewhere = self.runs_elsewhere(others[0], free)
-        self.assertFalse(computes(free["pid"]))
-        self.assertFalse(computes(pinned["pid"]))
+        self.assertFalse(is_executing(free["pid"]))
+        self.assertFalse(is_executing(pinned["pid"]))
         self.lives("free")
         old, new = self.beats["free"].runs()
         self.assertEqual((old.node, new.node), (free["node"], elsewhere["node"]))
@@ -454,7 +454,7 @@ class Vms(Case):
         self.lead(cluster, others[0].number)
         hung.suspend()
         moved = self.runs_elsewhere(others[0], vm)
-        self.assertFalse(computes(vm["pid"]))
+        self.assertFalse(is_executing(vm["pid"]))
         hung.resume()
         cluster.wait_ready()
         eventually("what it left there ends", lambda: not is_alive(vm["pid"]))
@@ -467,7 +467,7 @@ class Vms(Case):
         vm = self.create(cluster, "web", "--node", "1")
         cluster.node(2).kill()
         node = cluster.node(1)
-        eventually("its lease ends", lambda: not computes(vm["pid"]))
+        eventually("its lease ends", lambda: not is_executing(vm["pid"]))
         for shown in (
             lambda: node.ok("vm", "show", "web", "--stale"),
             lambda: node.ok("vm", "list", "--stale")["vms"][0],
@@ -476,7 +476,7 @@ class Vms(Case):
             self.assertEqual(shown()["phase"], "paused")
         eventually("the log says why", lambda: "this node's lease has ended" in node.log())
         cluster.node(2).start()
-        eventually("it goes on", lambda: computes(vm["pid"]))
+        eventually("it goes on", lambda: is_executing(vm["pid"]))
         cluster.wait_ready()
         self.lives("web")
         self.assertEqual([r.pid for r in self.beats["web"].runs()], [vm["pid"]])
@@ -487,7 +487,7 @@ class Vms(Case):
         self.lead(cluster, 1)
         victim = cluster.node(2)
         vm = self.create(cluster, "web", "--node", "2")
-        copy = self.folder / "copy"
+        copy = self.directory / "copy"
         for way, is_copy in (
             (victim.kill, False),
             (victim.kill, True),
@@ -519,8 +519,8 @@ class Vms(Case):
         hung = cluster.node(2)
         self.addCleanup(hung.end)
         hung.suspend()
-        (self.folder / "heir").mkdir()
-        heir = Node(self.folder / "heir", 2, hung.flags, hung.env)
+        (self.directory / "heir").mkdir()
+        heir = Node(self.directory / "heir", 2, hung.flags, hung.env)
         cluster.nodes[1] = heir
         eventually("it is down", lambda: self.state_of(cluster, 2) == "down")
         heir.start("--join", cluster.node(1).address)
@@ -534,7 +534,7 @@ class Vms(Case):
             fatal = hung.next_event()
             self.assertEqual((fatal["event"], fatal["code"]), ("fatal", 13))
             self.assertIn("node 2 has started with another data directory", fatal["error"])
-            self.assertFalse(computes(vm["pid"]))
+            self.assertFalse(is_executing(vm["pid"]))
             eventually("its guard ends the VM that stood still", lambda: not is_alive(vm["pid"]))
             hung.start()
         self.assertEqual(hung.process.wait(30), 13)

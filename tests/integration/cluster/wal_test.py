@@ -51,7 +51,7 @@ class Wal(Case):
         self.assertIn("ok", out)
         code, out, _ = run("wal", "verify", "--json", str(node.data))
         self.assertEqual((code, json.loads(out)["ok"]), (0, True))
-        self.assertEqual(run("wal", "verify", str(self.folder / "nothing"))[0], 3)
+        self.assertEqual(run("wal", "verify", str(self.directory / "nothing"))[0], 3)
         self.assertEqual(run("wal", "verfy", str(node.data))[0], 2)
 
     def test_dump_and_verify_change_nothing(self):

@@ -23,7 +23,7 @@ TODAY = BIN
 @needs_release
 class MixedVersions(Case):
     def start(self, *programs):
-        cluster = Cluster(self.folder, ["--backend", "process", "--vcpus", "16"])
+        cluster = Cluster(self.directory, ["--backend", "process", "--vcpus", "16"])
         self.clusters.append(cluster)
         for program in programs:
             cluster.program = program
@@ -61,7 +61,7 @@ class MixedVersions(Case):
     def work_of_level_1(self, cluster, tag):
         """Each command that level 1 brought, done and refused. Refusals are part of the state there, as the
         remembered answers of clients that give a sequence number."""
-        image = self.folder / "image.raw"
+        image = self.directory / "image.raw"
         image.write_bytes(b"\1" * 4096)
         with Session([cluster.node(2)]) as client:
             for expected, line in (
@@ -139,8 +139,8 @@ class MixedVersions(Case):
         return status["level"], status.get("behind", [])
 
     def test_rights_begin_when_all_members_know_them(self):
-        certs = Certificates(self.folder / "certs", 1, 2, 3)
-        cluster = Cluster(self.folder, ["--backend", "process"])
+        certs = Certificates(self.directory / "certs", 1, 2, 3)
+        cluster = Cluster(self.directory, ["--backend", "process"])
         cluster.client_env = certs.env("client")
         self.clusters.append(cluster)
         for number, program in enumerate((RELEASED, TODAY, TODAY), 1):
@@ -208,7 +208,7 @@ class MixedVersions(Case):
             self.assertIn(f"knows those up to {old}", str(ended.exception))
         cluster.node(1).ok("kv", "put", "and", "on")
 
-        stranger = Node(self.folder, 9, ["--backend", "process"])
+        stranger = Node(self.directory, 9, ["--backend", "process"])
         stranger.program = RELEASED
         with self.assertRaises(Exited) as refused:
             stranger.start("--join", cluster.node(1).address)

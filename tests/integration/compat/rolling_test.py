@@ -51,7 +51,7 @@ class Writer(threading.Thread):
 @needs_release
 class RollingUpdate(Case):
     def start(self):
-        cluster = Cluster(self.folder, ["--vcpus", "8", "--backend", "process", "--backend", "qemu"])
+        cluster = Cluster(self.directory, ["--vcpus", "8", "--backend", "process", "--backend", "qemu"])
         self.clusters.append(cluster)
         cluster.program = RELEASED
         for _ in range(3):

@@ -28,7 +28,7 @@ class FaultPoints(Case):
         self.assertIs(self.cluster(1)[0].ready["fault_points"], True)
 
     def test_a_fault_that_makes_no_sense_is_an_error_of_the_configuration(self):
-        node = Node(self.folder, 1, [], {"BLIXARD_FAULTS": "wal.sync=explode"})
+        node = Node(self.directory, 1, [], {"BLIXARD_FAULTS": "wal.sync=explode"})
         with self.assertRaises(Exited) as refused:
             node.start("--bootstrap")
         self.assertEqual(refused.exception.code, 3)
@@ -39,7 +39,7 @@ class FaultPoints(Case):
         node = cluster[0]
         self.arm(node, f"{point}=crash@1")
         cluster.wait_ready()
-        beats = Heartbeats(self.folder, "web")
+        beats = Heartbeats(self.directory, "web")
         cluster.ctl("vm", "create", "web", "--memory", "32M", "--command", beats.command)
         self.assertEqual(node.process.wait(30), CRASHED)
         self.arm(node, "")
@@ -112,10 +112,10 @@ class FaultPoints(Case):
 
     def node_whose_log_hangs(self):
         """A cluster of its own."""
-        folder = self.folder / "other"
-        folder.mkdir()
+        directory = self.directory / "other"
+        directory.mkdir()
         env = {"BLIXARD_FAULTS": "wal.sync=sleep:600000@60"}
-        self.clusters.append(Cluster(folder, ["--backend", "process"], env))
+        self.clusters.append(Cluster(directory, ["--backend", "process"], env))
         node = self.clusters[-1].add()
         while node.ctl("kv", "put", "k", "v", timeout=2)[0] == 0:
             pass
@@ -124,7 +124,7 @@ class FaultPoints(Case):
     def test_a_node_one_of_whose_actors_dies_ends_and_names_it(self):
         cluster = self.cluster(1)
         node = self.arm(cluster[0], "apply.before=throw@60")
-        node.is_meant_to_crash = True
+        node.is_expected_to_crash = True
         cluster.wait_ready()
         while node.is_running():
             node.ctl("kv", "put", "k", "v", timeout=2)

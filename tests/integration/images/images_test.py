@@ -29,13 +29,13 @@ class Images(Case):
         return self.cluster(nodes, "--backend", "qemu", "--disk", "10G", "--memory", "4G", *flags)
 
     def file(self, name, data):
-        path = self.folder / name
+        path = self.directory / name
         path.write_bytes(data)
         return str(path)
 
     def said(self, cluster, name):
         code, answer = cluster.ctl("vm", "logs", name, "-n", "1000")
-        return counting_disk.said(answer["result"]["lines"]) if code == 0 else []
+        return counting_disk.printed_numbers(answer["result"]["lines"]) if code == 0 else []
 
     def counts(self, cluster, name, beyond=0):
         """Waits until that VM's guest has said a number beyond that one; returns all it said."""
@@ -56,9 +56,9 @@ class Images(Case):
         cluster = self.start(3)
         raw = self.file("disk.raw", counting_disk.image(100))
         subprocess.run(
-            ["qemu-img", "convert", "-O", "qcow2", raw, self.folder / "disk.qcow2"], check=True
+            ["qemu-img", "convert", "-O", "qcow2", raw, self.directory / "disk.qcow2"], check=True
         )
-        cluster[0].ok("image", "add", "counter", str(self.folder / "disk.qcow2"))
+        cluster[0].ok("image", "add", "counter", str(self.directory / "disk.qcow2"))
         eventually("two nodes have it", lambda: len(self.holders(cluster, "counter")) == 2)
         other = ({1, 2, 3} - set(self.holders(cluster, "counter"))).pop()
 
@@ -84,7 +84,7 @@ class Images(Case):
         cluster.ok("wait", "vm", "web", "--for=stopped")
         disk = cluster.ok("vm", "show", "web")["disks"][0]
         on_disks = {
-            counting_disk.counted(
+            counting_disk.stored_count(
                 (cluster.node(c["node"]).data / "disks" / disk["id"] / "data").read_bytes()
             )
             for c in disk["copies"]
@@ -105,13 +105,13 @@ class Images(Case):
         self.assertIn(f"qemu-img convert -O qcow2 '{vmdk}'", wrong["hint"])
         on_node = self.refused(node, "image", "add", "a", "--on-node", vmdk)
         self.assertIn(f"qemu-img convert -O qcow2 '{vmdk}'", on_node["hint"])
-        backed = str(self.folder / "backed.qcow2")
+        backed = str(self.directory / "backed.qcow2")
         raw = self.file("disk.raw", counting_disk.image())
         subprocess.run(
             ["qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", raw, backed], check=True
         )
         self.assertIn("another file", self.refused(node, "image", "add", "a", backed)["message"])
-        cut = self.folder / "cut.qcow2"
+        cut = self.directory / "cut.qcow2"
         subprocess.run(["qemu-img", "convert", "-O", "qcow2", raw, cut], check=True)
         os.truncate(cut, cut.stat().st_size - 65536)
         self.assertIn(f"{cut} is incomplete", self.refused(node, "image", "add", "a", cut)["message"])
@@ -133,7 +133,7 @@ class Images(Case):
         cluster = self.cluster(1, env={"no_proxy": "127.0.0.1"})
         data = counting_disk.image()
         self.file("disk.raw", data)
-        serve = functools.partial(http.server.SimpleHTTPRequestHandler, directory=self.folder)
+        serve = functools.partial(http.server.SimpleHTTPRequestHandler, directory=self.directory)
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), serve)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.server_close)
@@ -197,7 +197,7 @@ class Images(Case):
         small = self.file("small.img", b"")
         with open(small, "r+b") as file:
             file.truncate(16 << 20)
-        images = self.folder / "node1" / "images"
+        images = self.directory / "node1" / "images"
         images.mkdir(parents=True)
         made = shutil.which("mkfs.ext4") and subprocess.run(["mkfs.ext4", "-q", small], check=False)
         mount = ["mount", "-o", "loop", small, images]

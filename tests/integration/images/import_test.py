@@ -58,13 +58,13 @@ class Import(SharedCluster):
     flags = ("--backend", "qemu", "--disk", "10G", "--memory", "4G", "--vcpus", "8")
 
     def shell(self, commands):
-        subprocess.run(["sh", "-ec", commands], cwd=self.folder, check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(["sh", "-ec", commands], cwd=self.directory, check=True, stdout=subprocess.DEVNULL)
 
     def imported(self, file, *words):
-        return self.nodes.ok("vm", "import", str(self.folder / file), *words)
+        return self.nodes.ok("vm", "import", str(self.directory / file), *words)
 
     def refused(self, file, *words):
-        code, answer = self.nodes.ctl("vm", "import", str(self.folder / file), *words)
+        code, answer = self.nodes.ctl("vm", "import", str(self.directory / file), *words)
         self.assertNotEqual(code, 0, answer)
         return answer["error"]["message"]
 
@@ -88,11 +88,12 @@ class Import(SharedCluster):
 
     def test_each_format_arrives_as_the_disk_that_it_holds(self):
         disk = counting_disk.image() + bytes(MIB) + self.random.randbytes(2 * MIB)
-        (self.folder / "disk.raw").write_bytes(disk)
-        (self.folder / "first.raw").write_bytes(disk[:MIB])
-        (self.folder / "last.raw").write_bytes(disk[2 * MIB:])
-        (self.folder / "parts.vmdk").write_text('createType="custom"\nRW 2048 SPARSE "first-s001.vmdk"\nRW 2048 ZERO\n'
-                                                'RW 2048 FLAT "disk.raw" 4096\nRW 2048 FLAT "last.raw" 2048\n')
+        (self.directory / "disk.raw").write_bytes(disk)
+        (self.directory / "first.raw").write_bytes(disk[:MIB])
+        (self.directory / "last.raw").write_bytes(disk[2 * MIB:])
+        (self.directory / "parts.vmdk").write_text('createType="custom"\nRW 2048 SPARSE "first-s001.vmdk"\n'
+                                                   'RW 2048 ZERO\n'
+                                                   'RW 2048 FLAT "disk.raw" 4096\nRW 2048 FLAT "last.raw" 2048\n')
         self.shell("""
             make() { qemu-img convert -f raw -O "$@"; }
             make vmdk disk.raw sparse.vmdk; make vmdk -o subformat=streamOptimized disk.raw stream.vmdk
@@ -109,22 +110,22 @@ class Import(SharedCluster):
                 self.assertEqual([sha256(data) for data in self.files_of(vm)], [sha256(disk)])
 
     def pack(self, name, checksum):
-        (self.folder / "web.mf").write_text(f"SHA256(system.vmdk)= {checksum}\r\n")
-        with tarfile.open(self.folder / name, "w") as archive:
+        (self.directory / "web.mf").write_text(f"SHA256(system.vmdk)= {checksum}\r\n")
+        with tarfile.open(self.directory / name, "w") as archive:
             for member in ("web.ovf", "web.mf", "data.vmdk", "system.vmdk"):
-                archive.add(self.folder / member, member)
-        return (self.folder / name).read_bytes()
+                archive.add(self.directory / member, member)
+        return (self.directory / name).read_bytes()
 
     def test_an_ova_is_told_first_and_then_starts_as_the_machine_that_it_was(self):
-        (self.folder / "web.ovf").write_text(OVF, encoding="utf-16")
-        (self.folder / "system.raw").write_bytes(counting_disk.image(100))
+        (self.directory / "web.ovf").write_text(OVF, encoding="utf-16")
+        (self.directory / "system.raw").write_bytes(counting_disk.image(100))
         self.shell("qemu-img convert -O vmdk -o subformat=streamOptimized system.raw system.vmdk\n"
                    "qemu-img create -f vmdk data.vmdk 2M")
         self.pack("damaged.ova", sha256(b"another"))
-        source = self.pack("web.ova", sha256((self.folder / "system.vmdk").read_bytes()))
+        source = self.pack("web.ova", sha256((self.directory / "system.vmdk").read_bytes()))
         before = self.nodes.ok("image", "list"), sorted((self.nodes[0].data / "images").glob("*-*"))
 
-        code, out, err = run("ctl", "--connect", self.nodes[0].address, "vm", "import", self.folder / "web.ova",
+        code, out, err = run("ctl", "--connect", self.nodes[0].address, "vm", "import", self.directory / "web.ova",
                              "--check")
         self.assertEqual(code, 1, err)
         self.assertRegex(out, f"(?s)taken +MAC of card 1 +{MAC}.*lost +Sound.*problem: .* which network")
@@ -144,12 +145,12 @@ class Import(SharedCluster):
         self.assertEqual(self.first_words("web-server", counting_disk), 101)
         pid = eventually("it runs", lambda: self.nodes.ok("vm", "show", "web-server")["pid"])
         self.assertIn(f"-uuid\0{UUID}\0", pathlib.Path(f"/proc/{pid}/cmdline").read_text())
-        self.assertEqual((self.folder / "web.ova").read_bytes(), source)
+        self.assertEqual((self.directory / "web.ova").read_bytes(), source)
 
     @full
     def test_a_system_without_a_loader_at_the_usual_place_gets_a_boot_entry_which_new_variables_lack(self):
-        efi_guest.need()
-        efi_guest.disk(self.folder / "disk.raw", efi_guest.loader(self.folder), "/EFI/debian/grubx64.efi")
+        efi_guest.require()
+        efi_guest.disk(self.directory / "disk.raw", efi_guest.loader(self.directory), "/EFI/debian/grubx64.efi")
         self.shell("qemu-img convert -O vhdx -o block_size=1M disk.raw installed.vhdx")
         self.imported("installed.vhdx", "--memory", "128M", "--vcpus", "1")
         self.assertEqual(self.first_words("installed", efi_guest), 1)
@@ -160,24 +161,24 @@ class Import(SharedCluster):
                    lambda: "UEFI finds no loader" in self.nodes.ok("vm", "show", "installed")["reason"], BOOT_SECONDS)
 
     def test_variables_and_tpm_of_proxmox_come_along(self):
-        efi_guest.need()
+        efi_guest.require()
         if shutil.which("swtpm") is None:
             self.skipTest("swtpm is not installed")
-        (self.folder / "pve").mkdir()
-        (self.folder / "pve/vm-1-disk-0").write_bytes(counting_disk.image())
+        (self.directory / "pve").mkdir()
+        (self.directory / "pve/vm-1-disk-0").write_bytes(counting_disk.image())
         self.shell("cd pve; cp /usr/share/OVMF/OVMF_VARS_4M.ms.fd vm-1-disk-1; truncate -s 4M vm-1-disk-1 vm-1-disk-2")
-        make_tpm(self.folder / "pve/vm-1-disk-2")
-        (self.folder / "1.conf").write_text(
+        make_tpm(self.directory / "pve/vm-1-disk-2")
+        (self.directory / "1.conf").write_text(
             "name: mail\nbios: ovmf\nscsi0: lvm:vm-1-disk-0,iops=200\nusb0: host=0529:0001\n"
             "efidisk0: lvm:vm-1-disk-1,efitype=4m,pre-enrolled-keys=1\ntpmstate0: lvm:vm-1-disk-2,version=v2.0\n")
-        volumes = ("--files", str(self.folder / "pve"))
+        volumes = ("--files", str(self.directory / "pve"))
         self.assertIn("stays behind", self.refused("1.conf", *volumes))
         self.assertIn("is not beside", self.refused("1.conf", "--accept-loss"))
         _, firmware = self.files_of(self.imported("1.conf", *volumes, "--accept-loss"))
         self.assertIn(b"Microsoft Corporation UEFI CA 2011", firmware[:MIB])
         length = int.from_bytes(firmware[MIB + 16:MIB + 20], "little")
         self.assertGreater(length, 1000)
-        self.assertIn(firmware[MIB + 24:][:length], (self.folder / "pve/vm-1-disk-2").read_bytes())
+        self.assertIn(firmware[MIB + 24:][:length], (self.directory / "pve/vm-1-disk-2").read_bytes())
 
         self.assertNotIn(b"Windows UEFI CA 2023", firmware)
         self.nodes.ok("vm", "set", "mail", "--renew-keys")

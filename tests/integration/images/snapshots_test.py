@@ -30,7 +30,7 @@ def setUpModule():
 class Snapshots(Case):
     def start(self, nodes):
         cluster = self.cluster(nodes, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
-        disk = self.folder / "disk.raw"
+        disk = self.directory / "disk.raw"
         disk.write_bytes(counting_disk.image())
         cluster[0].ok("image", "add", "counter", str(disk))
         cluster.ok("vm", "create", "web", "--image", "counter", *SMALL)
@@ -38,7 +38,7 @@ class Snapshots(Case):
 
     def large(self):
         """A VM with so much on its disk that keeping it takes a moment."""
-        disk = self.folder / "large.raw"
+        disk = self.directory / "large.raw"
         disk.write_bytes(counting_disk.image() + os.urandom(64 << 20))
         cluster = self.cluster(1, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
         cluster.ok("image", "add", "large", str(disk))
@@ -48,7 +48,7 @@ class Snapshots(Case):
 
     def said(self, cluster, name):
         code, answer = cluster.ctl("vm", "logs", name, "-n", "100000")
-        return counting_disk.said(answer["result"]["lines"]) if code == 0 else []
+        return counting_disk.printed_numbers(answer["result"]["lines"]) if code == 0 else []
 
     def counts(self, cluster, name, beyond=0):
         return eventually(
@@ -119,14 +119,14 @@ class Snapshots(Case):
         got = eventually("it is saved", lambda: (a := api.raw("GET", "/v1/backup/create?vm=web")).status == 200 and a)
         self.assertEqual(got.headers["Content-Disposition"], "attachment; filename=web.tar")
         eventually("no node keeps the snapshot", lambda: not cluster.ok("task", "list")["tasks"])
-        subprocess.run(["tar", "-x"], input=got.body, cwd=self.folder, check=True)
-        about = json.loads((self.folder / "web.qcow2.json").read_text())
+        subprocess.run(["tar", "-x"], input=got.body, cwd=self.directory, check=True)
+        about = json.loads((self.directory / "web.qcow2.json").read_text())
         disks = [about, *about["attached"]]
         self.assertEqual([disk["disk_bytes"] for disk in disks[1:]], [16 << 20])
         for disk in disks:
-            subprocess.run(["qemu-img", "check", "-q", self.folder / disk["disk"]], check=True)
-            self.assertEqual(hashlib.sha256((self.folder / disk["disk"]).read_bytes()).hexdigest(), disk["sha256"])
-        cluster.ok("backup", "restore", str(self.folder / "web.qcow2"), "unpacked", "--stopped")
+            subprocess.run(["qemu-img", "check", "-q", self.directory / disk["disk"]], check=True)
+            self.assertEqual(hashlib.sha256((self.directory / disk["disk"]).read_bytes()).hexdigest(), disk["sha256"])
+        cluster.ok("backup", "restore", str(self.directory / "web.qcow2"), "unpacked", "--stopped")
 
         def restore(name, body):
             return api.checked("backup/restore", "put", api.raw("PUT", f"/v1/backup/restore?vm={name}", body))
@@ -135,7 +135,7 @@ class Snapshots(Case):
         packed = io.BytesIO()
         with tarfile.open(fileobj=packed, mode="w") as archive:
             for name in ("web.qcow2.json", *(disk["disk"] for disk in disks)):
-                archive.add(self.folder / name, name)
+                archive.add(self.directory / name, name)
         self.assertEqual(restore("packed&stopped", packed.getvalue()).status, 200)
 
         damaged = got.body.replace(counting_disk.image()[:64], bytes(64))
@@ -146,15 +146,15 @@ class Snapshots(Case):
     def test_a_backup_is_an_ordinary_file_and_becomes_a_vm_again(self):
         cluster = self.start(1)
         before = self.counts(cluster, "web", 3)[-1]
-        file = self.folder / "web.qcow2"
+        file = self.directory / "web.qcow2"
         cluster.ok("backup", "create", "web", str(file))
         after = self.said(cluster, "web")[-1]
         subprocess.run(["qemu-img", "check", "-q", file], check=True)
-        raw = self.folder / "web.raw"
+        raw = self.directory / "web.raw"
         subprocess.run(["qemu-img", "convert", "-O", "raw", file, raw], check=True)
-        kept = counting_disk.counted(raw.read_bytes())
+        kept = counting_disk.stored_count(raw.read_bytes())
         self.assertTrue(before <= kept <= after + 2, (before, kept, after))
-        manifest = json.loads((self.folder / "web.qcow2.json").read_text())
+        manifest = json.loads((self.directory / "web.qcow2.json").read_text())
         self.assertEqual((manifest["vm"], manifest["spec"]["memory_bytes"]), ("web", str(32 << 20)))
         self.assertEqual(cluster.ok("snapshot", "list")["snapshots"], [], "it was for the backup")
 
@@ -164,7 +164,7 @@ class Snapshots(Case):
     def test_attached_disks_belong_to_snapshots_and_backups(self):
         cluster = self.start(1)
         node = cluster[0]
-        other = self.folder / "other.raw"
+        other = self.directory / "other.raw"
         other.write_bytes(counting_disk.image(500))
         cluster.ok("image", "add", "other", str(other))
         cluster.ok("vm", "stop", "web", "--force")
@@ -181,7 +181,7 @@ class Snapshots(Case):
 
         def content(disk):
             held = cluster.ok("disk", "show", disk)["id"]
-            return counting_disk.counted((node.data / "disks" / held / "data").read_bytes())
+            return counting_disk.stored_count((node.data / "disks" / held / "data").read_bytes())
 
         cluster.ok("vm", "stop", "web", "--force")
         cluster.ok("wait", "vm", "web", "--for=stopped")
@@ -201,9 +201,9 @@ class Snapshots(Case):
         self.counts(cluster, "web")
         self.assertEqual(content("data"), 500)
 
-        file = self.folder / "web.qcow2"
+        file = self.directory / "web.qcow2"
         cluster.ok("backup", "create", "web", str(file))
-        self.assertEqual(len(list(self.folder.glob("web.data.*.qcow2"))), 1)
+        self.assertEqual(len(list(self.directory.glob("web.data.*.qcow2"))), 1)
         self.assertEqual(list((node.data / "images").glob("*-*")), [], "it has read all of it")
         taken = self.refused(cluster, "backup", "restore", str(file))
         self.assertEqual(taken["code"], "already_exists")
@@ -226,10 +226,10 @@ class Snapshots(Case):
         cluster.ok("disk", "attach", "more", "web")
         taken = cluster.ok("snapshot", "create", "web", "both")
         self.assertEqual([f["disk_bytes"] for f in taken["files"]][1], 3 << 20)
-        cluster.ok("backup", "create", "web", str(self.folder / "web.qcow2"))
-        new = next(self.folder.glob("web.more.*.qcow2"))
-        subprocess.run(["qemu-img", "convert", "-O", "raw", new, self.folder / "more"], check=True)
-        self.assertEqual((self.folder / "more").read_bytes(), bytes(3 << 20))
+        cluster.ok("backup", "create", "web", str(self.directory / "web.qcow2"))
+        new = next(self.directory.glob("web.more.*.qcow2"))
+        subprocess.run(["qemu-img", "convert", "-O", "raw", new, self.directory / "more"], check=True)
+        self.assertEqual((self.directory / "more").read_bytes(), bytes(3 << 20))
 
     @full
     def test_a_vm_that_is_on_no_node_can_be_kept(self):
@@ -240,16 +240,16 @@ class Snapshots(Case):
 
         def kept(name, by=cluster):
             """The disks in its backup, its own first."""
-            folder = pathlib.Path(tempfile.mkdtemp(dir=self.folder))
-            by.ok("backup", "create", name, str(folder / "vm.qcow2"))
+            directory = pathlib.Path(tempfile.mkdtemp(dir=self.directory))
+            by.ok("backup", "create", name, str(directory / "vm.qcow2"))
             out = []
-            for file in (folder / "vm.qcow2", *folder.glob("vm.*.qcow2")):
-                subprocess.run(["qemu-img", "convert", "-O", "raw", file, folder / "raw"], check=True)
-                out.append((folder / "raw").read_bytes())
+            for file in (directory / "vm.qcow2", *directory.glob("vm.*.qcow2")):
+                subprocess.run(["qemu-img", "convert", "-O", "raw", file, directory / "raw"], check=True)
+                out.append((directory / "raw").read_bytes())
             return out
 
         [used] = kept("web")
-        self.assertGreater(counting_disk.counted(used), 3)
+        self.assertGreater(counting_disk.stored_count(used), 3)
         cluster.ok("snapshot", "create", "web", "good")
         cluster.ok("vm", "create", "blank", "--stopped", "--disk", "2M", *SMALL)
         self.assertEqual(kept("blank"), [bytes(2 << 20)])
@@ -279,8 +279,8 @@ class Snapshots(Case):
         own = cluster.node(cluster.ok("vm", "show", "web")["node"])
         good = cluster.ok("snapshot", "create", "web", "good")["files"][0]["sha256"]
 
-        [file] = (self.folder / f"node{own.number}").glob("disks/*/data")
-        os.replace(shutil.copy(file, self.folder / "saved"), file)
+        [file] = (self.directory / f"node{own.number}").glob("disks/*/data")
+        os.replace(shutil.copy(file, self.directory / "saved"), file)
         refused = self.refused(cluster, "snapshot", "create", "web", "old")
         self.assertIn("older than expected: was it restored from a backup?", refused["message"])
 
@@ -310,9 +310,9 @@ class Snapshots(Case):
             client.send_signal(signal.SIGINT)
             self.assertEqual(client.wait(10), -signal.SIGINT, "as a shell expects it")
 
-        file = self.folder / "web.qcow2"
+        file = self.directory / "web.qcow2"
         interrupted(lambda: list(images.glob("backup-*")), "backup", "create", "web", str(file))
-        self.assertEqual(list(self.folder.glob("web.*")), [])
+        self.assertEqual(list(self.directory.glob("web.*")), [])
         eventually("the node forgets it", lambda: not list(images.glob("backup-*")))
         cluster.ok("backup", "create", "web", str(file))
         interrupted(lambda: list(images.glob("upload-*")), "backup", "restore", str(file), "copy")
@@ -350,11 +350,11 @@ class Snapshots(Case):
     def test_no_guest_waits_for_the_target_of_a_backup(self):
         cluster = self.large()
         node = cluster[0]
-        gone = self.refused(cluster, "backup", "create", "web", str(self.folder / "no" / "file"))
+        gone = self.refused(cluster, "backup", "create", "web", str(self.directory / "no" / "file"))
         self.assertEqual(gone["code"], "not_found")
 
         client = subprocess.Popen(
-            [BIN, "ctl", "--connect", node.address, "backup", "create", "web", self.folder / "a"],
+            [BIN, "ctl", "--connect", node.address, "backup", "create", "web", self.directory / "a"],
             env=environment(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
         )  # fmt: skip
         self.addCleanup(client.wait)
@@ -364,10 +364,10 @@ class Snapshots(Case):
         client.send_signal(signal.SIGSTOP)
         self.counts(cluster, "web", self.said(cluster, "web")[-1] + 3)
         client.kill()
-        self.assertFalse((self.folder / "a").exists())
+        self.assertFalse((self.directory / "a").exists())
         self.assertEqual(cluster.ok("snapshot", "list")["snapshots"], [])
 
-        full = self.folder / "full"
+        full = self.directory / "full"
         full.mkdir()
         mount = ["mount", "-t", "tmpfs", "-o", "size=1M", "none", full]
         if subprocess.run(mount, capture_output=True, check=False).returncode != 0:

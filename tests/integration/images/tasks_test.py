@@ -12,7 +12,7 @@ import sys
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, PATIENCE, SharedCluster, environment, eventually, main  # noqa: E402
+from harness import BIN, TIMEOUT, SharedCluster, environment, eventually, main  # noqa: E402
 from partition import Link  # noqa: E402
 
 DISK = bytes(range(1, 256)) * 8192
@@ -26,7 +26,7 @@ class HalfWay(http.server.BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(DISK)))
         self.end_headers()
         self.wfile.write(DISK[: len(DISK) // 2])
-        self.server.rest.wait(PATIENCE)
+        self.server.rest.wait(TIMEOUT)
         try:
             self.wfile.write(DISK[len(DISK) // 2 :])
         except OSError:
@@ -86,18 +86,18 @@ class Tasks(SharedCluster):
         link = Link()
         self.addCleanup(link.close)
         link.target, link.bytes_left = self.nodes.leader().address, 200_000
-        client = self.client(link, "--timeout", str(PATIENCE), *words)
+        client = self.client(link, "--timeout", str(TIMEOUT), *words)
         task = self.the_task(lambda t: t["kind"] == kind and not link.is_open.is_set())
         self.nodes.ok("task", "cancel", str(task["id"]))
         self.is_over(task, "was cancelled")
         link.heal()
-        self.assertNotEqual(client.wait(PATIENCE), 0)
+        self.assertNotEqual(client.wait(TIMEOUT), 0)
         self.assertIn(f"task {task['id']} was cancelled", client.stderr.read())
         return task
 
     def interrupt(self, client, task):
         client.send_signal(signal.SIGINT)
-        self.assertEqual(client.wait(PATIENCE), -signal.SIGINT)
+        self.assertEqual(client.wait(TIMEOUT), -signal.SIGINT)
         self.assertEqual(re.findall(r"`task show (\d+)`", client.stderr.read()), [str(task["id"])])
 
     def test_a_download_outlives_its_client_and_the_leader(self):
@@ -119,7 +119,7 @@ class Tasks(SharedCluster):
         client = self.download(worker, "unwanted")
         task = self.half_way()
         self.nodes[2].ok("task", "cancel", str(task["id"]))
-        self.assertNotEqual(client.wait(PATIENCE), 0)
+        self.assertNotEqual(client.wait(TIMEOUT), 0)
         self.assertIn(f"task {task['id']} was cancelled", client.stderr.read())
         self.is_over(task, "was cancelled")
         self.assertEqual(list((worker.data / "images").glob("job-*")), [])
@@ -146,11 +146,11 @@ class Tasks(SharedCluster):
 
     def test_an_upload_with_its_import_and_a_backup_of_the_cluster_are_one_task_each(self):
         before = str(self.nodes.ok("cluster", "digest")["index"])
-        (self.folder / "disk.raw").write_bytes(DISK)
-        self.nodes.ok("image", "add", "uploaded", str(self.folder / "disk.raw"))
+        (self.directory / "disk.raw").write_bytes(DISK)
+        self.nodes.ok("image", "add", "uploaded", str(self.directory / "disk.raw"))
         for key in range(24):  # more than one piece of a backup, however it is packed
             self.nodes.ok("kv", "put", f"large{key}", base64.b64encode(self.random.randbytes(90_000)).decode())
-        self.nodes.ok("cluster", "backup", str(self.folder / "backup"))
+        self.nodes.ok("cluster", "backup", str(self.directory / "backup"))
 
         def told():
             events = self.nodes.ok("event", "list", "--after", before, "--kind", "task")["events"]
@@ -158,18 +158,18 @@ class Tasks(SharedCluster):
 
         eventually(told, lambda: told() == ["image add uploaded has begun", "image add uploaded is done",
                                             "cluster backup has begun", "cluster backup is done"])
-        former = (self.folder / "backup").read_bytes()
-        self.cancel_while_it_hangs("cluster-backup", "cluster", "backup", str(self.folder / "backup"))
-        self.assertEqual([f.read_bytes() == former for f in self.folder.glob("backup*")], [True])
+        former = (self.directory / "backup").read_bytes()
+        self.cancel_while_it_hangs("cluster-backup", "cluster", "backup", str(self.directory / "backup"))
+        self.assertEqual([f.read_bytes() == former for f in self.directory.glob("backup*")], [True])
 
     def test_a_restore_that_is_cancelled_makes_no_vm_and_can_be_given_again(self):
         if shutil.which("qemu-system-x86_64") is None:
             self.skipTest("qemu-system-x86_64 is not installed")
         self.nodes = self.cluster(1, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
         self.knows_tasks()
-        (self.folder / "disk.raw").write_bytes(DISK)
-        file = str(self.folder / "web.qcow2")
-        self.nodes.ok("image", "add", "base", str(self.folder / "disk.raw"))
+        (self.directory / "disk.raw").write_bytes(DISK)
+        file = str(self.directory / "web.qcow2")
+        self.nodes.ok("image", "add", "base", str(self.directory / "disk.raw"))
         self.nodes.ok("vm", "create", "web", "--image", "base", "--memory", "32M", "--stopped")
         self.nodes.ok("backup", "create", "web", file)
         task = self.cancel_while_it_hangs("restore", "backup", "restore", file, "back")

@@ -13,25 +13,26 @@ import ssl
 import struct
 import urllib.parse
 
-from harness import PATIENCE
+from harness import TIMEOUT
 
-Answer = collections.namedtuple("Answer", "status headers body")
+Response = collections.namedtuple("Answer", "status headers body")
 TYPES = {"object": dict, "array": list, "string": str, "integer": int, "number": (int, float), "boolean": bool}
 
 
-def misfits(document, schema, value, where="answer"):
+def schema_errors(document, schema, value, where="answer"):
     """How a value differs from its schema. A key that the schema does not name is a difference."""
     if "$ref" in schema:
-        return misfits(document, document["components"]["schemas"][schema["$ref"].rpartition("/")[2]], value, where)
+        return schema_errors(document, document["components"]["schemas"][schema["$ref"].rpartition("/")[2]], value,
+                             where)
     if "anyOf" in schema:
-        return min((misfits(document, one, value, where) for one in schema["anyOf"]), key=len)
+        return min((schema_errors(document, one, value, where) for one in schema["anyOf"]), key=len)
     if "type" not in schema or (value is None and schema.get("nullable")):
         return []
     is_of_type = isinstance(value, TYPES[schema["type"]]) and isinstance(value, bool) == (schema["type"] == "boolean")
     if not is_of_type or value not in schema.get("enum", [value]):
         return [f"{where} is {value!r}, not {schema.get('enum', schema['type'])}"]
     if isinstance(value, list):
-        return [wrong for one in value for wrong in misfits(document, schema["items"], one, where + "[]")]
+        return [wrong for one in value for wrong in schema_errors(document, schema["items"], one, where + "[]")]
     if not isinstance(value, dict):
         return []
     found = [f"{where} lacks {key}" for key in schema.get("required", ()) if key not in value]
@@ -40,11 +41,11 @@ def misfits(document, schema, value, where="answer"):
         if its is False:
             found.append(f"{where}.{key} is not described")
         elif its is not True:
-            found += misfits(document, its, one, f"{where}.{key}")
+            found += schema_errors(document, its, one, f"{where}.{key}")
     return found
 
 
-def trusting(ca, *own):
+def tls_context(ca, *own):
     """For nodes that show their own certificates, which name no host. `own`: the client's certificate and key."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname = False
@@ -56,8 +57,8 @@ def trusting(ca, *own):
 
 def connect(url, tls=None, source=None):
     where = urllib.parse.urlsplit(url)
-    line = socket.create_connection((where.hostname, where.port), PATIENCE, source and (source, 0))
-    return tls.wrap_socket(line, server_hostname=where.hostname) if tls else line
+    connection = socket.create_connection((where.hostname, where.port), TIMEOUT, source and (source, 0))
+    return tls.wrap_socket(connection, server_hostname=where.hostname) if tls else connection
 
 
 def with_query(path, members):
@@ -74,18 +75,18 @@ class Api:
     def __init__(self, url, token=None, tls=None, source=None):
         self.url, self.tls, self.source = url, tls, source
         self.headers = {"Authorization": f"Bearer {token}"} if token else {}
-        self.line = http.client.HTTPConnection(urllib.parse.urlsplit(url).netloc)
+        self.connection = http.client.HTTPConnection(urllib.parse.urlsplit(url).netloc)
 
     def close(self):
-        self.line.close()
+        self.connection.close()
 
     def raw(self, method, path, body=None, headers=None):
-        self.line.sock = self.line.sock or connect(self.url, self.tls, self.source)
-        self.line.request(method, path, body, {**self.headers, **(headers or {})})
-        got = self.line.getresponse()
+        self.connection.sock = self.connection.sock or connect(self.url, self.tls, self.source)
+        self.connection.request(method, path, body, {**self.headers, **(headers or {})})
+        got = self.connection.getresponse()
         data = got.read()
         is_json = data and got.headers["Content-Type"] == "application/json"
-        return Answer(got.status, got.headers, json.loads(data) if is_json else data)
+        return Response(got.status, got.headers, json.loads(data) if is_json else data)
 
     def get(self, path, **members):
         return self.checked(path, "get", self.raw("GET", with_query(path, members)))
@@ -115,12 +116,12 @@ class Api:
                 Api.tried.add(f"/v1/{path}")
                 schema = document["paths"][f"/v1/{path}"][method]["responses"]["200"]
                 schema = schema["content"]["application/json"]["schema"]
-            wrong = misfits(document, schema, got.body)
+            wrong = schema_errors(document, schema, got.body)
             assert not wrong, f"{path} does not answer as OpenAPI says: {wrong}"
         return got
 
 
-class Opened:
+class Stream:
     """A GET whose answer goes on: its status and headers; `body` if it was refused."""
 
     def __init__(self, api, path, members, headers):
@@ -138,7 +139,7 @@ class Opened:
         self.socket.close()
 
 
-class Events(Opened):
+class Events(Stream):
     def __init__(self, api, last_id=None, **members):
         super().__init__(api, "event/follow", members, {} if last_id is None else {"Last-Event-ID": last_id})
         self.last_id = last_id
@@ -151,7 +152,7 @@ class Events(Opened):
         self.last_id = fields.get("id", self.last_id)
         return fields.get("event"), json.loads(fields.get("data", "null"))
 
-    def to_pulse(self):
+    def skip_to_pulse(self):
         """Reads on until `last_id` is behind all that has come."""
         while (kind := self.next()[0]) != "pulse":
             assert kind == "event", kind
@@ -162,12 +163,12 @@ class Events(Opened):
         while not events or not is_last(events[-1]):
             kind, data = self.next()
             pulses += kind == "pulse"
-            assert kind in ("event", "pulse") and pulses < 10 * PATIENCE, (kind, data, events)
+            assert kind in ("event", "pulse") and pulses < 10 * TIMEOUT, (kind, data, events)
             events += [data] if kind == "event" else []
         return events
 
 
-class Console(Opened):
+class Console(Stream):
     TEXT, BINARY, CLOSE, PING, PONG = 1, 2, 8, 9, 10
     path = "vm/console"
 
@@ -178,7 +179,7 @@ class Console(Opened):
             "Sec-WebSocket-Key": key, **(headers or {})})
         proof = hashlib.sha1(f"{key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11".encode()).digest()
         assert self.status != 101 or self.headers["Sec-WebSocket-Accept"] == base64.b64encode(proof).decode()
-        self.shown = b""
+        self.output = b""
 
     def send(self, data, opcode=BINARY):
         mask = os.urandom(4)
@@ -191,7 +192,7 @@ class Console(Opened):
         if length >= 126:
             length = int.from_bytes(self.file.read(2 if length == 126 else 8), "big")
         data = self.file.read(length)
-        self.shown += data if first & 15 == self.BINARY else b""
+        self.output += data if first & 15 == self.BINARY else b""
         return first & 15, data
 
     def next(self, opcode):
@@ -200,6 +201,6 @@ class Console(Opened):
             pass
         return json.loads(got[1]) if opcode == self.TEXT else got[1]
 
-    def shows(self, text):
-        while text not in self.shown:
+    def wait_for_output(self, text):
+        while text not in self.output:
             self.next(self.BINARY)

@@ -9,14 +9,14 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 class Certificates:
     """An authority in a folder of its own, made by scripts/certs."""
 
-    def __init__(self, folder, *ids):
-        self.folder = folder
+    def __init__(self, directory, *ids):
+        self.directory = directory
         self.make(*ids)
 
     def make(self, *ids, days=None):
         env = {**os.environ, **({"BLIXARD_CERT_DAYS": str(days)} if days is not None else {})}
         subprocess.run(
-            [ROOT / "scripts/certs", self.folder, *(str(i) for i in ids)],
+            [ROOT / "scripts/certs", self.directory, *(str(i) for i in ids)],
             check=True,
             capture_output=True,
             env=env,
@@ -24,7 +24,7 @@ class Certificates:
 
     def files(self, name):
         """ca, certificate and key of `node-1`, `client`, ..."""
-        return [self.folder / "ca.pem", self.folder / f"{name}.pem", self.folder / f"{name}.key"]
+        return [self.directory / "ca.pem", self.directory / f"{name}.pem", self.directory / f"{name}.key"]
 
     def flags(self, name):
         names = ("--tls-ca", "--tls-cert", "--tls-key")

@@ -23,9 +23,9 @@ extern "C" time_t time(time_t* out) noexcept {
 """
 
 
-def later(hours, folder):
+def shifted_clock_env(hours, directory):
     """The environment of a program whose calendar is so far ahead. Its library goes into `folder`."""
-    library = str(folder / f"later-{hours}.so")
+    library = str(directory / f"later-{hours}.so")
     subprocess.run(["g++", "-shared", "-fPIC", f"-DHOURS={hours}", "-o", library, "-xc++", "-"], input=SOURCE,
                    text=True, check=True)
     return {"LD_PRELOAD": library, "ASAN_OPTIONS": "verify_asan_link_order=0"}

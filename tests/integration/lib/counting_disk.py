@@ -28,11 +28,11 @@ def image(begin=0):
     return bytes(disk)
 
 
-def counted(disk):
+def stored_count(disk):
     """What a disk says, from its first bytes."""
     return int(re.match(rb"done (\d+)", disk[SECTOR : 2 * SECTOR]).group(1))
 
 
-def said(lines):
+def printed_numbers(lines):
     """All numbers on a console, but for one that is still being written."""
     return [int(n) for n in re.findall(r"^done (\d{6})", "\n".join(lines), re.M)]

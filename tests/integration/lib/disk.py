@@ -7,7 +7,7 @@ LIBRARY = os.environ.get("BLIXARD_FAILING_DISK")  # made of failing_disk.cpp
 
 def mount(case, size, *options):
     """A file system of its own, below the test's folder; skips the test where that is forbidden."""
-    path = case.folder / f"mount{size}"
+    path = case.directory / f"mount{size}"
     path.mkdir()
     done = subprocess.run(
         ["mount", "-t", "tmpfs", "-o", ",".join([f"size={size}", *options]), "tmpfs", path],
@@ -44,12 +44,12 @@ class FailingDisk:
     def __init__(self, case):
         if not LIBRARY:
             case.skipTest("BLIXARD_FAILING_DISK does not name the library")
-        self.folder = case.folder / "failing"
-        self.folder.mkdir(exist_ok=True)
-        self.env = {"LD_PRELOAD": LIBRARY, "FAILING_DISK": str(self.folder)}
+        self.directory = case.directory / "failing"
+        self.directory.mkdir(exist_ok=True)
+        self.env = {"LD_PRELOAD": LIBRARY, "FAILING_DISK": str(self.directory)}
 
     def begin(self, what):
-        (self.folder / what).touch()
+        (self.directory / what).touch()
 
     def end(self, what):
-        (self.folder / what).unlink()
+        (self.directory / what).unlink()

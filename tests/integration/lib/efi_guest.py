@@ -36,7 +36,7 @@ __attribute__((ms_abi)) word start(void* image, service** system) {
 """
 
 
-def need():
+def require():
     missing = [tool for tool in ("qemu-system-x86_64", "gcc", "ld", "mformat") if shutil.which(tool) is None]
     if not os.path.exists("/usr/share/OVMF/OVMF_CODE_4M.fd"):
         missing.append("ovmf")
@@ -44,8 +44,8 @@ def need():
         raise unittest.SkipTest(f"not installed: {', '.join(missing)}")
 
 
-def loader(folder):
-    built, linked = folder / "loader.o", folder / "loader.efi"
+def loader(directory):
+    built, linked = directory / "loader.o", directory / "loader.efi"
     subprocess.run(["gcc", "-xc", "-c", "-O1", "-fpic", "-ffreestanding", "-fno-stack-protector", "-mno-red-zone",
                     "-fno-ident", "-fno-asynchronous-unwind-tables", "-o", built, "-"],
                    input=LOADER.encode(), check=True)
@@ -72,5 +72,5 @@ def stored(variables):
     return max((int.from_bytes(n, "little") for n in re.findall(ours + rb"(..)\0{6}", variables, re.S)), default=0)
 
 
-def said(lines):
+def printed_numbers(lines):
     return [int(n) for n in re.findall(r"n=(\d{6});", "\n".join(lines))]

@@ -8,7 +8,7 @@ SCRIPT = pathlib.Path(__file__).resolve().parents[3] / "scripts/guest"
 
 
 @functools.cache
-def folder(agent=False):
+def directory(agent=False):
     usual = subprocess.run([SCRIPT, "--print"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
     return pathlib.Path(usual if agent else usual + "-no-agent")
 
@@ -16,8 +16,8 @@ def folder(agent=False):
 def make(agent=False):
     """Its folder. The first time, that needs the outside."""
     subprocess.run([SCRIPT, "--agent" if agent else "--no-agent"], check=True, stdout=subprocess.DEVNULL,
-                   env={**os.environ, "BLIXARD_GUEST_DIR": str(folder(agent))})
-    return folder(agent)
+                   env={**os.environ, "BLIXARD_GUEST_DIR": str(directory(agent))})
+    return directory(agent)
 
 
 def with_agent():

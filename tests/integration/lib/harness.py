@@ -30,7 +30,7 @@ from ports import free_port, with_port  # noqa: F401 (the tests import it from h
 from suite import SEED, Timeout, full, main  # noqa: F401 (the tests import them from here)
 
 BIN = os.environ["BLIXARD_BIN"]
-PATIENCE = 60  # seconds for anything that should happen soon
+TIMEOUT = 60  # seconds for anything that should happen soon
 LOG_TAIL_LINES = 60
 CRASH_SIGNALS = {signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGTRAP}
 CRASH_TEXT = re.compile(rb"(check failed: |Sanitizer|runtime error: |terminate called).*")
@@ -39,11 +39,12 @@ CRASH_TEXT = re.compile(rb"(check failed: |Sanitizer|runtime error: |terminate c
 def environment(**more):
     """What a started program sees: no BLIXARD_* or login of the caller, and no time lost on probing KVM."""
     clean = {k: v for k, v in os.environ.items() if not k.startswith("BLIXARD_")}
-    return {**clean, "BLIXARD_ACCEL": "tcg", "BLIXARD_GUEST_DIR": str(guests.folder()), "XDG_CONFIG_HOME": os.devnull,
+    return {**clean, "BLIXARD_ACCEL": "tcg", "BLIXARD_GUEST_DIR": str(guests.directory()),
+            "XDG_CONFIG_HOME": os.devnull,
             **more}
 
 
-def eventually(what, holds, seconds=PATIENCE):
+def eventually(what, holds, seconds=TIMEOUT):
     """Polls `holds` until it returns something true, and returns that. `what` may be a function.
     Asking mostly starts a process, which takes the time of what is waited for: the longer, the more seldom."""
     begun = time.monotonic()
@@ -57,7 +58,7 @@ def eventually(what, holds, seconds=PATIENCE):
         time.sleep(min(max(0.05, waited / 16), 1))
 
 
-def run(*words, stdin=None, env=None, timeout=PATIENCE):
+def run(*words, stdin=None, env=None, timeout=TIMEOUT):
     """Runs the binary to its end: (exit code, stdout, stderr)."""
     done = subprocess.run(
         [BIN, *words],
@@ -102,7 +103,7 @@ def is_alive(pid):
     return stat.rpartition(")")[2].split()[0] not in "ZX"
 
 
-def computes(pid):
+def is_executing(pid):
     """Whether it lives and is not stopped, nor frozen with its control group."""
     try:
         stat = pathlib.Path(f"/proc/{pid}/stat").read_text(encoding="ascii", errors="replace")
@@ -141,20 +142,20 @@ class Node:
     A restart takes the port of the first start again, so that its peers find it.
     """
 
-    made = []  # the nodes of this process that were not found to have crashed
+    instances = []  # the nodes of this process that were not found to have crashed
 
-    def __init__(self, folder, number, flags, env=None):
-        Node.made.append(self)
+    def __init__(self, directory, number, flags, env=None):
+        Node.instances.append(self)
         self.number, self.flags, self.env = number, list(flags), env or {}
-        self.data = pathlib.Path(folder) / f"node{number}"
-        self.log_path = pathlib.Path(folder) / f"node{number}.log"
+        self.data = pathlib.Path(directory) / f"node{number}"
+        self.log_path = pathlib.Path(directory) / f"node{number}.log"
         self.address, self.metrics = "127.0.0.1:0", "127.0.0.1:0"
         self.http, self.url = "127.0.0.1:0", None  # where its API is to listen, and where it does
         self.process, self.events, self.ready = None, None, None
         self.client_env = {}  # of the commands that ask it
         self.program = BIN
-        self.is_meant_to_crash = False
-        self.former = []  # its earlier processes
+        self.is_expected_to_crash = False
+        self.previous_processes = []  # its earlier processes
 
     def command(self, *more):
         return [
@@ -184,7 +185,7 @@ class Node:
         env = {"BLIXARD_HTTP": self.http}  # released programs refuse the flag
         if "process" in command and "qemu" not in command:
             env["BLIXARD_QEMU"] = "none"  # asking it what it can do is most of a start
-        self.former += [self.process] if self.process else []
+        self.previous_processes += [self.process] if self.process else []
         self.process = subprocess.Popen(
             command,
             stdin=subprocess.DEVNULL,
@@ -199,7 +200,7 @@ class Node:
         ).start()
         event = self.next_event()
         if event.get("event") != "ready":
-            raise Exited(self.number, self.process.wait(PATIENCE), event)
+            raise Exited(self.number, self.process.wait(TIMEOUT), event)
         self.ready = event
         self.address, self.metrics = event["bind"], event["metrics"]
         self.url = event.get("http")
@@ -212,7 +213,7 @@ class Node:
                 events.put(json.loads(line))
         events.put({"event": "end"})
 
-    def next_event(self, timeout=PATIENCE):
+    def next_event(self, timeout=TIMEOUT):
         try:
             return self.events.get(timeout=timeout)
         except queue.Empty:
@@ -227,7 +228,7 @@ class Node:
 
     def crash(self):
         """What shows that it, or the guard of one of its VMs, has crashed; None if nothing does."""
-        for process in filter(None, [*self.former, self.process]):
+        for process in filter(None, [*self.previous_processes, self.process]):
             if -(process.poll() or 0) in CRASH_SIGNALS:
                 return f"node {self.number} died of {signal.Signals(-process.returncode).name}"
         for log in (self.log_path, *self.data.glob("vms/*/guard.log")):
@@ -239,9 +240,9 @@ class Node:
     def kill(self):
         """kill -9, and waits for the end."""
         self.process.kill()
-        self.process.wait(PATIENCE)
+        self.process.wait(TIMEOUT)
 
-    def terminate(self, deadline=PATIENCE):
+    def terminate(self, deadline=TIMEOUT):
         """SIGTERM: (exit code, seconds it took)."""
         begin = time.monotonic()
         self.process.terminate()
@@ -284,7 +285,7 @@ class Node:
         if self.is_running():
             self.process.kill()
         if self.process is not None:
-            self.process.wait(PATIENCE)
+            self.process.wait(TIMEOUT)
         for path in self.data.glob("vms/*/state.json"):
             try:
                 state = json.loads(path.read_text())
@@ -297,14 +298,14 @@ class Node:
 
 def ctl(nodes, *words, timeout=None):
     """One command with the addresses of these nodes: (exit code, its JSON answer)."""
-    patience = ["--timeout", str(timeout)] if timeout else []
+    timeout_flags = ["--timeout", str(timeout)] if timeout else []
     code, out, err = run(
         "ctl",
         "--connect",
         ",".join(n.address for n in nodes),
         "-o",
         "json",
-        *patience,
+        *timeout_flags,
         *words,
         env=nodes[0].client_env if nodes else None,
     )
@@ -316,8 +317,8 @@ def ctl(nodes, *words, timeout=None):
 class Cluster:
     """Some nodes that are one cluster. `nodes[i]` has the id i + 1."""
 
-    def __init__(self, folder, flags, env=None):
-        self.folder, self.flags, self.env, self.nodes = folder, list(flags), env, []
+    def __init__(self, directory, flags, env=None):
+        self.directory, self.flags, self.env, self.nodes = directory, list(flags), env, []
         self.client_env = {}
         self.program = BIN  # of nodes that are added
 
@@ -331,7 +332,7 @@ class Cluster:
         """Starts one more node; the first makes the cluster, the others join it."""
         running = [n.address for n in self.running()]
         how = ["--join", ",".join(running)] if running else ["--bootstrap"]
-        node = Node(self.folder, len(self.nodes) + 1, [*self.flags, *flags], self.env)
+        node = Node(self.directory, len(self.nodes) + 1, [*self.flags, *flags], self.env)
         node.client_env = self.client_env
         node.program = self.program
         self.nodes.append(node)
@@ -415,8 +416,8 @@ class Case(unittest.TestCase):
     maxDiff = None
 
     def setUp(self):
-        self.folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-test."))
-        self.addCleanup(shutil.rmtree, self.folder, ignore_errors=True)
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-test."))
+        self.addCleanup(shutil.rmtree, self.directory, ignore_errors=True)
         self.random = random.Random(SEED)
         self.clusters = []
         self.addCleanup(self._end_all)
@@ -430,15 +431,15 @@ class Case(unittest.TestCase):
         return len(self._result.failures) + len(self._result.errors)
 
     def _end_all(self):
-        crashes = {node: crash for node in Node.made if not node.is_meant_to_crash and (crash := node.crash())}
-        Node.made = [node for node in Node.made if node not in crashes]
+        crashes = {node: crash for node in Node.instances if not node.is_expected_to_crash and (crash := node.crash())}
+        Node.instances = [node for node in Node.instances if node not in crashes]
         self.may_retry = not crashes
         if crashes or self._bad() > self._bad_before:
-            self.say_what_happened()
+            self.print_diagnostics()
         for cluster in self.clusters:
             cluster.end()
         # Guards whose state.json is on a disk that was full, or is not mounted any more: their VMs would stay frozen.
-        ours = b"\0guard\0" + bytes(self.folder) + b"/"
+        ours = b"\0guard\0" + bytes(self.directory) + b"/"
         for pid in filter(str.isdigit, os.listdir("/proc")):
             with contextlib.suppress(OSError):  # it has ended meanwhile
                 if ours in pathlib.Path(f"/proc/{pid}/cmdline").read_bytes():
@@ -446,8 +447,8 @@ class Case(unittest.TestCase):
         if crashes:  # also where the cluster carried on without it
             self.fail("; ".join(crashes.values()))
 
-    def say_what_happened(self):
-        for log in sorted(self.folder.glob("**/*.log")):
+    def print_diagnostics(self):
+        for log in sorted(self.directory.glob("**/*.log")):
             if log.parent.name != "wal" and log.stat().st_size < 100_000_000:
                 tail = log.read_text(errors="replace").splitlines()[-LOG_TAIL_LINES:]
                 print(f"--- {log}", *tail, sep="\n", file=sys.stderr)
@@ -463,7 +464,7 @@ class Case(unittest.TestCase):
         with the i-th list of `each` too; clients see `client_env`."""
         if "--backend" not in flags:
             flags = ("--backend", "process", *flags)
-        cluster = Cluster(self.folder, flags, env)
+        cluster = Cluster(self.directory, flags, env)
         cluster.client_env = client_env or {}
         self.clusters.append(cluster)
         for i in range(size):
@@ -486,15 +487,15 @@ class SharedCluster(Case):
 
     @classmethod
     def make_nodes(cls):
-        folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-test."))
-        cls.addClassCleanup(shutil.rmtree, folder, ignore_errors=True)
-        cls.nodes = Cluster(folder, ["--backend", "process", *cls.flags])
+        directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-test."))
+        cls.addClassCleanup(shutil.rmtree, directory, ignore_errors=True)
+        cls.nodes = Cluster(directory, ["--backend", "process", *cls.flags])
         cls.addClassCleanup(cls.nodes.end)
         for _ in range(cls.size):
             cls.nodes.add()
         cls.nodes.wait_ready().wait_voters()
 
-    def say_what_happened(self):
+    def print_diagnostics(self):
         for node in self.nodes:
             print(
                 f"--- {node.log_path}",
@@ -502,4 +503,4 @@ class SharedCluster(Case):
                 sep="\n",
                 file=sys.stderr,
             )
-        super().say_what_happened()
+        super().print_diagnostics()

@@ -27,10 +27,10 @@ class Run:
 class Heartbeats:
     """One VM's file; `command` is what the VM is to run."""
 
-    def __init__(self, folder, name):
-        self.path = folder / f"{name}.beats"
+    def __init__(self, directory, name):
+        self.path = directory / f"{name}.beats"
         self.path.touch()
-        script = folder / "beat.sh"
+        script = directory / "beat.sh"
         if not script.exists():
             script.write_text(SCRIPT)
         self.command = shlex.join(["/bin/sh", str(script), str(self.path)])

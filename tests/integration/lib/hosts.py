@@ -23,14 +23,14 @@ PAGE = r"""mkdir -p /tmp/www/cgi-bin
   """
 
 
-def ask(*words):
+def output_of(*words):
     """What a program says, whether it succeeds or not."""
     return subprocess.run(words, capture_output=True, text=True, check=False).stdout
 
 
 def enter():
     """The test is on the LAN from here on; skips the module where that cannot be."""
-    lan.need(*TOOLS)
+    lan.require(*TOOLS)
     guests.make()  # which may need the outside
     lan.enter()
 
@@ -46,10 +46,10 @@ def file_of_archive(name, text, mode):
     return padded(head + path) + padded(data)
 
 
-def guest(folder):
+def guest(directory):
     """Flags for kernel and initrd of a guest that can be asked to run something."""
     made = guests.make()
-    initrd = folder / "initrd.img"
+    initrd = directory / "initrd.img"
     if not initrd.exists():
         init = sh("sh", "-c", f"zcat {made}/initrd.img | cpio -i --quiet --to-stdout init")
         init = init.replace("httpd -h", PAGE + "httpd -h")
@@ -58,28 +58,28 @@ def guest(folder):
     return "--kernel", str(made / "vmlinuz"), "--initrd", str(initrd)
 
 
-def at(node, *words):
+def run_on_host(node, *words):
     """What a program says on that node's host."""
-    return ask("nsenter", f"--net=/run/netns/{lan.namespace(node.number)}", *words)
+    return output_of("nsenter", f"--net=/run/netns/{lan.namespace(node.number)}", *words)
 
 
-def says(node, address, command, seconds=8):
+def run_in_guest(node, address, command, seconds=8):
     """What a command in the guest says, asked from a node's host."""
-    return at(node, "curl", "-sm", str(seconds),
-              f"http://{address}/cgi-bin/run?" + urllib.parse.quote(command))
+    return run_on_host(node, "curl", "-sm", str(seconds),
+                       f"http://{address}/cgi-bin/run?" + urllib.parse.quote(command))
 
 
-def comes_up(node, address):
-    eventually(f"{address} answers", lambda: "up" in says(node, address, "echo up"), BOOT_SECONDS)
+def wait_for_guest(node, address):
+    eventually(f"{address} answers", lambda: "up" in run_in_guest(node, address, "echo up"), BOOT_SECONDS)
 
 
 class Hosts(Cluster):
     """A cluster with TLS whose nodes are on hosts of their own, each with its link to the LAN on a bridge `br0`."""
 
-    def __init__(self, folder, without_wireguard=(), env=None):
-        super().__init__(folder, ["--backend", "qemu"], env)
+    def __init__(self, directory, without_wireguard=(), env=None):
+        super().__init__(directory, ["--backend", "qemu"], env)
         self.without_wireguard = without_wireguard
-        self.certs = folder / "certs"
+        self.certs = directory / "certs"
         self.client_env = {f"BLIXARD_TLS_{key.upper()}": str(self.certs / file) for key, file in
                            (("ca", "ca.pem"), ("cert", "client.pem"), ("key", "client.key"))}
 
@@ -89,7 +89,7 @@ class Hosts(Cluster):
             how = ["--join", f"{lan.PREFIX}1:7001"] if number > 1 else ["--bootstrap"]
             tls = ["--tls-ca", self.certs / "ca.pem", "--tls-cert", self.certs / f"node-{number}.pem",
                    "--tls-key", self.certs / f"node-{number}.key"]
-            node = Node(self.folder, number, [*self.flags, *map(str, tls)], self.env)
+            node = Node(self.directory, number, [*self.flags, *map(str, tls)], self.env)
             node.client_env = self.client_env
             node.program = self._host(number)
             node.address, node.metrics = f"{lan.PREFIX}{number}:7001", f"{lan.PREFIX}{number}:9464"
@@ -108,13 +108,13 @@ class Hosts(Cluster):
            f"link set eth0 master br0 up\nlink set br0 up\naddr add {lan.PREFIX}{number}/24 dev br0\n"
            f"route add default via {lan.TEST}\n")
         # wireguard-go has a socket by the name of its link, which hosts would share.
-        sockets, own = pathlib.Path("/run/wireguard"), self.folder / f"wireguard{number}"
+        sockets, own = pathlib.Path("/run/wireguard"), self.directory / f"wireguard{number}"
         sockets.mkdir(exist_ok=True)
         own.mkdir()
         mounts = f"mount --bind {own} {sockets}"
         if number in self.without_wireguard:
             mounts += f" && mount --bind /dev/null {shutil.which('wg')}"
-        program = self.folder / f"blixard{number}"
+        program = self.directory / f"blixard{number}"
         program.write_text(f"#!/bin/sh\nexec nsenter --net=/run/netns/{name} unshare -m sh -c '{mounts}"
                            f""" && exec "$0" "$@"' "{BIN}" "$@"\n""")
         program.chmod(0o755)

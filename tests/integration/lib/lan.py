@@ -22,7 +22,7 @@ def sh(*words, **more):
     return subprocess.run(words, check=True, capture_output=True, text=True, **more).stdout
 
 
-def need(*programs):
+def require(*programs):
     """Skips the module where one of them is missing, or the user may make no networks."""
     missing = [p for p in ("ip", "nsenter", *programs) if shutil.which(p) is None]
     if missing or os.geteuid() != 0:
@@ -38,12 +38,12 @@ def enter():
        f"addr add {TEST}/24 dev lan\n")
 
 
-def gives(case, addresses):
+def serve_dhcp(case, addresses):
     """By DHCP, as a router does, until the test ends. `addresses`: by hardware address."""
-    settings, leases = case.folder / "udhcpd.conf", case.folder / "leases"
+    settings, leases = case.directory / "udhcpd.conf", case.directory / "leases"
     leases.touch()
     settings.write_text(f"interface lan\nstart {min(addresses.values())}\nend {max(addresses.values())}\n"
-                        f"lease_file {leases}\npidfile {case.folder}/udhcpd.pid\noption subnet 255.255.255.0\n"
+                        f"lease_file {leases}\npidfile {case.directory}/udhcpd.pid\noption subnet 255.255.255.0\n"
                         + "".join(f"static_lease {mac} {address}\n" for mac, address in addresses.items()))
     server = subprocess.Popen(["busybox", "udhcpd", "-f", settings], stderr=subprocess.DEVNULL)
     case.addCleanup(server.wait)
@@ -76,7 +76,7 @@ def add_host(case, number):
        f"link set p{number} master lan up\n")
     sh("ip", "-n", name, "-batch", "-", input="link set lo up\nlink set eth0 up\n"
        f"addr add {PREFIX}{number}/24 dev eth0\nroute add default via {TEST}\n")
-    program = case.folder / f"blixard{number}"
+    program = case.directory / f"blixard{number}"
     program.write_text(f'#!/bin/sh\nexec nsenter --net=/run/netns/{name} "{BIN}" "$@"\n')
     program.chmod(0o755)
     return str(program)
@@ -86,14 +86,14 @@ def add_node(case, cluster, *flags):
     """One more node of that cluster, on a host of its own, with certificates; the first one makes them
     and the cluster."""
     number = len(cluster.nodes) + 1
-    certs = cluster.folder / "certs"
+    certs = cluster.directory / "certs"
     if number == 1:
         sh(ROOT / "scripts/certs", certs, *map(str, range(1, NODES_MAX + 1)))
         cluster.client_env = {"BLIXARD_TLS_CA": f"{certs}/ca.pem", "BLIXARD_TLS_CERT": f"{certs}/client.pem",
                               "BLIXARD_TLS_KEY": f"{certs}/client.key"}
     tls = ("--tls-ca", f"{certs}/ca.pem", "--tls-cert", f"{certs}/node-{number}.pem",
            "--tls-key", f"{certs}/node-{number}.key")
-    node = Node(cluster.folder, number, [*cluster.flags, *tls, *flags], cluster.env)
+    node = Node(cluster.directory, number, [*cluster.flags, *tls, *flags], cluster.env)
     node.client_env = cluster.client_env
     node.program = add_host(case, number)
     node.address, node.metrics = f"{PREFIX}{number}:7001", f"{PREFIX}{number}:9464"
@@ -106,7 +106,7 @@ def cut(number):
     sh("ip", "link", "set", f"p{number}", "nomaster")
 
 
-def mend(number):
+def heal(number):
     sh("ip", "link", "set", f"p{number}", "master", "lan")
 
 

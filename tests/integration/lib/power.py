@@ -23,7 +23,7 @@ class Power:
     """To be made before the nodes, whose directories it mounts."""
 
     def __init__(self, case, nodes, size="1G"):
-        self.images = case.folder / "images"
+        self.images = case.directory / "images"
         self.images.mkdir()
         hindrance = self._hindrance(case)
         self.is_real = not hindrance
@@ -32,7 +32,7 @@ class Power:
             print(f"no power is lost here, hosts only die: {hindrance}", file=sys.stderr)
             return
         for number in range(1, nodes + 1):
-            path = case.folder / f"node{number}"
+            path = case.directory / f"node{number}"
             path.mkdir()
             self._make(self._image(number), size, "mkfs.ext4", "-q", "-F")
             self._mount(number, path)
@@ -43,7 +43,7 @@ class Power:
         for program in ("mkfs.xfs", "mkfs.ext4", "mount"):
             if shutil.which(program) is None:
                 return f"there is no {program}"
-        store = case.folder / "store.img"
+        store = case.directory / "store.img"
         self._make(store, "4G", "mkfs.xfs", "-q")
         mounted = _run("mount", "-o", "loop", store, self.images)
         if mounted.returncode != 0:

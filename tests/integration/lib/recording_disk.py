@@ -128,8 +128,8 @@ record_place: .word 16, 8, record, 0
 def image(records_per_tick=1):
     """The bytes of the disk. The guest sleeps after so many records until the next tick of its clock,
     of which there are 18 a second."""
-    with tempfile.TemporaryDirectory() as folder:
-        made, sector = pathlib.Path(folder) / "code.o", pathlib.Path(folder) / "sector"
+    with tempfile.TemporaryDirectory() as directory:
+        made, sector = pathlib.Path(directory) / "code.o", pathlib.Path(directory) / "sector"
         values = [f"--defsym={k}={v}" for k, v in (("RECORDS", records_per_tick), ("SLOTS", SLOTS))]
         subprocess.run(["as", "--32", *values, "-o", made, "-"], input=CODE.encode(), check=True)
         subprocess.run(

@@ -13,14 +13,14 @@ from suite import main  # noqa: E402
 
 class Consoles(unittest.TestCase):
     def setUp(self):
-        folder = tempfile.TemporaryDirectory(prefix="blixard-records.")
-        self.addCleanup(folder.cleanup)
-        self.folder = pathlib.Path(folder.name)
-        self.nodes = [types.SimpleNamespace(number=n, data=self.folder / str(n)) for n in (1, 2)]
+        directory = tempfile.TemporaryDirectory(prefix="blixard-records.")
+        self.addCleanup(directory.cleanup)
+        self.directory = pathlib.Path(directory.name)
+        self.nodes = [types.SimpleNamespace(number=n, data=self.directory / str(n)) for n in (1, 2)]
         self.records = recording_disk.Records(self.nodes, {"db": 7})
 
     def says(self, node, text, file="console.log"):
-        path = self.folder / str(node) / "vms/7" / file
+        path = self.directory / str(node) / "vms/7" / file
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
 
@@ -53,7 +53,7 @@ class Consoles(unittest.TestCase):
         for record in (1, 2, 4, 5 + recording_disk.SLOTS):
             at = (record % recording_disk.SLOTS + 1) * recording_disk.BLOCK
             disk[at : at + recording_disk.BLOCK] = b"%06d" % record + b" " * 4090
-        file = self.folder / "disk"
+        file = self.directory / "disk"
         file.write_bytes(disk)
         self.assertEqual(recording_disk.missing(file, 6), [3, 6])
 

@@ -21,16 +21,16 @@ PROGRAM = shutil.which("restic")
 SCRIPT = """#!/bin/sh
 for step; do case $step in init|snapshots|backup|check|tag|forget|prune) break ;; esac; done
 case $3 in */clusters/*) ;; *)
-  [ -e {folder}/hold-$step ] && echo $$ >{folder}/held
-  while [ -e {folder}/hold-$step ]; do sleep 0.05; done
+  [ -e {directory}/hold-$step ] && echo $$ >{directory}/held
+  while [ -e {directory}/hold-$step ]; do sleep 0.05; done
 esac
-case $step$3 in init/*) mkdir -p "$3" && exec cp -r {folder}/empty/. "$3" ;; esac
-if [ $step = check ] && [ -e {folder}/read-all ]; then set -- "$@" --read-data-subset=1/1; fi
+case $step$3 in init/*) mkdir -p "$3" && exec cp -r {directory}/empty/. "$3" ;; esac
+if [ $step = check ] && [ -e {directory}/read-all ]; then set -- "$@" --read-data-subset=1/1; fi
 exec {program} "$@"
 """
 
 
-def by_hand(store, *words):
+def run_restic(store, *words):
     """What restic prints, without Blixard."""
     return subprocess.run([PROGRAM, "--no-cache", "-r", store, *words], env={"RESTIC_PASSWORD": PASSPHRASE},
                           check=True, stdout=subprocess.PIPE).stdout
@@ -54,43 +54,43 @@ def _sealed(key, plain):
 
 @functools.cache
 def _empty_store():
-    folder = tempfile.TemporaryDirectory(prefix="blixard-test.")
-    by_hand(folder.name, "init")
-    master = by_hand(folder.name, "cat", "masterkey")
-    (costly,) = pathlib.Path(folder.name, "keys").iterdir()
+    directory = tempfile.TemporaryDirectory(prefix="blixard-test.")
+    run_restic(directory.name, "init")
+    master = run_restic(directory.name, "cat", "masterkey")
+    (costly,) = pathlib.Path(directory.name, "keys").iterdir()
     key = {**json.loads(costly.read_text()), "N": 2, "r": 1, "p": 1}
     derived = hashlib.scrypt(PASSPHRASE.encode(), salt=base64.b64decode(key["salt"]), n=2, r=1, p=1, dklen=64)
     text = json.dumps({**key, "data": base64.b64encode(_sealed(derived, master)).decode()}).encode()
     costly.with_name(hashlib.sha256(text).hexdigest()).write_bytes(text)
     costly.unlink()
-    return folder
+    return directory
 
 
 class Restic:
     """`env` is for nodes; `secrets` is a file with the passphrase."""
 
-    def __init__(self, folder):
-        self.folder = pathlib.Path(folder) / "restic"
-        shutil.copytree(_empty_store().name, self.folder / "empty")
-        (self.folder / "restic").write_text(SCRIPT.format(folder=self.folder, program=PROGRAM))
-        (self.folder / "restic").chmod(0o755)
-        self.env = {"PATH": f"{self.folder}:{os.environ['PATH']}"}
-        self.secrets = self.folder / "secrets"
+    def __init__(self, directory):
+        self.directory = pathlib.Path(directory) / "restic"
+        shutil.copytree(_empty_store().name, self.directory / "empty")
+        (self.directory / "restic").write_text(SCRIPT.format(directory=self.directory, program=PROGRAM))
+        (self.directory / "restic").chmod(0o755)
+        self.env = {"PATH": f"{self.directory}:{os.environ['PATH']}"}
+        self.secrets = self.directory / "secrets"
         self.secrets.write_text(f"RESTIC_PASSWORD={PASSPHRASE}\n")
 
     def read_all(self):
         """From now on each check reads the whole store, as those of 30 nights do together."""
-        (self.folder / "read-all").touch()
+        (self.directory / "read-all").touch()
 
     def hold(self, step):
         """Before that step on the store of a VM."""
-        (self.folder / "held").write_text("")
-        (self.folder / f"hold-{step}").touch()
+        (self.directory / "held").write_text("")
+        (self.directory / f"hold-{step}").touch()
 
     def held(self):
         """Its pid, once it waits."""
-        return int(eventually("restic waits", (self.folder / "held").read_text))
+        return int(eventually("restic waits", (self.directory / "held").read_text))
 
-    def let_go(self):
-        for hold in self.folder.glob("hold-*"):
+    def release(self):
+        for hold in self.directory.glob("hold-*"):
             hold.unlink()

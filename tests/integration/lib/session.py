@@ -4,7 +4,7 @@ import queue
 import subprocess
 import threading
 
-from harness import BIN, PATIENCE, environment
+from harness import BIN, TIMEOUT, environment
 
 
 class Session:
@@ -63,7 +63,7 @@ class Session:
 
     def ask(self, command, **more):
         """Sends one command and waits for its answer."""
-        answer = self.send(command, **more).get(timeout=PATIENCE)
+        answer = self.send(command, **more).get(timeout=TIMEOUT)
         if answer is None:
             raise AssertionError(f"ctl ended without an answer to {command}")
         return answer
@@ -74,11 +74,11 @@ class Session:
             if not self.process.stdin.closed:
                 self.process.stdin.close()
         try:
-            code = self.process.wait(PATIENCE)
+            code = self.process.wait(TIMEOUT)
         finally:
             if self.process.poll() is None:
                 self.process.kill()
                 self.process.wait()
-        self.reader.join(PATIENCE)
+        self.reader.join(TIMEOUT)
         self.process.stdout.close()
         return code

@@ -51,11 +51,11 @@ installed: .asciz "disk booted\n"
 """
 
 
-def boot_image(folder):
-    subprocess.run(["as", "--32", "-o", folder / "cd.o"], input=SOURCE.encode(), check=True)
+def boot_image(directory):
+    subprocess.run(["as", "--32", "-o", directory / "cd.o"], input=SOURCE.encode(), check=True)
     link = ["ld", "-m", "elf_i386", "--oformat", "binary", "-Ttext", "0x7c00", "-e", "0x7c00"]
-    subprocess.run([*link, "-o", folder / "cd.bin", folder / "cd.o"], check=True)
-    return (folder / "cd.bin").read_bytes()
+    subprocess.run([*link, "-o", directory / "cd.bin", directory / "cd.o"], check=True)
+    return (directory / "cd.bin").read_bytes()
 
 
 def image(label, code=None):

@@ -42,7 +42,7 @@ class VmLoad:
         """`create`: the flags that every VM is created with."""
         nodes = list(nodes)
         self.create, self.expected = create, {}
-        self.done, self.complaints, self.retries = collections.Counter(), [], 0
+        self.done, self.errors, self.retries = collections.Counter(), [], 0
         self.stopping = threading.Event()
         self.sessions, self.threads = [], []
         for number in range(clients):
@@ -65,7 +65,7 @@ class VmLoad:
                 verb, after = dice.choice(MOVES[self.expected[name]])
                 self._one(number, sequence, name, verb, after, dice)
         except Exception as failed:  # an assertion in a thread would be lost
-            self.complaints.append(repr(failed))
+            self.errors.append(repr(failed))
 
     def _one(self, number, sequence, name, verb, after, dice):
         verb, *flags = verb.split()
@@ -79,7 +79,7 @@ class VmLoad:
             self.done[verb] += 1
             self.expected[name] = after
         elif answer["error"]["code"] not in FITTING.get(verb, set()) | NOTHING_DONE:
-            self.complaints.append(f"{self.expected[name]} {name}: {words}: {answer}")
+            self.errors.append(f"{self.expected[name]} {name}: {words}: {answer}")
 
     def _settle(self, number, sequence, words):
         """Repeats a command until it is known what became of it."""

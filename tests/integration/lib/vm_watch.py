@@ -18,7 +18,7 @@ import signal
 import threading
 
 import alone
-from harness import computes
+from harness import is_executing
 
 LOOK_SECONDS = 0.05
 SCRIPT = alone.lines(
@@ -26,20 +26,20 @@ SCRIPT = alone.lines(
 ) + "exec sleep 1000000\n"
 
 
-def lone_command(folder):
+def overlap_detecting_command(directory):
     """The command of a VM that notices it if another run of the same VM still lives."""
-    script = folder / "lone.sh"
+    script = directory / "lone.sh"
     if not script.exists():
         script.write_text(SCRIPT)
-    return shlex.join(["/bin/sh", str(script), str(folder)])
+    return shlex.join(["/bin/sh", str(script), str(directory)])
 
 
 class VmWatch:
     """Looks from construction to `stop`. `overlaps()` is what it has found: nothing, one hopes."""
 
-    def __init__(self, folder):
-        self.folder, self.looks, self.most, self.seen = folder, 0, 0, set()
-        self.where = re.compile(re.escape(str(folder)) + r"/node(\d+)/vms/(\d+)(/work)?")
+    def __init__(self, directory):
+        self.directory, self.scans, self.most, self.seen = directory, 0, 0, set()
+        self.where = re.compile(re.escape(str(directory)) + r"/node(\d+)/vms/(\d+)(/work)?")
         self.twice = []
         self.stopping = threading.Event()
         self.thread = threading.Thread(target=self._run, daemon=True)
@@ -69,7 +69,7 @@ class VmWatch:
     def _run(self):
         while not self.stopping.wait(LOOK_SECONDS):
             alive = self.alive()
-            self.looks += 1
+            self.scans += 1
             self.most = max(self.most, len(alive))
             for vm, runs in alive.items():
                 self.seen.update((vm, *r) for r in runs)
@@ -84,11 +84,11 @@ class VmWatch:
 
     def _runs(self, vm, node, pid):
         try:
-            state = json.loads((self.folder / f"node{node}/vms/{vm}/state.json").read_text())
+            state = json.loads((self.directory / f"node{node}/vms/{vm}/state.json").read_text())
         except (OSError, ValueError):
             state = {}
         is_away = state.get("is_arriving") or state.get("memory", {}).get("is") == "whole"
-        return not is_away and computes(pid) and not self._is_killed(pid)
+        return not is_away and is_executing(pid) and not self._is_killed(pid)
 
     @staticmethod
     def _is_killed(pid):
@@ -105,5 +105,5 @@ class VmWatch:
         self.thread.join()
 
     def overlaps(self):
-        said = pathlib.Path(self.folder / "overlaps.txt")
+        said = pathlib.Path(self.directory / "overlaps.txt")
         return self.twice + (said.read_text().splitlines() if said.exists() else [])

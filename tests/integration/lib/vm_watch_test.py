@@ -12,24 +12,24 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 from harness import eventually  # noqa: E402
-from vm_watch import VmWatch, lone_command  # noqa: E402
+from vm_watch import VmWatch, overlap_detecting_command  # noqa: E402
 from suite import main  # noqa: E402
 
 
 class Watch(unittest.TestCase):
     def setUp(self):
-        folder = tempfile.TemporaryDirectory(prefix="blixard-watch.")
-        self.addCleanup(folder.cleanup)
-        self.folder = pathlib.Path(folder.name)
-        self.watch = VmWatch(self.folder)
+        directory = tempfile.TemporaryDirectory(prefix="blixard-watch.")
+        self.addCleanup(directory.cleanup)
+        self.directory = pathlib.Path(directory.name)
+        self.watch = VmWatch(self.directory)
         self.addCleanup(self.watch.stop)
 
     def vm(self, node, number, name, script=None):
         """A process like that of a VM; it runs until the test ends."""
-        work = self.folder / f"node{node}" / "vms" / str(number) / "work"
+        work = self.directory / f"node{node}" / "vms" / str(number) / "work"
         work.mkdir(parents=True, exist_ok=True)
         process = subprocess.Popen(
-            ["/bin/sh", "-c", script] if script else shlex.split(lone_command(self.folder)),
+            ["/bin/sh", "-c", script] if script else shlex.split(overlap_detecting_command(self.directory)),
             cwd=work,
             env={**os.environ, "BLIXARD_VM": name},
             start_new_session=True,
@@ -72,16 +72,16 @@ class Watch(unittest.TestCase):
         vm = self.vm(1, 7, "a", "sleep 1000 & sleep 1000 & wait")
         eventually("its children are there", lambda: len(self.members(vm.pid)) == 3)
         self.assertEqual(self.watch.alive(), {7: [(1, vm.pid)]})
-        looks = self.watch.looks
-        eventually("it was looked at", lambda: self.watch.looks > looks + 3)
+        scans = self.watch.scans
+        eventually("it was looked at", lambda: self.watch.scans > scans + 3)
         self.assertEqual(self.watch.overlaps(), [])
 
     def test_a_vm_that_computes_on_two_nodes_is_found_in_proc(self):
         first = self.vm(1, 7, "a")
         first.send_signal(signal.SIGSTOP)
         self.vm(2, 7, "another lock")
-        looks = self.watch.looks
-        eventually("it was looked at", lambda: self.watch.looks > looks + 3)
+        scans = self.watch.scans
+        eventually("it was looked at", lambda: self.watch.scans > scans + 3)
         self.assertEqual(self.watch.overlaps(), [], "who stands still does not run")
         first.send_signal(signal.SIGCONT)
         eventually("it is found", lambda: self.watch.twice)

@@ -54,18 +54,18 @@ class Viewer(Vnc, Console):
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # as browsers do
 
     def read(self, count):
-        parts, have = [self.shown], len(self.shown)
+        parts, have = [self.output], len(self.output)
         while have < count:
-            self.shown = b""
+            self.output = b""
             kind, data = self.frame()
             assert kind != self.CLOSE, data
-            parts.append(self.shown)
-            have += len(self.shown)
+            parts.append(self.output)
+            have += len(self.output)
         whole = b"".join(parts)
-        self.shown = whole[count:]
+        self.output = whole[count:]
         return whole[:count]
 
-    def farewell(self):
+    def read_close_frame(self):
         data = self.next(self.CLOSE)
         return int.from_bytes(data[:2], "big"), data[2:].decode()
 

@@ -152,18 +152,18 @@ class Wire:
             return True  # it has closed already
         return self.is_closed_by_node()
 
-    def vanish(self):
+    def reset(self):
         """Resets the connection: the peer is gone without a word."""
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         self.socket.close()
 
 
-class Crowd:
+class ClientFlood:
     """Restarts a node so that it takes few clients, and fills their places until the end."""
 
-    def __init__(self, node, folder):
+    def __init__(self, node, directory):
         self.node, self.clients = node, []
-        self.program = folder / "few_clients"
+        self.program = directory / "few_clients"
         self.program.write_text(f'#!/bin/sh\nulimit -n 256\nexec {node.program} "$@"\n')
         self.program.chmod(0o700)
 

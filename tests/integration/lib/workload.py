@@ -8,7 +8,7 @@ import random
 import threading
 import time
 
-from harness import PATIENCE, SEED
+from harness import TIMEOUT, SEED
 from history import Operation, check
 from session import Session
 
@@ -117,7 +117,7 @@ class Workload:
         self.stopping.set()
         self.resume()
         for thread in self.threads:
-            thread.join(PATIENCE)
+            thread.join(TIMEOUT)
             if thread.is_alive():
                 self.broken.append("a client got no answer")
         for session in self.sessions:

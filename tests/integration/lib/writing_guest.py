@@ -69,11 +69,11 @@ def _cpio(files):
     return out
 
 
-def flags(folder, files=None):
+def flags(directory, files=None):
     """Makes the guest in that folder: what `vm create` needs to boot it. `files`: by their names, instead
     of the one that writes records; "writer" is what its shell reads first."""
     guest = guests.make()
-    initrd = pathlib.Path(folder) / "writing-guest.img"
+    initrd = pathlib.Path(directory) / "writing-guest.img"
     extra = _cpio(files or {"writer": WRITER.encode()})
     plain = (guest / "initrd.img").read_bytes()
     initrd.write_bytes(plain + b"\0" * (-len(plain) % 4) + gzip.compress(extra))

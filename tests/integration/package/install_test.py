@@ -46,12 +46,13 @@ def run_a_vm(program, data):
 @full
 class GitAddress(unittest.TestCase):
     def test_a_clone_is_built_installed_and_deleted_and_the_program_runs_a_vm(self):
-        folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-git."))
-        self.addCleanup(shutil.rmtree, folder)
-        clone, prefix = folder / "clone", folder / "prefix"
-        anybodys = folder / "gitconfig"  # the checkout may belong to another user
+        directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-git."))
+        self.addCleanup(shutil.rmtree, directory)
+        clone, prefix = directory / "clone", directory / "prefix"
+        anybodys = directory / "gitconfig"  # the checkout may belong to another user
         anybodys.write_text("[safe]\ndirectory = *\n")
-        # As apps/manual/how-to/install.md has it, with the compiler and the folder of scripts/build: ccache tells others apart.
+        # As apps/manual/how-to/install.md has it, with the compiler and the folder of scripts/build:
+        # ccache tells others apart.
         build = clone / "build/release"
         for words in (["git", "clone", "--quiet", "--depth=1", f"file://{ROOT}", clone],
                       ["cmake", "-S", clone, "-B", build, "-G", "Ninja", "-DCMAKE_CXX_COMPILER=g++"],
@@ -61,7 +62,7 @@ class GitAddress(unittest.TestCase):
                                   env={**os.environ, "GIT_CONFIG_GLOBAL": str(anybodys)})
             self.assertEqual(done.returncode, 0, f"{words}:\n{done.stdout[-3000:]}")
         shutil.rmtree(clone)
-        run_a_vm(prefix / "bin/blixard", folder / "data")
+        run_a_vm(prefix / "bin/blixard", directory / "data")
 
 
 class Install(unittest.TestCase):

@@ -55,9 +55,9 @@ def clean_root(needs):
 
 class Machine:
     def __init__(self, needs):
-        self.folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-machine."))
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-machine."))
         self.needs = needs
-        self.root = self.folder / "root"
+        self.root = self.directory / "root"
         self.log = None
         self.process = None
         self.leader = 0
@@ -72,17 +72,17 @@ class Machine:
         return self
 
     def _lay(self, below):
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755,size=4g", "tmpfs", self.folder], check=True)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755,size=4g", "tmpfs", self.directory], check=True)
         for name in ("over", "work", "root"):
-            (self.folder / name).mkdir()
-        layers = f"lowerdir={below},upperdir={self.folder}/over,workdir={self.folder}/work"
+            (self.directory / name).mkdir()
+        layers = f"lowerdir={below},upperdir={self.directory}/over,workdir={self.directory}/work"
         subprocess.run(["mount", "-t", "overlay", "-o", layers, "overlay", self.root], check=True)
         (self.root / "etc/hosts").write_text("127.0.0.1 localhost machine\n")
         (self.root / "etc/hostname").write_text("machine\n")
         (self.root / "etc/machine-id").write_text("b11a" * 8 + "\n")  # not its first boot
 
     def _boot(self):
-        self.log = open(self.folder / "boot.log", "wb")
+        self.log = open(self.directory / "boot.log", "wb")
         self.process = subprocess.Popen(
             ["systemd-nspawn", "--quiet", f"--directory={self.root}", "--register=no", "--keep-unit",
              "--private-network", "--bind=/dev/net/tun", "--console=pipe", "--boot"],
@@ -91,7 +91,7 @@ class Machine:
         while self.run("systemctl", "is-system-running", check=False).stdout.strip() not in (
                 "running", "degraded"):
             if time.monotonic() > end or self.process.poll() is not None:
-                raise NoMachine((self.folder / "boot.log").read_text(errors="replace")[-3000:])
+                raise NoMachine((self.directory / "boot.log").read_text(errors="replace")[-3000:])
             time.sleep(0.2)
         # As on any host, whatever the one is like that it runs on.
         self.run("chmod", "666", "/dev/null")
@@ -123,5 +123,5 @@ class Machine:
         if self.log:
             self.log.close()
         subprocess.run(["umount", "--quiet", "--lazy", self.root], check=False)
-        subprocess.run(["umount", "--quiet", "--lazy", self.folder], check=False)
-        self.folder.rmdir()
+        subprocess.run(["umount", "--quiet", "--lazy", self.directory], check=False)
+        self.directory.rmdir()

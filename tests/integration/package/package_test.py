@@ -141,11 +141,11 @@ class Service(unittest.TestCase):
 
     def later(self):
         """The package of a later commit."""
-        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="blixard-later.")))
-        subprocess.run(["dpkg-deb", "--raw-extract", self.deb, folder / "root"], check=True)
-        control = folder / "root/DEBIAN/control"
+        directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="blixard-later.")))
+        subprocess.run(["dpkg-deb", "--raw-extract", self.deb, directory / "root"], check=True)
+        control = directory / "root/DEBIAN/control"
         control.write_text(re.sub(r"(?m)^(Version: .*)$", r"\1.1", control.read_text()))
-        subprocess.run(["dpkg-deb", "--build", "-Znone", folder / "root", self.root / "root/later.deb"],
+        subprocess.run(["dpkg-deb", "--build", "-Znone", directory / "root", self.root / "root/later.deb"],
                        stdout=subprocess.DEVNULL, check=True)
         return "/root/later.deb"
 

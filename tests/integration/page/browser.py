@@ -12,7 +12,7 @@ import subprocess
 import urllib.error
 import urllib.request
 
-from harness import PATIENCE, eventually, fetch, free_port
+from harness import TIMEOUT, eventually, fetch, free_port
 
 ENTER, ESCAPE, DOWN, END, BACKSPACE, CONTROL = "\ue007", "\ue00c", "\ue015", "\ue010", "\ue003", "\ue009"
 FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
@@ -56,7 +56,7 @@ class Browser:
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(self.url + path, data, {"Content-Type": "application/json"})
         try:
-            with urllib.request.urlopen(request, timeout=2 * PATIENCE) as response:
+            with urllib.request.urlopen(request, timeout=2 * TIMEOUT) as response:
                 return json.load(response)["value"]
         except urllib.error.HTTPError as error:
             with error:

@@ -25,11 +25,11 @@ class Alerts(unittest.TestCase):
     situations = (ALERTS / "rules_test.yml").read_text()
 
     def test_each_comes_when_it_should_and_not_otherwise(self):
-        with tempfile.TemporaryDirectory(prefix="blixard-alerts.") as folder:
+        with tempfile.TemporaryDirectory(prefix="blixard-alerts.") as directory:
             # promtool compares annotations whole: what to do is not said twice.
-            (pathlib.Path(folder) / "rules.yml").write_text(DESCRIPTION.sub("", self.rules))
-            (pathlib.Path(folder) / "rules_test.yml").write_text(self.situations)
-            code, said = promtool("test", "rules", f"{folder}/rules_test.yml")
+            (pathlib.Path(directory) / "rules.yml").write_text(DESCRIPTION.sub("", self.rules))
+            (pathlib.Path(directory) / "rules_test.yml").write_text(self.situations)
+            code, said = promtool("test", "rules", f"{directory}/rules_test.yml")
         self.assertEqual(code, 0, said)
 
     def test_each_says_what_to_do_and_has_a_situation_in_which_it_comes(self):

@@ -61,11 +61,11 @@ def eventually(what, holds):
 class Node:
     """One node process with its data directory and what its ready line said."""
 
-    def __init__(self, folder, number, how):
+    def __init__(self, directory, number, how):
         self.number = number
-        self.log = open(folder / f"node{number}.log", "wb")
+        self.log = open(directory / f"node{number}.log", "wb")
         self.process = subprocess.Popen(
-            [BLIXARD, "node", "--id", str(number), "--data-dir", str(folder / f"node{number}"),
+            [BLIXARD, "node", "--id", str(number), "--data-dir", str(directory / f"node{number}"),
              "--bind", f"127.0.0.1:{free_port()}", "--metrics", f"127.0.0.1:{free_port()}", *how],
             env={**os.environ, "BLIXARD_ACCEL": "tcg"},  # trying KVM takes 5 s where it does not work
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=self.log)
@@ -119,9 +119,9 @@ class ExamplePage(http.server.BaseHTTPRequestHandler):
 class Prometheus:
     """A Prometheus that scrapes the given addresses every second; of `example` only the VMs."""
 
-    def __init__(self, folder, targets, example):
+    def __init__(self, directory, targets, example):
         self.address = f"127.0.0.1:{free_port()}"
-        config = folder / "prometheus.yml"
+        config = directory / "prometheus.yml"
         # JSON is YAML.
         config.write_text(json.dumps({
             "global": {"scrape_interval": "1s", "scrape_timeout": "1s"},
@@ -130,9 +130,9 @@ class Prometheus:
                 {"job_name": "blixard-vms", "metrics_path": "/metrics/vms",
                  "static_configs": [{"targets": [*targets, example]}]}]}))
         subprocess.run(["promtool", "check", "config", config], check=True, stdout=subprocess.DEVNULL)
-        self.log = open(folder / "prometheus.log", "wb")
+        self.log = open(directory / "prometheus.log", "wb")
         self.process = subprocess.Popen(
-            ["prometheus", f"--config.file={config}", f"--storage.tsdb.path={folder / 'tsdb'}",
+            ["prometheus", f"--config.file={config}", f"--storage.tsdb.path={directory / 'tsdb'}",
              f"--web.listen-address={self.address}", "--log.level=warn"],
             stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
 
@@ -159,12 +159,12 @@ class PrometheusTest(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-prometheus."))
-        cls.addClassCleanup(shutil.rmtree, cls.folder, ignore_errors=True)
+        cls.directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-prometheus."))
+        cls.addClassCleanup(shutil.rmtree, cls.directory, ignore_errors=True)
         cls.nodes = []
         for number in (1, 2, 3):
             how = ["--bootstrap"] if number == 1 else ["--join", cls.nodes[0].bind]
-            node = Node(cls.folder, number, how)
+            node = Node(cls.directory, number, how)
             cls.addClassCleanup(node.close)
             cls.nodes.append(node)
         eventually("all nodes are ready", lambda: all(node.is_ready() for node in cls.nodes))
@@ -172,7 +172,7 @@ class PrometheusTest(unittest.TestCase):
         threading.Thread(target=example.serve_forever, daemon=True).start()
         cls.addClassCleanup(example.server_close)
         cls.addClassCleanup(example.shutdown)
-        cls.prometheus = Prometheus(cls.folder, [node.metrics for node in cls.nodes],
+        cls.prometheus = Prometheus(cls.directory, [node.metrics for node in cls.nodes],
                                     f"127.0.0.1:{example.server_port}")
         cls.addClassCleanup(cls.prometheus.close)
         for key in range(KEYS):

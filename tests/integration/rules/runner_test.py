@@ -42,7 +42,7 @@ PASSES = "def test_passes(self): pass\n"
 SKIPS = "def test_skips(self): self.skipTest('there is no widget')\n"
 STARTS_A_NODE = """def setUp(self):
     super().setUp()
-    with self.assertRaises(Exited): Node(self.folder, 1, []).start()
+    with self.assertRaises(Exited): Node(self.directory, 1, []).start()
 """
 IS_SLOW_ONCE = "def test_slow(self): eventually('a leader', lambda ok=not is_first_try(): ok, 0)\n"
 
@@ -51,16 +51,16 @@ class Runner(unittest.TestCase):
     def setUp(self):
         self.root = pathlib.Path(tempfile.mkdtemp(prefix="blixard-runner."))
         self.addCleanup(shutil.rmtree, self.root)
-        for folder in ("scripts", "tests/integration/lib"):
-            shutil.copytree(ROOT / folder, self.root / folder, ignore=shutil.ignore_patterns("*_test.py"))
+        for directory in ("scripts", "tests/integration/lib"):
+            shutil.copytree(ROOT / directory, self.root / directory, ignore=shutil.ignore_patterns("*_test.py"))
         for script, line in (("scripts/deps", "true"), ("scripts/guest", "echo /none"), ("node", "kill -SEGV $$")):
             self.write(script, f"#!/bin/sh\n{line}\n").chmod(0o755)
         self.write("CMakeLists.txt", PROJECT)
         self.write("tests/CMakeLists.txt", "include(Tests)\nblixard_subdirectories()\nblixard_check_test_files()\n")
         self.write("tests/allowed-skips.txt", "# None.\n")
         self.write("tests/integration/CMakeLists.txt", INTEGRATION)
-        for folder in ("unit", "actors", "scenarios", "sim"):
-            self.write(f"tests/{folder}/CMakeLists.txt", f"blixard_add_test({folder} COMMAND true)\n")
+        for directory in ("unit", "actors", "scenarios", "sim"):
+            self.write(f"tests/{directory}/CMakeLists.txt", f"blixard_add_test({directory} COMMAND true)\n")
 
     def write(self, name, text):
         file = self.root / name

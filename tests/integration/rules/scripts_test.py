@@ -29,35 +29,35 @@ def run(*words, env=None, **more):
 
 class Case(unittest.TestCase):
     def setUp(self):
-        self.folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-scripts."))
-        self.addCleanup(shutil.rmtree, self.folder)
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-scripts."))
+        self.addCleanup(shutil.rmtree, self.directory)
 
 
 class Guest(Case):
     def apt_with(self, modules, suffix, pack):
         """An apt that knows one package, a kernel whose modules lie there and are packed so."""
         wanted = re.search(r"^modules=\((.*?)\)", (ROOT / "scripts/guest").read_text(), re.S | re.M)
-        tree = self.folder / "tree"
+        tree = self.directory / "tree"
         kernel = tree / modules / "6.1.0-cloud-amd64/kernel"
         drivers, core = kernel / "drivers/virtio", kernel / "net/core"
-        for folder in (tree / "DEBIAN", tree / "boot", drivers, core):
-            folder.mkdir(parents=True)
+        for directory in (tree / "DEBIAN", tree / "boot", drivers, core):
+            directory.mkdir(parents=True)
         (tree / "DEBIAN/control").write_text(
             f"Package: {KERNEL}\nVersion: 1\nArchitecture: all\nMaintainer: a test <a@b>\n"
             "Description: a kernel\n"
         )
         (tree / "boot/vmlinuz-6.1.0-cloud-amd64").write_text("a kernel")
         for module in [*wanted[1].split(), "virtio_console"]:
-            folder = core if module == "failover" else drivers
-            (folder / f"{module}.ko{suffix}").write_bytes(pack(f"module {module}".encode()))
-        deb = self.folder / f"{KERNEL}_1.deb"
+            directory = core if module == "failover" else drivers
+            (directory / f"{module}.ko{suffix}").write_bytes(pack(f"module {module}".encode()))
+        deb = self.directory / f"{KERNEL}_1.deb"
         made = run("dpkg-deb", "--build", "--root-owner-group", tree, deb)
         self.assertEqual(made.returncode, 0, made.stderr)
-        tools = self.folder / "bin"
+        tools = self.directory / "bin"
         tools.mkdir()
         for name, line in (
             ("apt-cache", f"echo '  Depends: {KERNEL}'"),
-            ("apt-get", f'[ "$1 $2" = "download -qq" ] && cp {self.folder}/"$3"_1.deb .'),
+            ("apt-get", f'[ "$1 $2" = "download -qq" ] && cp {self.directory}/"$3"_1.deb .'),
         ):
             (tools / name).write_text(f"#!/bin/sh\n{line}\n")
             (tools / name).chmod(0o755)
@@ -65,10 +65,10 @@ class Guest(Case):
 
     def makes_a_guest(self, *packed):
         env = self.apt_with(*packed)
-        made = run(ROOT / "scripts/guest", env={**env, "BLIXARD_GUEST_DIR": self.folder / "guest"})
+        made = run(ROOT / "scripts/guest", env={**env, "BLIXARD_GUEST_DIR": self.directory / "guest"})
         self.assertEqual(made.returncode, 0, made.stderr)
-        self.assertEqual((self.folder / "guest/vmlinuz").read_text(), "a kernel")
-        image = gzip.decompress((self.folder / "guest/initrd.img").read_bytes())
+        self.assertEqual((self.directory / "guest/vmlinuz").read_text(), "a kernel")
+        image = gzip.decompress((self.directory / "guest/initrd.img").read_bytes())
         self.assertIn(b"module virtio_net", image)
         self.assertIn(b"module button", image)
 
@@ -79,7 +79,7 @@ class Guest(Case):
         self.makes_a_guest("usr/lib/modules", ".xz", lzma.compress)
 
     def test_has_the_agent_unless_that_is_not_wanted_or_not_to_be_had(self):
-        guest = self.folder / "guest"
+        guest = self.directory / "guest"
         env = {**self.apt_with("lib/modules", "", bytes), "BLIXARD_GUEST_DIR": guest}
 
         def has_agent(*flags):
@@ -93,9 +93,9 @@ class Guest(Case):
         refused = run(ROOT / "scripts/guest", "--agent", env=env)
         self.assertEqual(refused.returncode, 1)
         self.assertIn("apt-get download qemu-guest-agent failed", refused.stderr)
-        (self.folder / "tree/usr/sbin").mkdir(parents=True)
-        shutil.copy("/bin/true", self.folder / "tree/usr/sbin/qemu-ga")
-        run("dpkg-deb", "--build", self.folder / "tree", self.folder / "qemu-guest-agent_1.deb")
+        (self.directory / "tree/usr/sbin").mkdir(parents=True)
+        shutil.copy("/bin/true", self.directory / "tree/usr/sbin/qemu-ga")
+        run("dpkg-deb", "--build", self.directory / "tree", self.directory / "qemu-guest-agent_1.deb")
         steps = [[], ["--force"], [], ["--no-agent"], [], ["--agent"]]
         self.assertEqual([has_agent(*flags) for flags in steps], [False, True, True, False, False, True])
 
@@ -115,7 +115,7 @@ class Guest(Case):
 class Build(Case):
     def checkout(self, name, *lines):
         """A small one, with that in its CMakeLists.txt, that is built."""
-        root = self.folder / name
+        root = self.directory / name
         (root / "scripts").mkdir(parents=True)
         for script in ("build", "deps"):
             shutil.copy(ROOT / "scripts" / script, root / "scripts")
@@ -131,9 +131,9 @@ class Build(Case):
         return built
 
     def test_finds_what_a_package_brought_that_was_installed_since_the_last_one(self):
-        tool = self.folder / "tool"
+        tool = self.directory / "tool"
         first = self.checkout(
-            "first", f"find_program(TOOL tool PATHS {self.folder})",
+            "first", f"find_program(TOOL tool PATHS {self.directory})",
             "add_custom_target(here ALL ${CMAKE_COMMAND} -E echo there is ${TOOL})",
         )  # fmt: skip
         tool.write_text("#!/bin/sh\n")
@@ -143,7 +143,7 @@ class Build(Case):
         self.assertIn(f"there is {tool}", self.build(first).stdout)
 
     def test_works_in_a_copy_of_a_checkout_that_was_built(self):
-        copy = self.folder / "copy"
+        copy = self.directory / "copy"
         first = self.checkout(
             "first", "add_custom_target(here ALL ${CMAKE_COMMAND} -E echo in ${CMAKE_SOURCE_DIR})"
         )

@@ -8,7 +8,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 import restic  # noqa: E402
-from harness import PATIENCE, Case, Cluster  # noqa: E402
+from harness import TIMEOUT, Case, Cluster  # noqa: E402
 
 
 class BackedUp(Case):
@@ -16,32 +16,32 @@ class BackedUp(Case):
         super().setUp()
         if not restic.PROGRAM or not shutil.which("qemu-system-x86_64"):
             self.skipTest("restic or QEMU is not installed")
-        self.restic = restic.Restic(self.folder)
-        self.target = self.folder / "target"
+        self.restic = restic.Restic(self.directory)
+        self.target = self.directory / "target"
         self.target.mkdir()
         self.beside = concurrent.futures.ThreadPoolExecutor()
         self.addCleanup(self.beside.shutdown, wait=False)
 
     def start(self, *flags, nodes=1, more=b""):
         """`flags`: of the VM. `more`: on its disk."""
-        folder = self.folder / f"cluster{len(self.clusters)}"
-        folder.mkdir()
-        cluster = Cluster(folder, ["--backend", "qemu", "--disk", "10G", "--memory", "4G"], self.restic.env)
+        directory = self.directory / f"cluster{len(self.clusters)}"
+        directory.mkdir()
+        cluster = Cluster(directory, ["--backend", "qemu", "--disk", "10G", "--memory", "4G"], self.restic.env)
         self.clusters.append(cluster)
         for _ in range(nodes):
             cluster.add()
         cluster.wait_ready().wait_voters()
-        (folder / "disk.raw").write_bytes(counting_disk.image() + more)
-        cluster.ok("image", "add", "counter", str(folder / "disk.raw"))
+        (directory / "disk.raw").write_bytes(counting_disk.image() + more)
+        cluster.ok("image", "add", "counter", str(directory / "disk.raw"))
         cluster.ok("vm", "create", "web", "--image", "counter", "--memory", "32M", *flags)
         return cluster
 
     def stopped(self, more=b""):
         """The VM has run: a disk that was never used has no backups."""
         cluster = self.start(more=more)
-        cluster.ok("wait", "vm", "web", "--for=running", timeout=PATIENCE)
+        cluster.ok("wait", "vm", "web", "--for=running", timeout=TIMEOUT)
         cluster.ok("vm", "stop", "web", "--force")
-        cluster.ok("wait", "vm", "web", "--for=stopped", timeout=PATIENCE)
+        cluster.ok("wait", "vm", "web", "--for=stopped", timeout=TIMEOUT)
         return cluster
 
     def policy(self, *flags, to=None, secrets=None):

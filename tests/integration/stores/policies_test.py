@@ -4,8 +4,8 @@ import time
 
 import pexpect
 from backed_up import BackedUp
-from clock import later
-from harness import BIN, PATIENCE, environment, eventually, fetch, main, run
+from clock import shifted_clock_env
+from harness import BIN, TIMEOUT, environment, eventually, fetch, main, run
 from restic import PASSPHRASE
 
 
@@ -18,7 +18,7 @@ class Policies(BackedUp):
         eventually("the leader has said when", lambda: cluster.ok("policy", "show", "evening")["next_ms"])
         self.assertEqual(cluster.ok("vm", "show", "desk")["desired"], "running")
         cluster[0].kill()
-        cluster[0].env = later(61, self.folder)
+        cluster[0].env = shifted_clock_env(61, self.directory)
         cluster[0].start()
         cluster.wait_ready()
         eventually("it is told to stop", lambda: cluster.ok("vm", "show", "desk")["desired"] == "stopped")
@@ -29,8 +29,8 @@ class Policies(BackedUp):
     def test_a_typed_passphrase_is_shown_nowhere_and_backups_and_snapshots_follow(self):
         cluster = self.start()
         node = cluster[0]
-        history = self.folder / "history"
-        shell = pexpect.spawn(BIN, ["repl", "--connect", node.address], timeout=PATIENCE, encoding="utf-8",
+        history = self.directory / "history"
+        shell = pexpect.spawn(BIN, ["repl", "--connect", node.address], timeout=TIMEOUT, encoding="utf-8",
                               env=environment(BLIXARD_HISTORY=str(history), TERM="xterm"), dimensions=(24, 300))
         self.addCleanup(shell.close, force=True)
         seen = ""
@@ -49,7 +49,7 @@ class Policies(BackedUp):
             policy = cluster.ok("policy", "show", "nightly")
             return policy["counts"]["good"] == 1 and policy["cluster_state"]["state"] == "good"
 
-        eventually("the VM and the state have a good backup", is_done, 4 * PATIENCE)
+        eventually("the VM and the state have a good backup", is_done, 4 * TIMEOUT)
         (cover,) = cluster.ok("vm", "show", "web")["policies"]
         self.assertEqual(self.listed(cluster), [(cover["good_ms"], True)])
         series = 'blixard_vm_backup_good_timestamp_seconds{tenant="default",vm="web",policy="nightly"} '
@@ -67,13 +67,13 @@ class Policies(BackedUp):
                 not cluster.ok("policy", "show", "rolling")["counts"]["owed"]])
         self.assertRegex(taken[0], r"^web@rolling-\d{8}$")
 
-        cluster.ok("cluster", "backup", str(self.folder / "state.blx"))
+        cluster.ok("cluster", "backup", str(self.directory / "state.blx"))
         seen += str(cluster.ok("event", "list")) + str(cluster.ok("policy", "list")) + history.read_text()
         node.terminate()
         code, log, _ = run("wal", "dump", str(node.data))
         self.assertEqual(code, 0)
         self.assertNotIn(PASSPHRASE, seen + log + node.log())
-        self.assertNotIn(PASSPHRASE.encode(), (self.folder / "state.blx").read_bytes())
+        self.assertNotIn(PASSPHRASE.encode(), (self.directory / "state.blx").read_bytes())
 
 
 if __name__ == "__main__":

@@ -21,8 +21,8 @@ class Restore(BackedUp):
 
     def host(self, name):
         """A cluster of one node, in a folder of that name."""
-        cluster = Cluster(self.folder / name, FLAGS, self.restic.env)
-        cluster.folder.mkdir(exist_ok=True)
+        cluster = Cluster(self.directory / name, FLAGS, self.restic.env)
+        cluster.directory.mkdir(exist_ok=True)
         self.clusters.append(cluster)
         node = cluster.add()
         cluster.wait_ready()
@@ -30,13 +30,13 @@ class Restore(BackedUp):
         return node
 
     def create(self, node, name, disk, *flags):
-        (self.folder / name).write_bytes(disk.ljust(counting_disk.BYTES, b"\0"))
-        node.ok("image", "add", name, str(self.folder / name))
+        (self.directory / name).write_bytes(disk.ljust(counting_disk.BYTES, b"\0"))
+        node.ok("image", "add", name, str(self.directory / name))
         node.ok("vm", "create", name, "--image", name, "--memory", "32M", "--label", "env=prod", *flags)
 
     def said(self, node, vm):
         code, answer = node.ctl("vm", "logs", vm, "-n", "100000")
-        return counting_disk.said(answer["result"]["lines"]) if code == 0 else []
+        return counting_disk.printed_numbers(answer["result"]["lines"]) if code == 0 else []
 
     def counts(self, node, vm):
         return eventually(f"{vm} counts", lambda: self.said(node, vm))
@@ -72,9 +72,9 @@ class Restore(BackedUp):
         first.end()
         shutil.rmtree(first.data)
         (store,) = self.target.glob("default/web.*")
-        (self.folder / "kept.qcow2").write_bytes(restic.by_hand(store, "dump", "latest", "/disk.qcow2"))
-        subprocess.run(["qemu-img", "convert", "-O", "raw", "kept.qcow2", "kept"], cwd=self.folder, check=True)
-        kept = counting_disk.counted((self.folder / "kept").read_bytes())
+        (self.directory / "kept.qcow2").write_bytes(restic.run_restic(store, "dump", "latest", "/disk.qcow2"))
+        subprocess.run(["qemu-img", "convert", "-O", "raw", "kept.qcow2", "kept"], cwd=self.directory, check=True)
+        kept = counting_disk.stored_count((self.directory / "kept").read_bytes())
         self.assertGreaterEqual(kept, before)
 
         def is_back(node):
@@ -88,7 +88,7 @@ class Restore(BackedUp):
         # In a cluster that has never seen it, by the API.
         other = self.host("other")
         self.assertIn("knows no target", self.refusal(other, "backup", "restore", "--vm", "web"))
-        wrong = self.folder / "wrong"
+        wrong = self.directory / "wrong"
         wrong.write_text("RESTIC_PASSWORD=another\n")
         self.assertIn("the passphrase does not open",
                       self.refusal(other, "backup", "restore", "--vm", "web", *self.source[:3], str(wrong)))
@@ -101,10 +101,10 @@ class Restore(BackedUp):
         other.end()
 
         # The cluster itself, as apps/manual/how-to/backups.md has it.
-        data = str(self.folder / "again" / "node1")
+        data = str(self.directory / "again" / "node1")
         code, _, err = run("restore", *self.source[:3], str(wrong), "--data-dir", data)
         self.assertEqual((code, "the passphrase does not open" in err), (1, True), err)
-        (self.folder / "again").mkdir(exist_ok=True)
+        (self.directory / "again").mkdir(exist_ok=True)
         code, out, err = run("restore", *self.source, "--data-dir", data, "--others-are-off")
         self.assertEqual((code, "1 keys and " in out), (0, True), out + err)
         again = self.host("again")
@@ -154,14 +154,14 @@ class Restore(BackedUp):
 
         # A disk that names a file of the host.
         (store,) = self.target.glob("default/web.*")
-        shutil.copytree(store, self.folder / "whole")
-        stage = self.folder / "stage"
-        restic.by_hand(store, "restore", "latest", "--target", str(stage))
-        subprocess.run(["qemu-img", "rebase", "-u", "-F", "raw", "-b", self.folder / "web", stage / "disk.qcow2"],
+        shutil.copytree(store, self.directory / "whole")
+        stage = self.directory / "stage"
+        restic.run_restic(store, "restore", "latest", "--target", str(stage))
+        subprocess.run(["qemu-img", "rebase", "-u", "-F", "raw", "-b", self.directory / "web", stage / "disk.qcow2"],
                        check=True)
         packs = list(store.glob("data/*/*"))
         with contextlib.chdir(stage):
-            restic.by_hand(store, "backup", "--tag", "good,taken=1000,bytes=1000000", ".")
+            restic.run_restic(store, "backup", "--tag", "good,taken=1000,bytes=1000000", ".")
         restore = ("backup", "restore", "--vm", "web", "--as", "web2")
         self.assertIn("the backup is damaged", self.refusal(node, *restore, "--taken", "1970"))
 
@@ -177,7 +177,7 @@ class Restore(BackedUp):
         node.ok("wait", "vm", "web", "--for", "deleted")
         node.ok("vm", "create", "web", "--image", "web", "--memory", "32M", "--stopped")
         shutil.rmtree(store)
-        shutil.copytree(self.folder / "whole", store)
+        shutil.copytree(self.directory / "whole", store)
         self.assertIn("has no good backup of its own", self.refusal(node, "backup", "test", "web", "--within", "1"))
         self.assertIsNone(node.ok("vm", "show", "web")["policies"][0]["test"])
 

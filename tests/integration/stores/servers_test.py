@@ -18,7 +18,7 @@ RCLONE = shutil.which("rclone", path=pathlib.Path.home() / ".cache/blixard/rclon
 
 class Servers(BackedUp):
     def serve(self, port, *command):
-        with open(self.folder / "server.log", "ab") as log:
+        with open(self.directory / "server.log", "ab") as log:
             server = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         self.addCleanup(server.wait)
         self.addCleanup(server.kill)
@@ -31,14 +31,15 @@ class Servers(BackedUp):
         return server
 
     def secrets(self, *parts):
-        file = self.folder / "secrets"
+        file = self.directory / "secrets"
         file.write_text(self.restic.secrets.read_text() + "".join(parts))
         return file
 
-    def takes_backups_until_it_is_gone(self, cluster, server, url, secrets, folder):
+    def takes_backups_until_it_is_gone(self, cluster, server, url, secrets, directory):
         cluster.ok(*self.policy(to=url, secrets=secrets))
         run = self.back_up(cluster)
-        self.assertEqual(restic.by_hand(folder / run["path"], "dump", "--no-lock", "latest", "disk.qcow2")[:3], b"QFI")
+        self.assertEqual(restic.run_restic(directory / run["path"], "dump", "--no-lock", "latest", "disk.qcow2")[:3],
+                         b"QFI")
         self.assertEqual(cluster.ok("backup", "restore", "--vm", "web", "--as", "back", "--stopped")["name"], "back")
         server.kill()
         server.wait()
@@ -49,14 +50,15 @@ class Servers(BackedUp):
             self.skipTest("openssh-server is not installed")
         private, public = {}, {}
         for name in ("host", "client", "other"):
-            subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self.folder / name], check=True)
-            private[name], public[name] = ((self.folder / (name + end)).read_text() for end in ("", ".pub"))
+            subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self.directory / name], check=True)
+            private[name], public[name] = ((self.directory / (name + end)).read_text() for end in ("", ".pub"))
         port = free_port()
-        (self.folder / "sshd_config").write_text(
-            f"ListenAddress 127.0.0.1:{port}\nHostKey {self.folder}/host\nAuthorizedKeysFile {self.folder}/client.pub\n"
+        (self.directory / "sshd_config").write_text(
+            f"ListenAddress 127.0.0.1:{port}\nHostKey {self.directory}/host\n"
+            f"AuthorizedKeysFile {self.directory}/client.pub\n"
             "PidFile none\nStrictModes no\nPasswordAuthentication no\nKbdInteractiveAuthentication no\n"
             "Subsystem sftp internal-sftp\n")
-        command = [SSHD, "-D", "-e", "-f", self.folder / "sshd_config"]
+        command = [SSHD, "-D", "-e", "-f", self.directory / "sshd_config"]
         if os.getuid() == 0 and not os.path.isdir("/run/sshd"):  # which root's needs: it gets a /run of its own
             if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
                 self.skipTest("there is no /run/sshd")
@@ -76,14 +78,14 @@ class Servers(BackedUp):
     def test_s3_goes_only_to_a_trusted_server_with_the_given_keys(self):
         if not RCLONE:
             self.skipTest("there is no server for S3: `scripts/deps test` installs one where there is micromamba")
-        key, certificate = self.folder / "key.pem", self.folder / "certificate.pem"
+        key, certificate = self.directory / "key.pem", self.directory / "certificate.pem"
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
                         "-subj", "/CN=s3", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out",
                         certificate], check=True, capture_output=True)
         port = free_port()
         (self.target / "bucket").mkdir()
         server = self.serve(port, RCLONE, "serve", "s3", self.target, "--addr", f"127.0.0.1:{port}", "--config", "",
-                            "--cache-dir", self.folder / "cache", "--auth-key", "blixard-key,its/secret+key",
+                            "--cache-dir", self.directory / "cache", "--auth-key", "blixard-key,its/secret+key",
                             "--cert", certificate, "--key", key)
         url = f"s3://127.0.0.1:{port}/bucket/backups"
         cluster = self.stopped()

@@ -10,14 +10,14 @@ from backed_up import BackedUp  # finds the library
 import counting_disk
 import disk
 import restic
-from harness import PATIENCE, eventually, full, is_alive, main, run
+from harness import TIMEOUT, eventually, full, is_alive, main, run
 
 
 class Stores(BackedUp):
     def counted(self, cluster, beyond=0):
         def said():
             code, answer = cluster.ctl("vm", "logs", "web", "-n", "100000")
-            last = max(counting_disk.said(answer["result"]["lines"]), default=0) if code == 0 else 0
+            last = max(counting_disk.printed_numbers(answer["result"]["lines"]), default=0) if code == 0 else 0
             return last > beyond and last
 
         return eventually("the guest counts", said)
@@ -37,15 +37,15 @@ class Stores(BackedUp):
         process = pathlib.Path(f"/proc/{self.restic.held()}")
         shown = [(process / part).read_text() for part in ("cmdline", "environ")]
         self.assertEqual([t["kind"] for t in cluster.ok("task", "list")["tasks"]], ["backup"])
-        self.restic.let_go()
+        self.restic.release()
         first = running.result()
         self.assertRegex(first["path"], r"^default/web\.[0-9a-f]{8}$")
 
-        out = self.folder / "by-hand"
-        restic.by_hand(self.target / first["path"], "restore", "--tag", "good", "latest", "--target", out)
+        out = self.directory / "by-hand"
+        restic.run_restic(self.target / first["path"], "restore", "--tag", "good", "latest", "--target", out)
         self.assertEqual(sorted(f.name for f in out.iterdir()), ["disk-data.qcow2", "disk.qcow2", "disk.qcow2.json"])
         subprocess.run(["qemu-img", "convert", "-O", "raw", out / "disk.qcow2", out / "raw"], check=True)
-        self.assertLessEqual(before, counting_disk.counted((out / "raw").read_bytes()))
+        self.assertLessEqual(before, counting_disk.stored_count((out / "raw").read_bytes()))
         again = cluster.ok("backup", "restore", str(out / "disk.qcow2"), "web2", "--stopped")
         self.assertEqual([d["bytes"] for d in again["disks"]][1:], [64 << 20])
         cluster.ok("vm", "delete", "web2", "--force", "--now")
@@ -57,7 +57,7 @@ class Stores(BackedUp):
         self.assertEqual([(s["vm"], s["ours"]) for s in stores], [("", True), ("web", True)])
         ((second, good),) = self.listed(cluster)
         self.assertTrue(good and second > first["taken_ms"])
-        state = restic.by_hand(self.target / stores[0]["path"], "dump", "latest", "cluster.backup")
+        state = restic.run_restic(self.target / stores[0]["path"], "dump", "latest", "cluster.backup")
         (out / "state").write_bytes(state)
         code, _, err = run("restore", str(out / "state"), "--data-dir", str(out / "node"), "--others-are-off")
         self.assertEqual(code, 0, err)
@@ -72,7 +72,7 @@ class Stores(BackedUp):
         one, other = self.stopped(), self.stopped()
         self.assertIn("is not there", self.refusal(one, *self.policy(to=self.target / "typo")))
         one.ok(*self.policy())
-        wrong = self.folder / "wrong"
+        wrong = self.directory / "wrong"
         wrong.write_text("RESTIC_PASSWORD=another\n")
         self.assertIn("the passphrase does not open", self.refusal(other, *self.policy(secrets=wrong)))
         ours = self.back_up(one)
@@ -129,7 +129,7 @@ class Stores(BackedUp):
         second = self.back_up(cluster)
         self.assertEqual(second["path"], first + "-2")
         self.assertIn("is damaged", second["warning"])
-        self.assertIn(data[-4096:], restic.by_hand(self.target / second["path"], "dump", "latest", "disk.qcow2"))
+        self.assertIn(data[-4096:], restic.run_restic(self.target / second["path"], "dump", "latest", "disk.qcow2"))
         third = self.back_up(cluster)
         self.assertEqual((third["path"], third["warning"]), (second["path"], ""))
         self.assertLess(third["added_bytes"], 10_000)
@@ -152,8 +152,8 @@ class Stores(BackedUp):
         store = self.target / self.back_up(cluster)["path"]
 
         def newest():
-            (snapshot,) = json.loads(restic.by_hand(store, "snapshots", "--json", "--tag", "good"))
-            return "parent" in snapshot, restic.by_hand(store, "dump", snapshot["id"], "disk.qcow2")
+            (snapshot,) = json.loads(restic.run_restic(store, "snapshots", "--json", "--tag", "good"))
+            return "parent" in snapshot, restic.run_restic(store, "dump", snapshot["id"], "disk.qcow2")
 
         _, first = newest()
         self.assertIn(data[-4096:], first)
@@ -161,7 +161,7 @@ class Stores(BackedUp):
             self.back_up(cluster)
             self.assertEqual(newest(), (True, first))
         self.largest_pack(store).unlink()
-        restic.by_hand(store, "rebuild-index")
+        restic.run_restic(store, "rebuild-index")
         store = self.target / self.back_up(cluster)["path"]
         self.assertEqual(newest(), (False, first))
 
@@ -171,7 +171,7 @@ class Stores(BackedUp):
         cluster.ok(*self.policy("--time-limit", "1s"))
         self.restic.hold("snapshots")
         self.assertIn("it was ended at its time limit of 1s", self.refusal(cluster))
-        self.restic.let_go()
+        self.restic.release()
         cluster.ok("policy", "set", "nightly", "--time-limit", "1h")
         self.assertEqual(cluster.ok("policy", "show", "nightly")["time_limit_seconds"], 3600)
 
@@ -180,7 +180,7 @@ class Stores(BackedUp):
         self.restic.held()
         cluster.ok("vm", "delete", "web", "--now")
         cluster.ok("wait", "vm", "web", "--for", "deleted")
-        self.restic.let_go()
+        self.restic.release()
         running.result()
         eventually("it is told", lambda: cluster.ok("event", "list", "--kind", "backup.done")["events"])
         self.assertEqual([good for _, good in self.listed(cluster)], [True])
@@ -194,7 +194,7 @@ class Stores(BackedUp):
             running = self.beside.submit(self.refusal, cluster)
             os.kill(self.restic.held(), signal.SIGKILL)
             self.assertIn("it was killed", running.result(), step)
-            self.restic.let_go()
+            self.restic.release()
         self.assertEqual([good for _, good in self.listed(cluster)], [False, False])
 
         self.restic.hold("forget")
@@ -202,7 +202,7 @@ class Stores(BackedUp):
         pid = self.restic.held()
         cluster[0].kill()
         eventually("restic dies with its node", lambda: not is_alive(pid))
-        self.restic.let_go()
+        self.restic.release()
         self.assertTrue((cluster[0].data / "backup").exists())
         cluster[0].start()
         eventually("its files go", lambda: not (cluster[0].data / "backup").exists())
@@ -230,7 +230,7 @@ class Stores(BackedUp):
         leader = next((n for n in others if n is cluster.leader()), others[0])
         leader.kill()
         cluster.leader()
-        self.restic.let_go()
+        self.restic.release()
         kept = running.result()["taken_ms"]
 
         self.restic.hold("check")
@@ -244,11 +244,11 @@ class Stores(BackedUp):
     def test_another_node_takes_over_from_one_that_stands_still_past_its_lease(self):
         cluster = self.start("--node", "2", nodes=3)
         node, other = cluster[1], cluster[0]
-        cluster.ok("wait", "vm", "web", "--for=running", timeout=PATIENCE)
+        cluster.ok("wait", "vm", "web", "--for=running", timeout=TIMEOUT)
         eventually("its disk has two good copies",
                    lambda: [c["state"] for c in cluster.ok("disk", "show", "web")["copies"]] == ["sync"] * 2)
         cluster.ok("vm", "stop", "web", "--force")
-        cluster.ok("wait", "vm", "web", "--for=stopped", timeout=PATIENCE)
+        cluster.ok("wait", "vm", "web", "--for=stopped", timeout=TIMEOUT)
         cluster.ok(*self.policy("--cluster-state", "off"))
         self.restic.hold("tag")
         other.ok("policy", "run", "nightly")
@@ -259,7 +259,7 @@ class Stores(BackedUp):
             eventually("the first restic has died with the lease", lambda: not is_alive(pid))
         finally:
             node.resume()
-        self.restic.let_go()
+        self.restic.release()
         good_ms = eventually("it is good", lambda: cluster.ok("vm", "show", "web")["policies"][0]["good_ms"])
         self.assertEqual(self.listed(other), [(good_ms, True)])
 

@@ -18,19 +18,19 @@ CHANGED_BYTES_MAX = 8 << 20  # with all that the cluster says meanwhile
 
 
 def setUpModule():
-    lan.need("qemu-system-x86_64")
+    lan.require("qemu-system-x86_64")
     lan.enter()
 
 
 class Away(Case):
     def setUp(self):
         super().setUp()
-        self.nodes = Cluster(self.folder, ["--backend", "qemu", "--disk", "10G", "--network", "off"])
+        self.nodes = Cluster(self.directory, ["--backend", "qemu", "--disk", "10G", "--network", "off"])
         self.clusters.append(self.nodes)
         for _ in range(3):
             lan.add_node(self, self.nodes)
         self.nodes.wait_ready().wait_voters()
-        disk = self.folder / "disk.raw"
+        disk = self.directory / "disk.raw"
         disk.write_bytes(recording_disk.image() + os.urandom(DATA_BYTES))
         self.nodes.ok("image", "add", "records", str(disk))
         self.nodes.ok(
@@ -81,7 +81,7 @@ class Away(Case):
         faults = {
             "killed": (node.kill, node.start),
             "suspended": (node.suspend, node.resume),
-            "cut off": (lambda: lan.cut(there), lambda: lan.mend(there)),
+            "cut off": (lambda: lan.cut(there), lambda: lan.heal(there)),
         }
         for what, (begin, end) in faults.items():
             with self.subTest(what):

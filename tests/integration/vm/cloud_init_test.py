@@ -40,7 +40,7 @@ HAS_LEASE = "until grep -qsx ADDRESS=$0 /run/systemd/netif/leases/*; do sleep 0.
 
 # Only what is asked for: no search for the sources of other clouds, and nothing else that takes a minute here.
 SETTINGS = "datasource_list: [NoCloud]\nssh_genkeytypes: [ed25519]\nlocale: false\n"
-PATIENCE = "[Manager]\nDefaultDeviceTimeoutSec=1h\nDefaultTimeoutStartSec=1h\n"  # the console's device is late
+TIMEOUT = "[Manager]\nDefaultDeviceTimeoutSec=1h\nDefaultTimeoutStartSec=1h\n"  # the console's device is late
 DRIVERS = "virtio_pci\nvirtio_blk\next4\n"
 UNUSED = ("apt-daily.timer", "apt-daily-upgrade.timer", "dpkg-db-backup.timer", "e2scrub_all.timer",
           "e2scrub_reap.service", "fstrim.timer", "systemd-pstore.service")
@@ -54,7 +54,7 @@ def make_root(root):
         "chroot \"$1\" update-initramfs -u",
         f"chroot \"$1\" systemctl mask {' '.join(UNUSED)}",
         f"printf '%s' '{SETTINGS}' > \"$1/etc/cloud/cloud.cfg.d/90_here.cfg\"",
-        f"printf '%s' '{PATIENCE}' > \"$1/etc/systemd/system.conf\"",
+        f"printf '%s' '{TIMEOUT}' > \"$1/etc/systemd/system.conf\"",
     ]
     # In a mount namespace of its own: whatever becomes of it, no /dev of this host stays mounted there.
     subprocess.run(
@@ -66,7 +66,7 @@ def make_root(root):
 
 def make_image():
     """vmlinuz, initrd.img and root.img in IMAGE, unless they are there, made as they are now."""
-    recipe = hashlib.sha256(repr((PACKAGES, SETTINGS, PATIENCE, DRIVERS, UNUSED)).encode()).hexdigest()
+    recipe = hashlib.sha256(repr((PACKAGES, SETTINGS, TIMEOUT, DRIVERS, UNUSED)).encode()).hexdigest()
     IMAGE.mkdir(parents=True, exist_ok=True)
     with open(IMAGE / "lock", "w", encoding="utf-8") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -89,7 +89,7 @@ def make_image():
 
 
 def setUpModule():
-    lan.need("nft", "busybox")
+    lan.require("nft", "busybox")
     make_image()  # which needs the outside
     lan.enter()
 
@@ -127,7 +127,7 @@ class CloudInit(Case):
         secret = subprocess.run(
             ["openssl", "passwd", "-6", "open sesame"], capture_output=True, text=True, check=True
         ).stdout.strip()
-        key = self.folder / "me.pub"
+        key = self.directory / "me.pub"
         key.write_text(KEY + "\n")
         cluster = self.cluster(1, "--backend", "qemu", "--network", "routed")
         cluster.ok("image", "add", "debian", "--on-node", str(IMAGE / "root.img"))

@@ -12,7 +12,7 @@ import termios
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, PATIENCE, SharedCluster, environment, eventually, main  # noqa: E402
+from harness import BIN, TIMEOUT, SharedCluster, environment, eventually, main  # noqa: E402
 
 ECHO = """sh -c 'echo begin; while read -r line; do echo "got $line"; done'"""
 # Some 10,000 lines a second.
@@ -49,7 +49,7 @@ class Client:
 
     def end(self):
         self.process.kill()
-        self.process.wait(PATIENCE)
+        self.process.wait(TIMEOUT)
         for stream in (self.process.stdin, self.process.stdout):
             stream.close()
 
@@ -59,7 +59,7 @@ class Consoles(SharedCluster):
 
     def vm(self, name, command):
         self.nodes.ok("vm", "create", name, "--node", "3", "--memory", "32M", "--command", command)
-        self.nodes.ok("wait", "vm", name, "--timeout", str(PATIENCE))
+        self.nodes.ok("wait", "vm", name, "--timeout", str(TIMEOUT))
         self.addCleanup(self.nodes.ok, "vm", "delete", name, "--force")
 
     def attach(self, *words, **how):
@@ -88,7 +88,7 @@ class Consoles(SharedCluster):
         done = subprocess.run(
             [BIN, "ctl", "--connect", self.nodes[0].address, "vm", "console", "script"],
             input="".join(f"{i} {'x' * 90}\n" for i in range(1000)).encode(),
-            capture_output=True, env=environment(), timeout=PATIENCE, check=True,
+            capture_output=True, env=environment(), timeout=TIMEOUT, check=True,
         )  # fmt: skip
         self.assertEqual(
             [int(n) for n in re.findall(rb"got (\d+) x{90}\n", done.stdout)], list(range(1000))
@@ -121,7 +121,7 @@ class Consoles(SharedCluster):
                 os.write(master, b"\x1d")
             else:
                 client.terminate()
-            self.assertEqual(client.wait(PATIENCE), 0 if leaves else -signal.SIGTERM)
+            self.assertEqual(client.wait(TIMEOUT), 0 if leaves else -signal.SIGTERM)
             self.assertEqual(termios.tcgetattr(slave), before)
             os.close(master)
             os.close(slave)
@@ -129,7 +129,7 @@ class Consoles(SharedCluster):
     def read_until(self, terminal, text):
         seen = b""
         while text not in seen:
-            self.assertTrue(select.select([terminal], [], [], PATIENCE)[0], seen)
+            self.assertTrue(select.select([terminal], [], [], TIMEOUT)[0], seen)
             seen += os.read(terminal, 4096)
         return seen
 

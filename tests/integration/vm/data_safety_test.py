@@ -48,13 +48,13 @@ class Keep(Case):
         eventually(lambda: f"its secret goes: {secrets_in(node)}", lambda: not secrets_in(node))
         self.assertEqual(cluster.ok("disk", "list")["disks"], [])
 
-        (folder,) = node.data.glob("vms/*")
-        folder.rename(self.folder / "away")
+        (directory,) = node.data.glob("vms/*")
+        directory.rename(self.directory / "away")
         eventually("its node misses the files", lambda: self.ready(cluster) == [[]])
         code, refused = cluster.ctl("vm", "undelete", "db")
         self.assertEqual(code, CONFLICT)
         self.assertIn("is not on node 1 any more", refused["error"]["message"])
-        (self.folder / "away").rename(folder)
+        (self.directory / "away").rename(directory)
         eventually("it finds them again", lambda: self.ready(cluster) == [[1]])
 
         back = cluster.ok("vm", "undelete", "db")
@@ -99,7 +99,7 @@ class Keep(Case):
     @unittest.skipIf(shutil.which("qemu-system-x86_64") is None, "qemu-system-x86_64 is not installed")
     def test_rot_is_found_and_repaired_and_the_guest_comes_back_from_the_trash(self):
         cluster = self.cluster(2, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
-        image = self.folder / "disk.raw"
+        image = self.directory / "disk.raw"
         image.write_bytes(recording_disk.image())
         cluster.ok("image", "add", "records", str(image))
         cluster.ok("vm", "create", "db", "--image", "records", "--disk", "64M", "--memory", "32M")

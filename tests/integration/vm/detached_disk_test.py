@@ -65,7 +65,7 @@ class LooseDisk(Case):
         )
         first = cluster.node(1)
         cluster.wait_voters()
-        guest = writing_guest.flags(self.folder, {"writer": writing_guest.PLUGGED.encode()})
+        guest = writing_guest.flags(self.directory, {"writer": writing_guest.PLUGGED.encode()})
         cluster.ok("disk", "create", "data", "--size", "64M", "--copies", "1")
         cluster.ok("vm", "create", "old", "--node", "3", "--stopped", *guest)
         cluster.ok("disk", "attach", "data", "old")

@@ -22,8 +22,8 @@ def setUpModule():
 
 class Devices(Case):
     def add(self, name, data):
-        (self.folder / name).write_bytes(data)
-        return self.nodes.ctl("image", "add", name, str(self.folder / name))[1]
+        (self.directory / name).write_bytes(data)
+        return self.nodes.ctl("image", "add", name, str(self.directory / name))[1]
 
     def refused(self, why, *words):
         code, answer = self.nodes.ctl(*words)
@@ -46,7 +46,7 @@ class Devices(Case):
 
     def test_a_system_is_installed_from_a_cd_that_changes_moves_and_is_ejected(self):
         self.nodes = self.cluster(3, *NODE)
-        code = small_cd.boot_image(self.folder)
+        code = small_cd.boot_image(self.directory)
         setup = small_cd.image("setup", code)
         image = self.add("setup", setup)["result"]
         self.assertEqual(image["files"][0]["format"], "iso")
@@ -100,10 +100,10 @@ class Devices(Case):
     def counts_a_second(self):
         """Each takes a read and a write. A busy machine makes it less, and never more."""
         began = time.monotonic()
-        first = max(counting_disk.said(self.console()), default=0)
+        first = max(counting_disk.printed_numbers(self.console()), default=0)
         last = eventually(
             lambda: f"the guest counts: {self.vm()}",
-            lambda: (n := max(counting_disk.said(self.console()), default=0)) > first + 3 and n,
+            lambda: (n := max(counting_disk.printed_numbers(self.console()), default=0)) > first + 3 and n,
         )
         return (last - first - 1) / (time.monotonic() - began)
 
@@ -131,10 +131,10 @@ class Devices(Case):
         self.vm("stop", "--force")
         self.nodes.ok("wait", "vm", "pc", "--for=stopped")
         self.vm("set", "--cdrom", "tools")
-        self.nodes.ok("backup", "create", "pc", str(self.folder / "pc.qcow2"))
+        self.nodes.ok("backup", "create", "pc", str(self.directory / "pc.qcow2"))
         self.vm("set", "--eject")
         self.nodes.ok("image", "delete", "tools")
-        code, _, said = run("ctl", "--connect", self.nodes[0].address, "backup", "restore", self.folder / "pc.qcow2",
+        code, _, said = run("ctl", "--connect", self.nodes[0].address, "backup", "restore", self.directory / "pc.qcow2",
                             "twin")
         self.assertEqual(code, 0, said)
         self.assertIn("without its CD tools: there is no such image; without its device dongle: not free", said)

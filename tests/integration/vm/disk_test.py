@@ -65,7 +65,7 @@ class Disks(Case):
         cluster.ok("vm", "create", "db", *words)
         eventually("it writes", lambda: self.written(host, "db") == 1)
         host.end()
-        unmounted = host.data.rename(self.folder / "unmounted")
+        unmounted = host.data.rename(self.directory / "unmounted")
         host.start("--join", ",".join(others))
         eventually("it is another one", lambda: "this node has a lease" in host.log()[-500:])
         host.end()

@@ -11,13 +11,13 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import recording_disk  # noqa: E402
 from harness import Case, eventually, main, run  # noqa: E402
 
-PATIENCE = 180
+TIMEOUT = 180
 
 
 class Drain(Case):
     def says(self, cluster, *words, code=0):
         """What a person reads beside the answer."""
-        ended, _, err = run(*words, "--connect", cluster[1].address, timeout=PATIENCE)
+        ended, _, err = run(*words, "--connect", cluster[1].address, timeout=TIMEOUT)
         self.assertEqual(ended, code, err)
         return err
 
@@ -26,7 +26,7 @@ class Drain(Case):
 
     def create_on_first(self, cluster, name, *flags):
         cluster.ok("vm", "create", name, "--node", "1", "--memory", "32M", *flags)
-        cluster.ok("wait", "vm", name, "--for=running", "--timeout", str(PATIENCE))
+        cluster.ok("wait", "vm", name, "--for=running", "--timeout", str(TIMEOUT))
         cluster.ok("vm", "set", name, "--node", "any")
 
     def test_a_host_is_drained_gets_its_vms_back_and_is_drained_before_it_is_removed(self):
@@ -55,7 +55,7 @@ class Drain(Case):
 
         cluster[1].ok("vm", "set", "b", "--node", "any")
         last = cluster.node(5 - away)
-        _, out, err = run("ctl", "--jsonl", "--connect", last.address, timeout=PATIENCE,
+        _, out, err = run("ctl", "--jsonl", "--connect", last.address, timeout=TIMEOUT,
                           stdin=json.dumps({"id": 1, "cmd": f"cluster remove {away}"}) + "\n")
         self.assertIn("result", json.loads(out), err)
         self.assertEqual(self.nodes_of(last), {"a": last.number, "b": last.number})
@@ -63,13 +63,13 @@ class Drain(Case):
 
     @unittest.skipUnless(shutil.which("qemu-system-x86_64"), "qemu-system-x86_64 is not installed")
     def test_a_guest_goes_on_through_a_drain_its_return_and_the_shutdown_of_its_host(self):
-        systemctl = self.folder / "systemctl"
+        systemctl = self.directory / "systemctl"
         systemctl.write_text("#!/bin/sh\necho stopping\nexit 1\n")
         systemctl.chmod(0o755)
         cluster = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "4G",
-                               env={"PATH": f"{self.folder}:{os.environ['PATH']}"})
+                               env={"PATH": f"{self.directory}:{os.environ['PATH']}"})
         cluster.wait_voters()
-        disk = self.folder / "disk.raw"
+        disk = self.directory / "disk.raw"
         disk.write_bytes(recording_disk.image())
         cluster.ok("image", "add", "records", str(disk))
         self.create_on_first(cluster, "db", "--image", "records", "--stop-timeout", "1")
@@ -91,7 +91,7 @@ class Drain(Case):
         self.assertNotIn("restarted", self.says(cluster, "node", "undrain", "1", "--back"))
         self.assertEqual(came_live_to(), 1)
         cluster[0].process.terminate()
-        self.assertEqual(cluster[0].process.wait(PATIENCE), 0)
+        self.assertEqual(cluster[0].process.wait(TIMEOUT), 0)
         eventually("there is a leader", lambda: cluster[1].ctl("vm", "show", "db")[0] == 0)
         self.assertIn(came_live_to(), (2, 3))
 

@@ -17,14 +17,14 @@ FIRMWARE_DISK_BYTES = 4 << 20
 
 
 def setUpModule():
-    efi_guest.need()
+    efi_guest.require()
 
 
 class Firmware(Case):
     def begin(self, nodes):
         self.nodes = self.cluster(nodes, *NODE)
         eventually("the cluster knows UEFI", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
-        disk = efi_guest.disk(self.folder / "disk.raw", efi_guest.loader(self.folder))
+        disk = efi_guest.disk(self.directory / "disk.raw", efi_guest.loader(self.directory))
         return self.nodes[0].ok("image", "add", "system", str(disk))
 
     def vm(self, name):
@@ -32,7 +32,7 @@ class Firmware(Case):
 
     def said(self, name):
         code, answer = self.nodes.ctl("vm", "logs", name, "-n", "100000")
-        return efi_guest.said(answer["result"]["lines"]) if code == 0 else []
+        return efi_guest.printed_numbers(answer["result"]["lines"]) if code == 0 else []
 
     def counts(self, name, beyond=0):
         return eventually(lambda: f"{name} counts: {self.vm(name)}",
@@ -78,7 +78,7 @@ class Firmware(Case):
 
         before = self.said("web")[-1]
         self.nodes.ok("snapshot", "create", "web", "good")
-        self.nodes.ok("backup", "create", "web", str(self.folder / "web.qcow2"))
+        self.nodes.ok("backup", "create", "web", str(self.directory / "web.qcow2"))
         self.stop("web")
 
         self.nodes.ok("vm", "set", "web", "--firmware", "secure", "--no-tpm", "--hardware", "virtio")
@@ -98,14 +98,14 @@ class Firmware(Case):
         [variables] = self.firmware_disks()
         self.assertGreaterEqual(efi_guest.stored(variables.read_bytes()), before)
 
-        self.nodes.ok("backup", "restore", str(self.folder / "web.qcow2"), "again")
+        self.nodes.ok("backup", "restore", str(self.directory / "web.qcow2"), "again")
         self.assertGreater(self.counts("again")[0], before)
         if tpm == "--tpm":
             eventually("its TPM is kept", lambda: self.vm("again")["tpm"] == "kept")
 
     def test_a_host_without_ovmf_gets_no_such_vm_and_no_copy_of_one(self):
         self.begin(1)
-        self.nodes.env = {"BLIXARD_OVMF_DIR": str(self.folder)}
+        self.nodes.env = {"BLIXARD_OVMF_DIR": str(self.directory)}
         self.nodes.add()
         self.nodes.wait_ready().wait_voters()
         self.assertEqual([self.nodes.ok("node", "show", n)["qemu"]["firmware"] for n in "12"],

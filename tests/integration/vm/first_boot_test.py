@@ -56,7 +56,7 @@ class FirstBoot(Case):
 
     def test_a_guest_finds_who_it_is_and_gets_what_was_set(self):
         cluster = self.cluster(2, "--backend", "qemu", "--memory", "4G")
-        keys = self.folder / "keys.pub"
+        keys = self.directory / "keys.pub"
         keys.write_bytes(f"\ufeff# mine\r\n{KEY} me\r\n".encode())
         cluster.ok(
             "vm", "create", "web", "--memory", "160M", "--hostname", "www", "--user", "alice",

@@ -24,7 +24,7 @@ def setUpModule():
 class Full(Case):
     def start(self, nodes, *flags, each=()):
         self.nodes = self.cluster(nodes, "--backend", "qemu", *flags, each=each)
-        disk = self.folder / "disk.raw"
+        disk = self.directory / "disk.raw"
         disk.write_bytes(recording_disk.image())
         self.nodes.ok("image", "add", "records", str(disk))
         vm = self.nodes.ok("vm", "create", "db", *SMALL)

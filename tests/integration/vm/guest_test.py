@@ -14,8 +14,8 @@ sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
 import hosts  # noqa: E402
 import lan  # noqa: E402
-from api import Api, misfits, trusting  # noqa: E402
-from harness import BIN, PATIENCE, Case, environment, eventually, fetch, free_port, main  # noqa: E402
+from api import Api, schema_errors, tls_context  # noqa: E402
+from harness import BIN, TIMEOUT, Case, environment, eventually, fetch, free_port, main  # noqa: E402
 
 QUICK = ("--health-interval", "1", "--health-threshold", "2", "--backoff", "1")
 # The guest reboots inside the same QEMU, as one does that boots from its own disk.
@@ -26,7 +26,7 @@ exec qemu-system-x86_64 "$@"
 
 
 def setUpModule():
-    lan.need(*hosts.TOOLS)
+    lan.require(*hosts.TOOLS)
     Guest.boots = guests.with_agent()
     hosts.enter()
 
@@ -42,11 +42,11 @@ def becomes(cluster, name, state):
 class Processes(Case):
     def test_an_unwell_vm_is_restarted_then_moved_and_a_drain_waits_until_it_is_well(self):
         cluster = self.cluster(2)
-        port, page = free_port(), self.folder / "up"
+        port, page = free_port(), self.directory / "up"
         page.touch()
-        cluster.ok("vm", "create", "web", "--command", f"busybox httpd -f -p 127.0.0.1:{port} -h {self.folder}",
+        cluster.ok("vm", "create", "web", "--command", f"busybox httpd -f -p 127.0.0.1:{port} -h {self.directory}",
                    "--health", f"http:{port}/up", *QUICK, "--restarts", "1", "--health-boot", "2")
-        first = cluster.ok("wait", "vm", "web", "--timeout", str(PATIENCE))
+        first = cluster.ok("wait", "vm", "web", "--timeout", str(TIMEOUT))
         self.assertEqual(first["health"]["state"], "well")
 
         page.unlink()
@@ -60,14 +60,14 @@ class Processes(Case):
         kinds = [e["kind"] for e in cluster.ok("event", "list", "--vm", "web")["events"] if "well" in e["kind"]]
         self.assertEqual((kinds[:2], kinds[-1]), (["vm.well", "vm.unwell"], "vm.well"))
 
-        cluster.ok("node", "drain", str(moved["node"]), "--force", timeout=PATIENCE)
+        cluster.ok("node", "drain", str(moved["node"]), "--force", timeout=TIMEOUT)
         self.assertEqual(cluster.ok("vm", "show", "web")["health"]["state"], "well")
         self.assertIn("is a process", cluster.ctl("vm", "exec", "web", "true")[1]["error"]["message"])
         api = Api(cluster[0].url)
         self.addCleanup(api.close)
         self.assertIn("is a process", api.post("vm/exec", name="web", command=["true"]).body["error"]["message"])
         not_utf8 = {"stdout": "\ufffd", "stdout_base64": "/w==", "stderr": "\ufffd", "stderr_base64": "/w=="}
-        self.assertEqual(misfits(api.description(), {"$ref": "Output"}, not_utf8), [])
+        self.assertEqual(schema_errors(api.description(), {"$ref": "Output"}, not_utf8), [])
 
 
 class Guest(Case):
@@ -80,17 +80,17 @@ class Guest(Case):
 
     def ctl(self, *words, stdin=b""):
         command, env = self.command(*words)
-        done = subprocess.run(command, env=env, input=stdin, capture_output=True, timeout=4 * PATIENCE, check=False)
+        done = subprocess.run(command, env=env, input=stdin, capture_output=True, timeout=4 * TIMEOUT, check=False)
         return done.returncode, done.stdout, done.stderr
 
     def sh(self, script, *flags):
         return self.ctl("vm", "exec", "db", *flags, "--", "sh", "-c", script)
 
     def test_a_guest_with_an_agent(self):
-        qemu = self.folder / "qemu"
+        qemu = self.directory / "qemu"
         qemu.write_text(QEMU_THAT_REBOOTS)
         qemu.chmod(0o755)
-        self.nodes = hosts.Hosts(self.folder, without_wireguard=(1, 2), env={"BLIXARD_QEMU": str(qemu)})
+        self.nodes = hosts.Hosts(self.directory, without_wireguard=(1, 2), env={"BLIXARD_QEMU": str(qemu)})
         self.clusters.append(self.nodes)
         self.nodes.start(2)
         self.nodes.ok("vm", "create", "db", "--memory", "128M", "--node", "2", "--publish", "8080:80", *self.boots,
@@ -125,7 +125,7 @@ class Guest(Case):
         eventually("Ctrl-C has ended it", lambda: not sleeps())
 
     def files(self):
-        here, back = self.folder / "a file", self.folder / "back"
+        here, back = self.directory / "a file", self.directory / "back"
         here.write_bytes(os.urandom(300_000))
         here.chmod(0o750)
         back.mkdir()
@@ -146,7 +146,7 @@ class Guest(Case):
 
     def files_over_http(self):
         data = os.urandom(300_000)
-        api = Api(self.nodes.node(1).url, tls=trusting(*self.nodes.client_env.values()))
+        api = Api(self.nodes.node(1).url, tls=tls_context(*self.nodes.client_env.values()))
         self.addCleanup(api.close)
         sent = api.checked("vm/copy", "put", api.raw("PUT", "/v1/vm/copy?to=db:/sent", data))
         self.assertEqual(sent.body["result"], {"file": "db:/sent", "bytes": 300_000})
@@ -174,8 +174,8 @@ class Guest(Case):
 
     def health(self):
         def is_published():
-            return hosts.ask("curl", "-so", "/dev/null", "-m", "5", "-w", "%{http_code}",
-                             f"http://{lan.PREFIX}1:8080/") != "000"
+            return hosts.output_of("curl", "-so", "/dev/null", "-m", "5", "-w", "%{http_code}",
+                                   f"http://{lan.PREFIX}1:8080/") != "000"
 
         self.nodes.ok("vm", "set", "db", "--health", "http:80/index.html", "--restart", "never")
         pid = becomes(self.nodes, "db", "well")["pid"]

@@ -22,7 +22,7 @@ def setUpModule():
 class Plugs(Case):
     def start(self, *more):
         cluster = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
-        guest = writing_guest.flags(self.folder, {"writer": writing_guest.PLUGGED.encode()})
+        guest = writing_guest.flags(self.directory, {"writer": writing_guest.PLUGGED.encode()})
         cluster.ok("vm", "create", "db", *more, *guest)
         self.says(cluster, "without")
         return cluster
@@ -136,9 +136,9 @@ class Plugs(Case):
         cluster.ok("wait", "vm", "db", "--for=stopped")
         vm = self.show(cluster)
         file = cluster.node(vm["node"]).data / "disks" / vm["disks"][0]["id"] / "data"
-        shutil.copy(file, self.folder / "backup")
+        shutil.copy(file, self.directory / "backup")
         file.unlink()
-        shutil.copy(self.folder / "backup", file)
+        shutil.copy(self.directory / "backup", file)
         cluster.ok("disk", "create", "data", "--size", "64M")
         cluster.ok("disk", "attach", "data", "db")
         cluster.ok("vm", "start", "db")

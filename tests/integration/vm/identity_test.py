@@ -40,7 +40,7 @@ setsid sh -c 'while usleep 50000; do echo >>/tmp/count; done' >/dev/null 2>&1 &
 
 
 def setUpModule():
-    lan.need("qemu-system-x86_64", "nft", "busybox")
+    lan.require("qemu-system-x86_64", "nft", "busybox")
     Identity.boots = guests.with_agent()
     lan.enter()
 

@@ -10,7 +10,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
 from api import Api  # noqa: E402
-from harness import PATIENCE, Case, eventually, main, run  # noqa: E402
+from harness import TIMEOUT, Case, eventually, main, run  # noqa: E402
 
 GOES = ("--on-exit", "delete")
 AGENT_SECONDS, BOOT_SECONDS = 120, 400
@@ -80,7 +80,7 @@ class Processes(Jobs):
         begun = time.monotonic()
         ok("vm", "set", "slow", "--ttl", "3s")
         leader.kill()
-        eventually("it is gone", lambda: self.nodes.ctl("vm", "show", "slow")[0] == NOT_FOUND, 2 * PATIENCE)
+        eventually("it is gone", lambda: self.nodes.ctl("vm", "show", "slow")[0] == NOT_FOUND, 2 * TIMEOUT)
         self.assertGreaterEqual(time.monotonic() - begun, 3)
         end = self.end_of("slow")
         self.assertEqual((end["text"], end["exit_code"]), ("slow: had not ended when its time was up", None))

@@ -64,7 +64,7 @@ SUITE = (
 
 
 def setUpModule():
-    lan.need(*hosts.TOOLS)
+    lan.require(*hosts.TOOLS)
     Machines.guest = guests.with_agent()  # which may need the outside
     hosts.enter()
 
@@ -118,14 +118,14 @@ class Moves(Case):
 class Storm(Moves):
     def setUp(self):
         super().setUp()
-        self.nodes = hosts.Hosts(self.folder)
+        self.nodes = hosts.Hosts(self.directory)
         self.clusters.append(self.nodes)
         self.nodes.start(3)
         eventually("the cluster moves live", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
-        guest = writing_guest.flags(self.folder, {"writer": (ECHO + writing_guest.WRITER).encode()})
+        guest = writing_guest.flags(self.directory, {"writer": (ECHO + writing_guest.WRITER).encode()})
         self.vm_id = self.nodes.ok("vm", "create", "web", "--disk", "1G", "--copies", "3", "--backoff", "1",
                                    "--restarts", "1000", "--publish", f"{PUBLISHED}:7", *guest)["id"]
-        self.watch = VmWatch(self.folder)
+        self.watch = VmWatch(self.directory)
         self.addCleanup(self.watch.stop)
         self.callers, self.boots, self.hits = [], 0, 0
         self.settles(may_have_ended=True)

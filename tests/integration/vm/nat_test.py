@@ -18,7 +18,7 @@ BOOT_SECONDS = 400
 
 
 def setUpModule():
-    lan.need("qemu-system-x86_64")
+    lan.require("qemu-system-x86_64")
     guests.make(agent=True)
     lan.enter()  # the ports are the test's own, and so is everything that a guest can reach
 
@@ -30,7 +30,7 @@ class Outside(http.server.BaseHTTPRequestHandler):
 
 class Nat(Case):
     def begin(self, size, network):
-        env = {"BLIXARD_GUEST_DIR": str(guests.folder(agent=True)), "BLIXARD_NETWORK": network}
+        env = {"BLIXARD_GUEST_DIR": str(guests.directory(agent=True)), "BLIXARD_NETWORK": network}
         self.nodes = self.cluster(size, "--backend", "qemu", env=env)
 
     def ok(self, *words):
@@ -138,7 +138,8 @@ class Nat(Case):
     @needs_release
     @full
     def test_a_guest_of_the_last_release_keeps_running_and_its_false_address_is_no_longer_shown(self):
-        self.nodes = Cluster(self.folder, ["--backend", "qemu"], {"BLIXARD_GUEST_DIR": str(guests.folder(agent=True))})
+        self.nodes = Cluster(self.directory, ["--backend", "qemu"],
+                             {"BLIXARD_GUEST_DIR": str(guests.directory(agent=True))})
         self.clusters.append(self.nodes)
         self.nodes.program = str(SHARED / "compat/blixard-343664e")
         first, second = self.nodes.add(), self.nodes.add()

@@ -15,7 +15,7 @@ sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import hosts  # noqa: E402
 import lan  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
-from hosts import ask, at, comes_up, says  # noqa: E402
+from hosts import output_of, run_on_host, wait_for_guest, run_in_guest  # noqa: E402
 from lan import PREFIX, TEST  # noqa: E402
 
 
@@ -66,7 +66,7 @@ class Listener(threading.Thread):
 
 class Network(Case):
     def hosts(self, count, **how):
-        cluster = hosts.Hosts(self.folder, **how)
+        cluster = hosts.Hosts(self.directory, **how)
         self.clusters.append(cluster)
         return cluster.start(count)
 
@@ -77,13 +77,13 @@ class Network(Case):
 
     def create(self, cluster, name, *flags):
         """What it has of the network of its first link."""
-        made = cluster.ok("vm", "create", name, "--memory", "128M", *hosts.guest(self.folder), *flags)
+        made = cluster.ok("vm", "create", name, "--memory", "128M", *hosts.guest(self.directory), *flags)
         return made["nics"][0]
 
     def reaches(self, node, vm, whom):
         """IPv6 may take a moment longer than the address by which the guest was heard."""
         eventually(f"{vm} reaches {whom}",
-                   lambda: "1 packets received" in says(node, vm, f"ping -c 1 -W 5 {whom}"))
+                   lambda: "1 packets received" in run_in_guest(node, vm, f"ping -c 1 -W 5 {whom}"))
 
     def moves_live(self, cluster, name, there):
         cluster.ok("vm", "set", name, "--node", "any")
@@ -108,13 +108,13 @@ class Network(Case):
         other = self.create(cluster, "db", "--tenant", "shop", "--node", "3")["address"]
         self.assertEqual(len({web, db, other}), 3)
         for address in (web, db, other):
-            comes_up(second, address)
+            wait_for_guest(second, address)
 
         with self.subTest("by name, and not by one that nobody has"):
             self.reaches(third, web, "db")
             self.reaches(third, db, "web")
-            self.assertIn("NXDOMAIN", says(first, web, "nslookup nobody.vm.internal"))
-            self.assertIn(other, says(first, web, "nslookup db.shop.vm.internal"))
+            self.assertIn("NXDOMAIN", run_in_guest(first, web, "nslookup nobody.vm.internal"))
+            self.assertIn(other, run_in_guest(first, web, "nslookup db.shop.vm.internal"))
         with self.subTest("or it is said why not"):
             def between(whom):
                 return "\n".join(cluster.ok("vm", "explain", "web", "--reach", whom)["lines"])
@@ -123,38 +123,38 @@ class Network(Case):
             self.assertIn("no rule allows traffic", between("shop/db:80"))
         with self.subTest("by IPv6, too"):
             six = cluster.ok("vm", "show", "db")["nics"][0]["address6"]
-            self.assertIn(six, says(third, web, "nslookup db.vm.internal"))
+            self.assertIn(six, run_in_guest(third, web, "nslookup db.vm.internal"))
             self.reaches(third, web, six)
         with self.subTest("encrypted, where both hosts can"):
             listener = Listener(b"a word in passing")
             for address in (web, other):
-                at(second, "curl", "-sm", "8", "-d", "a word in passing", f"http://{address}/")
+                run_on_host(second, "curl", "-sm", "8", "-d", "a word in passing", f"http://{address}/")
             eventually("it is heard from a host without", lambda: listener.heard)
             self.assertEqual(listener.heard, {frozenset((2, 3))})
         with self.subTest("the outside, by its host's address"):
-            self.assertEqual(says(first, web, "wget -qO- http://some.where/"), f"{PREFIX}1")
+            self.assertEqual(run_in_guest(first, web, "wget -qO- http://some.where/"), f"{PREFIX}1")
         with self.subTest("not another tenant's, nor the cluster itself"):
-            self.assertIn("0 packets received", says(first, web, f"ping -c 1 -W 1 {other}"))
+            self.assertIn("0 packets received", run_in_guest(first, web, f"ping -c 1 -W 1 {other}"))
             for address in (PREFIX + "1", PREFIX + "2", "10.77.255.1", "10.77.255.2"):
-                self.assertIn("refused", says(first, web, f"nc {address} 7001 </dev/null"))
+                self.assertIn("refused", run_in_guest(first, web, f"nc {address} 7001 </dev/null"))
         with self.subTest("a published port answers on every host"):
             for number in (1, 2, 3):
-                page = ask("curl", "-sm", "8", f"http://{PREFIX}{number}:8080/")
+                page = output_of("curl", "-sm", "8", f"http://{PREFIX}{number}:8080/")
                 self.assertEqual(page, "blixard guest\n")
-            self.assertEqual(at(first, "curl", "-sm", "8", "http://127.0.0.1:8081/"),
+            self.assertEqual(run_on_host(first, "curl", "-sm", "8", "http://127.0.0.1:8081/"),
                              "blixard guest\n")
         with self.subTest("not on ::1, which refuses at once: localhost goes on to 127.0.0.1"):
             for node in (first, second):
-                tried = at(node, "curl", "-sm", "8", "-w", "%{exitcode}", "http://[::1]:8080/")
+                tried = run_on_host(node, "curl", "-sm", "8", "-w", "%{exitcode}", "http://[::1]:8080/")
                 self.assertEqual(tried, "7")  # no connection; 28: no answer
-                self.assertEqual(at(node, "curl", "-sm", "8", "http://localhost:8080/"),
+                self.assertEqual(run_on_host(node, "curl", "-sm", "8", "http://localhost:8080/"),
                                  "blixard guest\n")
 
         with self.subTest("on the hosts' own LAN"):
             mac = "00:50:56:0a:0b:0c"
             self.create(cluster, "printer", "--node", "2", "--network", "bridge:br0", "--mac", mac)
-            lan.gives(self, {mac: PREFIX + "99"})
-            eventually("it answers there", lambda: ask("curl", "-sm", "2", f"http://{PREFIX}99/"),
+            lan.serve_dhcp(self, {mac: PREFIX + "99"})
+            eventually("it answers there", lambda: output_of("curl", "-sm", "2", f"http://{PREFIX}99/"),
                        hosts.BOOT_SECONDS)
 
         with self.subTest("after a live move, with MAC addresses that were chosen"):
@@ -162,8 +162,8 @@ class Network(Case):
                 self.moves_live(cluster, "db", there)
                 self.reaches(first, web, "db")
             self.moves_live(cluster, "printer", 1)
-            eventually("it answers on the LAN", lambda: ask("curl", "-sm", "2", f"http://{PREFIX}99/"))
-            says(first, PREFIX + "99", "poweroff")
+            eventually("it answers on the LAN", lambda: output_of("curl", "-sm", "2", f"http://{PREFIX}99/"))
+            run_in_guest(first, PREFIX + "99", "poweroff")
             reason = lambda: cluster.ok("vm", "show", "printer")["reason"]  # noqa: E731
             eventually(reason, lambda: "the guest powered off" in reason())
 
@@ -171,7 +171,7 @@ class Network(Case):
             home = cluster.ok("vm", "show", "db")["node"]
             away = next(n for n in cluster if n.number == home)
             away.kill()
-            self.assertIn("up", says(first, db, "echo up"))
+            self.assertIn("up", run_in_guest(first, db, "echo up"))
             self.assertIn(f"node {home}, where the VM is, does not answer", between("db:80"))
             away.start()
             cluster.wait_ready()
@@ -182,15 +182,15 @@ class Network(Case):
             cluster.ok("vm", "move", "db", "--to", str(there.number), "--cold")
             eventually("it has moved",
                        lambda: cluster.ok("vm", "show", "db")["node"] == there.number)
-            comes_up(first, db)
+            wait_for_guest(first, db)
             self.assertEqual(cluster.ok("vm", "show", "db")["nics"][0]["address"], db)
             self.reaches(first, web, "db")
         with self.subTest("a node that has no network any more leaves nothing of it on its host"):
-            self.assertIn("bx1", at(second, "ip", "link"))
+            self.assertIn("bx1", run_on_host(second, "ip", "link"))
             second.kill()
             second.start("--network", "off")
-            self.assertNotIn("bx", at(second, "ip", "link"))
-            self.assertNotIn("blixard", at(second, "nft", "list", "tables"))
+            self.assertNotIn("bx", run_on_host(second, "ip", "link"))
+            self.assertNotIn("blixard", run_on_host(second, "nft", "list", "tables"))
 
 
 if __name__ == "__main__":

@@ -20,7 +20,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import writing_guest  # noqa: E402
-from harness import Case, Cluster, computes, eventually, free_port, main  # noqa: E402
+from harness import Case, Cluster, is_executing, eventually, free_port, main  # noqa: E402
 
 OUTAGES = int(os.environ.get("OUTAGES", "3"))
 LONGEST = float(os.environ.get("LONGEST", "11"))
@@ -72,7 +72,7 @@ class Outages(Case):
     def setUp(self):
         super().setUp()
         self.nodes = Cluster(
-            self.folder, ["--backend", "qemu", "--backend", "process", "--network", "off"]
+            self.directory, ["--backend", "qemu", "--backend", "process", "--network", "off"]
         )
         self.clusters.append(self.nodes)
         for _ in range(3):
@@ -81,14 +81,14 @@ class Outages(Case):
         self.listener = Listener()
         self.addCleanup(self.listener.server_close)
         self.addCleanup(self.listener.shutdown)
-        script = self.folder / "talker.py"
+        script = self.directory / "talker.py"
         script.write_text(TALKER)
         port = self.listener.server_address[1]
         command = shlex.join(["/usr/bin/python3", str(script), str(port)])
         self.nodes.ok(
             "vm", "create", "talker", "--node", "1", "--backend", "process", "--command", command
         )
-        guest = writing_guest.flags(self.folder, {"writer": (ECHO + writing_guest.WRITER).encode()})
+        guest = writing_guest.flags(self.directory, {"writer": (ECHO + writing_guest.WRITER).encode()})
         port = free_port()
         self.nodes.ok(
             "vm", "create", "writer", "--node", "1", "--disk", "1G", "--copies", "2",
@@ -134,7 +134,7 @@ class Outages(Case):
         for number in out:
             self.nodes.node(number).suspend()
         time.sleep(seconds)
-        runs = [name for name, pid in self.pids.items() if computes(pid)]
+        runs = [name for name, pid in self.pids.items() if is_executing(pid)]
         for number in out:
             self.nodes.node(number).resume()
         if seconds > LEASE_SECONDS + 2:
@@ -148,7 +148,7 @@ class Outages(Case):
             with self.subTest(outage=i, of=who, seconds=round(seconds, 1)):
                 self.outage(who, seconds)
                 for pid in self.pids.values():
-                    eventually("it computes again", lambda p=pid: computes(p))
+                    eventually("it computes again", lambda p=pid: is_executing(p))
                 self.both_go_on()
                 self.nodes.wait_ready()
         for name, pid in self.pids.items():

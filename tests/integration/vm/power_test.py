@@ -31,7 +31,7 @@ class Outage(Case):
         super().setUp()
         self.power = Power(self, 3)
         self.nodes = self.cluster(3, "--backend", "qemu", "--disk", "900M", "--memory", "4G")
-        disk = self.folder / "disk.raw"
+        disk = self.directory / "disk.raw"
         disk.write_bytes(recording_disk.image())
         self.nodes.ok("image", "add", "records", str(disk))
         small = ("--image", "records", "--memory", "32M", "--vcpus", "1")

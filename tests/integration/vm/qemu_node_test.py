@@ -114,8 +114,8 @@ class Qemu(Case):
         self.assertIn("needs backend qemu", str(answer["result"]["rejected"]))
 
     def test_without_the_default_guest_qemu_runs_what_brings_its_own(self):
-        guest = guests.folder()
-        cluster = self.one_node(env={"BLIXARD_GUEST_DIR": str(self.folder)})
+        guest = guests.directory()
+        cluster = self.one_node(env={"BLIXARD_GUEST_DIR": str(self.directory)})
         own = ("--kernel", str(guest / "vmlinuz"), "--initrd", str(guest / "initrd.img"))
         cluster.ok("vm", "create", "own", "--memory", "192M", *own)
         self.assertEqual(self.wait(cluster, "own")["backend"], "qemu")
@@ -123,9 +123,9 @@ class Qemu(Case):
         self.wait(cluster, "own", "deleted")
         code, answer = cluster.ctl("vm", "create", "none", "--memory", "192M")
         self.assertEqual((code, answer["error"]["code"]), (8, "unplaceable"))
-        self.assertIn(f"BLIXARD_GUEST_DIR={self.folder} blixard guest", answer["error"]["hint"])
+        self.assertIn(f"BLIXARD_GUEST_DIR={self.directory} blixard guest", answer["error"]["hint"])
         for file in guest.iterdir():
-            (self.folder / file.name).symlink_to(file)
+            (self.directory / file.name).symlink_to(file)
         eventually(
             "the node has noticed the guest",
             lambda: cluster.ctl("vm", "create", "none", "--memory", "192M")[0] == 0,

@@ -25,9 +25,9 @@ class Copies(Case):
         """A guest that nobody is to shut down needs no kernel: it is up in a moment, and writes the same."""
         cluster = self.cluster(nodes, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
         if is_shut_down:
-            guest = ("--disk", "64M", *writing_guest.flags(self.folder))
+            guest = ("--disk", "64M", *writing_guest.flags(self.directory))
         else:
-            disk = self.folder / "disk.raw"
+            disk = self.directory / "disk.raw"
             disk.write_bytes(recording_disk.image())
             cluster.ok("image", "add", "records", str(disk))
             guest = ("--image", "records", "--memory", "32M", "--vcpus", "1")
@@ -137,7 +137,7 @@ class Copies(Case):
     @full
     def test_a_disk_outlives_its_vm(self):
         cluster = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
-        guest = writing_guest.flags(self.folder)
+        guest = writing_guest.flags(self.directory)
         cluster.ok("disk", "create", "data", "--size", "64M")
         done = 0
         for name in ("db", "web"):

@@ -26,9 +26,9 @@ while :; do sleep 0.1; done
 class Restart(Case):
     def create(self, cluster, name, *flags):
         """Creates a VM that writes down its beginning and its end; returns it as it runs."""
-        script = self.folder / "vm.sh"
+        script = self.directory / "vm.sh"
         script.write_text(ORDERLY)
-        self.notes = self.folder / "notes"
+        self.notes = self.directory / "notes"
         command = shlex.join(["/bin/sh", str(script), str(self.notes)])
         cluster.ok("vm", "create", name, "--memory", "32M", "--command", command, *flags)
         vm = cluster.ok("wait", "vm", name, "--for=running", "--timeout", "60")
@@ -39,7 +39,7 @@ class Restart(Case):
         return self.notes.read_text() if self.notes.exists() else ""
 
     def test_a_node_that_says_ready_takes_a_vm_at_once(self):
-        cluster = Cluster(self.folder, ["--backend", "process"])
+        cluster = Cluster(self.directory, ["--backend", "process"])
         self.clusters.append(cluster)
         for name in ("first", "second"):  # a new cluster, and the same after a restart
             if cluster.nodes:
@@ -68,7 +68,7 @@ class Restart(Case):
 
     def on_hosts_that_shut_down(self, size, **more):
         """A cluster whose nodes hear that from systemd, when they ask."""
-        tools = self.folder / "bin"
+        tools = self.directory / "bin"
         tools.mkdir()
         systemctl = tools / "systemctl"
         systemctl.write_text("#!/bin/sh\necho stopping\nexit 1\n")
@@ -77,8 +77,8 @@ class Restart(Case):
 
     def test_a_host_that_shuts_down_gives_its_vms_the_time_that_they_were_promised(self):
         systemd = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
-        systemd.bind(str(self.folder / "notify"))
-        cluster = self.on_hosts_that_shut_down(1, NOTIFY_SOCKET=str(self.folder / "notify"))
+        systemd.bind(str(self.directory / "notify"))
+        cluster = self.on_hosts_that_shut_down(1, NOTIFY_SOCKET=str(self.directory / "notify"))
         node = cluster[0]
         slow = "trap 'while ! test -e over; do sleep 0.1; done; exit 0' TERM; while :; do sleep 0.1; done"
         flags = ("--memory", "32M", "--stop-timeout", "600")

@@ -10,7 +10,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import hosts  # noqa: E402
-from lan import PREFIX, need  # noqa: E402
+from lan import PREFIX, require  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
 
 USER = "1234"
@@ -18,7 +18,7 @@ AS_USER = f"setpriv --reuid {USER} --regid {USER} --clear-groups"
 
 
 def setUpModule():
-    need(*hosts.TOOLS, "slirp4netns")
+    require(*hosts.TOOLS, "slirp4netns")
     hosts.enter()
 
 
@@ -28,12 +28,12 @@ class Hosts(hosts.Hosts):
     def _host(self, number):
         program = pathlib.Path(super()._host(number))
         if number == 1:
-            self.folder.chmod(0o755)
-            data = self.folder / "node1"
+            self.directory.chmod(0o755)
+            data = self.directory / "node1"
             data.mkdir()
             for path in (data, self.certs, *self.certs.iterdir()):
                 os.chown(path, int(USER), int(USER))
-            tun = self.folder / "tun"
+            tun = self.directory / "tun"
             os.mknod(tun, 0o666 | 0o020000, os.makedev(10, 200))
             tun.chmod(0o666)
             program.write_text(program.read_text().replace(
@@ -56,14 +56,14 @@ def end_what_is_left(data: pathlib.Path) -> None:
 class Rootless(Case):
     def guest(self):
         """Where that user can read it."""
-        flags = list(hosts.guest(self.folder))
-        flags[1] = shutil.copy(flags[1], self.folder / "vmlinuz")
+        flags = list(hosts.guest(self.directory))
+        flags[1] = shutil.copy(flags[1], self.directory / "vmlinuz")
         return flags
 
     def test_vms_have_addresses_and_ports_without_root(self):
-        cluster = Hosts(self.folder, without_wireguard=(1, 2))
+        cluster = Hosts(self.directory, without_wireguard=(1, 2))
         self.clusters.append(cluster)
-        self.addCleanup(end_what_is_left, self.folder / "node1")
+        self.addCleanup(end_what_is_left, self.directory / "node1")
         cluster.start(2)
         self.addCleanup(self.end_space, cluster[0])
         node, other = cluster
@@ -75,7 +75,7 @@ class Rootless(Case):
         address = made["nics"][0]["address"]
 
         def page(where, url):
-            return hosts.at(where, "curl", "-sm", "5", f"http://{url}/") == "blixard guest\n"
+            return hosts.run_on_host(where, "curl", "-sm", "5", f"http://{url}/") == "blixard guest\n"
 
         def is_reached():
             return page(node, "127.0.0.1:8080") and page(node, "127.0.0.1:8081")
@@ -105,7 +105,7 @@ class Rootless(Case):
             node.start()
             self.assertFalse((node.data / "network-space").exists())
             eventually("the link between the hosts is up",
-                       lambda: ",UP" in hosts.at(node, "ip", "link", "show", "dev", "bx0"))
+                       lambda: ",UP" in hosts.run_on_host(node, "ip", "link", "show", "dev", "bx0"))
 
     def end_space(self, node):
         """A next life without a network removes what the last one has left."""

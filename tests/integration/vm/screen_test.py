@@ -11,7 +11,7 @@ import zlib
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/integration/lib"), str(ROOT / "tests/integration/page")]
 import painting_disk  # noqa: E402
-from api import Api, trusting  # noqa: E402
+from api import Api, tls_context  # noqa: E402
 from browser import CONTROL, ENTER, ESCAPE, Browser  # noqa: E402
 from certificates import Certificates  # noqa: E402
 from harness import Case, Cluster, eventually, full, main, run  # noqa: E402
@@ -58,9 +58,9 @@ def painted(png):
 class Screen(Case):
     def setUp(self):
         super().setUp()
-        certs = Certificates(self.folder / "certs", 1, 2)
-        self.nodes = Cluster(self.folder, ["--backend", "qemu", "--http", "127.0.0.1:0", "--disk", "4G",
-                                           "--vcpus", "8"])
+        certs = Certificates(self.directory / "certs", 1, 2)
+        self.nodes = Cluster(self.directory, ["--backend", "qemu", "--http", "127.0.0.1:0", "--disk", "4G",
+                                              "--vcpus", "8"])
         self.clusters.append(self.nodes)
         self.nodes.client_env = certs.env("node-1")
         for n in (1, 2):
@@ -73,9 +73,9 @@ class Screen(Case):
         for name, role in (("olga", "operator"), ("vic", "viewer")):
             self.nodes.ok("access", "grant", name, role, "--tenant", "default")
             self.tokens[name] = self.nodes.ok("token", "create", name)["word"]
-        self.tls = trusting(self.nodes.client_env["BLIXARD_TLS_CA"])
-        (self.folder / "paints.raw").write_bytes(painting_disk.image())
-        self.nodes.ok("image", "add", "paints", str(self.folder / "paints.raw"))
+        self.tls = tls_context(self.nodes.client_env["BLIXARD_TLS_CA"])
+        (self.directory / "paints.raw").write_bytes(painting_disk.image())
+        self.nodes.ok("image", "add", "paints", str(self.directory / "paints.raw"))
         self.nodes.ok("vm", "create", "pc", "--image", "paints", "--memory", "64M", "--stop-timeout", "1")
         self.other = self.nodes.node(3 - self.becomes("running")["node"])
         self.prints("^")
@@ -97,7 +97,7 @@ class Screen(Case):
                    lambda: printed().endswith(text), BOOT_SECONDS)
 
     def picture(self):
-        return painted(pathlib.Path(self.vm("screen", str(self.folder))["file"]).read_bytes())
+        return painted(pathlib.Path(self.vm("screen", str(self.directory))["file"]).read_bytes())
 
     def api(self, name):
         api = Api(self.other.ready["http"], self.tokens[name], self.tls)
@@ -129,9 +129,9 @@ class Screen(Case):
                           "--node", str(3 - self.other.number))
         for name in full:
             self.nodes.ok("wait", "vm", name, "--timeout", str(BOOT_SECONDS))
-            eventually("it shows something", lambda: self.other.ctl("vm", "screen", name, str(self.folder))[0] == 0)
+            eventually("it shows something", lambda: self.other.ctl("vm", "screen", name, str(self.directory))[0] == 0)
         viewers = [self.viewer(vm=name).greet() for name in full for _ in range(VIEWERS_MAX)]
-        self.assertEqual(self.viewer().farewell(),
+        self.assertEqual(self.viewer().read_close_frame(),
                          (1013, "the screens on this VM's node have 32 viewers, the most that a node takes"))
         self.picture()
         viewers[0].close()
@@ -139,27 +139,27 @@ class Screen(Case):
 
     def a_picture_is_a_file(self):
         self.assertIs(self.vm("show")["screen"], True)
-        got = self.vm("screen", str(self.folder))
-        file = self.folder / "pc.png"
+        got = self.vm("screen", str(self.directory))
+        file = self.directory / "pc.png"
         self.assertEqual(got, {"file": str(file), "bytes": file.stat().st_size, "width": 640, "height": 400})
         self.assertGreater(got["bytes"], 64 << 10, "it comes in several pieces")
         painted(file.read_bytes())
         self.assertIn("not a regular file", self.refusal("screen", "pc", "/dev/null"))
-        self.assertIn("there is no folder", self.refusal("screen", "pc", str(self.folder / "no" / "pc.png")))
+        self.assertIn("there is no folder", self.refusal("screen", "pc", str(self.directory / "no" / "pc.png")))
         self.assertIn("there is no VM", self.refusal("screen", "nobody", str(file)))
-        self.assertEqual([path.name for path in self.folder.glob("pc.png*")], ["pc.png"])
+        self.assertEqual([path.name for path in self.directory.glob("pc.png*")], ["pc.png"])
 
     def viewers_share_it_up_to_a_limit(self):
         viewers = [self.viewer().greet() for _ in range(VIEWERS_MAX)]
         viewers[0].press(BLUE)
         self.prints(BLUE)
         eventually("another viewer sees it", lambda: viewers[1].painted() == BLUE)
-        self.assertEqual(self.viewer().farewell(), (1013, "the screen has 8 viewers, the most it takes"))
+        self.assertEqual(self.viewer().read_close_frame(), (1013, "the screen has 8 viewers, the most it takes"))
         self.assertEqual(self.picture(), BLUE)
         viewers[-1].press(GREEN)  # and leaves at once
         for viewer in viewers:
             viewer.send(b"", Viewer.CLOSE)
-            viewer.farewell()
+            viewer.read_close_frame()
         self.prints(BLUE + GREEN)
 
     def who_may_only_look_gets_pictures(self):
@@ -177,19 +177,19 @@ class Screen(Case):
         eventually(lambda: f"events say who has come, not {told()}", lambda: sorted(told()) == wanted)
 
     def a_viewer_of_this_machine_gets_a_private_socket(self):
-        program = self.folder / "viewer"
+        program = self.directory / "viewer"
         program.write_text(VIEWER)
         program.chmod(0o755)
         self.assertEqual(self.open_with(str(program)), (0, "", ""))
         self.prints(RED)
-        socket, mode = (self.folder / "viewer.saw").read_text().split()
+        socket, mode = (self.directory / "viewer.saw").read_text().split()
         self.assertEqual((stat.S_IMODE(int(mode)), pathlib.Path(socket).parent.exists()), (0o700, False))
         code, _, said = self.open_with("no-such-viewer")
         self.assertNotEqual(code, 0)
         self.assertIn("no-such-viewer has failed", said)
 
     def the_page_has_it_through_a_move(self):
-        b = Browser(self.folder)
+        b = Browser(self.directory)
         self.addCleanup(b.end)
 
         def shows(key):
@@ -228,7 +228,7 @@ class Screen(Case):
         b.sees(r"\^d", ".xterm-accessibility-tree")
         eventually("nobody is connected", lambda: not self.has_viewer(self.other))
         b.keys(ESCAPE)
-        self.assertEqual(b.complaints(), [])
+        self.assertEqual(b.errors(), [])
         self.other = self.nodes.node(3 - self.other.number)
 
     def has_viewer(self, node):
@@ -244,15 +244,15 @@ class Screen(Case):
         viewer = self.viewer().greet()
         self.assertEqual(self.vm("set", "--screen", "off")["next_start"], {"screen": False})
         self.vm("suspend")
-        self.assertEqual(viewer.farewell()[0], 1001)
-        self.assertIn("does not run", self.refusal("screen", "pc", str(self.folder)))
+        self.assertEqual(viewer.read_close_frame()[0], 1001)
+        self.assertIn("does not run", self.refusal("screen", "pc", str(self.directory)))
         self.vm("resume")
         self.assertEqual(self.picture(), RED)
         self.vm("stop", "--force")
         self.becomes("stopped")
         self.vm("start")
         self.assertIs(self.becomes("running")["screen"], False)
-        self.assertEqual(self.refusal("screen", "pc", str(self.folder)),
+        self.assertEqual(self.refusal("screen", "pc", str(self.directory)),
                          "VM 'pc' has no screen: `vm set pc --screen on` gives it one at its next start")
         self.assertIn("has no screen", self.open_with("true")[2])
 

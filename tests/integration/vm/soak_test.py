@@ -15,7 +15,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import Case, Node, eventually, main  # noqa: E402
 from vm_load import VmLoad  # noqa: E402
-from vm_watch import VmWatch, lone_command  # noqa: E402
+from vm_watch import VmWatch, overlap_detecting_command  # noqa: E402
 
 KILLS = int(os.environ.get("KILLS", "6"))
 BACKEND = os.environ.get("BACKEND", "process")
@@ -76,24 +76,24 @@ class Soak(Case):
 
     def test_no_vm_ever_lives_twice_and_each_ends_as_its_owner_was_told(self):
         cluster = self.cluster(3, "--vcpus", "64", "--memory", "64G", "--backend", BACKEND)
-        watch = VmWatch(self.folder)
+        watch = VmWatch(self.directory)
         self.addCleanup(watch.stop)
         if BACKEND == "qemu":
             create, clients, vms = ("--memory", "128M"), 2, 2
         else:
-            create, clients, vms = ("--memory", "16M", "--command", lone_command(self.folder)), 4, 4
+            create, clients, vms = ("--memory", "16M", "--command", overlap_detecting_command(self.directory)), 4, 4
         load = VmLoad(cluster, create, clients, vms)
         kinds = collections.Counter()
         for number in range(1, KILLS + 1):
             time.sleep(self.random.uniform(0.5, 3))
             kinds[self.fault(cluster)] += 1
             cluster.wait_ready()
-            self.assertEqual((watch.overlaps(), load.complaints), ([], []))
+            self.assertEqual((watch.overlaps(), load.errors), ([], []))
             if number % REPORT_EVERY == 0 or number == KILLS:
                 print(
                     f"{number} faults {dict(kinds)}; commands {dict(load.done)}, {load.retries} "
                     f"repeated; {len(watch.seen)} runs of VMs, at most {watch.most} at a time, "
-                    f"in {watch.looks} looks: none twice",
+                    f"in {watch.scans} looks: none twice",
                     file=sys.stderr,
                     flush=True,
                 )
@@ -107,7 +107,7 @@ class Soak(Case):
             lambda: not [p for n in cluster for p in n.data.glob("vms/*")],
         )
         watch.stop()
-        self.assertEqual((watch.overlaps(), load.complaints), ([], []))
+        self.assertEqual((watch.overlaps(), load.errors), ([], []))
         self.assertEqual(len(set(cluster.digests())), 1)
 
 

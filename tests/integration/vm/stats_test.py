@@ -14,7 +14,7 @@ sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 sys.path.insert(0, str(ROOT / "tests/integration/cluster"))
 import tls_test  # noqa: E402
 import guests  # noqa: E402
-from harness import BIN, PATIENCE, Case, environment, eventually, fetch, main, run  # noqa: E402
+from harness import BIN, TIMEOUT, Case, environment, eventually, fetch, main, run  # noqa: E402
 
 MIB = 1 << 20
 NOT_FOUND = 3
@@ -58,7 +58,7 @@ class Tenants(tls_test.TlsCase):
         # Once in a pipe, again and again on a terminal.
         code, out, _ = run(*at, "vm", "top", "--timeout", "30", env=root)
         self.assertEqual((code, out.count("NAME"), "\x1b" in out), (0, 1, False))
-        screen = pexpect.spawn(BIN, [*at, "vm", "top"], env=environment(**root), timeout=PATIENCE, encoding="utf-8")
+        screen = pexpect.spawn(BIN, [*at, "vm", "top"], env=environment(**root), timeout=TIMEOUT, encoding="utf-8")
         self.addCleanup(screen.close, force=True)
         for _ in range(2):
             screen.expect(r"\x1b\[2J[^\x1b]*shop/db +2 ")

@@ -26,11 +26,11 @@ def setUpModule():
 class Suspend(Case):
     def setUp(self):
         super().setUp()
-        systemctl = self.folder / "systemctl"  # SIGTERM means that the host shuts down
+        systemctl = self.directory / "systemctl"  # SIGTERM means that the host shuts down
         systemctl.write_text("#!/bin/sh\necho stopping\nexit 1\n")
         systemctl.chmod(0o755)
         self.nodes = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "4G",
-                                  env={"PATH": f"{self.folder}:{os.environ['PATH']}"})
+                                  env={"PATH": f"{self.directory}:{os.environ['PATH']}"})
         self.nodes.ok("vm", "create", "db", "--memory", "128M", "--disk", "16M")
         vm = self.becomes("running")
         self.host = self.nodes.node(vm["node"])

@@ -27,7 +27,7 @@ class Takeover(Case):
 
     def test_a_guest_runs_on_and_keeps_its_disk(self):
         guests.make()
-        cluster = Cluster(self.folder, ["--backend", "qemu", "--backend", "process"])
+        cluster = Cluster(self.directory, ["--backend", "qemu", "--backend", "process"])
         self.clusters.append(cluster)
         cluster.program = RELEASED
         node = cluster.add()

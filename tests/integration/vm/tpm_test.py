@@ -34,7 +34,7 @@ class Guests(Case):
         eventually("the cluster has level 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
 
     def add_counter(self):
-        code, disk = self.folder / "guest.o", self.folder / "guest.raw"
+        code, disk = self.directory / "guest.o", self.directory / "guest.raw"
         subprocess.run(["as", "--32", "-o", code, HERE / "tpm_guest.s"], check=True)
         subprocess.run(["objcopy", "-O", "binary", code, disk], check=True)
         os.truncate(disk, MIB)
@@ -95,8 +95,8 @@ class Tpm(Guests):
     def add_cds(self, *names):
         """Returns the node of three that does not get the first."""
         for name in names:
-            (self.folder / name).write_bytes(small_cd.image(name))
-            self.nodes.ok("image", "add", name, str(self.folder / name))
+            (self.directory / name).write_bytes(small_cd.image(name))
+            self.nodes.ok("image", "add", name, str(self.directory / name))
         eventually("two nodes have each", lambda: all(len(self.holders(name)) == 2 for name in names))
         return ({1, 2, 3} - set(self.holders(names[0]))).pop()
 
@@ -143,13 +143,13 @@ class Tpm(Guests):
     def import_twin(self):
         """From libvirt, with the state that the TPM of `pc` has now."""
         uuid = "564d0102-0304-0506-0708-090a0b0c0d0e"
-        (state := self.folder / "libvirt/swtpm" / uuid / "tpm2").mkdir(parents=True)
+        (state := self.directory / "libvirt/swtpm" / uuid / "tpm2").mkdir(parents=True)
         shutil.copy(self.file("tpm/tpm2-00.permall"), state)
-        (self.folder / "twin.xml").write_text(f"""<domain type='kvm'>
+        (self.directory / "twin.xml").write_text(f"""<domain type='kvm'>
           <name>twin</name><uuid>{uuid}</uuid><memory unit='MiB'>32</memory><vcpu>1</vcpu>
           <devices><disk device='disk'><driver type='raw'/><source file='guest.raw'/><target dev='vda'/></disk>
             <tpm><backend type='emulator' version='2.0'/></tpm></devices></domain>""")
-        self.nodes.ok("vm", "import", str(self.folder / "twin.xml"), "--files", str(self.folder / "libvirt"))
+        self.nodes.ok("vm", "import", str(self.directory / "twin.xml"), "--files", str(self.directory / "libvirt"))
         self.nodes.ok("vm", "start", "twin")
 
     @full
@@ -232,13 +232,13 @@ class Windows(Guests):
         if not shutil.which("xorriso"):
             self.skipTest("there is no xorriso")
         self.start(1)
-        (cd := self.folder / "cd").mkdir()
+        (cd := self.directory / "cd").mkdir()
         # Prints the keys that the BIOS gives it, each with a line's end.
         (cd / "boot").write_bytes(bytes.fromhex("31c0 cd16 baf803 88e0 0430 ee b00a ee ebef").ljust(2048, b"\0"))
         subprocess.run(["xorriso", "-as", "mkisofs", "-quiet", "-b", "boot", "-no-emul-boot", "-eltorito-alt-boot",
-                        "-e", "boot", "-no-emul-boot", "-o", self.folder / "setup.iso", cd],
+                        "-e", "boot", "-no-emul-boot", "-o", self.directory / "setup.iso", cd],
                        check=True, capture_output=True)
-        self.nodes.ok("image", "add", "setup", str(self.folder / "setup.iso"))
+        self.nodes.ok("image", "add", "setup", str(self.directory / "setup.iso"))
         self.nodes.ok("vm", "create", "pc", "--os", "windows", "--cdrom", "setup", "--firmware", "bios",
                       "--memory", "32M", "--disk", "1M", "--iops", "500")
         self.is_in("running")

@@ -52,7 +52,7 @@ class Templates(Case):
     def damage(self, node, which):
         """As another file: copies that live have the present one open."""
         path = node.data / "images" / self.memory()["files"][which]["sha256"]
-        wrong = self.folder / "wrong"
+        wrong = self.directory / "wrong"
         content = bytearray(path.read_bytes())
         content[len(content) // 2] ^= 1
         wrong.write_bytes(content)

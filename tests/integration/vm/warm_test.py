@@ -40,7 +40,7 @@ exec qemu-system-x86_64 "$@"
 
 
 def setUpModule():
-    lan.need("qemu-system-x86_64", "nft", "busybox")
+    lan.require("qemu-system-x86_64", "nft", "busybox")
     Warm.boots = guests.with_agent()
     lan.enter()
 
@@ -70,7 +70,7 @@ class Warm(Case):
 
     def template_of_default_guest(self, *flags):
         """Taken as soon as it runs."""
-        guest = {"BLIXARD_GUEST_DIR": str(guests.folder(agent=True))}
+        guest = {"BLIXARD_GUEST_DIR": str(guests.directory(agent=True))}
         self.node = self.cluster(1, "--backend", "qemu", "--network", "routed", env=guest)[0]
         self.node.ok("vm", "create", "base", "--disk", "64M", *flags)
         self.runs("base")
@@ -103,7 +103,7 @@ class Warm(Case):
     @full
     def test_a_copy_on_a_bridge_asks_for_an_address_of_its_own(self):
         source, copy = "00:50:56:00:00:01", "00:50:56:00:00:02"
-        lan.gives(self, {source: lan.PREFIX + "91", copy: lan.PREFIX + "92"})
+        lan.serve_dhcp(self, {source: lan.PREFIX + "91", copy: lan.PREFIX + "92"})
         self.template_of_default_guest("--network", "bridge:lan", "--mac", source)
         self.node.ok("vm", "create", "copy", "--image", "base@warm", "--mac", copy)
         start = self.runs("copy")["warm"]
@@ -114,7 +114,7 @@ class Warm(Case):
 
     @full
     def test_copies_of_one_memory(self):
-        qemu = self.folder / "qemu"
+        qemu = self.directory / "qemu"
         qemu.write_text(QEMU)
         qemu.chmod(0o755)
         self.node = self.cluster(1, "--backend", "qemu", "--network", "routed", env={"BLIXARD_QEMU": str(qemu)})[0]
@@ -185,7 +185,7 @@ class Warm(Case):
 
     def it_outlives_its_node_in_the_middle_of_a_snapshot(self):
         self.node.ok("vm", "create", "late", "--image", "base@warm", "--stopped")
-        (self.folder / "qemu.other").touch()
+        (self.directory / "qemu.other").touch()
         owed = self.folder_of(self.copies[1]) / "release-owed"
         take = [BIN, "ctl", "--connect", self.node.address, "snapshot", "create", "two@torn", "--memory"]
         with subprocess.Popen(take, env=environment(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as client:
