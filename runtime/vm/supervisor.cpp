@@ -34,7 +34,7 @@ constexpr std::uint64_t wake_tag = 0;
 constexpr std::uint64_t lease_poll_ms = 100;  // only while a VM waits for the lease
 constexpr unsigned role_bits = 3;
 
-/// The VM id of a directory's name; nothing for other names.
+/// Parses a directory name as a VM id. Returns nullopt for any other name.
 std::optional<std::uint64_t> id_of(const std::string& name) {
   std::uint64_t id = 0;
   const auto [end, failed] = std::from_chars(name.data(), name.data() + name.size(), id);
@@ -55,12 +55,12 @@ class supervisor::impl final : public vm_environment {
   void stop();
   /// Runs `work` on the loop's thread.
   void post(std::function<void(impl&, std::uint64_t now_ms)> work);
-  void set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
+  void set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses addresses,
                    std::uint64_t now_ms);
   void forget(std::uint64_t id, std::uint64_t now_ms);
-  void expect(std::uint64_t id, std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
-              std::uint64_t now_ms);
-  void take_question(const memory_question& asked, std::uint64_t now_ms);
+  void expect(std::uint64_t id, std::shared_ptr<const pb::Vm> vm,
+              replication::node_addresses addresses, std::uint64_t now_ms);
+  void take_question(const memory_request& incoming_request, std::uint64_t now_ms);
   void retain(const placements& own, bool may_be_elsewhere, std::uint64_t now_ms);
   void expect_retain() { expected_.fetch_add(1, std::memory_order_relaxed); }
   [[nodiscard]] bool strangers_are_gone() const noexcept {
@@ -75,7 +75,7 @@ class supervisor::impl final : public vm_environment {
   // vm_environment
   void watch(std::uint64_t vm, fd_role role, int fd) override;
   void report(const pb::VmReport_One& report) override;
-  void wish(std::uint64_t vm, const replication::wish& w) override {
+  void propose(std::uint64_t vm, const replication::wish& w) override {
     if (options_.on_wish) options_.on_wish(vm_id{vm}, w);
   }
   void claim_disks(std::uint64_t vm, std::vector<std::string> disks) override;
@@ -88,7 +88,7 @@ class supervisor::impl final : public vm_environment {
   const supervisor_options& options() const override { return options_; }
   vm_store& store() override { return store_; }
   cluster_id cluster() const override { return cluster_; }
-  void count(happening h) override;
+  void count(counter which) override;
 
  private:
   void run();
@@ -96,10 +96,10 @@ class supervisor::impl final : public vm_environment {
   void dispatch(std::uint64_t tag, std::uint64_t now_ms);
   void on_time(std::uint64_t now_ms);
   void sweep();
-  void look_for_strangers();
+  void check_stale_vms();
   [[nodiscard]] int wait_ms(std::uint64_t now_ms) const;
   tl::expected<void, error> adopt_all();
-  /// Guards and QEMU have other working directories.
+  /// Makes data_dir absolute, because guards and QEMU have other working directories.
   static const std::string& absolute(supervisor_options& o) {
     return o.data_dir = fs::absolute(o.data_dir).lexically_normal().string();
   }
@@ -110,28 +110,29 @@ class supervisor::impl final : public vm_environment {
   unique_fd epoll_;
   unique_fd wake_;
   std::thread thread_;
-  std::map<std::uint64_t, std::thread> claims_;  // by VM; the loop's thread only
+  std::map<std::uint64_t, std::thread> claims_;  // by VM; loop thread only
   std::atomic<bool> stopping_{false};            // set by stop(), read by the loop after a wake-up
   std::optional<lease_page> lease_;
-  screen_budget screens_;                                       // of all entries
-  std::map<std::uint64_t, std::unique_ptr<vm_entry>> entries_;  // the loop's thread only
-  std::map<std::uint64_t, std::uint32_t> priorities_;  // of those, as far as the cluster has said
-  struct coming_vm {
+  screen_budget screens_;                                       // shared by all entries
+  std::map<std::uint64_t, std::unique_ptr<vm_entry>> entries_;  // loop thread only
+  std::map<std::uint64_t, std::uint32_t> priorities_;           // by VM, from the desired state
+  struct incoming_vm {
     std::shared_ptr<const pb::Vm> vm;
-    replication::node_addresses where;
+    replication::node_addresses addresses;
   };
-  std::map<std::uint64_t, coming_vm> coming_;  // other nodes' VMs; an entry is made with the offer
+  // VMs that will migrate here. A VM gets a vm_entry only when its offer arrives.
+  std::map<std::uint64_t, incoming_vm> incoming_;
 
-  std::mutex mutex_;  // protects what follows; held for a move
+  std::mutex mutex_;  // protects posted_; held only to append or swap
   std::vector<std::function<void(impl&, std::uint64_t)>> posted_;
 
-  // How often retain() was called, and carried out; up to which nothing is left of what that ended.
-  std::atomic<std::uint64_t> expected_{0};  // written by who calls it
-  std::uint64_t retained_ = 0;              // the loop's thread only
-  std::atomic<std::uint64_t> cleared_{0};   // written by the loop's thread
+  // Counts of retain() calls: requested, executed, and those whose killed VMs have all exited.
+  std::atomic<std::uint64_t> expected_{0};  // written by the caller of retain()
+  std::uint64_t retained_ = 0;              // loop thread only
+  std::atomic<std::uint64_t> cleared_{0};   // written by the loop thread
 
-  // Written by the loop's thread, read by any: relaxed, they order nothing.
-  std::array<std::atomic<std::uint64_t>, happenings> counters_{};
+  // Written by the loop thread and read by any thread, with relaxed ordering.
+  std::array<std::atomic<std::uint64_t>, counter_count> counters_{};
   std::atomic<std::uint64_t> wakeups_{0};
 };
 
@@ -159,7 +160,7 @@ tl::expected<void, error> supervisor::impl::adopt_all() {
   for (const auto& item : fs::directory_iterator{root, failed}) {
     const auto id = id_of(item.path().filename().string());
     if (!id || !item.is_directory()) continue;
-    // Where nothing lives there is nothing to do before the VM is wanted.
+    // A free lock means that the VM has no processes, so there is nothing to adopt.
     if (take_lock(item.path().string() + "/" + name_of::lock)) continue;
     store_.hold(vm_id{*id}, nullptr);
     auto entry = std::make_unique<vm_entry>(*this, screens_, *id, store_.directory_of(vm_id{*id}));
@@ -199,7 +200,7 @@ void supervisor::impl::run() {
     for (int i = 0; i < n; ++i) dispatch(events[static_cast<std::size_t>(i)].data.u64, now_ms);
     on_time(now_ms);
     sweep();
-    look_for_strangers();
+    check_stale_vms();
   }
 }
 
@@ -210,7 +211,7 @@ int supervisor::impl::wait_ms(std::uint64_t now_ms) const {
     if (entry->waits_for_lease()) at = std::min(at, now_ms + lease_poll_ms);
   }
   if (at == UINT64_MAX) return -1;
-  // One more: a wait that ends a fraction of a millisecond early would turn in circles.
+  // Add 1 ms: waking a fraction of a millisecond early would make the loop spin.
   return at <= now_ms ? 0 : static_cast<int>(std::min<std::uint64_t>(at - now_ms + 1, 60'000));
 }
 
@@ -236,42 +237,43 @@ void supervisor::impl::take_posted(std::uint64_t now_ms) {
 }
 
 void supervisor::impl::on_time(std::uint64_t now_ms) {
-  std::multimap<std::uint32_t, vm_entry*, std::greater<>> with_the_lease;  // they start by priority
+  // VMs that wait for the lease start in priority order.
+  std::multimap<std::uint32_t, vm_entry*, std::greater<>> waiting_for_lease;
   for (auto& [id, entry] : entries_) {
     if (entry->waits_for_lease())
-      with_the_lease.emplace(priorities_[id], entry.get());
+      waiting_for_lease.emplace(priorities_[id], entry.get());
     else if (const auto t = entry->deadline(); t && *t <= now_ms)
       entry->on_time(now_ms);
   }
-  for (const auto& [priority, entry] : with_the_lease) entry->on_time(now_ms);
+  for (const auto& [priority, entry] : waiting_for_lease) entry->on_time(now_ms);
 }
 
 void supervisor::impl::sweep() {
   std::erase_if(entries_, [this](const auto& item) {
     if (!item.second->is_gone()) return false;
-    store_.let_go(vm_id{item.first});
+    store_.release(vm_id{item.first});
     priorities_.erase(item.first);
     return true;
   });
 }
 
-void supervisor::impl::look_for_strangers() {
+void supervisor::impl::check_stale_vms() {
   if (cleared_.load(std::memory_order_relaxed) == retained_) return;
-  const auto is_stranger = [](const auto& item) { return item.second->is_stranger(); };
-  if (std::ranges::none_of(entries_, is_stranger))
+  const auto is_stale = [](const auto& item) { return item.second->is_stale(); };
+  if (std::ranges::none_of(entries_, is_stale))
     cleared_.store(retained_, std::memory_order_release);
 }
 
 void supervisor::impl::set_desired(std::shared_ptr<const pb::Vm> vm,
-                                   replication::node_addresses where, std::uint64_t now_ms) {
+                                   replication::node_addresses addresses, std::uint64_t now_ms) {
   const std::uint64_t id = vm->id();
   priorities_[id] = vm->spec().priority();
-  coming_.erase(id);
+  incoming_.erase(id);
   auto& entry = entries_[id];
-  // One that is gone but not swept yet makes room for a new one.
+  // Replace an entry that is gone but has not been swept yet.
   if (!entry || entry->is_gone())
     entry = std::make_unique<vm_entry>(*this, screens_, id, store_.directory_of(vm_id{id}));
-  entry->set_desired(std::move(vm), std::move(where), now_ms);
+  entry->set_desired(std::move(vm), std::move(addresses), now_ms);
 }
 
 void supervisor::impl::forget(std::uint64_t id, std::uint64_t now_ms) {
@@ -279,34 +281,39 @@ void supervisor::impl::forget(std::uint64_t id, std::uint64_t now_ms) {
 }
 
 void supervisor::impl::expect(std::uint64_t id, std::shared_ptr<const pb::Vm> vm,
-                              replication::node_addresses where, std::uint64_t now_ms) {
+                              replication::node_addresses addresses, std::uint64_t now_ms) {
   const auto found = entries_.find(id);
   if (found != entries_.end() && found->second->is_only_expected())
-    vm ? found->second->expect(vm, where, now_ms) : found->second->forget(now_ms);
+    vm ? found->second->expect(vm, addresses, now_ms) : found->second->forget(now_ms);
   if (vm)
-    coming_[id] = {std::move(vm), std::move(where)};
+    incoming_[id] = {std::move(vm), std::move(addresses)};
   else
-    coming_.erase(id);
+    incoming_.erase(id);
 }
 
-void supervisor::impl::take_question(const memory_question& asked, std::uint64_t now_ms) {
-  const auto no = [&asked](error why) { asked.answer(tl::unexpected(std::move(why)), {}); };
-  const auto question = decode_question(asked.text);
-  if (!question) return no(question.error());
-  const auto id = question->vm;
-  const auto coming = coming_.find(id);
-  const auto allowed =
-      may_ask(asked.from, *question, coming == coming_.end() ? nullptr : coming->second.vm.get());
-  if (!allowed) return no(allowed.error());
+void supervisor::impl::take_question(const memory_request& incoming_request, std::uint64_t now_ms) {
+  const auto reject = [&incoming_request](error why) {
+    incoming_request.answer(tl::unexpected(std::move(why)), {});
+  };
+  const auto request = decode_migration_request(incoming_request.text);
+  if (!request) return reject(request.error());
+  const auto id = request->vm;
+  const auto incoming = incoming_.find(id);
+  const auto allowed = authorize_migration_request(
+      incoming_request.from, *request,
+      incoming == incoming_.end() ? nullptr : incoming->second.vm.get());
+  if (!allowed) return reject(allowed.error());
   sweep();
-  if (!entries_.contains(id) && question->what == migration_request::kind::offer)
+  if (!entries_.contains(id) && request->what == migration_request::kind::offer)
     entries_[id] = std::make_unique<vm_entry>(*this, screens_, id, store_.directory_of(vm_id{id}));
   const auto entry = entries_.find(id);
-  if (entry == entries_.end()) return no(make_error(errc::not_found, "it has no such memory"));
+  if (entry == entries_.end())
+    return reject(make_error(errc::not_found, "no migration of this VM is in progress"));
   if (!entry->second->is_only_expected())
-    return no(make_error(errc::unavailable, "the VM's last run there has not ended"));
-  entry->second->expect(coming->second.vm, coming->second.where, now_ms);
-  entry->second->take_question(*question, asked.answer, now_ms);
+    return reject(
+        make_error(errc::unavailable, "the VM's previous run on that node has not exited"));
+  entry->second->expect(incoming->second.vm, incoming->second.addresses, now_ms);
+  entry->second->take_question(*request, incoming_request.answer, now_ms);
 }
 
 void supervisor::impl::later(std::uint64_t vm, std::function<void()> work) {
@@ -317,17 +324,17 @@ void supervisor::impl::later(std::uint64_t vm, std::function<void()> work) {
 }
 
 void supervisor::impl::retain(const placements& own, bool may_be_elsewhere, std::uint64_t now_ms) {
-  coming_.clear();
+  incoming_.clear();
   for (auto& [id, entry] : entries_) {
     const auto placed = own.find(vm_id{id});
-    if (placed == own.end() && entry->is_on_its_way())
-      entry->doubt(now_ms);
+    if (placed == own.end() && entry->awaits_handover())
+      entry->await_confirmation(now_ms);
     else if (placed == own.end())
       entry->forget(now_ms);
     else if (may_be_elsewhere)
-      entry->judge(placed->second, now_ms);
+      entry->check_placement(placed->second, now_ms);
   }
-  // Memory that was saved here is of no use to a VM that has left, and has its guest's secrets.
+  // Remove the saved memory of VMs that have left: it is useless here and contains guest secrets.
   std::error_code failed;
   for (const auto& item : fs::directory_iterator{options_.data_dir + "/vms", failed})
     if (!own.contains(vm_id{id_of(item.path().filename().string()).value_or(0)}))
@@ -337,22 +344,22 @@ void supervisor::impl::retain(const placements& own, bool may_be_elsewhere, std:
 }
 
 void supervisor::impl::report_host_stop(std::uint64_t now_ms) {
-  for (auto& [id, entry] : entries_) entry->host_stops(now_ms);
+  for (auto& [id, entry] : entries_) entry->on_host_stop(now_ms);
 }
 
 void supervisor::impl::take_snapshot(snapshot_order order, std::uint64_t now_ms) {
   for (auto& [id, entry] : entries_)
-    if (entry->is_called(order.tenant, order.vm)) return entry->snapshot(std::move(order), now_ms);
+    if (entry->has_name(order.tenant, order.vm)) return entry->snapshot(std::move(order), now_ms);
   order.done(tl::unexpected(make_error(errc::invalid_state, "the VM is not on this node",
-                                       "it may be moving: try again")));
+                                       "it may be migrating: try again")));
 }
 
 void supervisor::impl::ask_guest(std::uint64_t id, guest_request request, std::uint64_t now_ms) {
   if (const auto found = entries_.find(id); found != entries_.end())
     return found->second->ask_guest(std::move(request), now_ms);
-  auto why =
-      make_error(errc::invalid_state, "the VM is not on this node", "it may be moving: try again");
-  why.retry_after_ms = guest_limits::ask_again_ms;  // or has just been placed here
+  auto why = make_error(errc::invalid_state, "the VM is not on this node",
+                        "it may be migrating: try again");
+  why.retry_after_ms = guest_limits::ask_again_ms;  // the VM may have just been placed here
   request.done(tl::unexpected(std::move(why)));
 }
 
@@ -370,7 +377,7 @@ void supervisor::impl::report(const pb::VmReport_One& report) {
   if (options_.on_report) options_.on_report(report);
 }
 
-/// In a thread of its own: another node's last write may take its time.
+/// Claims in a separate thread, because a claim may wait for another node's last write.
 void supervisor::impl::claim_disks(std::uint64_t vm, std::vector<std::string> disks) {
   if (const auto before = claims_.find(vm); before != claims_.end()) before->second.join();
   claims_[vm] = std::thread{[this, vm, disks = std::move(disks)] {
@@ -386,22 +393,22 @@ void supervisor::impl::claim_disks(std::uint64_t vm, std::vector<std::string> di
     }
     post([vm, disks, locks](impl& self, std::uint64_t now_ms) {
       if (const auto it = self.entries_.find(vm); it != self.entries_.end())
-        it->second->claimed(disks, std::move(*locks), now_ms);
+        it->second->on_disks_claimed(disks, std::move(*locks), now_ms);
     });
   }};
 }
 
 void supervisor::impl::make_disks(std::uint64_t vm, std::vector<disk_base> disks) {
-  const auto tell = [this, vm,
-                     of_media = disks.front().format == medium_format](disks_made updates) {
-    updates.of_media = of_media;
+  const auto notify = [this, vm,
+                       is_for_media = disks.front().format == medium_format](disks_made updates) {
+    updates.is_for_media = is_for_media;
     post([vm, updates = std::move(updates)](impl& self, std::uint64_t now_ms) {
       if (const auto it = self.entries_.find(vm); it != self.entries_.end())
-        it->second->disks_are(updates, now_ms);
+        it->second->on_disk_progress(updates, now_ms);
     });
   };
-  if (options_.make_disks) return options_.make_disks(std::move(disks), tell);
-  tell({.ended = true, .failure = make_error(errc::unsupported, "this node has no images")});
+  if (options_.make_disks) return options_.make_disks(std::move(disks), notify);
+  notify({.ended = true, .failure = make_error(errc::unsupported, "this node has no images")});
 }
 
 bool supervisor::impl::lease_is_valid() {
@@ -414,26 +421,26 @@ bool supervisor::impl::lease_is_valid() {
   return lease_->valid_at(boottime_ns());
 }
 
-void supervisor::impl::count(happening h) {
-  counters_.at(static_cast<std::size_t>(h)).fetch_add(1, std::memory_order_relaxed);
+void supervisor::impl::count(counter which) {
+  counters_.at(static_cast<std::size_t>(which)).fetch_add(1, std::memory_order_relaxed);
 }
 
 supervisor_stats supervisor::impl::stats() const noexcept {
-  const auto read = [this](happening h) {
-    return counters_[static_cast<std::size_t>(h)].load(std::memory_order_relaxed);
+  const auto read = [this](counter which) {
+    return counters_[static_cast<std::size_t>(which)].load(std::memory_order_relaxed);
   };
   supervisor_stats s;
-  s.starts = read(happening::start);
-  s.restarts = read(happening::restart);
-  s.crashes = read(happening::crash);
-  s.adopted = read(happening::adopted);
-  s.lease_kills = read(happening::lease_kill);
-  s.qmp_timeouts = read(happening::qmp_timeout);
+  s.starts = read(counter::start);
+  s.restarts = read(counter::restart);
+  s.crashes = read(counter::crash);
+  s.adopted = read(counter::adopted);
+  s.lease_kills = read(counter::lease_kill);
+  s.qmp_timeouts = read(counter::qmp_timeout);
   s.wakeups = wakeups_.load(std::memory_order_relaxed);
   return s;
 }
 
-// ------------------------------------------------------------------ the public face
+// ------------------------------------------------------------------ public interface
 
 supervisor::supervisor(supervisor_options options)
     : impl_(std::make_unique<impl>(std::move(options))) {}
@@ -445,13 +452,14 @@ void supervisor::report_host_stop() {
   impl_->post([](impl& self, std::uint64_t now_ms) { self.report_host_stop(now_ms); });
 }
 
-void supervisor::set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where) {
+void supervisor::set_desired(std::shared_ptr<const pb::Vm> vm,
+                             replication::node_addresses addresses) {
   CHECK(vm != nullptr);
   CHECK_NE(vm->id(), 0U);
-  impl_->post(
-      [vm = std::move(vm), where = std::move(where)](impl& self, std::uint64_t now_ms) mutable {
-        self.set_desired(std::move(vm), std::move(where), now_ms);
-      });
+  impl_->post([vm = std::move(vm), addresses = std::move(addresses)](impl& self,
+                                                                     std::uint64_t now_ms) mutable {
+    self.set_desired(std::move(vm), std::move(addresses), now_ms);
+  });
 }
 
 void supervisor::forget(vm_id id) {
@@ -459,16 +467,15 @@ void supervisor::forget(vm_id id) {
 }
 
 void supervisor::expect(vm_id id, std::shared_ptr<const pb::Vm> vm,
-                        replication::node_addresses where) {
+                        replication::node_addresses addresses) {
   impl_->post(
-      [id, coming = std::move(vm), nodes = std::move(where)](impl& self, std::uint64_t now_ms) {
-        self.expect(id.value(), coming, nodes, now_ms);
-      });
+      [id, incoming = std::move(vm), nodes = std::move(addresses)](
+          impl& self, std::uint64_t now_ms) { self.expect(id.value(), incoming, nodes, now_ms); });
 }
 
-void supervisor::take_question(memory_question question) {
-  impl_->post([asked = std::move(question)](impl& self, std::uint64_t now_ms) {
-    self.take_question(asked, now_ms);
+void supervisor::take_question(memory_request request) {
+  impl_->post([incoming_request = std::move(request)](impl& self, std::uint64_t now_ms) {
+    self.take_question(incoming_request, now_ms);
   });
 }
 
@@ -488,8 +495,8 @@ void supervisor::take_snapshot(snapshot_order order) {
 }
 
 void supervisor::ask_guest(vm_id id, guest_request request) {
-  impl_->post([id, asked = std::move(request)](impl& self, std::uint64_t now_ms) mutable {
-    self.ask_guest(id.value(), std::move(asked), now_ms);
+  impl_->post([id, queued = std::move(request)](impl& self, std::uint64_t now_ms) mutable {
+    self.ask_guest(id.value(), std::move(queued), now_ms);
   });
 }
 
@@ -501,7 +508,7 @@ console_part supervisor::console(vm_id id, std::size_t lines, const std::string&
 std::string supervisor::directory_of(vm_id id) const { return impl_->store().directory_of(id); }
 
 std::set<vm_id> supervisor::held() const { return impl_->store().held(); }
-void supervisor::copies_are(disk_copies all) { impl_->store().copies_are(std::move(all)); }
+void supervisor::copies_are(local_replicas all) { impl_->store().copies_are(std::move(all)); }
 void supervisor::copies_are(vm_id id, std::set<std::string> disks) {
   impl_->store().copies_are(id, std::move(disks));
 }
@@ -510,7 +517,7 @@ void supervisor::trash_is(std::vector<trashed_files> all) {
 }
 std::shared_ptr<const kept_files> supervisor::kept() const { return impl_->store().kept(); }
 void supervisor::remove_kept(std::vector<std::string> ids) {
-  // Behind what is known of the VMs by now, so that nothing of theirs goes.
+  // Queued behind earlier set_desired() calls, so that the files of those VMs are not removed.
   impl_->post([ids = std::move(ids)](impl& self, std::uint64_t) mutable {
     self.store().remove_kept(std::move(ids));
   });

@@ -1,16 +1,16 @@
-// The supervisor: brings the VMs of this node to what the cluster wants, and says what is true.
+// The supervisor brings the VMs of this node to their desired state and reports their actual state.
 //
-// One thread with one epoll loop serves all VMs; nothing in it waits for a single one. What is to
-// be done with a VM is decided by a pure state machine (lifecycle.hpp); the supervisor starts
-// guards, talks to them and to QEMU (QMP), and keeps the deadlines. A supervisor that goes away
-// leaves the VMs running; the next one adopts them from vms/<id>/.
+// One thread with one epoll loop serves all VMs and never blocks on a single VM. A pure state
+// machine (lifecycle.hpp) decides what to do with each VM. The supervisor starts guards,
+// communicates with them and with QEMU (QMP), and tracks the deadlines. VMs keep running when the
+// supervisor exits, and the next supervisor adopts them from vms/<id>/.
 //
-// Order of calls after a start: start() scans and adopts, set_desired() for every VM assigned to
-// this node, then retain() with the full set: whatever was found and is not in it is killed. Until
-// then adopted VMs run on, under the lease.
+// At startup, call in this order: start(), which adopts running VMs; set_desired() for every VM
+// that is assigned to this node; then retain() with the full set, which kills any adopted VM that
+// is not in the set. Until then, adopted VMs keep running under the lease.
 //
-// Files of a VM are removed where it is deleted, or where somebody asks for that, and in no other
-// case (disks.hpp).
+// A VM's files are removed only when the VM is deleted or a user requests their removal
+// (disks.hpp).
 #pragma once
 
 #include <chrono>
@@ -36,70 +36,74 @@ namespace blixard::vm {
 class supervisor {
  public:
   explicit supervisor(supervisor_options options);
-  /// Stops the thread; VMs run on (that is the point), under their guards and the lease.
+  /// Stops the thread. The VMs keep running under their guards and the lease.
   ~supervisor();
   supervisor(const supervisor&) = delete;
   supervisor& operator=(const supervisor&) = delete;
 
-  /// Makes data_dir/vms, scans it and starts the thread. Call once. `cluster` is the one that this
-  /// node belongs to: ids of files that have none are made from it.
-  /// Errors: errc::internal or disk_full when the directory cannot be made or read.
+  /// Creates data_dir/vms, adopts the VMs in it and starts the thread. Call once. `cluster` is this
+  /// node's cluster; it is used to derive ids for files that have none. Errors: errc::internal or
+  /// disk_full if the directory cannot be created or read.
   [[nodiscard]] tl::expected<void, error> start(cluster_id cluster = {});
-  /// Ends the thread and closes every connection to guards; idempotent. VMs run on.
+  /// Stops the thread and closes all connections to guards. Idempotent. The VMs keep running.
   void stop();
-  /// Reports of every VM that runs here that it is stopping, since its host shuts down. What is
-  /// done about that is for the guards (host_stop.hpp), and stop() comes next. Any thread.
+  /// Reports every running VM as stopping because the host is shutting down. The guards do the
+  /// actual stopping (host_stop.hpp). Call stop() next. Thread-safe.
   void report_host_stop();
 
-  /// What the cluster wants of a VM that is assigned to this node. An older generation than the
-  /// last is ignored. Returns at once; what follows comes as reports. Any thread.
-  /// `where`: addresses of the nodes that have copies of its disks.
-  void set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where = {});
-  /// The VM is not this node's any more: it is killed and `gone` reported; its files stay. Any
-  /// thread.
+  /// Sets the desired state of a VM that is assigned to this node. A generation older than the last
+  /// one is ignored. `addresses` lists the nodes that have replicas of the VM's disks. Returns
+  /// immediately; results arrive as reports. Thread-safe.
+  void set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses addresses = {});
+  /// Kills a VM that is not assigned to this node any more and reports it as `gone`. Its files are
+  /// kept. Thread-safe.
   void forget(vm_id id);
-  /// The VM is another node's, and is to come here with its memory; null: no more, and what has
-  /// come of it ends. Any thread.
-  void expect(vm_id id, std::shared_ptr<const pb::Vm> vm, replication::node_addresses where = {});
-  /// What the node of such a VM asks. Returns at once. Any thread.
-  void take_question(memory_question question);
-  /// The VMs that this node has, each with its pb::Vm.placed_index.
+  /// Announces that a VM on another node will live-migrate to this node. A null `vm` cancels the
+  /// announcement and kills any QEMU that was started for the migration. Thread-safe.
+  void expect(vm_id id, std::shared_ptr<const pb::Vm> vm,
+              replication::node_addresses addresses = {});
+  /// Handles a request from the source node of such a migration. Returns immediately. Thread-safe.
+  void take_question(memory_request request);
+  /// The VMs that are assigned to this node, each with its pb::Vm.placed_index.
   using placements = std::map<vm_id, std::uint64_t>;
-  /// forget() for every known VM that is not in `own`. `may_be_elsewhere`: the node's lease had
-  /// ended, so that of those in it only what is of the same stay goes on. Any thread.
+  /// Calls forget() for every known VM that is not in `own`. Set `may_be_elsewhere` if the node's
+  /// lease had expired: a VM in `own` then keeps running only if its placed_index is unchanged.
+  /// Thread-safe.
   void retain(placements own, bool may_be_elsewhere);
-  /// What the last retain() has ended, has: nothing lives here that another node may run. Any
-  /// thread.
+  /// Returns true once every VM that the last retain() killed has exited, so that no VM is alive
+  /// here that another node may be running. Thread-safe.
   [[nodiscard]] bool strangers_are_gone() const noexcept;
 
-  /// Of a VM that is assigned to this node. Returns at once. Any thread.
+  /// Takes a snapshot of a VM that is assigned to this node. Returns immediately. Thread-safe.
   void take_snapshot(snapshot_order order);
-  /// A command or a piece of a file, for the guest's agent. Returns at once. Any thread.
+  /// Passes a client's request to the guest agent or the screen. Returns immediately. Thread-safe.
   void ask_guest(vm_id id, guest_request request);
 
-  /// The last `lines` lines of the VM's console (all of it while it fits the files), oldest first,
-  /// or what came since `after`, and where the next question goes on (console.hpp). Reads files on
-  /// the caller's thread. Empty when there is nothing. Any thread.
+  /// Returns the last `lines` lines that the VM's console files hold, oldest first, or the output
+  /// since the cursor `after`. The result includes the cursor for the next call (console.hpp), and
+  /// is empty if there is no output. Reads files on the caller's thread. Thread-safe.
   [[nodiscard]] console_part console(vm_id id, std::size_t lines, const std::string& after) const;
-  /// The folder with its console and what is typed there (console.hpp, console_input.hpp). Any
-  /// thread.
+  /// Returns the directory that holds the VM's console output and input (console.hpp,
+  /// console_input.hpp). Thread-safe.
   [[nodiscard]] std::string directory_of(vm_id id) const;
-  /// Every VM of which something may live on this node: wanted, found at the start, or on its way
-  /// out. One leaves the list when nothing of it lives. Any thread; takes a short lock.
+  /// Returns every VM that may have a process on this node: assigned here, adopted at startup, or
+  /// being stopped. A VM is dropped from the set only after all its processes have exited.
+  /// Thread-safe; takes a short lock.
   [[nodiscard]] std::set<vm_id> held() const;
-  /// The copies of disks of VMs that are elsewhere (disks.hpp): all of them; those of one VM. Any
-  /// thread; takes a short lock.
-  void copies_are(disk_copies all);
+  /// Sets the local replicas of disks whose VMs are on other nodes (disks.hpp), for all VMs or for
+  /// one. Thread-safe; takes a short lock.
+  void copies_are(local_replicas all);
   void copies_are(vm_id id, std::set<std::string> disks);
-  /// What is here of VMs in the trash, oldest first. Any thread; takes a short lock.
+  /// Sets the local files of VMs in the trash, oldest first. Thread-safe; takes a short lock.
   void trash_is(std::vector<trashed_files> all);
-  /// What this node has set aside of VMs that are elsewhere, and which removals are done. It is
-  /// looked for in the background after retain(), and again after each change: another pointer
-  /// means that something has changed. Null: not known yet. Any thread; takes a short lock.
+  /// Returns the set-aside files of VMs that are on other nodes, and the completed removals. A
+  /// background scan updates the result after retain() and after each change, so a different
+  /// pointer means different content. Null until the first scan has finished. Thread-safe; takes a
+  /// short lock.
   [[nodiscard]] std::shared_ptr<const kept_files> kept() const;
-  /// All that is to be removed here, as the cluster knows it (Node.removals), by the ids of
-  /// pb::KeptFiles; the next call replaces it. What belongs to a VM that is assigned to this node
-  /// stays. Returns at once; what is done shows in kept()->removed. Any thread.
+  /// Sets the full list of set-aside files to remove (Node.removals), as pb::KeptFiles ids. Each
+  /// call replaces the previous list. Files of a VM that is assigned to this node are never
+  /// removed. Returns immediately; completed removals appear in kept()->removed. Thread-safe.
   void remove_kept(std::vector<std::string> ids);
   [[nodiscard]] supervisor_stats stats() const noexcept;
 

@@ -8,37 +8,37 @@
 namespace blixard::vm {
 
 vm_entry::~vm_entry() {
-  snapshots_.let_go();
-  // Outstanding handlers refer to the parts: they are called while all of these are there.
+  snapshots_.release_guest();
+  // Pending handlers refer to the hooks, so call them while all hooks still exist.
   qemu_.close();
-  agent_.ended();
-  errands_.ended();
-  screen_.ended();
+  agent_.on_exit();
+  guest_.on_exit();
+  screen_.on_exit();
 }
 
-ask_agent vm_entry::asking() {
-  return [this](agent_question question, agent_handler done) {
-    if (memory_.is_about_to_save() && question.command == "guest-exec")
+agent_sender vm_entry::make_agent_sender() {
+  return [this](agent_request request, agent_handler done) {
+    if (memory_.is_about_to_save() && request.command == "guest-exec")
       return done(tl::unexpected(make_error(errc::unavailable, "its memory is being saved")));
-    agent_.ask(std::move(question), std::move(done));
+    agent_.ask(std::move(request), std::move(done));
   };
 }
 
-/// Its machine is not as it will be in a moment, or its guest is held.
+/// Returns true while a snapshot, resize or disk change is in progress, or the guest is frozen.
 bool vm_entry::is_being_changed() {
-  return snapshots_.is_under_way() || agent_.channel().holds_guest() || size_.is_under_way() ||
-         disks_.is_under_way();
+  return snapshots_.is_in_progress() || agent_.channel().holds_guest() ||
+         resize_.is_in_progress() || disks_.is_in_progress();
 }
 
 // ------------------------------------------------------------------ inputs
 
-void vm_entry::begin(std::uint64_t now_ms) {
+void vm_entry::update_clock(std::uint64_t now_ms) {
   real_ms_ = now_ms;
   vm_.now_ms = clock_.at(now_ms);
 }
 
 void vm_entry::adopt(std::uint64_t now_ms) {
-  begin(now_ms);
+  update_clock(now_ms);
   if (auto plan = read_plan(vm_.directory)) vm_.plan = std::move(*plan);
   if (auto state = read_state(vm_.directory)) vm_.state = std::move(*state);
   if (vm_.plan.arrives_as != 0) {
@@ -47,243 +47,247 @@ void vm_entry::adopt(std::uint64_t now_ms) {
     return clock_.run(!vm_.state.frozen, real_ms_);
   }
   vm_.adopting = true;
-  vm_.environment.count(vm_environment::happening::adopted);
-  // Not taken for running before its guard (and QEMU) have said so themselves.
+  vm_.environment.count(vm_environment::counter::adopted);
+  // The VM counts as starting until its guard (and QEMU) confirm that it is running.
   vm_.lifecycle_state.adopt({condition::starting, vm_.plan.restarts, vm_.plan.failures},
                             vm_.now_ms);
   guard_.adopt();
   clock_.run(!vm_.state.frozen, real_ms_);
 }
 
-void vm_entry::set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
+void vm_entry::set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses addresses,
                            std::uint64_t now_ms) {
-  begin(now_ms);
+  update_clock(now_ms);
   if (vm_.wanted && vm->generation() < vm_.wanted->generation()) return;
   const bool is_new = !vm_.wanted && !vm_.is_arriving;
-  learn(std::move(vm), std::move(where));
+  store_desired(std::move(vm), std::move(addresses));
   if (vm_.is_arriving) {
-    arrival_.follow(true);
-    return pump();
+    migration_target_.follow(true);
+    return process_actions();
   }
-  const auto end = is_new ? meet(*vm_.wanted) : std::nullopt;
-  // It has been handed over, and is back.
+  const auto end = is_new ? load_last_run(*vm_.wanted) : std::nullopt;
+  // The VM was handed over to another node and has been assigned here again: kill the old QEMU.
   if (vm_.state.is_leaving && vm_.plan.placed != vm_.wanted->placed_index())
     vm_.lifecycle_state.replace(vm_.now_ms);
-  learn_place();
-  guard_.tell_decision();
-  ask_for_lease();
-  // What follows from an end that nobody saw is what would have followed then.
+  update_placement();
+  guard_.send_decision();
+  update_lease();
+  // Handle an exit that no supervisor observed as if it had been observed.
   if (end)
     vm_.lifecycle_state.adopt({condition::running, vm_.plan.restarts, vm_.plan.failures},
                               vm_.now_ms);
-  vm_.lifecycle_state.desire(desired_of(*vm_.wanted), vm_.now_ms);
+  vm_.lifecycle_state.set_desired(desired_of(*vm_.wanted), vm_.now_ms);
   if (end) {
     (void)vm_.lifecycle_state.take_actions();
     vm_.lifecycle_state.exited(*end, vm_.now_ms);
   }
-  pump();
+  process_actions();
 }
 
-void vm_entry::learn(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where) {
-  vm_.where = std::move(where);
+void vm_entry::store_desired(std::shared_ptr<const pb::Vm> vm,
+                             replication::node_addresses addresses) {
+  vm_.replica_addresses = std::move(addresses);
   vm_.files = files_of(*vm, vm_.environment.cluster());
   vm_.environment.store().hold(vm_id{vm_.id}, &vm_.files);
   if (vm_.is_arriving) vm_.info = vm_.environment.store().info_of(vm_.files);
   vm_.wanted = std::move(vm);
 }
 
-void vm_entry::expect(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
+void vm_entry::expect(std::shared_ptr<const pb::Vm> vm, replication::node_addresses addresses,
                       std::uint64_t now_ms) {
-  begin(now_ms);
-  learn(std::move(vm), std::move(where));
-  arrival_.follow(false);
-  pump();
+  update_clock(now_ms);
+  store_desired(std::move(vm), std::move(addresses));
+  migration_target_.follow(false);
+  process_actions();
 }
 
-void vm_entry::take_question(const migration_request& question,
+void vm_entry::take_question(const migration_request& request,
                              migration_target_hook::responder answer, std::uint64_t now_ms) {
-  begin(now_ms);
-  arrival_.take(question, std::move(answer));
-  pump();
+  update_clock(now_ms);
+  migration_target_.take(request, std::move(answer));
+  process_actions();
 }
 
-void vm_entry::doubt(std::uint64_t now_ms) {
-  begin(now_ms);
-  arrival_.doubt();
+void vm_entry::await_confirmation(std::uint64_t now_ms) {
+  update_clock(now_ms);
+  migration_target_.await_confirmation();
 }
 
 void vm_entry::run(const std::function<void()>& work, std::uint64_t now_ms) {
-  begin(now_ms);
+  update_clock(now_ms);
   work();
-  pump();
+  process_actions();
 }
 
-/// While the node has its lease, what runs here is what the cluster knows.
-void vm_entry::learn_place() {
+/// Records the current placed_index in the plan. This is safe while the lease is valid, because the
+/// VM cannot have been placed elsewhere in the meantime.
+void vm_entry::update_placement() {
   const auto placed = vm_.wanted->placed_index();
-  if (placed == 0 || vm_.plan.placed == placed || !vm_.lives() || vm_.plan.vm == 0 ||
+  if (placed == 0 || vm_.plan.placed == placed || !vm_.is_alive() || vm_.plan.vm == 0 ||
       !vm_.environment.lease_is_valid())
     return;
   vm_.plan.placed = placed;
-  vm_.keep_plan();
+  vm_.save_plan();
 }
 
-void vm_entry::judge(std::uint64_t placed, std::uint64_t now_ms) {
-  begin(now_ms);
-  if (vm_.is_arriving && !is_on_its_way() && vm_.plan.placed != placed) {
-    stranger_ = true;
-    return arrival_.give_up("it was assigned to another node in the meantime");
+void vm_entry::check_placement(std::uint64_t placed, std::uint64_t now_ms) {
+  update_clock(now_ms);
+  if (vm_.is_arriving && !awaits_handover() && vm_.plan.placed != placed) {
+    stale_ = true;
+    return migration_target_.give_up("it was assigned to another node in the meantime");
   }
-  if (!vm_.lives() || (placed != 0 && vm_.plan.placed == placed)) return;
-  stranger_ = true;
-  vm_.log(
-      "warn",
-      "it was assigned to another node in the meantime: stopping what remains of it on this node");
+  if (!vm_.is_alive() || (placed != 0 && vm_.plan.placed == placed)) return;
+  stale_ = true;
+  vm_.log("warn",
+          "it was assigned to another node in the meantime: stopping its remaining processes on "
+          "this node");
   if (vm_.lifecycle_state.now() == condition::stopping) guard_.kill();
   vm_.lifecycle_state.replace(vm_.now_ms);
-  pump();
+  process_actions();
 }
 
-/// The first wish of this supervisor's: what did an earlier one leave of the VM? Returns how it
-/// ended, where that counts for this wish.
-std::optional<exit_info> vm_entry::meet(const pb::Vm& vm) {
+/// Loads what an earlier supervisor left of the VM, when the first desired state arrives. Returns
+/// how the last run exited, if that exit still applies to this desired state.
+std::optional<exit_info> vm_entry::load_last_run(const pb::Vm& vm) {
   auto& store = vm_.environment.store();
   if (store.is_taken(vm_.files)) {
-    // A restored cluster counts again: this number was another VM's.
+    // A restored cluster reuses VM ids, and the directory belongs to the id's previous VM.
     vm_.lifecycle_state.replace(vm_.now_ms);
     return std::nullopt;
   }
   if (auto adopted = store.adopt(vm_.files); !adopted) vm_.log("warn", adopted.error().message);
   vm_.info = store.info_of(vm_.files);
-  const bool lives = vm_.lifecycle_state.now() != condition::absent;  // then its plan is known
-  if (!lives) {
+  // If the VM is alive, adopt() has already read its plan.
+  const bool is_alive = vm_.lifecycle_state.now() != condition::absent;
+  if (!is_alive) {
     auto plan = read_plan(vm_.directory);
     if (!plan) return std::nullopt;
     vm_.plan = std::move(*plan);
   }
-  if (!vm_.info.opened) recall_disks(vm_.info, vm_.plan, vm);
-  if (lives) return std::nullopt;
+  if (!vm_.info.opened) recover_disk_info(vm_.info, vm_.plan, vm);
+  if (is_alive) return std::nullopt;
   const auto state = read_state(vm_.directory);
-  if (!end_counts(vm_.plan, state ? &*state : nullptr, vm)) return std::nullopt;
+  if (!exit_applies(vm_.plan, state ? &*state : nullptr, vm)) return std::nullopt;
   return how_it_ended(vm_.directory, vm_.plan.backend);
 }
 
-void vm_entry::claimed(const std::vector<std::string>& disks, claimed_disks locks,
-                       std::uint64_t now_ms) {
-  begin(now_ms);
-  if (aftermath_.is_claiming())
-    aftermath_.claimed(locks);
+void vm_entry::on_disks_claimed(const std::vector<std::string>& disks, claimed_disks locks,
+                                std::uint64_t now_ms) {
+  update_clock(now_ms);
+  if (post_migration_.is_claiming())
+    post_migration_.on_disks_claimed(locks);
   else if (disks_.is_claiming())
-    disks_.claimed(disks, std::move(locks));
+    disks_.on_disks_claimed(disks, std::move(locks));
   else
-    start_.claimed(disks, std::move(locks));
-  pump();
+    start_.on_disks_claimed(disks, std::move(locks));
+  process_actions();
 }
 
-void vm_entry::disks_are(const disks_made& updates, std::uint64_t now_ms) {
-  begin(now_ms);
-  updates.of_media ? devices_.media_are(updates) : start_.disks_are(updates);
-  pump();
+void vm_entry::on_disk_progress(const disks_made& updates, std::uint64_t now_ms) {
+  update_clock(now_ms);
+  updates.is_for_media ? devices_.on_media_progress(updates) : start_.on_disk_progress(updates);
+  process_actions();
 }
 
 void vm_entry::snapshot(snapshot_order order, std::uint64_t now_ms) {
-  begin(now_ms);
+  update_clock(now_ms);
   const char* busy = "";
-  if (vm_.is_up() && disks_.is_under_way()) busy = "is having disks attached or detached";
-  if (order.memory && size_.is_under_way()) busy = "is getting processors or memory";
-  if (vm_.is_leaving) busy = "is moving to another node";
-  if (start_.is_under_way()) busy = "is starting";
-  if (vm_.lives() && vm_.wanted->has_suspension()) busy = "is being suspended or resumed";
+  if (vm_.is_up() && disks_.is_in_progress()) busy = "is having disks attached or detached";
+  if (order.memory && resize_.is_in_progress()) busy = "is having vCPUs or memory added";
+  if (vm_.is_leaving) busy = "is migrating to another node";
+  if (start_.is_in_progress()) busy = "is starting";
+  if (vm_.is_alive() && vm_.wanted->has_suspension()) busy = "is being suspended or resumed";
   snapshots_.take(std::move(order), busy);
 }
 
 void vm_entry::ask_guest(guest_request request, std::uint64_t now_ms) {
-  begin(now_ms);
+  update_clock(now_ms);
   if (request.query.has_screen())
     screen_.take(std::move(request));
   else
-    errands_.take(std::move(request));
+    guest_.take(std::move(request));
 }
 
 void vm_entry::forget(std::uint64_t now_ms) {
-  begin(now_ms);
+  update_clock(now_ms);
   if (vm_.is_arriving) {
-    arrival_.doubt();
-    stranger_ = true;
-    return arrival_.give_up("it is not to come here any more");
+    migration_target_.await_confirmation();
+    stale_ = true;
+    return migration_target_.give_up("the VM is not expected on this node any more");
   }
   desired_state d;
-  if (vm_.lifecycle_state.has_desire()) d = vm_.lifecycle_state.wish();
+  if (vm_.lifecycle_state.has_desired_state()) d = vm_.lifecycle_state.desired();
   d.state = want::elsewhere;
   d.force = true;
-  stranger_ = true;
-  vm_.lifecycle_state.desire(d, vm_.now_ms);
-  pump();
+  stale_ = true;
+  vm_.lifecycle_state.set_desired(d, vm_.now_ms);
+  process_actions();
 }
 
-void vm_entry::host_stops(std::uint64_t now_ms) {
-  begin(now_ms);
-  if (!vm_.lives()) return;
+void vm_entry::on_host_stop(std::uint64_t now_ms) {
+  update_clock(now_ms);
+  if (!vm_.is_alive()) return;
   vm_.state.stopping = true;
-  vm_.state.reason = "asked to stop, since its host shuts down";
+  vm_.state.reason = "asked to stop, because its host is shutting down";
   if (!vm_.plan.suspends_with_host) windows_.shut_down();
-  reports_.settle();
+  reports_.reconcile();
 }
 
 void vm_entry::on_event(fd_role role, std::uint64_t now_ms) {
-  begin(now_ms);
-  for (auto* part : vm_.parts) part->on_event(role);
-  pump();
+  update_clock(now_ms);
+  for (auto* hook : vm_.hooks) hook->on_event(role);
+  process_actions();
 }
 
 void vm_entry::on_time(std::uint64_t now_ms) {
-  begin(now_ms);
-  for (auto* part : vm_.parts) part->on_time();
+  update_clock(now_ms);
+  for (auto* hook : vm_.hooks) hook->on_time();
   vm_.lifecycle_state.tick(vm_.now_ms);
-  pump();
+  process_actions();
 }
 
 std::optional<std::uint64_t> vm_entry::deadline() const {
-  auto result = vm_.lifecycle_state.has_desire() ? vm_.lifecycle_state.deadline() : std::nullopt;
-  for (const auto* part : vm_.parts) result = soonest({result, part->deadline()});
+  auto result =
+      vm_.lifecycle_state.has_desired_state() ? vm_.lifecycle_state.deadline() : std::nullopt;
+  for (const auto* hook : vm_.hooks) result = soonest({result, hook->deadline()});
   return clock_.when(result);
 }
 
-// ------------------------------------------------------------------ carrying out
+// ------------------------------------------------------------------ actions
 
-void vm_entry::ask_for_lease() {
+void vm_entry::update_lease() {
   if (vm_.environment.options().use_lease)
     vm_.lifecycle_state.lease(vm_.environment.lease_is_valid(), vm_.now_ms);
 }
 
-void vm_entry::pump() {
-  ask_for_lease();
+void vm_entry::process_actions() {
+  update_lease();
   for (auto actions = vm_.lifecycle_state.take_actions(); !actions.empty();
        actions = vm_.lifecycle_state.take_actions())
-    for (const action a : actions) carry_out(a);
+    for (const action a : actions) run_action(a);
   for (; crashes_seen_ < vm_.lifecycle_state.crashes(); ++crashes_seen_) {
-    vm_.environment.count(vm_environment::happening::crash);
+    vm_.environment.count(vm_environment::counter::crash);
     vm_.log("warn", vm_.lifecycle_state.reason());
   }
-  for (auto* part : vm_.parts) part->settle();
-  stranger_ = stranger_ && (vm_.lives() || vm_.is_arriving);
+  for (auto* hook : vm_.hooks) hook->reconcile();
+  stale_ = stale_ && (vm_.is_alive() || vm_.is_arriving);
   clock_.run(!vm_.state.frozen, real_ms_);
 }
 
-void vm_entry::carry_out(action a) {
+void vm_entry::run_action(action a) {
   switch (a) {
     case action::start:
-      job_.is_started();
-      vm_.state = {};  // a start may wait: meanwhile nothing of the run before is to be reported
+      job_.on_start_attempt();
+      vm_.state = {};  // a start may wait; do not report the previous run meanwhile
       start_.begin();
       return;
     case action::power_down:
       power_down();
       return;
-    case action::ask_again:
-      // To many programs a second SIGTERM means "at once".
+    case action::repeat_power_down:
+      // Many programs treat a second SIGTERM as "exit immediately".
       if (!vm_.is_qemu()) return;
-      pause_or_resume(false);  // who stands still does not hear it
+      pause_or_resume(false);  // a paused guest does not notice the power button
       power_down();
       return;
     case action::kill:
@@ -302,8 +306,8 @@ void vm_entry::carry_out(action a) {
 }
 
 void vm_entry::power_down() {
-  // The guard presses the button by its own monitor. One of the first release has none, and pulls
-  // the power cord: QEMU saves what it can.
+  // Without a QMP connection, the guard presses the power button through its own monitor. A guard
+  // of the first release has no monitor and terminates QEMU, which flushes what it can.
   if (!vm_.is_qemu() || !qemu_.is_ready()) return guard_.send(guard_commands::terminate{});
   qemu_.press_power_button();
   windows_.shut_down();
@@ -320,7 +324,7 @@ void vm_entry::kill() {
 }
 
 void vm_entry::remove() {
-  job_.is_removed();
+  job_.on_remove();
   if (auto removed = vm_.environment.store().remove(vm_.files); !removed)
     vm_.log("warn", removed.error().message);
 }

@@ -1,8 +1,8 @@
-// One VM of this node as the supervisor holds it.
+// The supervisor's object for one VM.
 //
-// Its lifecycle decides (pure), its parts carry out: each sees to one thing (hook.hpp). This class
-// turns what happens into inputs of both, and gives the lifecycle's actions to who can do them. It
-// never waits. Used by the supervisor's thread alone.
+// The VM's lifecycle, a pure state machine, makes the decisions. Hooks (hook.hpp) do the work, one
+// concern each. This class turns events into inputs for both, and passes the lifecycle's actions to
+// the responsible hook. It never blocks, and is used only on the supervisor's thread.
 #pragma once
 
 #include <cstdint>
@@ -44,85 +44,87 @@ class vm_entry {
   vm_entry(const vm_entry&) = delete;
   vm_entry& operator=(const vm_entry&) = delete;
 
-  /// Takes over what an earlier supervisor has left running.
+  /// Takes over a VM that an earlier supervisor left running.
   void adopt(std::uint64_t now_ms);
-  void set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
+  void set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses addresses,
                    std::uint64_t now_ms);
-  /// The VM is another node's, and is to come with its memory. Precondition: is_only_expected().
-  void expect(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where,
+  /// Prepares for a live migration of the VM to this node. Precondition: is_only_expected().
+  void expect(std::shared_ptr<const pb::Vm> vm, replication::node_addresses addresses,
               std::uint64_t now_ms);
-  /// What its node asks, after expect(). Ends in `answer`.
-  void take_question(const migration_request& question, migration_target_hook::responder answer,
+  /// Handles a request from the source node, after expect(). The result goes to `answer`.
+  void take_question(const migration_request& request, migration_target_hook::responder answer,
                      std::uint64_t now_ms);
-  /// The cluster's state is another one, and may not expect it.
-  void doubt(std::uint64_t now_ms);
-  /// Nothing of it has run here: the entry is new, or its guest is on its way.
+  /// Aborts an incoming migration unless the cluster confirms it soon. Called after the cluster
+  /// state was replaced.
+  void await_confirmation(std::uint64_t now_ms);
+  /// Returns true if the VM has not run here: the entry is new, or the VM is still migrating here.
   [[nodiscard]] bool is_only_expected() const {
-    return !vm_.lifecycle_state.has_desire() && !vm_.lives();
+    return !vm_.lifecycle_state.has_desired_state() && !vm_.is_alive();
   }
-  /// Its guest cannot run before the cluster gives the VM to this node.
-  [[nodiscard]] bool is_on_its_way() const {
+  /// Returns true if the VM is migrating here and the handover has not been seen yet.
+  [[nodiscard]] bool awaits_handover() const {
     return vm_.is_arriving && vm_.plan.generation == vm_.plan.arrives_as;
   }
-  /// vm_environment::later.
+  /// Runs work that was queued with vm_environment::later().
   void run(const std::function<void()>& work, std::uint64_t now_ms);
-  /// These disks of the VM that is being started, or gets them, are its own, or why not.
-  void claimed(const std::vector<std::string>& disks, claimed_disks locks, std::uint64_t now_ms);
-  /// Ends in order.done.
+  /// Receives the result of vm_environment::claim_disks(): the disks' locks, or an error.
+  void on_disks_claimed(const std::vector<std::string>& disks, claimed_disks locks,
+                        std::uint64_t now_ms);
+  /// Takes a snapshot. The result goes to order.done.
   void snapshot(snapshot_order order, std::uint64_t now_ms);
-  /// Ends in request.done.
+  /// Handles a request for the guest agent or the screen. The result goes to request.done.
   void ask_guest(guest_request request, std::uint64_t now_ms);
-  [[nodiscard]] bool is_called(const std::string& tenant, const std::string& name) const {
+  [[nodiscard]] bool has_name(const std::string& tenant, const std::string& name) const {
     return vm_.wanted && !is_gone() && !is_only_expected() && vm_.files.tenant == tenant &&
            vm_.files.name == name;
   }
-  /// News of the disks that are made of images for this VM.
-  void disks_are(const disks_made& updates, std::uint64_t now_ms);
+  /// Receives the progress of vm_environment::make_disks().
+  void on_disk_progress(const disks_made& updates, std::uint64_t now_ms);
   void forget(std::uint64_t now_ms);
-  /// The node's lease had ended, and it has the VM by the entry `placed`: what lives of it from
-  /// another stay ends, since the VM may have run elsewhere since.
-  void judge(std::uint64_t placed, std::uint64_t now_ms);
-  /// Something of it lives that is not this node's.
-  [[nodiscard]] bool is_stranger() const noexcept { return stranger_; }
-  /// The guard is about to be told so, and will see to it.
-  void host_stops(std::uint64_t now_ms);
+  /// Called after the node's lease had expired. `placed` is the VM's current placed_index. Kills a
+  /// run that belongs to an earlier placement, because the VM may have run on another node since.
+  void check_placement(std::uint64_t placed, std::uint64_t now_ms);
+  /// Returns true while the VM still has processes here that belong to an outdated placement.
+  [[nodiscard]] bool is_stale() const noexcept { return stale_; }
+  /// Reports the VM as stopping because the host is shutting down. Its guard will stop it.
+  void on_host_stop(std::uint64_t now_ms);
   void on_event(fd_role role, std::uint64_t now_ms);
   void on_time(std::uint64_t now_ms);
 
-  /// When on_time() is needed at the latest.
+  /// Returns the latest time at which on_time() must be called.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
   [[nodiscard]] bool waits_for_lease() const { return vm_.lifecycle_state.waits_for_lease(); }
-  /// Nothing is left of it, and that is reported.
+  /// Returns true if nothing remains of the VM and that has been reported.
   [[nodiscard]] bool is_gone() const {
     return vm_.lifecycle_state.now() == condition::gone ||
-           (is_only_expected() && arrival_.has_come_to_nothing());
+           (is_only_expected() && migration_target_.is_abandoned());
   }
 
  private:
-  void begin(std::uint64_t now_ms);
-  [[nodiscard]] std::optional<exit_info> meet(const pb::Vm& vm);
-  void learn(std::shared_ptr<const pb::Vm> vm, replication::node_addresses where);
-  void learn_place();
-  void ask_for_lease();
-  void pump();
-  void carry_out(action a);
+  void update_clock(std::uint64_t now_ms);
+  [[nodiscard]] std::optional<exit_info> load_last_run(const pb::Vm& vm);
+  void store_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses addresses);
+  void update_placement();
+  void update_lease();
+  void process_actions();
+  void run_action(action a);
   void power_down();
   void pause_or_resume(bool pause);
   void kill();
   void remove();
   [[nodiscard]] bool is_being_changed();
-  [[nodiscard]] ask_agent asking();
+  [[nodiscard]] agent_sender make_agent_sender();
 
   vm_common vm_;
-  vm_clock clock_;  // of vm_.now_ms
+  vm_clock clock_;  // source of vm_.now_ms
   std::uint64_t real_ms_ = 0;
-  bool stranger_ = false;
-  // In this order they hear of each moment; a part may use those above it.
+  bool stale_ = false;
+  // Hooks are called in this order. A hook may use the hooks that are declared above it.
   guard_hook guard_{vm_};
   qemu_hook qemu_{vm_, guard_};
   agent_hook agent_{vm_, qemu_};
-  migration_target_hook arrival_{vm_, guard_, qemu_};
-  post_migration_hook aftermath_{vm_, guard_, qemu_, agent_};
+  migration_target_hook migration_target_{vm_, guard_, qemu_};
+  post_migration_hook post_migration_{vm_, guard_, qemu_, agent_};
   warm_hook warm_{vm_, guard_, qemu_, agent_};
   memory_snapshot_hook memory_{vm_, guard_, qemu_, agent_};
   snapshots_hook snapshots_{vm_, qemu_, agent_, memory_};
@@ -131,19 +133,20 @@ class vm_entry {
   devices_hook devices_{vm_, qemu_};
   vm_start start_{vm_, guard_, snapshots_, suspension_, devices_, warm_};
   disks_hook disks_{vm_, guard_, qemu_, snapshots_};
-  resize_hook size_{vm_, qemu_, agent_};
+  resize_hook resize_{vm_, qemu_, agent_};
   nat_ports_hook nat_ports_{vm_, qemu_};
-  migration_source_hook departure_{vm_, guard_, qemu_, [this] {
-                                     return snapshots_.is_under_way() ||
-                                            agent_.channel().holds_guest() ||
-                                            disks_.is_under_way() || size_.is_under_way();
-                                   }};
+  migration_source_hook migration_source_{vm_, guard_, qemu_, [this] {
+                                            return snapshots_.is_in_progress() ||
+                                                   agent_.channel().holds_guest() ||
+                                                   disks_.is_in_progress() ||
+                                                   resize_.is_in_progress();
+                                          }};
   windows_hook windows_{vm_, qemu_, agent_};
-  health_hook health_{vm_, asking(), agent_.channel()};
+  health_hook health_{vm_, make_agent_sender(), agent_.channel()};
   job_hook job_{vm_};
-  guest_hook errands_{vm_, asking(), job_};
+  guest_hook guest_{vm_, make_agent_sender(), job_};
   screen_hook screen_;
-  vm_reports reports_{vm_, suspension_, job_};  // last: of what the others have done
+  vm_reports reports_{vm_, suspension_, job_};  // last, so that it reports the others' work
 
   std::uint64_t crashes_seen_ = 0;
 };

@@ -13,7 +13,7 @@ namespace {
 pb::Phase phase_of(condition c, bool wants_up, bool deleting) {
   switch (c) {
     case condition::absent:
-    case condition::detached:
+    case condition::restart_pending:
       return wants_up ? pb::PHASE_SCHEDULED : pb::PHASE_STOPPED;
     case condition::starting:
       return pb::PHASE_STARTING;
@@ -36,17 +36,18 @@ pb::Phase phase_of(condition c, bool wants_up, bool deleting) {
   return pb::PHASE_FAILED;
 }
 
-/// Returns which addresses the guest lacks. If no guest runs: which one would lack on this node.
+/// Returns which addresses the guest lacks or, if it is not running, would lack on this node.
 pb::MissingAddresses missing_addresses(const vm_common& vm, backend_kind backend) {
   const auto& node = vm.environment.options();
-  const bool is_planned = vm.lives() && !vm.plan.argv.empty();
+  const bool is_planned = vm.is_alive() && !vm.plan.argv.empty();
   const bool is_routed = is_planned ? !vm.plan.taps.empty() : node.link_mtu != 0;
   const bool has_links = is_planned ? vm.has_links() : is_routed || node.has_nat;
   if (backend != backend_kind::qemu || !has_links) return pb::MISSING_ALL;
   return is_routed && node.has_ipv6 ? pb::MISSING_NONE : pb::MISSING_IPV6;
 }
 
-/// Text of the VM, of QEMU, of paths: one wrong byte, and the cluster refuses the whole report.
+/// Sanitizes text that comes from the VM, QEMU or file paths. A single invalid byte would make the
+/// cluster reject the whole report.
 void clean(describe::reason& why) {
   if (!why.said().empty()) why.set_said(clean_line(why.said()));
   if (why.has_because()) clean(*why.mutable_because());
@@ -56,29 +57,31 @@ void clean(describe::reason& why) {
 
 bool report_budget::take(std::uint64_t now_ms) {
   const auto grown = (now_ms - since_ms_) / every_ms;
-  left_ = static_cast<std::uint32_t>(std::min<std::uint64_t>(at_once, left_ + grown));
-  since_ms_ = left_ == at_once ? now_ms : since_ms_ + grown * every_ms;
+  left_ = static_cast<std::uint32_t>(std::min<std::uint64_t>(burst, left_ + grown));
+  since_ms_ = left_ == burst ? now_ms : since_ms_ + grown * every_ms;
   if (left_ == 0) return false;
   --left_;
   return true;
 }
 
-void vm_reports::settle() {
+void vm_reports::reconcile() {
   const condition now = vm_.lifecycle_state.now();
   if (vm_.adopting && now != condition::starting) {
     vm_.adopting = false;
     if (vm_.is_up()) vm_.log("info", "adopted, process " + std::to_string(vm_.state.pid));
   }
-  // For the cluster it runs all the while: "starting" would be news that is none.
-  if (!vm_.lifecycle_state.has_desire() || vm_.adopting) return;
-  const auto report = all();
+  // The cluster already has an adopted VM as running, so do not report it as starting.
+  if (!vm_.lifecycle_state.has_desired_state() || vm_.adopting) return;
+  const auto report = build_report();
   std::string encoded = report.SerializeAsString();
   next_ms_.reset();
   if (encoded == last_) return;
-  // What somebody has asked for, and what is final, is told at once.
+  // Reports for a new generation, and final reports, are never delayed.
   if (report.generation() != generation_) budget_ = report_budget{};
-  const bool is_final = !vm_.lives() && now != condition::waiting && now != condition::detached;
-  const bool guest_waits = report.move().has_failed();  // for the cluster to end its move
+  const bool is_final =
+      !vm_.is_alive() && now != condition::waiting && now != condition::restart_pending;
+  // After a failed migration attempt, the guest waits until the cluster has ended the attempt.
+  const bool guest_waits = report.move().has_failed();
   if (!is_final && !guest_waits && !report.has_end() && !budget_.take(vm_.now_ms)) {
     next_ms_ = budget_.next_ms();
     return;
@@ -88,18 +91,18 @@ void vm_reports::settle() {
   vm_.environment.report(report);
 }
 
-pb::VmReport_One vm_reports::all() const {
+pb::VmReport_One vm_reports::build_report() const {
   const condition now = vm_.lifecycle_state.now();
-  const want wish = vm_.lifecycle_state.wish().state;
-  const bool wants_up = wish == want::running || wish == want::paused;
+  const want desired = vm_.lifecycle_state.desired().state;
+  const bool wants_up = desired == want::running || desired == want::paused;
   pb::VmReport_One r;
   r.set_vm(vm_.id);
-  r.set_generation(vm_.lifecycle_state.wish().generation);
-  // Its guard was told to end, and stops it: nobody has asked the lifecycle for that.
-  const bool host_stops = vm_.state.stopping && vm_.lives() && now != condition::stopping;
-  r.set_phase(host_stops ? pb::PHASE_STOPPING : phase_of(now, wants_up, wish == want::deleted));
-  if (auto why = why_it_is_so(host_stops); why.code() != describe::reason::NOTHING) {
-    r.set_reason(clean_line(describe::say(why)));  // for members of levels 0 and 1
+  r.set_generation(vm_.lifecycle_state.desired().generation);
+  // The guard received SIGTERM and is stopping the VM without the lifecycle's involvement.
+  const bool host_stops = vm_.state.stopping && vm_.is_alive() && now != condition::stopping;
+  r.set_phase(host_stops ? pb::PHASE_STOPPING : phase_of(now, wants_up, desired == want::deleted));
+  if (auto why = current_reason(host_stops); why.code() != describe::reason::NOTHING) {
+    r.set_reason(clean_line(describe::say(why)));  // for nodes at feature levels 0 and 1
     *r.mutable_why() = std::move(why);
   }
   r.set_gave_up(now == condition::gave_up);
@@ -116,20 +119,20 @@ pb::VmReport_One vm_reports::all() const {
   if (backend == backend_kind::qemu) r.set_accelerator(vm_.plan.accelerator);
   r.set_watchdog_ms(vm_.watchdog_ms);
   r.set_missing_addresses(missing_addresses(vm_, backend));
-  suspension_.tell(r);
-  job_.tell(r);
-  if (!vm_.lives()) return r;
+  suspension_.add_status(r);
+  job_.add_status(r);
+  if (!vm_.is_alive()) return r;
   r.set_pid(vm_.state.pid);
-  // Until it has a process, the plan may be that of the run before, or none.
+  // Until the VM has a process, the plan may be empty or belong to the previous run.
   if (backend == backend_kind::qemu && vm_.state.pid != 0)
     *r.mutable_started_as() = machine_in(vm_.plan.argv);
   r.set_started_index(vm_.plan.started_index);
   r.set_tpm_kept(vm_.state.tpm_kept);
-  for (const auto* part : vm_.parts) part->describe(r);
+  for (const auto* hook : vm_.hooks) hook->add_to_report(r);
   return r;
 }
 
-describe::reason vm_reports::why_it_is_so(bool host_stops) const {
+describe::reason vm_reports::current_reason(bool host_stops) const {
   auto why = host_stops ? describe::said(vm_.state.reason) : vm_.lifecycle_state.why();
   if (!host_stops && vm_.state.problem != boot_problem::none &&
       (vm_.lifecycle_state.now() == condition::starting ||
@@ -137,12 +140,13 @@ describe::reason vm_reports::why_it_is_so(bool host_stops) const {
     why = describe::make_reason(vm_.state.problem == boot_problem::loader_refused
                                     ? describe::reason::LOADER_REFUSED
                                     : describe::reason::NOTHING_TO_BOOT);
-  if (why.code() == describe::reason::NOTHING && vm_.lives())
+  if (why.code() == describe::reason::NOTHING && vm_.is_alive())
     why = describe::said(vm_.state.copies);
-  if (why.code() == describe::reason::NOTHING && vm_.lives())
+  if (why.code() == describe::reason::NOTHING && vm_.is_alive())
     why = describe::said(vm_.state.tpm_problem);
-  const bool says_nothing = why.code() == describe::reason::NOTHING && vm_.lives();
-  if (says_nothing && vm_.wanted && is_stand_in(*vm_.wanted, vm_.context())) why = why_stand_in();
+  const bool has_no_reason = why.code() == describe::reason::NOTHING && vm_.is_alive();
+  if (has_no_reason && vm_.wanted && is_placeholder(*vm_.wanted, vm_.context()))
+    why = placeholder_reason();
   clean(why);
   return why;
 }

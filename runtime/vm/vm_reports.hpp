@@ -1,4 +1,5 @@
-// What the cluster hears of a VM: changes only, and no more of them than its log should carry.
+// Reports a VM's state to the cluster. Only changes are reported, and they are rate-limited because
+// each report becomes an entry in the Raft log.
 #pragma once
 
 #include <cstdint>
@@ -11,19 +12,19 @@
 
 namespace blixard::vm {
 
-/// How often one VM may be heard of: some reports at once, then one in so many seconds, whatever
-/// its guest does. Each is an entry in the cluster's log.
+/// A token bucket for one VM's reports: a burst, then one report per `every_ms`, whatever the guest
+/// does.
 class report_budget {
  public:
-  static constexpr std::uint32_t at_once = 10;
+  static constexpr std::uint32_t burst = 10;
   static constexpr std::uint64_t every_ms = 5'000;
-  /// False: not before next_ms().
+  /// Takes one report from the budget. Returns false if the report must wait until next_ms().
   [[nodiscard]] bool take(std::uint64_t now_ms);
   [[nodiscard]] std::uint64_t next_ms() const noexcept { return since_ms_ + every_ms; }
 
  private:
-  std::uint32_t left_ = at_once;
-  std::uint64_t since_ms_ = 0;  // when `left_` last grew, or was full
+  std::uint32_t left_ = burst;
+  std::uint64_t since_ms_ = 0;  // when `left_` was last refilled, or was last full
 };
 
 class vm_reports final : public vm_hook {
@@ -31,19 +32,19 @@ class vm_reports final : public vm_hook {
   vm_reports(vm_common& vm, const suspension_hook& suspension, const job_hook& job)
       : vm_hook(vm), suspension_(suspension), job_(job) {}
 
-  /// Reports what is new.
-  void settle() override;
-  /// A report that waits for its budget.
+  /// Sends a report if the VM's state has changed.
+  void reconcile() override;
+  /// Returns when a report that the budget has delayed may be sent.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return next_ms_; }
 
  private:
-  [[nodiscard]] pb::VmReport_One all() const;
-  [[nodiscard]] describe::reason why_it_is_so(bool host_stops) const;
+  [[nodiscard]] pb::VmReport_One build_report() const;
+  [[nodiscard]] describe::reason current_reason(bool host_stops) const;
 
   const suspension_hook& suspension_;
   const job_hook& job_;
-  std::string last_;              // encoded
-  std::uint64_t generation_ = 0;  // of that
+  std::string last_;              // the last report, serialized
+  std::uint64_t generation_ = 0;  // generation in the last report
   report_budget budget_;
   std::optional<std::uint64_t> next_ms_;
 };

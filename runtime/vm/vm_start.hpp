@@ -1,8 +1,8 @@
-// A start, as far as something comes before the guard:
+// Performs the steps of a VM start, up to starting the guard:
 //
-//   copied for a snapshot ─► made of images ─► claimed from other nodes ─► planned, guard started
+//   wait for snapshots ─► create disks from images ─► claim disks ─► plan, start the guard
 //
-// Each step that a VM's disks do not need is left out. What fails is told to the lifecycle.
+// Steps that the VM's disks do not need are skipped. Failures are reported to the lifecycle.
 #pragma once
 
 #include <cstdint>
@@ -30,25 +30,25 @@ class vm_start final : public vm_hook {
         warm_(warm) {}
 
   void begin();
-  [[nodiscard]] bool is_under_way() const noexcept { return waits_for_ != step::nothing; }
-  /// False: it is too late for that, its guard was started.
+  [[nodiscard]] bool is_in_progress() const noexcept { return waits_for_ != step::nothing; }
+  /// Cancels the start. Returns false if it is too late because the guard has been started.
   [[nodiscard]] bool cancel() noexcept;
 
-  /// News of the disks that are made of images for this VM.
-  void disks_are(const disks_made& updates);
-  /// These disks are its own, or why not.
-  void claimed(const std::vector<std::string>& disks, claimed_disks locks);
+  /// Receives the progress of vm_environment::make_disks().
+  void on_disk_progress(const disks_made& updates);
+  /// Receives the result of vm_environment::claim_disks(): the disks' locks, or an error.
+  void on_disks_claimed(const std::vector<std::string>& disks, claimed_disks locks);
 
   void on_time() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
 
  private:
-  enum class step : std::uint8_t { nothing, others, made, claimed };
+  enum class step : std::uint8_t { nothing, others, disks, claim };
 
   void start_guard(const std::vector<unique_fd>& disk_locks);
-  [[nodiscard]] bool make_plan_of_it();
-  void fail(const error& e, bool hopeless);
-  void keeps_memory();
+  [[nodiscard]] bool prepare_plan();
+  void fail(const error& e, bool is_permanent);
+  void abandon_keeping_memory();
 
   guard_hook& guard_;
   const snapshots_hook& snapshots_;
@@ -56,7 +56,7 @@ class vm_start final : public vm_hook {
   devices_hook& devices_;
   warm_hook& warm_;
   step waits_for_ = step::nothing;
-  std::uint64_t look_ms_ = 0;             // whether others are done with the VM
+  std::uint64_t poll_ms_ = 0;             // when to check again whether the start may proceed
   std::vector<std::string> claimed_for_;  // disks of the last claim
 };
 

@@ -1,18 +1,18 @@
-# The keeper runs in guests: it takes none of this build's options and libraries, and the node has it as bytes.
+# The clone tool runs inside guests, so it uses none of this build's options or libraries. The node embeds its bytes.
 set(sources freeze.cpp interfaces.cpp main.cpp script.cpp system.cpp)
 list(TRANSFORM sources PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
-  add_custom_command(OUTPUT keeper
+  add_custom_command(OUTPUT clone_tool
     COMMAND ${CMAKE_CXX_COMPILER} -std=c++20 -Os -Wall -Wextra -Wshadow -Werror -Wno-missing-field-initializers
       -I${CMAKE_SOURCE_DIR} -U_FORTIFY_SOURCE -ffreestanding -fno-exceptions -fno-rtti -fno-stack-protector -fno-pie
       -fno-strict-aliasing -fno-asynchronous-unwind-tables -nostdlib -static -s
-      -Wl,--build-id=none,-z,noseparate-code,-z,noexecstack ${sources} -o keeper
+      -Wl,--build-id=none,-z,noseparate-code,-z,noexecstack ${sources} -o clone_tool
     DEPENDS ${sources} freeze.hpp interfaces.hpp protocol.hpp script.hpp system.hpp VERBATIM)
 else()
-  add_custom_command(OUTPUT keeper COMMAND ${CMAKE_COMMAND} -E touch keeper VERBATIM)
+  add_custom_command(OUTPUT clone_tool COMMAND ${CMAKE_COMMAND} -E touch clone_tool VERBATIM)
 endif()
 add_custom_command(OUTPUT embedded.cpp
-  COMMAND ${CMAKE_COMMAND} -DOUTPUT=embedded.cpp -Dprogram=keeper -Dscript=${CMAKE_CURRENT_SOURCE_DIR}/renew.sh
+  COMMAND ${CMAKE_COMMAND} -DOUTPUT=embedded.cpp -Dprogram=clone_tool -Dscript=${CMAKE_CURRENT_SOURCE_DIR}/renew.sh
     -P ${CMAKE_CURRENT_SOURCE_DIR}/embed.cmake
-  DEPENDS embed.cmake ${CMAKE_CURRENT_BINARY_DIR}/keeper renew.sh VERBATIM)
+  DEPENDS embed.cmake ${CMAKE_CURRENT_BINARY_DIR}/clone_tool renew.sh VERBATIM)
 add_library(blixard_clone_tool STATIC ${CMAKE_CURRENT_BINARY_DIR}/embedded.cpp)

@@ -1,13 +1,15 @@
-// The keeper's files, as the node has them: what it gives to a guest.
+// The clone tool's files, embedded in the node's binary so that the node can copy them into a
+// guest.
 #pragma once
 
 #include <string_view>
 
 namespace blixard::clone_tool {
 
-/// For Linux on x86-64. Empty where the node was built on another kind of processor.
+/// Returns the executable, for Linux on x86-64. Empty if the node was built on another
+/// architecture.
 [[nodiscard]] std::string_view program();
-/// renew.sh
+/// Returns the text of renew.sh.
 [[nodiscard]] std::string_view script();
 
 }  // namespace blixard::clone_tool

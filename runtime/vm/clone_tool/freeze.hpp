@@ -1,11 +1,13 @@
-// Holds all programs of the guest still, but for its agent and the keeper's session, by the
-// freezer of control groups: unlike with SIGSTOP no parent is told, so shells keep their jobs.
+// Freezes all processes in the guest except the guest agent and the clone tool's own session. It
+// uses the cgroup freezer: unlike SIGSTOP, this does not notify parents, so shells keep their jobs.
 //
-//   /  ─┬─ init.scope                    frozen, as all beside the way to the agent's group
+//   /  ─┬─ init.scope                    frozen, like every cgroup off the path to the agent
 //       └─ system.slice ─┬─ ssh.service  frozen
-//                        └─ agent ── blixard-held   for who is in a group on that way
+//                        └─ agent ── blixard-held   frozen; takes the processes of a cgroup
+//                                                   that is on the path
 //
-// Groups that were frozen before stay so. A system without groups has all its programs in the root.
+// Cgroups that were already frozen stay frozen after thaw(). On a system that does not use cgroups,
+// all processes are in the root cgroup.
 #pragma once
 
 #include <array>
@@ -16,23 +18,25 @@
 
 namespace blixard::clone_tool {
 
-class holder {
+class freezer {
  public:
-  /// Also where it fails, some are held until let_go().
-  [[nodiscard]] failure hold(long agent);
-  void let_go();
+  /// `agent` is the guest agent's pid. Even after a failure, some processes stay frozen until
+  /// thaw().
+  [[nodiscard]] failure freeze_all(long agent);
+  void thaw();
 
  private:
   [[nodiscard]] failure find_groups();
-  /// Each returns how many it has found that were not held, or an error as call().
-  long hold_once(long agent);
-  long freeze_below(const text& group, std::string_view but);
+  /// These return how many processes or cgroups they newly froze, or a negated errno.
+  long freeze_once(long agent);
+  long freeze_below(const text& group, std::string_view except);
   long freeze(const text& group);
 
   text root_;
-  text way_;  // from there to the agent's group: "system.slice/agent"
+  text agent_path_;  // path from root_ to the agent's cgroup, such as "system.slice/agent"
   bool has_mounted_ = false;
-  std::array<char, std::size_t{256} * 1024> frozen_{};  // their paths, one a line
+  /// Paths of the cgroup.freeze files that were set, one per line.
+  std::array<char, std::size_t{256} * 1024> frozen_{};
   std::size_t frozen_bytes_ = 0;
 };
 

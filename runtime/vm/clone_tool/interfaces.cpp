@@ -14,17 +14,17 @@ constexpr std::uint8_t family4 = 2;
 constexpr std::uint8_t family6 = 10;
 constexpr std::uint16_t create = NLM_F_CREATE | NLM_F_APPEND;
 
-template <class thing>
-std::string_view bytes_of(const thing& it) {
+template <class value_type>
+std::string_view bytes_of(const value_type& it) {
   return {reinterpret_cast<const char*>(&it), sizeof it};
 }
 
-template <class thing>
-bool is_known(const thing& it) {
-  return bytes_of(it) != bytes_of(thing{});
+template <class value_type>
+bool is_known(const value_type& it) {
+  return bytes_of(it) != bytes_of(value_type{});
 }
 
-/// A message of netlink is a header, a `head` that depends on its type, and attributes.
+/// A netlink message consists of a header, a fixed `head` that depends on the type, and attributes.
 template <class head>
 head& head_of(nlmsghdr& m) {
   return *reinterpret_cast<head*>(&m + 1);
@@ -42,8 +42,8 @@ std::span<char> attribute(nlmsghdr& m, int type) {
   return {};
 }
 
-template <class thing>
-bool holds(std::span<char> value, const thing& it) {
+template <class value_type>
+bool holds(std::span<char> value, const value_type& it) {
   return std::string_view{value.data(), value.size()} == bytes_of(it);
 }
 
@@ -53,8 +53,8 @@ struct request {
   head fixed{};
   std::array<char, 64> attributes{};
 
-  template <class thing>
-  void add(std::uint16_t type, const thing& value) {
+  template <class value_type>
+  void add(std::uint16_t type, const value_type& value) {
     const rtattr one{RTA_LENGTH(sizeof value), type};
     char* const at = reinterpret_cast<char*>(this) + header.nlmsg_len;
     __builtin_memcpy(at, &one, sizeof one);
@@ -63,7 +63,7 @@ struct request {
   }
 };
 
-/// What the kernel has listed.
+/// The messages of a netlink dump.
 struct listing {
   alignas(nlmsghdr) std::array<char, std::size_t{1024} * 1024> bytes;
   long size;
@@ -77,14 +77,14 @@ struct listing {
     }
   }
 };
-// Too large for the stack. Pages that nobody touches take no memory.
+// These are too large for the stack. Pages that are never touched use no memory.
 listing listed;
 listing routes;
 
 class netlink {
  public:
-  /// Returns as call().
-  long tell(nlmsghdr& m, std::uint16_t type, std::uint16_t flags = 0) const {
+  /// Sends a request and waits for the acknowledgement. Returns 0 or a negated errno.
+  long execute(nlmsghdr& m, std::uint16_t type, std::uint16_t flags = 0) const {
     if (const long sent = send(m, type, flags | NLM_F_ACK); sent < 0) return sent;
     request<nlmsgerr> answer;
     const long got = call(__NR_read, socket_.fd(), &answer, sizeof answer);
@@ -92,16 +92,17 @@ class netlink {
   }
 
   long list(std::uint16_t type, std::uint8_t family, listing& into) const {
-    constexpr long part_max_bytes = 32768;
-    request<ifinfomsg> all{.fixed = {.ifi_family = family}};  // each head begins with that
+    constexpr long read_max_bytes = 32768;
+    // Every head type starts with the family.
+    request<ifinfomsg> all{.fixed = {.ifi_family = family}};
     into.size = 0;
     if (const long sent = send(all.header, type, NLM_F_DUMP); sent < 0) return sent;
-    for (long at = 0; into.size + part_max_bytes <= static_cast<long>(into.bytes.size());) {
-      const long got = call(__NR_read, socket_.fd(), &into.bytes[into.size], part_max_bytes);
+    for (long at = 0; into.size + read_max_bytes <= static_cast<long>(into.bytes.size());) {
+      const long got = call(__NR_read, socket_.fd(), &into.bytes[into.size], read_max_bytes);
       if (got < 0) return got;
       for (into.size += got; at < into.size;) {
         auto& m = *reinterpret_cast<nlmsghdr*>(&into.bytes[at]);
-        if (m.nlmsg_type < NLMSG_MIN_TYPE) return head_of<int>(m);  // the end, or an error
+        if (m.nlmsg_type < NLMSG_MIN_TYPE) return head_of<int>(m);  // end of the dump, or an error
         at += NLMSG_ALIGN(m.nlmsg_len);
       }
     }
@@ -127,16 +128,17 @@ long add_address(const netlink& kernel, int index, const address& it, std::uint8
                                  .ifa_flags = sizeof it == 4 ? 0 : IFA_F_NODAD,
                                  .ifa_index = static_cast<std::uint32_t>(index)}};
   r.add(IFA_LOCAL, it);
-  return kernel.tell(r.header, RTM_NEWADDR, create);
+  return kernel.execute(r.header, RTM_NEWADDR, create);
 }
 
-/// RFC 4291, appendix A.
+/// Derives the link-local address from a MAC address (RFC 4291, appendix A).
 std::array<std::uint8_t, 16> link_local(const mac_address& m) {
   const auto first = static_cast<std::uint8_t>(m[0] ^ 2U);
   return {0xfe, 0x80, 0, 0, 0, 0, 0, 0, first, m[1], m[2], 0xff, 0xfe, m[3], m[4], m[5]};
 }
 
-/// What a link had: how long the prefixes of the source's addresses were; 0: it was not there.
+/// Describes the removed addresses. A prefix length is 0 if the interface lacked that address of
+/// the source.
 struct removed {
   long result = 0;
   std::uint8_t prefix = 0;
@@ -153,15 +155,17 @@ removed remove_addresses(const netlink& kernel, int index, const link& from) {
     if (holds(address, from.address)) out.prefix = head.ifa_prefixlen;
     if (holds(address, from.address6)) out.prefix6 = head.ifa_prefixlen;
     if (head.ifa_family == family6 && head.ifa_scope == RT_SCOPE_LINK) out.link_local = true;
-    const long result = kernel.tell(m, RTM_DELADDR);
-    if (result != -EADDRNOTAVAIL) out.result = result;  // it has gone with another one
+    const long result = kernel.execute(m, RTM_DELADDR);
+    // EADDRNOTAVAIL means that the address was removed along with another one.
+    if (result != -EADDRNOTAVAIL) out.result = result;
   });
   return out;
 }
 
-/// Those of IPv4 have gone with the address. One that the kernel refuses needed another address.
-void put_routes_back(const netlink& kernel, int index, const link& to) {
-  for (const bool by_gateway : {false, true}) {  // a gateway needs a route itself
+/// Restores the IPv4 routes, which the kernel deleted along with the address. Errors are ignored: a
+/// route that the kernel rejects depended on some other address.
+void restore_routes(const netlink& kernel, int index, const link& to) {
+  for (const bool by_gateway : {false, true}) {  // the route to a gateway must be added first
     routes.each([&](nlmsghdr& m) {
       auto& head = head_of<rtmsg>(m);
       if (!holds(attribute<rtmsg>(m, RTA_OIF), index) || head.rtm_protocol == RTPROT_KERNEL ||
@@ -170,7 +174,7 @@ void put_routes_back(const netlink& kernel, int index, const link& to) {
       if (const auto source = attribute<rtmsg>(m, RTA_PREFSRC); !source.empty())
         __builtin_memcpy(source.data(), &to.address, sizeof to.address);
       head.rtm_flags &= RTNH_F_ONLINK;
-      kernel.tell(m, RTM_NEWROUTE, create);
+      kernel.execute(m, RTM_NEWROUTE, create);
     });
   }
 }
@@ -193,22 +197,22 @@ guest_link find_link(const mac_address& mac) {
 link_change change_link(int index, const link& from, const link& to) {
   const netlink kernel;
   if (const long result = kernel.list(RTM_GETROUTE, family4, routes); result < 0)
-    return {unless(result, "list its routes")};
+    return {failure_if_error(result, "list its routes")};
   const auto had = remove_addresses(kernel, index, from);
-  if (had.result < 0) return {unless(had.result, "remove the addresses of its source")};
-  request<ifinfomsg> card{.fixed = {.ifi_index = index}};
-  card.add(IFLA_ADDRESS, to.mac);
-  long result = kernel.tell(card.header, RTM_SETLINK);
-  if (result < 0) return {unless(result, "set its hardware address")};
+  if (had.result < 0) return {failure_if_error(had.result, "remove the source VM's addresses")};
+  request<ifinfomsg> set_mac{.fixed = {.ifi_index = index}};
+  set_mac.add(IFLA_ADDRESS, to.mac);
+  long result = kernel.execute(set_mac.header, RTM_SETLINK);
+  if (result < 0) return {failure_if_error(result, "set its MAC address")};
 
-  const bool stays = bytes_of(from.network) == bytes_of(to.network) && is_known(to.address);
-  const bool has_address = stays && had.prefix != 0;
+  const bool same_network = bytes_of(from.network) == bytes_of(to.network) && is_known(to.address);
+  const bool has_address = same_network && had.prefix != 0;
   if (has_address) result = add_address(kernel, index, to.address, had.prefix);
-  if (has_address) put_routes_back(kernel, index, to);
+  if (has_address) restore_routes(kernel, index, to);
   if (result >= 0 && had.link_local) result = add_address(kernel, index, link_local(to.mac), 64);
   if (result >= 0 && has_address && had.prefix6 != 0 && is_known(to.address6))
     result = add_address(kernel, index, to.address6, had.prefix6);
-  return {unless(result, "set its address"), has_address};
+  return {failure_if_error(result, "set its address"), has_address};
 }
 
 text text_of(const mac_address& mac) {

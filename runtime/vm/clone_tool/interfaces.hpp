@@ -1,8 +1,9 @@
-// Gives a link of the guest another hardware address and other addresses, by netlink, while it is
-// up.
+// Changes the MAC and IP addresses of a guest's network interface through netlink, while the
+// interface is up.
 //
-// No address of the source stays on it. On the source's network the new ones take their places at
-// once, with the routes that were there. Elsewhere only a DHCP server knows them.
+// All addresses of the source VM are removed. If the clone is on the same network as the source,
+// its addresses are set immediately and the routes are restored. Otherwise the guest has to use
+// DHCP.
 #pragma once
 
 #include "runtime/vm/clone_tool/protocol.hpp"
@@ -11,21 +12,21 @@
 namespace blixard::clone_tool {
 
 struct guest_link {
-  int index = 0;  // 0: there is none
+  int index = 0;  // 0 if the interface was not found
   text name;
 };
 
-/// The first one with that hardware address.
+/// Returns the first interface that has this MAC address.
 [[nodiscard]] guest_link find_link(const mac_address& mac);
 
 struct link_change {
-  failure wrong;
-  bool has_address = false;  // else the guest has to ask for one
+  failure problem;
+  bool has_address = false;  // if false, the guest has to use DHCP
 };
 
 [[nodiscard]] link_change change_link(int index, const link& from, const link& to);
 
-/// "02:bb:0a:4d:00:05"
+/// Formats a MAC address as "02:bb:0a:4d:00:05".
 [[nodiscard]] text text_of(const mac_address& mac);
 
 }  // namespace blixard::clone_tool

@@ -1,17 +1,18 @@
 # shellcheck shell=sh disable=SC2015
-# The part of a copy's new identity that is in files and in the system's own services. It gets its input when
-# entropy, clock, host name and addresses are new. All other programs are held, systemd too: they get their
-# signals when they go on. Under emulation each fork takes 50 ms or more, so the shell does what it can itself.
+# Renews the parts of a clone's identity that are kept in files and system services. The input arrives after the clone
+# tool has renewed the entropy, clock, host name and addresses. All other processes are frozen, including systemd, and
+# receive their signals when they are thawed. Under emulation a fork takes 50 ms or more, so the script prefers
+# builtins.
 #
-# The input, a line each: NAME, FORMER-NAME, MACHINE-ID, INSTANCE-ID, and for each link
-# "LINK INDEX FORMER-MAC MAC set|ask". Where it fails, its last line says why.
+# Input, one per line: NAME, FORMER-NAME, MACHINE-ID, INSTANCE-ID, and for each NIC "LINK INDEX FORMER-MAC MAC set|ask".
+# On failure, the last line of the output gives the reason.
 
 fail() {
   echo "$*"
   exit 1
 }
 
-# signal SIGNAL SERVICE: systemd starts it again.
+# signal SIGNAL SERVICE: signals the service's processes. systemd restarts the service afterwards.
 signal() {
   for list in /sys/fs/cgroup/system.slice /sys/fs/cgroup/unified/system.slice; do
     [ -e "$list/$2.service/cgroup.procs" ] || continue
@@ -19,7 +20,7 @@ signal() {
   done
 }
 
-# put TEXT FILE: over one that cannot be written, another one is mounted.
+# put TEXT FILE: writes TEXT to FILE. If FILE is read-only, bind-mounts a new file over it.
 put() {
   echo "$1" >"$2" && return
   echo "$1" >"/dev/.blixard/${2##*/}" && mount --bind "/dev/.blixard/${2##*/}" "$2" && return
@@ -30,7 +31,7 @@ names() {
   [ ! -e /etc/hostname ] || put "$name" /etc/hostname
   [ ! -e /etc/machine-id ] || put "$id" /etc/machine-id
   [ ! -f /var/lib/dbus/machine-id ] || [ -L /var/lib/dbus/machine-id ] || put "$id" /var/lib/dbus/machine-id
-  signal TERM systemd-journald # its folder is named by the id
+  signal TERM systemd-journald # the journal directory is named after the machine id
   [ -w /etc/hosts ] && [ "$former" != localhost ] || return 0
   hosts='' changed=''
   set -f
@@ -51,8 +52,8 @@ names() {
   [ -z "$changed" ] || printf %s "$hosts" >/etc/hosts
 }
 
-# DHCP clients are killed: one that is asked to end gives back the lease of the source, and takes the address away.
-# link LINK INDEX FORMER-MAC MAC set|ask
+# link LINK INDEX FORMER-MAC MAC set|ask: reconfigures the DHCP client of a NIC. Clients get SIGKILL, because on a clean
+# exit they would release the source VM's lease and remove the address.
 link() {
   if [ -e "/run/systemd/netif/links/$2" ]; then
     while IFS='=' read -r key file; do
@@ -66,14 +67,14 @@ link() {
     rm -f "$file" /var/lib/dhcp/dhclient*."$1".leases
     clients="$clients /dev/.blixard/client-$pid"
   done
-  # The default guest asks only when it boots.
+  # The default guest runs DHCP only at boot, so run it here.
   [ "$5" = ask ] && [ -f /etc/udhcpc ] || return 0
   udhcpc -i "$1" -n -q -t 5 -T 1 -s /etc/udhcpc
-  for mode in 1 0; do echo $mode >"/proc/sys/net/ipv6/conf/$1/addr_gen_mode"; done # that has removed fe80::
+  for mode in 1 0; do echo $mode >"/proc/sys/net/ipv6/conf/$1/addr_gen_mode"; done # restores the fe80:: address
 }
 
-# for_networkd FILE LINK...: that file is for the new hardware address, too, and leaves the address that is set.
-# Until the next boot, at which cloud-init writes the file anew.
+# for_networkd FILE LINK...: adds a drop-in so that FILE also matches the new MAC address and keeps the address that is
+# already set. The drop-in lasts until the next boot, when cloud-init rewrites FILE.
 for_networkd() {
   more=/run/systemd/network/${1##*/}.d
   ours=$more/blixard-$3.conf
@@ -91,15 +92,16 @@ for_networkd() {
   signal KILL systemd-networkd
 }
 
-# OpenSSH before 9.8 reads its keys for each connection, and would refuse some while it starts anew.
-tell_sshd() {
+# Makes sshd reload its keys if necessary. OpenSSH before 9.8 reads the keys for each connection, and is not signalled
+# because it would refuse connections while it restarts.
+reload_sshd() {
   [ -e /var/run/sshd.pid ] && read -r pid </var/run/sshd.pid || return 0
   if grep -qse sshd-session -e 'sshd.* -r' "/proc/$pid/exe" "/proc/$pid/cmdline"; then kill -HUP "$pid"; fi
 }
 
 make_key() { ssh-keygen -q -t "$1" -N '' -C "root@$name" -f "/etc/ssh/ssh_host_$1_key"; }
 
-# The kind that clients prefer is made at once, the others later: RSA takes seconds.
+# Generates the key type that clients prefer. The other types are left to later(), because RSA takes seconds.
 ssh_keys() {
   for kind in ed25519 ecdsa rsa dsa; do
     [ ! -e "/etc/ssh/ssh_host_${kind}_key" ] || kinds="$kinds $kind"
@@ -112,19 +114,19 @@ ssh_keys() {
   make_key "$1" || fail "cannot make an SSH host key"
   shift
   kinds=$*
-  tell_sshd
+  reload_sshd
 }
 
 later() {
-  sync # or a crash would bring back what its source had
+  sync # otherwise a crash would bring back the source VM's files
   for kind in $kinds; do make_key "$kind" || return; done
-  [ -z "$kinds" ] || { tell_sshd; sync; }
-  # At its first boot cloud-init takes the copy for new, and would change the keys that clients know by then.
+  [ -z "$kinds" ] || { reload_sshd; sync; }
+  # At the clone's first boot, cloud-init sees a new instance and would replace keys that clients already know.
   marks=/var/lib/cloud/instances/$instance/sem
   [ -d /var/lib/cloud/instances ] && mkdir -p "$marks" && : >"$marks/config_ssh"
 }
 
-# Here it waits while the memory is saved. In the source no input comes.
+# The script waits here while the memory is saved. In the source VM it never receives input.
 echo waits >&3
 exec 3>&-
 read -r name && IFS= read -r former && read -r id && read -r instance || exit 1

@@ -21,7 +21,7 @@ struct pipe_ends {
   int into = -1;
 };
 
-/// `files` become its descriptors 0, 1, 2 and 3.
+/// Executes the shell with `files` as its descriptors 0 to 3.
 void become_shell(const char* source, const std::array<long, 4>& files) {
   const char* const argv[] = {"/bin/sh", "-c", source, "renew", nullptr};
   const char* const environment[] = {
@@ -34,12 +34,12 @@ void become_shell(const char* source, const std::array<long, 4>& files) {
   call(__NR_exit, 127);
 }
 
-failure last_words() {
+failure last_output_line() {
   constexpr int from_end = 2;
   const file output{output_path, O_RDONLY};
-  call(__NR_lseek, output.fd(), -400, from_end);  // in vain, where it is shorter
+  call(__NR_lseek, output.fd(), -400, from_end);  // fails harmlessly if the file is shorter
   const auto end = output.read();
-  std::string_view last = "/bin/sh has failed";
+  std::string_view last = "/bin/sh failed";
   for (auto rest = end.view(); !rest.empty();)
     if (const auto line = take_until(rest, '\n'); !line.empty()) last = line;
   return failure{last};
@@ -57,16 +57,16 @@ failure script::start(const char* source) {
   for (auto* one : {&input, &waits})
     if (result >= 0) result = call(__NR_pipe2, one, O_CLOEXEC);
   if (result >= 0) result = call(__NR_fork);
-  if (result < 0) return unless(result, "start /bin/sh");
+  if (result < 0) return failure_if_error(result, "start /bin/sh");
   if (result == 0) become_shell(source, {input.from, output.fd(), output.fd(), waits.into});
   pid_ = result;
   input_ = input.into;
   for (const int its : {input.from, waits.into}) call(__NR_close, its);
-  return file{waits.from}.read().empty() ? last_words() : failure{};
+  return file{waits.from}.read().empty() ? last_output_line() : failure{};
 }
 
 failure script::run(std::span<const text> lines) {
-  if (pid_ < 0) return failure{"it has been tried before"};
+  if (pid_ < 0) return failure{"the renewal has already been attempted"};
   {
     const file input{input_};
     for (const auto& line : lines) input.write(text{line, "\n"}.view());
@@ -74,7 +74,7 @@ failure script::run(std::span<const text> lines) {
   int status = -1;
   const long pid = std::exchange(pid_, -1);
   while (call(__NR_wait4, pid, &status, 0, 0) == -EINTR) continue;
-  return status == 0 ? failure{} : last_words();
+  return status == 0 ? failure{} : last_output_line();
 }
 
 }  // namespace blixard::clone_tool

@@ -1,5 +1,5 @@
-// renew.sh as a process. It is started in the source and waits there for its input, so that no copy
-// has to start a shell. Without input it ends, and has done nothing.
+// Runs renew.sh. The script is started in the source VM and waits for its input, so that no clone
+// has to start a shell. If its input is closed without data, it exits without doing anything.
 #pragma once
 
 #include <span>
@@ -8,16 +8,17 @@
 
 namespace blixard::clone_tool {
 
-inline constexpr const char* output_path = "/dev/.blixard/output";  // of the script
+inline constexpr const char* output_path = "/dev/.blixard/output";  // the script's output
 
-/// From now on a write to a closed pipe fails, and does not end this process.
+/// Ignores SIGPIPE, so that a write to a closed pipe fails instead of killing this process.
 void survive_broken_pipes();
 
 class script {
  public:
-  /// Returns when it waits.
+  /// Starts a shell with the script text `source`, and returns once the script waits for input.
   [[nodiscard]] failure start(const char* source);
-  /// Returns when it has ended; once. Where it fails, the reason is the last line it has printed.
+  /// Sends the input and waits for the script to exit. Works only once. On failure, returns the
+  /// last line that the script printed.
   [[nodiscard]] failure run(std::span<const text> lines);
 
  private:

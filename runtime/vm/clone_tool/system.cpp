@@ -2,7 +2,7 @@
 
 #include <linux/time_types.h>
 
-// Compilers call these by themselves.
+// The compiler generates calls to these functions.
 extern "C" {
 
 void* memset(void* to, int byte, std::size_t bytes) {
@@ -53,7 +53,7 @@ void text::add(long number) {
   add({&digit, 1});
 }
 
-failure unless(long result, std::string_view what) {
+failure failure_if_error(long result, std::string_view what) {
   return result < 0 ? failure{"cannot ", what, " (errno ", -result, ")"} : failure{};
 }
 

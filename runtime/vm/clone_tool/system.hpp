@@ -1,4 +1,5 @@
-// The little of a C library that the keeper needs: it runs in any Linux, and has none.
+// A minimal replacement for the C library. The clone tool links no libc, so that it runs on any
+// Linux distribution.
 #pragma once
 
 #include <asm/unistd.h>
@@ -14,13 +15,13 @@ namespace blixard::clone_tool {
 
 long system_call(long number, long a = 0, long b = 0, long c = 0, long d = 0, long e = 0);
 
-/// Below zero: the negated errno.
+/// Makes a system call. A negative result is the negated errno.
 template <class... arguments>
 long call(long number, arguments... all) {
-  return system_call(number, (long)all...);  // numbers and pointers
+  return system_call(number, (long)all...);  // accepts integers and pointers
 }
 
-/// A path or a sentence. What has no room is cut off.
+/// A fixed-size string for a path or a message. Text that does not fit is truncated.
 class text {
  public:
   text() = default;
@@ -41,12 +42,13 @@ class text {
   std::size_t size_ = 0;
 };
 
-/// What has gone wrong, for people; empty: nothing.
+/// An error message. Empty means success.
 using failure = text;
-/// Empty unless `result`, of call(), is an error.
-[[nodiscard]] failure unless(long result, std::string_view what);
+/// Returns "cannot WHAT (errno N)" if `result`, from call(), is an error. Otherwise returns
+/// success.
+[[nodiscard]] failure failure_if_error(long result, std::string_view what);
 
-/// An open file. Programs that the keeper starts do not get it.
+/// An open file. Child programs do not inherit it (O_CLOEXEC).
 class file {
  public:
   file(const char* path, int flags) : fd_(call(__NR_open, path, flags | O_CLOEXEC, 0600)) {}
@@ -55,10 +57,10 @@ class file {
   file& operator=(const file&) = delete;
   ~file() { call(__NR_close, fd_); }
 
-  /// Below zero: why it is not open.
+  /// Returns the descriptor, or the negated errno if the file could not be opened.
   [[nodiscard]] long fd() const { return fd_; }
   long write(std::string_view bytes) const;
-  /// From where it is, as much as has room.
+  /// Reads from the current position, at most as much as fits in a `text`.
   [[nodiscard]] text read() const;
 
  private:
@@ -70,9 +72,9 @@ long write_file(const text& path, std::string_view bytes);
 [[nodiscard]] bool exists(const text& path);
 void sleep_ms(long ms);
 
-/// Takes the part before the first `separator`, and that, off `rest`.
+/// Returns the text before the first `separator`, and removes both from `rest`.
 std::string_view take_until(std::string_view& rest, char separator);
-/// Of the digits with which it begins.
+/// Parses the leading decimal digits.
 [[nodiscard]] long number_in(std::string_view digits);
 
 }  // namespace blixard::clone_tool

@@ -22,13 +22,13 @@ std::string line_for_agent(const std::string& command, const std::string& argume
          (arguments.empty() ? "" : R"(,"arguments":)" + arguments) + "}\n";
 }
 
-agent_answer not_answered(errc code, const char* why) {
+agent_response agent_error(errc code, const char* why) {
   return tl::unexpected(make_error(code, why));
 }
 
 }  // namespace
 
-// ------------------------------------------------------------------ what it says
+// ------------------------------------------------------------------ parsing
 
 bool agent_listens(const std::string& chardevs) {
   const auto all = nlohmann::json::parse(chardevs, nullptr, false);
@@ -64,13 +64,14 @@ std::vector<qmp_message> agent_reader::feed(std::string_view bytes) {
   return out;
 }
 
-// ------------------------------------------------------------------ who asks
+// ------------------------------------------------------------------ requests
 
-void guest_agent::ask(agent_question question, agent_handler done, std::uint64_t now_ms) {
+void guest_agent::ask(agent_request request, agent_handler done, std::uint64_t now_ms) {
   if (waiting_.size() >= waiting_max)
-    return done(not_answered(errc::unavailable, "too many questions wait for the guest's agent"));
-  const auto until_ms = now_ms + question.within_ms;
-  waiting_.push_back({std::move(question), std::move(done), until_ms, false});
+    return done(
+        agent_error(errc::unavailable, "too many requests are waiting for the guest agent"));
+  const auto until_ms = now_ms + request.within_ms;
+  waiting_.push_back({std::move(request), std::move(done), until_ms, false});
   due_ms_ = now_ms;
 }
 
@@ -83,36 +84,38 @@ void guest_agent::connect(std::uint64_t now_ms) {
   used_ms_ = now_ms;
 }
 
-void guest_agent::ask_first(agent_question question, agent_handler done, std::uint64_t now_ms) {
-  const auto until_ms = now_ms + question.within_ms;
-  waiting_.push_front({std::move(question), std::move(done), until_ms, true});
+void guest_agent::ask_first(agent_request request, agent_handler done, std::uint64_t now_ms) {
+  const auto until_ms = now_ms + request.within_ms;
+  waiting_.push_front({std::move(request), std::move(done), until_ms, true});
   due_ms_ = now_ms;
 }
 
-/// A freeze or a thaw that still waits for its turn would come behind the new one, and undo it.
+/// Drops any queued freeze or thaw, which would otherwise run after the new one and undo it.
 void guest_agent::begin_round() {
   ++round_;
   holds_ = true;
   thaw_ms_.reset();
-  std::erase_if(waiting_, [](const asked& one) { return one.is_about_freezing; });
+  std::erase_if(waiting_, [](const pending_request& one) { return one.is_freeze_or_thaw; });
 }
 
-/// It need not outlast a power cut: the guest does not either.
-std::string guest_agent::debt_path() const { return directory_ + "/thaw-owed"; }
+/// Returns the path of the pending-thaw marker. It is not synced: a power loss stops the guest too.
+std::string guest_agent::thaw_marker_path() const { return directory_ + "/thaw-owed"; }
 
-void guest_agent::forget_thaw() const { ::unlink(debt_path().c_str()); }
+void guest_agent::forget_thaw() const { ::unlink(thaw_marker_path().c_str()); }
 
 void guest_agent::resume(std::uint64_t now_ms) {
-  if (!holds_ && !thaw_ms_ && ::access(debt_path().c_str(), F_OK) == 0) thaw(now_ms);
+  if (!holds_ && !thaw_ms_ && ::access(thaw_marker_path().c_str(), F_OK) == 0) thaw(now_ms);
 }
 
 void guest_agent::freeze(std::uint64_t now_ms) {
-  const unique_fd debt{::open(debt_path().c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
+  const unique_fd marker{::open(thaw_marker_path().c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
   begin_round();
   frozen_.reset();
   ask_first(
       {.command = "guest-fsfreeze-freeze"},
-      [this](const agent_answer& file_systems) { frozen_ = file_systems && *file_systems != "0"; },
+      [this](const agent_response& file_systems) {
+        frozen_ = file_systems && *file_systems != "0";
+      },
       now_ms);
 }
 
@@ -125,14 +128,14 @@ void guest_agent::thaw(std::uint64_t now_ms) {
 void guest_agent::ask_thaw(int tries_left) {
   ask_first(
       {.command = thaw_command, .within_ms = thaw_again_ms},
-      [this, tries_left, round = round_](const agent_answer& a) {
+      [this, tries_left, round = round_](const agent_response& a) {
         if (round != round_) return;
-        const bool is_unheard =
+        const bool is_unanswered =
             !a && (a.error().code == errc::timeout || a.error().code == errc::unavailable);
-        holds_ = holds_ && is_unheard && tries_left > 1;
+        holds_ = holds_ && is_unanswered && tries_left > 1;
         if (holds_)
           ask_thaw(tries_left - 1);
-        else if (is_unheard)  // it may be paused, or still be busy with the freeze
+        else if (is_unanswered)  // the guest may be paused, or still busy with the freeze
           thaw_ms_ = now_ms_ + thaw_later_ms;
         else
           forget_thaw();
@@ -144,34 +147,35 @@ void guest_agent::reset() {
   ++round_;
   thaw_ms_.reset();
   if (std::exchange(holds_, false) && fd_) {
-    unsent_ += line_for_agent(thaw_command, {});  // nobody may be there to try again
+    // Best effort, because there may be no later attempt.
+    unsent_ += line_for_agent(thaw_command, {});
     write();
   }
-  hang_up();
-  const auto gone = not_answered(errc::unavailable, "the guest has ended, or its node does");
+  disconnect();
+  const auto gone = agent_error(errc::unavailable, "the guest has exited, or its node is stopping");
   const auto all = std::exchange(waiting_, {});
   finish(gone);
   for (const auto& one : all) one.done(gone);
 }
 
-// ------------------------------------------------------------------ one after the other
+// ------------------------------------------------------------------ queue processing
 
 void guest_agent::work(std::uint64_t now_ms) {
   now_ms_ = now_ms;
   due_ms_.reset();
   read();
   if (current_ && now_ms >= current_->until_ms) {
-    hang_up();
-    finish(not_answered(errc::timeout, "the guest's agent does not answer"));
+    disconnect();
+    finish(agent_error(errc::timeout, "the guest agent does not respond"));
   }
-  give_up_waiting();
+  expire_waiting();
   if (thaw_ms_ && now_ms >= *thaw_ms_) {
     thaw_ms_.reset();
     ask_thaw(1);
   }
   begin_next();
   write();
-  if (!current_ && !holds_ && now_ms >= used_ms_ + idle_ms) hang_up();
+  if (!current_ && !holds_ && now_ms >= used_ms_ + idle_ms) disconnect();
 }
 
 std::optional<std::uint64_t> guest_agent::deadline() const {
@@ -184,33 +188,32 @@ std::optional<std::uint64_t> guest_agent::deadline() const {
   return at == UINT64_MAX ? std::nullopt : std::optional{at};
 }
 
-void guest_agent::give_up_waiting() {
+void guest_agent::expire_waiting() {
   const auto late =
       std::stable_partition(waiting_.begin(), waiting_.end(),
-                            [this](const asked& one) { return now_ms_ < one.until_ms; });
-  const std::vector<asked> all(std::make_move_iterator(late),
-                               std::make_move_iterator(waiting_.end()));
+                            [this](const pending_request& one) { return now_ms_ < one.until_ms; });
+  const std::vector<pending_request> all(std::make_move_iterator(late),
+                                         std::make_move_iterator(waiting_.end()));
   waiting_.erase(late, waiting_.end());
-  for (const auto& one : all)
-    one.done(not_answered(errc::unavailable, "the guest's agent is busy"));
+  for (const auto& one : all) one.done(agent_error(errc::unavailable, "the guest agent is busy"));
 }
 
 void guest_agent::begin_next() {
-  if (current_ || waiting_.empty() || (holds_ && !waiting_.front().is_about_freezing)) return;
+  if (current_ || waiting_.empty() || (holds_ && !waiting_.front().is_freeze_or_thaw)) return;
   current_ = std::move(waiting_.front());
   waiting_.pop_front();
-  current_->until_ms = now_ms_ + current_->question.within_ms;
+  current_->until_ms = now_ms_ + current_->request.within_ms;
   lines_ = 0;
-  if (in_step_) return send_question();
+  if (synced_) return send_request();
   connect(now_ms_);
-  if (!fd_) return;  // as an agent that says nothing: who tries again does not turn in circles
-  sync_ = std::max(sync_ + 1, now_ms_);  // another one than that of an earlier process
-  // The first byte makes the agent drop half a question.
+  if (!fd_) return;  // let the request time out, so that a caller that retries does not spin
+  sync_ = std::max(sync_ + 1, now_ms_);  // differs from the ids of earlier node processes
+  // The 0xFF byte makes the agent discard any partial request.
   unsent_ = "\xff" + line_for_agent("guest-sync", R"({"id":)" + std::to_string(sync_) + "}");
 }
 
-void guest_agent::send_question() {
-  unsent_ += line_for_agent(current_->question.command, current_->question.arguments);
+void guest_agent::send_request() {
+  unsent_ += line_for_agent(current_->request.command, current_->request.arguments);
 }
 
 void guest_agent::write() {
@@ -218,32 +221,32 @@ void guest_agent::write() {
     const ssize_t n =
         ::send(fd_.get(), unsent_.data(), unsent_.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
     if (n < 0 && errno == EINTR) continue;
-    if (n <= 0) return;  // it is full; or it has ended, which read() finds
+    if (n <= 0) return;  // the socket is full, or closed, which read() detects
     unsent_.erase(0, static_cast<std::size_t>(n));
   }
 }
 
 void guest_agent::read() {
-  constexpr int blocks_at_once = 16;
+  constexpr int blocks_per_call = 16;
   std::array<char, 16384> block{};
-  for (int blocks = 0; fd_ && blocks < blocks_at_once; ++blocks) {
+  for (int blocks = 0; fd_ && blocks < blocks_per_call; ++blocks) {
     const ssize_t n = ::recv(fd_.get(), block.data(), block.size(), MSG_DONTWAIT);
     if (n < 0 && errno == EINTR) continue;
     if (n < 0 && errno == EAGAIN) return;
-    if (n <= 0) return hang_up();
+    if (n <= 0) return disconnect();
     const std::string_view bytes{block.data(), static_cast<std::size_t>(n)};
     lines_ += static_cast<std::size_t>(std::ranges::count(bytes, '\n'));
-    if (lines_ > lines_max) return hang_up();  // all VMs of the node share this thread
-    for (const auto& m : reader_.feed(bytes)) hear(m);
+    if (lines_ > lines_max) return disconnect();  // all VMs of the node share this thread
+    for (const auto& m : reader_.feed(bytes)) on_message(m);
   }
-  if (fd_) due_ms_ = now_ms_ + 1;  // a guest that talks without end keeps nobody waiting
+  if (fd_) due_ms_ = now_ms_ + 1;  // yield, so that a flooding guest cannot starve other VMs
 }
 
-void guest_agent::hear(const qmp_message& m) {
+void guest_agent::on_message(const qmp_message& m) {
   if (!current_) return;
-  if (!in_step_) {
-    in_step_ = m.kind == qmp_kind::result && m.text == std::to_string(sync_);
-    if (in_step_) send_question();
+  if (!synced_) {
+    synced_ = m.kind == qmp_kind::result && m.text == std::to_string(sync_);
+    if (synced_) send_request();
   } else if (m.kind == qmp_kind::result) {
     finish(m.text);
   } else if (m.kind == qmp_kind::failure) {
@@ -251,16 +254,16 @@ void guest_agent::hear(const qmp_message& m) {
   }
 }
 
-void guest_agent::finish(const agent_answer& answer) {
+void guest_agent::finish(const agent_response& answer) {
   used_ms_ = now_ms_;
   if (const auto one = std::exchange(current_, std::nullopt)) one->done(answer);
 }
 
-void guest_agent::hang_up() {
+void guest_agent::disconnect() {
   fd_.reset();
   reader_ = agent_reader{};
   unsent_.clear();
-  in_step_ = false;
+  synced_ = false;
 }
 
 }  // namespace blixard::vm

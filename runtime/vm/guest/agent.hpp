@@ -1,16 +1,18 @@
-// The channel to a guest's agent (qemu-guest-agent). It takes one client and one question at a
-// time, so all who ask stand in one queue.
+// The connection to a guest's agent (qemu-guest-agent). The agent accepts one client and one
+// request at a time, so all callers share one queue.
 //
-//   connect ─► 0xFF guest-sync N ─► ... N ─► question ─► answer ─► question ─► ...
+//   connect ─► 0xFF guest-sync N ─► ... N ─► request ─► response ─► request ─► ...
 //
-// Answers have no numbers. A new connection begins with `guest-sync`, and what comes before its
-// number is left over from earlier ones. A question that is not answered in time ends the
-// connection. So nothing is sent to an agent that has not just been heard, which might carry it out
-// long after.
+// Responses carry no ids. A new connection therefore starts with `guest-sync`, and any data before
+// the echoed number is discarded as stale. A request that times out closes the connection. As a
+// result, requests go only to an agent that has just responded; an unresponsive agent might execute
+// them much later.
 //
-// What it answers is the guest's word, of any size. While it holds the file systems still, it takes
-// no other question; whatever came of a freeze, a thaw follows, again and again until it is
-// answered. A file says so to the node's next process. Single-threaded, and never waits.
+// Responses are untrusted and can have any size. While the guest's file systems are frozen, other
+// requests wait. Every freeze, successful or not, is followed by a thaw that is retried until the
+// agent responds. A marker file lets the next node process complete a pending thaw.
+//
+// Single-threaded; never blocks.
 #pragma once
 
 #include <cstddef>
@@ -30,32 +32,33 @@
 
 namespace blixard::vm {
 
-struct agent_question {
-  std::string command;    // "guest-get-fsinfo"
+struct agent_request {
+  std::string command;    // such as "guest-get-fsinfo"
   std::string arguments;  // a JSON object, or empty
-  /// For its turn, and as long again for its answer.
+  /// The timeout for waiting in the queue, and separately for the response.
   std::uint64_t within_ms = 5000;
 };
 
-/// The "return" value as JSON, or why there is none:
+/// The response's "return" value as JSON, or one of these errors:
 ///   errc::unsupported       no agent runs in the guest
-///   errc::invalid_argument  the agent has refused, in the words of the message
-///   errc::timeout           the agent does not answer
-///   errc::unavailable       it is not the agent's fault: the guest does not run, others are asking
-using agent_answer = tl::expected<std::string, error>;
-using agent_handler = std::function<void(const agent_answer&)>;
+///   errc::invalid_argument  the agent rejected the request; the message is the agent's
+///   errc::timeout           the agent did not respond
+///   errc::unavailable       not the agent's fault: the guest is not running, or the queue is busy
+using agent_response = tl::expected<std::string, error>;
+using agent_handler = std::function<void(const agent_response&)>;
 
-/// By QEMU's answer to `query-chardev`: a program in the guest has opened the agent's port. Pure.
+/// Returns true if QEMU's `query-chardev` response shows that the guest has opened the agent's
+/// port. Pure.
 [[nodiscard]] bool agent_listens(const std::string& chardevs);
 
-/// Cuts the stream into messages, in bounded memory. Pure.
+/// Splits the agent's byte stream into messages, using bounded memory. Pure.
 class agent_reader {
  public:
-  /// Of a longer text the beginning is kept: of the output of a command, in base64.
+  /// A longer JSON string is truncated. Such strings carry a command's output in base64.
   static constexpr std::size_t text_max_bytes = std::size_t{1536} * 1024;
-  /// A longer line is garbage.
+  /// A longer line is treated as invalid.
   static constexpr std::size_t line_max_bytes = 2 * text_max_bytes + 4096;
-  /// So is one with more than this outside its texts: that is what takes long to parse.
+  /// A line with more than this outside its strings is also invalid, because it is slow to parse.
   static constexpr std::size_t structure_max_bytes = std::size_t{512} * 1024;
 
   [[nodiscard]] std::vector<qmp_message> feed(std::string_view bytes);
@@ -64,7 +67,7 @@ class agent_reader {
   [[nodiscard]] bool keeps(char c) noexcept;
 
   std::string line_;
-  std::optional<std::size_t> text_bytes_;  // so far, inside a text
+  std::optional<std::size_t> text_bytes_;  // length of the current string; nullopt outside strings
   std::size_t structure_bytes_ = 0;
   bool escaped_ = false;
 };
@@ -72,83 +75,86 @@ class agent_reader {
 class guest_agent {
  public:
   static constexpr std::size_t waiting_max = 32;
-  static constexpr std::uint64_t idle_ms = 2000;  // then the connection ends
+  static constexpr std::uint64_t idle_ms = 2000;  // an idle connection is closed after this
   static constexpr std::uint64_t thaw_again_ms = 2000;
-  /// Then others may ask again, and the thaw is tried every thaw_later_ms.
+  /// After this many attempts, other requests are allowed again and the thaw is retried every
+  /// thaw_later_ms.
   static constexpr int thaws_max = 30;
   static constexpr std::uint64_t thaw_later_ms = 10'000;
-  /// For one question, with what is left over from earlier ones. More end the connection.
+  /// Lines allowed per request, including stale ones. The connection is closed if more arrive.
   static constexpr std::size_t lines_max = 128;
 
-  /// `watch`: work() is to be called whenever that descriptor becomes readable or writable.
+  /// `watch` must arrange for work() to be called whenever `fd` becomes readable or writable.
   guest_agent(std::string directory, std::function<void(int fd)> watch)
       : directory_(std::move(directory)), watch_(std::move(watch)) {}
 
-  /// `done` is called once: by work() or reset(), or at once where too many wait.
-  void ask(agent_question question, agent_handler done, std::uint64_t now_ms);
+  /// Queues a request. `done` is called once: from work() or reset(), or immediately if the queue
+  /// is full.
+  void ask(agent_request request, agent_handler done, std::uint64_t now_ms);
 
-  /// Before anybody asks, for idle_ms. Nothing is sent.
+  /// Connects ahead of the first request, without sending anything. The connection lasts idle_ms.
   void connect(std::uint64_t now_ms);
 
-  /// Before all who wait.
+  /// Freezes the guest's file systems. The request goes to the front of the queue.
   void freeze(std::uint64_t now_ms);
-  /// Of the last freeze(). Nothing: it has not answered yet.
+  /// Returns whether the last freeze() succeeded, or nullopt while it is pending.
   [[nodiscard]] std::optional<bool> is_frozen() const noexcept { return frozen_; }
   void thaw(std::uint64_t now_ms);
-  /// Thaws the guest if an earlier process of this node has frozen it, and was not heard thawing.
+  /// Thaws the guest if an earlier node process froze it and received no response to the thaw.
   void resume(std::uint64_t now_ms);
-  /// The guest boots anew: nothing is owed to it.
+  /// Drops a pending thaw, because the guest is about to boot.
   void forget_thaw() const;
-  /// From freeze() until the thaw was answered, or was tried thaws_max times.
+  /// Returns true from freeze() until the agent responds to the thaw or thaws_max attempts fail.
   [[nodiscard]] bool holds_guest() const noexcept { return holds_; }
 
   void work(std::uint64_t now_ms);
-  /// When work() is needed at the latest.
+  /// Returns the latest time at which work() must be called.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
-  /// It has been heard a moment ago.
-  [[nodiscard]] bool is_there() const noexcept { return in_step_; }
-  /// The guest has ended, or this node does: all who wait hear that.
+  /// Returns true if the agent has responded on the current connection.
+  [[nodiscard]] bool is_there() const noexcept { return synced_; }
+  /// Fails all pending requests. Call it when the guest has exited or the node is stopping.
   void reset();
 
  private:
-  struct asked {
-    agent_question question;
+  struct pending_request {
+    agent_request request;
     agent_handler done;
     std::uint64_t until_ms = 0;
-    bool is_about_freezing = false;
+    bool is_freeze_or_thaw = false;
   };
 
-  void ask_first(agent_question question, agent_handler done, std::uint64_t now_ms);
+  void ask_first(agent_request request, agent_handler done, std::uint64_t now_ms);
   void begin_round();
-  [[nodiscard]] std::string debt_path() const;
+  [[nodiscard]] std::string thaw_marker_path() const;
   void ask_thaw(int tries_left);
   void begin_next();
-  void send_question();
+  void send_request();
   void write();
   void read();
-  void hear(const qmp_message& m);
-  void give_up_waiting();
-  void finish(const agent_answer& answer);
-  void hang_up();
+  void on_message(const qmp_message& m);
+  void expire_waiting();
+  void finish(const agent_response& answer);
+  void disconnect();
 
   const std::string directory_;
   const std::function<void(int fd)> watch_;
   std::uint64_t now_ms_ = 0;
-  std::deque<asked> waiting_;
-  std::optional<asked> current_;
-  std::optional<std::uint64_t> due_ms_;  // there is something to do without an event
+  std::deque<pending_request> waiting_;
+  std::optional<pending_request> current_;
+  std::optional<std::uint64_t> due_ms_;  // when work() must run even without an event
 
   unique_fd fd_;
   agent_reader reader_;
   std::string unsent_;
-  std::uint64_t sync_ = 0;  // the number of this connection
-  bool in_step_ = false;    // that has come back
+  std::uint64_t sync_ = 0;  // the `guest-sync` id of this connection
+  bool synced_ = false;     // the agent has echoed that id
   std::uint64_t used_ms_ = 0;
-  std::size_t lines_ = 0;  // since the last question began
+  std::size_t lines_ = 0;  // lines received since the last request started
 
   bool holds_ = false;
   std::optional<bool> frozen_;
-  std::uint64_t round_ = 0;  // what comes of the thaw of an earlier one does not count
+  /// Incremented by each freeze and thaw, so that responses to an earlier thaw are ignored.
+  std::uint64_t round_ = 0;
   std::optional<std::uint64_t> thaw_ms_;
 };
 

@@ -14,14 +14,14 @@ namespace {
 using nlohmann::json;
 
 static_assert(agent_reader::text_max_bytes / 4 * 3 > guest_limits::output_bytes,
-              "what the reader has cut is seen to be too long");
+              "output that the reader truncated must exceed the limit, so that it is detected");
 
 constexpr std::uint64_t status_every_max_ms = 500;
 constexpr std::uint64_t kill_takes_ms = 200;
-/// For an answer that may be long: the agent sends up to 32 MiB of output.
+/// The timeout for a response that may be large: the agent sends up to 32 MiB of output.
 constexpr std::uint64_t long_answer_ms = 30'000;
 
-/// Ends process $1 and its descendants, if that is still a child of the agent's.
+/// Kills process $1 and its descendants, provided that $1 is still a child of the agent.
 constexpr const char* kill_script =
     R"(end() { kill -STOP $1; for c in $(cat /proc/$1/task/*/children); do end $c; done; )"
     R"(kill -KILL $1; }; grep -q "^PPid:.$PPID\$" /proc/$1/status && end $1)";
@@ -38,7 +38,7 @@ std::optional<std::int64_t> integer_in(const json& j) {
   return j.is_number_integer() ? std::optional{j.get<std::int64_t>()} : std::nullopt;
 }
 
-std::optional<std::int64_t> pid_in(const agent_answer& a) {
+std::optional<std::int64_t> pid_in(const agent_response& a) {
   return a ? integer_in(member_of(json::parse(*a, nullptr, false), "pid")) : std::nullopt;
 }
 
@@ -46,15 +46,15 @@ std::string bytes_in(const json& j) {
   return j.is_string() ? bytes_of_base64(j.get_ref<const std::string&>()).value_or("") : "";
 }
 
-tl::unexpected<error> senseless_answer() {
-  return tl::unexpected(make_error(errc::invalid_argument, "its answer makes no sense"));
+tl::unexpected<error> invalid_response() {
+  return tl::unexpected(make_error(errc::invalid_argument, "its response is invalid"));
 }
 
 guest_command::outcome output_in(const json& status) {
   constexpr std::uint32_t by_signal = 128;
   const auto code = integer_in(member_of(status, "exitcode"));
   const auto signal = integer_in(member_of(status, "signal"));
-  if (!code && !signal) return senseless_answer();
+  if (!code && !signal) return invalid_response();
   pb::GuestOutput out;
   out.set_ended(true);
   out.set_signal(static_cast<std::uint32_t>(signal.value_or(0)));
@@ -74,19 +74,19 @@ guest_command::outcome output_in(const json& status) {
 
 }  // namespace
 
-void agent_call::ask(agent_question question) {
-  answer_ = std::make_shared<std::optional<agent_answer>>();
-  by_(std::move(question), [to = answer_](const agent_answer& a) { *to = a; });
+void agent_call::ask(agent_request request) {
+  answer_ = std::make_shared<std::optional<agent_response>>();
+  by_(std::move(request), [to = answer_](const agent_response& a) { *to = a; });
 }
 
-std::optional<agent_answer> agent_call::take() {
+std::optional<agent_response> agent_call::take() {
   if (!is_answered()) return std::nullopt;
   return std::move(*std::exchange(answer_, nullptr));
 }
 
-// ------------------------------------------------------------------ a command
+// ------------------------------------------------------------------ guest_command
 
-guest_command::guest_command(ask_agent by, const pb::GuestExec& order, output what,
+guest_command::guest_command(agent_sender by, const pb::GuestExec& order, output what,
                              std::uint64_t now_ms)
     : call_(std::move(by)),
       answer_within_ms_(what == output::kept ? long_answer_ms : order.timeout_ms()),
@@ -95,9 +95,9 @@ guest_command::guest_command(ask_agent by, const pb::GuestExec& order, output wh
                  {"arg", std::vector<std::string>(order.argv().begin() + 1, order.argv().end())},
                  {"capture-output", what == output::kept}};
   if (!order.input().empty()) arguments["input-data"] = base64_of(order.input());
-  agent_question question{.command = "guest-exec", .arguments = as_arguments(arguments)};
-  if (what == output::dropped) question.within_ms = answer_within_ms_;
-  call_.ask(std::move(question));
+  agent_request request{.command = "guest-exec", .arguments = as_arguments(arguments)};
+  if (what == output::dropped) request.within_ms = answer_within_ms_;
+  call_.ask(std::move(request));
 }
 
 std::optional<std::uint64_t> guest_command::deadline() const {
@@ -112,23 +112,24 @@ void guest_command::ask_status(std::int64_t pid) {
 void guest_command::work(std::uint64_t now_ms) {
   if (end_) return;
   if (const auto a = call_.take()) {
-    if (stage_ == stage::starting) return started(*a, now_ms);
-    if (stage_ == stage::running) return looked(*a, now_ms);
+    if (stage_ == stage::starting) return on_started(*a, now_ms);
+    if (stage_ == stage::running) return on_status(*a, now_ms);
     killer_pid_ = pid_in(*a);
     next_ms_ = now_ms + kill_takes_ms;
   }
   if (call_.is_open() || now_ms < next_ms_) return;
   ask_status(pid_);
   if (stage_ != stage::killing) return;
-  // The agent remembers a command until somebody has asked for its end.
+  // The agent keeps a command's record until its exit status has been queried.
   if (killer_pid_) ask_status(*killer_pid_);
-  end_ = tl::unexpected(make_error(errc::cancelled, killer_pid_ ? "was killed" : "may still run"));
+  end_ = tl::unexpected(
+      make_error(errc::cancelled, killer_pid_ ? "was killed" : "may still be running"));
 }
 
-void guest_command::started(const agent_answer& a, std::uint64_t now_ms) {
+void guest_command::on_started(const agent_response& a, std::uint64_t now_ms) {
   const auto pid = pid_in(a);
   if (!pid) {
-    end_ = a ? senseless_answer() : tl::unexpected<error>(a.error());
+    end_ = a ? invalid_response() : tl::unexpected<error>(a.error());
     return;
   }
   pid_ = *pid;
@@ -136,7 +137,7 @@ void guest_command::started(const agent_answer& a, std::uint64_t now_ms) {
   next_ms_ = now_ms + pause_ms_;
 }
 
-void guest_command::looked(const agent_answer& a, std::uint64_t now_ms) {
+void guest_command::on_status(const agent_response& a, std::uint64_t now_ms) {
   const auto status = a ? json::parse(*a, nullptr, false) : json{};
   const auto code = a ? errc::ok : a.error().code;
   if (member_of(status, "exited") == true) {
@@ -156,9 +157,9 @@ void guest_command::looked(const agent_answer& a, std::uint64_t now_ms) {
   }
 }
 
-// ------------------------------------------------------------------ a piece of a file
+// ------------------------------------------------------------------ file_chunk
 
-file_chunk::file_chunk(ask_agent by, pb::GuestFile order)
+file_chunk::file_chunk(agent_sender by, pb::GuestFile order)
     : call_(std::move(by)), order_(std::move(order)) {
   const char* mode = order_.read_bytes() != 0 ? "rb" : "r+b";
   call_.ask({.command = "guest-file-open",
@@ -176,7 +177,7 @@ void file_chunk::work() {
   if (!a) return;
   const auto before = stage_;
   if (*a)
-    go_on(**a);
+    on_response(**a);
   else if (result_)
     result_ = tl::unexpected(a->error());
   if (call_.is_open()) return;
@@ -186,33 +187,34 @@ void file_chunk::work() {
     ask(stage::closing, "guest-file-close", {});
 }
 
-void file_chunk::go_on(const std::string& answer) {
-  const auto said = json::parse(answer, nullptr, false);
+void file_chunk::on_response(const std::string& answer) {
+  const auto parsed = json::parse(answer, nullptr, false);
   const bool reads = order_.read_bytes() != 0;
   switch (stage_) {
     case stage::opening:
-      if (const auto handle = integer_in(said)) {
+      if (const auto handle = integer_in(parsed)) {
         handle_ = *handle;
         return ask(stage::seeking, "guest-file-seek",
                    R"(,"whence":0,"offset":)" + std::to_string(order_.offset()));
       }
-      result_ = senseless_answer();
+      result_ = invalid_response();
       return;
     case stage::seeking:
       if (reads)
-        return ask(stage::moving, "guest-file-read",
+        return ask(stage::transferring, "guest-file-read",
                    R"(,"count":)" + std::to_string(order_.read_bytes()));
-      return ask(stage::moving, "guest-file-write",
+      return ask(stage::transferring, "guest-file-write",
                  R"(,"buf-b64":")" + base64_of(order_.data()) + '"');
-    case stage::moving: {
-      if (reads) result_->set_data(bytes_in(member_of(said, "buf-b64")));
+    case stage::transferring: {
+      if (reads) result_->set_data(bytes_in(member_of(parsed, "buf-b64")));
       const auto bytes = reads ? result_->data().size() : order_.data().size();
       result_->set_bytes(bytes);
-      if (integer_in(member_of(said, "count")) != static_cast<std::int64_t>(bytes) ||
+      if (integer_in(member_of(parsed, "count")) != static_cast<std::int64_t>(bytes) ||
           result_->data().size() > order_.read_bytes())
-        result_ = reads ? senseless_answer()
-                        : tl::unexpected<error>(make_error(
-                              errc::invalid_argument, "not all was written: is its disk full?"));
+        result_ = reads ? invalid_response()
+                        : tl::unexpected<error>(
+                              make_error(errc::invalid_argument,
+                                         "the write was incomplete: is the guest's disk full?"));
       return;
     }
     case stage::closing:

@@ -1,12 +1,13 @@
-// What takes several questions to a guest's agent: a command, and a piece of a file. Both are pure
-// state machines, which are given a way to ask and the time.
+// Operations that need several guest agent requests: running a command, and reading or writing a
+// chunk of a file. Both are pure state machines; the caller supplies the send function and the
+// time.
 //
-//   command   guest-exec ─► guest-exec-status, until it has ended ─► (out of time: kill it)
-//   piece     guest-file-open ─► -seek ─► -read or -write ─► -close
+//   command   guest-exec ─► guest-exec-status, until it exits ─► (on timeout: kill it)
+//   chunk     guest-file-open ─► -seek ─► -read or -write ─► -close
 //
-// The agent has the output of a command only when that has ended, and cannot end one: another
-// command does that. A piece opens its file for itself, so a client that goes away leaves nothing
-// open.
+// The agent returns a command's output only after the command exits. It cannot kill a command, so a
+// second command does that. Each chunk opens and closes the file, so a client that disconnects
+// leaves no file open.
 #pragma once
 
 #include <cstddef>
@@ -22,46 +23,47 @@
 
 namespace blixard::vm {
 
-using ask_agent = std::function<void(agent_question, agent_handler)>;
+using agent_sender = std::function<void(agent_request, agent_handler)>;
 
-/// One question at a time, whose answer is fetched. Who has asked may go away before it comes.
+/// One agent request whose response is polled. May be destroyed before the response arrives.
 class agent_call {
  public:
-  explicit agent_call(ask_agent by) : by_(std::move(by)) {}
+  explicit agent_call(agent_sender by) : by_(std::move(by)) {}
 
-  /// The answer to an earlier question is dropped.
-  void ask(agent_question question);
+  /// Sends a request. The response to any earlier request is discarded.
+  void ask(agent_request request);
   [[nodiscard]] bool is_open() const noexcept { return answer_ != nullptr; }
   [[nodiscard]] bool is_answered() const noexcept { return answer_ && answer_->has_value(); }
-  [[nodiscard]] std::optional<agent_answer> take();
+  [[nodiscard]] std::optional<agent_response> take();
 
  private:
-  ask_agent by_;
-  std::shared_ptr<std::optional<agent_answer>> answer_;
+  agent_sender by_;
+  std::shared_ptr<std::optional<agent_response>> answer_;
 };
 
 class guest_command {
  public:
-  /// Errors: as agent_answer, if it did not start or nobody could say in time how far it is;
-  /// errc::cancelled: it was killed; errc::connection_lost: the agent has lost track of it.
+  /// Errors: those of agent_response if the command did not start or its status was unavailable at
+  /// the timeout; errc::cancelled if it was killed; errc::connection_lost if the agent lost track
+  /// of it.
   using outcome = tl::expected<pb::GuestOutput, error>;
   enum class output : bool { dropped, kept };
 
-  /// Of `order` argv, input and timeout_ms count. @pre it has an argv.
-  guest_command(ask_agent by, const pb::GuestExec& order, output what, std::uint64_t now_ms);
+  /// Uses only argv, input and timeout_ms of `order`. @pre argv is not empty.
+  guest_command(agent_sender by, const pb::GuestExec& order, output what, std::uint64_t now_ms);
 
   void work(std::uint64_t now_ms);
-  /// Its time is over now.
+  /// Makes the command time out immediately.
   void cancel() noexcept { until_ms_ = next_ms_ = 0; }
-  /// When work() is needed, besides when the agent has answered; 0: at once.
+  /// Returns when work() must be called, besides after each agent response. 0 means immediately.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
-  /// Nothing: it has not ended.
+  /// Returns the result, or nullopt while the command is running.
   [[nodiscard]] const std::optional<outcome>& end() const noexcept { return end_; }
 
  private:
   enum class stage : std::uint8_t { starting, running, killing };
-  void started(const agent_answer& a, std::uint64_t now_ms);
-  void looked(const agent_answer& a, std::uint64_t now_ms);
+  void on_started(const agent_response& a, std::uint64_t now_ms);
+  void on_status(const agent_response& a, std::uint64_t now_ms);
   void ask_status(std::int64_t pid);
 
   agent_call call_;
@@ -77,26 +79,26 @@ class guest_command {
 
 class file_chunk {
  public:
-  /// Errors: as agent_answer.
+  /// Errors: those of agent_response.
   using outcome = tl::expected<pb::GuestPiece, error>;
 
-  file_chunk(ask_agent by, pb::GuestFile order);
+  file_chunk(agent_sender by, pb::GuestFile order);
 
   void work();
-  /// work() has something to do.
+  /// Returns true if work() has a response to process.
   [[nodiscard]] bool is_due() const noexcept { return call_.is_answered(); }
   [[nodiscard]] const std::optional<outcome>& end() const noexcept { return end_; }
 
  private:
-  enum class stage : std::uint8_t { opening, seeking, moving, closing };
-  void go_on(const std::string& answer);
+  enum class stage : std::uint8_t { opening, seeking, transferring, closing };
+  void on_response(const std::string& answer);
   void ask(stage next, const char* command, const std::string& more_arguments);
 
   agent_call call_;
   pb::GuestFile order_;
   stage stage_ = stage::opening;
   std::int64_t handle_ = 0;
-  outcome result_;  // once the file is closed
+  outcome result_;  // becomes end_ once the file is closed
   std::optional<outcome> end_;
 };
 

@@ -20,20 +20,20 @@
 
 namespace blixard::vm {
 
-class identity_step::talk {
+class identity_step::step_impl {
  public:
-  virtual ~talk() = default;
+  virtual ~step_impl() = default;
   virtual void work(std::uint64_t now_ms) = 0;
   [[nodiscard]] virtual std::optional<std::uint64_t> deadline() const = 0;
 
   std::optional<outcome> end;
 
  protected:
-  void fail(pb::Why::Code code, std::string_view said = {}) {
+  void fail(pb::Why::Code code, std::string_view detail = {}) {
     pb::Why why;
     why.set_code(code);
-    // It may be the guest's word, and a record takes only UTF-8.
-    for (const char c : said.substr(0, clone_tool::answer_max_bytes))
+    // The text may come from the guest, and a Protobuf string must be valid UTF-8.
+    for (const char c : detail.substr(0, clone_tool::answer_max_bytes))
       why.mutable_said()->push_back(c >= ' ' && c <= '~' ? c : '?');
     end = tl::unexpected(std::move(why));
   }
@@ -45,14 +45,15 @@ using nlohmann::json;
 
 constexpr std::size_t machine_id_bytes = 16;
 constexpr std::size_t fresh_bytes = sizeof(clone_tool::order::entropy) + machine_id_bytes;
-/// For one answer: fifty copies may share a processor.
+/// The timeout for one response. It is long because fifty clones may share one CPU.
 constexpr std::uint64_t timeout_ms = 60'000;
 
 constexpr std::array needed_commands{"guest-exec",      "guest-exec-status", "guest-file-open",
                                      "guest-file-read", "guest-file-write",  "guest-file-close"};
 
 constexpr std::uint32_t other_system = 64;
-/// Puts its input where programs may run, and runs it. $0 is the keeper's folder.
+/// A shell script that saves its input in a place that allows execution, and runs it. $0 is the
+/// clone tool's directory.
 constexpr const char* loader = R"sh(
 system=$(uname -sm); [ "$system" = "Linux x86_64" ] || { echo "$system"; exit 64; }
 umask 077; mkdir -p "$0" && new=$0/keeper.$$ && cat >"$new" && chmod 700 "$new" || exit
@@ -61,21 +62,22 @@ for place in /run /dev/shm /tmp /var/tmp; do
 done
 exec "$new" "$@")sh";
 
-/// As much as has room; a text keeps its zero.
+/// Copies as much as fits. A char array keeps its null terminator.
 template <class byte, std::size_t size>
 void put(std::array<byte, size>& to, std::string_view from) {
   std::copy_n(from.begin(), std::min(from.size(), std::is_same_v<byte, char> ? size - 1 : size),
               to.begin());
 }
 
-clone_tool::order order_for(clone_tool::verb what, const guest_identity& who) {
+clone_tool::order order_for(clone_tool::verb what, const guest_identity& identity) {
   clone_tool::order out{.what = what, .hold_ms = identity_step::hold_ms};
-  constexpr std::size_t hostname_max = 64;  // of Linux
-  put(out.hostname, std::string_view{who.hostname}.substr(0, hostname_max));
-  put(out.instance_id, who.uuid);
-  out.link_count = static_cast<std::uint32_t>(std::min(who.links.size(), clone_tool::links_max));
+  constexpr std::size_t hostname_max = 64;  // Linux's limit
+  put(out.hostname, std::string_view{identity.hostname}.substr(0, hostname_max));
+  put(out.instance_id, identity.uuid);
+  out.link_count =
+      static_cast<std::uint32_t>(std::min(identity.links.size(), clone_tool::links_max));
   for (std::size_t i = 0; i < out.link_count; ++i) {
-    const auto& from = who.links[i];
+    const auto& from = identity.links[i];
     auto& to = out.links.at(i);
     put(to.mac, from.mac);
     put(to.network, from.network);
@@ -95,7 +97,8 @@ json field_of(const json& object, const char* key) {
   return object.is_object() ? object.value(key, json{}) : json{};
 }
 
-/// By the answer to `guest-info`. Empty: it has all that is needed.
+/// Returns the first required command that the `guest-info` response does not list as enabled, or
+/// an empty string.
 std::string forbidden_command(const std::string& info) {
   const auto all = field_of(json::parse(info, nullptr, false), "supported_commands");
   for (const char* name : needed_commands) {
@@ -109,10 +112,10 @@ std::string forbidden_command(const std::string& info) {
 
 std::string_view first_line_of(std::string_view text) { return text.substr(0, text.find('\n')); }
 
-/// guest-info ─► the command that starts the keeper
-class preparation final : public identity_step::talk {
+/// The prepare step: checks `guest-info`, then runs the command that starts the clone tool.
+class preparation final : public identity_step::step_impl {
  public:
-  preparation(ask_agent by, const guest_identity& source, std::uint64_t now_ms)
+  preparation(agent_sender by, const guest_identity& source, std::uint64_t now_ms)
       : by_(std::move(by)), call_(by_), until_ms_(now_ms + identity_step::within_ms) {
     const auto order = order_for(clone_tool::verb::hold, source);
     for (const char* word : {"/bin/sh", "-c", loader, clone_tool::directory}) exec_.add_argv(word);
@@ -123,16 +126,16 @@ class preparation final : public identity_step::talk {
     if (exec_.input().empty())
       fail(pb::Why::GUEST_NOT_HELD, "this node was not built for x86-64");
     else if (source.links.size() > clone_tool::links_max)
-      fail(pb::Why::GUEST_NOT_HELD, "it has too many links");
+      fail(pb::Why::GUEST_NOT_HELD, "it has too many NICs");
     else
       call_.ask({.command = "guest-info", .within_ms = timeout_ms / 4});
   }
 
   void work(std::uint64_t now_ms) override {
-    if (const auto info = call_.take()) informed(*info, now_ms);
+    if (const auto info = call_.take()) on_guest_info(*info, now_ms);
     if (command_) command_->work(now_ms);
-    if (command_ && command_->end()) ran(*command_->end());
-    if (!end && now_ms >= until_ms_) fail(pb::Why::GUEST_NOT_HELD, "its agent does not answer");
+    if (command_ && command_->end()) on_command_done(*command_->end());
+    if (!end && now_ms >= until_ms_) fail(pb::Why::GUEST_NOT_HELD, "its agent does not respond");
   }
 
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override {
@@ -141,7 +144,7 @@ class preparation final : public identity_step::talk {
   }
 
  private:
-  void informed(const agent_answer& info, std::uint64_t now_ms) {
+  void on_guest_info(const agent_response& info, std::uint64_t now_ms) {
     if (!info && info.error().code == errc::unsupported) return fail(pb::Why::COPIES_NEED_AGENT);
     if (!info) return fail(pb::Why::GUEST_NOT_HELD, info.error().message);
     if (const auto name = forbidden_command(*info); !name.empty())
@@ -149,14 +152,14 @@ class preparation final : public identity_step::talk {
     command_.emplace(by_, exec_, guest_command::output::kept, now_ms);
   }
 
-  void ran(const guest_command::outcome& result) {
+  void on_command_done(const guest_command::outcome& result) {
     if (!result) {
       const auto code = result.error().code;
       const auto& message = result.error().message;
       if (code == errc::invalid_argument && message.find("No such file") != std::string::npos)
         return fail(pb::Why::COPIES_NEED_LINUX, "it has no /bin/sh");
       return fail(pb::Why::GUEST_NOT_HELD,
-                  code == errc::cancelled ? "it has taken too long" : message);
+                  code == errc::cancelled ? "the operation timed out" : message);
     }
     if (result->exit_code() == other_system)
       return fail(pb::Why::COPIES_NEED_LINUX, first_line_of(result->out()));
@@ -164,31 +167,32 @@ class preparation final : public identity_step::talk {
       end.emplace();
       return;
     }
-    const auto said = first_line_of(result->out().empty() ? result->err() : result->out());
-    fail(pb::Why::GUEST_NOT_HELD, said.empty() ? "what was to hold them has ended" : said);
+    const auto detail = first_line_of(result->out().empty() ? result->err() : result->out());
+    fail(pb::Why::GUEST_NOT_HELD,
+         detail.empty() ? "the clone tool exited without a result" : detail);
   }
 
-  ask_agent by_;
+  agent_sender by_;
   agent_call call_;
   std::uint64_t until_ms_;
   pb::GuestExec exec_;
   std::optional<guest_command> command_;
 };
 
-/// An order to the keeper, by files: that takes no new process in the guest. Its answer is opened
-/// first, since the keeper removes both when it is done.
+/// Sends a request to the clone tool through files, which needs no new process in the guest. The
+/// answer file is opened first, because the tool removes both files when it finishes.
 ///
-///   open answer ─► open orders ─► write ─► close ─► read, until there is something ─► close
-class ordering final : public identity_step::talk {
+///   open answer ─► open orders ─► write ─► close ─► read until not empty ─► close
+class tool_request final : public identity_step::step_impl {
  public:
-  ordering(ask_agent by, const clone_tool::order& order, std::uint64_t now_ms)
+  tool_request(agent_sender by, const clone_tool::order& order, std::uint64_t now_ms)
       : call_(std::move(by)), order_(order), began_ms_(now_ms) {
     ask(now_ms);
   }
 
   void work(std::uint64_t now_ms) override {
-    if (const auto a = call_.take()) *a ? heard(**a, now_ms) : missed(a->error(), now_ms);
-    if (!end && now_ms >= until_ms()) give_up("it has taken too long");
+    if (const auto a = call_.take()) *a ? on_response(**a, now_ms) : on_error(a->error(), now_ms);
+    if (!end && now_ms >= until_ms()) give_up("the operation timed out");
     if (!end && !call_.is_open() && now_ms >= next_ms_) ask(now_ms);
   }
 
@@ -201,7 +205,8 @@ class ordering final : public identity_step::talk {
   enum class stage : std::uint8_t { opening_answer, opening_orders, writing, closing, reading };
   static constexpr std::uint64_t pause_min_ms = 25;
   static constexpr std::uint64_t pause_max_ms = 500;
-  /// QEMU says that the agent listens only a moment after a copy has begun to run.
+  /// How long to wait for the agent: QEMU reports its port as open only shortly after a clone
+  /// resumes.
   static constexpr std::uint64_t agent_appears_ms = 10'000;
 
   [[nodiscard]] std::uint64_t until_ms() const { return began_ms_ + identity_step::within_ms; }
@@ -231,13 +236,13 @@ class ordering final : public identity_step::talk {
     }
   }
 
-  void heard(const std::string& answer, std::uint64_t now_ms) {
-    const auto said = json::parse(answer, nullptr, false);
+  void on_response(const std::string& answer, std::uint64_t now_ms) {
+    const auto parsed = json::parse(answer, nullptr, false);
     switch (stage_) {
       case stage::opening_answer:
       case stage::opening_orders:
-        if (!said.is_number_integer()) return give_up("its agent's answer makes no sense");
-        (answer_ ? orders_ : answer_) = said.get<std::int64_t>();
+        if (!parsed.is_number_integer()) return give_up("its agent's response is invalid");
+        (answer_ ? orders_ : answer_) = parsed.get<std::int64_t>();
         stage_ = orders_ ? stage::writing : stage::opening_orders;
         return;
       case stage::writing:
@@ -248,7 +253,7 @@ class ordering final : public identity_step::talk {
         stage_ = stage::reading;
         return pause(now_ms);
       case stage::reading: {
-        const auto data = field_of(said, "buf-b64");
+        const auto data = field_of(parsed, "buf-b64");
         const auto text = bytes_of_base64(data.is_string() ? data.get<std::string>() : "");
         if (!text || text->empty()) return pause(now_ms);
         return *text == clone_tool::done ? succeed() : give_up(*text);
@@ -256,18 +261,18 @@ class ordering final : public identity_step::talk {
     }
   }
 
-  void missed(const error& why, std::uint64_t now_ms) {
+  void on_error(const error& why, std::uint64_t now_ms) {
     const bool opens = stage_ == stage::opening_answer || stage_ == stage::opening_orders;
     const bool is_absent = why.code == errc::unsupported;
     if (why.code == errc::unavailable ||
         (is_absent && renews() && now_ms < began_ms_ + agent_appears_ms))
       return pause(now_ms);
     if (!opens || (why.code != errc::invalid_argument && !is_absent)) return give_up(why.message);
-    if (!renews()) return succeed();  // nobody holds them
-    give_up(is_absent ? why.message : "its programs were not held when its memory was saved");
+    if (!renews()) return succeed();  // the tool is not running, so nothing is frozen
+    give_up(is_absent ? why.message : "its programs were not frozen when its memory was saved");
   }
 
-  /// Asking takes the guest's time, too: the longer it has taken, the more seldom.
+  /// Schedules the next poll. Polling uses guest CPU time, so the interval grows with the wait.
   void pause(std::uint64_t now_ms) {
     next_ms_ = now_ms + std::clamp((now_ms - began_ms_) / 8, pause_min_ms, pause_max_ms);
   }
@@ -282,9 +287,9 @@ class ordering final : public identity_step::talk {
     end.emplace();
   }
 
-  void give_up(std::string_view said) {
+  void give_up(std::string_view detail) {
     close_files();
-    fail(renews() ? pb::Why::GUEST_NOT_RENEWED : pb::Why::GUEST_NOT_RELEASED, said);
+    fail(renews() ? pb::Why::GUEST_NOT_RENEWED : pb::Why::GUEST_NOT_RELEASED, detail);
   }
 
   agent_call call_;
@@ -292,7 +297,7 @@ class ordering final : public identity_step::talk {
   std::uint64_t began_ms_;
   std::uint64_t next_ms_ = 0;
   stage stage_ = stage::opening_answer;
-  std::optional<std::int64_t> answer_;  // the agent's handles
+  std::optional<std::int64_t> answer_;  // the agent's file handles
   std::optional<std::int64_t> orders_;
 };
 
@@ -309,8 +314,8 @@ guest_identity identity_of(const pb::Vm& vm, std::string uuid, bool has_links) {
   return out;
 }
 
-fresh_start fresh_start::now() {
-  fresh_start out{.unix_ms = static_cast<std::uint64_t>(unix_time_ms())};
+clone_entropy clone_entropy::now() {
+  clone_entropy out{.unix_ms = static_cast<std::uint64_t>(unix_time_ms())};
   while (out.random.size() < fresh_bytes) {
     const auto bits = random_bits();
     out.random.append(reinterpret_cast<const char*>(&bits), sizeof bits);
@@ -318,43 +323,43 @@ fresh_start fresh_start::now() {
   return out;
 }
 
-identity_step identity_step::prepare(ask_agent by, const guest_identity& source,
+identity_step identity_step::prepare(agent_sender by, const guest_identity& source,
                                      std::uint64_t now_ms) {
   return identity_step{std::make_unique<preparation>(std::move(by), source, now_ms)};
 }
 
-identity_step identity_step::release(ask_agent by, std::uint64_t now_ms) {
-  const auto fresh = fresh_start::now();
+identity_step identity_step::release(agent_sender by, std::uint64_t now_ms) {
+  const auto fresh = clone_entropy::now();
   clone_tool::order order{.what = clone_tool::verb::release, .unix_ms = fresh.unix_ms};
   put(order.entropy, fresh.random);
-  return identity_step{std::make_unique<ordering>(std::move(by), order, now_ms)};
+  return identity_step{std::make_unique<tool_request>(std::move(by), order, now_ms)};
 }
 
-identity_step identity_step::renew(ask_agent by, const guest_identity& copy,
-                                   const fresh_start& fresh, std::uint64_t now_ms) {
+identity_step identity_step::renew(agent_sender by, const guest_identity& clone,
+                                   const clone_entropy& fresh, std::uint64_t now_ms) {
   CHECK_EQ(fresh.random.size(), fresh_bytes);
-  auto order = order_for(clone_tool::verb::renew, copy);
+  auto order = order_for(clone_tool::verb::renew, clone);
   order.unix_ms = fresh.unix_ms;
   put(order.entropy, fresh.random);
   put(order.machine_id, hex_of(std::string_view{fresh.random}.substr(order.entropy.size())));
-  return identity_step{std::make_unique<ordering>(std::move(by), order, now_ms)};
+  return identity_step{std::make_unique<tool_request>(std::move(by), order, now_ms)};
 }
 
-identity_step::identity_step(std::unique_ptr<talk> how) : talk_(std::move(how)) {}
+identity_step::identity_step(std::unique_ptr<step_impl> how) : impl_(std::move(how)) {}
 identity_step::identity_step(identity_step&&) noexcept = default;
 identity_step& identity_step::operator=(identity_step&&) noexcept = default;
 identity_step::~identity_step() = default;
 
 void identity_step::work(std::uint64_t now_ms) {
-  if (!talk_->end) talk_->work(now_ms);
+  if (!impl_->end) impl_->work(now_ms);
 }
 
 std::optional<std::uint64_t> identity_step::deadline() const {
-  return talk_->end ? std::nullopt : talk_->deadline();
+  return impl_->end ? std::nullopt : impl_->deadline();
 }
 
 const std::optional<identity_step::outcome>& identity_step::end() const noexcept {
-  return talk_->end;
+  return impl_->end;
 }
 
 }  // namespace blixard::vm

@@ -1,16 +1,15 @@
-// Makes each copy of a guest's memory a machine of its own, before any program of its user goes on.
+// Gives each clone of a guest's saved memory its own identity before any user process resumes.
 //
-//   source   prepare ─► (its memory is saved) ─► release
-//   copy     (the memory is loaded, and runs) ─► renew
+//   source   prepare ─► (memory is saved) ─► release
+//   clone    (memory is loaded, guest runs) ─► renew
 //
-// `prepare` gives the guest, through its agent, a small program: the keeper
-// (runtime/vm/clone_tool). That holds all other programs still and waits for an order, so it waits
-// in each copy, too. In the source it waits for hold_ms of the guest's running time at most; in a
-// copy it never gives up.
+// `prepare` starts the clone tool (runtime/vm/clone_tool) in the guest, through the guest agent.
+// The tool freezes all other processes and waits for a request, so it is also waiting in every
+// clone. In the source VM it waits for at most hold_ms of guest time. In a clone it waits
+// indefinitely. It tells the two apart by the UUID of their QEMU.
 //
-// Each step is a pure state machine, which is given a way to ask and the time, as guest_command.
-// The guest's file systems must not be frozen; its links may be up. The QEMU of a copy has another
-// UUID than that of its source: the keeper knows by that where it is.
+// Each step is a pure state machine like guest_command. The guest's file systems must not be
+// frozen; its NICs may be up.
 #pragma once
 
 #include <cstdint>
@@ -29,66 +28,68 @@ class Vm;
 
 namespace blixard::vm {
 
-/// Who a guest is.
+/// The names and addresses that distinguish one guest from another.
 struct guest_identity {
   struct link {
     std::string mac;  // 6 bytes
     std::string network;
-    std::string address;  // empty: it comes from a LAN
+    std::string address;  // empty if the address is assigned by a LAN
     std::string address6;
   };
   std::string uuid;  // the `instance_id` of make_seed()
   std::string hostname;
-  std::vector<link> links;  // in the order of its cards; a copy has as many as its source
+  std::vector<link> links;  // in NIC order; a clone has as many as its source
 };
 
-/// `has_links`: the guest has those that the cluster gives it, as for make_seed().
+/// `has_links` is true if the guest has the NICs that the cluster assigned, as for make_seed().
 [[nodiscard]] guest_identity identity_of(const pb::Vm& vm, std::string uuid, bool has_links);
 
-/// What no two copies share.
-struct fresh_start {
+/// The entropy and the time that each clone receives.
+struct clone_entropy {
   std::string random;  // 48 bytes
   std::uint64_t unix_ms = 0;
 
-  /// From this host's generator and clock. Not pure.
-  [[nodiscard]] static fresh_start now();
+  /// Reads this host's random number generator and clock. Not pure.
+  [[nodiscard]] static clone_entropy now();
 };
 
 class identity_step {
  public:
-  /// The reason is one of Why::COPIES_NEED_AGENT to Why::GUEST_NOT_RENEWED.
+  /// An error has one of the codes from Why::COPIES_NEED_AGENT to Why::GUEST_NOT_RENEWED.
   using outcome = tl::expected<void, pb::Why>;
 
   static constexpr std::uint64_t hold_ms = 60'000;
-  /// Each step has ended after that time.
+  /// The timeout of each step.
   static constexpr std::uint64_t within_ms = 120'000;
 
-  /// Stop the guest as soon as this has ended well. If it has not, no copy may be made.
-  [[nodiscard]] static identity_step prepare(ask_agent by, const guest_identity& source,
+  /// Freezes the guest's processes. Pause the guest as soon as this succeeds. If it fails, the
+  /// memory must not be used for clones.
+  [[nodiscard]] static identity_step prepare(agent_sender by, const guest_identity& source,
                                              std::uint64_t now_ms);
-  /// After every prepare(), once the guest runs again. Where it fails, its programs go on after
-  /// hold_ms. Harmless where none is held.
-  [[nodiscard]] static identity_step release(ask_agent by, std::uint64_t now_ms);
-  /// Once the copy runs. Where it fails, its programs are still held: it has to be booted.
-  [[nodiscard]] static identity_step renew(ask_agent by, const guest_identity& copy,
-                                           const fresh_start& fresh, std::uint64_t now_ms);
+  /// Thaws the processes. Call it after every prepare(), once the guest is running again. If it
+  /// fails, the processes thaw after hold_ms. Harmless if nothing is frozen.
+  [[nodiscard]] static identity_step release(agent_sender by, std::uint64_t now_ms);
+  /// Renews the identity of a running clone. If this fails, the clone's processes stay frozen and
+  /// it has to be booted instead.
+  [[nodiscard]] static identity_step renew(agent_sender by, const guest_identity& clone,
+                                           const clone_entropy& fresh, std::uint64_t now_ms);
 
   identity_step(identity_step&&) noexcept;
   identity_step& operator=(identity_step&&) noexcept;
   ~identity_step();
 
   void work(std::uint64_t now_ms);
-  /// When work() is needed, besides when the agent has answered; 0: at once.
+  /// Returns when work() must be called, besides after each agent response. 0 means immediately.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
-  /// Nothing: it has not ended.
+  /// Returns the result, or nullopt while the step is in progress.
   [[nodiscard]] const std::optional<outcome>& end() const noexcept;
 
-  class talk;
+  class step_impl;
 
  private:
-  explicit identity_step(std::unique_ptr<talk> how);
+  explicit identity_step(std::unique_ptr<step_impl> how);
 
-  std::unique_ptr<talk> talk_;
+  std::unique_ptr<step_impl> impl_;
 };
 
 }  // namespace blixard::vm

@@ -1,4 +1,4 @@
-// What a client wants of a guest's agent or of its screen, on its way to the supervisor.
+// A client's request for a guest's agent or screen, as it is passed to the supervisor.
 #pragma once
 
 #include <functional>
@@ -11,7 +11,7 @@ namespace blixard::vm {
 
 struct guest_request {
   pb::Query query;  // has guest_exec, guest_file or screen
-  /// Called once, on the supervisor's thread: with an answer that has only its result.
+  /// Called once, on the supervisor's thread. Only the result field of the answer is set.
   std::function<void(tl::expected<pb::Answer, error>)> done;
 };
 

@@ -9,10 +9,10 @@
 namespace blixard::vm {
 namespace {
 
-/// QEMU says "not known" with all bits set.
+/// Larger values are invalid. QEMU reports an unknown value with all bits set.
 constexpr std::uint64_t amount_max = std::uint64_t{1} << 62U;
 constexpr std::size_t info_max_bytes = std::size_t{256} * 1024;
-/// They cannot be written, and are always full.
+/// These file systems are read-only and always appear full.
 constexpr std::array<std::string_view, 7> read_only_types{"squashfs", "iso9660", "udf", "erofs",
                                                           "cramfs",   "CDFS",    "UDF"};
 
@@ -23,7 +23,7 @@ std::optional<std::uint64_t> amount_in(const nlohmann::json& object, const char*
   return amount <= amount_max ? std::optional{amount} : std::nullopt;
 }
 
-/// Its beginning, with a question mark for each byte that is no printable ASCII.
+/// Returns the start of the string at `key`, with '?' for each byte that is not printable ASCII.
 std::string plain_text_in(const nlohmann::json& object, const char* key) {
   const auto found = object.find(key);
   if (found == object.end() || !found->is_string()) return {};
@@ -40,10 +40,10 @@ double share_used(const pb::GuestFileSystem& one) {
 }  // namespace
 
 std::optional<guest_memory> guest_memory_in(std::string_view stats) {
-  const auto said = nlohmann::json::parse(stats, nullptr, false);
-  const auto numbers = said.find("stats");
-  if (numbers == said.end()) return std::nullopt;
-  const auto at = amount_in(said, "last-update");
+  const auto parsed = nlohmann::json::parse(stats, nullptr, false);
+  const auto numbers = parsed.find("stats");
+  if (numbers == parsed.end()) return std::nullopt;
+  const auto at = amount_in(parsed, "last-update");
   const auto total = amount_in(*numbers, "stat-total-memory");
   const auto available = amount_in(*numbers, "stat-available-memory");
   if (at.value_or(0) == 0 || !total || !available || *available >= *total) return std::nullopt;

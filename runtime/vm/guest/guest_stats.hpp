@@ -1,7 +1,8 @@
-// What a guest says of itself: its memory by QEMU's balloon device, its file systems by its agent.
+// Parses the statistics that a guest reports: memory use through QEMU's balloon device, and file
+// system use through the guest agent.
 //
-// It is the guest's word, of any size and form. What is taken of it is bounded and fit for a
-// terminal. Pure.
+// The input is untrusted and can have any size or form. The results are bounded and safe to print
+// on a terminal. Pure.
 #pragma once
 
 #include <cstddef>
@@ -15,15 +16,17 @@
 namespace blixard::vm {
 
 struct guest_memory {
-  std::uint64_t used_bytes = 0;  // all but what it has free or could free
-  std::uint64_t said_at = 0;     // another number for each time that the guest has said it
+  std::uint64_t used_bytes = 0;   // total memory minus available memory
+  std::uint64_t reported_at = 0;  // changes with each new report from the guest
 };
-/// Of the balloon's property `guest-stats`. Nothing: the guest has no driver, or says nonsense.
+/// Parses the balloon's `guest-stats` property. Returns nullopt if the guest has no driver or the
+/// values are invalid.
 [[nodiscard]] std::optional<guest_memory> guest_memory_in(std::string_view stats);
 
 inline constexpr std::size_t file_systems_max = 16;
 inline constexpr std::size_t mount_max_bytes = 64;
-/// Of the answer to `guest-get-fsinfo`: those that can fill up, each once; of more, the fullest.
+/// Parses the `guest-get-fsinfo` response. Returns each writable file system once, fullest first,
+/// up to file_systems_max.
 [[nodiscard]] std::vector<pb::GuestFileSystem> file_systems_in(std::string_view info);
 
 }  // namespace blixard::vm

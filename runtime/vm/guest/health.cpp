@@ -17,19 +17,19 @@ health_rules rules_of(pb::HealthCheck check) {
           .boot_ms = check.boot_seconds() * ms_per_s};
 }
 
-health_judge::health_judge(health_rules rules, pb::Health first, std::uint64_t now_ms)
+health_tracker::health_tracker(health_rules rules, pb::Health first, std::uint64_t now_ms)
     : rules_(rules), health_(first), since_ms_(now_ms), last_ms_(now_ms) {}
 
-std::uint64_t health_judge::wait_ms() const noexcept {
+std::uint64_t health_tracker::wait_ms() const noexcept {
   if (!has_result_) return 0;
   const bool is_awaited = health_ == pb::HEALTH_STARTING || health_ == pb::HEALTH_UNKNOWN;
   return is_awaited ? starting_every_ms : rules_.interval_ms;
 }
 
-void health_judge::become(pb::Health health, pb::Why why, std::uint64_t now_ms) {
+void health_tracker::set_health(pb::Health health, pb::Why why, std::uint64_t now_ms) {
   if (health == pb::HEALTH_UNWELL) {
-    was_well_ms_ = health_ == pb::HEALTH_WELL ? now_ms - since_ms_ : 0;
-    if (was_well_ms_ >= pause_max_ms) pause_ms_ = 0;
+    was_healthy_ms_ = health_ == pb::HEALTH_WELL ? now_ms - since_ms_ : 0;
+    if (was_healthy_ms_ >= pause_max_ms) pause_ms_ = 0;
     pause_ms_ = std::min(std::max(2 * pause_ms_, rules_.interval_ms), pause_max_ms);
   }
   health_ = health;
@@ -39,61 +39,63 @@ void health_judge::become(pb::Health health, pb::Why why, std::uint64_t now_ms) 
   booted_ms_ = 0;
 }
 
-void health_judge::was_void(std::uint64_t now_ms) {
+void health_tracker::inconclusive(std::uint64_t now_ms) {
   last_ms_ = now_ms;
   has_result_ = true;
 }
 
-void health_judge::passed(std::uint64_t now_ms) {
-  was_void(now_ms);
+void health_tracker::passed(std::uint64_t now_ms) {
+  inconclusive(now_ms);
   if (health_ == pb::HEALTH_WELL) {
     in_a_row_ = 0;
     return;
   }
-  const bool has_to_prove_it = health_ == pb::HEALTH_UNWELL;
-  if (!has_to_prove_it || (++in_a_row_ >= rules_.threshold && now_ms - since_ms_ >= pause_ms_))
-    become(pb::HEALTH_WELL, {}, now_ms);
+  const bool is_recovering = health_ == pb::HEALTH_UNWELL;
+  if (!is_recovering || (++in_a_row_ >= rules_.threshold && now_ms - since_ms_ >= pause_ms_))
+    set_health(pb::HEALTH_WELL, {}, now_ms);
 }
 
-void health_judge::failed(const pb::Why& cause, std::uint64_t now_ms) {
+void health_tracker::failed(const pb::Why& cause, std::uint64_t now_ms) {
   const auto took_ms = now_ms - last_ms_;
-  was_void(now_ms);
-  if (excused_) return;
+  inconclusive(now_ms);
+  if (ignore_failure_) return;
   if (health_ == pb::HEALTH_UNWELL)
     in_a_row_ = 0;
   else if (health_ != pb::HEALTH_WELL)
     fails_to_start(cause, took_ms, now_ms);
   else if (++in_a_row_ >= rules_.threshold)
-    become(pb::HEALTH_UNWELL,
-           describe::because(describe::make_reason(pb::Why::UNWELL, {in_a_row_}), cause), now_ms);
+    set_health(pb::HEALTH_UNWELL,
+               describe::because(describe::make_reason(pb::Why::UNWELL, {in_a_row_}), cause),
+               now_ms);
 }
 
-void health_judge::fails_to_start(const pb::Why& cause, std::uint64_t took_ms,
-                                  std::uint64_t now_ms) {
-  if (health_ != pb::HEALTH_STARTING) return become(pb::HEALTH_STARTING, cause, now_ms);
+void health_tracker::fails_to_start(const pb::Why& cause, std::uint64_t took_ms,
+                                    std::uint64_t now_ms) {
+  if (health_ != pb::HEALTH_STARTING) return set_health(pb::HEALTH_STARTING, cause, now_ms);
   booted_ms_ += took_ms;
   if (booted_ms_ >= rules_.boot_ms)
-    become(pb::HEALTH_UNWELL,
-           describe::because(describe::make_reason(pb::Why::NEVER_WELL, {rules_.boot_ms}), cause),
-           now_ms);
+    set_health(
+        pb::HEALTH_UNWELL,
+        describe::because(describe::make_reason(pb::Why::NEVER_WELL, {rules_.boot_ms}), cause),
+        now_ms);
   else if (booted_ms_ >= explains_after_ms && why_.code() == pb::Why::NOTHING)
     why_ = cause;
 }
 
-void health_judge::is_impossible(const pb::Why& why, std::uint64_t now_ms) {
-  was_void(now_ms);
-  become(pb::HEALTH_UNCHECKED, why, now_ms);
+void health_tracker::cannot_check(const pb::Why& why, std::uint64_t now_ms) {
+  inconclusive(now_ms);
+  set_health(pb::HEALTH_UNCHECKED, why, now_ms);
 }
 
-void health_judge::paused(std::uint64_t now_ms) noexcept {
-  excused_ = true;
+void health_tracker::paused(std::uint64_t now_ms) noexcept {
+  ignore_failure_ = true;
   last_ms_ = now_ms;
   if (health_ == pb::HEALTH_WELL) in_a_row_ = 0;
 }
 
-void health_judge::reboots(std::uint64_t now_ms) {
+void health_tracker::on_reboot(std::uint64_t now_ms) {
   if (health_ != pb::HEALTH_WELL) return;
-  become(pb::HEALTH_STARTING, {}, now_ms);
+  set_health(pb::HEALTH_STARTING, {}, now_ms);
   last_ms_ = now_ms;
 }
 

@@ -20,16 +20,17 @@ std::optional<std::uint32_t> exit_code_in(std::string_view line) {
   return code ? std::optional{static_cast<std::uint32_t>(*code)} : std::nullopt;
 }
 
-/// No more than an event keeps: the report goes into the cluster's log.
+/// Adds the last lines to `end`, up to the limits of an event, because the report goes into the
+/// Raft log.
 void keep_last(std::vector<std::string> lines, pb::VmEnd& end) {
   while (!lines.empty() && lines.back().empty()) lines.pop_back();
-  std::size_t room = job_limits::output_bytes;
+  std::size_t bytes_left = job_limits::output_bytes;
   std::size_t first = lines.size();
-  while (first != 0 && room != 0 && lines.size() - first < job_limits::output_lines) {
+  while (first != 0 && bytes_left != 0 && lines.size() - first < job_limits::output_lines) {
     auto& line = lines[--first];
-    const auto taken = std::min(room, line.size());
+    const auto taken = std::min(bytes_left, line.size());
     line = std::string{utf8_tail(line, taken)};
-    room -= taken;
+    bytes_left -= taken;
   }
   for (; first != lines.size(); ++first) end.add_output(std::move(lines[first]));
 }
@@ -54,12 +55,12 @@ pb::VmEnd end_of_run(const guard_state& state, backend_kind backend,
     const int code = state.signal != 0 ? by_signal + state.signal : state.exit_code;
     if (code >= 0) end.set_exit_code(static_cast<std::uint32_t>(code));
   } else if (by_itself && state.finished) {
-    const auto said = std::find_if(console.rbegin(), console.rend(), [](const std::string& line) {
-      return exit_code_in(line).has_value();
-    });
-    end.set_exit_code(said == console.rend() ? 0 : exit_code_in(*said).value_or(0));
-    // What follows is its shutdown.
-    if (said != console.rend()) console.erase(std::prev(said.base()), console.end());
+    const auto code_line =
+        std::find_if(console.rbegin(), console.rend(),
+                     [](const std::string& line) { return exit_code_in(line).has_value(); });
+    end.set_exit_code(code_line == console.rend() ? 0 : exit_code_in(*code_line).value_or(0));
+    // Drop the exit code line and the shutdown messages after it.
+    if (code_line != console.rend()) console.erase(std::prev(code_line.base()), console.end());
   }
   keep_last(std::move(console), end);
   return end;

@@ -1,7 +1,7 @@
-// The exit code and the last output of a job (apps/manual/how-to/jobs.md). Pure.
+// Determines the exit code and the last output of a job (apps/manual/how-to/jobs.md). Pure.
 //
-// A process has an exit code. A guest has none: it says one by a line on its serial console before
-// it powers off, or has 0. One that crashes, or is killed, has none.
+// A process has its own exit code. A guest can print one on its serial console before it powers
+// off; otherwise its code is 0. A guest that crashes or is killed has no exit code.
 #pragma once
 
 #include <string>
@@ -14,13 +14,13 @@
 
 namespace blixard::vm {
 
-/// A line that ends with this and a number from 0 to 255: loggers put their own words in front.
+/// The exit code line ends with this text and a number from 0 to 255. Loggers may add a prefix.
 inline constexpr std::string_view exit_code_line = "blixard-exit ";
 
-/// `state`: the last that its guard has written. `console`: what it has printed, line by line.
+/// Returns the result of a run, from the guard's last state and the lines of the console.
 [[nodiscard]] pb::VmEnd end_of_run(const guard_state& state, backend_kind backend,
                                    std::vector<std::string> console);
-/// Of `vm exec --last`.
+/// Returns the result of a `vm exec --last` command.
 [[nodiscard]] pb::VmEnd end_of_command(const pb::GuestOutput& output);
 
 }  // namespace blixard::vm

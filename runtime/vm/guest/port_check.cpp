@@ -29,7 +29,7 @@ unique_fd socket_in(const std::string& space) {
   };
   if (space.empty()) return make();
   unique_fd out;
-  // There is no way back from there: a thread goes, and ends.
+  // setns() cannot be undone here, so call it in a temporary thread.
   std::thread{[&] {
     const unique_fd there{::open(space.c_str(), O_RDONLY | O_CLOEXEC)};
     if (there && ::setns(there.get(), CLONE_NEWNET) == 0) out = make();
@@ -37,9 +37,9 @@ unique_fd socket_in(const std::string& space) {
   return out;
 }
 
-/// Else a host without a route to the VM would ask whoever has that address on its LAN. Linux
-/// before 5.7 allows it to root alone.
-bool keep_to_link(int fd, const std::string& link) {
+/// Binds the socket to the VM's tap device. Otherwise a host without a route to the VM would
+/// connect to any machine with that address on its LAN. Before Linux 5.7 only root may do this.
+bool bind_to_device(int fd, const std::string& link) {
   const auto size = static_cast<socklen_t>(link.size());
   return link.empty() || ::setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, link.data(), size) == 0 ||
          errno == EPERM;
@@ -47,31 +47,31 @@ bool keep_to_link(int fd, const std::string& link) {
 
 }  // namespace
 
-tl::expected<way_to_port, pb::Why> way_to_check(const pb::Vm& vm, const launch_plan& plan) {
+tl::expected<port_route, pb::Why> route_for_check(const pb::Vm& vm, const launch_plan& plan) {
   const auto& check = vm.spec().health();
   const auto port = static_cast<std::uint16_t>(check.port());
-  if (!vm.spec().process().argv().empty()) return way_to_port{INADDR_LOOPBACK, port, {}};
+  if (!vm.spec().process().argv().empty()) return port_route{INADDR_LOOPBACK, port, {}};
   if (plan.backend != backend_kind::qemu)
     return tl::unexpected(describe::make_reason(pb::Why::NO_GUEST));
   for (const auto& nic : vm.nics()) {
     const auto address = parse_ipv4(nic.address());
     const auto link = tap_name(made_mac_of(nic));
     if (address && std::ranges::find(plan.taps, link) != plan.taps.end())
-      return way_to_port{*address, port, link};
+      return port_route{*address, port, link};
   }
-  // QEMU takes each connection to a port that it forwards, whoever listens behind it.
-  const bool forward_would_do = plan.taps.empty() && check.kind() == pb::HealthCheck::HTTP;
+  // QEMU accepts every connection to a forwarded port, so only an HTTP check is meaningful there.
+  const bool can_use_forward = plan.taps.empty() && check.kind() == pb::HealthCheck::HTTP;
   for (const auto& text : plan.forwards)
-    if (const auto forward = forward_in(text); forward_would_do && forward.guest == port)
-      return way_to_port{INADDR_LOOPBACK, forward.host, {}};
-  // Published ports do not serve: they open only once the check has passed.
+    if (const auto forward = forward_in(text); can_use_forward && forward.guest == port)
+      return port_route{INADDR_LOOPBACK, forward.host, {}};
+  // Published ports cannot be used, because they open only after the check has passed.
   for (const auto& wanted : vm.spec().ports())
     for (const auto& text : plan.nat_ports)
-      if (const auto open = forward_in(text); forward_would_do && text.starts_with("tcp") &&
+      if (const auto open = forward_in(text); can_use_forward && text.starts_with("tcp") &&
                                               open.host == wanted.host() && open.guest == port)
-        return way_to_port{INADDR_LOOPBACK, open.host, {}};
+        return port_route{INADDR_LOOPBACK, open.host, {}};
   return tl::unexpected(
-      describe::make_reason(pb::Why::NO_WAY_TO_PORT, {port, forward_would_do ? 1U : 0U}));
+      describe::make_reason(pb::Why::NO_WAY_TO_PORT, {port, can_use_forward ? 1U : 0U}));
 }
 
 std::uint32_t http_status_in(std::string_view head) noexcept {
@@ -84,17 +84,17 @@ std::uint32_t http_status_in(std::string_view head) noexcept {
 }
 
 tl::expected<port_check, error> port_check::begin(const pb::HealthCheck& check,
-                                                  const way_to_port& way,
+                                                  const port_route& route,
                                                   const std::string& space) {
   port_check out;
   out.port_ = check.port();
-  out.fd_ = socket_in(way.link.empty() ? std::string{} : space);
-  if (!out.fd_ || !keep_to_link(out.fd(), way.link))
-    return tl::unexpected(system_error("cannot make a socket"));
+  out.fd_ = socket_in(route.link.empty() ? std::string{} : space);
+  if (!out.fd_ || !bind_to_device(out.fd(), route.link))
+    return tl::unexpected(system_error("cannot create a socket"));
   sockaddr_in to{};
   to.sin_family = AF_INET;
-  to.sin_port = htons(way.port);
-  to.sin_addr.s_addr = htonl(way.address);
+  to.sin_port = htons(route.port);
+  to.sin_addr.s_addr = htonl(route.address);
   if (::connect(out.fd(), reinterpret_cast<const sockaddr*>(&to), sizeof to) != 0) {
     if (errno == ECONNREFUSED)
       out.failed_ = errno;
@@ -102,8 +102,8 @@ tl::expected<port_check, error> port_check::begin(const pb::HealthCheck& check,
       return tl::unexpected(system_error("cannot connect"));
   }
   if (check.kind() == pb::HealthCheck::HTTP)
-    out.request_ = "GET " + check.path() + " HTTP/1.1\r\nHost: " + to_text(way.address) + ":" +
-                   std::to_string(way.port) +
+    out.request_ = "GET " + check.path() + " HTTP/1.1\r\nHost: " + to_text(route.address) + ":" +
+                   std::to_string(route.port) +
                    "\r\nUser-Agent: blixard-health\r\nAccept: */*\r\nConnection: close\r\n\r\n";
   return out;
 }
@@ -114,7 +114,7 @@ std::optional<pb::Why> port_check::result(std::uint64_t waited_ms) {
     socklen_t size = sizeof failed_;
     ::getsockopt(fd(), SOL_SOCKET, SO_ERROR, &failed_, &size);
     connected_ = failed_ == 0;
-    // A new connection has room for all of it.
+    // The request always fits into the send buffer of a new connection.
     if (connected_) ::send(fd(), request_.data(), request_.size(), MSG_NOSIGNAL);
   }
   if (connected_ && request_.empty()) return pb::Why{};

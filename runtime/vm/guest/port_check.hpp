@@ -1,8 +1,9 @@
-// One health check of a VM's port: a connection, and for HTTP one request. It never waits.
+// One health check of a VM's port: a TCP connection and, for HTTP, one request. Never blocks.
 //
-// The node connects, so where it connects to is never a user's to choose: to the VM's own address
-// through the VM's own link, to a port that the VM's QEMU forwards, or, for a process of the host,
-// which takes an admin, to 127.0.0.1. Of the answer only the status is looked at.
+// The node makes the connection, so users must not be able to choose its destination. The
+// destination is the VM's own address through the VM's own tap device, a port that the VM's QEMU
+// forwards, or 127.0.0.1 for a process VM (which requires the admin role). Only the status code of
+// the response is used.
 #pragma once
 
 #include <cstddef>
@@ -20,45 +21,48 @@
 
 namespace blixard::vm {
 
-struct way_to_port {
+struct port_route {
   ipv4 address = 0;
   std::uint16_t port = 0;
-  std::string link;  // of the VM; empty: the address is the host's own
+  std::string link;  // the VM's tap device; empty if the address is on the host
 };
 
-/// To the port of the VM's check, as the VM runs by `plan`; or why there is none. Pure.
-[[nodiscard]] tl::expected<way_to_port, pb::Why> way_to_check(const pb::Vm& vm,
-                                                              const launch_plan& plan);
+/// Returns how to reach the checked port of a VM that runs with `plan`, or why it is unreachable.
+/// Pure.
+[[nodiscard]] tl::expected<port_route, pb::Why> route_for_check(const pb::Vm& vm,
+                                                                const launch_plan& plan);
 
-/// Of an answer that begins so; 0: it is no HTTP. Pure.
+/// Parses the status code from the start of a response. Returns 0 if it is not HTTP. Pure.
 [[nodiscard]] std::uint32_t http_status_in(std::string_view head) noexcept;
 
 class port_check {
  public:
-  /// Of an answer. It is read to its end, since servers complain of a client that leaves early.
+  /// The response is read up to this size, because servers log errors if a client disconnects
+  /// early.
   static constexpr std::size_t read_max_bytes = std::size_t{64} * 1024;
 
-  /// `space`: the network namespace that links of VMs are in; empty: the host's.
-  /// Errors: this node could not even try.
+  /// Starts the check. `space` is the network namespace of the tap devices; empty means the host's.
+  /// An error means that this node could not attempt the check.
   [[nodiscard]] static tl::expected<port_check, error> begin(const pb::HealthCheck& check,
-                                                             const way_to_port& way,
+                                                             const port_route& route,
                                                              const std::string& space);
 
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
-  /// Whenever fd() has become readable or writable. Nothing: it is not known yet. Else why it has
-  /// failed, with the code NOTHING where it has passed. `waited_ms`: its time is over; 0: not yet.
+  /// Call this whenever fd() becomes readable or writable. Returns nullopt while the check is
+  /// pending, the code NOTHING if it passed, and otherwise the cause of the failure. Pass the
+  /// timeout as `waited_ms` once it has expired, and 0 before.
   [[nodiscard]] std::optional<pb::Why> result(std::uint64_t waited_ms);
 
  private:
   port_check() = default;
-  /// False: more is to come.
+  /// Reads what is available. Returns false if more data is expected.
   [[nodiscard]] bool read_answer();
 
   unique_fd fd_;
-  std::uint32_t port_ = 0;  // as its owner knows it
-  int failed_ = 0;          // errno of the connection
+  std::uint32_t port_ = 0;  // the port number that the user configured
+  int failed_ = 0;          // errno of the connection attempt
   bool connected_ = false;
-  std::string request_;  // empty: the connection is all
+  std::string request_;  // empty for a TCP check
   std::string head_;
   std::size_t read_bytes_ = 0;
 };

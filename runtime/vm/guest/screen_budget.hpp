@@ -1,10 +1,10 @@
-// What the screens of one node's VMs may have under way together.
+// Limits the screen data that all VMs of a node may have in flight together.
 //
-// Their bytes share a connection with heartbeats and leases, which overtake all but what the kernel
-// and the network have taken already. So that is kept small: each piece gets half of what is left
-// of one budget. A lone viewer has whole pieces, and busy ones come to equal shares. Nobody waits
-// for anybody: when the budget is spent, pieces are tiny, and their number has a bound. No clock:
-// times are the owner's.
+// Screen data shares a connection with heartbeats and leases. Those have priority, but cannot
+// overtake data that the kernel or the network has already accepted, so that amount is kept small.
+// Each chunk gets half of the remaining budget: a single viewer gets full chunks, and busy viewers
+// converge on equal shares. No viewer waits for another. When the budget is used up, chunks become
+// tiny, and their number is bounded. The caller supplies the time.
 #pragma once
 
 #include <cstddef>
@@ -20,32 +20,33 @@ namespace blixard::vm {
 
 class screen_budget {
  public:
-  /// 52 ms at 20 Mbit/s; a heartbeat may be 100 ms late.
+  /// This takes 52 ms at 20 Mbit/s; a heartbeat may be up to 100 ms late.
   static constexpr std::size_t bytes_max = 2 * screen_chunk_bytes;
-  /// Also beyond `bytes_max`.
+  /// The smallest chunk size, which is granted even beyond `bytes_max`.
   static constexpr std::size_t chunk_min_bytes = 512;
-  /// A piece of which nothing is heard for so long lies with a slow client, not on the way.
-  static constexpr std::uint64_t under_way_ms = 500;
+  /// An unacknowledged chunk counts as in flight for this long. After that, it is assumed to have
+  /// reached a slow client.
+  static constexpr std::uint64_t in_flight_ms = 500;
   static constexpr std::size_t viewers_max = 32;
-  /// No new picture beside so many requests that wait for one and pieces that are under way.
+  /// New screenshots are rejected once the waiting requests and in-flight chunks reach this number.
   static constexpr std::size_t callers_max = 128;
 
-  /// Taken until its last copy is gone, which may be after the budget.
-  using place = std::shared_ptr<const void>;
+  /// A slot stays taken until its last copy is destroyed. It may outlive the budget.
+  using slot = std::shared_ptr<const void>;
 
-  /// Errors: overloaded.
-  [[nodiscard]] tl::expected<place, error> admit_viewer() const;
-  [[nodiscard]] tl::expected<place, error> admit_picture(std::uint64_t now_ms);
+  /// These two reserve a slot. Errors: overloaded.
+  [[nodiscard]] tl::expected<slot, error> admit_viewer() const;
+  [[nodiscard]] tl::expected<slot, error> admit_screenshot(std::uint64_t now_ms);
 
-  /// How many of `wanted` bytes may be sent now, from `offset` of the viewer or picture `id`. More
-  /// than 0, if `wanted` is.
+  /// Returns how many of the `wanted` bytes at `offset` of the viewer or screenshot `id` may be
+  /// sent now. The result is 0 only if `wanted` is 0.
   [[nodiscard]] std::size_t take(std::uint64_t id, std::uint64_t offset, std::size_t wanted,
                                  std::uint64_t now_ms);
-  /// Somebody has what was sent up to there.
-  void has_arrived(std::uint64_t id, std::uint64_t offset);
+  /// Records that a client has received the chunk that ends at `offset`.
+  void acknowledge(std::uint64_t id, std::uint64_t offset);
 
  private:
-  struct piece {
+  struct chunk {
     std::uint64_t id = 0;
     std::uint64_t end = 0;
     std::size_t bytes = 0;
@@ -54,9 +55,9 @@ class screen_budget {
 
   void forget_old(std::uint64_t now_ms);
 
-  const place viewers_ = std::make_shared<char>();  // each copy is one
-  const place waiting_ = std::make_shared<char>();  // for pictures, likewise
-  std::vector<piece> under_way_;
+  const slot viewers_ = std::make_shared<char>();  // each copy of the pointer is one viewer
+  const slot waiting_ = std::make_shared<char>();  // each copy is one screenshot request
+  std::vector<chunk> in_flight_;
 };
 
 }  // namespace blixard::vm

@@ -1,12 +1,12 @@
-// The viewers of one VM's screen: each is a connection to QEMU's VNC, of which nothing is
-// understood here.
+// The viewers of one VM's screen. Each viewer has a connection to QEMU's VNC server, whose bytes
+// are passed through without being parsed.
 //
-//   viewer ── WRITE ──► its socket ──► QEMU        both by offset: a request that is sent again
-//          ◄── READ ─── one piece ◄────┘           after a lost answer changes nothing
+//   viewer ── WRITE ──► its socket ──► QEMU        both requests carry an offset, so it is safe
+//          ◄── READ ─── one chunk ◄────┘           to repeat them after a lost response
 //
-// The next piece is read when the one before has arrived. So a slow viewer holds back its own
-// socket, for which QEMU then leaves out frames, and never the guest or another viewer. No clock,
-// and nothing waits: times are the owner's, who also says when a socket has news.
+// The next chunk is read only after the previous one is acknowledged. A slow viewer therefore fills
+// only its own socket, for which QEMU drops frames, and never slows the guest or another viewer.
+// Never blocks; the caller supplies the time and calls work() when a socket is ready.
 #pragma once
 
 #include <cstddef>
@@ -25,51 +25,52 @@
 
 namespace blixard::vm {
 
-/// Called once, perhaps at once.
-using screen_answer = std::function<void(tl::expected<pb::ScreenPiece, error>)>;
+/// Called once, possibly before the request function returns.
+using screen_handler = std::function<void(tl::expected<pb::ScreenPiece, error>)>;
 
 class screen_viewers {
  public:
   static constexpr std::size_t viewers_max = 8;
   static constexpr std::uint64_t wait_max_ms = 5'000;
-  /// A viewer that asks for nothing so long has gone without a word...
+  /// A viewer that sends no request for this long is closed.
   static constexpr std::uint64_t gone_after_ms = 30'000;
-  /// ...and after this time it makes room for one that would be refused.
+  /// At the viewer limit, a viewer that has been idle for this long is replaced by a new one.
   static constexpr std::uint64_t yields_after_ms = 2'000;
 
-  /// A new connection to QEMU that does not block.
+  /// Opens a new non-blocking connection to QEMU.
   using connect_fn = std::function<tl::expected<unique_fd, error>()>;
   screen_viewers(screen_budget& budget, connect_fn connect)
       : budget_(budget), connect_(std::move(connect)) {}
 
-  /// Any step but PICTURE. Errors: overloaded (too many), conflict (that viewer is not here, or not
-  /// any more), invalid_argument (an offset that does not follow), those of `connect`.
-  void take(const pb::ScreenCall& call, screen_answer done, std::uint64_t now_ms);
-  /// When a socket has news, and at the deadline.
+  /// Handles any step except PICTURE. Errors: overloaded (too many viewers), conflict (unknown or
+  /// closed viewer), invalid_argument (unexpected offset), and those of `connect`.
+  void take(const pb::ScreenCall& call, screen_handler done, std::uint64_t now_ms);
+  /// Call this when a socket is ready, and at the deadline.
   void work(std::uint64_t now_ms);
   void end_all();
-  /// Nothing while nobody looks.
+  /// Returns nullopt if there are no viewers.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
 
  private:
   struct viewer {
     std::uint64_t id = 0;
-    screen_budget::place place;
+    screen_budget::slot slot;
     unique_fd socket;
-    std::string held;  // read from QEMU, and not known to have arrived
+    std::string held;  // read from QEMU but not acknowledged yet
     std::uint64_t held_offset = 0;
-    std::uint64_t sent_offset = 0;  // it cannot have more
+    std::uint64_t sent_offset = 0;  // end of the data sent to the viewer
     std::uint64_t written_bytes = 0;
-    screen_answer waits;  // empty: nobody does
-    std::uint64_t waits_until_ms = 0;
-    std::uint64_t heard_ms = 0;
+    screen_handler pending_read;  // the pending READ; empty if there is none
+    std::uint64_t read_deadline_ms = 0;
+    std::uint64_t last_active_ms = 0;
   };
 
   [[nodiscard]] tl::expected<pb::ScreenPiece, error> open(std::uint64_t id, std::uint64_t now_ms);
   [[nodiscard]] static tl::expected<pb::ScreenPiece, error> write(viewer& v,
                                                                   const pb::ScreenCall& call);
-  void read(viewer& v, const pb::ScreenCall& call, screen_answer done, std::uint64_t now_ms);
-  /// False: it is over, and who waited has heard so.
+  void read(viewer& v, const pb::ScreenCall& call, screen_handler done, std::uint64_t now_ms);
+  /// Answers a pending READ if it is due. Returns false if the viewer is closed; its pending READ
+  /// has then been failed.
   [[nodiscard]] bool serve(viewer& v, std::uint64_t now_ms);
   static void dismiss(viewer& v);
 

@@ -11,92 +11,96 @@
 
 namespace blixard::vm {
 
-void screenshots::take(const pb::ScreenCall& call, screen_answer done, std::uint64_t now_ms) {
+void screenshots::take(const pb::ScreenCall& call, screen_handler done, std::uint64_t now_ms) {
   if (call.id() != 0) {
-    const auto kept = std::ranges::find(kept_, call.id(), &picture::id);
+    const auto kept = std::ranges::find(kept_, call.id(), &screenshot::id);
     if (kept == kept_.end())
       return done(tl::unexpected(
-          make_error(errc::conflict, "the node does not have that picture any more", "try again")));
+          make_error(errc::conflict, "the screenshot has expired on the node", "try again")));
     kept->kept_until_ms = now_ms + kept_ms;
-    budget_.has_arrived(call.id(), call.offset());
+    budget_.acknowledge(call.id(), call.offset());
     return done(chunk_of(*kept, call.offset(), now_ms));
   }
   if (waiting_.size() >= waiting_max)
-    return done(tl::unexpected(error{.code = errc::overloaded,
-                                     .message = "too many wait for a picture of this screen",
-                                     .hint = "try again",
-                                     .retry_after_ms = pause_ms}));
-  auto place = budget_.admit_picture(now_ms);
-  if (!place) return done(tl::unexpected(std::move(place.error())));
+    return done(
+        tl::unexpected(error{.code = errc::overloaded,
+                             .message = "too many screenshot requests are waiting for this VM",
+                             .hint = "try again",
+                             .retry_after_ms = pause_ms}));
+  auto slot = budget_.admit_screenshot(now_ms);
+  if (!slot) return done(tl::unexpected(std::move(slot.error())));
   waiting_.emplace_back(
-      [held = std::move(*place), tell = std::move(done)](auto got) { tell(std::move(got)); });
+      [held = std::move(*slot), handler = std::move(done)](auto got) { handler(std::move(got)); });
   work(now_ms);
 }
 
 void screenshots::work(std::uint64_t now_ms) {
-  std::erase_if(kept_, [now_ms](const picture& p) { return p.kept_until_ms <= now_ms; });
+  std::erase_if(kept_, [now_ms](const screenshot& p) { return p.kept_until_ms <= now_ms; });
   if (!waiting_.empty() && served_.empty() && now_ms >= not_before_ms_) {
     served_.swap(waiting_);
     execute_("screendump", std::string{R"({"format": "png", "filename": ")"} + file_name + "\"}",
-             [this](const tl::expected<std::string, error>& said) {
-               if (said) {
+             [this](const tl::expected<std::string, error>& response) {
+               if (response) {
                  made_.emplace(open_dump());
                  return;
                }
-               made_.emplace(tl::unexpected(make_error(
-                   errc::invalid_state, "QEMU has made no picture: " + said.error().message)));
+               made_.emplace(tl::unexpected(
+                   make_error(errc::invalid_state,
+                              "QEMU could not take a screenshot: " + response.error().message)));
              });
   }
   if (!made_) return;
-  hand_out(std::move(*made_), now_ms);
+  deliver(std::move(*made_), now_ms);
   made_.reset();
 }
 
-tl::expected<screenshots::picture, error> screenshots::open_dump() const {
+tl::expected<screenshots::screenshot, error> screenshots::open_dump() const {
   const auto path = directory_ + "/" + file_name;
-  picture made;
+  screenshot made;
   made.file = unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)};
   struct stat info {};
   if (!made.file || ::fstat(made.file.get(), &info) != 0)
-    return tl::unexpected(system_error("cannot read the picture that QEMU has made"));
+    return tl::unexpected(system_error("cannot read the screenshot from QEMU"));
   ::unlink(path.c_str());
   made.id = random_bits() | 1U;
   made.bytes = static_cast<std::uint64_t>(info.st_size);
   return made;
 }
 
-void screenshots::hand_out(tl::expected<picture, error> made, std::uint64_t now_ms) {
+void screenshots::deliver(tl::expected<screenshot, error> made, std::uint64_t now_ms) {
   not_before_ms_ = now_ms + pause_ms;
   bool has_more = false;
   for (const auto& done : std::exchange(served_, {})) {
-    auto first = made.and_then([&](const picture& p) { return chunk_of(p, 0, now_ms); });
+    auto first = made.and_then([&](const screenshot& p) { return chunk_of(p, 0, now_ms); });
     has_more = has_more || (first && first->data().size() < first->bytes());
     done(std::move(first));
   }
   if (!has_more) return;
   if (kept_.size() >= kept_max)
-    kept_.erase(std::ranges::min_element(kept_, {}, &picture::kept_until_ms));
+    kept_.erase(std::ranges::min_element(kept_, {}, &screenshot::kept_until_ms));
   made->kept_until_ms = now_ms + kept_ms;
   kept_.push_back(std::move(*made));
 }
 
-tl::expected<pb::ScreenPiece, error> screenshots::chunk_of(const picture& p, std::uint64_t offset,
+tl::expected<pb::ScreenPiece, error> screenshots::chunk_of(const screenshot& p,
+                                                           std::uint64_t offset,
                                                            std::uint64_t now_ms) {
   if (offset >= p.bytes)
-    return tl::unexpected(make_error(errc::invalid_argument, "the picture ends before that"));
+    return tl::unexpected(
+        make_error(errc::invalid_argument, "the offset is past the end of the screenshot"));
   std::string data(budget_.take(p.id, offset, p.bytes - offset, now_ms), '\0');
   if (::pread(p.file.get(), data.data(), data.size(), static_cast<off_t>(offset)) !=
       static_cast<ssize_t>(data.size()))
-    return tl::unexpected(system_error("cannot read the picture that QEMU has made"));
-  pb::ScreenPiece piece;
-  piece.set_id(p.id);
-  piece.set_bytes(p.bytes);
-  piece.set_data(std::move(data));
-  return piece;
+    return tl::unexpected(system_error("cannot read the screenshot from QEMU"));
+  pb::ScreenPiece chunk;
+  chunk.set_id(p.id);
+  chunk.set_bytes(p.bytes);
+  chunk.set_data(std::move(data));
+  return chunk;
 }
 
 void screenshots::end_all() {
-  const auto why = make_error(errc::invalid_state, "the VM has ended before there was a picture");
+  const auto why = make_error(errc::invalid_state, "the VM exited before the screenshot was taken");
   for (auto* all : {&served_, &waiting_})
     for (const auto& done : std::exchange(*all, {})) done(tl::unexpected(why));
   made_.reset();

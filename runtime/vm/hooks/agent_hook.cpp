@@ -13,17 +13,18 @@ bool agent_hook::guest_runs() const {
   return vm_.is_qemu() && vm_.lifecycle_state.now() == condition::running && !vm_.state.frozen;
 }
 
-void agent_hook::ask(agent_question question, agent_handler done) {
+void agent_hook::ask(agent_request request, agent_handler done) {
   if (!guest_runs() || !qemu_.is_ready())
-    return done(tl::unexpected(make_error(errc::unavailable, "the guest does not run")));
-  if (agent_.is_there()) return agent_.ask(std::move(question), std::move(done), vm_.now_ms);
+    return done(tl::unexpected(make_error(errc::unavailable, "the guest is not running")));
+  if (agent_.is_there()) return agent_.ask(std::move(request), std::move(done), vm_.now_ms);
   qemu_.execute(
       "query-chardev", {},
-      [this, asked = std::move(question), tell = std::move(done)](const qmp_client::answer& a) {
-        if (!a) return tell(tl::unexpected(make_error(errc::unavailable, a.error().message)));
+      [this, queued = std::move(request), handler = std::move(done)](const qmp_client::answer& a) {
+        if (!a) return handler(tl::unexpected(make_error(errc::unavailable, a.error().message)));
         if (!agent_listens(*a))
-          return tell(tl::unexpected(make_error(errc::unsupported, "no agent runs in the guest")));
-        agent_.ask(asked, tell, vm_.now_ms);
+          return handler(
+              tl::unexpected(make_error(errc::unsupported, "no agent runs in the guest")));
+        agent_.ask(queued, handler, vm_.now_ms);
       });
 }
 

@@ -1,7 +1,7 @@
-// The line to a guest's agent: how the other parts ask it.
+// Gives the other hooks access to the guest agent.
 //
-// QEMU knows whether anybody in the guest has opened the agent's port. That is asked first, so a
-// guest without an agent costs no deadline.
+// The hook first asks QEMU whether the guest has opened the agent's port, so that a request to a
+// guest without an agent fails immediately instead of timing out.
 #pragma once
 
 #include <cstdint>
@@ -16,17 +16,18 @@ class agent_hook final : public vm_hook {
  public:
   agent_hook(vm_common& vm, qemu_hook& qemu);
 
-  /// Returns at once. `done` is called once, on the supervisor's thread, perhaps before this
-  /// returns, and while all parts are there. It may ask again. Errors: see agent_answer.
-  void ask(agent_question question, agent_handler done);
-  /// It runs in QEMU, and nothing lets it stand still.
+  /// Sends a request without blocking. `done` is called once, on the supervisor's thread and while
+  /// all hooks exist, possibly before this function returns. It may send another request. Errors:
+  /// see agent_response.
+  void ask(agent_request request, agent_handler done);
+  /// Returns true if the VM is running in QEMU and is neither paused nor frozen.
   [[nodiscard]] bool guest_runs() const;
-  /// For who freezes the guest's file systems.
+  /// Returns the underlying connection, for example to freeze the guest's file systems.
   [[nodiscard]] guest_agent& channel() noexcept { return agent_; }
 
-  void starts() override { agent_.forget_thaw(); }
-  void connected() override { agent_.resume(vm_.now_ms); }
-  void ended() override { agent_.reset(); }
+  void on_start() override { agent_.forget_thaw(); }
+  void on_qmp_connected() override { agent_.resume(vm_.now_ms); }
+  void on_exit() override { agent_.reset(); }
   void on_event(fd_role role) override;
   void on_time() override { agent_.work(vm_.now_ms); }
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return agent_.deadline(); }

@@ -26,86 +26,87 @@ const pb::Medium* missing_medium(const vm_common& vm) {
 std::string devices_hook::fetch() {
   const auto* medium = missing_medium(vm_);
   if (medium == nullptr) return {};
-  if (ordered_ != medium->hash() && vm_.now_ms >= order_ms_) {
-    ordered_ = medium->hash();
-    how_far_ = "fetches image " + medium->image();
-    vm_.environment.make_disks(vm_.id, {{.disk = std::to_string(vm_.id) + "-" + hex_of(ordered_),
-                                         .hash = ordered_,
+  if (fetching_ != medium->hash() && vm_.now_ms >= next_fetch_ms_) {
+    fetching_ = medium->hash();
+    progress_text_ = "fetching image " + medium->image();
+    vm_.environment.make_disks(vm_.id, {{.disk = std::to_string(vm_.id) + "-" + hex_of(fetching_),
+                                         .hash = fetching_,
                                          .format = medium_format}});
   }
-  return how_far_;
+  return progress_text_;
 }
 
-void devices_hook::media_are(const disks_made& updates) {
+void devices_hook::on_media_progress(const disks_made& updates) {
   if (!updates.ended) {
-    if (!updates.how_far.empty()) how_far_ = updates.how_far;
+    if (!updates.how_far.empty()) progress_text_ = updates.how_far;
     return;
   }
-  ordered_.clear();
+  fetching_.clear();
   seen_.reset();
   if (updates.failure.code == errc::ok) return;
-  how_far_ = "cannot fetch a CD: " + updates.failure.message;
-  order_ms_ = vm_.now_ms + again_ms;
+  progress_text_ = "cannot fetch a CD: " + updates.failure.message;
+  next_fetch_ms_ = vm_.now_ms + retry_ms;
 }
 
-void devices_hook::heard(const guard_state& before) {
+void devices_hook::on_guard_state(const guard_state& before) {
   if (before.disks != vm_.state.disks || before.ports != vm_.state.ports) seen_.reset();
 }
 
-void devices_hook::settle() {
-  if (look_ms_ && *look_ms_ <= vm_.now_ms) {
-    look_ms_.reset();
+void devices_hook::reconcile() {
+  if (poll_ms_ && *poll_ms_ <= vm_.now_ms) {
+    poll_ms_.reset();
     seen_.reset();
   }
-  if (!vm_.wanted || seen_ == vm_.wanted || under_way_ != 0) return;
-  if (!vm_.lifecycle_state.has_desire()) {  // it is to come from another node
+  if (!vm_.wanted || seen_ == vm_.wanted || pending_ != 0) return;
+  if (!vm_.lifecycle_state.has_desired_state()) {  // the VM will migrate here
     seen_ = vm_.is_arriving ? nullptr : vm_.wanted;
-    if (seen_ && !fetch().empty()) look_ms_ = vm_.now_ms + look_every_ms;
+    if (seen_ && !fetch().empty()) poll_ms_ = vm_.now_ms + poll_interval_ms;
     return;
   }
   if (!vm_.is_up() || !vm_.is_qemu() || !qemu_.is_ready() || vm_.is_leaving ||
       vm_.wanted->has_suspension())
     return;
   seen_ = vm_.wanted;
-  waits_ = fetch();
-  if (!waits_.empty()) look_ms_ = vm_.now_ms + look_every_ms;
+  waiting_for_ = fetch();
+  if (!waiting_for_.empty()) poll_ms_ = vm_.now_ms + poll_interval_ms;
   change_machine();
 }
 
 void devices_hook::change_machine() {
-  auto wishes = block_wishes_of(*seen_, vm_.environment.options().data_dir);
-  if (!wishes) return;
-  for (auto& file : wishes->drives)
+  auto desired = desired_block_state_of(*seen_, vm_.environment.options().data_dir);
+  if (!desired) return;
+  for (auto& file : desired->drives)
     if (file && !file->empty() && !is_readable(*file)) file.reset();
-  ++under_way_;
-  qemu_.execute("query-block", {}, [this, wanted = std::move(*wishes)](const auto& blocks) {
+  ++pending_;
+  qemu_.execute("query-block", {}, [this, wanted = std::move(*desired)](const auto& blocks) {
     if (blocks)
       for (const auto& step : steps_to(wanted, *blocks)) {
-        ++under_way_;
-        qemu_.execute(step.command, step.arguments, [this](const auto& a) { one_ended(a); });
+        ++pending_;
+        qemu_.execute(step.command, step.arguments, [this](const auto& a) { on_command_done(a); });
       }
-    one_ended(blocks);
+    on_command_done(blocks);
   });
 }
 
-void devices_hook::one_ended(const qmp_client::answer& answer) {
-  // A new line to its QEMU begins anew by itself.
+void devices_hook::on_command_done(const qmp_client::answer& answer) {
+  // A lost connection is not reported, because reconnecting triggers another pass.
   if (!answer && answer.error().code != errc::connection_lost)
-    refusing_ = "QEMU has not changed a CD or a limit: " + clean_line(answer.error().message);
-  if (--under_way_ != 0) return;
-  if (!refusing_.empty()) look_ms_ = vm_.now_ms + again_ms;
-  refused_ = std::exchange(refusing_, {});
+    current_error_ =
+        "QEMU could not change a CD or a disk limit: " + clean_line(answer.error().message);
+  if (--pending_ != 0) return;
+  if (!current_error_.empty()) poll_ms_ = vm_.now_ms + retry_ms;
+  last_error_ = std::exchange(current_error_, {});
 }
 
-void devices_hook::ended() {
+void devices_hook::on_exit() {
   seen_.reset();
-  look_ms_.reset();
-  waits_.clear();
-  refused_.clear();
+  poll_ms_.reset();
+  waiting_for_.clear();
+  last_error_.clear();
 }
 
-void devices_hook::describe(pb::VmReport_One& report) const {
-  report.set_devices_reason(refused_.empty() ? clean_line(waits_) : refused_);
+void devices_hook::add_to_report(pb::VmReport_One& report) const {
+  report.set_devices_reason(last_error_.empty() ? clean_line(waiting_for_) : last_error_);
 }
 
 }  // namespace blixard::vm

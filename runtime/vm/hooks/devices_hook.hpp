@@ -1,8 +1,8 @@
-// The CDs of a VM, and the limits of its disks: its QEMU is brought to what the cluster wants
-// (devices.hpp) whenever that, its disks or the line to it are new.
+// Keeps a VM's CDs and disk I/O limits in their desired state (devices.hpp). It updates QEMU
+// whenever the desired state, the VM's disks or the QMP connection change.
 //
-// The file of a CD is fetched as that of any image, one after the other. A start and a guest that
-// comes from another node wait for it; a drive of a guest that runs keeps what it has meanwhile.
+// CD files are fetched like any other image, one at a time. A start and an incoming migration wait
+// for them. In a running VM, a drive keeps its current CD until the new one has been fetched.
 #pragma once
 
 #include <cstdint>
@@ -18,42 +18,44 @@ class Medium;
 
 namespace blixard::vm {
 
-/// The first of the VM's CDs that this node does not have; null: it has all.
+/// Returns the first of the VM's CDs that this node lacks, or null if it has all of them.
 [[nodiscard]] const pb::Medium* missing_medium(const vm_common& vm);
 
 class devices_hook final : public vm_hook {
  public:
   devices_hook(vm_common& vm, qemu_hook& qemu) : vm_hook(vm), qemu_(qemu) {}
 
-  /// Sees to it that its CDs come. How far that is, for a person; empty: all are here.
+  /// Starts fetching the next missing CD. Returns a progress message, or an empty string if no CD
+  /// is missing.
   [[nodiscard]] std::string fetch();
-  /// News of that.
-  void media_are(const disks_made& updates);
+  /// Receives the progress of that fetch.
+  void on_media_progress(const disks_made& updates);
 
-  void heard(const guard_state& before) override;
-  void connected() override { seen_.reset(); }
-  void settle() override;
-  void ended() override;
-  [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return look_ms_; }
-  void describe(pb::VmReport_One& report) const override;
+  void on_guard_state(const guard_state& before) override;
+  void on_qmp_connected() override { seen_.reset(); }
+  void reconcile() override;
+  void on_exit() override;
+  [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return poll_ms_; }
+  void add_to_report(pb::VmReport_One& report) const override;
 
  private:
-  static constexpr std::uint64_t look_every_ms = 250;  // whether a file has come
-  static constexpr std::uint64_t again_ms = 5000;      // after a failure
+  static constexpr std::uint64_t poll_interval_ms = 250;  // how often to check for a fetched file
+  static constexpr std::uint64_t retry_ms = 5000;         // retry delay after a failure
 
   void change_machine();
-  void one_ended(const qmp_client::answer& answer);
+  void on_command_done(const qmp_client::answer& answer);
 
   qemu_hook& qemu_;
-  std::shared_ptr<const pb::Vm> seen_;  // the wish that was acted on; null: none counts
-  std::optional<std::uint64_t> look_ms_;
-  int under_way_ = 0;           // commands
-  std::string ordered_;         // hash of the file that is being fetched
-  std::uint64_t order_ms_ = 0;  // not before
-  std::string how_far_;         // of that
-  std::string waits_;           // what a drive of the running guest waits for
-  std::string refused_;         // by QEMU, the last time
-  std::string refusing_;        // this time
+  /// The desired state that was last applied; null forces another pass.
+  std::shared_ptr<const pb::Vm> seen_;
+  std::optional<std::uint64_t> poll_ms_;
+  int pending_ = 0;                  // QMP commands in flight
+  std::string fetching_;             // hash of the file that is being fetched
+  std::uint64_t next_fetch_ms_ = 0;  // earliest time for the next fetch
+  std::string progress_text_;        // progress message of the fetch
+  std::string waiting_for_;          // what a drive of the running VM is waiting for
+  std::string last_error_;           // QEMU's error in the last completed pass
+  std::string current_error_;        // QEMU's error in the current pass
 };
 
 }  // namespace blixard::vm

@@ -14,12 +14,14 @@ namespace blixard::vm {
 namespace {
 
 constexpr std::uint64_t soon_ms = 500;
-constexpr std::uint64_t ask_guest_every_ms = 30'000;
+constexpr std::uint64_t unplug_retry_ms = 30'000;
 constexpr std::uint64_t close_again_ms = 2'000;
-constexpr std::uint64_t tell_again_ms = 10'000;
-constexpr std::uint32_t in_vain_max = 6;            // doublings of that: 11 minutes
-constexpr std::uint64_t claim_ends_ms = 3'600'000;  // long before, and with an answer
-constexpr const char* next_time = "when its VM is stopped and started again";
+constexpr std::uint64_t resend_ms = 10'000;
+/// Maximum doublings of the resend interval: 11 minutes.
+constexpr std::uint32_t failed_attempts_max = 6;
+// Only a backstop: every claim returns a result much sooner.
+constexpr std::uint64_t claim_ends_ms = 3'600'000;
+constexpr const char* next_time = "when the VM is stopped and started again";
 
 bool contains(const std::vector<std::string>& all, const std::string& one) {
   return std::ranges::find(all, one) != all.end();
@@ -38,60 +40,60 @@ bool is_to_change(const pb::Vm& vm) {
 
 }  // namespace
 
-void disks_hook::settle() {
+void disks_hook::reconcile() {
   if (!is_possible()) {
     step_ = step::done;
     return;
   }
   if (is_to_change(*vm_.wanted)) {
-    if (let_go()) change();
+    if (unplug_leaving()) change();
   } else if (vm_.state.closed || !same_set(vm_.state.disks, vm_.files.disks)) {
     claim();
   } else {
     step_ = step::done;
-    in_vain_ = 0;
+    failed_attempts_ = 0;
     reason_.clear();
-    if (!vm_.is_copying()) grow();
+    if (!vm_.is_replicated()) grow();
   }
-  if (again_ms_ <= vm_.now_ms) again_ms_ = vm_.now_ms + soon_ms;  // for another look
+  if (retry_ms_ <= vm_.now_ms) retry_ms_ = vm_.now_ms + soon_ms;  // check again soon
 }
 
 bool disks_hook::is_possible() {
-  // Who stands still for that does not hear that it is to stop.
+  // Finish the change even while stopping: a guest that is paused for it ignores the power button.
   const bool is_halfway = vm_.lifecycle_state.now() == condition::stopping &&
                           (vm_.state.closed || step_ == step::close);
   if (!vm_.wanted || !guard_.is_there() || !vm_.is_qemu() || !(vm_.is_up() || is_halfway))
     return false;
-  if (vm_.is_leaving || vm_.state.is_leaving) return false;  // that closes them, too
+  if (vm_.is_leaving || vm_.state.is_leaving) return false;  // a migration also closes the disks
   if (!vm_.state.plugs) {
     if (is_to_change(*vm_.wanted))
-      reason_ =
-          std::string{"its disks change "} + next_time + ": it was started by an earlier version";
+      reason_ = std::string{"its disks will change "} + next_time +
+                ": it was started by an earlier version";
     return false;
   }
-  return !snapshots_.is_under_way();
+  return !snapshots_.is_in_progress();
 }
 
-/// Whether that is the next step, or the same one after its time.
+/// Returns true, and records the step, if `next` is a new step or is due to be repeated.
 bool disks_hook::is_due(step next, std::uint64_t every_ms) {
-  if (next == step_ && vm_.now_ms < again_ms_) return false;
+  if (next == step_ && vm_.now_ms < retry_ms_) return false;
   step_ = next;
-  again_ms_ = vm_.now_ms + every_ms;
+  retry_ms_ = vm_.now_ms + every_ms;
   return true;
 }
 
-/// False: the guest still has one that is to leave.
-bool disks_hook::let_go() {
+/// Unplugs the disks that are to be detached. Returns false while the guest still has one of them.
+bool disks_hook::unplug_leaving() {
   bool all_gone = true;
   for (const auto& disk : vm_.files.attached) {
     if (!disk.leaves || !contains(vm_.state.disks, disk.id)) continue;
     all_gone = false;
     if (!contains(vm_.state.ports, disk.id)) {
-      reason_ = "disk " + disk.name + " is detached " + next_time;
+      reason_ = "disk " + disk.name + " will be detached " + next_time;
       continue;
     }
     reason_ = vm_.state.disks_reason;
-    if (is_due(step::unplug, ask_guest_every_ms)) guard_.send(guard_commands::unplug{disk.id});
+    if (is_due(step::unplug, unplug_retry_ms)) guard_.send(guard_commands::unplug{disk.id});
   }
   return all_gone;
 }
@@ -99,46 +101,46 @@ bool disks_hook::let_go() {
 void disks_hook::change() {
   const auto free = std::ranges::count(vm_.state.ports, std::string{});
   if (vm_.wanted->joining_size() > free) {
-    reason_ = "its QEMU has no free port for another disk; the disk is attached " +
+    reason_ = "its QEMU has no free port for another disk; the disk will be attached " +
               std::string{next_time};
     step_ = step::done;
     return;
   }
   reason_.clear();
-  if (vm_.is_copying() && !vm_.state.closed) {
+  if (vm_.is_replicated() && !vm_.state.closed) {
     if (is_due(step::close, close_again_ms)) guard_.send(guard_commands::close_disks{});
     return;
   }
   if (is_due(step::change, soon_ms))
-    vm_.environment.wish(vm_.id, {.what = replication::change::refit,
-                                  .generation = vm_.wanted->copies_generation()});
+    vm_.environment.propose(vm_.id, {.what = replication::change::refit,
+                                     .generation = vm_.wanted->copies_generation()});
 }
 
-/// The cluster has changed them: the guard gets what is new, and the guest goes on.
+/// After the cluster has committed the change, claims the new disks and passes them to the guard.
 void disks_hook::claim() {
   if (!vm_.state.disks_reason.empty()) reason_ = vm_.state.disks_reason;
-  if (step_ == step::tell && vm_.now_ms < again_ms_) return;  // its guard is at it
-  if (vm_.is_copying() && !vm_.state.closed) {  // it could not take them the last time
-    if (!is_due(step::close, tell_again_ms)) return;
-    in_vain_ = std::min(in_vain_ + 1, in_vain_max);
+  if (step_ == step::send_disks && vm_.now_ms < retry_ms_) return;  // the guard is applying them
+  if (vm_.is_replicated() && !vm_.state.closed) {                   // the previous attempt failed
+    if (!is_due(step::close, resend_ms)) return;
+    failed_attempts_ = std::min(failed_attempts_ + 1, failed_attempts_max);
     guard_.send(guard_commands::close_disks{});
     return;
   }
-  // It takes as long as another node's last write.
+  // A claim may have to wait for another node's last write.
   if (!is_due(step::claim, claim_ends_ms)) return;
   if (auto opened = vm_.environment.store().open_attached(vm_.files); !opened) {
     reason_ = opened.error().message;
-    again_ms_ = vm_.now_ms + soon_ms;  // its guest waits
+    retry_ms_ = vm_.now_ms + soon_ms;  // retry soon, because the guest is paused
     return;
   }
   const bool is_first = vm_.state.disks.empty() && is_copied(*vm_.wanted) &&
                         vm_.environment.options().copied.node != 0;
-  if (!vm_.is_copying() && !is_first) return tell({});
+  if (!vm_.is_replicated() && !is_first) return send_disks({});
   claimed_for_ = disks_to_claim();
   vm_.environment.claim_disks(vm_.id, claimed_for_);
 }
 
-/// Its guard has the locks of the others.
+/// Returns the disks whose locks the guard does not hold yet.
 std::vector<std::string> disks_hook::disks_to_claim() const {
   std::vector<std::string> fresh;
   for (const auto& id : vm_.files.disks)
@@ -146,33 +148,33 @@ std::vector<std::string> disks_hook::disks_to_claim() const {
   return fresh;
 }
 
-void disks_hook::claimed(const std::vector<std::string>& disks, claimed_disks locks) {
-  if (disks != claimed_for_) return;  // another claim came behind it
-  again_ms_ = vm_.now_ms + soon_ms;
+void disks_hook::on_disks_claimed(const std::vector<std::string>& disks, claimed_disks locks) {
+  if (disks != claimed_for_) return;  // a newer claim has replaced this one
+  retry_ms_ = vm_.now_ms + soon_ms;
   if (!locks)
     reason_ = locks.error().message;
-  else if (claimed_for_ == disks_to_claim())  // else it is to have others by now
-    tell(*locks);
+  else if (claimed_for_ == disks_to_claim())  // otherwise the desired disks have changed since
+    send_disks(*locks);
 }
 
-void disks_hook::tell(const std::vector<unique_fd>& locks) {
-  auto all = all_of_them(!locks.empty());
+void disks_hook::send_disks(const std::vector<unique_fd>& locks) {
+  auto all = list_disks(!locks.empty());
   std::vector<int> files;
   files.reserve(locks.size());
   for (const auto& lock : locks) files.push_back(lock.get());
   if (!guard_.send(guard_commands::set_disks{encode(all)}, files)) return;
-  // Each time the guest stands still for a moment.
-  (void)is_due(step::tell, tell_again_ms << in_vain_);
+  // Back off, because each attempt pauses the guest briefly.
+  (void)is_due(step::send_disks, resend_ms << failed_attempts_);
   vm_.plan.copied = std::move(all.copied);
   vm_.plan.disks = vm_.files.disks;
-  vm_.keep_plan();  // who adopts this VM has to know who stops its guest
-  guard_.tell_decision_again();
+  vm_.save_plan();  // the next supervisor must know whether the guard controls pausing
+  guard_.resend_decision();
 }
 
-/// As the guard gets them; `with_locks`: of those that it has not yet.
-fitted_disks disks_hook::all_of_them(bool with_locks) const {
+/// Lists all disks for the guard. `with_locks` is true if the locks of the new disks are sent too.
+fitted_disks disks_hook::list_disks(bool with_locks) const {
   fitted_disks all;
-  if (vm_.is_copying() || with_locks) {
+  if (vm_.is_replicated() || with_locks) {
     all.copied = vm_.context().copied;
     all.copied.lag_seconds = vm_.wanted->spec().copy_lag_seconds();
   }
@@ -191,7 +193,7 @@ fitted_disks disks_hook::all_of_them(bool with_locks) const {
   return all;
 }
 
-/// What has no copies may grow under its guest.
+/// Grows the disks to their desired sizes. Only unreplicated disks can grow while the VM runs.
 void disks_hook::grow() {
   if (!qemu_.is_ready()) return;
   if (contains(vm_.state.disks, vm_.files.own_disk))
@@ -215,10 +217,10 @@ void disks_hook::grow(const std::string& disk, const std::string& node, std::uin
 }
 
 std::optional<std::uint64_t> disks_hook::deadline() const {
-  return is_under_way() ? std::optional{again_ms_} : std::nullopt;
+  return is_in_progress() ? std::optional{retry_ms_} : std::nullopt;
 }
 
-void disks_hook::describe(pb::VmReport_One& report) const {
+void disks_hook::add_to_report(pb::VmReport_One& report) const {
   report.set_disks_reason(clean_line(reason_));
   if (vm_.state.plugs) report.set_disks(static_cast<std::uint32_t>(vm_.state.disks.size()));
 }

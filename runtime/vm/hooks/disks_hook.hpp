@@ -1,12 +1,12 @@
-// Disks that come and go while their VM runs.
+// Attaches and detaches disks while the VM is running (hot-plug).
 //
-//   detach  the guest lets go of it (guard) ─┐
-//   attach  the cluster says that it may ────┴─► the guest stands still, its disks are closed
-//     ─► the cluster changes them (replication::change::refit) ─► the guard has the new ones, the
-//     guest goes on and finds them
+//   1. to detach, the guard unplugs the disk and the guest releases it
+//   2. the guard pauses the guest and closes its disks
+//   3. the cluster commits the new set of disks (replication::change::refit)
+//   4. the guard receives the new disks and resumes the guest
 //
-// Each step follows from what is true by now, so that a supervisor that was started in between goes
-// on where the last one was. Disks without copies need no standstill.
+// Step 2 is needed only for replicated disks. Each step is derived from the current state, so a
+// restarted supervisor continues where the previous one stopped.
 #pragma once
 
 #include <cstdint>
@@ -25,38 +25,38 @@ class disks_hook final : public vm_hook {
   disks_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu, const snapshots_hook& snapshots)
       : vm_hook(vm), guard_(guard), qemu_(qemu), snapshots_(snapshots) {}
 
-  [[nodiscard]] bool is_under_way() const noexcept { return step_ != step::done; }
-  /// It waits for claimed().
+  [[nodiscard]] bool is_in_progress() const noexcept { return step_ != step::done; }
+  /// Returns true while this hook waits for on_disks_claimed().
   [[nodiscard]] bool is_claiming() const noexcept { return step_ == step::claim; }
-  /// These disks are the VM's own, or why not.
-  void claimed(const std::vector<std::string>& disks, claimed_disks locks);
+  /// Receives the result of vm_environment::claim_disks(): the disks' locks, or an error.
+  void on_disks_claimed(const std::vector<std::string>& disks, claimed_disks locks);
 
-  void settle() override;
+  void reconcile() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
-  void describe(pb::VmReport_One& report) const override;
+  void add_to_report(pb::VmReport_One& report) const override;
 
  private:
-  enum class step : std::uint8_t { done, unplug, close, change, claim, tell };
+  enum class step : std::uint8_t { done, unplug, close, change, claim, send_disks };
 
   [[nodiscard]] bool is_possible();
   [[nodiscard]] bool is_due(step next, std::uint64_t every_ms);
-  [[nodiscard]] bool let_go();
+  [[nodiscard]] bool unplug_leaving();
   void change();
   void claim();
   [[nodiscard]] std::vector<std::string> disks_to_claim() const;
-  void tell(const std::vector<unique_fd>& locks);
-  [[nodiscard]] fitted_disks all_of_them(bool with_locks) const;
+  void send_disks(const std::vector<unique_fd>& locks);
+  [[nodiscard]] fitted_disks list_disks(bool with_locks) const;
   void grow();
   void grow(const std::string& disk, const std::string& node, std::uint64_t bytes);
 
   guard_hook& guard_;
   qemu_hook& qemu_;
   const snapshots_hook& snapshots_;
-  step step_ = step::done;                // the last one
-  std::uint64_t again_ms_ = 0;            // then it is taken again
-  std::uint32_t in_vain_ = 0;             // times that its QEMU did not take the disks
+  step step_ = step::done;                // the step that was taken last
+  std::uint64_t retry_ms_ = 0;            // when to repeat that step
+  std::uint32_t failed_attempts_ = 0;     // how often QEMU has rejected the disks
   std::vector<std::string> claimed_for_;  // disks of the last claim
-  std::string reason_;                    // why it has not those that it is to have
+  std::string reason_;                    // why the VM does not have its desired disks
 };
 
 }  // namespace blixard::vm

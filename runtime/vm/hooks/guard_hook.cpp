@@ -25,12 +25,12 @@
 namespace blixard::vm {
 namespace {
 
-constexpr std::uint64_t wish_again_ms = 500;
-constexpr std::uint64_t conclude_retry_ms = 10;      // between looks at the lock
-constexpr std::uint64_t conclude_timeout_ms = 1000;  // then stragglers are killed
+constexpr std::uint64_t proposal_retry_ms = 500;
+constexpr std::uint64_t conclude_retry_ms = 10;      // interval between checks of the lock
+constexpr std::uint64_t conclude_timeout_ms = 1000;  // after this, leftover processes are killed
 constexpr std::size_t line_max_bytes = 64 * limits::KiB;
 
-/// True when the process behind a pidfd has ended.
+/// Returns true if the process behind a pidfd has exited.
 bool has_ended(const unique_fd& process) {
   pollfd p{process.get(), POLLIN, 0};
   return process && ::poll(&p, 1, 0) == 1;
@@ -38,10 +38,11 @@ bool has_ended(const unique_fd& process) {
 
 }  // namespace
 
-// ------------------------------------------------------------------ beginning
+// ------------------------------------------------------------------ startup
 
 void guard_hook::adopt() {
-  if (!vm_.state.wish.empty()) wish_ms_ = vm_.now_ms;  // who heard of it may not have passed it on
+  // The previous supervisor may not have forwarded the guard's proposal.
+  if (!vm_.state.wish.empty()) proposal_ms_ = vm_.now_ms;
   auto control = connect_unix(vm_.directory, name_of::socket);
   if (control) return watch_control(std::move(*control));
   vm_.log("warn", "its guard is gone, killing its remaining processes");
@@ -52,7 +53,7 @@ tl::expected<void, error> guard_hook::start(unique_fd lock,
                                             const std::vector<unique_fd>& disk_locks) {
   if (auto written = write_file(vm_.path(name_of::spec), encode(vm_.plan), false); !written)
     return written;
-  // Listening before the guard exists: whoever connects from now on reaches it, sooner or later.
+  // Listen before the guard exists, so that any later connection attempt reaches the guard.
   auto listener = listen_unix(vm_.directory, name_of::socket);
   if (!listener) return tl::unexpected(listener.error());
   const auto& o = vm_.environment.options();
@@ -67,15 +68,15 @@ tl::expected<void, error> guard_hook::start(unique_fd lock,
   (void)BLIXARD_FAULT("vm.after_start");
   pid_ = *pid;
   is_child_ = true;
-  // Our own unreaped child: the pid cannot have been reused.
+  // The guard is an unreaped child of this process, so its pid cannot have been reused.
   process_ = unique_fd{static_cast<int>(::syscall(SYS_pidfd_open, *pid, 0))};
   vm_.environment.watch(vm_.id, fd_role::guard, process_.get());
   auto control = connect_unix(vm_.directory, name_of::socket);
   if (!control) {
     kill_process(process_);
-    return {};  // its end is noticed through the pidfd, and read from the lock
+    return {};  // the pidfd reports the exit, which is then handled as usual
   }
-  told_decision_.clear();
+  sent_decision_.clear();
   watch_control(std::move(*control));
   return {};
 }
@@ -86,7 +87,7 @@ void guard_hook::watch_control(unique_fd control) {
   vm_.environment.watch(vm_.id, fd_role::control, control_.get());
 }
 
-// ------------------------------------------------------------------ what it is told
+// ------------------------------------------------------------------ commands to the guard
 
 void guard_hook::send(const guard_commands::any& command) {
   const std::string line = guard_commands::encode(command) + "\n";
@@ -97,42 +98,43 @@ bool guard_hook::send(const guard_commands::any& command, std::span<const int> f
   return send_with_files(control_.get(), guard_commands::encode(command) + "\n", files);
 }
 
-void guard_hook::tell_decision() {
-  if (!(vm_.is_copying() || vm_.plan.node != 0) || !control_ || !vm_.wanted) return;
-  auto decision = encode(replication::decision_of(*vm_.wanted, vm_.where));
-  if (decision == told_decision_) return;
-  told_decision_ = std::move(decision);
-  send(guard_commands::decide{told_decision_});
+void guard_hook::send_decision() {
+  if (!(vm_.is_replicated() || vm_.plan.node != 0) || !control_ || !vm_.wanted) return;
+  auto decision = encode(replication::decision_of(*vm_.wanted, vm_.replica_addresses));
+  if (decision == sent_decision_) return;
+  sent_decision_ = std::move(decision);
+  send(guard_commands::decide{sent_decision_});
 }
 
-void guard_hook::tell_decision_again() {
-  told_decision_.clear();
-  tell_decision();
+void guard_hook::resend_decision() {
+  sent_decision_.clear();
+  send_decision();
 }
 
 void guard_hook::kill() {
   ++kills_;
-  vm_.state.frozen = false;  // its end takes no lease, and has its time
+  // Restart the VM's clock: a kill needs no lease, and its deadline must run.
+  vm_.state.frozen = false;
   send(guard_commands::kill{});
   if (control_ && kills_ == 1) return;
-  // The guard does not do it (or cannot be reached): the VM dies with its guard.
+  // The guard has not killed the VM or is unreachable. Killing the guard kills the VM too.
   kill_process(process_);
   kill_process(open_process(static_cast<pid_t>(vm_.state.pid), vm_.state.pid_start));
   kill_cgroup(vm_.state.cgroup);
 }
 
-// ------------------------------------------------------------------ what it says
+// ------------------------------------------------------------------ events from the guard
 
 void guard_hook::on_event(fd_role role) {
-  if (role == fd_role::control) listen();
-  // An event of the same turn may have started the next guard: its end is not what was seen.
+  if (role == fd_role::control) receive();
+  // An earlier event in this loop iteration may have started a new guard, so check the pidfd.
   if (role == fd_role::guard && has_ended(process_)) {
     reap();
     on_end();
   }
 }
 
-void guard_hook::listen() {
+void guard_hook::receive() {
   std::array<char, 4096> block{};
   while (control_) {
     const ssize_t n = ::recv(control_.get(), block.data(), block.size(), MSG_DONTWAIT);
@@ -143,38 +145,40 @@ void guard_hook::listen() {
     for (auto end = input_.find('\n'); end != std::string::npos; end = input_.find('\n')) {
       const auto state = decode_state(std::string_view{input_}.substr(0, end));
       input_.erase(0, end + 1);
-      if (state) take_state(*state);
+      if (state) apply_state(*state);
     }
   }
 }
 
-void guard_hook::take_state(const guard_state& state) {
+void guard_hook::apply_state(const guard_state& state) {
   const auto before = std::exchange(vm_.state, state);
-  if (state.wish != before.wish) carry_wish();
+  if (state.wish != before.wish) forward_proposal();
   if (!process_ && pid_ == 0) {
-    // Adopted: this line is the first proof of who the guard is.
+    // For an adopted VM, this message is the first reliable source of the guard's pid.
     pid_ = static_cast<pid_t>(state.guard_pid);
     process_ = open_process(pid_, state.guard_start);
     if (process_) vm_.environment.watch(vm_.id, fd_role::guard, process_.get());
   }
-  for (auto* part : vm_.parts) part->heard(before);
-  const bool runs = state.phase == guard_phase::running && !vm_.is_qemu();  // QEMU says it itself
+  for (auto* hook : vm_.hooks) hook->on_guard_state(before);
+  // qemu_hook reports the state of a QEMU VM.
+  const bool runs = state.phase == guard_phase::running && !vm_.is_qemu();
   if (!runs && state.phase != guard_phase::paused) return;
   vm_.lifecycle_state.started(vm_.now_ms);
   runs ? vm_.lifecycle_state.resumed(vm_.now_ms) : vm_.lifecycle_state.paused(vm_.now_ms);
 }
 
-/// Again and again, since a command may be lost, until the guard wishes for something else.
-void guard_hook::carry_wish() {
-  wish_ms_.reset();
+/// Forwards the guard's proposal to the cluster. A proposal can be lost, so it is repeated until
+/// the guard withdraws or replaces it.
+void guard_hook::forward_proposal() {
+  proposal_ms_.reset();
   if (vm_.state.wish.empty()) return;
   const auto wish = decode_wish(vm_.state.wish);
   if (!wish) return vm_.log("warn", wish.error().message);
-  vm_.environment.wish(vm_.id, *wish);
-  if (!replication::is_progress(*wish)) wish_ms_ = vm_.now_ms + wish_again_ms;
+  vm_.environment.propose(vm_.id, *wish);
+  if (!replication::is_progress(*wish)) proposal_ms_ = vm_.now_ms + proposal_retry_ms;
 }
 
-// ------------------------------------------------------------------ its end
+// ------------------------------------------------------------------ exit
 
 void guard_hook::reap() {
   if (is_child_ && pid_ != 0) ::waitpid(pid_, nullptr, WNOHANG);
@@ -195,21 +199,21 @@ void guard_hook::conclude() {
   const auto lock = take_lock(vm_.path(name_of::lock));
   const bool free = lock || lock.error().code != errc::conflict;
   if (!free || is_child_) {
-    // A lock that stays held for seconds is looked at less often.
+    // Check less often the longer the lock stays held.
     const std::uint64_t waited = vm_.now_ms - conclude_since_ms_;
-    if (waited > conclude_timeout_ms) clear_stragglers();
+    if (waited > conclude_timeout_ms) kill_leftovers();
     conclude_ms_ = vm_.now_ms + std::max(conclude_retry_ms, waited / 10);
     return;
   }
   conclude_ms_.reset();
-  wish_ms_.reset();
+  proposal_ms_.reset();
   process_.reset();
   pid_ = 0;
   const bool has_run = !vm_.is_arriving;
-  for (auto* part : vm_.parts) part->ended();
+  for (auto* hook : vm_.hooks) hook->on_exit();
   const exit_info info = how_it_ended(vm_.directory, vm_.plan.backend);
-  if (info.by == ended_by::lease) vm_.environment.count(vm_environment::happening::lease_kill);
-  // A guard removes its cgroup itself; one that was killed could not.
+  if (info.by == ended_by::lease) vm_.environment.count(vm_environment::counter::lease_kill);
+  // A guard normally removes its cgroup, but cannot do so if it is killed.
   if (!vm_.state.cgroup.empty()) ::rmdir(vm_.state.cgroup.c_str());
   vm_.state.pid = 0;
   vm_.state.wish.clear();
@@ -218,7 +222,7 @@ void guard_hook::conclude() {
   if (has_run) vm_.lifecycle_state.exited(info, vm_.now_ms);
 }
 
-void guard_hook::clear_stragglers() {
+void guard_hook::kill_leftovers() {
   kill_process(process_);
   kill_cgroup(vm_.state.cgroup);
   for (const pid_t pid : holders_of(vm_.path(name_of::lock))) {
@@ -229,15 +233,15 @@ void guard_hook::clear_stragglers() {
   }
 }
 
-// ------------------------------------------------------------------ time
+// ------------------------------------------------------------------ timers
 
 void guard_hook::on_time() {
   if (conclude_ms_ && *conclude_ms_ <= vm_.now_ms) conclude();
-  if (wish_ms_ && *wish_ms_ <= vm_.now_ms) carry_wish();
+  if (proposal_ms_ && *proposal_ms_ <= vm_.now_ms) forward_proposal();
 }
 
 std::optional<std::uint64_t> guard_hook::deadline() const {
-  return soonest({conclude_ms_, wish_ms_});
+  return soonest({conclude_ms_, proposal_ms_});
 }
 
 }  // namespace blixard::vm

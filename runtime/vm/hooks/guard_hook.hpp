@@ -1,5 +1,6 @@
-// The line to a VM's guard: starts it or takes it over, hears how things are, says words to it, and
-// notices its end. That is not the VM's before the lock is free: then nothing of it lives.
+// The connection to a VM's guard. This hook starts or adopts the guard, receives its state, sends
+// it commands and detects its exit. The VM counts as exited only once its lock is free, because
+// then none of its processes remain.
 #pragma once
 
 #include <sys/types.h>
@@ -19,9 +20,9 @@ class guard_hook final : public vm_hook {
  public:
   using vm_hook::vm_hook;
 
-  /// The one that an earlier supervisor has started.
+  /// Connects to a guard that an earlier supervisor started.
   void adopt();
-  /// One for vm_.plan. It inherits the locks. Errors: as system_error.
+  /// Starts a guard for vm_.plan. The guard inherits the locks. Errors: those of system_error.
   [[nodiscard]] tl::expected<void, error> start(unique_fd lock,
                                                 const std::vector<unique_fd>& disk_locks);
   [[nodiscard]] bool is_there() const noexcept { return static_cast<bool>(control_); }
@@ -32,37 +33,38 @@ class guard_hook final : public vm_hook {
   void set_paused(bool is_paused) {
     is_paused ? send(guard_commands::pause{}) : send(guard_commands::resume{});
   }
-  /// What the cluster has decided about the VM and the copies of its disks; once to each guard.
-  void tell_decision();
-  /// The same to a guard that has got other disks.
-  void tell_decision_again();
-  /// The VM. The first time its guard does it, then guard and VM are killed from here.
+  /// Sends the cluster's decision about the VM's node and replicas, unless this guard already has
+  /// it.
+  void send_decision();
+  /// Sends the decision unconditionally, after the guard has received a new set of disks.
+  void resend_decision();
+  /// Kills the VM. The first call asks the guard to do it; later calls kill guard and VM directly.
   void kill();
 
-  void starts() override { kills_ = 0; }
+  void on_start() override { kills_ = 0; }
   void on_event(fd_role role) override;
   void on_time() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
 
  private:
   void watch_control(unique_fd control);
-  void listen();
-  void take_state(const guard_state& state);
-  void carry_wish();
+  void receive();
+  void apply_state(const guard_state& state);
+  void forward_proposal();
   void reap();
   void on_end();
   void conclude();
-  void clear_stragglers();
+  void kill_leftovers();
 
-  pid_t pid_ = 0;          // 0: no guard
-  bool is_child_ = false;  // then it is ours to reap
+  pid_t pid_ = 0;          // 0 if there is no guard
+  bool is_child_ = false;  // if so, this process must reap the guard
   unique_fd process_;      // pidfd
   unique_fd control_;
-  std::string input_;                         // an unfinished line
-  std::string told_decision_;                 // to this guard
-  std::uint32_t kills_ = 0;                   // of this attempt
-  std::optional<std::uint64_t> wish_ms_;      // its wish is told again
-  std::optional<std::uint64_t> conclude_ms_;  // next look whether the lock is free
+  std::string input_;                         // an incomplete line from the guard
+  std::string sent_decision_;                 // the decision last sent to this guard
+  std::uint32_t kills_ = 0;                   // calls of kill() during this run
+  std::optional<std::uint64_t> proposal_ms_;  // when to resend the guard's proposal
+  std::optional<std::uint64_t> conclude_ms_;  // when to check again whether the lock is free
   std::uint64_t conclude_since_ms_ = 0;
 };
 

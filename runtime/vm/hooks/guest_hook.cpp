@@ -16,12 +16,12 @@
 namespace blixard::vm {
 namespace {
 
-tl::unexpected<error> errand_refused(errc code, std::string why, std::string hint = {}) {
+tl::unexpected<error> request_error(errc code, std::string why, std::string hint = {}) {
   return tl::unexpected(make_error(code, std::move(why), std::move(hint)));
 }
 
-tl::unexpected<error> too_many_errands(std::string why) {
-  auto e = make_error(errc::overloaded, std::move(why), "try again when one has ended");
+tl::unexpected<error> too_many_requests(std::string why) {
+  auto e = make_error(errc::overloaded, std::move(why), "try again when one has finished");
   e.retry_after_ms = 1000;
   return tl::unexpected(std::move(e));
 }
@@ -31,8 +31,9 @@ tl::unexpected<error> not_yet(error e) {
   return tl::unexpected(std::move(e));
 }
 
-/// Of the default guest that is known: scripts/guest leaves a file beside the kernel. A job is made
-/// to be used at once. Of any other guest it is better to say now that it has none.
+/// Returns true if it is worth waiting for an agent. For the default guest, scripts/guest puts a
+/// marker file next to the kernel if it includes one. Jobs are used right after they are created,
+/// so they wait too. For any other guest, failing immediately is more helpful.
 bool should_have_agent(const pb::VmSpec& spec, const launch_plan& plan) {
   const auto flag = std::ranges::find(plan.argv, "-kernel");
   if (plan.ready_text.empty() || plan.argv.end() - flag < 2) return is_job(spec);
@@ -40,23 +41,23 @@ bool should_have_agent(const pb::VmSpec& spec, const launch_plan& plan) {
   return std::filesystem::exists(std::filesystem::path{flag[1]}.parent_path() / "agent", unknown);
 }
 
-tl::expected<void, error> check_order(const pb::GuestExec& order) {
+tl::expected<void, error> check_command(const pb::GuestExec& order) {
   if (order.id() == 0 || order.argv().empty() || order.timeout_ms() == 0 ||
       order.timeout_ms() > guest_limits::command_ms)
-    return errand_refused(errc::invalid_argument,
-                          "a command needs an id, a program, and a timeout of at most a day");
+    return request_error(errc::invalid_argument,
+                         "a command needs an id, a program, and a timeout of at most a day");
   std::size_t bytes = order.input().size();
   for (const auto& word : order.argv()) bytes += word.size() + 1;
   if (bytes <= guest_limits::input_bytes) return {};
-  return errand_refused(
+  return request_error(
       errc::too_large,
-      "the command and its input have more than " + describe::size_text(guest_limits::input_bytes),
+      "the command and its input exceed " + describe::size_text(guest_limits::input_bytes),
       "put it into a file: see `help vm copy`");
 }
 
 }  // namespace
 
-// ------------------------------------------------------------------ what is asked for
+// ------------------------------------------------------------------ requests
 
 void guest_hook::take(guest_request request) {
   if (request.query.has_guest_exec())
@@ -68,36 +69,37 @@ void guest_hook::take(guest_request request) {
 tl::expected<void, error> guest_hook::check_guest() const {
   const auto& name = vm_.files.name;
   if (vm_.lifecycle_state.now() == condition::paused)
-    return errand_refused(errc::invalid_state, called() + " is paused",
-                          "`vm resume " + name + "` lets it go on");
+    return request_error(errc::invalid_state, vm_label() + " is paused",
+                         "`vm resume " + name + "` resumes it");
   const auto now = vm_.lifecycle_state.now();
-  const bool is_wanted =
-      !vm_.lifecycle_state.has_desire() || vm_.lifecycle_state.wish().state == want::running;
+  const bool is_wanted = !vm_.lifecycle_state.has_desired_state() ||
+                         vm_.lifecycle_state.desired().state == want::running;
   if (is_wanted && (now == condition::absent || now == condition::starting))
-    return not_yet(make_error(errc::invalid_state, called() + " does not run yet",
-                              "`vm show " + name + "` says why"));
+    return not_yet(make_error(errc::invalid_state, vm_label() + " is not running yet",
+                              "`vm show " + name + "` shows why"));
   if (vm_.lifecycle_state.now() != condition::running || vm_.state.frozen)
-    return errand_refused(errc::invalid_state, called() + " does not run",
-                          "`vm show " + name + "` says why");
+    return request_error(errc::invalid_state, vm_label() + " is not running",
+                         "`vm show " + name + "` shows why");
   if (!vm_.is_qemu())
-    return errand_refused(errc::invalid_state, called() + " is a process: it has no guest",
-                          "`vm console " + name + "` types to the process");
+    return request_error(errc::invalid_state, vm_label() + " is a process: it has no guest",
+                         "`vm console " + name + "` sends input to the process");
   return {};
 }
 
 tl::expected<void, error> guest_hook::start(const pb::GuestExec& order) {
   if (order.step() != pb::GuestExec::START || std::ranges::find(ids_, order.id()) != ids_.end())
-    return errand_refused(errc::internal,
-                          "the node does not know what came of the command: " + called() +
-                              " or the node was restarted, or it ended long ago");
-  if (auto ok = check_order(order).and_then([this] { return check_guest(); }); !ok) return ok;
+    return request_error(errc::internal,
+                         "the node has no result for the command: " + vm_label() +
+                             " or the node was restarted, or the result has expired");
+  if (auto ok = check_command(order).and_then([this] { return check_guest(); }); !ok) return ok;
   if (order.last() && !goes_on_exit(vm_.wanted->spec()))
-    return errand_refused(errc::invalid_state, "--last is for a VM that is deleted when it ends",
-                          "`vm set " + vm_.files.name + " --on-exit delete` makes it one");
+    return request_error(errc::invalid_state, "--last requires a VM that is deleted when it exits",
+                         "`vm set " + vm_.files.name + " --on-exit delete` enables that");
   if (runs_.size() >= commands_max) {
     const auto done_with = std::ranges::find(runs_, true, &run::is_fetched);
     if (done_with == runs_.end())
-      return too_many_errands(called() + " runs " + std::to_string(commands_max) + " commands");
+      return too_many_requests(vm_label() + " is already running " + std::to_string(commands_max) +
+                               " commands");
     runs_.erase(done_with);
   }
   if (ids_.size() >= ids_max) ids_.pop_front();
@@ -109,7 +111,7 @@ tl::expected<void, error> guest_hook::start(const pb::GuestExec& order) {
   return {};
 }
 
-void guest_hook::exec(const pb::GuestExec& order, answer_to done) {
+void guest_hook::exec(const pb::GuestExec& order, responder done) {
   auto one = std::ranges::find(runs_, order.id(), &run::id);
   if (one == runs_.end()) {
     if (auto ok = start(order); !ok) return done(tl::unexpected(std::move(ok.error())));
@@ -119,81 +121,83 @@ void guest_hook::exec(const pb::GuestExec& order, answer_to done) {
     one->command.cancel();
     one->is_fetched = one->command.end().has_value();
   }
-  tell(*one);  // who has waited until now has lost the connection, or patience
-  one->waits = std::move(done);
-  one->waits_until_ms = vm_.now_ms + std::min<std::uint64_t>(order.wait_ms(), wait_max_ms);
-  if (one->command.end()) tell(*one);
+  respond(*one);  // complete any earlier poll: its client has disconnected or timed out
+  one->pending_poll = std::move(done);
+  one->poll_deadline_ms = vm_.now_ms + std::min<std::uint64_t>(order.wait_ms(), wait_max_ms);
+  if (one->command.end()) respond(*one);
 }
 
-void guest_hook::file(pb::GuestFile order, answer_to done) {
+void guest_hook::file(pb::GuestFile order, responder done) {
   if (order.path().size() > guest_limits::path_bytes ||
       std::max<std::size_t>(order.read_bytes(), order.data().size()) > guest_limits::chunk_bytes)
-    return done(errand_refused(errc::too_large, "the path or the piece of the file is too long"));
+    return done(request_error(errc::too_large, "the path or the file chunk is too long"));
   if (auto ok = check_guest(); !ok) return done(tl::unexpected(std::move(ok.error())));
   if (chunks_.size() >= chunks_max)
-    return done(too_many_errands(called() + " copies " + std::to_string(chunks_max) + " files"));
+    return done(too_many_requests(vm_label() + " is already copying " + std::to_string(chunks_max) +
+                                  " files"));
   chunks_.push_back({file_chunk{ask_, std::move(order)}, std::move(done)});
 }
 
-// ------------------------------------------------------------------ what comes of it
+// ------------------------------------------------------------------ results
 
-error guest_hook::explained(const error& e) const {
-  constexpr std::size_t said_max_bytes = 512;
-  const auto said = describe::bounded(clean_line(e.message), said_max_bytes);
-  const auto agent = "the agent in " + called();
+error guest_hook::explain(const error& e) const {
+  constexpr std::size_t detail_max_bytes = 512;
+  const auto detail = describe::bounded(clean_line(e.message), detail_max_bytes);
+  const auto agent = "the agent in " + vm_label();
   if (e.code == errc::unsupported) {
     const bool is_default_guest = !vm_.plan.ready_text.empty();
     return make_error(
-        errc::invalid_state, "no agent runs in " + called(),
+        errc::invalid_state, "no agent runs in " + vm_label(),
         is_default_guest
             ? "run `blixard guest --agent` on the nodes, then `vm restart " + vm_.files.name + "`"
             : "if it has booted, install one in the guest: " +
                   std::string{describe::installs_agent});
   }
   if (e.code == errc::timeout)
-    return make_error(e.code, agent + " does not answer",
-                      "the guest may hang: see `vm console " + vm_.files.name + "`");
+    return make_error(e.code, agent + " does not respond",
+                      "the guest may be hung: see `vm console " + vm_.files.name + "`");
   if (e.code == errc::connection_lost)
-    return make_error(errc::internal, agent + " has lost track of the command: " + said);
-  if (e.code == errc::invalid_argument) return make_error(e.code, agent + " failed: " + said);
-  return make_error(e.code, called() + ": " + said, "try again in a moment");
+    return make_error(errc::internal, agent + " has lost track of the command: " + detail);
+  if (e.code == errc::invalid_argument) return make_error(e.code, agent + " failed: " + detail);
+  return make_error(e.code, vm_label() + ": " + detail, "try again in a moment");
 }
 
-void guest_hook::tell(run& one) {
-  const auto done = std::exchange(one.waits, nullptr);
+void guest_hook::respond(run& one) {
+  const auto done = std::exchange(one.pending_poll, nullptr);
   if (!done) return;
   const auto& end = one.command.end();
   one.is_fetched = end.has_value();
   if (!end || *end) {
-    if (end) runs_since_ms_ = 0;  // its agent has come
+    if (end) runs_since_ms_ = 0;  // the agent has started
     pb::Answer a;
     *a.mutable_guest_output() = end ? **end : pb::GuestOutput{};
     return done(std::move(a));
   }
-  if (end->error().code == errc::unsupported && agent_may_come()) {
-    std::erase(ids_, std::exchange(one.id, 0));  // nothing was sent: it may be started again
+  if (end->error().code == errc::unsupported && agent_may_be_starting()) {
+    std::erase(ids_, std::exchange(one.id, 0));  // nothing was sent, so the id may be used again
     one.kept_until_ms = vm_.now_ms;
-    return done(not_yet(explained(end->error())));
+    return done(not_yet(explain(end->error())));
   }
-  if (end->error().code != errc::cancelled) return done(tl::unexpected(explained(end->error())));
-  done(errand_refused(errc::timeout,
-                      "the command did not end within " +
-                          format_duration_ns(std::uint64_t{one.timeout_ms} * 1'000'000) + " and " +
-                          end->error().message,
-                      "--timeout gives it more time"));
+  if (end->error().code != errc::cancelled) return done(tl::unexpected(explain(end->error())));
+  done(request_error(errc::timeout,
+                     "the command did not finish within " +
+                         format_duration_ns(std::uint64_t{one.timeout_ms} * 1'000'000) + " and " +
+                         end->error().message,
+                     "--timeout gives it more time"));
 }
 
-bool guest_hook::agent_may_come() const {
-  return runs_since_ms_ != 0 && vm_.now_ms < runs_since_ms_ + agent_comes_ms && vm_.wanted &&
+bool guest_hook::agent_may_be_starting() const {
+  return runs_since_ms_ != 0 && vm_.now_ms < runs_since_ms_ + agent_startup_ms && vm_.wanted &&
          should_have_agent(vm_.wanted->spec(), vm_.plan);
 }
 
-void guest_hook::settle() {
+void guest_hook::reconcile() {
   if (vm_.is_up() && std::exchange(is_booting_, false)) runs_since_ms_ = vm_.now_ms;
 }
 
-/// Only once its client has the result, or has had its time: with the VM that is gone, too. A
-/// command that could not be started ends nothing.
+/// Ends the job with the result of a `--last` command. Waits until the client has fetched the
+/// result or the result has expired, because it is deleted with the VM. A command that could not be
+/// started does not end the job.
 void guest_hook::end_job_with(run& one) {
   const auto& end = one.command.end();
   if (!one.is_last || !end || (!one.is_fetched && vm_.now_ms < one.kept_until_ms)) return;
@@ -206,7 +210,7 @@ void guest_hook::on_time() {
   for (auto& one : runs_) {
     one.command.work(vm_.now_ms);
     if (one.command.end() && !one.kept_until_ms) one.kept_until_ms = vm_.now_ms + kept_ms;
-    if (one.command.end() || vm_.now_ms >= one.waits_until_ms) tell(one);
+    if (one.command.end() || vm_.now_ms >= one.poll_deadline_ms) respond(one);
     end_job_with(one);
   }
   runs_.remove_if(
@@ -217,9 +221,9 @@ void guest_hook::on_time() {
     if (!end) continue;
     pb::Answer a;
     if (*end) *a.mutable_guest_piece() = **end;
-    *end ? one.done(std::move(a)) : one.done(tl::unexpected(explained(end->error())));
+    *end ? one.done(std::move(a)) : one.done(tl::unexpected(explain(end->error())));
   }
-  chunks_.remove_if([](const piece& one) { return one.work.end().has_value(); });
+  chunks_.remove_if([](const chunk_transfer& one) { return one.work.end().has_value(); });
 }
 
 std::optional<std::uint64_t> guest_hook::deadline() const {
@@ -227,18 +231,21 @@ std::optional<std::uint64_t> guest_hook::deadline() const {
   for (const auto& one : runs_)
     out = soonest({out, one.command.deadline(), one.kept_until_ms,
                    one.is_last && one.is_fetched ? std::optional<std::uint64_t>{0} : std::nullopt,
-                   one.waits ? std::optional{one.waits_until_ms} : std::nullopt});
-  if (std::ranges::any_of(chunks_, [](const piece& one) { return one.work.is_due(); })) out = 0;
+                   one.pending_poll ? std::optional{one.poll_deadline_ms} : std::nullopt});
+  if (std::ranges::any_of(chunks_, [](const chunk_transfer& one) { return one.work.is_due(); }))
+    out = 0;
   return out;
 }
 
-/// Numbers of processes and files mean others in the next run.
-void guest_hook::ended() {
-  const auto gone = errand_refused(
-      errc::internal, called() + " has ended, moved or been suspended, or its node stops",
-      "in a guest that has kept its memory a command goes on, but its end is not told");
+/// Drops all unfinished work, because the agent's pids and file handles are invalid in the next
+/// run.
+void guest_hook::on_exit() {
+  const auto gone = request_error(
+      errc::internal,
+      vm_label() + " has exited, migrated or been suspended, or its node is stopping",
+      "if the guest kept its memory, the command continues, but its result is not reported");
   for (const auto& one : runs_)
-    if (one.waits) one.waits(gone);
+    if (one.pending_poll) one.pending_poll(gone);
   for (const auto& one : chunks_) one.done(gone);
   runs_.remove_if([](const run& one) { return !one.command.end(); });
   for (auto& one : runs_) one.is_last = false;

@@ -1,11 +1,11 @@
-// `vm exec` and `vm copy` on the VM's node: commands and pieces of files, for clients.
+// Serves `vm exec` and `vm copy` on the VM's node: runs commands and transfers file chunks.
 //
-// A command outlasts requests. Its client gives it an id and asks again and again whether it has
-// ended. A request may come twice, after a lost connection: so a result is kept for a while, and an
-// id for longer, and nothing is started twice. All of that is lost when the node's process ends.
+// A command spans several requests. The client assigns it an id and polls until it exits. A request
+// can be repeated after a lost connection, so results are kept for a while and ids for longer, and
+// no command is started twice. This state is lost when the node process exits.
 //
-// A guest that is on its way up is no error yet: the refusal says `retry_after_ms`, and the client
-// asks again.
+// While the guest is still booting, requests are rejected with `retry_after_ms`, and the client
+// retries.
 #pragma once
 
 #include <cstddef>
@@ -24,63 +24,65 @@ namespace blixard::vm {
 
 class guest_hook final : public vm_hook {
  public:
-  // Of one VM.
-  static constexpr std::size_t commands_max = 16;  // that run, or whose result is not fetched
+  // Limits per VM.
+  /// Counts the commands that are running or whose result has not been fetched.
+  static constexpr std::size_t commands_max = 16;
   static constexpr std::size_t chunks_max = 8;
   static constexpr std::size_t ids_max = 256;
   static constexpr std::uint64_t kept_ms = 30'000;
   static constexpr std::uint64_t wait_max_ms = 5'000;
-  /// For so long after it began to run, a guest without an agent may still be starting one.
-  static constexpr std::uint64_t agent_comes_ms = 120'000;
+  /// For this long after the VM starts running, a missing agent may still be starting.
+  static constexpr std::uint64_t agent_startup_ms = 120'000;
 
-  /// `ask`: the guest's agent, whenever the VM runs in QEMU.
-  guest_hook(vm_common& vm, ask_agent ask, job_hook& job)
+  /// `ask` sends requests to the guest agent. It is used only if the VM runs in QEMU.
+  guest_hook(vm_common& vm, agent_sender ask, job_hook& job)
       : vm_hook(vm), ask_(std::move(ask)), job_(job) {}
 
   void take(guest_request request);
 
-  void starts() override { is_booting_ = true; }
-  void reboots() override { is_booting_ = true; }
-  void settle() override;
-  void ended() override;
+  void on_start() override { is_booting_ = true; }
+  void on_reboot() override { is_booting_ = true; }
+  void reconcile() override;
+  void on_exit() override;
   void on_event(fd_role /*role*/) override { on_time(); }
   void on_time() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
 
  private:
-  using answer_to = decltype(guest_request::done);
+  using responder = decltype(guest_request::done);
   struct run {
     std::uint64_t id = 0;
     guest_command command;
     std::uint32_t timeout_ms = 0;
-    answer_to waits;  // empty: nobody does
-    std::uint64_t waits_until_ms = 0;
-    std::optional<std::uint64_t> kept_until_ms;  // once it has ended
+    responder pending_poll;  // the pending poll; empty if there is none
+    std::uint64_t poll_deadline_ms = 0;
+    std::optional<std::uint64_t> kept_until_ms;  // set when the command has exited
     bool is_fetched = false;
-    bool is_last = false;  // the VM ends with it, and has not been told yet
+    // `vm exec --last`: the job ends with this command, which job_hook has not been given yet.
+    bool is_last = false;
   };
-  struct piece {
+  struct chunk_transfer {
     file_chunk work;
-    answer_to done;
+    responder done;
   };
 
   [[nodiscard]] tl::expected<void, error> check_guest() const;
   [[nodiscard]] tl::expected<void, error> start(const pb::GuestExec& order);
-  void exec(const pb::GuestExec& order, answer_to done);
-  void file(pb::GuestFile order, answer_to done);
-  void tell(run& one);
+  void exec(const pb::GuestExec& order, responder done);
+  void file(pb::GuestFile order, responder done);
+  void respond(run& one);
   void end_job_with(run& one);
-  [[nodiscard]] bool agent_may_come() const;
-  [[nodiscard]] error explained(const error& e) const;
-  [[nodiscard]] std::string called() const { return "VM '" + vm_.files.name + "'"; }
+  [[nodiscard]] bool agent_may_be_starting() const;
+  [[nodiscard]] error explain(const error& e) const;
+  [[nodiscard]] std::string vm_label() const { return "VM '" + vm_.files.name + "'"; }
 
-  const ask_agent ask_;
+  const agent_sender ask_;
   job_hook& job_;
   bool is_booting_ = false;
-  std::uint64_t runs_since_ms_ = 0;  // 0: no agent is waited for
+  std::uint64_t runs_since_ms_ = 0;  // 0 if the hook is not waiting for the agent to start
   std::list<run> runs_;              // oldest first
-  std::deque<std::uint64_t> ids_;    // of the last ones that were started
-  std::list<piece> chunks_;
+  std::deque<std::uint64_t> ids_;    // ids of the most recently started commands
+  std::list<chunk_transfer> chunks_;
 };
 
 }  // namespace blixard::vm

@@ -28,13 +28,13 @@ std::optional<std::uint64_t> soonest(
   return out;
 }
 
-vm_common::vm_common(vm_environment& around, std::uint64_t vm, std::string path)
-    : environment(around),
+vm_common::vm_common(vm_environment& env, std::uint64_t vm, std::string path)
+    : environment(env),
       id(vm),
       directory(std::move(path)),
-      lifecycle_state(limits_of(around.options())) {}
+      lifecycle_state(limits_of(env.options())) {}
 
-bool vm_common::lives() const {
+bool vm_common::is_alive() const {
   const auto now = lifecycle_state.now();
   return is_up() || now == condition::starting || now == condition::stalled ||
          now == condition::stopping;
@@ -75,7 +75,7 @@ guest_identity vm_common::identity() const {
   return out;
 }
 
-void vm_common::keep_plan() const {
+void vm_common::save_plan() const {
   if (auto written = write_file(path(name_of::spec), encode(plan), false); !written)
     log("warn", written.error().message);
 }

@@ -1,11 +1,12 @@
-// What is done for one VM beside its lifecycle, cut into parts: each sees to one thing, and has the
-// state that this takes for itself.
+// Hooks do the work for one VM that the lifecycle does not cover. Each hook handles one concern and
+// owns the state for it.
 //
-//   vm_entry ── moments: starts, heard, connected, settle, ended ──► every part, in order
-//                  vm_common: what all of them know of the VM
+//   vm_entry ── on_start, on_guard_state, reconcile, on_exit, ... ──► every hook, in order
+//                  vm_common: the state that all hooks share
 //
-// A part is entered by being made. From then on it is told of each moment, and nobody sleeps beyond
-// its deadline. A new one is a class in a file of its own, and a member of vm_entry.
+// A hook registers itself in its constructor. From then on it receives every callback, and the
+// supervisor wakes up for its deadline. To add a hook, write a class in a new file and make it a
+// member of vm_entry.
 #pragma once
 
 #include <cstdint>
@@ -27,12 +28,12 @@ namespace blixard::vm {
 
 class vm_hook;
 
-/// Of deadlines; nothing: none of them is running.
+/// Returns the earliest of the deadlines, or nullopt if none is set.
 [[nodiscard]] std::optional<std::uint64_t> soonest(
     std::initializer_list<std::optional<std::uint64_t>> all) noexcept;
 
 struct vm_common {
-  vm_common(vm_environment& around, std::uint64_t vm, std::string path);
+  vm_common(vm_environment& env, std::uint64_t vm, std::string path);
 
   [[nodiscard]] std::string path(const char* name) const { return directory + "/" + name; }
   [[nodiscard]] std::string directory_of_disk(const std::string& disk) const {
@@ -41,22 +42,22 @@ struct vm_common {
   [[nodiscard]] bool is_qemu() const { return plan.backend == backend_kind::qemu; }
   /// Whether the guest has the network cards of pb::Vm.nics.
   [[nodiscard]] bool has_links() const { return !plan.taps.empty() || plan.has_user_links; }
-  /// Writes to its disks go to other nodes, too; then its guard may let the guest stand still.
-  [[nodiscard]] bool is_copying() const { return !plan.copied.directories.empty(); }
+  /// Returns true if writes to the VM's disks are replicated. The guard may then pause the guest.
+  [[nodiscard]] bool is_replicated() const { return !plan.copied.directories.empty(); }
   [[nodiscard]] bool is_up() const {
     return lifecycle_state.now() == condition::running ||
            lifecycle_state.now() == condition::paused;
   }
-  /// There is a process of it, or will be soon.
-  [[nodiscard]] bool lives() const;
-  /// For a person: "vm 7 (web)".
+  /// Returns true if the VM has a process or is about to get one.
+  [[nodiscard]] bool is_alive() const;
+  /// Returns a label for messages, such as "vm 7 (web)".
   [[nodiscard]] std::string label() const;
-  /// What this node adds to the VM's spec.
+  /// Returns the node-specific inputs for make_plan().
   [[nodiscard]] launch_context context() const;
-  /// The name and the addresses that its guest is to have.
+  /// Returns the host name and the addresses that the guest should have.
   [[nodiscard]] guest_identity identity() const;
-  /// For who adopts this VM: what `plan` says now.
-  void keep_plan() const;
+  /// Writes `plan` to disk, for a later supervisor that adopts this VM.
+  void save_plan() const;
   void log(const char* level, const std::string& text) const {
     environment.log(level, label() + ": " + text);
   }
@@ -64,54 +65,58 @@ struct vm_common {
   vm_environment& environment;
   const std::uint64_t id;
   const std::string directory;
-  std::uint64_t now_ms = 0;  // of the input that is being handled
+  std::uint64_t now_ms = 0;  // VM time (vm_clock) of the input that is being handled
 
-  lifecycle lifecycle_state;  // every part tells it what it has seen
+  lifecycle lifecycle_state;  // hooks feed their observations into it
 
-  // What is wanted, written by the entry.
-  std::shared_ptr<const pb::Vm> wanted;  // the last wish; null: none yet
-  replication::node_addresses where;     // of nodes that have copies of its disks
-  vm_files files;                        // of that VM
-  vm_info info;                          // about it, as kept on the disk
+  // The desired state, written by vm_entry.
+  std::shared_ptr<const pb::Vm> wanted;  // null until the first one arrives
+  /// Addresses of the nodes with replicas of the VM's disks.
+  replication::node_addresses replica_addresses;
+  vm_files files;  // derived from `wanted`
+  vm_info info;    // as stored in vm.json
 
-  // What there is.
-  launch_plan plan;   // of the running or last attempt; who changes what runs writes it there
-  guard_state state;  // what the guard last said
-  std::uint64_t watchdog_ms = 0;  // when that last fired; 0: never
-  bool adopting = false;          // what was found has not said yet that it lives
-  bool holds_programs = false;    // of its guest, for a snapshot with its memory
-  bool is_leaving = false;   // with its memory: nothing else is done with its machine meanwhile
-  bool is_arriving = false;  // the same, from another node; the lifecycle does not know of it yet
+  // The actual state.
+  /// The plan of the current or last run; hooks update it when they change the running VM.
+  launch_plan plan;
+  guard_state state;              // the last state that the guard reported
+  std::uint64_t watchdog_ms = 0;  // when the watchdog last fired; 0 means never
+  bool adopting = false;          // an adopted VM has not been confirmed as running yet
+  bool processes_frozen = false;  // the guest's processes are frozen for a memory snapshot
+  /// An outgoing live migration is in progress, which blocks other changes to the machine.
+  bool is_leaving = false;
+  /// An incoming live migration is in progress; the lifecycle is not involved yet.
+  bool is_arriving = false;
 
-  std::vector<vm_hook*> parts;
+  std::vector<vm_hook*> hooks;
 };
 
 class vm_hook {
  public:
-  explicit vm_hook(vm_common& vm) : vm_(vm) { vm.parts.push_back(this); }
+  explicit vm_hook(vm_common& vm) : vm_(vm) { vm.hooks.push_back(this); }
   virtual ~vm_hook() = default;
   vm_hook(const vm_hook&) = delete;
   vm_hook& operator=(const vm_hook&) = delete;
 
-  /// Its guard is about to be started: what was known of the last run counts no more.
-  virtual void starts() {}
-  /// The guard has spoken; `before` is what it said last.
-  virtual void heard(const guard_state& /*before*/) {}
-  /// There is a new line to its QEMU.
-  virtual void connected() {}
-  /// Its guest has reset the machine, and boots again in the same QEMU.
-  virtual void reboots() {}
-  /// Something has happened, and what the lifecycle made of it is under way. Called often.
-  virtual void settle() {}
-  /// Nothing of the VM lives.
-  virtual void ended() {}
+  /// Called before a guard is started. Reset any state of the previous run here.
+  virtual void on_start() {}
+  /// Called when the guard has reported its state (vm_.state). `before` is the previous state.
+  virtual void on_guard_state(const guard_state& /*before*/) {}
+  /// Called when a new QMP connection has been opened.
+  virtual void on_qmp_connected() {}
+  /// Called when the guest resets the machine and reboots in the same QEMU process.
+  virtual void on_reboot() {}
+  /// Called after each input, once the lifecycle's actions have been started. Must be cheap.
+  virtual void reconcile() {}
+  /// Called when all processes of the VM have exited.
+  virtual void on_exit() {}
 
   virtual void on_event(fd_role /*role*/) {}
-  /// Called at its deadline at the latest, and often before.
+  /// Called at deadline() at the latest, and often earlier.
   virtual void on_time() {}
   [[nodiscard]] virtual std::optional<std::uint64_t> deadline() const { return std::nullopt; }
-  /// What the cluster hears of a VM that lives.
-  virtual void describe(pb::VmReport_One& /*report*/) const {}
+  /// Adds this hook's fields to the VM's report. Called only while the VM is alive.
+  virtual void add_to_report(pb::VmReport_One& /*report*/) const {}
 
  protected:
   vm_common& vm_;

@@ -8,7 +8,7 @@
 namespace blixard::vm {
 namespace {
 
-/// Among them the line with a guest's exit code: a shutdown prints a few hundred behind it.
+/// Enough to include the exit code line, after which a shutdown prints a few hundred more lines.
 constexpr std::size_t job_console_lines = 1000;
 
 bool is_over(condition c) {
@@ -19,45 +19,45 @@ bool is_over(condition c) {
 
 bool job_hook::is_job() const { return vm_.wanted && vm_.wanted->has_lifetime(); }
 
-void job_hook::is_started() {
+void job_hook::on_start_attempt() {
   has_run_ = false;
-  of_run_.reset();
-  of_command_.reset();
+  run_result_.reset();
+  command_result_.reset();
 }
 
-void job_hook::ended() {
+void job_hook::on_exit() {
   has_run_ = true;
-  of_run_.reset();
+  run_result_.reset();
 }
 
 void job_hook::read_end() {
-  if (of_run_ || !is_job()) return;
-  of_run_.emplace();
+  if (run_result_ || !is_job()) return;
+  run_result_.emplace();
   if (!has_run_) return;
-  of_run_ = end_of_run(read_state(vm_.directory).value_or(guard_state{}), vm_.plan.backend,
-                       read_own_lines(vm_.path(name_of::console), job_console_lines));
+  run_result_ = end_of_run(read_state(vm_.directory).value_or(guard_state{}), vm_.plan.backend,
+                           read_own_lines(vm_.path(name_of::console), job_console_lines));
 }
 
-void job_hook::is_removed() {
-  const bool was_over = of_run_.has_value();
+void job_hook::on_remove() {
+  const bool was_over = run_result_.has_value();
   read_end();
-  // It was stopped, or waited for its next try: that was not the end of the job.
-  if (of_run_ && !was_over) of_run_->clear_exit_code();
+  // The VM was stopped or was waiting for a restart, so the last exit code is not the job's result.
+  if (run_result_ && !was_over) run_result_->clear_exit_code();
 }
 
-void job_hook::settle() {
+void job_hook::reconcile() {
   if (is_over(vm_.lifecycle_state.now())) read_end();
-  // Else it would delete the VM when somebody gives the flag again.
-  if (vm_.wanted && !goes_on_exit(vm_.wanted->spec())) of_command_.reset();
+  // Forget the result, or setting `--on-exit delete` again would delete the VM immediately.
+  if (vm_.wanted && !goes_on_exit(vm_.wanted->spec())) command_result_.reset();
 }
 
-void job_hook::tell(pb::VmReport_One& report) const {
+void job_hook::add_status(pb::VmReport_One& report) const {
   if (!is_job()) return;
-  if (of_command_)
-    *report.mutable_end() = *of_command_;
-  else if (of_run_ &&
+  if (command_result_)
+    *report.mutable_end() = *command_result_;
+  else if (run_result_ &&
            (is_over(vm_.lifecycle_state.now()) || vm_.lifecycle_state.now() == condition::gone))
-    *report.mutable_end() = *of_run_;
+    *report.mutable_end() = *run_result_;
 }
 
 }  // namespace blixard::vm

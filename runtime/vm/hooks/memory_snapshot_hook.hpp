@@ -1,11 +1,11 @@
-// The memory of a snapshot, as it is saved of a guest that goes on afterwards.
+// Saves a guest's memory for a snapshot. The guest continues afterwards.
 //
-//   prepare ─► describe ─► save ─► (its disks are taken) ─► the guest goes on ─► release
+//   prepare ─► describe ─► save ─► (disks are snapshotted) ─► the guest resumes ─► release
 //
-// The guard stops the guest and sends the memory. It lets the guest go on when the socket is
-// closed: also when this process has ended. That the guest's programs are held is written down for
-// the next one. The disks come second, since QEMU sends no memory while they have a snapshot's
-// filters.
+// The guard pauses the guest and streams its memory to a socket. It resumes the guest when the
+// socket is closed, which also happens if the node process dies. A marker file tells the next node
+// process that the guest's processes are still frozen. The disks come second, because QEMU does not
+// send memory while they have a snapshot's filter nodes.
 #pragma once
 
 #include <cstdint>
@@ -30,26 +30,28 @@ class memory_snapshot_hook final : public vm_hook {
       : vm_hook(vm), guard_(guard), qemu_(qemu), agent_(agent) {}
   ~memory_snapshot_hook() override;
 
-  /// Whether the VM has a memory that can be saved. Messages have the VM as their subject.
+  /// Checks that the VM's memory can be saved. Error messages are written to follow the VM's name.
   [[nodiscard]] outcome check() const;
-  /// `target`: as in snapshot_order. `then` is called once. After a success the guest stands still
-  /// until go_on() or give_up().
+  /// Saves the memory. `target` is snapshot_order::target. `then` is called once. On success, the
+  /// guest stays paused until resume_guest() or give_up().
   void save(const std::string& target, std::function<void(outcome)> then);
-  /// `then` is called when QEMU has its disks back, unless the VM's entry is gone by then.
-  void go_on(saved_handler then);
-  /// Nothing happens unless it waits for go_on().
+  /// Resumes the guest. `then` is called once QEMU has reactivated its disks, unless the vm_entry
+  /// is destroyed first.
+  void resume_guest(saved_handler then);
+  /// Resumes the guest and discards the memory. Does nothing unless resume_guest() is awaited.
   void give_up();
-  /// A program that is started now would not be held, and run in each copy before its time.
+  /// While this is true, no command may be started in the guest: the command would not be frozen,
+  /// and would run in every clone before the renewal.
   [[nodiscard]] bool is_about_to_save() const noexcept {
-    return stage_ == stage::prepares || stage_ == stage::describes || stage_ == stage::saves;
+    return stage_ == stage::preparing || stage_ == stage::describing || stage_ == stage::saving;
   }
-  [[nodiscard]] bool is_under_way() const noexcept { return stage_ != stage::idle; }
+  [[nodiscard]] bool is_in_progress() const noexcept { return stage_ != stage::idle; }
 
-  void starts() override;
-  void connected() override;
-  void reboots() override { has_rebooted_ = true; }
-  void settle() override;
-  void ended() override;
+  void on_start() override;
+  void on_qmp_connected() override;
+  void on_reboot() override { has_rebooted_ = true; }
+  void reconcile() override;
+  void on_exit() override;
   void on_event(fd_role /*role*/) override { on_time(); }
   void on_time() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
@@ -57,40 +59,40 @@ class memory_snapshot_hook final : public vm_hook {
  private:
   enum class stage : std::uint8_t {
     idle,
-    prepares,
-    describes,
-    saves,
-    waits,
-    goes_on,
-    asks,
-    releases
+    preparing,
+    describing,
+    saving,
+    paused,
+    resuming,
+    querying,
+    releasing
   };
 
   void prepared(const identity_step::outcome& guest);
   void described(const tl::expected<machine_shape, error>& shape);
   [[nodiscard]] outcome begin_stream();
-  void look_at_stream();
-  void let_go(outcome how);
-  void look_at_guest();
+  void poll_stream();
+  void close_stream(outcome how);
+  void poll_guest();
   void release();
   void released(const identity_step::outcome& guest);
-  [[nodiscard]] ask_agent asking();
+  [[nodiscard]] agent_sender make_agent_sender();
 
   guard_hook& guard_;
   qemu_hook& qemu_;
   agent_hook& agent_;
   stage stage_ = stage::idle;
   std::optional<identity_step> step_;
-  std::function<void(outcome)> on_still_;
-  saved_handler on_going_;
+  std::function<void(outcome)> on_paused_;
+  saved_handler on_resumed_;
   saved_memory files_;
   memory_header header_;
   outcome streamed_;
-  std::uint64_t look_ms_ = 0;
-  bool has_rebooted_ = false;  // since it was prepared
-  int releases_left_ = 0;      // tries; none: nothing is owed to the guest
+  std::uint64_t poll_ms_ = 0;
+  bool has_rebooted_ = false;  // since the guest was prepared
+  int releases_left_ = 0;  // remaining attempts to thaw the guest's processes; 0 if none is needed
 
-  unique_fd socket_;  // read by the job
+  unique_fd socket_;  // read by job_
   std::future<outcome> job_;
 };
 

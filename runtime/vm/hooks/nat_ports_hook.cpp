@@ -17,17 +17,17 @@ void nat_ports_hook::start_over() {
   failures_ = 0;
 }
 
-void nat_ports_hook::heard(const guard_state& before) {
+void nat_ports_hook::on_guard_state(const guard_state& before) {
   if (before.frozen != vm_.state.frozen) start_over();
 }
 
-void nat_ports_hook::settle() {
+void nat_ports_hook::reconcile() {
   if (retry_ms_ && vm_.now_ms >= *retry_ms_) {
     retry_ms_.reset();
     seen_.reset();
   }
   if (!vm_.plan.has_user_links || !vm_.is_up() || vm_.state.frozen || !qemu_.is_ready() ||
-      under_way_ > 0 || vm_.wanted == seen_)
+      pending_ > 0 || vm_.wanted == seen_)
     return;
   seen_ = vm_.wanted;
   const auto wanted = wanted_forwards(*vm_.wanted);
@@ -43,26 +43,26 @@ void nat_ports_hook::settle() {
 void nat_ports_hook::close(const std::string& forward) {
   qemu_.execute(human_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
   std::erase(vm_.plan.nat_ports, forward);
-  vm_.keep_plan();
+  vm_.save_plan();
 }
 
 void nat_ports_hook::open(const std::string& forward) {
-  ++under_way_;
-  // QEMU may have it from a supervisor that ended before it could write that down.
+  ++pending_;
+  // Remove the port first: an earlier supervisor may have opened it and exited before recording it.
   qemu_.execute(human_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
   qemu_.execute(human_command, hostfwd_add(forward), [this, forward](const auto& answer) {
     if (answer && *answer == "\"\"") {  // the command prints only errors
       vm_.plan.nat_ports.push_back(forward);
-      vm_.keep_plan();
+      vm_.save_plan();
     } else if (answer) {
       refused_ = forward;
       retry_ms_ = vm_.now_ms + retry_every_ms;
     }
-    if (--under_way_ == 0) failures_ = retry_ms_ ? std::min(failures_ + 1, failures_to_report) : 0;
+    if (--pending_ == 0) failures_ = retry_ms_ ? std::min(failures_ + 1, failures_to_report) : 0;
   });
 }
 
-void nat_ports_hook::describe(pb::VmReport_One& report) const {
+void nat_ports_hook::add_to_report(pb::VmReport_One& report) const {
   if (failures_ < failures_to_report || report.has_why()) return;
   *report.mutable_why() = describe::said(
       "port " + std::to_string(forward_in(refused_).host) +

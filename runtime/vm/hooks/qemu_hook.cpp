@@ -7,21 +7,22 @@
 namespace blixard::vm {
 namespace {
 
-constexpr std::uint64_t connect_again_ms = 50;      // while QEMU is starting
-constexpr std::uint64_t connect_soon_ms = 5;        // another node waits for it
-constexpr std::uint64_t reconnect_ms = 1000;        // later
-constexpr std::uint64_t settle_ms = 1000;           // a guest that stood still must run for so long
-constexpr std::uint64_t status_every_ms = 100;      // however often the guest changes it
-constexpr std::uint64_t status_again_ms = 5000;     // while QEMU is on its way to another state
-constexpr std::uint64_t status_after_word_ms = 50;  // a guard has passed it on by then
-constexpr std::uint64_t pause_ms = 300;             // longer than a guard's word takes
+constexpr std::uint64_t connect_again_ms = 50;  // while QEMU is starting
+constexpr std::uint64_t connect_soon_ms = 5;    // during an incoming migration
+constexpr std::uint64_t reconnect_ms = 1000;    // at any other time
+// Time for a stalled guest to prove that it keeps running.
+constexpr std::uint64_t settle_ms = 1000;
+constexpr std::uint64_t status_every_ms = 100;         // minimum interval between status queries
+constexpr std::uint64_t status_again_ms = 5000;        // while QEMU is in a transitional state
+constexpr std::uint64_t status_after_command_ms = 50;  // time for the guard to forward a command
+constexpr std::uint64_t pause_ms = 300;  // longer than the guard needs to report a pause
 constexpr const char* disk_full_text = "host disk full: the guest is paused until there is space";
 
 void ignore(const qmp_client::answer& /*unused*/) {}
 
 }  // namespace
 
-// ------------------------------------------------------------------ the connection
+// ------------------------------------------------------------------ connection
 
 void qemu_hook::connect() {
   connect_ms_.reset();
@@ -39,16 +40,16 @@ void qemu_hook::connect() {
   }
   qmp_.emplace(std::move(*client));
   vm_.environment.watch(vm_.id, fd_role::qmp, qmp_->fd());
-  greet();
-  for (auto* part : vm_.parts) part->connected();
+  verify_uuid();
+  for (auto* hook : vm_.hooks) hook->on_qmp_connected();
 }
 
-void qemu_hook::greet() {
+void qemu_hook::verify_uuid() {
   qmp_->execute(
       "query-uuid",
       [this](const qmp_client::answer& a) {
         if (!a || json_text(*a, "UUID") == vm_.plan.uuid) return;
-        vm_.log("warn", "another QEMU answers here; killing it");
+        vm_.log("warn", "the QEMU on its control socket has the wrong UUID; killing it");
         guard_.kill();
       },
       vm_.now_ms);
@@ -59,22 +60,22 @@ void qemu_hook::close() {
   if (qmp_) qmp_->close();
 }
 
-void qemu_hook::lost() {
+void qemu_hook::on_disconnect() {
   close();
   qmp_.reset();
   if (guard_.is_there()) connect_ms_ = vm_.now_ms + reconnect_ms;
 }
 
-void qemu_hook::starts() {
-  answers_ = false;
+void qemu_hook::on_start() {
+  has_responded_ = false;
   announced_ = false;
-  is_told_to_pause_ = false;
+  pause_requested_ = false;
   was_ending_ = false;
   disk_error_.clear();
   status_ms_.reset();
 }
 
-void qemu_hook::ended() {
+void qemu_hook::on_exit() {
   connect_ms_.reset();
   status_ms_.reset();
   close();
@@ -82,15 +83,15 @@ void qemu_hook::ended() {
 }
 
 void qemu_hook::on_event(fd_role role) {
-  if (role == fd_role::qmp && qmp_ && !qmp_->on_readable()) lost();
+  if (role == fd_role::qmp && qmp_ && !qmp_->on_readable()) on_disconnect();
 }
 
 void qemu_hook::on_time() {
   if (qmp_ && !qmp_->tick(vm_.now_ms)) {
-    vm_.environment.count(vm_environment::happening::qmp_timeout);
-    vm_.log("warn", "QEMU does not answer its control socket");
-    vm_.lifecycle_state.remark("QEMU does not answer its control socket", vm_.now_ms);
-    lost();
+    vm_.environment.count(vm_environment::counter::qmp_timeout);
+    vm_.log("warn", "QEMU does not respond on its control socket");
+    vm_.lifecycle_state.remark("QEMU does not respond on its control socket", vm_.now_ms);
+    on_disconnect();
   }
   if (connect_ms_ && *connect_ms_ <= vm_.now_ms) connect();
   if (status_ms_ && *status_ms_ <= vm_.now_ms) ask_status();
@@ -100,13 +101,13 @@ std::optional<std::uint64_t> qemu_hook::deadline() const {
   return soonest({connect_ms_, status_ms_, qmp_ ? qmp_->deadline() : std::nullopt});
 }
 
-// ------------------------------------------------------------------ what the guest does
+// ------------------------------------------------------------------ run state
 
-void qemu_hook::heard(const guard_state& before) {
+void qemu_hook::on_guard_state(const guard_state& before) {
   if (before.halted && !vm_.state.halted && qmp_) ask_status();
   if (vm_.state.phase != guard_phase::running || !vm_.is_qemu()) return;
   if (!qmp_) connect_ms_ = vm_.now_ms;
-  if (answers_ && !vm_.state.halted) is_up();
+  if (has_responded_ && !vm_.state.halted) is_up();
 }
 
 void qemu_hook::ask_status() {
@@ -120,18 +121,18 @@ void qemu_hook::ask_status() {
   qmp_->execute(
       "query-status",
       [this](const qmp_client::answer& a) {
-        if (a) on_answer(json_text(*a, "status"));
+        if (a) on_status_response(json_text(*a, "status"));
       },
       vm_.now_ms);
 }
 
-void qemu_hook::on_answer(const std::string& status) {
-  answers_ = true;
+void qemu_hook::on_status_response(const std::string& status) {
+  has_responded_ = true;
   const bool halted = vm_.state.halted;
   const bool was_paused = std::exchange(seems_paused_, !halted && status == "paused");
-  if (halted) return;  // its guard says when it may run, and then it is asked again
+  if (halted) return;  // the status is queried again when the guard resumes the guest
   is_up();
-  // Its guard lets it stand still for moments, and may say so behind this answer.
+  // The guard may have paused the guest briefly and not reported that yet, so query again later.
   if (seems_paused_ && !was_paused && is_held_by_guard())
     status_ms_ = vm_.now_ms + pause_ms;
   else
@@ -139,8 +140,8 @@ void qemu_hook::on_answer(const std::string& status) {
 }
 
 void qemu_hook::on_status(const std::string& status) {
-  // A guest that has suspended itself takes no order to stand still, and does already.
-  if (status == "suspended" && is_told_to_pause_) return vm_.lifecycle_state.paused(vm_.now_ms);
+  // A guest that has suspended itself ignores `stop`, but is effectively paused already.
+  if (status == "suspended" && pause_requested_) return vm_.lifecycle_state.paused(vm_.now_ms);
   const auto [state, remark] = meaning_of(status);
   switch (state) {
     case run_state::running:
@@ -158,18 +159,17 @@ void qemu_hook::on_status(const std::string& status) {
       vm_.lifecycle_state.broken(remark, vm_.now_ms);
       return;
     case run_state::busy:
-      // A guest that has shut down takes its QEMU with it, as a rule before the next question.
+      // QEMU normally exits after a guest shutdown, before the next query.
       if (status == "shutdown" && std::exchange(was_ending_, true))
-        vm_.lifecycle_state.broken("QEMU does not exit, though its guest has shut down",
-                                   vm_.now_ms);
+        vm_.lifecycle_state.broken("QEMU did not exit after its guest shut down", vm_.now_ms);
       else
         status_ms_ = vm_.now_ms + status_again_ms;
       return;
   }
 }
 
-/// Why the disk stopped the guest: an event has said it, or, where the guest was found like this,
-/// its devices do.
+/// Reports a stall with its cause. The cause comes from an earlier event or, if the guest was
+/// already stalled when it was adopted, from `query-block`.
 void qemu_hook::explain_stall(const std::string& otherwise) {
   vm_.lifecycle_state.stalled(disk_error_.empty() ? otherwise : disk_error_, vm_.now_ms);
   if (!disk_error_.empty()) return;
@@ -190,38 +190,39 @@ void qemu_hook::on_disk_error(const std::string& event) {
   if (json_text(event, "action") == "stop")
     disk_error_ = json_flag(event, "nospace") ? disk_full_text : "disk error: " + what;
   else
-    vm_.lifecycle_state.remark("the guest was told of a disk error: " + what, vm_.now_ms);
+    vm_.lifecycle_state.remark("a disk error was reported to the guest: " + what, vm_.now_ms);
 }
 
-/// The machine is; its guest, where it is one that says so, may still boot, or hang in that.
+/// Informs the lifecycle that QEMU is up. A guest that announces its readiness on the console
+/// counts as booting until it has done so.
 void qemu_hook::is_up() {
-  if (vm_.plan.warm.is_held) return vm_.lifecycle_state.boots(vm_.now_ms);
+  if (vm_.plan.warm.is_held) return vm_.lifecycle_state.booting(vm_.now_ms);
   if (qmp_ && !std::exchange(announced_, true)) announce();
   if (vm_.plan.ready_text.empty() || vm_.state.ready)
     vm_.lifecycle_state.started(vm_.now_ms);
   else
-    vm_.lifecycle_state.boots(vm_.now_ms);
+    vm_.lifecycle_state.booting(vm_.now_ms);
 }
 
 void qemu_hook::on_qmp_event(const qmp_message& m) {
   if (m.name == "BLOCK_IO_ERROR") on_disk_error(m.text);
-  // Why it stopped, or whether it goes on for longer than a moment, is the run state's to say.
+  // These events only trigger a status query, which gives the cause and skips brief changes.
   const bool is_update = m.name == "STOP" || m.name == "SUSPEND" || m.name == "WAKEUP";
   if (is_update) status_ms_ = std::max(vm_.now_ms, asked_status_ms_ + status_every_ms);
-  // That its guard lets it stand still for a moment is said by the guard.
+  // Wait for the guard to report whether it caused this pause.
   if (m.name == "STOP" && is_held_by_guard()) status_ms_ = vm_.now_ms + pause_ms;
   if (m.name == "RESUME")
     status_ms_ = vm_.now_ms + (vm_.lifecycle_state.now() == condition::stalled ? settle_ms : 0);
   if (m.name == "WATCHDOG") vm_.watchdog_ms = std::max(vm_.now_ms, vm_.watchdog_ms + 1);
   if (m.name == "RESET")
-    for (auto* part : vm_.parts) part->reboots();
+    for (auto* hook : vm_.hooks) hook->on_reboot();
   if (m.name == "SHUTDOWN") {
     const std::string why = json_text(m.text, "reason");
     vm_.log("info", "shutdown" + (why.empty() ? "" : ", " + why));
   }
 }
 
-// ------------------------------------------------------------------ what it is told
+// ------------------------------------------------------------------ commands
 
 void qemu_hook::execute(const char* command, const std::string& arguments,
                         qmp_client::answer_handler done) {
@@ -242,41 +243,42 @@ void qemu_hook::announce() {
 
 void qemu_hook::press_power_button() {
   wake();
-  tell(wish::power_down);
+  send_control(control::power_down);
 }
 
-/// A guest that has suspended itself hears nothing. Any other refuses to be woken.
+/// Wakes a guest that has suspended itself, which would ignore input. Otherwise this has no effect.
 void qemu_hook::wake() {
   if (qmp_) qmp_->execute("system_wakeup", ignore, vm_.now_ms);
 }
 
 void qemu_hook::pause() {
-  if (!is_held_by_guard()) return tell(wish::pause);
-  is_told_to_pause_ = true;
-  guard_.send(guard_commands::pause{});  // it stops the guest, too, and keeps the order
-  status_ms_ = vm_.now_ms + status_after_word_ms;
+  if (!is_held_by_guard()) return send_control(control::pause);
+  pause_requested_ = true;
+  // The guard also pauses the guest, so it must order all pauses.
+  guard_.send(guard_commands::pause{});
+  status_ms_ = vm_.now_ms + status_after_command_ms;
 }
 
 void qemu_hook::resume() {
-  is_told_to_pause_ = false;
+  pause_requested_ = false;
   if (is_held_by_guard()) {
     guard_.send(guard_commands::resume{});
-    status_ms_ = vm_.now_ms + status_after_word_ms;
+    status_ms_ = vm_.now_ms + status_after_command_ms;
   } else {
-    tell(wish::resume);
+    send_control(control::resume);
   }
   wake();
 }
 
-void qemu_hook::hold(bool still) {
-  holds_ = still;
-  if (is_held_by_guard()) return guard_.set_paused(still);
-  if (qmp_) qmp_->execute(still ? "stop" : "cont", ignore, vm_.now_ms);
+void qemu_hook::hold(bool pause_guest) {
+  holds_ = pause_guest;
+  if (is_held_by_guard()) return guard_.set_paused(pause_guest);
+  if (qmp_) qmp_->execute(pause_guest ? "stop" : "cont", ignore, vm_.now_ms);
 }
 
-void qemu_hook::tell(wish what) {
+void qemu_hook::send_control(control what) {
   struct row {
-    const char* command;  // of QMP
+    const char* command;  // QMP command
     const char* name;
   };
   constexpr std::array<row, 3> rows{
@@ -288,13 +290,13 @@ void qemu_hook::tell(wish what) {
       command,
       [this, what, failed](const qmp_client::answer& a) {
         if (a) {
-          if (what == wish::pause) vm_.lifecycle_state.paused(vm_.now_ms);
-          if (what == wish::resume && vm_.lifecycle_state.now() != condition::stalled)
+          if (what == control::pause) vm_.lifecycle_state.paused(vm_.now_ms);
+          if (what == control::resume && vm_.lifecycle_state.now() != condition::stalled)
             vm_.lifecycle_state.resumed(vm_.now_ms);
           return;
         }
         if (a.error().code == errc::timeout)
-          vm_.environment.count(vm_environment::happening::qmp_timeout);
+          vm_.environment.count(vm_environment::counter::qmp_timeout);
         if (a.error().code != errc::connection_lost)
           vm_.lifecycle_state.remark(failed + a.error().message, vm_.now_ms);
       },

@@ -13,21 +13,22 @@
 namespace blixard::vm {
 namespace {
 
-constexpr std::uint64_t guest_sees_ms = 1000;  // what it was given, by then
+/// Time for the guest to detect hot-plugged resources.
+constexpr std::uint64_t guest_detects_ms = 1000;
 
-/// What a guest may have and not use: how it is asked for them, and told.
-struct spare_kind {
+/// The agent commands that list one kind of resource and bring it online.
+struct resource_kind {
   const char* list;
   const char* set;
   const char* argument;
   const char* id;
 };
-constexpr std::array spare_kinds{
-    spare_kind{"guest-get-vcpus", "guest-set-vcpus", "vcpus", "logical-id"},
-    spare_kind{"guest-get-memory-blocks", "guest-set-memory-blocks", "mem-blks", "phys-index"}};
+constexpr std::array resource_kinds{
+    resource_kind{"guest-get-vcpus", "guest-set-vcpus", "vcpus", "logical-id"},
+    resource_kind{"guest-get-memory-blocks", "guest-set-memory-blocks", "mem-blks", "phys-index"}};
 
-/// To use those of the list that it does not; empty: it uses all.
-std::string use_rest(const std::string& list, const spare_kind& of) {
+/// Returns the arguments that bring the offline items in `list` online. Empty if all are online.
+std::string online_arguments(const std::string& list, const resource_kind& of) {
   using nlohmann::json;
   const auto all = json::parse(list, nullptr, false);
   json rest = json::array();
@@ -40,11 +41,11 @@ std::string use_rest(const std::string& list, const spare_kind& of) {
 
 }  // namespace
 
-/// What the VM's spec says, as far as that is its QEMU's.
+/// Returns the settings in the VM's spec that can be changed at run time.
 machine_size resize_hook::wanted() const {
   const auto& spec = vm_.wanted->spec();
   machine_size out{.vcpus = spec.vcpus(), .memory_bytes = spec.memory_bytes(), .forwards = {}};
-  if (vm_.is_qemu() && !vm_.has_links())  // else the node forwards them
+  if (vm_.is_qemu() && !vm_.has_links())  // otherwise the node forwards the ports
     for (const auto& p : spec.ports())
       out.forwards.push_back(text_of_forward(
           {static_cast<std::uint16_t>(p.host()), static_cast<std::uint16_t>(p.guest())}));
@@ -55,7 +56,7 @@ machine_size resize_hook::present() const {
   return {vm_.plan.vcpus, vm_.plan.memory_bytes, vm_.plan.forwards};
 }
 
-void resize_hook::settle() {
+void resize_hook::reconcile() {
   if (!vm_.wanted || !vm_.is_up() || changing_ || vm_.is_leaving || vm_.wanted->outgrown() ||
       vm_.wanted->has_suspension() || vm_.wanted->set_index() <= vm_.plan.set_index)
     return;
@@ -63,44 +64,44 @@ void resize_hook::settle() {
     if (qemu_.is_ready() && vm_.plan.vcpus_max != 0) change_machine();
     return;
   }
-  // Its limits are all that it has; one that uses its memory would die of less.
+  // A process has only cgroup limits. Never lower the memory limit, which could kill the process.
   auto size = wanted();
   size.memory_bytes = std::max(size.memory_bytes, vm_.plan.memory_bytes);
-  is_now(vm_.wanted->set_index(), size);
+  record_size(vm_.wanted->set_index(), size);
 }
 
 void resize_hook::change_machine() {
   changing_ = true;
   const auto has = present();
   const auto wants = wanted();
-  // Room for what comes is there before it: also for a supervisor that begins meanwhile.
+  // Raise and record the limits before the hot-plug, so that they also hold if the node restarts.
   auto most = has;
   most.vcpus = std::max(has.vcpus, std::min(wants.vcpus, vm_.plan.vcpus_max));
   most.memory_bytes =
       std::max(has.memory_bytes, std::min(wants.memory_bytes, vm_.plan.memory_max_bytes));
-  is_now(vm_.plan.set_index, most);
+  record_size(vm_.plan.set_index, most);
   resize(qemu_.executor(), has, wants, {vm_.plan.vcpus_max, vm_.plan.memory_max_bytes, {}},
          [this, index = vm_.wanted->set_index()](const machine_size& size) {
            changing_ = false;
-           if (!qemu_.is_ready()) return;  // what it has is asked anew
-           use_all_ms_ = vm_.now_ms + guest_sees_ms;
-           is_now(index, size);
+           if (!qemu_.is_ready()) return;  // the resize is repeated after reconnecting
+           online_ms_ = vm_.now_ms + guest_detects_ms;
+           record_size(index, size);
          });
 }
 
-void resize_hook::is_now(std::uint64_t set_index, const machine_size& size) {
+void resize_hook::record_size(std::uint64_t set_index, const machine_size& size) {
   vm_.plan.set_index = set_index;
   vm_.plan.vcpus = size.vcpus;
   vm_.plan.memory_bytes = size.memory_bytes;
   vm_.plan.forwards = size.forwards;
   if (!vm_.state.cgroup.empty()) set_limits(vm_.state.cgroup, bounds_of(vm_.plan));
-  vm_.keep_plan();
+  vm_.save_plan();
 }
 
-/// Where something of the spec that it has taken over waits for its next start.
-void resize_hook::describe(pb::VmReport_One& report) const {
+/// Reports the current size if part of the applied spec has to wait for the next start.
+void resize_hook::add_to_report(pb::VmReport_One& report) const {
   if (!vm_.wanted || vm_.wanted->outgrown() || vm_.plan.set_index < vm_.wanted->set_index()) return;
-  if (vm_.plan.vcpus == 0) return;                       // its start is not planned yet
+  if (vm_.plan.vcpus == 0) return;                       // the start has not been planned yet
   if (vm_.is_qemu() && vm_.plan.vcpus_max == 0) return;  // started by an earlier version
   auto wants = wanted();
   auto has = present();
@@ -121,21 +122,21 @@ void resize_hook::describe(pb::VmReport_One& report) const {
   }
 }
 
-/// A guest may leave new processors and memory alone until somebody in it says otherwise.
+/// Brings new vCPUs and memory online, because some guests do not do so automatically.
 void resize_hook::on_time() {
-  if (!use_all_ms_ || vm_.now_ms < *use_all_ms_) return;
-  use_all_ms_.reset();
+  if (!online_ms_ || vm_.now_ms < *online_ms_) return;
+  online_ms_.reset();
   if (agent_.channel().holds_guest())
-    use_all_ms_ = vm_.now_ms + guest_sees_ms;
+    online_ms_ = vm_.now_ms + guest_detects_ms;
   else
-    for (std::size_t kind = 0; kind < spare_kinds.size(); ++kind) use_all(kind);
+    for (std::size_t kind = 0; kind < resource_kinds.size(); ++kind) bring_online(kind);
 }
 
-void resize_hook::use_all(std::size_t kind) {
-  agent_.ask({.command = spare_kinds.at(kind).list}, [this, kind](const agent_answer& list) {
-    const auto& of = spare_kinds.at(kind);
-    if (const auto order = list ? use_rest(*list, of) : std::string{}; !order.empty())
-      agent_.ask({.command = of.set, .arguments = order}, [](const agent_answer&) {});
+void resize_hook::bring_online(std::size_t kind) {
+  agent_.ask({.command = resource_kinds.at(kind).list}, [this, kind](const agent_response& list) {
+    const auto& of = resource_kinds.at(kind);
+    if (const auto order = list ? online_arguments(*list, of) : std::string{}; !order.empty())
+      agent_.ask({.command = of.set, .arguments = order}, [](const agent_response&) {});
   });
 }
 

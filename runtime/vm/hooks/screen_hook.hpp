@@ -1,7 +1,7 @@
-// A VM's screen on its node: pictures of it, and viewers (pb::ScreenCall).
+// Serves screenshots and VNC viewers of a VM's screen (pb::ScreenCall).
 //
-// Nothing is connected, kept or timed while nobody looks. A viewer ends with the QEMU that it is
-// connected to, and with this process: after a move or a restart it has to be opened again.
+// The hook has no connections, files or timers while the screen is not in use. A viewer is closed
+// when its QEMU or the node process exits, so it has to be reopened after a migration or a restart.
 #pragma once
 
 #include <cstdint>
@@ -20,15 +20,15 @@ class screen_hook final : public vm_hook {
  public:
   screen_hook(vm_common& vm, qemu_hook& qemu, screen_budget& budget);
 
-  /// @pre its query has `screen`
+  /// @pre request.query has `screen`.
   void take(guest_request request);
 
-  void settle() override { pictures_.work(vm_.now_ms); }
-  void ended() override;
+  void reconcile() override { screenshots_.work(vm_.now_ms); }
+  void on_exit() override;
   void on_event(fd_role role) override;
   void on_time() override { viewers_.work(vm_.now_ms); }
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override {
-    return soonest({viewers_.deadline(), pictures_.deadline()});
+    return soonest({viewers_.deadline(), screenshots_.deadline()});
   }
 
  private:
@@ -37,7 +37,7 @@ class screen_hook final : public vm_hook {
 
   qemu_hook& qemu_;
   screen_viewers viewers_;
-  screenshots pictures_;
+  screenshots screenshots_;
 };
 
 }  // namespace blixard::vm

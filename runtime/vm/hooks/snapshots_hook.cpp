@@ -16,22 +16,22 @@
 namespace blixard::vm {
 
 void snapshots_hook::take(snapshot_order order, const std::string& busy) {
-  const auto no = [&](errc code, const std::string& why, std::string hint = {}) {
+  const auto reject = [&](errc code, const std::string& why, std::string hint = {}) {
     order.done(tl::unexpected(make_error(code, vm_.label() + " " + why, std::move(hint))));
   };
-  const auto fail = [&](const error& e) { no(e.code, e.message, e.hint); };
-  if (!vm_.wanted) return no(errc::invalid_state, "has no disk of its own");
+  const auto fail = [&](const error& e) { reject(e.code, e.message, e.hint); };
+  if (!vm_.wanted) return reject(errc::invalid_state, "has no disk of its own");
   if (const auto kind = check_kind_of_disks(*vm_.wanted); !kind) return fail(kind.error());
-  if (is_under_way())
-    return no(errc::overloaded, "already has a snapshot in progress",
-              "try again when that is done");
+  if (is_in_progress())
+    return reject(errc::overloaded, "already has a snapshot in progress",
+                  "try again when it has finished");
   if (vm_.is_up() && !qemu_.is_ready())
-    return no(errc::unavailable, "has a QEMU that does not answer");
-  // QEMU would wait for them, and hear nobody until then.
-  if (vm_.is_up() && has_held_copy())
-    return no(errc::unavailable, "waits for a node that has a copy of its disk",
-              "try again in a moment");
-  if (!busy.empty()) return no(errc::unavailable, busy, "try again in a moment");
+    return reject(errc::unavailable, "has a QEMU that does not respond");
+  // QEMU would wait for the blocked writes and would not respond until they complete.
+  if (vm_.is_up() && waits_for_replica())
+    return reject(errc::unavailable, "is waiting for a node that has a replica of its disk",
+                  "try again in a moment");
+  if (!busy.empty()) return reject(errc::unavailable, busy, "try again in a moment");
   if (order.memory) {
     if (const auto possible = memory_.check(); !possible) return fail(possible.error());
     return take_with_memory(std::move(order));
@@ -43,16 +43,16 @@ void snapshots_hook::take(snapshot_order order, const std::string& busy) {
   }
   if (auto unmade = vm_.environment.store().to_make(vm_.files); !unmade.empty()) {
     vm_.environment.make_disks(vm_.id, std::move(unmade));
-    return no(errc::unavailable, "has a disk that is still being created from its image",
-              "try again in a moment");
+    return reject(errc::unavailable, "has a disk that is still being created from its image",
+                  "try again in a moment");
   }
   auto locks = lock_disks(info);
   if (!locks) return fail(locks.error());
   const auto stamps = check_stamps(*vm_.wanted, vm_.files, vm_.environment.options().data_dir,
                                    node_id{vm_.wanted->node()});
   if (!stamps) return fail(stamps.error());
-  info.still = std::move(*locks);
-  copied_still_ = info.still;
+  info.offline_locks = std::move(*locks);
+  offline_copy_ = info.offline_locks;
   order.done(std::move(info));
 }
 
@@ -72,19 +72,20 @@ std::vector<snapshot_disk> snapshots_hook::disks_to_keep() const {
     auto file = vm_.directory_of_disk(id) + "/data";
     std::error_code unknown;
     const auto size = std::filesystem::file_size(file, unknown);
-    // The file of a disk that has grown follows at the next start.
+    // A running VM's file may be smaller than configured: it grows at the next start.
     const auto kept = vm_.is_up() ? size : std::max<std::uint64_t>(size, bytes);
     out.push_back({name, unknown ? bytes : kept, std::move(file)});
   };
   add({}, vm_.files.own_disk, vm_.wanted->spec().disk_bytes());
   for (const auto& disk : vm_.files.attached) add(disk.name, disk.id, disk.bytes);
-  // Last, since it has no device: see make().
+  // The firmware disk goes last, because it has no device: see make().
   std::stable_partition(out.begin(), out.end(),
                         [](const auto& d) { return d.name != firmware_disk_name; });
   return out;
 }
 
-/// Of a VM that does not run. Nor may another node write here, where it could start meanwhile.
+/// Locks a stopped VM and its disks. The disk locks also block replicated writes, in case the VM
+/// starts on another node meanwhile.
 tl::expected<std::shared_ptr<void>, error> snapshots_hook::lock_disks(snapshot_info& of) const {
   auto all = std::make_shared<std::vector<unique_fd>>();
   auto own = take_lock(vm_.path(name_of::lock));
@@ -94,8 +95,9 @@ tl::expected<std::shared_ptr<void>, error> snapshots_hook::lock_disks(snapshot_i
   all->push_back(std::move(*own));
   for (auto& disk : of.disks) {
     const auto directory = disk.file.substr(0, disk.file.rfind('/'));
-    if (auto found = find_at_rest(disk); !found) return tl::unexpected(found.error());
-    if (!disk.file.starts_with(directory)) continue;  // only a start takes it
+    if (auto found = find_stopped_disk(disk); !found) return tl::unexpected(found.error());
+    // A disk that is not in disks/ yet is protected by the VM's lock.
+    if (!disk.file.starts_with(directory)) continue;
     auto writer = take_lock(directory + "/lock");
     if (!writer)
       return tl::unexpected(
@@ -105,8 +107,9 @@ tl::expected<std::shared_ptr<void>, error> snapshots_hook::lock_disks(snapshot_i
   return all;
 }
 
-/// One that no start has taken yet is where it was made of its image, or nowhere: then it is empty.
-tl::expected<void, error> snapshots_hook::find_at_rest(snapshot_disk& disk) const {
+/// Finds the file of a stopped VM's disk. A disk that no start has used yet is either still where
+/// it was created from its image, or has no file and is empty.
+tl::expected<void, error> snapshots_hook::find_stopped_disk(snapshot_disk& disk) const {
   std::error_code unknown;
   if (std::filesystem::exists(disk.file, unknown)) return {};
   const auto& files = vm_.files;
@@ -122,7 +125,7 @@ tl::expected<void, error> snapshots_hook::find_at_rest(snapshot_disk& disk) cons
   return {};
 }
 
-/// `runs`: the guest may be told to stand still for a moment.
+/// Creates the disk_snapshot. `runs` is true if the guest is running and may be paused briefly.
 std::unique_ptr<disk_snapshot> snapshots_hook::make(bool runs, bool with_memory) {
   const bool microvm = std::ranges::find(vm_.plan.argv, microvm_machine) != vm_.plan.argv.end();
   const auto shape = decode_shape(vm_.plan.shape);
@@ -138,27 +141,27 @@ std::unique_ptr<disk_snapshot> snapshots_hook::make(bool runs, bool with_memory)
     if (disk.name != firmware_disk_name) add(node_of_disk(disk.id));
   disk_snapshot::guest guest;
   guest.execute = qemu_.executor();
-  if (runs) guest.pause_guest = [this](bool still) { qemu_.hold(still); };
+  if (runs) guest.pause_guest = [this](bool pause) { qemu_.hold(pause); };
   guest.now_ms = [this] { return vm_.now_ms; };
   guest.agent = &agent_.channel();
-  if (with_memory) guest.save_memory = [this](auto then) { memory_.go_on(std::move(then)); };
+  if (with_memory) guest.save_memory = [this](auto then) { memory_.resume_guest(std::move(then)); };
   return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
 }
 
-void snapshots_hook::let_go() {
-  if (snapshot_) snapshot_->let_go();
+void snapshots_hook::release_guest() {
+  if (snapshot_) snapshot_->release_guest();
 }
 
-/// An earlier supervisor may have ended while it took a snapshot, or the connection did.
-void snapshots_hook::connected() {
+/// A snapshot may have been interrupted by a node restart or by the lost connection.
+void snapshots_hook::on_qmp_connected() {
   clear_ = !vm_.is_arriving && (vm_.adopting || vm_.lifecycle_state.now() != condition::starting);
 }
 
-void snapshots_hook::settle() {
-  if (!deadline()) memory_.give_up();  // where the snapshot has failed before it came to that
-  if (!clear_ || !vm_.wanted || vm_.state.is_leaving || !qemu_.is_ready() || has_held_copy() ||
-      memory_.is_under_way() || vm_.state.memory.is == memory_state::step::flowing ||
-      vm_.state.memory.is == memory_state::step::whole)  // QEMU may have let go of the disks
+void snapshots_hook::reconcile() {
+  if (!deadline()) memory_.give_up();  // in case the snapshot failed before it resumed the guest
+  if (!clear_ || !vm_.wanted || vm_.state.is_leaving || !qemu_.is_ready() || waits_for_replica() ||
+      memory_.is_in_progress() || vm_.state.memory.is == memory_state::step::flowing ||
+      vm_.state.memory.is == memory_state::step::whole)  // QEMU may have deactivated the disks
     return;
   clear_ = false;
   if (vm_.wanted->spec().disk_bytes() == 0 || deadline()) return;
@@ -166,7 +169,7 @@ void snapshots_hook::settle() {
   snapshot_->clear();
 }
 
-bool snapshots_hook::has_held_copy() const {
+bool snapshots_hook::waits_for_replica() const {
   if (vm_.state.wish.empty()) return false;
   const auto wish = decode_wish(vm_.state.wish);
   return wish && wish->what == replication::change::out;

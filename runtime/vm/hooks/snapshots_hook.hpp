@@ -1,5 +1,5 @@
-// Snapshots of a VM's disks: by its QEMU while it runs, else by whoever asks for one, and then the
-// VM does not start before that is done.
+// Takes snapshots of a VM's disks. If the VM is running, its QEMU copies the disks. Otherwise the
+// caller copies them, and the VM cannot start until the copy is complete.
 #pragma once
 
 #include <memory>
@@ -19,34 +19,35 @@ class snapshots_hook final : public vm_hook {
   snapshots_hook(vm_common& vm, qemu_hook& qemu, agent_hook& agent, memory_snapshot_hook& memory)
       : vm_hook(vm), qemu_(qemu), agent_(agent), memory_(memory) {}
 
-  /// Ends in order.done. `busy`: what else is done with its disks; empty: nothing.
+  /// Starts a snapshot; the result goes to order.done. If `busy` is not empty, it describes a
+  /// conflicting operation, and the snapshot is rejected with that text.
   void take(snapshot_order order, const std::string& busy);
-  /// QEMU has more than the disks' own nodes, and somebody speaks to the guest's agent.
-  [[nodiscard]] bool is_under_way() const { return deadline() || memory_.is_under_way(); }
-  /// The disks of a VM that does not run are being copied.
-  [[nodiscard]] bool holds_disks() const { return !copied_still_.expired(); }
-  /// The guest goes on, if it was kept from that.
-  void let_go();
+  /// Returns true while a snapshot has extra block nodes in QEMU or is using the guest agent.
+  [[nodiscard]] bool is_in_progress() const { return deadline() || memory_.is_in_progress(); }
+  /// Returns true while the disks of a stopped VM are being copied.
+  [[nodiscard]] bool holds_disks() const { return !offline_copy_.expired(); }
+  /// Resumes and thaws the guest, if a snapshot has paused or frozen it.
+  void release_guest();
 
-  void connected() override;
-  void settle() override;
+  void on_qmp_connected() override;
+  void reconcile() override;
   void on_time() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
 
  private:
   [[nodiscard]] std::vector<snapshot_disk> disks_to_keep() const;
   [[nodiscard]] tl::expected<std::shared_ptr<void>, error> lock_disks(snapshot_info& of) const;
-  [[nodiscard]] tl::expected<void, error> find_at_rest(snapshot_disk& disk) const;
+  [[nodiscard]] tl::expected<void, error> find_stopped_disk(snapshot_disk& disk) const;
   [[nodiscard]] std::unique_ptr<disk_snapshot> make(bool runs, bool with_memory = false);
   void take_with_memory(snapshot_order order);
-  [[nodiscard]] bool has_held_copy() const;
+  [[nodiscard]] bool waits_for_replica() const;
 
   qemu_hook& qemu_;
   agent_hook& agent_;
   memory_snapshot_hook& memory_;
-  std::unique_ptr<disk_snapshot> snapshot_;  // the last one
-  bool clear_ = false;                       // it is not known whether there is one in QEMU
-  std::weak_ptr<void> copied_still_;         // held while its disks are copied
+  std::unique_ptr<disk_snapshot> snapshot_;  // the current or last snapshot
+  bool clear_ = false;  // QEMU may still have the block nodes of an interrupted snapshot
+  std::weak_ptr<void> offline_copy_;  // alive while the disks of a stopped VM are being copied
 };
 
 }  // namespace blixard::vm

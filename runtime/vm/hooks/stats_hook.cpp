@@ -22,11 +22,11 @@ std::string balloon_property(const char* name, const std::string& more = {}) {
 }  // namespace
 
 stats_hook::~stats_hook() {
-  if (told_vm_) recorder_->forget(vm_id{vm_.id});
+  if (tracked_vm_) recorder_->forget(vm_id{vm_.id});
 }
 
-void stats_hook::settle() {
-  if (recorder_ == nullptr || !vm_.wanted || !vm_.lifecycle_state.has_desire()) return;
+void stats_hook::reconcile() {
+  if (recorder_ == nullptr || !vm_.wanted || !vm_.lifecycle_state.has_desired_state()) return;
   track();
   if (!agent_.guest_runs())
     memory_ms_ = files_ms_ = std::nullopt;
@@ -36,22 +36,22 @@ void stats_hook::settle() {
 
 void stats_hook::track() {
   const auto& state = vm_.state;
-  const auto pid = vm_.lives() && state.phase != guard_phase::exited ? state.pid : 0;
+  const auto pid = vm_.is_alive() && state.phase != guard_phase::exited ? state.pid : 0;
   const auto& disks = state.plugs ? state.disks : vm_.plan.disks;
-  if (vm_.wanted == told_vm_ && pid == told_pid_ && disks == told_disks_) return;
-  told_vm_ = vm_.wanted;
-  told_pid_ = pid;
-  told_disks_ = disks;
-  if (pid == 0) return recorder_->track(told_vm_, std::nullopt);
+  if (vm_.wanted == tracked_vm_ && pid == tracked_pid_ && disks == tracked_disks_) return;
+  tracked_vm_ = vm_.wanted;
+  tracked_pid_ = pid;
+  tracked_disks_ = disks;
+  if (pid == 0) return recorder_->track(tracked_vm_, std::nullopt);
   stats::source where{.pid = pid,
                       .pid_start = state.pid_start,
                       .ancestor = vm_.is_qemu() ? 0 : state.guard_pid,
                       .links = vm_.plan.taps,
                       .network_space = vm_.plan.network_space};
   for (const auto& id : disks) where.disks.push_back(vm_.directory_of_disk(id) + "/data");
-  if (const auto& image = told_vm_->spec().qemu().disk_image(); vm_.is_qemu() && !image.empty())
+  if (const auto& image = tracked_vm_->spec().qemu().disk_image(); vm_.is_qemu() && !image.empty())
     where.disks.push_back(image);
-  recorder_->track(told_vm_, std::move(where));
+  recorder_->track(tracked_vm_, std::move(where));
 }
 
 std::optional<std::uint64_t> stats_hook::deadline() const {
@@ -61,17 +61,17 @@ std::optional<std::uint64_t> stats_hook::deadline() const {
 void stats_hook::on_time() {
   if (memory_ms_ && *memory_ms_ <= vm_.now_ms) {
     memory_ms_ = next_multiple(stats::guest_memory_every_ms, vm_.now_ms);
-    ask_balloon();
+    poll_balloon();
   }
   if (files_ms_ && *files_ms_ <= vm_.now_ms) {
     files_ms_ = next_multiple(stats::guest_files_every_ms, vm_.now_ms);
-    ask_agent();
+    poll_file_systems();
   }
 }
 
-/// QEMU asks the guest by itself, and keeps the last answer. One that an earlier release has
-/// started has no balloon, and refuses.
-void stats_hook::ask_balloon() {
+/// Reads the balloon statistics. QEMU polls the guest itself and caches the last result. A QEMU
+/// that an earlier release started has no balloon device and rejects the command.
+void stats_hook::poll_balloon() {
   if (!qemu_.is_ready() || has_balloon_ == false) return;
   if (!has_balloon_.has_value()) {
     const auto seconds = std::to_string(stats::guest_memory_every_ms / 1000);
@@ -82,14 +82,14 @@ void stats_hook::ask_balloon() {
                   });
   }
   qemu_.execute("qom-get", balloon_property("guest-stats"), [this](const qmp_client::answer& a) {
-    const auto said = a ? guest_memory_in(*a) : std::nullopt;
-    if (said && std::exchange(memory_said_at_, said->said_at) != said->said_at)
-      recorder_->guest_uses(vm_id{vm_.id}, said->used_bytes, stats::this_moment());
+    const auto memory = a ? guest_memory_in(*a) : std::nullopt;
+    if (memory && std::exchange(memory_reported_at_, memory->reported_at) != memory->reported_at)
+      recorder_->guest_uses(vm_id{vm_.id}, memory->used_bytes, stats::this_moment());
   });
 }
 
-void stats_hook::ask_agent() {
-  agent_.ask({.command = "guest-get-fsinfo"}, [this](const agent_answer& a) {
+void stats_hook::poll_file_systems() {
+  agent_.ask({.command = "guest-get-fsinfo"}, [this](const agent_response& a) {
     if (a) recorder_->guest_has(vm_id{vm_.id}, file_systems_in(*a), stats::this_moment());
   });
 }

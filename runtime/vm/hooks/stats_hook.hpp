@@ -1,7 +1,7 @@
-// Tells the node's recorder (runtime/stats) of a VM: where its counters are while it runs, and
-// what its guest says of its memory and its file systems.
+// Feeds the node's statistics recorder (runtime/stats). It registers where a running VM's counters
+// are, and passes on the memory and file system use that the guest reports.
 //
-// All guests of a node are asked at the same instants, so that the supervisor wakes for them once.
+// All guests of a node are polled at the same instants, so that the supervisor wakes up only once.
 #pragma once
 
 #include <cstdint>
@@ -23,30 +23,30 @@ class stats_hook final : public vm_hook {
   stats_hook(const stats_hook&) = delete;
   stats_hook& operator=(const stats_hook&) = delete;
 
-  void connected() override { has_balloon_.reset(); }
-  void settle() override;
+  void on_qmp_connected() override { has_balloon_.reset(); }
+  void reconcile() override;
   void on_time() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
 
  private:
   void track();
-  void ask_balloon();
-  void ask_agent();
+  void poll_balloon();
+  void poll_file_systems();
 
   qemu_hook& qemu_;
   agent_hook& agent_;
-  stats::recorder* const recorder_;  // null: nothing is done
+  stats::recorder* const recorder_;  // null disables this hook
 
-  // As the recorder was told last.
-  std::shared_ptr<const pb::Vm> told_vm_;
-  std::uint64_t told_pid_ = 0;
-  std::vector<std::string> told_disks_;
+  // The values that were last passed to the recorder.
+  std::shared_ptr<const pb::Vm> tracked_vm_;
+  std::uint64_t tracked_pid_ = 0;
+  std::vector<std::string> tracked_disks_;
 
-  // The next questions; nothing: no guest runs.
+  // The times of the next polls; nullopt while the guest is not running.
   std::optional<std::uint64_t> memory_ms_;
   std::optional<std::uint64_t> files_ms_;
-  std::optional<bool> has_balloon_;  // nothing: this QEMU was not asked yet
-  std::uint64_t memory_said_at_ = 0;
+  std::optional<bool> has_balloon_;  // nullopt until this QEMU has been queried
+  std::uint64_t memory_reported_at_ = 0;
 };
 
 }  // namespace blixard::vm

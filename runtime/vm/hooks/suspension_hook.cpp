@@ -10,11 +10,11 @@
 
 namespace blixard::vm {
 
-// ------------------------------------------------------------------ the file
+// ------------------------------------------------------------------ the memory file
 
-/// Only while nothing of the VM has a guard.
-void suspension_hook::look() {
-  looked_at_ = vm_.wanted->generation();
+/// Reads the file's header and removes an obsolete file. Call it only while the VM has no guard.
+void suspension_hook::inspect_file() {
+  inspected_at_ = vm_.wanted->generation();
   file_.reset();
   if (vm_.environment.store().is_taken(vm_.files)) return;
   (void)discard(std::string{name_of::memory} + unfinished_memory);
@@ -28,19 +28,20 @@ void suspension_hook::look() {
     lost_ = describe::make_reason(describe::reason::MEMORY_NOT_THERE, {vm_.wanted->node()});
   if (!file_ || is_expected) return;
   if (const auto why = why_unusable(); !why.empty() && discard(name_of::memory)) {
-    vm_.log("info", "its saved memory is removed: " + why);
+    vm_.log("info", "removed its saved memory: " + why);
     file_.reset();
   }
 }
 
-/// Of a file that is there; empty: as far as can be said without a QEMU, it can be used.
+/// Returns why the existing file cannot be used, or an empty string if it passes all checks that do
+/// not need QEMU.
 std::string suspension_hook::why_unusable() const {
   if (!*file_) return file_->error().message;
   const memory_header& saved = **file_;
   if (saved.machine.uuid != guest_uuid(vm_.wanted->spec(), vm_.files.uuid))
-    return "the file of its memory is another VM's";
+    return "its memory file belongs to another VM";
   if (!goes_on_from(*vm_.wanted, {saved.placed, saved.machine.run.restarts}))
-    return "the file of its memory is of an earlier run";
+    return "its memory file is from an earlier run";
   return is_refused() ? refusal_ : std::string{};
 }
 
@@ -58,30 +59,30 @@ void suspension_hook::refuse(std::string why) {
 
 bool suspension_hook::is_refused() const { return refused_at_ == vm_.wanted->generation(); }
 
-// ------------------------------------------------------------------ a start
+// ------------------------------------------------------------------ starting
 
-std::string suspension_hook::holds_start() {
+std::string suspension_hook::start_blocker() {
   guarded_ = false;
-  look();
+  inspect_file();
   auto why = file_ ? why_unusable() : std::string{};
   if (why.empty()) return {};
   refuse(why);
   if (vm_.wanted->suspension().asked()) return why;
-  if (!discard(name_of::memory)) return "the file of its memory cannot be removed";
+  if (!discard(name_of::memory)) return "its memory file cannot be removed";
   file_.reset();
   lost_ = describe::said(clean_line(why));
   return {};
 }
 
-tl::expected<launch_plan, error> suspension_hook::plan_to_resume(launch_context with) {
-  with.incoming = &(*file_)->machine;
-  // A disk that is to grow does so when the guest boots.
+tl::expected<launch_plan, error> suspension_hook::plan_to_resume(launch_context context) {
+  context.incoming = &(*file_)->machine;
+  // Do not grow disks on resume; they grow at the next boot.
   auto& store = vm_.environment.store();
-  auto as_they_are = vm_.files;
-  for (auto& disk : as_they_are.attached) disk.bytes = 0;
-  with.scratch_disk = [&](std::uint64_t /*bytes*/) { return store.open_disk(as_they_are, 0); };
-  with.attached_disks = [&] { return store.open_attached(as_they_are); };
-  auto plan = make_plan(*vm_.wanted, with);
+  auto unresized = vm_.files;
+  for (auto& disk : unresized.attached) disk.bytes = 0;
+  context.scratch_disk = [&](std::uint64_t /*bytes*/) { return store.open_disk(unresized, 0); };
+  context.attached_disks = [&] { return store.open_attached(unresized); };
+  auto plan = make_plan(*vm_.wanted, context);
   if (!plan) {
     refuse(plan.error().message);
     return plan;
@@ -91,71 +92,73 @@ tl::expected<launch_plan, error> suspension_hook::plan_to_resume(launch_context 
   return plan;
 }
 
-void suspension_hook::starts() {
+void suspension_hook::on_start() {
   guarded_ = true;
-  ordered_at_ = looked_at_ = 0;
+  commanded_at_ = inspected_at_ = 0;
   vm_.plan.suspends_with_host = suspends_with_host();
 }
 
-// ------------------------------------------------------------------ a run
+// ------------------------------------------------------------------ running
 
-/// Not one that is ending anyway, is still on its way from another node, or is not itself yet.
+/// Returns true if a host shutdown should suspend the VM. That excludes a VM that is stopping, is
+/// still migrating here, or is a clone that has not been renewed yet.
 bool suspension_hook::suspends_with_host() const {
-  if (!vm_.lifecycle_state.has_desire() || vm_.plan.warm.is_held) return false;
-  const auto& wish = vm_.lifecycle_state.wish();
+  if (!vm_.lifecycle_state.has_desired_state() || vm_.plan.warm.is_held) return false;
+  const auto& desired = vm_.lifecycle_state.desired();
   return vm_.is_qemu() && vm_.wanted->spec().on_host_stop() == pb::HOST_STOP_SUSPEND &&
-         (wish.state == want::running || wish.state == want::paused) &&
+         (desired.state == want::running || desired.state == want::paused) &&
          vm_.lifecycle_state.now() != condition::stopping;
 }
 
-void suspension_hook::heard(const guard_state& before) {
+void suspension_hook::on_guard_state(const guard_state& before) {
   guarded_ = true;
   const auto& kept = vm_.state.kept;
   if (kept.is == kept_memory::step::loading && kept.bytes != before.kept.bytes)
-    vm_.lifecycle_state.prepares({}, vm_.now_ms);
+    vm_.lifecycle_state.preparing({}, vm_.now_ms);
 }
 
-void suspension_hook::settle() {
-  if (!vm_.wanted || !vm_.lifecycle_state.has_desire()) return;
+void suspension_hook::reconcile() {
+  if (!vm_.wanted || !vm_.lifecycle_state.has_desired_state()) return;
   const auto generation = vm_.wanted->generation();
-  if (vm_.lifecycle_state.now() == condition::gone) {  // deleted, or another node's
+  if (vm_.lifecycle_state.now() == condition::gone) {  // deleted, or assigned to another node
     if (!vm_.environment.store().is_taken(vm_.files)) (void)discard(name_of::memory);
     return file_.reset();
   }
-  if (!vm_.lives() && looked_at_ != generation) look();
+  if (!vm_.is_alive() && inspected_at_ != generation) inspect_file();
   if (!has_guard() || vm_.plan.vm == 0) return;
   if (const bool with_host = suspends_with_host();
       std::exchange(vm_.plan.suspends_with_host, with_host) != with_host)
-    vm_.keep_plan();
-  if (!vm_.wanted->has_suspension() || vm_.lifecycle_state.wish().suspends)
-    lost_.Clear();  // old news
-  if (ordered_at_ == generation || !guard_.is_there()) return;
+    vm_.save_plan();
+  if (!vm_.wanted->has_suspension() || vm_.lifecycle_state.desired().suspends)
+    lost_.Clear();  // the reason is obsolete
+  if (commanded_at_ == generation || !guard_.is_there()) return;
   const bool saves = vm_.state.kept.is == kept_memory::step::saving;
-  if (vm_.lifecycle_state.wish().suspends && !is_busy_() && (saves || has_guest())) {
-    ordered_at_ = generation;
+  if (vm_.lifecycle_state.desired().suspends && !is_busy_() && (saves || has_guest())) {
+    commanded_at_ = generation;
     guard_.send(guard_commands::suspend{generation});
-  } else if (!vm_.lifecycle_state.wish().suspends && saves && !vm_.state.stopping) {
-    ordered_at_ = generation;
+  } else if (!vm_.lifecycle_state.desired().suspends && saves && !vm_.state.stopping) {
+    commanded_at_ = generation;
     guard_.send(guard_commands::cancel_suspend{});
   }
 }
 
-void suspension_hook::ended() {
+void suspension_hook::on_exit() {
   guarded_ = false;
-  ordered_at_ = looked_at_ = 0;
+  commanded_at_ = inspected_at_ = 0;
   if (!vm_.wanted || !vm_.plan.resumes) return;
   const auto state = read_state(vm_.directory);
   if (!state || state->kept.is != kept_memory::step::not_loaded) return;
-  const auto words = state->exit_code > 0 ? how_it_ended(vm_.directory, vm_.plan.backend).tail : "";
-  refuse(state->kept.why + (words.empty() ? "" : ": " + words));
+  const auto output =
+      state->exit_code > 0 ? how_it_ended(vm_.directory, vm_.plan.backend).tail : "";
+  refuse(state->kept.why + (output.empty() ? "" : ": " + output));
 }
 
-// ------------------------------------------------------------------ what the cluster hears
+// ------------------------------------------------------------------ reporting
 
-void suspension_hook::tell_of_run(pb::MemoryReport& out) const {
+void suspension_hook::add_run_status(pb::MemoryReport& out) const {
   using step = kept_memory::step;
   const auto& kept = vm_.state.kept;
-  const bool is_told = vm_.lifecycle_state.wish().suspends;
+  const bool is_requested = vm_.lifecycle_state.desired().suspends;
   const bool by_host = vm_.state.stopping && vm_.plan.suspends_with_host;
   const auto not_saved = [&](const std::string& why) {
     out.set_step(pb::MemoryReport::NOT_SAVED);
@@ -168,12 +171,13 @@ void suspension_hook::tell_of_run(pb::MemoryReport& out) const {
     out.set_bytes(all);
     out.set_percent(
         static_cast<std::uint32_t>(all == 0 ? 0 : std::min(kept.bytes, all) * 100 / all));
-  } else if ((is_told || by_host) && has_guest() && vm_.plan.shape.empty()) {
-    not_saved("an earlier version of Blixard has started it; after a restart it can be suspended");
-  } else if (kept.is == step::not_saved && (is_told || by_host) &&
-             kept.order == (is_told ? vm_.wanted->generation() : 0)) {
+  } else if ((is_requested || by_host) && has_guest() && vm_.plan.shape.empty()) {
+    not_saved(
+        "it was started by an earlier version of Blixard; it can be suspended after a restart");
+  } else if (kept.is == step::not_saved && (is_requested || by_host) &&
+             kept.order == (is_requested ? vm_.wanted->generation() : 0)) {
     not_saved(kept.why);
-  } else if (is_told || by_host || kept.is == step::saving || kept.is == step::saved) {
+  } else if (is_requested || by_host || kept.is == step::saving || kept.is == step::saved) {
     out.set_step(pb::MemoryReport::SAVING);
     if (kept.is == step::saving || kept.is == step::saved) out.set_bytes(kept.bytes);
   } else if (kept.is == step::resumed) {
@@ -181,13 +185,14 @@ void suspension_hook::tell_of_run(pb::MemoryReport& out) const {
   }
 }
 
-void suspension_hook::tell(pb::VmReport_One& report) const {
+void suspension_hook::add_status(pb::VmReport_One& report) const {
   if (!vm_.wanted) return;
   pb::MemoryReport out;
   if (has_guard()) {
-    if (vm_.plan.restarts == vm_.wanted->restarts()) tell_of_run(out);  // else it is to end
+    // Skip a run that is about to be restarted.
+    if (vm_.plan.restarts == vm_.wanted->restarts()) add_run_status(out);
   } else if (file_ && is_refused() && vm_.wanted->suspension().asked() &&
-             !vm_.lifecycle_state.wish().suspends) {
+             !vm_.lifecycle_state.desired().suspends) {
     out.set_step(pb::MemoryReport::NOT_LOADED);
     *out.mutable_why() = describe::said(clean_line(refusal_));
   } else if (file_) {

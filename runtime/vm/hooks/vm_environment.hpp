@@ -1,4 +1,4 @@
-// What the supervisor does for its VMs.
+// The services that the supervisor provides to each vm_entry and its hooks.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@
 
 namespace blixard::vm {
 
-/// Which of a VM's descriptors an event is about.
+/// Identifies which of a VM's file descriptors an event belongs to.
 enum class fd_role : std::uint8_t {
   control = 1,
   guard = 2,
@@ -22,32 +22,32 @@ enum class fd_role : std::uint8_t {
   screen = 6
 };
 
-/// Locks of the folders of a VM's disks, in their order: nobody else writes there.
+/// The locks of a VM's disk directories, in disk order. They exclude all other writers.
 using claimed_disks = tl::expected<std::vector<unique_fd>, error>;
 
 class vm_environment {
  public:
   virtual ~vm_environment() = default;
-  /// Adds the descriptor to the loop (readable); closing it takes it out again. Of `agent`,
-  /// `probe` and `screen` each change is told once, also that they have become writable.
+  /// Adds the descriptor to the event loop, for reading. Closing the descriptor removes it. The
+  /// roles `agent`, `probe` and `screen` are edge-triggered and also report writability.
   virtual void watch(std::uint64_t vm, fd_role role, int fd) = 0;
   virtual void report(const pb::VmReport_One& report) = 0;
-  virtual void wish(std::uint64_t vm, const replication::wish& w) = 0;
-  /// Ends in claimed(), for the last call.
+  virtual void propose(std::uint64_t vm, const replication::wish& w) = 0;
+  /// Locks the disks in the background. The result goes to vm_entry::on_disks_claimed().
   virtual void claim_disks(std::uint64_t vm, std::vector<std::string> disks) = 0;
-  /// Ends in disks_are().
+  /// Creates disks from images in the background. Progress goes to vm_entry::on_disk_progress().
   virtual void make_disks(std::uint64_t vm, std::vector<disk_base> disks) = 0;
-  /// Any thread. `work` is done on the loop's, as an input of that VM, unless there is none by
-  /// then.
+  /// Runs `work` on the loop's thread as an input for this VM, unless the VM is gone by then.
+  /// Thread-safe.
   virtual void later(std::uint64_t vm, std::function<void()> work) = 0;
   virtual void log(const char* level, const std::string& line) = 0;
   [[nodiscard]] virtual bool lease_is_valid() = 0;
   [[nodiscard]] virtual const supervisor_options& options() const = 0;
   [[nodiscard]] virtual vm_store& store() = 0;
   [[nodiscard]] virtual cluster_id cluster() const = 0;
-  enum class happening : std::uint8_t { start, restart, crash, adopted, lease_kill, qmp_timeout };
-  static constexpr std::size_t happenings = 6;
-  virtual void count(happening h) = 0;
+  enum class counter : std::uint8_t { start, restart, crash, adopted, lease_kill, qmp_timeout };
+  static constexpr std::size_t counter_count = 6;
+  virtual void count(counter which) = 0;
 };
 
 }  // namespace blixard::vm

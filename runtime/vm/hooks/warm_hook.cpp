@@ -17,18 +17,18 @@
 namespace blixard::vm {
 namespace {
 
-describe::reason cold_since(const std::string& text) {
+describe::reason cold_start_reason(const std::string& text) {
   auto why = describe::make_reason(describe::reason::WARM_SAID);
   why.set_said(clean_line(text));
   return why;
 }
 
-tl::unexpected<error> has_other(const std::string& what) {
+tl::unexpected<error> mismatch(const std::string& what) {
   return tl::unexpected(make_error(errc::conflict, "the saved guest had " + what));
 }
 
-/// The copy's attached disks in the order of the saved ones: by their names where these are the
-/// same, else as they were made of the snapshot.
+/// Returns the clone's attached disks in the order of the saved disks. Matches them by name if all
+/// names match, and otherwise keeps the order in which they were created from the snapshot.
 std::vector<qemu_disk> in_saved_order(const std::vector<disk_mark>& saved,
                                       std::vector<qemu_disk> disks) {
   std::erase_if(disks, [](const qemu_disk& disk) { return disk.name.empty(); });
@@ -43,26 +43,26 @@ std::vector<qemu_disk> in_saved_order(const std::vector<disk_mark>& saved,
 
 }  // namespace
 
-tl::expected<void, error> fit_to_copy(memory_header& saved, const qemu_request& copy) {
+tl::expected<void, error> adapt_to_clone(memory_header& saved, const qemu_request& clone) {
   auto& shape = saved.machine;
-  if (copy.vcpus != shape.vcpus + shape.more_processors.size())
-    return has_other("another number of processors");
-  if (copy.memory_bytes != shape.run.memory_bytes) return has_other("another size of memory");
-  if (copy.links.size() != shape.links.size()) return has_other("another number of links");
-  if (!std::ranges::equal(copy.links, shape.links, {}, &qemu_link::mtu, &qemu_link::mtu))
-    return has_other("links with another MTU");
-  if (!copy.ports.empty() && !shape.user_network) return has_other("no card for published ports");
-  const auto disks = in_saved_order(saved.disks, copy.disks);
-  if (disks.size() != shape.attached.size()) return has_other("another number of disks");
+  if (clone.vcpus != shape.vcpus + shape.more_processors.size())
+    return mismatch("a different number of vCPUs");
+  if (clone.memory_bytes != shape.run.memory_bytes) return mismatch("a different memory size");
+  if (clone.links.size() != shape.links.size()) return mismatch("a different number of NICs");
+  if (!std::ranges::equal(clone.links, shape.links, {}, &qemu_link::mtu, &qemu_link::mtu))
+    return mismatch("NICs with a different MTU");
+  if (!clone.ports.empty() && !shape.user_network) return mismatch("no NIC for published ports");
+  const auto disks = in_saved_order(saved.disks, clone.disks);
+  if (disks.size() != shape.attached.size()) return mismatch("a different number of disks");
   for (auto& port : shape.disk_ports) {
     const auto place = std::ranges::find(shape.attached, port) - shape.attached.begin();
     if (place != std::ssize(disks)) port = disks[static_cast<std::size_t>(place)].id;
   }
   std::ranges::transform(disks, shape.attached.begin(), &qemu_disk::id);
-  shape.uuid = copy.uuid;
-  shape.links = copy.links;
+  shape.uuid = clone.uuid;
+  shape.links = clone.links;
   shape.forwards.clear();
-  std::ranges::transform(copy.ports, std::back_inserter(shape.forwards), text_of_forward);
+  std::ranges::transform(clone.ports, std::back_inserter(shape.forwards), text_of_forward);
   return {};
 }
 
@@ -82,50 +82,50 @@ bool warm_hook::has_new_disks() const {
 }
 
 std::vector<disk_base> warm_hook::to_fetch() {
-  ordered_ = 0;
+  requested_ = 0;
   if (planned() == 0 || fetched_ == planned() || !has_new_disks()) return {};
-  ordered_ = planned();
+  requested_ = planned();
   const auto& warm = vm_.wanted->warm();
   return {{vm_.files.own_disk, warm.ram(), memory_format, 0},
           {vm_.files.own_disk, warm.devices(), memory_format, 0}};
 }
 
 void warm_hook::fetched(const describe::reason& failure) {
-  if (ordered_ == 0) return;
-  fetched_ = ordered_;
+  if (requested_ == 0) return;
+  fetched_ = requested_;
   if (failure.code() == describe::reason::NOTHING) return;
-  given_up_ = ordered_;
+  given_up_ = requested_;
   why_cold_ = failure;
 }
 
-tl::expected<launch_plan, error> warm_hook::plan(const launch_context& with) {
+tl::expected<launch_plan, error> warm_hook::plan(const launch_context& context) {
   const auto index = planned();
   if (index != 0 && given_up_ != index) {
-    auto warm = plan_warm(with);
+    auto warm = plan_warm(context);
     if (warm) return std::move(*warm);
     given_up_ = index;
     why_cold_ = std::move(warm.error());
   }
-  auto cold = make_plan(*vm_.wanted, with);
+  auto cold = make_plan(*vm_.wanted, context);
   if (!cold || index == 0) return cold;
-  vm_.log("info", "boots instead of starting from a memory: " + describe::say(why_cold_));
+  vm_.log("info", "booting instead of starting from saved memory: " + describe::say(why_cold_));
   cold->warm.index = index;
   cold->warm.why_cold = hex_of(why_cold_.SerializeAsString());
   return cold;
 }
 
-tl::expected<launch_plan, describe::reason> warm_hook::plan_warm(launch_context with) const {
+tl::expected<launch_plan, describe::reason> warm_hook::plan_warm(launch_context context) const {
   using describe::make_reason;
   const auto& vm = *vm_.wanted;
   if (!has_new_disks()) return tl::unexpected(make_reason(describe::reason::WARM_DISK_USED));
-  const auto images = with.data_dir + "/images/";
+  const auto images = context.data_dir + "/images/";
   warm_plan files{.index = planned(),
                   .ram = images + hex_of(vm.warm().ram()),
                   .state = images + hex_of(vm.warm().devices()),
                   .why_cold = {},
                   .is_held = true};
   auto state = memory_file::open(files.state);
-  if (!state) return tl::unexpected(cold_since(state.error().message));
+  if (!state) return tl::unexpected(cold_start_reason(state.error().message));
   auto& saved = state->header;
   const auto& host = detect_qemu();
   const auto differs = [&](const char* what, const std::string& then, const std::string& now) {
@@ -137,32 +137,31 @@ tl::expected<launch_plan, describe::reason> warm_hook::plan_warm(launch_context 
     return differs("the accelerator", saved.machine.accelerator, host.accelerator);
   std::error_code unknown;
   if (std::filesystem::file_size(files.ram, unknown) < saved.machine.memory_bytes || unknown)
-    return tl::unexpected(cold_since("the file of its memory is missing, or cut short"));
+    return tl::unexpected(cold_start_reason("its memory file is missing or truncated"));
   auto& run = saved.machine.run;
   run = {run.memory_bytes, vm.restarts(), vm.set_index(), vm.set_index()};
-  with.incoming = &saved.machine;
-  with.fit = [&saved](qemu_request& r) {
+  context.incoming = &saved.machine;
+  context.fit = [&saved](qemu_request& r) {
     r.maps_ram = true;
-    return fit_to_copy(saved, r);
+    return adapt_to_clone(saved, r);
   };
-  auto out = make_plan(vm, with);
-  if (!out) return tl::unexpected(cold_since(out.error().message));
+  auto out = make_plan(vm, context);
+  if (!out) return tl::unexpected(cold_start_reason(out.error().message));
   out->warm = std::move(files);
   return std::move(*out);
 }
 
-// ------------------------------------------------------------------ until it is a machine of its
-// own
+// ------------------------------------------------------------------ renewal
 
-void warm_hook::starts() {
+void warm_hook::on_start() {
   step_.reset();
   is_untouched_ = true;
 }
 
-void warm_hook::heard(const guard_state& /*before*/) {
+void warm_hook::on_guard_state(const guard_state& /*before*/) {
   if (!vm_.plan.warm.is_held || vm_.state.kept.is != kept_memory::step::loading) return;
   is_untouched_ = true;
-  // An agent that finds nobody there sleeps for a tenth of a second.
+  // Connect early: an agent that finds no client sleeps for 100 ms.
   if (vm_.state.memory.is != memory_state::step::none) agent_.channel().connect(vm_.now_ms);
 }
 
@@ -173,24 +172,25 @@ bool warm_hook::is_due() const {
 }
 
 void warm_hook::begin_step() {
-  // The cluster has heard that it runs: only the plan could not be written.
-  if (planned() != vm_.plan.warm.index) return goes_on();
-  // Its line takes it for a guest that does not run yet.
-  const ask_agent ask = [this](agent_question question, agent_handler done) {
-    agent_.channel().ask(std::move(question), std::move(done), vm_.now_ms);
+  // The cluster already has the VM as running, so the renewal succeeded but the plan was not saved.
+  if (planned() != vm_.plan.warm.index) return finish_warm_start();
+  // Bypass agent_hook::ask(), which rejects requests while the VM is still starting.
+  const agent_sender ask = [this](agent_request request, agent_handler done) {
+    agent_.channel().ask(std::move(request), std::move(done), vm_.now_ms);
   };
-  // Parts hear of the time first: the lifecycle would take it for a boot that has failed.
-  vm_.lifecycle_state.boots(vm_.now_ms);
+  // Use the lifecycle's boot deadline. Hooks run before the lifecycle, so a timeout here leads to a
+  // boot instead of counting as a failure.
+  vm_.lifecycle_state.booting(vm_.now_ms);
   until_ms_ = vm_.lifecycle_state.deadline().value_or(UINT64_MAX);
   const auto& warm = vm_.wanted->warm();
-  if (warm.itself() && !warm.memory().prepared()) return goes_on();
+  if (warm.itself() && !warm.memory().prepared()) return finish_warm_start();
   if (warm.itself()) {
     step_ = identity_step::release(ask, vm_.now_ms);
   } else if (std::exchange(is_untouched_, false)) {
-    const auto copy = vm_.identity();
-    step_ = identity_step::renew(ask, copy, fresh_start::now(), vm_.now_ms);
+    const auto clone = vm_.identity();
+    step_ = identity_step::renew(ask, clone, clone_entropy::now(), vm_.now_ms);
   } else {
-    boot_instead(cold_since("its node was restarted before the guest had its own identity"));
+    boot_instead(cold_start_reason("its node was restarted before the guest had its own identity"));
   }
 }
 
@@ -200,11 +200,11 @@ void warm_hook::on_time() {
   step_->work(vm_.now_ms);
   if (!step_->end() && vm_.now_ms < until_ms_) return;
   const auto end =
-      step_->end().value_or(tl::unexpected(cold_since("its guest has not answered in time")));
+      step_->end().value_or(tl::unexpected(cold_start_reason("its guest did not respond in time")));
   step_.reset();
   if (!end) vm_.log("warn", describe::say(end.error()));
-  // Programs that were not released go on by themselves.
-  end || vm_.wanted->warm().itself() ? goes_on() : boot_instead(end.error());
+  // After a rollback, a failed release is harmless: the processes thaw after a timeout.
+  end || vm_.wanted->warm().itself() ? finish_warm_start() : boot_instead(end.error());
 }
 
 std::optional<std::uint64_t> warm_hook::deadline() const {
@@ -212,10 +212,10 @@ std::optional<std::uint64_t> warm_hook::deadline() const {
   return step_ ? step_->deadline() : std::nullopt;
 }
 
-void warm_hook::goes_on() {
+void warm_hook::finish_warm_start() {
   vm_.plan.warm.is_held = false;
-  vm_.keep_plan();
-  qemu_.look();
+  vm_.save_plan();
+  qemu_.refresh_status();
 }
 
 void warm_hook::give_up(describe::reason why) {
@@ -228,18 +228,19 @@ void warm_hook::boot_instead(describe::reason why) {
   vm_.lifecycle_state.replace(vm_.now_ms);
 }
 
-void warm_hook::ended() {
+void warm_hook::on_exit() {
   step_.reset();
   if (!vm_.plan.warm.is_held) return;
   const auto state = read_state(vm_.directory);
   vm_.state.kept = {};
   if (!state || state->kept.is != kept_memory::step::not_loaded)
-    return give_up(cold_since("its first run has ended before the guest had its own identity"));
-  const auto said = state->exit_code > 0 ? how_it_ended(vm_.directory, vm_.plan.backend).tail : "";
-  give_up(cold_since(state->kept.why + (said.empty() ? "" : ": " + said)));
+    return give_up(cold_start_reason("its first run ended before the guest had its own identity"));
+  const auto output =
+      state->exit_code > 0 ? how_it_ended(vm_.directory, vm_.plan.backend).tail : "";
+  give_up(cold_start_reason(state->kept.why + (output.empty() ? "" : ": " + output)));
 }
 
-void warm_hook::describe(pb::VmReport_One& report) const {
+void warm_hook::add_to_report(pb::VmReport_One& report) const {
   const auto& warm = vm_.plan.warm;
   if (warm.index == 0 || warm.is_held) return;
   auto& out = *report.mutable_warm();

@@ -24,15 +24,15 @@ using nlohmann::json;
 
 constexpr const char* see_manual = "see \"Devices of hosts\" in the manual";
 
-/// Empty: no image is in that drive.
+/// Returns the path of a CD image, or an empty string if the drive has no image.
 std::string file_in_drive(const pb::Vm& vm, const std::string& image, const std::string& data_dir) {
   const auto medium = std::ranges::find(vm.media(), image, &pb::Medium::image);
   return medium == vm.media().end() ? std::string{} : path_of_medium(data_dir, medium->hash());
 }
 
-// ---------------------------------------------------------------- devices of the host
+// ------------------------------------------------------------------ passthrough devices
 
-/// Empty: there is no such file.
+/// Returns an empty string if the file does not exist.
 std::string read_first_line(const fs::path& file) {
   const auto text = read_file(file.string()).value_or(std::string{});
   return text.substr(0, text.find('\n'));
@@ -68,28 +68,29 @@ tl::expected<void, error> check_usb(const std::string& name, const device_addres
 
 tl::expected<void, error> check_function(const std::string& name, const std::string& function,
                                          const std::string& root) {
-  const auto no = [&](errc code, const std::string& why, std::string hint) {
+  const auto reject = [&](errc code, const std::string& why, std::string hint) {
     return tl::unexpected(make_error(code, "device " + name + ": " + why, std::move(hint)));
   };
   const fs::path directory = root + "/sys/bus/pci/devices/" + function;
   std::error_code absent;
   if (!fs::exists(directory, absent))
-    return no(errc::not_found, "this host has no PCI device " + function, "see lspci -D");
+    return reject(errc::not_found, "this host has no PCI device " + function, "see lspci -D");
   const auto group = fs::read_symlink(directory / "iommu_group", absent).filename().string();
   if (group.empty())
-    return no(errc::unsupported, "this host has no IOMMU for " + function,
-              "turn on VT-d or AMD-Vi in its firmware, and boot it with intel_iommu=on");
-  // Some cards have a variant of that driver.
+    return reject(errc::unsupported, "this host has no IOMMU for " + function,
+                  "turn on VT-d or AMD-Vi in its firmware, and boot it with intel_iommu=on");
+  // Some cards use a variant of vfio-pci with a different name.
   const auto driver = fs::read_symlink(directory / "driver", absent).filename().string();
   if (driver.find("vfio") == std::string::npos)
-    return no(errc::invalid_state,
-              function + " has " + (driver.empty() ? "no driver" : "the driver " + driver) +
-                  ", not vfio-pci",
-              "driverctl set-override " + function + " vfio-pci");
+    return reject(errc::invalid_state,
+                  function + " has " + (driver.empty() ? "no driver" : "the driver " + driver) +
+                      ", not vfio-pci",
+                  "driverctl set-override " + function + " vfio-pci");
   return check_open(name, root + "/dev/vfio/" + group);
 }
 
-/// A card writes anywhere in the guest's memory, so all of that is held in the host's.
+/// Checks the memlock limit. A PCI device can write anywhere in guest memory, so all of it is
+/// locked.
 tl::expected<void, error> check_locked_memory(const std::string& name, std::uint64_t bytes) {
   rlimit most{};
   if (::getrlimit(RLIMIT_MEMLOCK, &most) != 0 || most.rlim_cur > bytes) return {};
@@ -99,16 +100,17 @@ tl::expected<void, error> check_locked_memory(const std::string& name, std::uint
                  see_manual));
 }
 
-// ---------------------------------------------------------------- while it runs
+// ------------------------------------------------------------------ run-time changes
 
-/// "disk-scratch" of that, and of "/machine/peripheral/disk-scratch/virtio-backend".
+/// Extracts "disk-scratch" from "disk-scratch" or
+/// "/machine/peripheral/disk-scratch/virtio-backend".
 std::string device_in(std::string_view qdev) {
   constexpr std::string_view named = "/machine/peripheral/";
   if (qdev.starts_with(named)) qdev.remove_prefix(named.size());
   return std::string{qdev.substr(0, qdev.find('/'))};
 }
 
-/// Also where the guest has locked the tray: who asks for it knows better.
+/// Changes or ejects a CD. The user's request overrides a tray that the guest has locked.
 void change_medium(const std::string& drive, const std::string& file, const json& inserted,
                    std::vector<block_step>& steps) {
   if (inserted.value("file", json("")) == file) return;
@@ -119,13 +121,13 @@ void change_medium(const std::string& drive, const std::string& file, const json
                    what.dump(-1, ' ', false, json::error_handler_t::replace)});
 }
 
-/// The limit is the device's: the guard's copying, and snapshots, pass beside it. Devices of one
-/// group share theirs.
-void change_limit(const std::string& qdev, const block_wishes& wishes, const json& inserted,
+/// Sets a disk's I/O limit. It applies to the guest device only, not to replication or snapshots.
+/// Devices in one throttle group share their limit.
+void change_limit(const std::string& qdev, const desired_block_state& desired, const json& inserted,
                   std::vector<block_step>& steps) {
-  const auto own = wishes.own.find(device_in(qdev));
-  const auto limit = own == wishes.own.end() ? wishes.shared : own->second;
-  const std::string group = own == wishes.own.end() ? "shared" : own->first;
+  const auto own = desired.own.find(device_in(qdev));
+  const auto limit = own == desired.own.end() ? desired.shared : own->second;
+  const std::string group = own == desired.own.end() ? "shared" : own->first;
   const bool is_free = limit.iops == 0 && limit.bandwidth == 0;
   if (inserted.value("iops", json{}) == limit.iops &&
       inserted.value("bps", json{}) == limit.bandwidth &&
@@ -172,13 +174,14 @@ tl::expected<qemu_devices, error> devices_of(const pb::Vm& vm, const launch_cont
   return out;
 }
 
-std::optional<block_wishes> block_wishes_of(const pb::Vm& vm, const std::string& data_dir) {
+std::optional<desired_block_state> desired_block_state_of(const pb::Vm& vm,
+                                                          const std::string& data_dir) {
   const auto& shared = vm.spec().io();
-  // A run may have begun with the drives of `next` before the cluster has heard of it.
+  // The VM may have started with the drives of `next` before the cluster has recorded that start.
   const auto drives = std::max(vm.spec().cdroms_size(), cdroms_of(vm).size());
   if (drives == 0 && !vm.spec().has_io() && std::ranges::none_of(vm.disks(), &pb::Disk::has_io))
     return std::nullopt;
-  block_wishes out;
+  desired_block_state out;
   for (const auto& image : cdroms_of(vm))
     out.drives.emplace_back(file_in_drive(vm, image, data_dir));
   out.drives.resize(static_cast<std::size_t>(drives), std::string{});
@@ -195,7 +198,7 @@ std::optional<block_wishes> block_wishes_of(const pb::Vm& vm, const std::string&
   return out;
 }
 
-std::vector<block_step> steps_to(const block_wishes& wishes, std::string_view blocks) {
+std::vector<block_step> steps_to(const desired_block_state& desired, std::string_view blocks) {
   std::vector<block_step> out;
   for (const auto& block : json::parse(blocks, nullptr, false)) {
     if (!block.is_object() || !block.value("qdev", json{}).is_string()) continue;
@@ -204,9 +207,9 @@ std::vector<block_step> steps_to(const block_wishes& wishes, std::string_view bl
     if (!inserted.is_object()) continue;
     const auto device = device_in(qdev);
     if (device.starts_with("disk-") && device != "disk-seed" && !inserted.empty())
-      change_limit(qdev, wishes, inserted, out);
-    for (std::size_t i = 0; i < wishes.drives.size(); ++i)
-      if (const auto& file = wishes.drives[i]; file && device == id_of_drive(i))
+      change_limit(qdev, desired, inserted, out);
+    for (std::size_t i = 0; i < desired.drives.size(); ++i)
+      if (const auto& file = desired.drives[i]; file && device == id_of_drive(i))
         change_medium(device, *file, inserted, out);
   }
   return out;

@@ -1,6 +1,6 @@
-// From the devices that the cluster wants of a VM to those of its QEMU: at its start, and while it
-// runs. What QEMU has is asked (`query-block`) and never remembered, so a supervisor that adopts
-// the VM, or that ended halfway, needs nothing more.
+// Translates a VM's desired devices into QEMU devices, at start and at run time. QEMU's current
+// devices are always queried (`query-block`) and never cached, so a supervisor needs no saved state
+// to adopt a VM or to finish an interrupted change.
 #pragma once
 
 #include <cstdint>
@@ -17,39 +17,44 @@
 
 namespace blixard::vm {
 
-/// Where runtime/images keeps the file with that sha256.
+/// Returns the path at which runtime/images stores the file with this SHA-256 hash.
 [[nodiscard]] std::string path_of_medium(const std::string& data_dir, std::string_view hash);
 
-/// For a start. Errors: a device of the host is not there, or not to be had, with what helps.
+/// Returns the devices for a start. Fails, with a hint, if a passthrough device is missing or
+/// inaccessible.
 [[nodiscard]] tl::expected<qemu_devices, error> devices_of(const pb::Vm& vm,
                                                            const launch_context& context);
 
-/// Whether QEMU could open the device, which it does not always say itself. A USB device that is
-/// not plugged in may come later. `root` is in front of /sys and /dev.
+/// Checks that QEMU can open a passthrough device, because QEMU does not always report a failure.
+/// An absent USB device passes, since it may be plugged in later. `root` is prepended to /sys and
+/// /dev.
 [[nodiscard]] tl::expected<void, error> check_host_device(const std::string& name,
                                                           const std::string& address,
                                                           const std::string& root = {});
 
-/// What can change while a guest runs.
-struct block_wishes {
+/// The desired block device settings that can change while a guest runs.
+struct desired_block_state {
   struct limit {
-    std::uint64_t iops = 0;  // 0: any
+    std::uint64_t iops = 0;  // 0 means unlimited
     std::uint64_t bandwidth = 0;
   };
-  /// For each drive its file; empty: none; nothing: it stays as it is.
+  /// The file for each CD drive. An empty string means no CD; nullopt leaves the drive unchanged.
   std::vector<std::optional<std::string>> drives;
-  limit shared;                      // by the disks that have none of their own
-  std::map<std::string, limit> own;  // by the id of the disk's device
+  limit shared;                      // for the disks without a limit of their own
+  std::map<std::string, limit> own;  // by the disk's device id
 };
-/// Pure. Nothing: it has no drive and has never had a limit, so its QEMU need not be asked.
-[[nodiscard]] std::optional<block_wishes> block_wishes_of(const pb::Vm& vm,
-                                                          const std::string& data_dir);
+/// Returns the desired settings, or nullopt if the VM has no CD drive and has never had a limit, so
+/// that QEMU need not be queried. Pure.
+[[nodiscard]] std::optional<desired_block_state> desired_block_state_of(
+    const pb::Vm& vm, const std::string& data_dir);
 
 struct block_step {
-  const char* command;  // of QMP
+  const char* command;  // QMP command
   std::string arguments;
 };
-/// What makes it so in a QEMU that has answered `query-block` with `blocks`. Pure.
-[[nodiscard]] std::vector<block_step> steps_to(const block_wishes& wishes, std::string_view blocks);
+/// Returns the commands that apply `desired` to a QEMU whose `query-block` response is `blocks`.
+/// Pure.
+[[nodiscard]] std::vector<block_step> steps_to(const desired_block_state& desired,
+                                               std::string_view blocks);
 
 }  // namespace blixard::vm

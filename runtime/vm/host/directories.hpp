@@ -1,4 +1,4 @@
-// Folders with what is in them.
+// Helpers that list and remove directories.
 #pragma once
 
 #include <atomic>
@@ -11,7 +11,7 @@
 
 namespace blixard::vm {
 
-/// None where it cannot be read.
+/// Returns the names in a directory, or an empty list if it cannot be read.
 [[nodiscard]] inline std::vector<std::string> names_in(const std::string& directory) {
   std::vector<std::string> names;
   std::error_code failed;
@@ -21,7 +21,8 @@ namespace blixard::vm {
   return names;
 }
 
-/// Removes it and everything below, file by file; gives way, and leaves the rest when told to stop.
+/// Removes `path` recursively, one file at a time, and pauses regularly to limit the load. Returns
+/// early if `stop` is set.
 inline void remove_tree(const std::filesystem::path& path, const std::atomic<bool>& stop,
                         background& quiet) {
   std::error_code failed;

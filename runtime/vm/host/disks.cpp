@@ -35,15 +35,15 @@ constexpr const char* record_name = "vm.json";
 constexpr const char* data_name = "data";
 constexpr const char* old_disk_name = "disk.raw";
 constexpr const char* set_aside_name = "/set-aside";
-constexpr auto look_every = 500ms;  // at most: many VMs may leave at once
+constexpr auto scan_every = 500ms;  // minimum time between scans: many VMs may leave together
 constexpr auto trash_every = 2s;
 
 std::uint64_t held_bytes(const struct stat& file) {
-  constexpr std::uint64_t block_bytes = 512;  // the unit of st_blocks, whatever the file system
+  constexpr std::uint64_t block_bytes = 512;  // the unit of st_blocks on every file system
   return static_cast<std::uint64_t>(file.st_blocks) * block_bytes;
 }
 
-std::optional<struct stat> look_at(const std::string& path) {
+std::optional<struct stat> stat_of(const std::string& path) {
   struct stat info {};
   if (::lstat(path.c_str(), &info) != 0) return std::nullopt;
   return info;
@@ -66,7 +66,7 @@ std::optional<vm_record> read_record(const std::string& directory) {
   return record ? std::optional{std::move(*record)} : std::nullopt;
 }
 
-/// What the first release says of a directory: it drew a machine id for each start.
+/// Reads the owner from the first release's spec.json. Its UUID changed with each start.
 std::optional<vm_record> read_old_record(const std::string& directory) {
   const auto text = read_file(directory + "/" + name_of::spec);
   const auto plan = text ? decode_plan(*text) : tl::unexpected(text.error());
@@ -74,7 +74,7 @@ std::optional<vm_record> read_old_record(const std::string& directory) {
   return vm_record{plan->vm, plan->name, {}, plan->uuid, {}};
 }
 
-/// Whose a directory is, as far as it can be said.
+/// Returns the directory's owner, as far as it can be determined.
 vm_record owner_of(const std::string& directory) {
   if (auto record = read_record(directory)) return std::move(*record);
   return read_old_record(directory).value_or(vm_record{});
@@ -86,9 +86,9 @@ bool is_foreign(const std::string& directory, const vm_files& files) {
   return old && old->name != files.name;
 }
 
-/// A name in vms/: "ID", or "ID.UUID" of what was set aside.
+/// A name in vms/: "ID", or "ID.UUID" for a directory that was set aside.
 struct directory_name {
-  std::uint64_t vm = 0;  // 0: neither
+  std::uint64_t vm = 0;  // 0 if the name has neither form
   std::string uuid;
 };
 directory_name parse_name(const std::string& name) {
@@ -100,41 +100,41 @@ directory_name parse_name(const std::string& name) {
   return result;
 }
 
-/// A sparse file of at least that size.
+/// Creates or grows a sparse file to at least `bytes`.
 tl::expected<void, error> make_disk(const std::string& path, std::uint64_t bytes) {
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
   if (!fd) return tl::unexpected(system_error("cannot create " + path));
   if (::lseek(fd.get(), 0, SEEK_END) >= static_cast<off_t>(bytes)) return {};
   if (::ftruncate(fd.get(), static_cast<off_t>(bytes)) != 0)
-    return tl::unexpected(system_error("cannot size " + path));
+    return tl::unexpected(system_error("cannot resize " + path));
   return {};
 }
 
-/// Another name for a file, or, where the file system has no second names, its only one.
-tl::expected<void, error> name_also(const std::string& path, const std::string& name) {
+/// Creates a hard link, or renames the file if the file system does not support hard links.
+tl::expected<void, error> link_or_rename(const std::string& path, const std::string& name) {
   if (::link(path.c_str(), name.c_str()) == 0) return {};
   return rename_to(path, name);
 }
 
-/// What the files below a directory take; a disk that has another name elsewhere counts there.
+/// Returns the space allocated below a directory. A hard-linked disk.raw counts under disks/.
 std::uint64_t bytes_below(const std::string& directory, const std::atomic<bool>& stop) {
   std::uint64_t bytes = 0;
   std::error_code failed;
   for (fs::recursive_directory_iterator at{directory, failed}, end; !failed && at != end && !stop;
        at.increment(failed)) {
-    const auto file = look_at(at->path().string());
+    const auto file = stat_of(at->path().string());
     if (file && (file->st_nlink == 1 || at->path().filename() != old_disk_name))
       bytes += held_bytes(*file);
   }
   return bytes;
 }
 
-/// What its disk takes; one that has another name elsewhere counts there.
+/// Returns the space allocated by a directory's disk. A hard-linked disk.raw counts under disks/.
 std::uint64_t disk_bytes_in(const std::string& directory) {
   std::uint64_t bytes = 0;
-  const auto data = look_at(directory + "/" + data_name);
+  const auto data = stat_of(directory + "/" + data_name);
   if (data && S_ISREG(data->st_mode)) bytes += held_bytes(*data);
-  const auto old = look_at(directory + "/" + old_disk_name);
+  const auto old = stat_of(directory + "/" + old_disk_name);
   if (old && S_ISREG(old->st_mode) && old->st_nlink == 1) bytes += held_bytes(*old);
   return bytes;
 }
@@ -157,8 +157,8 @@ tl::expected<void, error> make_disk_directory(const std::string& directory, cons
   return write_record(directory, files, {});
 }
 
-/// It was here when the VM last ran, which would find it empty.
-error is_lost(const vm_files& files, const std::string& path) {
+/// Returns the error for a missing disk that the VM has written to. It must not be recreated.
+error disk_lost_error(const vm_files& files, const std::string& path) {
   return make_error(errc::not_found, "its disk is not on this node any more: there is no " + path,
                     "put it back, or start the VM with an empty one: `vm start " + files.name +
                         " --accept-loss`");
@@ -171,9 +171,10 @@ std::uint64_t charged_disk_bytes(const std::string& data_dir) {
   std::istringstream lines{read_file(data_dir + set_aside_name).value_or("")};
   for (std::string line; std::getline(lines, line);) set_aside.insert(line);
   std::uint64_t bytes = 0;
-  for (const std::string part : {"/disks/", "/vms/", "/trash/"})  // the last is free before long
-    for (const auto& name : names_in(data_dir + part))
-      if (!set_aside.contains(part + name)) bytes += disk_bytes_in(data_dir + part + name);
+  for (const std::string prefix :
+       {"/disks/", "/vms/", "/trash/"})  // trash/ will soon be free space
+    for (const auto& name : names_in(data_dir + prefix))
+      if (!set_aside.contains(prefix + name)) bytes += disk_bytes_in(data_dir + prefix + name);
   return bytes;
 }
 
@@ -200,8 +201,8 @@ vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
     files.own_disk = files.disks.back();
     if (written) files.written = is_process ? vm_files::place::directory : vm_files::place::disk;
   }
-  // Before the cluster's level has risen a VM has no list of them. Later one without a disk may
-  // have had this one, which is no VM's or another's now.
+  // Until the feature level is raised, a VM has no list of disks. A VM without `disk_bytes` must
+  // not get this id: the disk may have been detached, or attached to another VM.
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0) files.disks.push_back(files.own_disk);
   for (const auto& id : vm.given_up_files())
     if (auto known = uuid_text(id); !known.empty()) files.given_up.push_back(std::move(known));
@@ -215,7 +216,7 @@ std::string path_of_made_disk(const std::string& data_dir, const std::string& di
   return data_dir + "/images/disk-" + disk;
 }
 
-// ------------------------------------------------------------------ the store
+// ------------------------------------------------------------------ vm_store
 
 vm_store::vm_store(std::string data_dir) : data_dir_(std::move(data_dir)) {}
 vm_store::~vm_store() { stop(); }
@@ -223,7 +224,7 @@ vm_store::~vm_store() { stop(); }
 tl::expected<void, error> vm_store::start() {
   for (const char* name : {"/vms", "/disks", "/trash"})
     if (auto made = make_directory(data_dir_ + name); !made) return made;
-  // What an earlier life has moved there is removed from now on, whatever happens.
+  // Make the removals of an earlier node process durable before they are reported.
   if (auto synced = sync_path(data_dir_ + "/trash"); !synced) return synced;
   stopping_ = false;
   thread_ = std::thread{[this] { work(); }};
@@ -256,7 +257,7 @@ void vm_store::hold(vm_id id, const vm_files* files) {
   woken_.notify_all();
 }
 
-void vm_store::let_go(vm_id id) {
+void vm_store::release(vm_id id) {
   {
     const std::scoped_lock lock{mutex_};
     held_.erase(id);
@@ -272,10 +273,10 @@ void vm_store::settled() {
   wake();
 }
 
-void vm_store::copies_are(disk_copies all) {
+void vm_store::copies_are(local_replicas all) {
   {
     const std::scoped_lock lock{mutex_};
-    copies_ = std::move(all);
+    replicas_ = std::move(all);
   }
   wake();
 }
@@ -283,12 +284,12 @@ void vm_store::copies_are(disk_copies all) {
 void vm_store::copies_are(vm_id id, std::set<std::string> disks) {
   {
     const std::scoped_lock lock{mutex_};
-    const auto known = copies_.find(id);
-    if (known == copies_.end() ? disks.empty() : known->second == disks) return;
+    const auto known = replicas_.find(id);
+    if (known == replicas_.end() ? disks.empty() : known->second == disks) return;
     if (disks.empty())
-      copies_.erase(known);
+      replicas_.erase(known);
     else
-      copies_[id] = std::move(disks);
+      replicas_[id] = std::move(disks);
   }
   wake();
 }
@@ -313,7 +314,7 @@ bool vm_store::in_use(const vm_record& owner, const std::string& id) const {
   const auto found = held_.find(vm_id{owner.vm});
   if (found != held_.end() && (id.empty() || found->second.empty() || found->second.contains(id)))
     return true;
-  // A disk that another VM has by now, and has not opened yet.
+  // The disk may have been attached to another VM that has not opened it yet.
   return !id.empty() &&
          std::ranges::any_of(held_, [&](const auto& vm) { return vm.second.contains(id); });
 }
@@ -332,14 +333,14 @@ void vm_store::remove_kept(std::vector<std::string> ids) {
   wake();
 }
 
-// ------------------------------------------------------------------ start and end of a VM
+// ------------------------------------------------------------------ starting and deleting VMs
 
 tl::expected<unique_fd, error> vm_store::open_directory(const vm_files& files) {
   const std::scoped_lock names{names_};
   const std::string directory = directory_of(files.vm);
   if (files.written == vm_files::place::directory &&
-      (!look_at(directory) || is_foreign(directory, files)))
-    return tl::unexpected(is_lost(files, directory));
+      (!stat_of(directory) || is_foreign(directory, files)))
+    return tl::unexpected(disk_lost_error(files, directory));
   if (auto made = make_directory(directory); !made) return tl::unexpected(made.error());
   auto lock = take_lock(directory + "/" + name_of::lock);
   if (lock && is_foreign(directory, files)) {
@@ -355,7 +356,7 @@ tl::expected<unique_fd, error> vm_store::open_directory(const vm_files& files) {
 tl::expected<void, error> vm_store::adopt(const vm_files& files) {
   const std::scoped_lock names{names_};
   const std::string directory = directory_of(files.vm);
-  if (!look_at(directory) || is_foreign(directory, files)) return {};
+  if (!stat_of(directory) || is_foreign(directory, files)) return {};
   return take_over(files);
 }
 
@@ -372,11 +373,11 @@ bool vm_store::is_taken(const vm_files& files) const {
   return is_foreign(directory_of(files.vm), files);
 }
 
-/// Another VM's folder keeps its number and gets an id into its name, so that it can be asked for.
+/// Renames an earlier VM's directory to ID.UUID, so that it can be listed and removed by its UUID.
 tl::expected<void, error> vm_store::set_aside(const std::string& directory) {
   const auto owner = owner_of(directory);
   std::string aside = directory + "." + owner.uuid;
-  if (uuid_of(owner.uuid).empty() || look_at(aside)) aside = directory + "." + random_uuid();
+  if (uuid_of(owner.uuid).empty() || stat_of(aside)) aside = directory + "." + random_uuid();
   if (auto moved = rename_to(directory, aside); !moved) return moved;
   wake();
   return {};
@@ -388,18 +389,18 @@ tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std:
   const std::string path = directory + "/" + data_name;
   const std::string second = directory_of(files.vm) + "/" + old_disk_name;
   const bool was_written = files.written == vm_files::place::disk;
-  const auto disk = look_at(path);
-  auto other = look_at(second);
-  // The second name is another disk's: of one that was given up, or that somebody has replaced.
+  const auto disk = stat_of(path);
+  auto other = stat_of(second);
+  // disk.raw links to a different disk: one that was given up or has been replaced.
   if (other && (disk ? !same_file(*disk, *other) : !was_written)) {
-    if (auto dropped = drop_second_name(second, *other, files); !dropped)
+    if (auto dropped = drop_hard_link(second, *other, files); !dropped)
       return tl::unexpected(dropped.error());
     other.reset();
   }
-  if (!disk && !other && was_written) return tl::unexpected(is_lost(files, path));
+  if (!disk && !other && was_written) return tl::unexpected(disk_lost_error(files, path));
   if (auto made = make_disk_directory(directory, files); !made) return tl::unexpected(made.error());
   if (!disk && other)
-    if (auto named = name_also(second, path); !named) return tl::unexpected(named.error());
+    if (auto named = link_or_rename(second, path); !named) return tl::unexpected(named.error());
   if (!disk && !other)
     if (auto taken = take_made(files, files.own_disk, path); !taken)
       return tl::unexpected(taken.error());
@@ -413,15 +414,15 @@ tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std:
 std::vector<disk_base> vm_store::to_make(const vm_files& files) const {
   std::vector<disk_base> out;
   const auto is_here = [this](const std::string& disk) {
-    return look_at(data_dir_ + "/disks/" + disk + "/" + data_name).has_value() ||
-           look_at(path_of_made_disk(data_dir_, disk)).has_value();
+    return stat_of(data_dir_ + "/disks/" + disk + "/" + data_name).has_value() ||
+           stat_of(path_of_made_disk(data_dir_, disk)).has_value();
   };
   std::ranges::copy_if(files.bases, std::back_inserter(out),
                        [&](const disk_base& b) { return !is_here(b.disk); });
   return out;
 }
 
-/// A disk that begins as an image was made of it beforehand; any other begins empty.
+/// Moves a disk that was created from its image into place. Other disks start empty.
 tl::expected<void, error> vm_store::take_made(const vm_files& files, const std::string& disk,
                                               const std::string& path) const {
   if (std::ranges::find(files.bases, disk, &disk_base::disk) == files.bases.end()) return {};
@@ -443,8 +444,8 @@ tl::expected<std::string, error> vm_store::open_one(const vm_files& files,
                                                     const attached_disk& disk) const {
   const std::string directory = data_dir_ + "/disks/" + disk.id;
   const std::string path = directory + "/" + data_name;
-  const bool is_here = look_at(path).has_value();
-  if (!is_here && disk.written) return tl::unexpected(is_lost(files, path));
+  const bool is_here = stat_of(path).has_value();
+  if (!is_here && disk.written) return tl::unexpected(disk_lost_error(files, path));
   if (auto made = make_disk_directory(directory, files); !made) return tl::unexpected(made.error());
   if (!is_here)
     if (auto taken = take_made(files, disk.id, path); !taken) return tl::unexpected(taken.error());
@@ -454,13 +455,13 @@ tl::expected<std::string, error> vm_store::open_one(const vm_files& files,
   return path;
 }
 
-/// Of a disk that has no other name the folder becomes one of its own, which is kept.
-tl::expected<void, error> vm_store::drop_second_name(const std::string& path,
-                                                     const struct stat& disk,
-                                                     const vm_files& files) {
+/// Removes a stale disk.raw. If that is the disk's only link, moves the disk to a new directory,
+/// where it is set aside.
+tl::expected<void, error> vm_store::drop_hard_link(const std::string& path, const struct stat& disk,
+                                                   const vm_files& files) {
   if (disk.st_nlink > 1 || held_bytes(disk) == 0) {
     if (::unlink(path.c_str()) != 0)
-      return tl::unexpected(system_error("cannot remove the second name " + path));
+      return tl::unexpected(system_error("cannot remove the hard link " + path));
     return {};
   }
   const std::string directory = data_dir_ + "/disks/" + random_uuid();
@@ -470,15 +471,15 @@ tl::expected<void, error> vm_store::drop_second_name(const std::string& path,
   return sync_disk(directory);
 }
 
-/// A folder without a record is the first release's: it has run the VM there, now or since this
-/// program did. Its disk is the VM's disk; one that it takes the place of is kept.
+/// Takes over a directory without vm.json, in which the first release has run the VM (perhaps after
+/// a downgrade). Its disk.raw becomes the VM's disk; a replaced disk is set aside.
 tl::expected<void, error> vm_store::take_over(const vm_files& files) {
   const std::string work = directory_of(files.vm);
   if (read_record(work)) return {};
   const std::string second = work + "/" + old_disk_name;
   const std::string directory = data_dir_ + "/disks/" + files.own_disk;
-  const auto used = look_at(second);
-  const auto disk = look_at(directory + "/" + data_name);
+  const auto used = stat_of(second);
+  const auto disk = stat_of(directory + "/" + data_name);
   if (used && !(disk && (same_file(*disk, *used) || held_bytes(*used) == 0))) {
     if (disk) {
       if (auto moved = rename_to(directory, data_dir_ + "/disks/" + random_uuid()); !moved)
@@ -486,7 +487,7 @@ tl::expected<void, error> vm_store::take_over(const vm_files& files) {
       wake();
     }
     if (auto made = make_disk_directory(directory, files); !made) return made;
-    if (auto named = name_also(second, directory + "/" + data_name); !named) return named;
+    if (auto named = link_or_rename(second, directory + "/" + data_name); !named) return named;
     if (auto synced = sync_disk(directory); !synced) return synced;
   }
   return write_record(work, files, {});
@@ -513,15 +514,15 @@ tl::expected<void, error> vm_store::remove(const vm_files& files) {
     if (!stays(disk)) paths.push_back(data_dir_ + "/disks/" + disk);
   bool moved = false;
   for (const auto& path : paths) {
-    if (!look_at(path)) continue;
+    if (!stat_of(path)) continue;
     if (auto discarded = discard(path); !discarded) return discarded;
     moved = true;
   }
   {
     const std::scoped_lock lock{mutex_};
-    if (files.goes_to_trash) {  // not set aside until the cluster lists them there
-      copies_[files.vm] = {files.disks.begin(), files.disks.end()};
-      copies_[files.vm].insert(files.uuid);
+    if (files.goes_to_trash) {  // keep them from being set aside until the trash lists them
+      replicas_[files.vm] = {files.disks.begin(), files.disks.end()};
+      replicas_[files.vm].insert(files.uuid);
     } else {
       deleted_.insert(files.given_up.begin(), files.given_up.end());
     }
@@ -534,38 +535,40 @@ tl::expected<void, error> vm_store::discard(const std::string& path) {
   return rename_to(path, data_dir_ + "/trash/" + random_uuid());
 }
 
-// ------------------------------------------------------------------ what is kept
+// ------------------------------------------------------------------ set-aside files
 
-std::optional<vm_store::stored_directory> vm_store::look_at_work(const std::string& name) const {
+std::optional<vm_store::stored_directory> vm_store::scan_vm_directory(
+    const std::string& name) const {
   const auto parsed = parse_name(name);
   if (parsed.vm == 0) return std::nullopt;
   const std::string path = data_dir_ + "/vms/" + name;
   auto owner = owner_of(path);
   owner.vm = parsed.vm;
   const auto id = parsed.uuid.empty() ? owner.uuid : parsed.uuid;
-  // The first release's folder of a VM that is here belongs to it, whatever id it has.
-  const bool old = !look_at(path + "/" + record_name);
+  // A first-release directory belongs to the VM with that id, whatever UUID it contains.
+  const bool old = !stat_of(path + "/" + record_name);
   const bool used = parsed.uuid.empty() && in_use(owner, old ? std::string{} : id);
-  if (id.empty() && !used) return std::nullopt;  // made a moment ago, or never used
-  const auto disk = look_at(path + "/" + old_disk_name);
+  if (id.empty() && !used) return std::nullopt;  // just created, or never used
+  const auto disk = stat_of(path + "/" + old_disk_name);
   return stored_directory{path, id, std::move(owner), disk && disk->st_nlink == 1, used};
 }
 
-std::optional<vm_store::stored_directory> vm_store::look_at_disk(const std::string& name) const {
+std::optional<vm_store::stored_directory> vm_store::scan_disk_directory(
+    const std::string& name) const {
   if (uuid_of(name).empty()) return std::nullopt;
   const std::string path = data_dir_ + "/disks/" + name;
   auto owner = owner_of(path);
-  if (owner.vm == 0 && !look_at(path + "/" + data_name)) return std::nullopt;  // being made
+  if (owner.vm == 0 && !stat_of(path + "/" + data_name)) return std::nullopt;  // being created
   const bool used = in_use(owner, name);
   return stored_directory{path, name, std::move(owner), true, used};
 }
 
-std::vector<vm_store::stored_directory> vm_store::look() const {
+std::vector<vm_store::stored_directory> vm_store::scan() const {
   std::vector<stored_directory> result;
   for (const auto& name : names_in(data_dir_ + "/vms"))
-    if (auto found = look_at_work(name)) result.push_back(std::move(*found));
+    if (auto found = scan_vm_directory(name)) result.push_back(std::move(*found));
   for (const auto& name : names_in(data_dir_ + "/disks"))
-    if (auto found = look_at_disk(name)) result.push_back(std::move(*found));
+    if (auto found = scan_disk_directory(name)) result.push_back(std::move(*found));
   return result;
 }
 
@@ -576,70 +579,71 @@ void vm_store::work() {
     const auto has_updates = [this] { return changed_ || stopping_; };
     if (!trash_.empty() && !woken_.wait_for(lock, trash_every, has_updates)) {
       lock.unlock();
-      look_at_trash_again();
+      rescan_trash();
       lock.lock();
       continue;
     }
     woken_.wait(lock, has_updates);
     changed_ = false;
     lock.unlock();
-    carry_out_removals();
+    run_removals();
     list();
     for (const auto& name : names_in(data_dir_ + "/trash"))
       remove_tree(data_dir_ + "/trash/" + name, stopping_, quiet);
     lock.lock();
-    woken_.wait_for(lock, look_every, [this] { return stopping_.load(); });
+    woken_.wait_for(lock, scan_every, [this] { return stopping_.load(); });
   }
 }
 
-void vm_store::carry_out_removals() {
-  std::map<std::string, std::uint64_t> asked;  // up to which stamp
+void vm_store::run_removals() {
+  std::map<std::string, std::uint64_t> requested;  // file id -> newest stamp that may be removed
   std::set<std::string> deleted;
   for (const auto& id : to_remove()) {
-    auto& newest = asked[uuid_text(files_of_removal(id))];
+    auto& newest = requested[uuid_text(files_of_removal(id))];
     newest = std::max(newest, newest_of_removal(id));
   }
   {
     const std::scoped_lock lock{mutex_};
     deleted.swap(deleted_);
   }
-  if (asked.empty() && deleted.empty()) return;
-  const auto is_meant = [&](const stored_directory& one) {
+  if (requested.empty() && deleted.empty()) return;
+  const auto should_remove = [&](const stored_directory& one) {
     if (one.used) return false;
-    const auto found = asked.find(one.id);
-    // What has a newer stamp this node was given since, and has yet to hear of it.
+    const auto found = requested.find(one.id);
+    // A newer stamp means that the disk was written here after the removal was requested: keep it.
     return deleted.contains(one.id) ||
-           (found != asked.end() && disks::last_written(one.path) <= found->second);
+           (found != requested.end() && disks::last_written(one.path) <= found->second);
   };
-  for (const auto& found : look()) {
-    if (!is_meant(found)) continue;
+  for (const auto& found : scan()) {
+    if (!should_remove(found)) continue;
     const std::scoped_lock names{names_};
-    // Since then a VM may have come that uses it, or another folder by that name.
+    // Check again under the lock: a VM may have started using the directory, or it was replaced.
     const auto name = fs::path{found.path}.filename().string();
-    const auto one = fs::path{found.path}.parent_path().filename() == "vms" ? look_at_work(name)
-                                                                            : look_at_disk(name);
-    if (one && one->id == found.id && is_meant(*one)) discard_kept(*one);
+    const auto one = fs::path{found.path}.parent_path().filename() == "vms"
+                         ? scan_vm_directory(name)
+                         : scan_disk_directory(name);
+    if (one && one->id == found.id && should_remove(*one)) discard_kept(*one);
   }
   (void)sync_path(data_dir_ + "/trash");
 }
 
 void vm_store::discard_kept(const stored_directory& one) {
-  // A folder in which something still lives goes later.
+  // If a process still holds the directory's lock, retry later.
   const std::string lock_path = one.path + "/" + name_of::lock;
-  const auto lock = look_at(lock_path) ? take_lock(lock_path) : unique_fd{};
+  const auto lock = stat_of(lock_path) ? take_lock(lock_path) : unique_fd{};
   if (!lock) return wake();
-  drop_names(one);
+  drop_hard_links(one);
   (void)discard(one.path);
 }
 
-/// A disk is gone, and its space free, when its last name is.
-void vm_store::drop_names(const stored_directory& disk) const {
-  const auto data = look_at(disk.path + "/" + data_name);
+/// Removes the disk.raw links to a disk, because its space is freed only with the last link.
+void vm_store::drop_hard_links(const stored_directory& disk) const {
+  const auto data = stat_of(disk.path + "/" + data_name);
   if (!data) return;
   const std::string work = directory_of(vm_id{disk.owner.vm});
   for (const auto& directory : {work, work + "." + disk.owner.uuid}) {
     const std::string path = directory + "/" + old_disk_name;
-    if (const auto other = look_at(path); other && same_file(*data, *other)) ::unlink(path.c_str());
+    if (const auto other = stat_of(path); other && same_file(*data, *other)) ::unlink(path.c_str());
   }
 }
 
@@ -648,12 +652,12 @@ void vm_store::list() {
   std::set<std::string> present;
   std::string set_aside;
   std::map<std::string, std::uint64_t> sizes;
-  const auto copies = this->copies();
-  // Those that were asked for before it looks: of a later one something may have come since.
-  const auto asked = to_remove();
-  for (const auto& one : look()) {
+  const auto protected_ids = this->protected_ids();
+  // Read the requests before the scan: a later request may concern files that the scan missed.
+  const auto requested = to_remove();
+  for (const auto& one : scan()) {
     present.insert(one.id);
-    if (one.used || copies.contains(one.id)) continue;
+    if (one.used || protected_ids.contains(one.id)) continue;
     set_aside += one.path.substr(data_dir_.size()) + "\n";
     const auto known = sizes_.find(one.path);
     const auto bytes = known == sizes_.end() ? bytes_below(one.path, stopping_) : known->second;
@@ -671,9 +675,9 @@ void vm_store::list() {
     return std::tuple{b.disk(), b.bytes(), a.id()} < std::tuple{a.disk(), a.bytes(), b.id()};
   });
   if (now->list.size() > limits::kept_files_max) now->list.resize(limits::kept_files_max);
-  for (const auto& id : asked)
+  for (const auto& id : requested)
     if (!present.contains(uuid_text(files_of_removal(id)))) now->removed.push_back(id);
-  look_at_trash(*now);
+  scan_trash(*now);
   publish(std::move(now), std::move(set_aside));
 }
 
@@ -688,7 +692,7 @@ void vm_store::publish(std::shared_ptr<kept_files> now, std::string set_aside) {
     if (!settled_ || stopping_) return;
     if (!kept_ || !same(*kept_, *now)) kept_ = std::move(now);
   }
-  // What a full disk does not take is tried again with the next list.
+  // If the write fails because the disk is full, it is retried after the next scan.
   if (set_aside != set_aside_ && write_file(data_dir_ + set_aside_name, set_aside, true))
     set_aside_ = std::move(set_aside);
 }

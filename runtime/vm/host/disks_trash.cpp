@@ -1,4 +1,5 @@
-// The store's part in the trash: files of deleted VMs stay where they are, and are looked at.
+// The part of vm_store that supports `vm undelete`. The files of VMs in the trash stay in place,
+// and are checked periodically.
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -19,7 +20,7 @@
 namespace blixard::vm {
 namespace {
 
-/// Less than 1 GiB is free, and less than a tenth.
+/// Returns true if the free space is below both 1 GiB and 10% of the file system.
 bool is_nearly_full(const std::string& directory) {
   struct statvfs info {};
   if (::statvfs(directory.c_str(), &info) != 0) return false;
@@ -27,15 +28,15 @@ bool is_nearly_full(const std::string& directory) {
   return free_bytes < 1024 * limits::MiB && info.f_bavail < info.f_blocks / 10;
 }
 
-/// What the files below it take.
+/// Returns the space allocated by the files below a directory.
 std::uint64_t space_of(const std::string& directory, const std::atomic<bool>& stop) {
-  constexpr std::uint64_t unit_bytes = 512;  // of st_blocks
+  constexpr std::uint64_t unit_bytes = 512;  // the unit of st_blocks
   std::uint64_t bytes = 0;
   std::error_code failed;
   for (std::filesystem::recursive_directory_iterator at{directory, failed}, end;
        !failed && at != end && !stop; at.increment(failed)) {
     struct stat file {};
-    // That is a second name of its disk.
+    // disk.raw is a hard link to a disk that is counted separately.
     if (at->path().filename() == "disk.raw" || ::lstat(at->path().c_str(), &file) != 0) continue;
     bytes += static_cast<std::uint64_t>(file.st_blocks) * unit_bytes;
   }
@@ -60,11 +61,11 @@ void vm_store::trash_is(std::vector<trashed_files> all) {
   wake();
 }
 
-/// What is here for a reason, though no VM is.
-std::set<std::string> vm_store::copies() const {
+/// Returns the ids of the files that are needed although their VM is not here: replicas and trash.
+std::set<std::string> vm_store::protected_ids() const {
   const std::scoped_lock lock{mutex_};
   std::set<std::string> ids;
-  for (const auto& [id, disks] : copies_) ids.insert(disks.begin(), disks.end());
+  for (const auto& [id, disks] : replicas_) ids.insert(disks.begin(), disks.end());
   for (const auto& files : trash_) {
     ids.insert(files.disks.begin(), files.disks.end());
     ids.insert(files.directory);
@@ -72,11 +73,11 @@ std::set<std::string> vm_store::copies() const {
   return ids;
 }
 
-void vm_store::look_at_trash(kept_files& into) {
+void vm_store::scan_trash(kept_files& into) {
   std::unique_lock lock{mutex_};
   const auto all = trash_;
   lock.unlock();
-  // False: something of it still lives, or it has been taken back.
+  // Removes the files with secrets. Returns false if the VM still has processes or was undeleted.
   const auto drop_secrets = [this](const trashed_files& files, const std::string& work) {
     const std::scoped_lock names{names_};
     if (in_use({.vm = files.vm.value()}, files.directory) || !take_lock(work + "/" + name_of::lock))
@@ -88,21 +89,21 @@ void vm_store::look_at_trash(kept_files& into) {
   into.trash.clear();
   for (const auto& files : all) {
     const auto work = directory_of(files.vm);
-    const bool has_folder = !files.directory.empty() && is_directory_of(work, files.directory);
+    const bool has_directory = !files.directory.empty() && is_directory_of(work, files.directory);
     const bool whole = std::ranges::all_of(files.needed, [&](const std::string& id) {
       return id == files.directory
-                 ? has_folder
+                 ? has_directory
                  : ::access((data_dir_ + "/disks/" + id + "/data").c_str(), F_OK) == 0;
     });
     const auto known = trash_sizes_.find(files.key);
     const bool is_known = whole && known != trash_sizes_.end();
-    const bool rests = is_known || !has_folder || drop_secrets(files, work);
+    const bool is_idle = is_known || !has_directory || drop_secrets(files, work);
     std::uint64_t bytes = is_known ? known->second : 0;
-    if (!is_known && rests) {
-      if (has_folder) bytes += space_of(work, stopping_);
+    if (!is_known && is_idle) {
+      if (has_directory) bytes += space_of(work, stopping_);
       for (const auto& id : files.disks) bytes += space_of(data_dir_ + "/disks/" + id, stopping_);
     }
-    if (whole && rests) sizes.emplace(files.key, bytes);
+    if (whole && is_idle) sizes.emplace(files.key, bytes);
     into.trash.push_back({files.key, whole, bytes});
   }
   trash_sizes_ = std::move(sizes);
@@ -110,12 +111,12 @@ void vm_store::look_at_trash(kept_files& into) {
       !all.empty() && names_in(data_dir_ + "/trash").empty() && is_nearly_full(data_dir_);
 }
 
-/// Nobody tells when a file is taken away, or the file system fills up.
-void vm_store::look_at_trash_again() {
+/// Polls for changes, because nothing signals a removed file or a file system that is filling up.
+void vm_store::rescan_trash() {
   const auto before = kept();
   if (!before) return;
   auto now = std::make_shared<kept_files>(*before);
-  look_at_trash(*now);
+  scan_trash(*now);
   if (now->trash == before->trash && now->needs_room == before->needs_room) return;
   const std::scoped_lock lock{mutex_};
   kept_ = std::move(now);

@@ -40,7 +40,7 @@ std::string variable(const char* name) {
   return value == nullptr ? "" : value;
 }
 
-/// Empty when the kernel lets us make a virtual machine.
+/// Returns why the kernel cannot create a KVM VM, or an empty string if it can.
 std::string kernel_refuses_kvm() {
   const unique_fd kvm{::open("/dev/kvm", O_RDWR | O_CLOEXEC)};
   if (!kvm) return system_error("/dev/kvm").message;
@@ -49,11 +49,12 @@ std::string kernel_refuses_kvm() {
   return {};
 }
 
-/// A BIOS that ends QEMU through its exit port, with the code (value << 1) | 1. It tells in a few
-/// milliseconds whether a virtual processor runs at all, and whether at the speed of the host: in
-/// some virtual machines KVM interprets each instruction, and a trial with Linux would only run
-/// into its time limit. The best of 16 short runs counts, so a busy host does not look slow. A
-/// round of the loop takes a processor 1 or 2 cycles, and such a KVM more than 1,000.
+/// Exit codes of a tiny BIOS that tests whether a vCPU runs at all, and whether it runs at native
+/// speed. It exits QEMU through the debug exit port, which gives the code (value << 1) | 1.
+///
+/// On some nested hosts KVM interprets every instruction. A Linux boot would just time out there,
+/// whereas this test takes a few milliseconds. One loop iteration costs 1 or 2 cycles natively and
+/// over 1,000 when interpreted. The best of 16 runs counts, so that a busy host does not look slow.
 constexpr int probe_is_fast = 42 << 1 | 1;
 constexpr int probe_is_slow = 43 << 1 | 1;
 std::string probe_firmware() {
@@ -68,7 +69,7 @@ std::string probe_firmware() {
       "\xfe\xcb\x75\xe2"          // dec bl; jnz again
       "\xb0\x2b"                  // mov al, 43
       "\xe6\xf4"sv;               // end: out 0xf4, al
-  // Far, into plain real mode: old processors cannot run the state after a reset themselves.
+  // A far jump into plain real mode, because old CPUs cannot run the post-reset state natively.
   constexpr auto jump = "\xea\x00\xff\x00\xf0"sv;  // jmp 0xf000:0xff00
   constexpr std::size_t size = 64 * 1024;
   std::string image(size, '\xf4');  // hlt
@@ -77,7 +78,7 @@ std::string probe_firmware() {
   return image;
 }
 
-/// Empty when a virtual processor under KVM executes instructions under this QEMU.
+/// Returns why this QEMU cannot run the test BIOS under KVM at native speed, or an empty string.
 std::string qemu_refuses_kvm(const std::string& binary) {
   std::string directory = (std::filesystem::temp_directory_path() / "blixard-kvm-XXXXXX").string();
   if (::mkdtemp(directory.data()) == nullptr) return system_error("mkdtemp").message;
@@ -102,7 +103,8 @@ std::string qemu_refuses_kvm(const std::string& binary) {
   return why;
 }
 
-/// Empty when the default guest's kernel gets going under KVM, or there is no such guest to try.
+/// Returns an error text if the default guest's kernel does not start under KVM. Returns an empty
+/// string if it starts, or if there is no default guest to test with.
 std::string guest_refuses_kvm(const std::string& binary) {
   const auto guest = default_guest();
   if (!guest) return {};
@@ -140,7 +142,7 @@ std::string why_not_kvm(const std::string& binary) {
   return why;
 }
 
-/// What /proc/cpuinfo says of the first processor.
+/// Returns the start of /proc/cpuinfo, which describes the first CPU.
 std::string first_cpuinfo() {
   std::ifstream in{"/proc/cpuinfo"};
   std::string first(std::size_t{16} * 1024, '\0');
@@ -160,8 +162,8 @@ qemu_info find_qemu() {
     info.why = system_error(binary).message;
     return info;
   }
-  // A node without it runs no guests until its next start: a host that has just booted, with cold
-  // disks and much to do, gets time.
+  // The timeout is generous, because a host that has just booted is slow, and a node that fails to
+  // detect QEMU runs no guests until it is restarted.
   constexpr std::chrono::seconds timeout{60};
   const auto version = run_program({binary, "--version"}, {.limit = timeout});
   constexpr std::string_view marker = "version ";
@@ -183,13 +185,13 @@ qemu_info find_qemu() {
     info.accelerator = info.why.empty() ? "kvm" : "tcg";
   }
   const bool kvm = info.accelerator == "kvm";
-  info.offer = ask_for_offer(info.binary, info.accelerator);
+  info.offer = query_capabilities(info.binary, info.accelerator);
   info.offer.address_bits = kvm ? host_address_bits() : emulated_address_bits;
   if (kvm) info.offer.vendor = vendor_in(first_cpuinfo());
   return info;
 }
 
-/// '0': halt, '6': reboot; 0 where nobody writes them down.
+/// Returns the runlevel ('0' is halt, '6' is reboot), or 0 if utmp does not record one.
 char runlevel() {
   char level = 0;
   ::setutxent();
@@ -237,7 +239,7 @@ capacity offered(const capacity& host, const capacity& given, std::string_view p
     constexpr std::uint64_t mib = 1U << 20U;
     return bytes / mib * (100 - f->reserve_percent) * percent / 10'000 * mib;
   };
-  // By themselves, amounts are what is to be offered; a preset is applied to them.
+  // Without a preset, the given amounts are offered unchanged. A preset scales them.
   const bool as_given = preset.empty();
   capacity out;
   out.vcpus = as_given && given.vcpus != 0 ? given.vcpus : host.vcpus * f->vcpus;
@@ -249,7 +251,7 @@ capacity offered(const capacity& host, const capacity& given, std::string_view p
 }
 
 bool host_shuts_down() {
-  if (::access("/run/blixard-is-removed", F_OK) == 0) return true;  // apps/package/prerm
+  if (::access("/run/blixard-is-removed", F_OK) == 0) return true;  // set by apps/package/prerm
   const auto systemctl = find_program("systemctl");
   if (!systemctl.empty() &&
       run_program({systemctl, "is-system-running"}, {.limit = std::chrono::seconds{1}})
@@ -302,7 +304,7 @@ tl::expected<guest_files, error> default_guest() {
     if (::access(path->c_str(), R_OK) != 0)
       return tl::unexpected(make_error(errc::not_found,
                                        "no default guest: " + *path + " is missing",
-                                       "`blixard guest` makes it"));
+                                       "`blixard guest` builds it"));
   return files;
 }
 

@@ -1,4 +1,5 @@
-// What this host can run: capacity, backends, accelerator, and where the default guest lies.
+// Detects what this host can run: its capacity, backends and accelerator, and the location of the
+// default guest.
 #pragma once
 
 #include <cstdint>
@@ -14,14 +15,14 @@
 namespace blixard::vm {
 
 struct capacity {
-  std::uint32_t vcpus = 0;         // processors this process may use
-  std::uint64_t memory_bytes = 0;  // physical memory; both: or the cgroup's limit if that is less
+  std::uint32_t vcpus = 0;         // CPUs that this process may use, capped by its cgroup
+  std::uint64_t memory_bytes = 0;  // physical memory, capped by the cgroup's limit
   std::uint64_t disk_bytes = 0;    // see disk_capacity()
 };
 
-/// What a file system can give to VMs: its free space and what their disks hold already, so that
-/// the answer is the same however full those are. Whole GiB, where there is one: what a log or
-/// another program writes between two starts of a node mostly does not show.
+/// Returns the space that a file system can offer to VMs: its free space plus the space that their
+/// disks already use, so that the result does not depend on how full the disks are. Rounds down to
+/// whole GiB (from 1 GiB on), which hides small changes between two starts of a node.
 [[nodiscard]] constexpr std::uint64_t disk_capacity(std::uint64_t free_bytes,
                                                     std::uint64_t held_bytes) noexcept {
   constexpr std::uint64_t gib = 1ULL << 30U;
@@ -29,58 +30,57 @@ struct capacity {
   return bytes < gib ? bytes : bytes / gib * gib;
 }
 
-/// Capacity of this host; `data_dir` must exist (0 disk bytes where it does not).
+/// Returns this host's capacity. The disk capacity is 0 if `data_dir` does not exist.
 [[nodiscard]] capacity host_capacity(const std::string& data_dir);
 
-/// What a node gives to VMs. `host`: what there is, or what flags say instead; `given`: what these
-/// say, else 0. `preset`: conservative, moderate or aggressive. Empty: what is given is taken as it
-/// is, and of the rest processors are given out four times, disk once, and memory once but for a
-/// tenth, which the host needs itself.
+/// Returns the capacity that a node offers to VMs. `host` is the measured capacity, overridden by
+/// any flags. `given` holds the flags' values, or 0. `preset` is conservative, moderate, aggressive
+/// or empty. If it is empty, given values are offered unchanged; otherwise the node offers four
+/// times its CPUs, all of its disk, and 90% of its memory.
 [[nodiscard]] capacity offered(const capacity& host, const capacity& given,
                                std::string_view preset);
 
-/// Whether the host is on its way down: systemd says `stopping`, or the runlevel is 0 or 6. Takes
-/// up to a second. (`systemctl` is looked for in PATH.)
+/// Returns true if the host is shutting down: systemd reports `stopping`, or the runlevel is 0 or
+/// 6. Takes up to a second. `systemctl` is looked up in PATH.
 [[nodiscard]] bool host_shuts_down();
 
-/// The clock that says that this host is a virtual machine itself ("kvm-clock"), which stands still
-/// while somebody has it paused; empty: none does. `root`: as limits_of_own_cgroup().
+/// Returns the name of a clock source that shows this host to be a VM itself (such as "kvm-clock"),
+/// or an empty string. Such a clock stops while the host is paused. `root` is as in
+/// limits_of_own_cgroup().
 [[nodiscard]] std::string clock_that_may_stop(const std::string& root = {});
 
-/// How many bits the host's processor has for addresses of memory, as /proc/cpuinfo says; 36, the
-/// fewest that there are, where that says nothing.
+/// Returns the CPU's physical address bits from /proc/cpuinfo, or the minimum of 36 if it has none.
 [[nodiscard]] unsigned host_address_bits();
 [[nodiscard]] unsigned address_bits_in(std::string_view cpuinfo);
 
-/// What was found out about QEMU. Empty `binary`: there is none, `why` says so.
+/// The result of detect_qemu(). If `binary` is empty, there is no usable QEMU and `why` explains.
 struct qemu_info {
   std::string binary;       // absolute path of qemu-system-x86_64
-  std::string version;      // "7.2.22"
-  std::string swtpm;        // its path; empty: it is not installed
-  std::string accelerator;  // "kvm" where a KVM virtual machine really runs under QEMU, else "tcg"
+  std::string version;      // such as "7.2.22"
+  std::string swtpm;        // path of swtpm; empty if it is not installed
+  std::string accelerator;  // "kvm" if a test VM runs under KVM, otherwise "tcg"
   qemu_capabilities offer;
-  std::string why;  // why there is no QEMU, or why not KVM; for a person
+  std::string why;  // message: why QEMU or KVM is unavailable
 };
 
-/// Looks for QEMU in PATH and tries the accelerator: opens /dev/kvm, makes a virtual machine and
-/// lets QEMU start one (a fraction of a second as a rule, blocking; the result is cached for the
-/// process). Thread-safe. BLIXARD_QEMU names another binary, BLIXARD_ACCEL=tcg|kvm overrides the
-/// trial.
+/// Finds QEMU in PATH and tests KVM by opening /dev/kvm, creating a VM and starting one in QEMU.
+/// Blocks, usually for less than a second; the result is cached for the process. Thread-safe.
+/// BLIXARD_QEMU selects another binary, and BLIXARD_ACCEL=tcg|kvm skips the test.
 [[nodiscard]] const qemu_info& detect_qemu();
 
-/// A kernel and an initial RAM disk that boot without anything else (made by scripts/guest).
+/// A kernel and an initrd that boot without a disk (built by scripts/guest).
 struct guest_files {
   std::string kernel;
   std::string initrd;
 };
-/// $BLIXARD_GUEST_DIR, else $XDG_CACHE_HOME/blixard/guest, else ~/.cache/blixard/guest.
+/// Returns $BLIXARD_GUEST_DIR, else $XDG_CACHE_HOME/blixard/guest, else ~/.cache/blixard/guest.
 [[nodiscard]] std::string default_guest_dir();
-/// What it says on its console when it is up.
+/// The default guest prints this on its console when it has booted.
 inline constexpr const char* default_guest_ready = "blixard guest ready";
-/// The default guest. Errors: errc::not_found, with the command that makes it as the hint.
+/// Returns the default guest. Errors: errc::not_found, with a hint on how to build it.
 [[nodiscard]] tl::expected<guest_files, error> default_guest();
 
-/// Backends that work here: process always, qemu where QEMU is there. (Waits for detect_qemu().)
+/// Returns the usable backends: always process, and qemu if QEMU is installed. Calls detect_qemu().
 [[nodiscard]] std::vector<backend_kind> available_backends();
 
 }  // namespace blixard::vm

@@ -25,7 +25,7 @@ std::chrono::milliseconds time_to_stop(const std::filesystem::path& directory) {
                                             : limits::vm_stop_timeout;
 }
 
-/// A lock is held as long as anything of its VM lives, also of one that was just about to start.
+/// Returns true if any VM's lock is held, which includes VMs that were just about to start.
 bool anything_lives_in(const std::string& directory) {
   std::error_code failed;
   for (std::filesystem::directory_iterator vm{directory, failed}, end; !failed && vm != end;
@@ -61,7 +61,7 @@ stopping_vms::stopping_vms(const std::string& data_dir) : directory_(data_dir + 
 }
 
 bool stopping_vms::wait() const {
-  // A guard that has killed its VM still cleans up.
+  // Allow extra time, because a guard still cleans up after killing its VM.
   const auto until = clock::now() + longest_ + 5s;
   for (const auto& guard : guards_) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - clock::now()).count();

@@ -1,9 +1,9 @@
-// A host that shuts down: its VMs end in good order first.
+// Stops the VMs gracefully when the host shuts down.
 //
-// A service manager, or the shutdown itself, sends SIGTERM to the daemon as for a restart, and to
-// the guards later or, under KillMode=process, not at all. So the daemon finds out which of the two
-// it is (host_shuts_down()), and tells the guards: each has its VM shut down and waits for it
-// (guard.hpp).
+// At a host shutdown the node process receives SIGTERM, just as for a restart. The guards receive
+// it later or, with KillMode=process, not at all. The node process therefore detects the shutdown
+// itself (host_shuts_down()) and signals the guards. Each guard then shuts its VM down and waits
+// for it (guard.hpp).
 #pragma once
 
 #include <chrono>
@@ -14,19 +14,20 @@
 
 namespace blixard::vm {
 
-/// How long the slowest VM that lives under this data directory may take to end in good order.
+/// Returns the longest stop timeout among the live VMs in this data directory.
 [[nodiscard]] std::chrono::milliseconds longest_stop(const std::string& data_dir);
 
-/// VMs that were told to end in good order.
+/// A set of VMs that have been asked to shut down.
 class stopping_vms {
  public:
-  /// Tells every guard under this data directory.
+  /// Sends SIGTERM to every guard in this data directory.
   explicit stopping_vms(const std::string& data_dir);
 
   [[nodiscard]] std::size_t count() const noexcept { return guards_.size(); }
-  /// How long the slowest of them may take; then its guard kills it.
+  /// Returns the longest of their stop timeouts. A guard kills its VM when the timeout expires.
   [[nodiscard]] std::chrono::milliseconds longest() const noexcept { return longest_; }
-  /// Returns when all have ended, or after that time: whether nothing of any VM lives here.
+  /// Waits until all guards have exited or that time has passed. Returns true if no VM is left
+  /// alive.
   [[nodiscard]] bool wait() const;
 
  private:

@@ -12,25 +12,25 @@
 namespace blixard::vm {
 namespace {
 
-constexpr std::size_t last_words_lines = 3;
-constexpr std::size_t last_words_bytes = 400;
+constexpr std::size_t last_output_lines = 3;
+constexpr std::size_t last_output_bytes = 400;
 
-/// The last lines that the VM itself has printed since its last start, joined.
+/// Returns the last lines that the VM printed since its last start, joined into one line.
 std::string tail_since_start(const std::string& log) {
-  auto words = read_own_lines(log, 40);
-  // What QEMU says of each page that a warm start has kept it from giving back
+  auto lines = read_own_lines(log, 40);
+  // Skip the error that QEMU prints for each page that it may not discard after a warm start
   // (ram_protection.hpp).
-  std::erase_if(words, [](const std::string& line) {
+  std::erase_if(lines, [](const std::string& line) {
     return line.empty() || line.find("ram_block_discard_range") != std::string::npos;
   });
   std::string text;
-  const std::size_t first = words.size() - std::min(words.size(), last_words_lines);
-  for (std::size_t i = first; i < words.size(); ++i)
-    text.append(text.empty() ? "" : " | ").append(words[i]);
-  return std::string{utf8_tail(text, last_words_bytes)};
+  const std::size_t first = lines.size() - std::min(lines.size(), last_output_lines);
+  for (std::size_t i = first; i < lines.size(); ++i)
+    text.append(text.empty() ? "" : " | ").append(lines[i]);
+  return std::string{utf8_tail(text, last_output_bytes)};
 }
 
-std::string last_words(const std::string& directory, backend_kind backend) {
+std::string last_output(const std::string& directory, backend_kind backend) {
   std::string text;
   if (backend == backend_kind::qemu) text = tail_since_start(directory + "/" + name_of::errors);
   return text.empty() ? tail_since_start(directory + "/" + name_of::console) : text;
@@ -62,36 +62,36 @@ exit_info how_it_ended(const std::string& directory, backend_kind backend) {
     info.host_stops = state->stopping;
   } else {
     info.by = ended_by::itself;
-    info.reason = "its guard ended without a record (was it killed?)";
+    info.reason = "its guard exited without recording a result (was it killed?)";
     const auto log = read_tail(directory + "/" + name_of::guard_log, 1);
     if (!log.empty()) info.reason += ": " + log.front();
   }
-  if (info.by != ended_by::lease) info.tail = last_words(directory, backend);
+  if (info.by != ended_by::lease) info.tail = last_output(directory, backend);
   return info;
 }
 
-bool end_counts(const launch_plan& plan, const guard_state* state, const pb::Vm& vm) {
+bool exit_applies(const launch_plan& plan, const guard_state* state, const pb::Vm& vm) {
   const auto phase = vm.phase();
-  const bool same_wish = plan.generation == vm.generation();
-  // Its guard was killed with it: by the host's end as a rule. The cluster knows if it was not.
+  const bool same_generation = plan.generation == vm.generation();
+  // The guard was killed along with the VM, usually by a host crash. Rely on the cluster's phase.
   if (state == nullptr || state->phase != guard_phase::exited)
-    return same_wish && phase == pb::PHASE_FAILED;
-  if (state->stopping) return false;  // ended by its host
+    return same_generation && phase == pb::PHASE_FAILED;
+  if (state->stopping) return false;  // stopped by a host shutdown
   switch (state->by) {
     case ended_by::lease:
       return false;
-    case ended_by::command:  // also of one that hung
-      return same_wish && phase == pb::PHASE_FAILED;
+    case ended_by::command:  // includes a VM that was killed because it hung
+      return same_generation && phase == pb::PHASE_FAILED;
     case ended_by::itself:
     case ended_by::start:
       break;
   }
-  // Told to pause or to go on it is the same run; told to start or to restart it is scheduled.
-  return same_wish || phase == pb::PHASE_RUNNING || phase == pb::PHASE_PAUSED ||
+  // A pause or resume keeps the same run, whereas a start or restart sets the phase to `scheduled`.
+  return same_generation || phase == pb::PHASE_RUNNING || phase == pb::PHASE_PAUSED ||
          phase == pb::PHASE_FAILED || phase == pb::PHASE_STOPPED;
 }
 
-void recall_disks(vm_info& info, const launch_plan& plan, const pb::Vm& vm) {
+void recover_disk_info(vm_info& info, const launch_plan& plan, const pb::Vm& vm) {
   const auto& image = vm.spec().qemu().disk_image();
   info.opened = std::ranges::find(plan.argv, "-blockdev") != plan.argv.end();
   if (image.empty()) return;

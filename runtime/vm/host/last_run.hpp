@@ -1,5 +1,5 @@
-// What the files of a VM tell of its last run: how it was started, how it ended, and whether that
-// end still counts when a supervisor begins and did not see it.
+// Reads a VM's last run from its files: how it was started, how it exited, and whether an exit that
+// no supervisor observed still applies.
 #pragma once
 
 #include <string>
@@ -16,19 +16,21 @@ class Vm;
 
 namespace blixard::vm {
 
-// `directory` is the VM's. Errors: as system_error; errc::internal where it is no such record.
+// `directory` is the VM's directory. Errors: those of system_error; errc::internal if the record is
+// malformed.
 [[nodiscard]] tl::expected<launch_plan, error> read_plan(const std::string& directory);
 [[nodiscard]] tl::expected<guard_state, error> read_state(const std::string& directory);
 
-/// Of a VM of which nothing lives, with the last that it has printed.
+/// Returns how a VM exited, including its last output. The VM must have no processes left.
 [[nodiscard]] exit_info how_it_ended(const std::string& directory, backend_kind backend);
 
-/// Whether what is wanted now is still for the run that `plan` began, and that had an end of its
-/// own. `state`: null where there is no record of it.
-[[nodiscard]] bool end_counts(const launch_plan& plan, const guard_state* state, const pb::Vm& vm);
+/// Returns true if the run that `plan` started exited on its own and the desired state `vm` still
+/// refers to that run. `state` is null if there is no record of the run.
+[[nodiscard]] bool exit_applies(const launch_plan& plan, const guard_state* state,
+                                const pb::Vm& vm);
 
-/// The first release may have run it, and kept nothing but its last command line: an image is what
-/// it was there, and may go on naming what it names.
-void recall_disks(vm_info& info, const launch_plan& plan, const pb::Vm& vm);
+/// Recovers `info` from the last command line, which is all that the first release stored. The disk
+/// image keeps the format it had there, and may keep its backing files.
+void recover_disk_info(vm_info& info, const launch_plan& plan, const pb::Vm& vm);
 
 }  // namespace blixard::vm

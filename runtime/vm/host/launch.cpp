@@ -35,29 +35,29 @@ namespace {
 constexpr const char* default_path =
     "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// What runs where a process VM names no command: says that it lives, ends when asked to.
+/// The command of a process VM that has none: prints a line every second and exits on SIGTERM.
 constexpr const char* default_command =
     "trap 'echo stopping; exit 0' TERM; n=0; echo \"$BLIXARD_VM ready\"; "
     "while :; do n=$((n+1)); echo \"$BLIXARD_VM tick $n\"; sleep 1 & wait $!; done";
 
-/// Disks that a VM can get while it runs. Each costs its boot some milliseconds.
+/// The number of spare ports for hot-plugged disks. Each adds a few milliseconds to the boot.
 constexpr std::uint32_t free_ports = 4;
 
-/// What `vm set` may make of it while it runs. A guest keeps half a MiB for each processor that may
-/// come, and 64 MiB beside its memory where more may come above 4 GiB, unless some of it lies there
-/// anyway: on a q35 with 2.75 GiB or more.
-void leave_room(qemu_request& r, unsigned address_bits) {
+/// Sets the limits for hot-plugging vCPUs and memory. A guest reserves 0.5 MiB for each possible
+/// vCPU. It also reserves 64 MiB if memory may be added above 4 GiB, unless it has memory there
+/// anyway, as on a q35 with 2.75 GiB or more. Smaller guests therefore get no memory hot-plug.
+void set_hotplug_limits(qemu_request& r, unsigned address_bits) {
   constexpr std::uint32_t times = 4;
-  constexpr std::uint64_t lies_high_bytes = 2816 * limits::MiB;
+  constexpr std::uint64_t above_4g_from_bytes = 2816 * limits::MiB;
   constexpr std::uint64_t more_bytes = 64 * limits::GiB;
   r.vcpus_max = r.vcpus;
   r.memory_max_bytes = r.memory_bytes;
   if (is_microvm(r)) return;
-  // A guest with secure boot has hung when it got a processor.
+  // A guest with secure boot has been seen to hang on vCPU hot-plug.
   if (!r.secure_boot)
     r.vcpus_max = std::max(
         r.vcpus, std::min({r.vcpus * times, std::thread::hardware_concurrency(), vcpus_max}));
-  if (r.memory_bytes < lies_high_bytes) return;
+  if (r.memory_bytes < above_4g_from_bytes) return;
   const auto block = memory_block_of(r.memory_bytes);
   const auto most =
       std::min({r.memory_bytes * times, r.memory_bytes + more_bytes, memory_within(address_bits)});
@@ -95,9 +95,9 @@ std::string absolute(const std::string& path) {
   return path.empty() ? path : std::filesystem::absolute(path).lexically_normal().string();
 }
 
-/// Fills in kernel and initrd: the VM's, the node's, the default guest's. The last of these says on
-/// its console when it is up, unless it is told to use another init or console: that goes into the
-/// plan.
+/// Chooses the kernel and initrd: the VM's, else the node's, else the default guest's. For the
+/// default guest, also sets the console text that signals readiness, unless `--append` changes its
+/// init or console.
 tl::expected<void, error> choose_kernel(launch_plan& plan, qemu_request& r,
                                         const launch_context& context) {
   if (!r.kernel.empty() || !r.disk_image.empty() || r.boots_from_disk) return {};
@@ -112,14 +112,14 @@ tl::expected<void, error> choose_kernel(launch_plan& plan, qemu_request& r,
                                      guest.error().hint + ", or give the VM a --disk-image"));
   r.kernel = guest->kernel;
   r.initrd = guest->initrd;
-  const auto told = [&r](std::string_view word) {
+  const auto appends = [&r](std::string_view word) {
     return r.append.find(word) != std::string::npos;
   };
-  if (!told("init=") && !told("console=")) plan.ready_text = default_guest_ready;
+  if (!appends("init=") && !appends("console=")) plan.ready_text = default_guest_ready;
   return {};
 }
 
-/// Decides once what the disk image is: `known` is what the cluster says.
+/// Determines the disk image's format, once. `known` is the format that the cluster has recorded.
 tl::expected<void, error> choose_format(vm_info& info, const pb::VmSpec& spec,
                                         const std::string& image, const std::string& known) {
   if (info.image != image) info = {.image = image, .opened = info.opened};
@@ -135,17 +135,18 @@ tl::expected<void, error> choose_format(vm_info& info, const pb::VmSpec& spec,
   return check_named_files(image, allowed);
 }
 
-/// A relative path counts from wherever the node was started; newer clusters refuse it.
+/// Adds a hint if a relative image path was not found. Newer clusters reject relative paths.
 error with_directory(error e, const pb::VmSpec& spec) {
   const auto& image = spec.qemu().disk_image();
   if (e.code == errc::not_found && !image.empty() && image.front() != '/')
     e.hint = "'" + image +
-             "' is not an absolute path: it is relative to the folder in which the node " +
+             "' is not an absolute path: it is relative to the directory in which the node " +
              "was started";
   return e;
 }
 
-/// Its own disk first, as the copies have them.
+/// Adds the disks to the request. The VM's own disk comes first, in the same order as replication
+/// uses.
 tl::expected<void, error> plan_disks(launch_plan& plan, qemu_request& r, const pb::Vm& vm,
                                      const launch_context& context) {
   const auto own_bytes = vm.spec().disk_bytes();
@@ -169,8 +170,8 @@ tl::expected<void, error> plan_disks(launch_plan& plan, qemu_request& r, const p
   return {};
 }
 
-/// As a BIOS looks at it. A disk that was only partitioned, or has a file system on all of it, has
-/// none.
+/// Returns true if a BIOS would boot from the disk. A disk that has only a partition table, or a
+/// file system without partitions, has no boot code.
 bool has_boot_code(std::string_view head) {
   constexpr std::size_t mark = 510;
   return head.size() > mark + 1 && head[0] != '\0' && head[mark] == '\x55' &&
@@ -179,7 +180,7 @@ bool has_boot_code(std::string_view head) {
 
 tl::unexpected<error> needs_uefi() {
   return tl::unexpected(make_error(errc::unsupported,
-                                   "its disk starts only with UEFI, and it has a BIOS",
+                                   "its disk boots only with UEFI, but the VM has a BIOS",
                                    "stop it, and give it --firmware uefi: see `help vm set`"));
 }
 
@@ -188,29 +189,30 @@ tl::unexpected<error> boots_nothing() {
                                    "restore a snapshot or a backup, or give it a --kernel"));
 }
 
-/// Whether the VM's firmware starts from the disk that begins so. Errors: it is to, and cannot.
-/// Another system in its place is nothing that anybody has asked for.
+/// Returns true if the firmware boots from the disk that starts with `head`. Fails if the VM should
+/// boot from that disk but cannot, because silently booting the default guest would be wrong.
 tl::expected<bool, error> starts_from(std::string_view head, const pb::VmSpec& spec) {
-  if (may_boot_cd(spec)) return true;  // it goes on to its drives
+  if (may_boot_cd(spec)) return true;  // the firmware falls back to the CD drives
   const auto needs = firmware_of(head);
-  if (is_uefi(spec))  // which says itself where it finds nothing
+  if (is_uefi(spec))  // UEFI itself reports if it finds nothing to boot
     return spec.boots_own_disk() || needs == pb::FIRMWARE_UEFI || needs == pb::FIRMWARE_BOTH;
   if (!spec.boots_own_disk()) return has_boot_code(head);
-  // Who asks for a BIOS knows better than we what that code is good for.
+  // If the user explicitly chose a BIOS, trust that the boot code works.
   const bool insists = spec.firmware() == pb::FIRMWARE_BIOS && has_boot_code(head);
   if (needs == pb::FIRMWARE_UEFI && !insists) return needs_uefi();
   if (!has_boot_code(head)) return boots_nothing();
   return true;
 }
 
-/// Whether the guest has its network cards on QEMU's user-mode network. On a node without a network
-/// of its own, a guest that resumes from saved memory keeps the cards that it has, or has none.
+/// Returns true if the guest's NICs use QEMU's user-mode network. On a node without a VM network, a
+/// guest that resumes from saved memory keeps the NICs that it had, if any.
 bool has_user_links(const launch_context& context) {
   if (context.link_mtu != 0) return false;
   return context.incoming == nullptr ? context.has_nat : !context.incoming->links.empty();
 }
 
-/// Made anew for each start: its guest knows by the machine's UUID that it has been there before.
+/// Writes the cloud-init seed, at every start. The UUID in it tells the guest that it is already
+/// set up.
 tl::expected<void, error> plan_seed(qemu_request& r, const pb::Vm& vm,
                                     const launch_context& context) {
   if (!vm.spec().has_first_boot()) return {};
@@ -222,15 +224,16 @@ tl::expected<void, error> plan_seed(qemu_request& r, const pb::Vm& vm,
 tl::expected<void, error> plan_forwards(qemu_request& r, const pb::VmSpec& spec) {
   for (const auto& port : spec.ports()) {
     if (port.host() > UINT16_MAX || port.guest() > UINT16_MAX)
-      return tl::unexpected(make_error(errc::invalid_argument, "ports go up to 65535"));
+      return tl::unexpected(
+          make_error(errc::invalid_argument, "a port number must be at most 65535"));
     r.ports.push_back(
         {static_cast<std::uint16_t>(port.host()), static_cast<std::uint16_t>(port.guest())});
   }
   return {};
 }
 
-/// The VM is to have its links of the node's network; `mtu` is that of those with addresses of the
-/// cluster. A bridge has one of its own.
+/// Gives the VM a tap device for each NIC. `mtu` applies to NICs with cluster-assigned addresses; a
+/// bridge has its own MTU.
 void plan_taps(launch_plan& plan, qemu_request& r, const pb::Vm& vm, std::uint32_t mtu) {
   for (const auto& nic : vm.nics()) {
     plan.taps.push_back(tap_name(made_mac_of(nic)));
@@ -250,8 +253,8 @@ void plan_user_links(launch_plan& plan, qemu_request& r, const pb::Vm& vm, bool 
   if (plan.has_user_links) r.ports.clear();  // nat_ports_hook.hpp opens them
 }
 
-/// What its guard and the next supervisor have to know of the machine.
-void note_machine(launch_plan& plan, const qemu_request& r) {
+/// Records the machine details that the guard and the next supervisor need.
+void record_machine(launch_plan& plan, const qemu_request& r) {
   for (const auto& disk : r.disks) {
     const auto directory = disk.path.substr(0, disk.path.rfind('/'));
     plan.disks.push_back(directory.substr(directory.rfind('/') + 1));
@@ -261,7 +264,7 @@ void note_machine(launch_plan& plan, const qemu_request& r) {
   plan.ports.resize(plan.ports.size() + r.free_ports);
   plan.accelerator = r.accelerator;
   plan.uefi = !r.uefi_code.empty();
-  plan.guard_qmp = true;  // qemu_argv() sees to it
+  plan.guard_qmp = true;  // qemu_argv() always adds the guard's monitor
   plan.vcpus = r.vcpus;
   plan.memory_bytes = r.memory_bytes;
   plan.vcpus_max = r.vcpus_max;
@@ -271,8 +274,8 @@ void note_machine(launch_plan& plan, const qemu_request& r) {
   plan.shape = encode(shape_of(r));
 }
 
-/// It is the run that it was elsewhere, or before.
-void note_run(launch_plan& plan, const machine_shape& shape) {
+/// Marks the plan as continuing the run that `shape` describes, from another node or a suspend.
+void record_resumed_run(launch_plan& plan, const machine_shape& shape) {
   plan.incoming = true;
   plan.ready_text.clear();
   plan.presses_keys = false;
@@ -284,15 +287,15 @@ void note_run(launch_plan& plan, const machine_shape& shape) {
   plan.started_index = shape.run.started_index;
 }
 
-/// The guest of a test looks for the cards and disks of the VM that the backup was taken of.
-void look_like_original(qemu_request& r, const pb::Vm& vm) {
+/// For a backup test, gives the guest the MAC addresses and disk names of the original VM.
+void mimic_original(qemu_request& r, const pb::Vm& vm) {
   for (const auto& mac : vm.test().macs()) r.detached_cards.push_back(hex_of(mac, ":"));
   const auto added = "-" + vm.spec().name();
   for (auto& disk : r.disks)
     if (disk.name.ends_with(added)) disk.name.resize(disk.name.size() - added.size());
 }
 
-/// Once its disks are known.
+/// Precondition: the request has its disks.
 tl::expected<void, error> add_tpm_and_windows(launch_plan& plan, qemu_request& r, const pb::Vm& vm,
                                               const qemu_info& host) {
   r.windows = windows_machine_of(vm);
@@ -309,16 +312,16 @@ tl::expected<void, error> add_tpm_and_windows(launch_plan& plan, qemu_request& r
   return plan_tpm(vm, r, host.swtpm).map([&](tpm_plan tpm) { plan.tpm = std::move(tpm); });
 }
 
-tl::expected<void, error> give_devices(qemu_request& r, const pb::Vm& vm,
-                                       const launch_context& context) {
+tl::expected<void, error> add_requested_devices(qemu_request& r, const pb::Vm& vm,
+                                                const launch_context& context) {
   return devices_of(vm, context).map([&r](qemu_devices all) { r.devices = std::move(all); });
 }
 
-tl::expected<void, error> take_incoming(qemu_request& r, const launch_context& context) {
+tl::expected<void, error> apply_incoming(qemu_request& r, const launch_context& context) {
   if (context.incoming == nullptr) return {};
   if (context.fit)
     if (auto fitted = context.fit(r); !fitted) return fitted;
-  return take_shape(r, *context.incoming);
+  return apply_shape(r, *context.incoming);
 }
 
 tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
@@ -339,14 +342,15 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   r.disk_image = absolute(spec.qemu().disk_image());
   if (auto added = plan_forwards(r, spec); !added) return added;
   if (auto chosen = choose_firmware(vm, r); !chosen) return chosen;
-  if (auto given = give_devices(r, vm, context); !given) return given;
-  // What a snapshot was taken of may have had its system from elsewhere.
+  if (auto given = add_requested_devices(r, vm, context); !given) return given;
+  // "May", because the VM that a snapshot was taken of may not have booted from its disk.
   const bool may_boot_from_disk =
       r.kernel.empty() && (!spec.image().empty() || spec.boots_from_cd() || may_boot_cd(spec));
   if (may_boot_from_disk)
     if (auto found = plan_disks(plan, r, vm, context); !found) return found;
   if (may_boot_from_disk && context.incoming != nullptr) {
-    r.boots_from_disk = !context.incoming->kernel;  // whatever its guest has written since
+    // Keep the original boot source, regardless of what the guest has written to the disk since.
+    r.boots_from_disk = !context.incoming->kernel;
   } else if (may_boot_from_disk) {
     const auto head = r.disks.empty() ? std::string{} : head_of_disk(r.disks.front().path, "raw");
     const auto starts = starts_from(head, spec);
@@ -376,19 +380,19 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   r.screen = spec.screen() && r.kernel.empty();
   if (auto added = add_tpm_and_windows(plan, r, vm, host); !added) return added;
   if (!is_microvm(r)) r.free_ports = free_ports;
-  leave_room(r, choose_machine(vm, host.offer, r));
+  set_hotplug_limits(r, choose_machine(vm, host.offer, r));
   if (context.link_mtu != 0) plan_taps(plan, r, vm, context.link_mtu);
   if (has_user_links(context)) plan_user_links(plan, r, vm, context.has_nat);
-  if (vm.has_test()) look_like_original(r, vm);
+  if (vm.has_test()) mimic_original(r, vm);
   plan.network_space = context.network_space;
   plan.node = context.copied.node;
-  if (auto same = take_incoming(r, context); !same) return same;
+  if (auto same = apply_incoming(r, context); !same) return same;
   auto argv = qemu_argv(r);
   if (!argv) return tl::unexpected(argv.error());
   info.opened = info.opened || !r.disk_image.empty() || !r.disks.empty();
   plan.argv = std::move(*argv);
-  note_machine(plan, r);
-  if (context.incoming != nullptr) note_run(plan, *context.incoming);
+  record_machine(plan, r);
+  if (context.incoming != nullptr) record_resumed_run(plan, *context.incoming);
   return {};
 }
 
@@ -408,16 +412,16 @@ tl::expected<void, error> plan_process(launch_plan& plan, const pb::VmSpec& spec
   for (const auto& variable : spec.process().env()) {
     if (variable.key().empty() || variable.key().find('=') != std::string::npos ||
         has_nul(variable.key()) || has_nul(variable.value()))
-      return tl::unexpected(make_error(errc::invalid_argument,
-                                       "environment variable '" + variable.key() +
-                                           "' has no name, a '=' in its name, or a NUL somewhere"));
+      return tl::unexpected(make_error(
+          errc::invalid_argument, "environment variable '" + variable.key() +
+                                      "' has an empty name, a '=' in its name, or a NUL byte"));
     const std::string prefix = variable.key() + "=";
     std::erase_if(plan.env, [&](const auto& have) { return have.rfind(prefix, 0) == 0; });
     plan.env.push_back(prefix + variable.value());
   }
   plan.vcpus = spec.vcpus();
   plan.memory_bytes = spec.memory_bytes();
-  plan.vcpus_max = UINT32_MAX;  // they are limits, and can be any
+  plan.vcpus_max = UINT32_MAX;  // these are only cgroup limits, so any value is possible
   return {};
 }
 
@@ -430,7 +434,7 @@ std::vector<std::string> unstamped_of(const pb::Vm& vm,
     for (const auto& directory : directories)
       if (is_unstamped(disk) && directory.ends_with("/" + uuid_text(disk.id())))
         out.push_back(directory);
-  // Where nobody has said anything of any, a file may still say that it is a mixture.
+  // If all disks are unstamped, list none: a stamp file may still mark a disk as inconsistent.
   if (out.size() == directories.size()) out.clear();
   return out;
 }
@@ -459,16 +463,16 @@ backend_kind backend_of(const pb::Vm& vm, const launch_context& context) {
   if (spec.backend() == pb::BACKEND_QEMU) return backend_kind::qemu;
   if (spec.backend() == pb::BACKEND_PROCESS) return backend_kind::process;
   if (spec.process().argv_size() > 0 && !spec.has_qemu()) return backend_kind::process;
-  // Where there is nothing to boot, the plan says how to get it.
+  // If there is nothing to boot, make_plan() reports how to get the default guest.
   return offers(context.backends, backend_kind::qemu) ? backend_kind::qemu : backend_kind::process;
 }
 
-bool is_stand_in(const pb::Vm& vm, const launch_context& context) {
+bool is_placeholder(const pb::Vm& vm, const launch_context& context) {
   return vm.spec().backend() == pb::BACKEND_AUTO && vm.spec().process().argv_size() == 0 &&
          backend_of(vm, context) == backend_kind::process;
 }
 
-describe::reason why_stand_in() {
+describe::reason placeholder_reason() {
   const auto& qemu = detect_qemu();
   auto out = describe::make_reason(describe::reason::IS_PROCESS);
   out.set_said(qemu.binary.empty() ? qemu.why : "this node does not offer QEMU");
@@ -478,7 +482,7 @@ describe::reason why_stand_in() {
 std::string format_in(const launch_plan& plan, const std::string& image) {
   const std::string file = "driver=file,node-name=disk0-file,filename=" + escape_option(image);
   const std::string disk = ",node-name=disk0,file=disk0-file";
-  // The released programs have nothing behind it.
+  // Released versions have no `discard` option after these arguments.
   const auto is = [](const std::string& word, const std::string& what) {
     return word == what || word.starts_with(what + ",discard=");
   };
@@ -490,8 +494,8 @@ std::string format_in(const launch_plan& plan, const std::string& image) {
 }
 
 tl::expected<launch_plan, error> make_plan(const pb::Vm& wanted, const launch_context& context) {
-  const bool goes_on = context.incoming != nullptr && !context.fit;
-  const pb::Vm vm = goes_on ? as_it_runs_here(wanted) : as_it_starts(wanted);
+  const bool resumes_run = context.incoming != nullptr && !context.fit;
+  const pb::Vm vm = resumes_run ? as_it_runs_here(wanted) : as_it_starts(wanted);
   launch_plan plan;
   plan.vm = vm.id();
   plan.generation = vm.generation();

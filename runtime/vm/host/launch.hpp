@@ -1,4 +1,4 @@
-// From what the cluster wants of a VM (pb::Vm) to what a guard is to do (launch_plan).
+// Translates a VM's desired state (pb::Vm) into the instructions for its guard (launch_plan).
 #pragma once
 
 #include <cstdint>
@@ -20,58 +20,61 @@ class Vm;
 
 namespace blixard::vm {
 
-/// What a node adds to a VM's spec.
+/// The node-specific inputs of a launch plan.
 struct launch_context {
-  std::string directory;     // of the VM
+  std::string directory;     // the VM's directory
   std::string lease;         // path of the lease page
-  std::string guest_kernel;  // default guest; empty: default_guest()
+  std::string guest_kernel;  // kernel for VMs that name none; empty means default_guest()
   std::string guest_initrd;
-  std::vector<backend_kind> backends;  // that this node offers
-  std::uint64_t open_files = 0;        // soft limit; 0: the guard's own
-  std::string uuid;                    // of the VM's machine
-  /// What an earlier start here has found out about the disk image; completed by make_plan().
+  std::vector<backend_kind> backends;  // the backends that this node offers
+  std::uint64_t open_files = 0;        // soft limit; 0 keeps the guard's limit
+  std::string uuid;                    // the machine's UUID
+  /// What earlier starts on this node have recorded about the disk image. make_plan() updates it.
   vm_info* info = nullptr;
-  /// Makes the VM's own disk, or finds it; returns its path.
+  /// Creates or finds the VM's own disk, and returns its path.
   std::function<tl::expected<std::string, error>(std::uint64_t bytes)> scratch_disk;
-  /// The same of those that were attached to it.
+  /// Does the same for the attached disks.
   std::function<tl::expected<std::vector<qemu_disk>, error>()> attached_disks;
-  /// What the guard needs to copy disks (their folders are filled in); no node: nothing is copied.
+  /// The guard's replication settings; make_plan() adds the directories. Node 0 disables
+  /// replication.
   copied_disks copied;
-  std::uint32_t link_mtu = 0;  // of links to the node's network; 0: it has none
-  std::string network_space;   // where that is; empty: on the host
-  /// The guest does not boot, but goes on from its memory, on this machine.
+  std::uint32_t link_mtu = 0;  // MTU of the node's VM network; 0 if there is none
+  std::string network_space;   // that network's namespace; empty means the host's
+  /// If set, the guest does not boot but resumes from memory that was saved on this machine shape.
   const machine_shape* incoming = nullptr;
-  std::string data_dir = {};                                    // where images are
-  const std::map<std::string, std::string>* devices = nullptr;  // of this host; null: none
-  bool has_nat = false;  // without a network of the node's, guests get QEMU's (user_network.hpp)
-  /// With `incoming`: that is a snapshot's, and this is a new run. Makes the two fit each other,
-  /// once the request is whole.
+  std::string data_dir = {};  // contains the images
+  /// This host's passthrough devices; null means none.
+  const std::map<std::string, std::string>* devices = nullptr;
+  /// If the node has no VM network, guests get user-mode networking (user_network.hpp).
+  bool has_nat = false;
+  /// Set, with `incoming`, for a warm start, which is a new run from a snapshot's memory. Called on
+  /// the complete request to adapt request and shape to each other.
   std::function<tl::expected<void, error>(qemu_request&)> fit = {};
 };
 
-/// The wish behind a pb::Vm, with the defaults where the policy has zeros.
+/// Extracts the lifecycle's desired state from a pb::Vm, with defaults for unset policy values.
 [[nodiscard]] desired_state desired_of(const pb::Vm& vm);
 
-/// The backend a VM gets here: the one it names; for BACKEND_AUTO process where only a command is
-/// given, else qemu where the node offers it, else process.
+/// Returns the VM's backend on this node. For BACKEND_AUTO that is process if the VM has only a
+/// command, otherwise qemu if the node offers it, otherwise process.
 [[nodiscard]] backend_kind backend_of(const pb::Vm& vm, const launch_context& context);
 
-/// Whether what runs for it is a process that stands in for a virtual machine: none was to be had.
-[[nodiscard]] bool is_stand_in(const pb::Vm& vm, const launch_context& context);
-/// What its owner is told then, with the way to QEMU where there is none.
-[[nodiscard]] describe::reason why_stand_in();
+/// Returns true if the VM runs as a placeholder process because this node does not offer QEMU.
+[[nodiscard]] bool is_placeholder(const pb::Vm& vm, const launch_context& context);
+/// Returns the reason that is reported for a placeholder process, including how to install QEMU.
+[[nodiscard]] describe::reason placeholder_reason();
 
-/// The format of the VM's disk image that a plan of the first release names; empty: none.
+/// Returns the format of `image` in a plan of the first release, or an empty string if it has none.
 [[nodiscard]] std::string format_in(const launch_plan& plan, const std::string& image);
 
-/// One start of the VM, everything checked: files exist, the backend is offered. Makes the scratch
-/// disk where `disk_bytes` asks for one. Every error means that this node cannot run the VM as it
-/// is.
+/// Plans one start of the VM. Checks that its files exist and that its backend is offered, and
+/// creates its own disk if `disk_bytes` is set. Any error means that this node cannot run the VM as
+/// it is configured.
 [[nodiscard]] tl::expected<launch_plan, error> make_plan(const pb::Vm& vm,
                                                          const launch_context& context);
 
-/// Of the folders of a VM's disks those of which is_unstamped (messages/domain/vm_replicas.hpp)
-/// holds.
+/// Returns those of `directories` whose disks satisfy is_unstamped()
+/// (messages/domain/vm_replicas.hpp).
 [[nodiscard]] std::vector<std::string> unstamped_of(const pb::Vm& vm,
                                                     const std::vector<std::string>& directories);
 

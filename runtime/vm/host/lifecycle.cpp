@@ -19,7 +19,7 @@ std::uint64_t backoff(const restart_policy& policy, std::uint32_t failures) {
   return std::min(wait, policy.backoff_max_ms);
 }
 
-/// With the last words of the VM.
+/// Appends the VM's last output to a reason.
 pb::Why with_tail(pb::Why why, const std::string& tail) {
   if (why.has_because()) return why;
   if (why.code() != pb::Why::SAID) return because(std::move(why), said(tail));
@@ -29,17 +29,17 @@ pb::Why with_tail(pb::Why why, const std::string& tail) {
 
 }  // namespace
 
-void lifecycle::desire(const desired_state& d, std::uint64_t now_ms) {
+void lifecycle::set_desired(const desired_state& d, std::uint64_t now_ms) {
   if (desired_ && d.generation < desired_->generation) return;
   const bool fresh = !desired_ || d.generation > desired_->generation;
   const bool first = !desired_;
   desired_ = d;
-  if (fresh) asked_ = false;
-  const bool idle = condition_ == condition::waiting || condition_ == condition::detached ||
+  if (fresh) pause_pending_ = false;
+  const bool idle = condition_ == condition::waiting || condition_ == condition::restart_pending ||
                     condition_ == condition::gave_up || condition_ == condition::failed ||
                     (condition_ == condition::finished && wants_up());
   if (fresh && !first && idle) {
-    // A person or the cluster asked again: begin anew.
+    // A new generation resets the failure count and any back-off.
     enter(condition::absent);
     failures_ = 0;
     why_.Clear();
@@ -53,26 +53,26 @@ void lifecycle::lease(bool valid, std::uint64_t now_ms) {
   settle(now_ms);
 }
 
-void lifecycle::adopt(const found_state& found, std::uint64_t now_ms) {
+void lifecycle::adopt(const adopted_state& found, std::uint64_t now_ms) {
   CHECK(condition_ == condition::absent);
   enter(found.now);
   honoured_ = found.restarts;
   failures_ = found.failures;
   up_since_ms_ = now_ms;
   if (found.now == condition::starting) deadline_ = now_ms + limits_.start_deadline_ms;
-  meeting_ = found.now == condition::starting;
+  adopting_ = found.now == condition::starting;
   settle(now_ms);
 }
 
-void lifecycle::prepares(const std::string& how_far, std::uint64_t now_ms) {
+void lifecycle::preparing(const std::string& how_far, std::uint64_t now_ms) {
   if (condition_ != condition::starting || booting_) return;
   why_ = said(how_far);
   deadline_ = now_ms + limits_.start_deadline_ms;
 }
 
-void lifecycle::boots(std::uint64_t now_ms) {
+void lifecycle::booting(std::uint64_t now_ms) {
   if (condition_ != condition::starting || std::exchange(booting_, true)) return;
-  meeting_ = false;
+  adopting_ = false;
   deadline_ = now_ms + limits_.boot_deadline_ms;
 }
 
@@ -82,7 +82,7 @@ void lifecycle::replace(std::uint64_t now_ms) {
 
 void lifecycle::started(std::uint64_t now_ms) {
   if (condition_ != condition::starting) return;
-  meeting_ = false;
+  adopting_ = false;
   enter(condition::running);
   up_since_ms_ = now_ms;
   why_.Clear();
@@ -93,7 +93,7 @@ void lifecycle::started(std::uint64_t now_ms) {
 void lifecycle::paused(std::uint64_t now_ms) {
   if (!is_up() || condition_ == condition::paused) return;
   enter(condition::paused);
-  asked_ = false;
+  pause_pending_ = false;
   why_.Clear();
   deadline_.reset();
   settle(now_ms);
@@ -102,7 +102,7 @@ void lifecycle::paused(std::uint64_t now_ms) {
 void lifecycle::resumed(std::uint64_t now_ms) {
   if (!is_up() || condition_ == condition::running) return;
   enter(condition::running);
-  asked_ = false;
+  pause_pending_ = false;
   why_.Clear();
   deadline_.reset();
   settle(now_ms);
@@ -110,9 +110,9 @@ void lifecycle::resumed(std::uint64_t now_ms) {
 
 void lifecycle::stalled(const std::string& what, std::uint64_t now_ms) {
   if (!is_up()) return;
-  // Somebody who paused it is not told about the disk before it is to go on.
+  // If the user paused the VM, do not report the disk error until the VM should resume.
   if (desired_ && desired_->state == want::paused) return paused(now_ms);
-  if (condition_ != condition::stalled) deadline_ = now_ms + limits_.go_on_every_ms;
+  if (condition_ != condition::stalled) deadline_ = now_ms + limits_.resume_every_ms;
   enter(condition::stalled);
   why_ = said(what);
   settle(now_ms);
@@ -124,10 +124,11 @@ void lifecycle::broken(const std::string& what, std::uint64_t now_ms) {
   begin_stop(action::kill, now_ms);
 }
 
-void lifecycle::unhealthy(describe::reason why, std::uint64_t well_for_ms, std::uint64_t now_ms) {
+void lifecycle::unhealthy(describe::reason why, std::uint64_t healthy_for_ms,
+                          std::uint64_t now_ms) {
   if (condition_ != condition::running) return;
   failing_ = std::move(why);
-  if (!desired_ || well_for_ms < desired_->policy.backoff_max_ms) up_since_ms_ = 0;
+  if (!desired_ || healthy_for_ms < desired_->policy.backoff_max_ms) up_since_ms_ = 0;
   begin_stop(action::power_down, now_ms);
 }
 
@@ -139,8 +140,8 @@ void lifecycle::remark(const std::string& what, std::uint64_t now_ms) {
 void lifecycle::exited(const exit_info& info, std::uint64_t now_ms) {
   const condition before = condition_;
   deadline_.reset();
-  asked_ = false;
-  meeting_ = false;
+  pause_pending_ = false;
+  adopting_ = false;
   enter(condition::absent);
   why_ = said(info.reason);
   if (before == condition::stopping && failing_.code() == pb::Why::NOTHING) {
@@ -154,35 +155,35 @@ void lifecycle::exited(const exit_info& info, std::uint64_t now_ms) {
   settle(now_ms);
 }
 
-/// Nobody here has asked for its end.
+/// Handles an exit that the lifecycle did not request.
 void lifecycle::ended(const exit_info& info, std::uint64_t now_ms) {
   const restart_policy policy = desired_ ? desired_->policy : restart_policy{};
   if (info.by == ended_by::lease) {
     outlived_lease_ = true;
   } else if (info.host_stops) {
-    rest(said(info.reason), limits_.host_stop_ms, now_ms);
+    schedule_restart(said(info.reason), limits_.host_stop_ms, now_ms);
   } else if (info.has_memory) {
     why_.Clear();
   } else if (!info.finished) {
-    fail(with_tail(said(info.reason), info.tail), info.hopeless, now_ms);
+    fail(with_tail(said(info.reason), info.tail), info.is_permanent, now_ms);
   } else {
     failures_ = 0;
     why_ = because(make_reason(pb::Why::FINISHED), said(info.reason));
     if (policy.when == restart_when::always)
-      rest(why_, policy.backoff_ms, now_ms);
+      schedule_restart(why_, policy.backoff_ms, now_ms);
     else
       enter(condition::finished);
   }
 }
 
-void lifecycle::rest(pb::Why why, std::uint64_t wait_ms, std::uint64_t now_ms) {
-  enter(condition::detached);
+void lifecycle::schedule_restart(pb::Why why, std::uint64_t wait_ms, std::uint64_t now_ms) {
+  enter(condition::restart_pending);
   deadline_ = now_ms + wait_ms;
   why_ = std::move(why);
   *why_.mutable_then() = make_reason(pb::Why::STARTS_AGAIN, {wait_ms});
 }
 
-void lifecycle::fail(pb::Why why, bool hopeless, std::uint64_t now_ms) {
+void lifecycle::fail(pb::Why why, bool is_permanent, std::uint64_t now_ms) {
   const restart_policy policy = desired_ ? desired_->policy : restart_policy{};
   ++crashes_;
   const bool stable = up_since_ms_ != 0 && now_ms - up_since_ms_ >= policy.backoff_max_ms;
@@ -194,9 +195,9 @@ void lifecycle::fail(pb::Why why, bool hopeless, std::uint64_t now_ms) {
     *why_.mutable_then() = make_reason(pb::Why::STAYS_FAILED);
     return;
   }
-  if (hopeless || failures_ > policy.max_restarts) {
+  if (is_permanent || failures_ > policy.max_restarts) {
     enter(condition::gave_up);
-    if (!hopeless && policy.max_restarts > 0)
+    if (!is_permanent && policy.max_restarts > 0)
       *why_.mutable_then() = make_reason(pb::Why::GAVE_UP_AFTER, {policy.max_restarts});
     return;
   }
@@ -215,7 +216,7 @@ bool lifecycle::waits_for_lease() const {
 std::vector<action> lifecycle::take_actions() { return std::exchange(actions_, {}); }
 
 void lifecycle::settle(std::uint64_t now_ms) {
-  if (!desired_) return;  // found at the start, nobody has said yet what it is to be
+  if (!desired_) return;  // adopted, and the desired state has not arrived yet
   while (step(now_ms)) {
   }
 }
@@ -232,7 +233,7 @@ bool lifecycle::step(std::uint64_t now_ms) {
     case condition::stopping:
       return step_stopping(now_ms);
     case condition::waiting:
-    case condition::detached:
+    case condition::restart_pending:
       if (wants_up() && now_ms < *deadline_) return false;
       deadline_.reset();
       enter(condition::absent);
@@ -247,7 +248,7 @@ bool lifecycle::step(std::uint64_t now_ms) {
   return false;
 }
 
-/// It stays as it is until somebody wants something else of it.
+/// A finished or failed VM stays in its condition until the desired state changes.
 bool lifecycle::step_ended() {
   const bool is_finished = condition_ == condition::finished;
   const bool again = is_finished && (desired_->restarts > honoured_ ||
@@ -258,19 +259,19 @@ bool lifecycle::step_ended() {
   return true;
 }
 
-bool lifecycle::waits_its_turn(std::uint64_t now_ms) {
+bool lifecycle::waits_for_others(std::uint64_t now_ms) {
   if (why_.code() == pb::Why::STARTS_AFTER) why_.Clear();
   if (desired_->waits_for.empty()) return false;
-  if (!turn_ms_) turn_ms_ = now_ms + limits_.waits_for_ms;
-  if (now_ms >= *turn_ms_) return false;
+  if (!others_deadline_ms_) others_deadline_ms_ = now_ms + limits_.waits_for_ms;
+  if (now_ms >= *others_deadline_ms_) return false;
   why_ = make_reason(pb::Why::STARTS_AFTER, {}, {desired_->waits_for});
-  deadline_ = turn_ms_;
+  deadline_ = others_deadline_ms_;
   return true;
 }
 
 bool lifecycle::step_absent(std::uint64_t now_ms) {
-  if (turn_ms_) deadline_.reset();
-  if (!wants_up()) turn_ms_.reset();
+  if (others_deadline_ms_) deadline_.reset();
+  if (!wants_up()) others_deadline_ms_.reset();
   if (wants_end()) {
     if (desired_->state == want::deleted) act(action::remove);
     enter(condition::gone);
@@ -285,8 +286,8 @@ bool lifecycle::step_absent(std::uint64_t now_ms) {
     why_ = make_reason(outlived_lease_ ? pb::Why::LEASE_ENDED : pb::Why::WAITS_FOR_LEASE);
     return false;
   }
-  if (waits_its_turn(now_ms)) return false;
-  turn_ms_.reset();
+  if (waits_for_others(now_ms)) return false;
+  others_deadline_ms_.reset();
   outlived_lease_ = false;
   honoured_ = desired_->restarts;
   deadline_ = now_ms + limits_.start_deadline_ms;
@@ -299,7 +300,7 @@ bool lifecycle::step_absent(std::uint64_t now_ms) {
 bool lifecycle::step_up(std::uint64_t now_ms) {
   const bool restart = desired_->restarts > honoured_;
   const bool is_starting = condition_ == condition::starting;
-  // Its guard ends it. One that is still on its way up is suspended when it has got there.
+  // For a suspend, the guard stops the VM. A VM that is still starting is suspended once it is up.
   const bool is_kept = desired_->suspends && desired_->state == want::stopped && !restart;
   if (is_kept && !is_starting) {
     deadline_.reset();
@@ -307,10 +308,11 @@ bool lifecycle::step_up(std::uint64_t now_ms) {
   }
   if ((!wants_up() && !is_kept) || restart) {
     const bool in_hurry = desired_->force || wants_end();
-    // Up for long, perhaps: once it is reached, it is asked like any other.
-    if (meeting_ && !in_hurry && now_ms < *deadline_) return false;
-    const bool at_once = in_hurry || is_starting;
-    begin_stop(at_once ? action::kill : action::power_down, now_ms);
+    // An adopted VM may have been running for a long time: wait for its state, then stop it
+    // gracefully.
+    if (adopting_ && !in_hurry && now_ms < *deadline_) return false;
+    const bool kills = in_hurry || is_starting;
+    begin_stop(kills ? action::kill : action::power_down, now_ms);
     return true;
   }
   if (is_starting) {
@@ -323,8 +325,8 @@ bool lifecycle::step_up(std::uint64_t now_ms) {
   if (condition_ == condition::stalled) return step_stalled(now_ms);
   const bool should_pause = desired_->state == want::paused;
   const bool is_paused = condition_ == condition::paused;
-  if (should_pause != is_paused && !asked_) {
-    asked_ = true;
+  if (should_pause != is_paused && !pause_pending_) {
+    pause_pending_ = true;
     act(should_pause ? action::pause : action::resume);
   }
   return false;
@@ -338,15 +340,15 @@ bool lifecycle::step_stalled(std::uint64_t now_ms) {
     return true;
   }
   if (deadline_ && now_ms < *deadline_) return false;
-  deadline_ = now_ms + limits_.go_on_every_ms;
+  deadline_ = now_ms + limits_.resume_every_ms;
   act(action::resume);
   return false;
 }
 
 void lifecycle::begin_stop(action how, std::uint64_t now_ms) {
-  // A guest that stands still cannot hear the power button.
-  const bool stands = condition_ == condition::paused || condition_ == condition::stalled;
-  if (how == action::power_down && stands) act(action::resume);
+  // A paused guest does not notice the power button.
+  const bool is_halted = condition_ == condition::paused || condition_ == condition::stalled;
+  if (how == action::power_down && is_halted) act(action::resume);
   act(how);
   killed_ = how == action::kill;
   overdue_ = false;
@@ -360,7 +362,7 @@ bool lifecycle::step_stopping(std::uint64_t now_ms) {
   const bool hurry = !killed_ && (desired_->force || wants_end());
   if (!hurry && now_ms < *deadline_) return false;
   if (!hurry && !killed_ && now_ms < stop_by_ms_) {
-    act(action::ask_again);
+    act(action::repeat_power_down);
     deadline_ = std::min(stop_by_ms_, now_ms + limits_.press_every_ms);
     return false;
   }

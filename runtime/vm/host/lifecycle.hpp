@@ -1,17 +1,18 @@
-// What is to be done with one VM: a pure state machine.
+// A pure state machine that decides when to start, stop, kill and restart one VM.
 //
-//            ┌──────────────── exited, asked for ───────────────┐
+//            ┌──────────────── exited as requested ─────────────┐
 //            ▼                                                  │
 //   ┌─► absent ── start ──► starting ── up ──► running ⇄ paused ─┴─ stop, restart ─► stopping
 //   │     │  └─ delete ─► gone    │               │                                     │
 //   │     │                      deadline,       exit, crash                        deadline: kill
 //   │  waiting ◄── back-off ──────┴───────────────┤
-//   │     └─► gave_up (restarts used up)          └─► finished (in good order)
+//   │     └─► gave_up (restarts used up)          └─► finished (clean exit)
 //   └── a new generation starts over
 //
-// Inputs are what the cluster wants, what was observed and the time; outputs are actions for the
-// shell and the report for the cluster. It never waits and does not know about processes. Times are
-// milliseconds of any monotonic clock. The shell feeds one input, then takes actions and report.
+// The inputs are the desired state, observations and the time. The outputs are actions for vm_entry
+// and the state to report. The class never blocks and has no knowledge of processes. Times are
+// milliseconds of any monotonic clock. After each input, the caller takes the actions and reports
+// the state.
 #pragma once
 
 #include <cstdint>
@@ -29,13 +30,13 @@ enum class want : std::uint8_t {
   stopped,
   paused,
   deleted,
-  elsewhere,  // it is not this node's any more: ends at once, and its files stay
+  elsewhere,  // assigned to another node: kill it immediately and keep its files
 };
 
-/// After which ends a VM is started again that nobody has stopped.
+/// Which unrequested exits cause a restart.
 enum class restart_when : std::uint8_t { failed, always, never };
 
-/// How often and how late a VM that ended by itself is started again (pb::RestartPolicy).
+/// How often and after what delay a VM that exited on its own is restarted (pb::RestartPolicy).
 struct restart_policy {
   std::uint32_t max_restarts = 3;
   std::uint64_t backoff_ms = 5000;  // doubled with each failure
@@ -44,37 +45,39 @@ struct restart_policy {
   friend bool operator==(const restart_policy&, const restart_policy&) = default;
 };
 
-/// What the cluster wants of the VM.
+/// The part of the VM's desired state that the lifecycle needs.
 struct desired_state {
   want state = want::running;
   std::uint64_t generation = 0;
-  std::uint64_t restarts = 0;         // grows with each `vm restart`
-  bool force = false;                 // stop without asking the guest
-  std::uint64_t stop_timeout_ms = 0;  // between asking and killing; 0: the node's default
+  std::uint64_t restarts = 0;  // incremented by each `vm restart`
+  bool force = false;          // kill instead of shutting down
+  /// Time from the shutdown request to the kill; 0 means the node's default.
+  std::uint64_t stop_timeout_ms = 0;
   restart_policy policy;
-  std::string waits_for = {};  // a VM that starts before it, and does not run yet; empty: none
-  bool suspends = false;       // with want::stopped: its guard ends it, once its memory is saved
+  /// A VM that must start first and is not running yet; empty if there is none.
+  std::string waits_for = {};
+  bool suspends = false;  // with want::stopped: the guard saves the memory and then stops the VM
 };
 
 enum class condition : std::uint8_t {
-  absent,    // nothing of it runs
-  starting,  // the guard is on its way, QEMU does not answer yet, or its guest boots
+  absent,    // the VM has no processes
+  starting,  // the guard or QEMU is starting, or the guest is booting
   running,
   paused,
-  stalled,  // it stands still though it should run, and is told to go on every few seconds
+  stalled,  // paused by an error; a resume is attempted every few seconds
   stopping,
-  waiting,   // for the next try
-  detached,  // until it is started again, though it has not failed
-  finished,  // by itself and in good order: nothing more to do
-  failed,    // and nobody wants it tried again, here or elsewhere
+  waiting,          // failed, and waiting for the next attempt
+  restart_pending,  // waiting for a restart after an exit that was not a failure
+  finished,         // exited cleanly on its own; nothing more to do
+  failed,           // failed, and the policy forbids a restart on any node
   gave_up,
-  gone,  // the end; where it was deleted, after action::remove
+  gone,  // the final state; for a deleted VM it follows action::remove
 };
 
 enum class action : std::uint8_t {
   start,
   power_down,
-  ask_again,  // a guest that was still booting has not heard the power button
+  repeat_power_down,  // press the power button again, because a booting guest ignores it
   kill,
   pause,
   resume,
@@ -87,26 +90,28 @@ struct lifecycle_limits {
   std::uint64_t kill_again_ms = 5'000;
   std::uint64_t boot_deadline_ms = 120'000;
   std::uint64_t press_every_ms = 5'000;
-  std::uint64_t go_on_every_ms = 5'000;
-  std::uint64_t host_stop_ms = 10'000;   // a daemon that was told to end, too, is gone by then
-  std::uint64_t waits_for_ms = 300'000;  // for other VMs, before it starts all the same
+  std::uint64_t resume_every_ms = 5'000;
+  /// Restart delay after a host shutdown signal; the node process exits within it.
+  std::uint64_t host_stop_ms = 10'000;
+  std::uint64_t waits_for_ms = 300'000;  // longest wait for the VMs that must start first
 };
 
-/// How a VM ended.
+/// Describes how a VM exited.
 struct exit_info {
   ended_by by = ended_by::itself;
   std::string reason;
-  std::string tail;         // its last words (console, stderr), or empty
-  bool hopeless = false;    // another try here cannot succeed (a file is missing)
-  bool finished = false;    // by itself and in good order
-  bool host_stops = false;  // its guard was told to end, as all processes of a host that shuts down
-  bool has_memory = false;  // that was saved, or could not be loaded: it has not failed
+  std::string tail;  // its last output (console or stderr), or empty
+  /// A retry on this node cannot succeed, for example because a file is missing.
+  bool is_permanent = false;
+  bool finished = false;    // it exited cleanly on its own
+  bool host_stops = false;  // its guard received SIGTERM, as in a host shutdown
+  bool has_memory = false;  // its memory was saved, or could not be loaded; neither is a failure
 };
 
-/// A VM that was found running when the daemon started.
-struct found_state {
+/// A VM that was already running when the node process started.
+struct adopted_state {
   condition now = condition::running;  // starting, running or paused
-  std::uint64_t restarts = 0;          // that its start honoured
+  std::uint64_t restarts = 0;          // desired_state::restarts when the run was started
   std::uint32_t failures = 0;
 };
 
@@ -114,61 +119,62 @@ class lifecycle {
  public:
   explicit lifecycle(lifecycle_limits limits) : limits_(limits) {}
 
-  /// A new wish. Older generations than the last are ignored.
-  void desire(const desired_state& d, std::uint64_t now_ms);
-  /// Whether the node holds its lease: without it nothing is started.
+  /// Sets the desired state. A generation older than the last one is ignored.
+  void set_desired(const desired_state& d, std::uint64_t now_ms);
+  /// Sets whether the node holds its lease. No VM is started without it.
   void lease(bool valid, std::uint64_t now_ms);
-  /// Takes over a running VM. Only while absent.
-  void adopt(const found_state& found, std::uint64_t now_ms);
-  /// Its disks are still being made, and that goes on: the deadline of a start begins anew.
-  void prepares(const std::string& how_far, std::uint64_t now_ms);
-  /// QEMU answers, its guest is not up yet: the deadline of a boot begins.
-  void boots(std::uint64_t now_ms);
-  /// What runs is not this VM: it is killed, and the VM started.
+  /// Takes over a running VM. Precondition: the condition is `absent`.
+  void adopt(const adopted_state& found, std::uint64_t now_ms);
+  /// Reports progress in preparing the start, such as creating disks. Resets the start deadline.
+  void preparing(const std::string& how_far, std::uint64_t now_ms);
+  /// Reports that QEMU responds but the guest is still booting. Starts the boot deadline.
+  void booting(std::uint64_t now_ms);
+  /// Kills the current run, which is not the desired one, and then starts the VM again.
   void replace(std::uint64_t now_ms);
-  /// The VM is up (the process runs; QEMU answers and the guest, where that can be seen, is up).
+  /// Reports that the VM is up: its process runs, or QEMU responds and the guest has booted (if
+  /// that can be observed).
   void started(std::uint64_t now_ms);
   void paused(std::uint64_t now_ms);
   void resumed(std::uint64_t now_ms);
-  /// It cannot go on for now (the host's disk is full).
+  /// Reports that the guest cannot continue for now, for example because the host's disk is full.
   void stalled(const std::string& what, std::uint64_t now_ms);
-  /// It is up and will never do anything again: it is killed, and that counts as a failure.
+  /// Reports that the VM is permanently stuck. It is killed, which counts as a failure.
   void broken(const std::string& what, std::uint64_t now_ms);
-  /// It runs and fails its health check: it is shut down, and that counts as a failure. Only the
-  /// time for which it was well in this run can make up for earlier ones.
-  void unhealthy(describe::reason why, std::uint64_t well_for_ms, std::uint64_t now_ms);
-  /// Something about a VM that is up: pause or resume did not work (it is not tried again before a
-  /// new generation), QEMU does not answer. Empty: all is well again.
+  /// Reports a failed health check. The VM is shut down, which counts as a failure. Only the time
+  /// for which it was healthy in this run can reset the failure count.
+  void unhealthy(describe::reason why, std::uint64_t healthy_for_ms, std::uint64_t now_ms);
+  /// Sets the reported reason of a VM that is up, such as an unresponsive QEMU or a failed pause or
+  /// resume (which is not retried until a new generation). An empty text clears the reason.
   void remark(const std::string& what, std::uint64_t now_ms);
-  /// Nothing of the VM is left.
+  /// Reports that all processes of the VM have exited.
   void exited(const exit_info& info, std::uint64_t now_ms);
-  /// Time has passed.
+  /// Processes expired deadlines.
   void tick(std::uint64_t now_ms);
 
-  /// When tick() is needed at the latest; nothing: no deadline is running.
+  /// Returns the latest time at which tick() must be called, or nullopt if no deadline is set.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const { return deadline_; }
-  /// True while the VM would start if only the node had its lease.
+  /// Returns true if only the missing lease keeps the VM from starting.
   [[nodiscard]] bool waits_for_lease() const;
-  /// Actions since the last call, in order.
+  /// Returns the actions since the last call, in order.
   [[nodiscard]] std::vector<action> take_actions();
 
   [[nodiscard]] condition now() const noexcept { return condition_; }
-  [[nodiscard]] bool has_desire() const noexcept { return desired_.has_value(); }
-  [[nodiscard]] const desired_state& wish() const { return *desired_; }
+  [[nodiscard]] bool has_desired_state() const noexcept { return desired_.has_value(); }
+  [[nodiscard]] const desired_state& desired() const { return *desired_; }
   [[nodiscard]] const describe::reason& why() const noexcept { return why_; }
-  /// The same as a sentence.
+  /// Returns why() as a sentence.
   [[nodiscard]] std::string reason() const { return describe::say(why_); }
   [[nodiscard]] std::uint32_t failures() const noexcept { return failures_; }
-  /// Value of `restarts` that the last start honoured.
+  /// Returns the value of desired_state::restarts at the last start.
   [[nodiscard]] std::uint64_t honoured_restarts() const noexcept { return honoured_; }
-  /// Exits that nobody asked for, since the beginning.
+  /// Returns the total number of failures.
   [[nodiscard]] std::uint64_t crashes() const noexcept { return crashes_; }
 
  private:
   void settle(std::uint64_t now_ms);
   bool step(std::uint64_t now_ms);
   bool step_absent(std::uint64_t now_ms);
-  [[nodiscard]] bool waits_its_turn(std::uint64_t now_ms);
+  [[nodiscard]] bool waits_for_others(std::uint64_t now_ms);
   bool step_up(std::uint64_t now_ms);
   bool step_stalled(std::uint64_t now_ms);
   bool step_stopping(std::uint64_t now_ms);
@@ -177,8 +183,8 @@ class lifecycle {
   void enter(condition c) { condition_ = c; }
   void act(action a) { actions_.push_back(a); }
   void ended(const exit_info& info, std::uint64_t now_ms);
-  void fail(describe::reason why, bool hopeless, std::uint64_t now_ms);
-  void rest(describe::reason why, std::uint64_t wait_ms, std::uint64_t now_ms);
+  void fail(describe::reason why, bool is_permanent, std::uint64_t now_ms);
+  void schedule_restart(describe::reason why, std::uint64_t wait_ms, std::uint64_t now_ms);
   [[nodiscard]] bool is_up() const {
     return condition_ == condition::running || condition_ == condition::paused ||
            condition_ == condition::stalled;
@@ -197,21 +203,22 @@ class lifecycle {
   lifecycle_limits limits_;
   std::optional<desired_state> desired_;
   condition condition_ = condition::absent;
-  bool booting_ = false;  // while starting
-  bool meeting_ = false;  // while starting: it was found, and has not said yet how far it is
+  bool booting_ = false;   // while starting: the boot deadline is running
+  bool adopting_ = false;  // while starting: the VM was adopted and its state is not known yet
   bool lease_valid_ = true;
-  bool outlived_lease_ = false;   // while absent: that is why it is
-  bool killed_ = false;           // while stopping: kill was sent
-  bool overdue_ = false;          // the last stop became a kill because its time was up
-  bool asked_ = false;            // pause or resume is under way, or was refused
-  describe::reason failing_;      // while stopping: the failure that made us stop it
-  std::uint64_t stop_by_ms_ = 0;  // while stopping: then it is killed
+  bool outlived_lease_ = false;   // while absent: the VM exited because the lease expired
+  bool killed_ = false;           // while stopping: a kill was sent
+  bool overdue_ = false;          // the last stop timed out and became a kill
+  bool pause_pending_ = false;    // a pause or resume is in progress or was rejected
+  describe::reason failing_;      // while stopping: the failure that caused the stop
+  std::uint64_t stop_by_ms_ = 0;  // while stopping: when to kill the VM
   describe::reason why_;
-  std::uint32_t failures_ = 0;  // in a row
+  std::uint32_t failures_ = 0;  // consecutive failures
   std::uint64_t honoured_ = 0;
   std::uint64_t up_since_ms_ = 0;
   std::uint64_t crashes_ = 0;
-  std::optional<std::uint64_t> turn_ms_;  // while absent: then it waits for no other VM any more
+  /// While absent: when to stop waiting for other VMs.
+  std::optional<std::uint64_t> others_deadline_ms_;
   std::optional<std::uint64_t> deadline_;
   std::vector<action> actions_;
 };

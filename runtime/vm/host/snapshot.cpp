@@ -14,12 +14,12 @@ namespace {
 
 using nlohmann::json;
 
-constexpr std::uint64_t look_every_ms = 100;   // at the copying
-constexpr std::uint64_t guest_every_ms = 5;    // at a guest that waits for us
-constexpr std::uint64_t settle_max_ms = 2000;  // longer than a guest that can be stopped takes
+constexpr std::uint64_t copy_poll_ms = 100;    // poll interval while copying
+constexpr std::uint64_t guest_every_ms = 5;    // poll interval while the guest is waiting
+constexpr std::uint64_t settle_max_ms = 2000;  // timeout for pausing the guest
 constexpr std::uint64_t chunk = 1 << 20;
 constexpr const char* connect_device_to = "connect";
-constexpr const char* any_of_ours = "\"snapshot-";  // names of nodes
+constexpr const char* node_prefix = "\"snapshot-";  // prefix of the block node names
 
 std::string name(const char* what, std::size_t disk) {
   return std::string{"snapshot-"} + what + "-" + std::to_string(disk);
@@ -32,18 +32,18 @@ std::string file_of(const std::string& prefix, std::size_t disk) {
 tl::expected<void, error> make_file(const std::string& path, std::uint64_t bytes) {
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
   if (fd && ::ftruncate(fd.get(), static_cast<off_t>(bytes)) == 0) return {};
-  return tl::unexpected(system_error("cannot make " + path));
+  return tl::unexpected(system_error("cannot create " + path));
 }
 
-/// Whether a file is written past the host's cache. What lies there is written when a guest syncs,
-/// which waits for it.
+/// Returns true if the file can be written with O_DIRECT. Data in the host's page cache would delay
+/// a guest's sync, which has to wait until it is written.
 bool can_be_direct(const std::string& path, std::uint64_t bytes) {
   constexpr std::uint64_t largest_block = 4096;
   return bytes % largest_block == 0 &&
          unique_fd{::open(path.c_str(), O_RDWR | O_DIRECT | O_CLOEXEC)};
 }
 
-/// Of a job in the answer to `query-jobs`.
+/// A job in the `query-jobs` response.
 struct job_state {
   bool concluded = true;
   std::uint64_t done = 0;
@@ -56,7 +56,7 @@ job_state state_of(const json& all, const std::string& id) {
     if (one.value("id", "") == id)
       return {one.value("status", "") == "concluded", one.value("current-progress", 0ULL),
               one.value("total-progress", 0ULL), one.value("error", "")};
-  return {.failure = "it is gone"};
+  return {.failure = "the QEMU job has disappeared"};
 }
 
 }  // namespace
@@ -65,13 +65,13 @@ disk_snapshot::disk_snapshot(std::vector<place> places, guest g)
     : places_(std::move(places)), guest_(std::move(g)) {}
 
 disk_snapshot::~disk_snapshot() {
-  failure_ = make_error(errc::unavailable, "the VM has left this node, or the node stops");
-  tell();
+  failure_ = make_error(errc::unavailable, "the VM has left this node, or the node is stopping");
+  deliver_result();
 }
 
-// ------------------------------------------------------------------ what QEMU is told
+// ------------------------------------------------------------------ QMP command lists
 
-disk_snapshot::steps disk_snapshot::taking_out() const {
+disk_snapshot::steps disk_snapshot::cleanup_steps() const {
   steps out;
   for (std::size_t i = 0; i < places_.size(); ++i) {
     const auto remove = [&](const char* what) {
@@ -89,7 +89,7 @@ disk_snapshot::steps disk_snapshot::taking_out() const {
   return out;
 }
 
-disk_snapshot::steps disk_snapshot::filters() const {
+disk_snapshot::steps disk_snapshot::filter_steps() const {
   steps out;
   for (std::size_t i = 0; i < places_.size(); ++i) {
     out.push_back({"blockdev-add",
@@ -111,9 +111,9 @@ disk_snapshot::steps disk_snapshot::filters() const {
   return out;
 }
 
-/// One chunk at a time: a write of the guest waits behind one of them, not behind the 64 that QEMU
-/// has under way by itself.
-disk_snapshot::steps disk_snapshot::copies() const {
+/// Copies one chunk at a time, so that a guest write waits for one chunk instead of QEMU's default
+/// of 64.
+disk_snapshot::steps disk_snapshot::copy_steps() const {
   steps out;
   for (std::size_t i = 0; i < places_.size(); ++i) {
     out.push_back({"blockdev-add",
@@ -146,7 +146,8 @@ disk_snapshot::steps disk_snapshot::copies() const {
   return out;
 }
 
-/// QEMU 7.2 aborts, guest and all, when it is told to connect a device to what it is connected to.
+/// Attaches a disk's device to the block node `to`. Checks first, because QEMU 7.2 aborts if the
+/// device is already attached to that node.
 void disk_snapshot::connect_device(std::size_t disk, const std::string& to,
                                    qmp_client::answer_handler done) {
   json where{{"path", places_[disk].device}, {"property", "drive"}};
@@ -172,38 +173,38 @@ void disk_snapshot::run(steps all, std::size_t at, bool all_must_work,
   guest_.execute(now.command, now.arguments, next);
 }
 
-// ------------------------------------------------------------------ from its beginning to its end
+// ------------------------------------------------------------------ stages
 
 void disk_snapshot::enter(stage s, std::uint64_t wait_ms) {
   stage_ = s;
-  look_ms_ = guest_.now_ms() + wait_ms;
+  poll_ms_ = guest_.now_ms() + wait_ms;
 }
 
 void disk_snapshot::start(snapshot_order order, snapshot_info info) {
   order_ = std::move(order);
   info_ = std::move(info);
-  enter(stage::steps, look_every_ms);
+  enter(stage::steps, copy_poll_ms);
   for (std::size_t i = 0; i < places_.size(); ++i) {
     info_.disks[i].file = file_of(order_.target, i);
     for (const auto& prefix : {order_.saved, order_.target})
       if (auto made = make_file(file_of(prefix, i), info_.disks[i].bytes); !made) {
         failure_ = made.error();
-        tell();
+        deliver_result();
         return enter(stage::ended, 0);
       }
   }
-  run(taking_out(), 0, false, [this] { run(filters(), 0, true, [this] { freeze(); }); });
+  run(cleanup_steps(), 0, false, [this] { run(filter_steps(), 0, true, [this] { freeze(); }); });
 }
 
 void disk_snapshot::clear() {
-  enter(stage::steps, look_every_ms);
+  enter(stage::steps, copy_poll_ms);
   guest_.execute("query-named-block-nodes", R"({"flat":true})", [this](const auto& a) {
-    if (!a || a->find(any_of_ours) == std::string::npos) return enter(stage::ended, 0);
+    if (!a || a->find(node_prefix) == std::string::npos) return enter(stage::ended, 0);
     find_agent([this] { end(); });
   });
 }
 
-/// Only an agent that listens is asked: the others would cost a deadline each time.
+/// Uses the agent only if it is listening, because each request would otherwise time out.
 void disk_snapshot::find_agent(const std::function<void()>& then) {
   guest_.execute("query-chardev", {}, [this, then](const auto& a) {
     if (a && agent_listens(*a)) agent_ = guest_.agent;
@@ -228,7 +229,7 @@ void disk_snapshot::settle() {
   enter(stage::settling, settle_ms);
 }
 
-void disk_snapshot::look_at_guest() {
+void disk_snapshot::poll_guest() {
   enter(stage::settling, guest_every_ms);
   guest_.execute("query-status", {}, [this](const auto& a) {
     if (stage_ != stage::settling) return;
@@ -239,15 +240,15 @@ void disk_snapshot::look_at_guest() {
   });
 }
 
-/// From here on the snapshot is what the disks were.
+/// Inserts the filters, which fixes the snapshot's point in time.
 void disk_snapshot::take() {
-  enter(stage::steps, look_every_ms);
+  enter(stage::steps, copy_poll_ms);
   steps all;
   for (std::size_t i = 0; i < places_.size(); ++i)
     all.push_back({connect_device_to, std::to_string(i), name("filter", i)});
   run(std::move(all), 0, true, [this] {
     if (auto copied = copy_small_disks(); !copied) return fail(copied.error());
-    let_go();
+    release_guest();
     if (!guest_.save_memory) return copy();
     guest_.save_memory([this](tl::expected<saved_memory, error> saved) {
       if (!saved) return fail(saved.error());
@@ -258,7 +259,7 @@ void disk_snapshot::take() {
 }
 
 void disk_snapshot::copy() {
-  run(copies(), 0, true, [this] { enter(stage::copying, 0); });
+  run(copy_steps(), 0, true, [this] { enter(stage::copying, 0); });
 }
 
 tl::expected<void, error> disk_snapshot::copy_small_disks() {
@@ -266,35 +267,35 @@ tl::expected<void, error> disk_snapshot::copy_small_disks() {
     auto& disk = info_.disks[i];
     auto bytes = read_file(disk.file, disk.bytes);
     if (!bytes) return tl::unexpected(bytes.error());
-    bytes->resize(bytes->find_last_not_of('\0') + 1);  // the rest is a hole
+    bytes->resize(bytes->find_last_not_of('\0') + 1);  // leave the rest sparse
     disk.file = file_of(order_.target, i);
     if (auto written = write_file(disk.file, *bytes, false); !written) return written;
     if (::truncate(disk.file.c_str(), static_cast<off_t>(disk.bytes)) != 0)
-      return tl::unexpected(system_error("cannot size " + disk.file));
+      return tl::unexpected(system_error("cannot resize " + disk.file));
   }
   return {};
 }
 
-void disk_snapshot::let_go() {
+void disk_snapshot::release_guest() {
   if (std::exchange(holds_, false)) guest_.pause_guest(false);
   if (agent_ && !std::exchange(thawed_, true)) agent_->thaw(guest_.now_ms());
 }
 
 void disk_snapshot::tick(std::uint64_t now_ms) {
-  if (stage_ == stage::ended || now_ms < look_ms_) return;
-  look_ms_ = now_ms + look_every_ms;
+  if (stage_ == stage::ended || now_ms < poll_ms_) return;
+  poll_ms_ = now_ms + copy_poll_ms;
   switch (stage_) {
     case stage::freezing:
-      look_ms_ = now_ms + guest_every_ms;
+      poll_ms_ = now_ms + guest_every_ms;
       if (const auto frozen = agent_->is_frozen()) {
         info_.frozen = *frozen;
         settle();
       }
       return;
     case stage::settling:
-      return look_at_guest();
+      return poll_guest();
     case stage::copying:
-      return look();
+      return poll_jobs();
     case stage::thawing:
       if (!agent_->holds_guest()) enter(stage::ended, 0);
       return;
@@ -305,10 +306,10 @@ void disk_snapshot::tick(std::uint64_t now_ms) {
 }
 
 std::optional<std::uint64_t> disk_snapshot::deadline() const {
-  return stage_ == stage::ended ? std::nullopt : std::optional{look_ms_};
+  return stage_ == stage::ended ? std::nullopt : std::optional{poll_ms_};
 }
 
-void disk_snapshot::look() {
+void disk_snapshot::poll_jobs() {
   guest_.execute("query-jobs", {}, [this](const auto& a) {
     if (stage_ != stage::copying) return;
     if (!a) return fail(a.error());
@@ -335,17 +336,17 @@ void disk_snapshot::fail(error why) {
 }
 
 void disk_snapshot::end() {
-  enter(stage::steps, look_every_ms);
-  let_go();
-  run(taking_out(), 0, false, [this] {
+  enter(stage::steps, copy_poll_ms);
+  release_guest();
+  run(cleanup_steps(), 0, false, [this] {
     const bool thaws = agent_ && agent_->holds_guest();
     enter(thaws ? stage::thawing : stage::ended, guest_every_ms);
-    tell();
+    deliver_result();
   });
 }
 
-/// What came of the order, if there was one.
-void disk_snapshot::tell() {
+/// Removes the temporary files and delivers the result, if a snapshot was requested.
+void disk_snapshot::deliver_result() {
   const auto done = std::exchange(order_.done, nullptr);
   if (!done) return;
   const bool failed = failure_.code != errc::ok;

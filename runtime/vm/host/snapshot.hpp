@@ -1,14 +1,14 @@
-// A snapshot of a VM's disks whose guest goes on writing.
+// Takes a snapshot of a VM's disks while the guest keeps writing.
 //
 //   before   device ─► disk
-//   taken    device ─► filter ─► disk           what is written over goes to `saved` first
-//                        └─ view ─► target      all of the disk as it was, in the background
+//   taken    device ─► filter ─► disk           old data is copied to `saved` before each write
+//                        └─ view ─► target      the old disk content is copied in the background
 //
-// It is taken when the filters are put in, which takes milliseconds. Where the guest has an agent,
-// that holds its file systems still for so long; a guest with several disks stands still, so that
-// they are all of one moment. The guest never waits for a slow target for longer than `give_up_s`:
-// then the snapshot is of no use, and it says so. Whatever happens, all of it is taken out again;
-// what an earlier supervisor has left goes when there is a new one.
+// The snapshot's point in time is the insertion of the copy-before-write filters, which takes
+// milliseconds. If the guest has an agent, its file systems are frozen for that time. A guest with
+// several disks is also paused, so that the disks are consistent with each other. A guest write
+// never waits longer than `give_up_s` for slow storage; instead the snapshot fails. The added block
+// nodes are always removed again, if necessary by the next supervisor.
 #pragma once
 
 #include <cstdint>
@@ -27,40 +27,41 @@
 namespace blixard::vm {
 
 struct snapshot_disk {
-  std::string name;  // of one that was attached; empty: the VM's own
+  std::string name;  // name of an attached disk; empty for the VM's own disk
   std::uint64_t bytes = 0;
-  // The copy of it; of a VM that does not run: the disk, of which there is none. Empty: it is a new
-  // one, with nothing in it yet.
+  // The path of the copy. For a stopped VM no copy is made, and this is the disk itself. Empty for
+  // a new disk that has no content yet.
   std::string file;
 };
 
-/// What came of a snapshot.
+/// The result of a snapshot.
 struct snapshot_info {
   std::uint64_t vm = 0;
-  std::vector<snapshot_disk> disks;  // its own first
-  bool frozen = false;               // the guest's agent held its file systems still
-  /// The VM does not run, and its disks are still to be copied: it waits while this is held.
-  std::shared_ptr<void> still;
-  std::optional<saved_memory> memory = {};  // where that was ordered: of the moment of the disks
+  std::vector<snapshot_disk> disks;  // the VM's own disk comes first
+  bool frozen = false;               // the guest agent froze the file systems
+  /// Set for a stopped VM, whose disks the caller still has to copy. The VM cannot start while this
+  /// is held.
+  std::shared_ptr<void> offline_locks;
+  std::optional<saved_memory> memory = {};  // if requested; from the same instant as the disks
 };
 
 struct snapshot_order {
   std::string tenant;
   std::string vm;
-  std::string target;  // new files: this with "-0", "-1", ... behind it
-  std::string saved;   // others, of use until it is done
-  std::function<bool(std::uint64_t done, std::uint64_t total)> progress;  // false: give up
-  std::function<void(tl::expected<snapshot_info, error>)> done;           // once, from any thread
-  /// With the memory of its guest, or not at all: the error says why that cannot be.
+  std::string target;  // prefix of the new files, which get "-0", "-1", ... appended
+  std::string saved;   // prefix of temporary files, which are removed at the end
+  std::function<bool(std::uint64_t done, std::uint64_t total)> progress;  // returns false to cancel
+  std::function<void(tl::expected<snapshot_info, error>)> done;  // called once, on any thread
+  /// Includes the guest's memory. If that is impossible, the whole snapshot fails.
   bool memory = false;
 };
 
 class disk_snapshot {
  public:
   static constexpr int give_up_s = 5;
-  /// By then a guest stands still that was told to.
+  /// The usual time that a pause request needs to take effect.
   static constexpr std::uint64_t settle_ms = 50;
-  /// QEMU's names of a disk, and of what the guest sees of it.
+  /// QEMU's names of a disk's block node and of its guest device.
   struct place {
     std::string node;
     std::string device;
@@ -68,57 +69,60 @@ class disk_snapshot {
   struct guest {
     std::function<void(const char* command, std::string arguments, qmp_client::answer_handler)>
         execute;
-    std::function<void(bool still)> pause_guest;  // or go on; empty: it does not run
+    // False resumes the guest; unset if the guest is not running.
+    std::function<void(bool pause)> pause_guest;
     std::function<std::uint64_t()> now_ms;
-    guest_agent* agent = nullptr;  // the channel to it, whether there is one or not
-    /// Of a guest that stands still, since its memory was saved: lets it go on once the disks are
-    /// taken. Calls back once, with that memory, unless the snapshot is gone by then.
+    guest_agent* agent = nullptr;  // the connection, even if no agent is running
+    /// Set if the guest is paused because its memory was saved. Called after the filters are
+    /// inserted, to resume the guest. Calls back once with the saved memory, unless the snapshot is
+    /// destroyed first.
     std::function<void(std::function<void(tl::expected<saved_memory, error>)>)> save_memory = {};
   };
 
-  /// `places`: of the first of facts.disks. Those behind them are small, and are copied as files
-  /// while the guest stands still.
+  /// `places` describes the first entries of snapshot_info::disks. The remaining disks are small,
+  /// and are copied as files while the guest is paused.
   disk_snapshot(std::vector<place> places, guest g);
   ~disk_snapshot();
   disk_snapshot(const disk_snapshot&) = delete;
   disk_snapshot& operator=(const disk_snapshot&) = delete;
 
   void start(snapshot_order order, snapshot_info info);
-  /// Takes out what an earlier one has left.
+  /// Removes the block nodes that an interrupted snapshot has left.
   void clear();
   void tick(std::uint64_t now_ms);
-  /// Nothing: it has ended, and was told so.
+  /// Returns nullopt once the snapshot has finished and its result has been delivered.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
-  /// The guest goes on, if it was kept from that.
-  void let_go();
-  /// That the guest stands still is its doing.
+  /// Resumes and thaws the guest, if this snapshot has paused or frozen it.
+  void release_guest();
+  /// Returns true while this snapshot keeps the guest paused.
   [[nodiscard]] bool holds_guest() const noexcept { return holds_; }
 
  private:
   enum class stage : std::uint8_t { steps, freezing, settling, copying, thawing, ended };
   struct step {
-    const char* command;  // or connect_device, of the disk `arguments`, to `to`
+    // A QMP command, or connect_device_to: attach the device of disk `arguments` to the node `to`.
+    const char* command;
     std::string arguments;
     std::string to;
   };
   using steps = std::vector<step>;
-  [[nodiscard]] steps taking_out() const;
-  [[nodiscard]] steps filters() const;
-  [[nodiscard]] steps copies() const;
+  [[nodiscard]] steps cleanup_steps() const;
+  [[nodiscard]] steps filter_steps() const;
+  [[nodiscard]] steps copy_steps() const;
   void connect_device(std::size_t disk, const std::string& to, qmp_client::answer_handler done);
   void run(steps all, std::size_t at, bool all_must_work, const std::function<void()>& then);
   void enter(stage s, std::uint64_t wait_ms);
   void find_agent(const std::function<void()>& then);
   void freeze();
   void settle();
-  void look_at_guest();
+  void poll_guest();
   void take();
   void copy();
   [[nodiscard]] tl::expected<void, error> copy_small_disks();
-  void look();
+  void poll_jobs();
   void fail(error why);
   void end();
-  void tell();
+  void deliver_result();
 
   const std::vector<place> places_;
   const guest guest_;
@@ -126,11 +130,11 @@ class disk_snapshot {
   snapshot_info info_;
   error failure_{errc::ok, {}, {}, 0};
   stage stage_ = stage::ended;
-  guest_agent* agent_ = nullptr;  // where one listens
-  bool thawed_ = false;           // was told to
+  guest_agent* agent_ = nullptr;  // set if an agent is listening
+  bool thawed_ = false;           // the thaw was requested
   bool holds_ = false;
   std::uint64_t hold_until_ms_ = 0;
-  std::uint64_t look_ms_ = 0;
+  std::uint64_t poll_ms_ = 0;
 };
 
 }  // namespace blixard::vm

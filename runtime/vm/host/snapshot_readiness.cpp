@@ -32,19 +32,19 @@ tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
   for (std::size_t i = 0; i < files.disks.size(); ++i)
     if (!is_unstamped(vm.disks(static_cast<int>(i))))
       directories.push_back(data_dir + "/disks/" + files.disks[i]);
-  const auto says = disks::read_stamps(directories);
-  const auto no = [&](const std::string& why) {
+  const auto stamp = disks::read_stamps(directories);
+  const auto reject = [&](const std::string& why) {
     return tl::unexpected(make_error(errc::invalid_state,
                                      "has a disk on node " + to_string(here) + " that " + why,
-                                     "its next start looks for a better copy"));
+                                     "its next start looks for a better replica"));
   };
-  if (says.is == replication::stamp::word::mixture)
-    return no("was only partly resynchronized and is inconsistent");
-  // Where there is no other copy at all, there is nothing better.
+  if (stamp.is == replication::stamp::word::mixture)
+    return reject("was only partly resynchronized and is inconsistent");
+  // If this is the only replica, there is no better one.
   const auto all = replication::decision_of(vm, {}).copies;
   const auto own = std::ranges::find(all, here, &replication::copy::node);
-  if (all.size() > 1 && own != all.end() && !replication::proves(says, *own))
-    return no("is older than expected: was it restored from a backup?");
+  if (all.size() > 1 && own != all.end() && !replication::proves(stamp, *own))
+    return reject("is older than expected: was it restored from a backup?");
   return {};
 }
 

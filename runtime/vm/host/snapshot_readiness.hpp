@@ -1,5 +1,5 @@
-// Whether a snapshot or a backup can be taken of a VM: what its supervisor asks, and a node that
-// copies its disks without one. The message of an error follows the VM's name.
+// Checks whether a snapshot or backup of a VM can be taken. Used by the supervisor, and by nodes
+// that copy a stopped VM's disks directly. Error messages are written to follow the VM's name.
 #pragma once
 
 #include <string>
@@ -12,15 +12,16 @@
 
 namespace blixard::vm {
 
-/// It has ended and is to stay so: every good copy of its disks has all that it wrote.
+/// Returns true if the VM is stopped and should stay so. Every in-sync replica then has all its
+/// writes.
 [[nodiscard]] inline bool is_at_rest(const pb::Vm& vm) noexcept {
   return vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED;
 }
 
-/// Whether its disks are of a kind that a snapshot includes. Errors: invalid_state, unsupported.
+/// Checks that the VM's disks support snapshots. Errors: invalid_state, unsupported.
 [[nodiscard]] tl::expected<void, error> check_kind_of_disks(const pb::Vm& vm);
 
-/// Whether a start would accept its files on this node, by their stamps
+/// Checks the stamps of the VM's files on this node, as a start would
 /// (runtime/disks/replication/README.md). Errors: invalid_state.
 [[nodiscard]] tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
                                                      const std::string& data_dir, node_id here);

@@ -37,79 +37,86 @@ namespace blixard::vm {
 
 struct guest_request;  // guest_request.hpp
 class memory_channel;  // memory_channel.hpp
-struct memory_question;
+struct memory_request;
 
-/// How far disks are that are made of images.
+/// The progress of creating disks from images.
 struct disks_made {
   bool ended = false;
-  error failure{.code = errc::ok};  // ended: ok, or why not
-  std::string how_far;              // until then, for a person
-  bool of_media = false;            // it is about CDs, which were only to be fetched
-  pb::Why memory_failure = {};      // ended well, but for the files of memory_format: why
+  error failure{.code = errc::ok};  // once ended: ok, or the error
+  std::string how_far;              // until ended: a progress message
+  bool is_for_media = false;        // the update is about CDs, which are only fetched
+  pb::Why memory_failure = {};  // set if the disks succeeded but the memory_format files did not
 };
 
 struct supervisor_options {
-  std::string data_dir;      // VMs live in data_dir/vms/<id>/, the lease in data_dir/lease
-  std::string guest_kernel;  // of VMs that name none; empty: default_guest()
+  std::string data_dir;      // VMs are in data_dir/vms/<id>/, the lease in data_dir/lease
+  std::string guest_kernel;  // kernel for VMs that name none; empty means default_guest()
   std::string guest_initrd;
-  /// What starts a guard; "DIR" and flags are appended. Empty: {/proc/self/exe, "guard"}.
+  /// The command that starts a guard. The VM's directory and flags are appended. Empty means
+  /// {"/proc/self/exe", "guard"}.
   std::vector<std::string> guard_argv;
-  std::vector<backend_kind> backends;  // that VMs may use here; none: every VM is refused
-  /// Soft limit of open files of a VM's processes; 0: this process's. Not what a node has raised
-  /// for itself: select(2) breaks above 1,024, and some programs close all descriptors one by one.
+  /// The backends that VMs may use; if empty, every VM is rejected.
+  std::vector<backend_kind> backends;
+  /// The soft limit of open files for a VM's processes; 0 means this process's limit. Do not pass a
+  /// limit that the node has raised for itself: select(2) breaks above 1,024, and some programs
+  /// close all descriptors one by one.
   std::uint64_t open_files = 0;
-  bool use_lease = true;  // false only in tests: VMs start and live without a lease
+  bool use_lease = true;  // false only in tests, where VMs run without a lease
   std::uint64_t start_deadline_ms =
       static_cast<std::uint64_t>(std::chrono::milliseconds(limits::vm_start_deadline).count());
   std::uint64_t boot_deadline_ms =
       static_cast<std::uint64_t>(std::chrono::milliseconds(limits::vm_boot_deadline).count());
-  /// Of VMs that name none themselves.
+  /// The stop timeout of VMs that do not set their own.
   std::uint64_t stop_deadline_ms =
       static_cast<std::uint64_t>(std::chrono::milliseconds(limits::vm_stop_timeout).count());
   std::uint64_t qmp_deadline_ms =
       static_cast<std::uint64_t>(std::chrono::milliseconds(limits::qmp_deadline).count());
   std::uint64_t press_every_ms =
       static_cast<std::uint64_t>(std::chrono::milliseconds(limits::vm_press_every).count());
-  std::uint64_t kill_retry_ms = 5000;  // a VM that does not die is killed again, guard and all
-  /// A VM is seen. Called on the supervisor's thread for every change (and once for every new
-  /// generation); must not block, may call the supervisor. `generation` is the one of the desired
-  /// state that the report is about.
+  std::uint64_t kill_retry_ms = 5000;  // a VM that survives a kill is killed again, with its guard
+  /// Receives a VM's state after every change, and once for every new generation. Called on the
+  /// supervisor's thread; must not block, but may call the supervisor. The report's `generation`
+  /// identifies the desired state that it refers to.
   std::function<void(const pb::VmReport_One&)> on_report;
-  /// Of the links that VMs have to this node's network (tap.hpp); 0: there is none.
+  /// The MTU of the VMs' tap devices (tap.hpp); 0 if this node has no VM network.
   std::uint32_t link_mtu = 0;
-  bool has_ipv6 = false;  // those links carry IPv6
-  bool has_nat = false;   // without them, guests get QEMU's user-mode network
+  bool has_ipv6 = false;  // the VM network carries IPv6
+  bool has_nat = false;   // without a VM network, guests get QEMU's user-mode network
   std::string network_space;
-  std::map<std::string, std::string> devices;  // of this host, by name (device_address.hpp)
-  /// What a guard that copies disks needs; no node: nothing is copied here.
+  /// This host's passthrough devices, by name (device_address.hpp).
+  std::map<std::string, std::string> devices;
+  /// The replication settings for guards. Node 0 disables replication.
   copied_disks copied;
-  /// Makes sure that no other node writes to this disk (id in text) here, as long as the result is
-  /// held. May wait for a last write. Any thread.
+  /// Locks the local replica of a disk (id as text) against writes from other nodes, for as long as
+  /// the result is held. May wait for a write in progress. Called on any thread.
   std::function<tl::expected<unique_fd, error>(const std::string& disk)> claim_disk;
-  /// Makes disks of images, each at path_of_made_disk(), whole and durable. Returns at once; tells
-  /// from any thread, every second or so, how far it is, and last how it ended. Disks that are
-  /// being made already are not begun anew. Empty: this node has no images.
+  /// Creates disks from images, each complete and durable at path_of_made_disk(). Returns
+  /// immediately. The callback may be called on any thread: with the progress about once a second,
+  /// and finally with the result. A disk that is already being created is not started again. Unset
+  /// if this node has no image store.
   std::function<void(std::vector<disk_base>, std::function<void(disks_made)>)> make_disks;
-  /// What a VM's guard wishes to have decided about the copies of its disks; again while it stands,
-  /// every second or so. As on_report.
+  /// Receives a guard's proposal about the replicas of its disks. The proposal is repeated about
+  /// once a second while it is pending. The rules for on_report apply.
   std::function<void(vm_id, const replication::wish&)> on_wish;
-  /// Carries the memory of guests between the nodes, and outlives the supervisor; null: none moves.
+  /// Transfers guest memory between nodes. Must outlive the supervisor. Null disables live
+  /// migration.
   memory_channel* memory = nullptr;
-  /// Hears which VMs there are to measure, and outlives the supervisor; null: nobody measures.
+  /// Records the VMs' statistics. Must outlive the supervisor. Null disables statistics.
   stats::recorder* recorder = nullptr;
-  /// A line for the log (level: "info" or "warn"). Called on the supervisor's thread; may be empty.
+  /// Logs a line at the level "info" or "warn". Called on the supervisor's thread; may be unset.
   std::function<void(const char* level, const std::string& line)> on_log;
 };
 
-/// Counters since start; each is written by the supervisor's thread and read by any (relaxed).
+/// Counters since startup. The supervisor's thread writes them, and any thread may read them
+/// (relaxed).
 struct supervisor_stats {
-  std::uint64_t starts = 0;    // of guards
-  std::uint64_t restarts = 0;  // of these, by the restart policy
-  std::uint64_t crashes = 0;   // exits that nobody asked for, and starts that failed
+  std::uint64_t starts = 0;    // guards started
+  std::uint64_t restarts = 0;  // those starts that the restart policy caused
+  std::uint64_t crashes = 0;   // unrequested exits and failed starts
   std::uint64_t adopted = 0;
   std::uint64_t lease_kills = 0;
   std::uint64_t qmp_timeouts = 0;
-  std::uint64_t wakeups = 0;  // turns of the loop
+  std::uint64_t wakeups = 0;  // iterations of the event loop
 };
 
 }  // namespace blixard::vm

@@ -25,7 +25,7 @@ std::string subnet_options(ipv4 address) {
 
 std::string user_network_options(std::string_view address, std::string_view hostname,
                                  bool has_nat) {
-  constexpr std::size_t hostname_max_bytes = 32;  // of QEMU's DHCP server
+  constexpr std::size_t hostname_max_bytes = 32;  // limit of QEMU's DHCP server
   std::string out = has_nat ? "ipv6=off" : "ipv6=off,restrict=on";
   if (hostname.size() <= hostname_max_bytes) out += ",hostname=" + escape_option(hostname);
   if (const auto parsed = parse_ipv4(address)) out += subnet_options(*parsed);

@@ -1,5 +1,5 @@
-// vm.json: whose a folder of files is, and what is known of that VM here. A JSON object of one
-// line; unknown keys are ignored.
+// The file vm.json, which names the owner of a directory and stores what this node has learned
+// about that VM. It is a JSON object on one line; unknown keys are ignored.
 #pragma once
 
 #include <cstdint>
@@ -11,16 +11,17 @@
 
 namespace blixard::vm {
 
-/// What is known of a VM here, and stays over its starts.
+/// Information about a VM that this node keeps across starts.
 struct vm_info {
-  std::string image;           // the user's disk image
-  std::string image_format;    // of it: raw or qcow2, decided before its first start
-  bool image_trusted = false;  // the first release ran it: it may go on opening what it names
-  bool opened = false;         // QEMU was started with a disk of this VM
+  std::string image;         // path of the user's disk image
+  std::string image_format;  // raw or qcow2, determined before the first start
+  /// The first release ran this image, so its backing files remain allowed.
+  bool image_trusted = false;
+  bool opened = false;  // QEMU has been started with a disk of this VM
   friend bool operator==(const vm_info&, const vm_info&) = default;
 };
 
-/// vm.json: whose the files are.
+/// The content of vm.json.
 struct vm_record {
   std::uint64_t vm = 0;
   std::string name;
@@ -30,7 +31,7 @@ struct vm_record {
   friend bool operator==(const vm_record&, const vm_record&) = default;
 };
 [[nodiscard]] std::string encode(const vm_record& r);
-/// Errors: errc::internal with what is wrong with the text.
+/// Errors: errc::internal if the text is malformed.
 [[nodiscard]] tl::expected<vm_record, error> decode_record(std::string_view text);
 
 }  // namespace blixard::vm

@@ -1,11 +1,11 @@
-// The memory of a snapshot, between the VMs of a node, which make and use its two files, and its
-// images, which keep and carry them.
+// The two files that hold a snapshot's memory. The supervisor creates and uses them; the image
+// store keeps and distributes them.
 //
-//   snapshot_order.memory ─► snapshot_facts.memory ─► files of an image
-//   pb::Vm.warm ─► make_disks(), with memory_format ─► DATA/images/SHA256 ─► a start
+//   snapshot_order.memory ─► snapshot_info.memory ─► files of an image
+//   pb::Vm.warm ─► make_disks(), with memory_format ─► DATA/images/SHA256 ─► a warm start
 //
-// A copy has the file of the RAM open, and maps it privately: the file must never be written, and
-// may lose its name at any time.
+// A clone keeps the RAM file open and maps it privately. The file must therefore never be modified,
+// but it may be unlinked at any time.
 #pragma once
 
 #include <string>
@@ -14,14 +14,15 @@
 
 namespace blixard::vm {
 
-/// Of a disk_base that is no disk, but one of the two files: it has to be on this node, and whole.
+/// The format of a disk_base that stands for one of the two files. The file is only fetched and
+/// verified; no disk is created from it.
 inline constexpr const char* memory_format = "memory";
 
-/// New files, which are the taker's as those of the disks are. Not synced.
+/// Newly written files, not yet synced. The receiver owns them, like the snapshot's disk files.
 struct saved_memory {
   std::string ram;       // snapshot_order::target + "-ram": raw and sparse
-  std::string state;     // ... + "-state": the devices, a MiB or so
-  pb::SavedMemory info;  // what a node says of them
+  std::string state;     // snapshot_order::target + "-state": the device state, about 1 MiB
+  pb::SavedMemory info;  // the metadata that the node reports
 };
 
 }  // namespace blixard::vm

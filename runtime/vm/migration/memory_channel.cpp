@@ -29,35 +29,35 @@ using net::io_status;
 using outcome = tl::expected<void, error>;
 
 constexpr std::size_t block_bytes = 256 * limits::KiB;
-constexpr std::size_t text_head_bytes = 4;  // of a text: its length in three, and an errc
+constexpr std::size_t text_head_bytes = 4;  // message header: 3 length bytes and an errc
 
 tl::unexpected<error> lost(std::string why) {
   return tl::unexpected(make_error(errc::connection_lost, std::move(why)));
 }
 
-/// One connection, for a thread that waits for it.
+/// One connection, with blocking operations for its thread.
 class wire {
  public:
-  /// `ends`: readable when everything is to end.
-  explicit wire(int ends) : ends_(ends), in_(block_bytes) {}
+  /// `stop_fd` becomes readable when the connection must be closed.
+  explicit wire(int stop_fd) : stop_fd_(stop_fd), in_(block_bytes) {}
 
   [[nodiscard]] outcome dial(const memory_channel::settings& as,
-                             const memory_channel::asking& what);
+                             const memory_channel::outgoing_request& what);
   void take(std::unique_ptr<net::byte_stream> stream, bool is_tls) {
     stream_ = std::move(stream);
     is_tls_ = is_tls;
     if (is_tls) scratch_.make();
     stream_->move_to(scratch_);
-    allow(memory_channel::greeting_ms);
+    set_timeout(memory_channel::request_timeout_ms);
   }
-  /// For all that is waited for from now on.
-  void allow(std::uint64_t ms) { until_ms_ = monotonic_ms() + ms; }
+  /// Sets the deadline for all following waits.
+  void set_timeout(std::uint64_t ms) { until_ms_ = monotonic_ms() + ms; }
   [[nodiscard]] outcome wait(short events, int other = -1, short other_events = 0) const;
 
-  [[nodiscard]] outcome say(const memory_answer& what);
-  [[nodiscard]] memory_answer hear();
-  /// Until either side ends.
-  void carry(const stream_taker& give);
+  [[nodiscard]] outcome send_message(const memory_response& what);
+  [[nodiscard]] memory_response receive_message();
+  /// Forwards the memory stream until either side closes.
+  void forward_stream(const stream_receiver& give);
 
  private:
   [[nodiscard]] outcome read_more();
@@ -68,36 +68,36 @@ class wire {
   [[nodiscard]] tl::unexpected<error> broken(const net::io_result& by) const;
   void pump(const unique_fd& qemu);
 
-  const int ends_;
+  const int stop_fd_;
   net::tls_scratch scratch_;
-  std::shared_ptr<net::tls_outcome> tls_;  // of a dialler
+  std::shared_ptr<net::tls_outcome> tls_;  // set on the connecting side
   std::unique_ptr<net::byte_stream> stream_;
   bool is_tls_ = false;
-  bool is_held_ = false;     // TLS has bytes that the socket has not taken
-  bool needs_read_ = false;  // before it says anything
+  bool is_held_ = false;     // TLS has buffered bytes that the socket has not accepted
+  bool needs_read_ = false;  // TLS must read before it can write
   std::uint64_t until_ms_ = 0;
   std::vector<char> in_;
   std::string unread_;
 };
 
 outcome wire::wait(short events, int other, short other_events) const {
-  // What has hung up is ready for ever: only what is waited for is looked at.
-  std::array<pollfd, 3> fds{{{ends_, POLLIN, 0},
+  // A closed descriptor is always ready, so poll only the descriptors that are being waited for.
+  std::array<pollfd, 3> fds{{{stop_fd_, POLLIN, 0},
                              {events == 0 ? -1 : stream_->fd(), events, 0},
                              {other_events == 0 ? -1 : other, other_events, 0}}};
   const auto left_ms = until_ms_ - std::min(until_ms_, monotonic_ms());
   if (left_ms == 0 || ::poll(fds.data(), fds.size(), static_cast<int>(left_ms)) == 0)
-    return lost("it does not answer");
-  if (fds[0].revents != 0) return lost("the connection was ended");
+    return lost("it does not respond");
+  if (fds[0].revents != 0) return lost("the connection was cancelled");
   return {};
 }
 
 tl::unexpected<error> wire::broken(const net::io_result& by) const {
   if (tls_ && tls_->problem) return lost(tls_->problem->message);
-  return lost(by.status == io_status::failed ? system_text(by.error) : "the connection was cut");
+  return lost(by.status == io_status::failed ? system_text(by.error) : "the connection was closed");
 }
 
-/// As much as is taken now. True: that was something.
+/// Writes as much as possible without blocking. Returns true if any bytes were written.
 tl::expected<bool, error> wire::put(std::string_view& bytes) {
   if (bytes.empty() && !is_held_) return false;
   const iovec region{const_cast<char*>(bytes.data()), bytes.size()};
@@ -110,7 +110,7 @@ tl::expected<bool, error> wire::put(std::string_view& bytes) {
   return done.bytes > 0;
 }
 
-/// What is there now; valid until the next call.
+/// Returns the bytes that are available now. They are valid until the next call.
 tl::expected<std::string_view, error> wire::get() {
   const iovec region{in_.data(), in_.size()};
   const auto done = stream_->read({&region, 1});
@@ -127,9 +127,9 @@ outcome wire::write(std::string_view bytes) {
     if (bytes.empty() && !is_held_) return {};
     if (auto ready = wait(needs_read_ && !is_held_ ? POLLIN : POLLOUT); !ready) return ready;
     if (!needs_read_) continue;
-    const auto came = get();
-    if (!came) return tl::unexpected(came.error());
-    unread_ += *came;
+    const auto received_bytes = get();
+    if (!received_bytes) return tl::unexpected(received_bytes.error());
+    unread_ += *received_bytes;
   }
 }
 
@@ -148,7 +148,7 @@ tl::expected<std::string, error> wire::read(std::size_t count) {
   return out;
 }
 
-outcome wire::say(const memory_answer& what) {
+outcome wire::send_message(const memory_response& what) {
   const auto text = std::string_view{what ? *what : what.error().message}.substr(
       0, memory_channel::text_max_bytes);
   std::string bytes;
@@ -157,7 +157,7 @@ outcome wire::say(const memory_answer& what) {
   return write(bytes.append(text));
 }
 
-memory_answer wire::hear() {
+memory_response wire::receive_message() {
   const auto head = read(text_head_bytes);
   if (!head) return head;
   const auto at = [&head](std::size_t i) -> std::size_t {
@@ -165,13 +165,14 @@ memory_answer wire::hear() {
   };
   const auto length = at(0) | at(1) << 8U | at(2) << 16U;
   if (length > memory_channel::text_max_bytes || at(3) >= errc_count)
-    return lost("it does not speak Blixard's protocol");
+    return lost("it does not use Blixard's protocol");
   auto text = read(length);
   if (!text || static_cast<errc>(at(3)) == errc::ok) return text;
   return tl::unexpected(make_error(static_cast<errc>(at(3)), std::move(*text)));
 }
 
-outcome wire::dial(const memory_channel::settings& as, const memory_channel::asking& what) {
+outcome wire::dial(const memory_channel::settings& as,
+                   const memory_channel::outgoing_request& what) {
   net::peer_dial dial{{what.cluster, as.self, what.to, net::channel::memory}};
   is_tls_ = as.tls != nullptr;
   if (is_tls_) scratch_.make();
@@ -179,7 +180,7 @@ outcome wire::dial(const memory_channel::settings& as, const memory_channel::ask
   if (!stream) return lost(stream.error().message);
   stream_ = std::move(*stream);
   tls_ = dial.tls();
-  allow(memory_channel::greeting_ms);
+  set_timeout(memory_channel::request_timeout_ms);
   if (auto ready = wait(POLLOUT); !ready) return ready;
   if (const int code = net::connect_result(stream_->fd()); code != 0)
     return lost(what.address + ": " + system_text(code));
@@ -193,23 +194,25 @@ outcome wire::dial(const memory_channel::settings& as, const memory_channel::ask
   }
 }
 
-void wire::carry(const stream_taker& give) {
+void wire::forward_stream(const stream_receiver& give) {
   if (!is_tls_) return give(duplicate(stream_->fd()));
   std::array<int, 2> pair{};
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair.data()) != 0) return give({});
   const unique_fd ours{pair[0]};
-  const int room = 4 * block_bytes;
-  for (const int end : pair) ::setsockopt(end, SOL_SOCKET, SO_SNDBUF, &room, sizeof room);
+  const int buffer_bytes = 4 * block_bytes;
+  for (const int end : pair)
+    ::setsockopt(end, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes);
   give(unique_fd{pair[1]});
   pump(ours);
 }
 
-/// What one side has said before its end reaches the other one: that may be its last word.
+/// Copies data in both directions. Data that one side sent before closing is still delivered,
+/// because it may be the final status.
 void wire::pump(const unique_fd& qemu) {
   std::vector<char> block(block_bytes);
   std::string_view out;  // from QEMU
-  std::string_view in;   // for it
-  for (allow(memory_channel::silence_ms);;) {
+  std::string_view in;   // to QEMU
+  for (set_timeout(memory_channel::idle_timeout_ms);;) {
     if (out.empty() && !is_held_) {
       const ssize_t n = ::recv(qemu.get(), block.data(), block.size(), MSG_DONTWAIT);
       if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) return;
@@ -218,15 +221,15 @@ void wire::pump(const unique_fd& qemu) {
     const auto has_put = put(out);
     if (!has_put) return;
     if (in.empty()) {
-      const auto came = get();
-      if (!came) return;
-      in = *came;
+      const auto received_bytes = get();
+      if (!received_bytes) return;
+      in = *received_bytes;
     }
     const ssize_t given =
         in.empty() ? 0 : ::send(qemu.get(), in.data(), in.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
     if (given < 0 && errno != EAGAIN && errno != EINTR) return;
     if (given > 0) in.remove_prefix(static_cast<std::size_t>(given));
-    if (*has_put || given > 0) allow(memory_channel::silence_ms);
+    if (*has_put || given > 0) set_timeout(memory_channel::idle_timeout_ms);
     const bool has_out = !out.empty() || is_held_;
     if (!wait(static_cast<short>((has_out ? POLLOUT : 0) | (in.empty() ? POLLIN : 0)), qemu.get(),
               static_cast<short>((has_out ? 0 : POLLIN) | (in.empty() ? 0 : POLLOUT))))
@@ -238,11 +241,11 @@ void wire::pump(const unique_fd& qemu) {
 
 struct memory_channel::call {
   node_id peer;
-  unique_fd ends{::eventfd(0, EFD_CLOEXEC)};
-  std::atomic<bool> is_over{false};  // written by its thread, last; read by who joins it
+  unique_fd stop_fd{::eventfd(0, EFD_CLOEXEC)};
+  std::atomic<bool> is_over{false};  // set last by the thread; read before joining it
   std::thread thread;
 
-  void end() const { (void)::eventfd_write(ends.get(), 1); }
+  void end() const { (void)::eventfd_write(stop_fd.get(), 1); }
 };
 
 bool memory_channel::start(node_id peer, std::function<void(call&)> work) {
@@ -253,7 +256,7 @@ bool memory_channel::start(node_id peer, std::function<void(call&)> work) {
     return true;
   });
   auto fresh = std::make_shared<call>();
-  if (stopping_ || calls_.size() >= connections_max || !fresh->ends) return false;
+  if (stopping_ || calls_.size() >= connections_max || !fresh->stop_fd) return false;
   fresh->peer = peer;
   try {
     fresh->thread = std::thread{[&own = *fresh, run = std::move(work)] {
@@ -268,23 +271,25 @@ bool memory_channel::start(node_id peer, std::function<void(call&)> work) {
   return true;
 }
 
-void memory_channel::ask(asking what, std::function<void(memory_answer, unique_fd)> done) {
+void memory_channel::ask(outgoing_request what,
+                         std::function<void(memory_response, unique_fd)> done) {
   const auto to = what.to;
   if (!start(to, [this, asked = std::move(what), done](call& own) { dial(own, asked, done); }))
-    done(lost("this node moves too many VMs at once"), {});
+    done(lost("this node is migrating too many VMs in parallel"), {});
 }
 
-void memory_channel::dial(call& own, const asking& what,
-                          const std::function<void(memory_answer, unique_fd)>& done) {
-  wire way{own.ends.get()};
-  const auto asked = way.dial(settings_, what).and_then([&] { return way.say(what.text); });
+void memory_channel::dial(call& own, const outgoing_request& what,
+                          const std::function<void(memory_response, unique_fd)>& done) {
+  wire connection{own.stop_fd.get()};
+  const auto asked =
+      connection.dial(settings_, what).and_then([&] { return connection.send_message(what.text); });
   if (!asked) return done(tl::unexpected(asked.error()), {});
-  way.allow(silence_ms);
-  auto said = way.hear();
-  if (!said || !what.streams) return done(std::move(said), {});
-  way.carry([&](unique_fd qemu) {
-    if (!qemu) said = lost(system_error("no descriptor for the memory").message);
-    done(std::move(said), std::move(qemu));
+  connection.set_timeout(idle_timeout_ms);
+  auto response = connection.receive_message();
+  if (!response || !what.streams) return done(std::move(response), {});
+  connection.forward_stream([&](unique_fd qemu) {
+    if (!qemu) response = lost(system_error("no descriptor for the memory").message);
+    done(std::move(response), std::move(qemu));
   });
 }
 
@@ -294,26 +299,27 @@ void memory_channel::serve(node_id from, std::unique_ptr<net::byte_stream> strea
 }
 
 void memory_channel::answer(call& own, std::unique_ptr<net::byte_stream> stream) {
-  wire way{own.ends.get()};
-  way.take(std::move(stream), settings_.tls != nullptr);
-  auto text = way.hear();
+  wire connection{own.stop_fd.get()};
+  connection.take(std::move(stream), settings_.tls != nullptr);
+  auto text = connection.receive_message();
   if (!text) return;
   struct reply {
     unique_fd is_there{::eventfd(0, EFD_CLOEXEC)};
-    std::promise<std::pair<memory_answer, stream_taker>> what;
+    std::promise<std::pair<memory_response, stream_receiver>> what;
   };
   const auto slot = std::make_shared<reply>();
   auto answered = slot->what.get_future();
-  settings_.on_question({own.peer, std::move(*text), [slot](memory_answer a, stream_taker taker) {
-                           slot->what.set_value({std::move(a), std::move(taker)});
-                           (void)::eventfd_write(slot->is_there.get(), 1);
-                         }});
-  way.allow(silence_ms);
+  settings_.on_request(
+      {own.peer, std::move(*text), [slot](memory_response a, stream_receiver receiver) {
+         slot->what.set_value({std::move(a), std::move(receiver)});
+         (void)::eventfd_write(slot->is_there.get(), 1);
+       }});
+  connection.set_timeout(idle_timeout_ms);
   while (answered.wait_for(std::chrono::seconds{0}) != std::future_status::ready)
-    if (!way.wait(0, slot->is_there.get(), POLLIN)) return;
-  const auto [said, taker] = answered.get();
-  const auto sent = way.say(said);
-  if (said && taker) sent ? way.carry(taker) : taker({});
+    if (!connection.wait(0, slot->is_there.get(), POLLIN)) return;
+  const auto [response, receiver] = answered.get();
+  const auto sent = connection.send_message(response);
+  if (response && receiver) sent ? connection.forward_stream(receiver) : receiver({});
 }
 
 void memory_channel::end_those_of(node_id peer) {

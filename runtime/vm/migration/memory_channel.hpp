@@ -1,10 +1,12 @@
-// The way of a guest's memory between two nodes: the channel `memory` of their usual port.
+// Carries a guest's memory between two nodes, over the `memory` channel of their usual port.
 //
-//   QEMU ─ pair ─ thread ══ TLS ══ thread ─ pair ─ QEMU         without TLS both get the connection
+//   QEMU ─ socket pair ─ thread ══ TLS ══ thread ─ socket pair ─ QEMU
 //
-// A connection has one question and its answer, each a length and a text. The memory may follow,
-// and QEMU's answers to it. What is asked, and who may ask it, is the supervisor's business. Each
-// connection has a thread of its own.
+// Without TLS, the two QEMUs use the connection directly.
+//
+// Each connection has its own thread and carries one request and one response, each encoded as a
+// length and a text. QEMU's migration stream may follow, in both directions. The supervisor
+// interprets and authorizes the requests.
 #pragma once
 
 #include <cstddef>
@@ -27,62 +29,67 @@ class tls_credentials;
 
 namespace blixard::vm {
 
-using memory_answer = tl::expected<std::string, error>;
-/// Gets the descriptor for QEMU, on the connection's thread; none: the connection is lost.
-using stream_taker = std::function<void(unique_fd)>;
+using memory_response = tl::expected<std::string, error>;
+/// Receives the descriptor for QEMU, on the connection's thread. It is invalid if the connection is
+/// lost.
+using stream_receiver = std::function<void(unique_fd)>;
 
-struct memory_question {
+struct memory_request {
   node_id from;
   std::string text;
-  /// Once, by any thread. With a taker, the memory follows an answer that is no error.
-  std::function<void(memory_answer, stream_taker)> answer;
+  /// Call this once, from any thread. If a stream_receiver is passed, the memory follows a
+  /// successful response.
+  std::function<void(memory_response, stream_receiver)> answer;
 };
 
 class memory_channel {
  public:
   static constexpr std::size_t text_max_bytes = std::size_t{64} * 1024;
-  static constexpr std::size_t connections_max = 64;   // in both directions
-  static constexpr std::uint64_t greeting_ms = 5'000;  // until the question is there
-  static constexpr std::uint64_t silence_ms = 60'000;  // for an answer, and inside the memory
+  static constexpr std::size_t connections_max = 64;  // incoming and outgoing together
+  /// Timeout until the request has arrived.
+  static constexpr std::uint64_t request_timeout_ms = 5'000;
+  /// Timeout for a response, and for an idle stream.
+  static constexpr std::uint64_t idle_timeout_ms = 60'000;
 
   struct settings {
     node_id self;
-    std::shared_ptr<net::tls_credentials> tls;  // null: without TLS
-    /// Called on a connection's thread; returns at once.
-    std::function<void(memory_question)> on_question;
+    std::shared_ptr<net::tls_credentials> tls;  // null disables TLS
+    /// Called on a connection's thread; must not block.
+    std::function<void(memory_request)> on_request;
   };
   explicit memory_channel(settings s) : settings_(std::move(s)) {}
   ~memory_channel() { stop(); }
   memory_channel(const memory_channel&) = delete;
   memory_channel& operator=(const memory_channel&) = delete;
 
-  struct asking {
+  struct outgoing_request {
     cluster_id cluster;
     node_id to;
     std::string address;  // host:port
     std::string text;
-    bool streams = false;  // the memory follows an answer that is no error
+    bool streams = false;  // the memory follows a successful response
   };
-  /// Any thread; returns at once. `done` is called once, by any thread, with QEMU's descriptor
-  /// where the memory follows. Errors: those of the other node; errc::connection_lost (it is not
-  /// reached).
-  void ask(asking what, std::function<void(memory_answer, unique_fd)> done);
-  /// A member has dialled, and was greeted. Any thread; returns at once.
+  /// Sends a request. Thread-safe; returns immediately. `done` is called once, on any thread, and
+  /// gets the descriptor for QEMU if the memory follows. Errors: those from the other node;
+  /// errc::connection_lost if that node is unreachable.
+  void ask(outgoing_request what, std::function<void(memory_response, unique_fd)> done);
+  /// Serves an incoming connection from a cluster node, after the hello. Thread-safe; returns
+  /// immediately.
   void serve(node_id from, std::unique_ptr<net::byte_stream> stream);
-  /// Ends the connections with that node. Any thread; returns at once.
+  /// Closes all connections with `peer`. Thread-safe; returns immediately.
   void end_those_of(node_id peer);
-  /// Ends all, and waits for them. Nothing is asked or served from then on.
+  /// Closes all connections and waits for their threads. Later requests are rejected.
   void stop();
 
  private:
   struct call;
   [[nodiscard]] bool start(node_id peer, std::function<void(call&)> work);
-  void dial(call& own, const asking& what,
-            const std::function<void(memory_answer, unique_fd)>& done);
+  void dial(call& own, const outgoing_request& what,
+            const std::function<void(memory_response, unique_fd)>& done);
   void answer(call& own, std::unique_ptr<net::byte_stream> stream);
 
   const settings settings_;
-  std::mutex mutex_;  // protects what follows
+  std::mutex mutex_;  // protects the members below
   std::list<std::shared_ptr<call>> calls_;
   bool stopping_ = false;
 };

@@ -14,11 +14,11 @@
 namespace blixard::vm {
 namespace {
 
-// The other node says errc::overloaded while it fetches a CD of the VM.
+// The target responds with errc::overloaded while it is fetching one of the VM's CDs.
 constexpr std::uint64_t fetch_for_ms = 1'800'000;
 constexpr std::uint64_t fetch_again_ms = 250;
 
-/// Of another node, or of QEMU.
+/// Sanitizes and truncates text from another node or from QEMU.
 std::string as_one_line(const std::string& text) {
   constexpr std::size_t most_bytes = 400;
   return describe::bounded(clean_line(text), most_bytes);
@@ -26,7 +26,7 @@ std::string as_one_line(const std::string& text) {
 
 }  // namespace
 
-describe::reason why_run_stays(const launch_plan& plan, const guard_state& state) {
+describe::reason why_not_migratable(const launch_plan& plan, const guard_state& state) {
   using describe::make_reason;
   if (plan.backend != backend_kind::qemu) return make_reason(pb::Why::RUN_IS_PROCESS);
   if (!state.moves || plan.shape.empty()) return make_reason(pb::Why::RUN_IS_OLD);
@@ -36,69 +36,69 @@ describe::reason why_run_stays(const launch_plan& plan, const guard_state& state
   return {};
 }
 
-void migration_source_hook::settle() {
+void migration_source_hook::reconcile() {
   follow_cluster();
   const bool is_due = vm_.now_ms >= due_ms_;
-  if (step_ == step::waits && is_due && vm_.is_up() && qemu_.is_ready() && !vm_.state.halted &&
+  if (step_ == step::waiting && is_due && vm_.is_up() && qemu_.is_ready() && !vm_.state.halted &&
       !vm_.state.is_leaving && !is_busy_())
     describe_machine_now();
-  else if (step_ == step::waits && vm_.now_ms >= due_ms_ + busy_for_ms)
-    fail(pb::Why::MEMORY_NOT_SENT, "a snapshot or a change of its disks does not end");
-  else if (step_ == step::offers_later && is_due)
+  else if (step_ == step::waiting && vm_.now_ms >= due_ms_ + busy_for_ms)
+    fail(pb::Why::MEMORY_NOT_SENT, "a snapshot or disk change is taking too long");
+  else if (step_ == step::retrying_offer && is_due)
     offer();
-  if (step_ == step::told && vm_.state.move_try == *try_ && vm_.state.wants_digest &&
-      !std::exchange(asks_digest_, true))
+  if (step_ == step::sending && vm_.state.move_try == *attempt_ && vm_.state.wants_digest &&
+      !std::exchange(digest_requested_, true))
     ask_digest();
-  const bool has_begun = step_ != step::none && step_ != step::waits && step_ != step::over;
+  const bool has_begun = step_ != step::none && step_ != step::waiting && step_ != step::over;
   vm_.is_leaving = has_begun || vm_.state.is_leaving;
 }
 
 void migration_source_hook::follow_cluster() {
-  const bool is_to_go =
-      vm_.wanted && vm_.lifecycle_state.has_desire() && vm_.lives() && moves_live(*vm_.wanted);
-  if (try_ && (!vm_.wanted || vm_.wanted->generation() != *try_)) ended();
-  if (!is_to_go && step_ != step::told) ended();
-  if (!is_to_go) return;
-  if (!try_) {
-    try_ = std::make_shared<const std::uint64_t>(vm_.wanted->generation());
+  const bool should_migrate = vm_.wanted && vm_.lifecycle_state.has_desired_state() &&
+                              vm_.is_alive() && moves_live(*vm_.wanted);
+  if (attempt_ && (!vm_.wanted || vm_.wanted->generation() != *attempt_)) on_exit();
+  if (!should_migrate && step_ != step::sending) on_exit();
+  if (!should_migrate) return;
+  if (!attempt_) {
+    attempt_ = std::make_shared<const std::uint64_t>(vm_.wanted->generation());
     to_ = node_id{vm_.wanted->move_to()};
-    step_ = step::waits;
+    step_ = step::waiting;
     due_ms_ = vm_.now_ms + after_failure_ms * vm_.wanted->moving().failures();
   }
-  // An earlier supervisor has come so far.
-  if (step_ == step::waits && vm_.state.move_try == *try_) step_ = step::told;
+  // An earlier supervisor has already passed the stream to the guard.
+  if (step_ == step::waiting && vm_.state.move_try == *attempt_) step_ = step::sending;
 }
 
-void migration_source_hook::ended() {
-  try_.reset();
+void migration_source_hook::on_exit() {
+  attempt_.reset();
   step_ = step::none;
-  asks_digest_ = false;
+  digest_requested_ = false;
   failure_.Clear();
-  shown_ = {};
+  reported_ = {};
   vm_.is_leaving = false;
 }
 
 std::optional<std::uint64_t> migration_source_hook::deadline() const {
-  if (step_ == step::waits) return due_ms_ + (due_ms_ > vm_.now_ms ? 0 : busy_for_ms);
-  return step_ == step::offers_later ? std::optional{due_ms_} : std::nullopt;
+  if (step_ == step::waiting) return due_ms_ + (due_ms_ > vm_.now_ms ? 0 : busy_for_ms);
+  return step_ == step::retrying_offer ? std::optional{due_ms_} : std::nullopt;
 }
 
-void migration_source_hook::fail(pb::Why::Code code, const std::string& said) {
+void migration_source_hook::fail(pb::Why::Code code, const std::string& detail) {
   step_ = step::over;
   failure_ = describe::make_reason(code, {to_.value()});
-  failure_.set_said(as_one_line(said));
+  failure_.set_said(as_one_line(detail));
   vm_.log("warn", describe::say(failure_));
 }
 
-// ------------------------------------------------------------------ before the guard
+// ------------------------------------------------------------------ offering the VM
 
 void migration_source_hook::describe_machine_now() {
-  if (const auto why = why_run_stays(vm_.plan, vm_.state); why.code() != pb::Why::NOTHING)
+  if (const auto why = why_not_migratable(vm_.plan, vm_.state); why.code() != pb::Why::NOTHING)
     return fail(pb::Why::MEMORY_NOT_SENT, describe::say(why));
-  step_ = step::describes;
+  step_ = step::describing;
   describe_machine(
       qemu_.executor(), vm_.plan, vm_.state,
-      [this, alive = std::weak_ptr{try_}](const tl::expected<machine_shape, error>& shape) {
+      [this, alive = std::weak_ptr{attempt_}](const tl::expected<machine_shape, error>& shape) {
         if (alive.expired()) return;
         if (!shape) return fail(pb::Why::MEMORY_NOT_SENT, shape.error().message);
         shape_ = encode(*shape);
@@ -108,107 +108,115 @@ void migration_source_hook::describe_machine_now() {
       });
 }
 
-/// `then` is called on the supervisor's thread, unless the try is over by then.
-void migration_source_hook::ask(const migration_request& question,
-                                std::function<void(memory_answer, unique_fd)> then) {
+/// Sends a request to the target. `then` is called on the supervisor's thread, unless the attempt
+/// is over by then.
+void migration_source_hook::ask(const migration_request& request,
+                                std::function<void(memory_response, unique_fd)> then) {
   auto* const channel = vm_.environment.options().memory;
   if (channel == nullptr)
-    return then(tl::unexpected(make_error(errc::connection_lost, "this node sends none")), {});
-  const auto address = vm_.where.find(to_);
+    return then(tl::unexpected(make_error(errc::connection_lost, "this node cannot send memory")),
+                {});
+  const auto address = vm_.replica_addresses.find(to_);
   channel->ask({.cluster = vm_.environment.cluster(),
                 .to = to_,
-                .address = address == vm_.where.end() ? std::string{} : address->second,
-                .text = encode(question),
-                .streams = question.what == migration_request::kind::offer},
-               [&loop = vm_.environment, id = vm_.id, alive = std::weak_ptr{try_},
-                tell = std::move(then)](memory_answer answer, unique_fd stream) {
-                 loop.later(id, [alive, tell, said = std::move(answer),
+                .address = address == vm_.replica_addresses.end() ? std::string{} : address->second,
+                .text = encode(request),
+                .streams = request.what == migration_request::kind::offer},
+               [&loop = vm_.environment, id = vm_.id, alive = std::weak_ptr{attempt_},
+                handler = std::move(then)](memory_response answer, unique_fd stream) {
+                 loop.later(id, [alive, handler, response = std::move(answer),
                                  held = std::make_shared<unique_fd>(std::move(stream))] {
-                   if (!alive.expired()) tell(said, std::move(*held));
+                   if (!alive.expired()) handler(response, std::move(*held));
                  });
                });
 }
 
 void migration_source_hook::offer() {
-  step_ = step::offers;
-  ask({.what = migration_request::kind::offer, .vm = vm_.id, .generation = *try_, .shape = shape_},
-      [this](const memory_answer& answer, unique_fd stream) { offered(answer, stream); });
+  step_ = step::offering;
+  ask({.what = migration_request::kind::offer,
+       .vm = vm_.id,
+       .generation = *attempt_,
+       .shape = shape_},
+      [this](const memory_response& answer, unique_fd stream) {
+        on_offer_response(answer, stream);
+      });
 }
 
-void migration_source_hook::offered(const memory_answer& answer, const unique_fd& stream) {
+void migration_source_hook::on_offer_response(const memory_response& answer,
+                                              const unique_fd& stream) {
   if (answer) {
-    step_ = step::told;
-    shown_ms_ = vm_.now_ms;
-    if (!guard_.send(guard_commands::send_memory{*try_}, std::array{stream.get()}))
-      fail(pb::Why::MEMORY_NOT_SENT, "its guard does not listen");
+    step_ = step::sending;
+    reported_ms_ = vm_.now_ms;
+    if (!guard_.send(guard_commands::send_memory{*attempt_}, std::array{stream.get()}))
+      fail(pb::Why::MEMORY_NOT_SENT, "its guard does not accept commands");
     return;
   }
   const auto code = answer.error().code;
   if (code == errc::overloaded && vm_.now_ms < offer_until_ms_ + fetch_for_ms) {
-    step_ = step::offers_later;
+    step_ = step::retrying_offer;
     due_ms_ = vm_.now_ms + fetch_again_ms;
     return;
   }
-  const bool may_pass = code == errc::unavailable || code == errc::connection_lost;
-  if (!may_pass || vm_.now_ms >= offer_until_ms_)
+  const bool is_transient = code == errc::unavailable || code == errc::connection_lost;
+  if (!is_transient || vm_.now_ms >= offer_until_ms_)
     return fail(code == errc::connection_lost ? pb::Why::MEMORY_NOT_SENT : pb::Why::TARGET_REFUSES,
                 answer.error().message);
-  step_ = step::offers_later;
+  step_ = step::retrying_offer;
   due_ms_ = std::min(vm_.now_ms + pause_ms_, offer_until_ms_);
   pause_ms_ *= 2;
 }
 
-// ------------------------------------------------------------------ while the guard is at it
+// ------------------------------------------------------------------ during the transfer
 
 void migration_source_hook::ask_digest() {
-  ask({.what = migration_request::kind::digest, .vm = vm_.id, .generation = *try_, .shape = {}},
-      [this](const memory_answer& answer, unique_fd /*none*/) {
+  ask({.what = migration_request::kind::digest, .vm = vm_.id, .generation = *attempt_, .shape = {}},
+      [this](const memory_response& answer, unique_fd /*none*/) {
         const bool is_digest = answer && !answer->empty() && answer->size() <= digest_max_bytes &&
                                answer->find_first_not_of("0123456789abcdef") == std::string::npos;
-        if (is_digest) return guard_.send(guard_commands::target_digest{*try_, *answer});
+        if (is_digest) return guard_.send(guard_commands::target_digest{*attempt_, *answer});
         const auto cause = answer ? "invalid digest" : as_one_line(answer.error().message);
         guard_.send(guard_commands::fail_migration{
-            *try_, "the memory on the target could not be compared: " + cause});
+            *attempt_, "the memory on the target could not be compared: " + cause});
       });
 }
 
 describe::reason migration_source_hook::failure() const {
   const auto& state = vm_.state;
-  if (state.move_try != *try_ || !state.move_failure) return failure_;
+  if (state.move_try != *attempt_ || !state.move_failure) return failure_;
   return replication::why_of(
-      {.generation = *try_,
+      {.generation = *attempt_,
        .why = static_cast<replication::move_failure::cause>(*state.move_failure),
        .to = to_,
        .said = as_one_line(state.move_said)});
 }
 
-void migration_source_hook::heard(const guard_state& before) {
+void migration_source_hook::on_guard_state(const guard_state& before) {
   const auto& state = vm_.state;
-  if (try_ && state.move_failure && !before.move_failure)
-    vm_.log("warn", "its memory has not moved: " + describe::say(failure()));
-  if (!try_ || state.move_try != *try_ || !state.is_leaving) return;
+  if (attempt_ && state.move_failure && !before.move_failure)
+    vm_.log("warn", "live migration failed: " + describe::say(failure()));
+  if (!attempt_ || state.move_try != *attempt_ || !state.is_leaving) return;
   const bool is_whole = state.memory.is == memory_state::step::whole;
-  if (!is_whole && vm_.now_ms < shown_ms_ + progress_every_ms) return;
-  shown_ = state.memory;
-  shown_ms_ = vm_.now_ms;
+  if (!is_whole && vm_.now_ms < reported_ms_ + progress_every_ms) return;
+  reported_ = state.memory;
+  reported_ms_ = vm_.now_ms;
 }
 
-void migration_source_hook::describe(pb::VmReport_One& report) const {
+void migration_source_hook::add_to_report(pb::VmReport_One& report) const {
   if (!vm_.is_up()) return;
-  auto stays = why_run_stays(vm_.plan, vm_.state);
-  report.set_live(stays.code() == pb::Why::NOTHING);
-  if (!report.live()) *report.mutable_not_live() = std::move(stays);
-  if (!try_) return;
+  auto blocker = why_not_migratable(vm_.plan, vm_.state);
+  report.set_live(blocker.code() == pb::Why::NOTHING);
+  if (!report.live()) *report.mutable_not_live() = std::move(blocker);
+  if (!attempt_) return;
   auto failed = failure();
-  if (shown_.total_bytes == 0 && failed.code() == pb::Why::NOTHING) return;
+  if (reported_.total_bytes == 0 && failed.code() == pb::Why::NOTHING) return;
   auto& move = *report.mutable_move();
-  move.Clear();  // of its own arrival
-  move.set_generation(*try_);
-  move.set_sent_bytes(shown_.sent_bytes);
-  move.set_left_bytes(shown_.left_bytes);
-  move.set_total_bytes(shown_.total_bytes);
-  move.set_rounds(shown_.rounds);
-  move.set_throttle_percent(shown_.throttle_percent);
+  move.Clear();  // drop the data of the migration that brought it here
+  move.set_generation(*attempt_);
+  move.set_sent_bytes(reported_.sent_bytes);
+  move.set_left_bytes(reported_.left_bytes);
+  move.set_total_bytes(reported_.total_bytes);
+  move.set_rounds(reported_.rounds);
+  move.set_throttle_percent(reported_.throttle_percent);
   if (failed.code() != pb::Why::NOTHING) *move.mutable_failed() = std::move(failed);
 }
 

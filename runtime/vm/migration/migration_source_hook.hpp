@@ -1,11 +1,11 @@
-// A guest that leaves with its memory (apps/manual/how-to/migration.md): everything before its
+// The source side of a live migration (apps/manual/how-to/migration.md), up to the point where the
 // guard takes over.
 //
-//   the cluster names a try ─► nothing else is under way ─► QEMU says what the machine is
-//     ─► the other node has one like it waiting ─► the guard gets the stream (guard_migration.hpp)
+//   the cluster starts an attempt ─► wait for other operations ─► query QEMU for the machine shape
+//     ─► offer it to the target ─► pass the stream to the guard (guard_migration.hpp)
 //
-// From then on it passes on what the guard needs of the other node, and what the cluster is to
-// hear.
+// After that, the hook fetches the target's memory digest if the guard needs it, and reports the
+// progress to the cluster.
 #pragma once
 
 #include <cstdint>
@@ -22,56 +22,67 @@
 
 namespace blixard::vm {
 
-/// Why that run cannot move with its memory; no code: it can. Pure.
-[[nodiscard]] describe::reason why_run_stays(const launch_plan& plan, const guard_state& state);
+/// Returns why this run cannot be live-migrated, or a reason without a code if it can. Pure.
+[[nodiscard]] describe::reason why_not_migratable(const launch_plan& plan,
+                                                  const guard_state& state);
 
 class migration_source_hook final : public vm_hook {
  public:
-  static constexpr std::uint64_t after_failure_ms = 2'000;  // for each one of this move
-  static constexpr std::uint64_t busy_for_ms = 600'000;     // it waits so long for a snapshot
-  static constexpr std::uint64_t offer_again_ms = 20;       // doubled each time
-  static constexpr std::uint64_t offer_for_ms = 10'000;     // to a node that is not ready yet
+  static constexpr std::uint64_t after_failure_ms = 2'000;  // delay per failed attempt
+  static constexpr std::uint64_t busy_for_ms = 600'000;     // longest wait for other operations
+  static constexpr std::uint64_t offer_again_ms = 20;       // first retry delay; doubles each time
+  static constexpr std::uint64_t offer_for_ms = 10'000;  // longest wait for the target to be ready
   static constexpr std::uint64_t progress_every_ms = 1'000;
 
-  /// `is_busy`: something else is done with the machine.
+  /// `is_busy` returns true while another operation is using the machine.
   migration_source_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu,
                         std::function<bool()> is_busy)
       : vm_hook(vm), guard_(guard), qemu_(qemu), is_busy_(std::move(is_busy)) {}
 
-  void heard(const guard_state& before) override;
-  void settle() override;
-  void ended() override;
+  void on_guard_state(const guard_state& before) override;
+  void reconcile() override;
+  void on_exit() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
-  void describe(pb::VmReport_One& report) const override;
+  void add_to_report(pb::VmReport_One& report) const override;
 
  private:
-  enum class step : std::uint8_t { none, waits, describes, offers_later, offers, told, over };
+  enum class step : std::uint8_t {
+    none,
+    waiting,
+    describing,
+    retrying_offer,
+    offering,
+    sending,
+    over
+  };
 
   void follow_cluster();
   void describe_machine_now();
   void offer();
-  void offered(const memory_answer& answer, const unique_fd& stream);
+  void on_offer_response(const memory_response& answer, const unique_fd& stream);
   void ask_digest();
-  void ask(const migration_request& question, std::function<void(memory_answer, unique_fd)> then);
-  /// Of this try, here or in its guard; no code: there is none.
+  void ask(const migration_request& request, std::function<void(memory_response, unique_fd)> then);
+  /// Returns why this attempt failed, here or in the guard. The reason has no code if it has not
+  /// failed.
   [[nodiscard]] describe::reason failure() const;
-  void fail(pb::Why::Code code, const std::string& said);
+  void fail(pb::Why::Code code, const std::string& detail);
 
   guard_hook& guard_;
   qemu_hook& qemu_;
   const std::function<bool()> is_busy_;
-  /// The VM's generation. Answers that come for another one find it gone.
-  std::shared_ptr<const std::uint64_t> try_;
+  /// The VM's generation, which identifies the attempt. Callbacks hold a weak pointer to it, so
+  /// that responses to an earlier attempt are dropped.
+  std::shared_ptr<const std::uint64_t> attempt_;
   node_id to_;
   step step_ = step::none;
-  std::uint64_t due_ms_ = 0;    // of waits and offers_later
-  std::uint64_t pause_ms_ = 0;  // before the next offer
+  std::uint64_t due_ms_ = 0;    // for the steps `waiting` and `retrying_offer`
+  std::uint64_t pause_ms_ = 0;  // delay before the next offer
   std::uint64_t offer_until_ms_ = 0;
   std::string shape_;
-  bool asks_digest_ = false;
+  bool digest_requested_ = false;
   describe::reason failure_;
-  memory_state shown_;  // to the cluster
-  std::uint64_t shown_ms_ = 0;
+  memory_state reported_;  // the progress last reported to the cluster
+  std::uint64_t reported_ms_ = 0;
 };
 
 }  // namespace blixard::vm

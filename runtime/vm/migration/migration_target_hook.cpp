@@ -13,34 +13,35 @@
 
 namespace blixard::vm {
 
-// ------------------------------------------------------------------ before the memory
+// ------------------------------------------------------------------ accepting the offer
 
-void migration_target_hook::take(const migration_request& question, responder answer) {
-  const auto no = [&answer](errc code, const std::string& why) {
+void migration_target_hook::take(const migration_request& request, responder answer) {
+  const auto reject = [&answer](errc code, const std::string& why) {
     answer(tl::unexpected(make_error(code, why)), {});
   };
-  if (question.what == migration_request::kind::digest) {
-    if (!vm_.is_arriving || vm_.plan.arrives_as != question.generation)
-      return no(errc::not_found, "it has no such memory");
-    if (digest_) digest_(tl::unexpected(make_error(errc::cancelled, "it was asked again")), {});
+  if (request.what == migration_request::kind::digest) {
+    if (!vm_.is_arriving || vm_.plan.arrives_as != request.generation)
+      return reject(errc::not_found, "no migration of this VM is in progress");
+    if (digest_)
+      digest_(tl::unexpected(make_error(errc::cancelled, "the request was repeated")), {});
     digest_ = std::move(answer);
     return guard_.send(guard_commands::make_digest{});
   }
-  if (vm_.is_arriving) {  // for a stream that has not come, or has broken
-    if (vm_.state.memory.is == memory_state::step::none) give_up("it was offered again");
-    return no(errc::unavailable, "the QEMU of an earlier try has not ended");
+  if (vm_.is_arriving) {  // an earlier offer's stream never arrived, or broke
+    if (vm_.state.memory.is == memory_state::step::none) give_up("the source repeated its offer");
+    return reject(errc::unavailable, "the QEMU of an earlier attempt has not exited");
   }
   if (const auto* medium = missing_medium(vm_))
-    return no(errc::overloaded, "it has not got image " + medium->image() + " yet");
-  if (const auto started = start(question); !started) {
+    return reject(errc::overloaded, "it has not fetched image " + medium->image() + " yet");
+  if (const auto started = start(request); !started) {
     is_over_ = true;
-    return no(started.error().code, started.error().message);
+    return reject(started.error().code, started.error().message);
   }
   vm_.is_arriving = true;
   offer_ = std::move(answer);
   until_ms_ = vm_.now_ms + vm_.environment.options().start_deadline_ms;
   if (vm_.wanted->desired() == pb::DESIRED_PAUSED) guard_.send(guard_commands::pause{});
-  guard_.tell_decision();
+  guard_.send_decision();
 }
 
 tl::expected<void, error> migration_target_hook::start(const migration_request& offer) {
@@ -51,16 +52,16 @@ tl::expected<void, error> migration_target_hook::start(const migration_request& 
   auto& store = vm_.environment.store();
   auto lock = store.open_directory(vm_.files);
   if (!lock) return tl::unexpected(lock.error());
-  // Disks that are to grow do so at the next start, as where the guest comes from.
-  auto as_they_are = vm_.files;
-  for (auto& disk : as_they_are.attached) disk.bytes = 0;
+  // Do not grow disks now. As on the source, they grow at the next start.
+  auto unresized = vm_.files;
+  for (auto& disk : unresized.attached) disk.bytes = 0;
   auto info = store.info_of(vm_.files);
-  auto with = vm_.context();
-  with.info = &info;
-  with.incoming = &*shape;
-  with.scratch_disk = [&](std::uint64_t) { return store.open_disk(as_they_are, 0); };
-  with.attached_disks = [&] { return store.open_attached(as_they_are); };
-  auto plan = make_plan(*vm_.wanted, with);
+  auto context = vm_.context();
+  context.info = &info;
+  context.incoming = &*shape;
+  context.scratch_disk = [&](std::uint64_t) { return store.open_disk(unresized, 0); };
+  context.attached_disks = [&] { return store.open_attached(unresized); };
+  auto plan = make_plan(*vm_.wanted, context);
   if (!plan) return tl::unexpected(plan.error());
   if (!plan->incoming || (!plan->disks.empty() && plan->copied.directories.empty()))
     return tl::unexpected(make_error(errc::conflict, "it would not run the VM in the same way"));
@@ -69,7 +70,7 @@ tl::expected<void, error> migration_target_hook::start(const migration_request& 
   vm_.plan.arrives_as = offer.generation;
   vm_.state = {};
   shape_ = std::make_shared<const machine_shape>(std::move(*shape));
-  for (auto* part : vm_.parts) part->starts();
+  for (auto* hook : vm_.hooks) hook->on_start();
   if (auto kept = store.keep(vm_.files, vm_.info); !kept) return kept;
   for (const char* old :
        {name_of::state, name_of::qmp, name_of::agent, name_of::screen, name_of::errors})
@@ -82,7 +83,8 @@ void migration_target_hook::check_processor() {
                    [this, wanted = std::weak_ptr{shape_}](const auto& has) {
                      const auto shape = wanted.lock();
                      if (!shape || !offer_) return;
-                     // A QEMU that has refused its command line says why at its end.
+                     // If QEMU rejected its command line, on_exit() reports its error output
+                     // instead.
                      if (!has && has.error().code == errc::connection_lost) return;
                      const auto same =
                          has ? check_same_processor(*shape, *has) : tl::unexpected(has.error());
@@ -104,7 +106,7 @@ void migration_target_hook::accept() {
   });
 }
 
-// ------------------------------------------------------------------ until it goes on
+// ------------------------------------------------------------------ until the guest resumes
 
 void migration_target_hook::follow(bool is_ours) {
   const auto& vm = *vm_.wanted;
@@ -112,31 +114,32 @@ void migration_target_hook::follow(bool is_ours) {
   if (!vm_.is_arriving) return;
   if (!is_ours) {
     if (!offer_ && !is_ending_) until_ms_.reset();
-    if (vm.generation() != vm_.plan.arrives_as) give_up("that try is over");
+    if (vm.generation() != vm_.plan.arrives_as) give_up("that attempt is over");
   } else if (vm.desired() == pb::DESIRED_DELETED ||
              (vm.desired() == pb::DESIRED_STOPPED && vm.force_stop())) {
-    give_up("it is to end");
+    give_up("the VM is being stopped or deleted");
   } else if (!was_ours && !is_ending_) {
     until_ms_ = vm_.now_ms + vm_.environment.options().start_deadline_ms;
   }
-  // Before its guard hears of it: the next supervisor has to know that the guest may run.
+  // Save the handover before the guard gets it: the next supervisor must know that the guest may
+  // run.
   if (is_ours && vm.arrival().generation() == vm_.plan.arrives_as &&
       vm_.plan.generation == vm_.plan.arrives_as) {
     vm_.plan.placed = vm.placed_index();
     vm_.plan.generation = vm.generation();
-    vm_.keep_plan();
+    vm_.save_plan();
   }
-  guard_.tell_decision();
+  guard_.send_decision();
 }
 
-void migration_target_hook::doubt() {
+void migration_target_hook::await_confirmation() {
   is_ours_ = false;
-  until_ms_ = soonest({until_ms_, vm_.now_ms + doubt_ms});
+  until_ms_ = soonest({until_ms_, vm_.now_ms + confirmation_timeout_ms});
 }
 
 void migration_target_hook::give_up(const std::string& why) {
   if (!vm_.is_arriving) return;
-  if (!std::exchange(is_ending_, true)) vm_.log("info", "its memory does not go on here: " + why);
+  if (!std::exchange(is_ending_, true)) vm_.log("info", "incoming migration aborted: " + why);
   refuse(why);
   until_ms_ = vm_.now_ms + vm_.environment.options().kill_retry_ms;
   guard_.kill();
@@ -148,65 +151,66 @@ void migration_target_hook::refuse(const std::string& why) {
 }
 
 void migration_target_hook::on_time() {
-  if (until_ms_ && *until_ms_ <= vm_.now_ms) give_up("it has waited too long");
+  if (until_ms_ && *until_ms_ <= vm_.now_ms) give_up("the migration timed out");
 }
 
-void migration_target_hook::heard(const guard_state& /*before*/) {
-  // Before QEMU's line takes it for a guest that runs, though it may be paused.
-  if (vm_.is_arriving && is_ours_ && !is_ending_ && vm_.state.still_ms) go_on();
+void migration_target_hook::on_guard_state(const guard_state& /*before*/) {
+  // Do this before qemu_hook handles the same state, because the VM may have to be adopted as
+  // paused.
+  if (vm_.is_arriving && is_ours_ && !is_ending_ && vm_.state.still_ms) finish_migration();
 }
 
-void migration_target_hook::settle() {
+void migration_target_hook::reconcile() {
   if (!vm_.is_arriving) return;
-  heard(vm_.state);  // what an earlier supervisor has not heard any more
+  on_guard_state(vm_.state);  // an earlier supervisor may have missed this state
   if (offer_ && qemu_.is_ready() && !std::exchange(is_checking_, true)) check_processor();
   const auto& memory = vm_.state.memory;
   if (digest_ && !memory.digest.empty()) std::exchange(digest_, {})(memory.digest, {});
   if (digest_ && !memory.reason.empty()) give_up(memory.reason);
 }
 
-void migration_target_hook::go_on() {
+void migration_target_hook::finish_migration() {
   vm_.is_arriving = false;
   until_ms_.reset();
   shape_.reset();
   vm_.plan.arrives_as = 0;
-  vm_.keep_plan();
-  vm_.environment.log(
-      "info", vm_.label() + ": has come with its memory, process " + std::to_string(vm_.state.pid));
-  const auto wish = desired_of(*vm_.wanted);
-  const auto is = wish.state == want::paused ? condition::paused : condition::running;
+  vm_.save_plan();
+  vm_.environment.log("info", vm_.label() + ": arrived by live migration, process " +
+                                  std::to_string(vm_.state.pid));
+  const auto desired = desired_of(*vm_.wanted);
+  const auto is = desired.state == want::paused ? condition::paused : condition::running;
   vm_.lifecycle_state.adopt({is, vm_.plan.restarts, 0}, vm_.now_ms);
-  vm_.lifecycle_state.desire(wish, vm_.now_ms);
+  vm_.lifecycle_state.set_desired(desired, vm_.now_ms);
 }
 
-void migration_target_hook::ended() {
+void migration_target_hook::on_exit() {
   if (!std::exchange(vm_.is_arriving, false)) return;
   const auto end = how_it_ended(vm_.directory, backend_kind::qemu);
   const auto why = end.reason + (end.tail.empty() ? "" : ": " + end.tail);
-  if (!is_ending_) vm_.log("warn", "its memory does not go on here: " + why);
+  if (!is_ending_) vm_.log("warn", "incoming migration aborted: " + why);
   refuse(why);
   is_over_ = true;
   until_ms_.reset();
   shape_.reset();
   vm_.state.still_ms.reset();
-  if (is_ours_) vm_.lifecycle_state.desire(desired_of(*vm_.wanted), vm_.now_ms);
+  if (is_ours_) vm_.lifecycle_state.set_desired(desired_of(*vm_.wanted), vm_.now_ms);
 }
 
-void migration_target_hook::describe(pb::VmReport_One& report) const {
+void migration_target_hook::add_to_report(pb::VmReport_One& report) const {
   if (vm_.state.still_ms) report.mutable_move()->set_still_ms(*vm_.state.still_ms);
 }
 
-// ------------------------------------------------------------------ afterwards
+// ------------------------------------------------------------------ post_migration_hook
 
-void post_migration_hook::heard(const guard_state& before) {
+void post_migration_hook::on_guard_state(const guard_state& before) {
   if (!vm_.state.wants_locks) claim_ms_ = 0;
-  // A copy gets the time with its identity.
+  // A clone's clock is set when its identity is renewed.
   if (vm_.plan.warm.is_held && !(vm_.wanted && vm_.wanted->warm().itself())) return;
-  has_stood_ = has_stood_ || before.memory.is == memory_state::step::whole ||
-               before.memory.is == memory_state::step::flowing;
+  was_paused_ = was_paused_ || before.memory.is == memory_state::step::whole ||
+                before.memory.is == memory_state::step::flowing;
 }
 
-void post_migration_hook::settle() {
+void post_migration_hook::reconcile() {
   if (vm_.state.wants_locks && guard_.is_there() && !is_claiming_ && vm_.now_ms >= claim_ms_) {
     is_claiming_ = true;
     std::vector<std::string> disks;
@@ -215,25 +219,25 @@ void post_migration_hook::settle() {
       disks.push_back(directory.substr(directory.rfind('/') + 1));
     vm_.environment.claim_disks(vm_.id, std::move(disks));
   }
-  if (!has_stood_ || vm_.state.halted || !agent_.guest_runs() || !qemu_.is_ready()) return;
-  has_stood_ = false;
+  if (!was_paused_ || vm_.state.halted || !agent_.guest_runs() || !qemu_.is_ready()) return;
+  was_paused_ = false;
   qemu_.announce();
   set_clock();
 }
 
-void post_migration_hook::claimed(const claimed_disks& locks) {
+void post_migration_hook::on_disks_claimed(const claimed_disks& locks) {
   is_claiming_ = false;
   claim_ms_ = vm_.now_ms + claim_again_ms;
   if (!locks) return vm_.log("warn", locks.error().message);
   std::vector<int> files;
   files.reserve(locks->size());
   for (const auto& lock : *locks) files.push_back(lock.get());
-  // They are on their way until the guard says that it wants none.
+  // Do not claim again until the guard has reported that it has the locks.
   if (guard_.send(guard_commands::take_locks{}, files)) claim_ms_ = UINT64_MAX;
 }
 
-void post_migration_hook::ended() {
-  has_stood_ = false;
+void post_migration_hook::on_exit() {
+  was_paused_ = false;
   claim_ms_ = 0;
 }
 
@@ -242,14 +246,15 @@ std::optional<std::uint64_t> post_migration_hook::deadline() const {
   return waits ? std::optional{claim_ms_} : std::nullopt;
 }
 
-/// A guest's clock loses what it has stood still. One without an agent has to find that out itself.
+/// Sets the guest's clock, which is behind by the downtime. A guest without an agent must correct
+/// its clock itself.
 void post_migration_hook::set_clock() {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const auto ns = std::chrono::duration_cast<std::chrono::nanoseconds>(now).count();
   agent_.ask({.command = "guest-set-time",
               .arguments = R"({"time": )" + std::to_string(ns) + "}",
               .within_ms = 1000},
-             [](const agent_answer&) {});
+             [](const agent_response&) {});
 }
 
 }  // namespace blixard::vm

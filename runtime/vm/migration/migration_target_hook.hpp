@@ -1,12 +1,11 @@
-// A guest that comes with its memory (apps/manual/how-to/migration.md).
+// The target side of a live migration (apps/manual/how-to/migration.md).
 //
-//   offer ─► a guard whose QEMU waits ─► its processor is the same ─► the stream ─► handed over ─►
-//   goes on
+//   offer ─► start guard and QEMU ─► compare CPUs ─► receive memory ─► handover ─► guest resumes
 //
-// Until the guest goes on (vm_common::is_arriving) the lifecycle knows nothing of it: nothing is
-// reported, and an end is no failure. Whether it may go on is its guard's to say
-// (guard_migration.hpp). If it ends after the cluster has given the VM to this node, the VM starts
-// as after a cold move.
+// Until the guest resumes (vm_common::is_arriving), the lifecycle is not involved: nothing is
+// reported, and an exit is not a failure. The guard decides whether the guest may resume
+// (guard_migration.hpp). If QEMU exits after the handover, the VM boots here as after a cold
+// migration.
 #pragma once
 
 #include <cstdint>
@@ -27,42 +26,46 @@ namespace blixard::vm {
 
 class migration_target_hook final : public vm_hook {
  public:
-  /// For the cluster's word about a guest that was found here, or after its state was replaced.
-  static constexpr std::uint64_t doubt_ms = 10'000;
-  using responder = std::function<void(memory_answer, stream_taker)>;
+  /// How long the cluster may take to confirm an incoming migration, after a node restart or after
+  /// the cluster state was replaced.
+  static constexpr std::uint64_t confirmation_timeout_ms = 10'000;
+  using responder = std::function<void(memory_response, stream_receiver)>;
 
   migration_target_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu)
       : vm_hook(vm), guard_(guard), qemu_(qemu) {}
 
-  /// Precondition: `may_ask`, and vm_common::wanted is that VM. Ends in `answer`.
-  void take(const migration_request& question, responder answer);
-  /// vm_common::wanted is new. `is_ours`: the cluster has the VM on this node.
+  /// Handles a request; the result goes to `answer`. Precondition: authorize_migration_request()
+  /// passed, and vm_common::wanted is that VM.
+  void take(const migration_request& request, responder answer);
+  /// Called when vm_common::wanted has changed. `is_ours` is true if the VM is assigned to this
+  /// node.
   void follow(bool is_ours);
-  /// It ends, unless follow() comes soon.
-  void doubt();
-  /// It ends.
+  /// Aborts the migration unless follow() is called within confirmation_timeout_ms.
+  void await_confirmation();
+  /// Aborts the migration and kills the waiting QEMU.
   void give_up(const std::string& why);
-  /// It has ended, and the VM is another node's.
-  [[nodiscard]] bool has_come_to_nothing() const noexcept { return is_over_ && !is_ours_; }
+  /// Returns true if the migration has failed and the VM is still assigned to another node.
+  [[nodiscard]] bool is_abandoned() const noexcept { return is_over_ && !is_ours_; }
 
-  void heard(const guard_state& before) override;
-  void settle() override;
-  void ended() override;
+  void on_guard_state(const guard_state& before) override;
+  void reconcile() override;
+  void on_exit() override;
   void on_time() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return until_ms_; }
-  void describe(pb::VmReport_One& report) const override;
+  void add_to_report(pb::VmReport_One& report) const override;
 
  private:
   [[nodiscard]] tl::expected<void, error> start(const migration_request& offer);
   void check_processor();
   void accept();
-  void go_on();
+  void finish_migration();
   void refuse(const std::string& why);
 
   guard_hook& guard_;
   qemu_hook& qemu_;
-  std::shared_ptr<const machine_shape> shape_;  // until it ends; later answers find it gone
-  responder offer_;                             // that is not answered yet
+  /// Reset when the migration ends, so that late callbacks are dropped.
+  std::shared_ptr<const machine_shape> shape_;
+  responder offer_;  // the pending offer
   responder digest_;
   bool is_checking_ = false;
   bool is_ours_ = false;
@@ -71,8 +74,8 @@ class migration_target_hook final : public vm_hook {
   std::optional<std::uint64_t> until_ms_;
 };
 
-/// What a guest needs that goes on after its memory was on its way, whether it has come here or has
-/// stayed: the locks of its disks, and the time.
+/// Completes a live migration on whichever node the guest resumes, the target or (after a failure)
+/// the source. It gives the guard the disk locks and corrects the guest's clock.
 class post_migration_hook final : public vm_hook {
  public:
   static constexpr std::uint64_t claim_again_ms = 200;
@@ -80,13 +83,13 @@ class post_migration_hook final : public vm_hook {
   post_migration_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu, agent_hook& agent)
       : vm_hook(vm), guard_(guard), qemu_(qemu), agent_(agent) {}
 
-  /// It waits for claimed().
+  /// Returns true while this hook waits for on_disks_claimed().
   [[nodiscard]] bool is_claiming() const noexcept { return is_claiming_; }
-  void claimed(const claimed_disks& locks);
+  void on_disks_claimed(const claimed_disks& locks);
 
-  void heard(const guard_state& before) override;
-  void settle() override;
-  void ended() override;
+  void on_guard_state(const guard_state& before) override;
+  void reconcile() override;
+  void on_exit() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
 
  private:
@@ -96,8 +99,8 @@ class post_migration_hook final : public vm_hook {
   qemu_hook& qemu_;
   agent_hook& agent_;
   bool is_claiming_ = false;
-  std::uint64_t claim_ms_ = 0;  // not before
-  bool has_stood_ = false;      // and its clock is behind
+  std::uint64_t claim_ms_ = 0;  // earliest time for the next claim
+  bool was_paused_ = false;     // the guest was paused, so its clock is behind
 };
 
 }  // namespace blixard::vm

@@ -15,11 +15,11 @@ namespace {
 using namespace std::string_view_literals;
 
 constexpr std::size_t type_bytes = 16;
-// As they stand on a disk: the first three parts of each have their lowest byte first.
+// Partition type GUIDs in on-disk form, where the first three fields are little-endian.
 constexpr std::string_view efi_system =
     "\x28\x73\x2a\xc1\x1f\xf8\xd2\x11\xba\x4b\x00\xa0\xc9\x3e\xc9\x3b"sv;
 constexpr std::array bios_partitions{
-    // GRUB's, and FreeBSD's
+    // The BIOS boot partitions of GRUB and FreeBSD.
     "\x48\x61\x68\x21\x49\x64\x6f\x6e\x74\x4e\x65\x65\x64\x45\x46\x49"sv,
     "\x9d\x6b\xbd\x83\x41\x7f\xdc\x11\xbe\x0b\x00\x15\x60\xb8\x4f\x0f"sv};
 
@@ -37,15 +37,15 @@ std::uint64_t big_endian_at(std::string_view bytes, std::size_t at, std::size_t 
   return out;
 }
 
-bool stands_at(std::string_view bytes, std::size_t at, std::string_view what) {
+bool matches_at(std::string_view bytes, std::size_t at, std::string_view what) {
   return at <= bytes.size() && bytes.substr(at).starts_with(what);
 }
 
 struct partitions {
   bool gpt = false;
-  bool is_unread = false;  // a GPT whose table is not where or how it should be
+  bool is_unread = false;  // the GPT's table is missing or malformed
   bool efi = false;
-  bool bios = false;  // one that only a BIOS's boot code has use for
+  bool bios = false;  // has a partition that only BIOS boot code uses
 };
 
 partitions in_gpt(std::string_view head, std::size_t block) {
@@ -68,8 +68,8 @@ partitions in_gpt(std::string_view head, std::size_t block) {
 }
 
 partitions partitions_of(std::string_view head) {
-  for (const std::size_t block : {512U, 4096U})  // those of some hosts are larger
-    if (stands_at(head, block, "EFI PART")) return in_gpt(head, block);
+  for (const std::size_t block : {512U, 4096U})  // some images use 4 KiB blocks
+    if (matches_at(head, block, "EFI PART")) return in_gpt(head, block);
   partitions out;
   constexpr char efi_type = '\xef';
   for (std::size_t i = 0; i < 4; ++i) out.efi = out.efi || head[446 + 16 * i + 4] == efi_type;
@@ -81,11 +81,11 @@ partitions partitions_of(std::string_view head) {
 pb::Firmware firmware_of(std::string_view head) {
   constexpr std::size_t sector = 512;
   if (head.size() < sector) return pb::FIRMWARE_NONE;
-  const bool is_boot_sector = stands_at(head, sector - 2, "\x55\xaa");
+  const bool is_boot_sector = matches_at(head, sector - 2, "\x55\xaa");
   const bool has_code = is_boot_sector && head[0] != '\0';
-  const bool is_cd = stands_at(head, 32769, "CD001");  // with boot code: made for sticks, too
+  const bool is_cd = matches_at(head, 32769, "CD001");  // with boot code: a hybrid ISO
   const auto found = is_boot_sector ? partitions_of(head) : partitions{};
-  if (found.is_unread && !has_code) return pb::FIRMWARE_UEFI;  // which says what it finds
+  if (found.is_unread && !has_code) return pb::FIRMWARE_UEFI;  // let UEFI report what it finds
   if (!found.efi) return has_code ? pb::FIRMWARE_BIOS : pb::FIRMWARE_NONE;
   return has_code && (!found.gpt || found.bios || is_cd) ? pb::FIRMWARE_BOTH : pb::FIRMWARE_UEFI;
 }
@@ -99,7 +99,7 @@ std::string head_of_disk(const std::string& path, std::string_view format) {
     return out;
   };
   if (format == "raw") return read(0, firmware_head_bytes);
-  // The first cluster by way of both tables. A guest's own writes are never compressed.
+  // qcow2: find the first cluster through the L1 and L2 tables. Guest writes are never compressed.
   constexpr std::uint64_t offset_bits = 0x00ff'ffff'ffff'fe00;
   constexpr std::uint64_t compressed = std::uint64_t{1} << 62U;
   const auto header = read(0, 72);

@@ -1,10 +1,10 @@
-// What starts a machine from a disk, by its first sectors: nothing is mounted.
+// Detects which firmware can boot a disk, from its first sectors and without mounting it.
 //
-//   boot code in the first sector   a BIOS
-//   an EFI partition                UEFI, whatever code an earlier system has left before a GPT
-//   these, and a BIOS's partition   both, as most images for clouds
-//   a GPT that cannot be read here  UEFI, unless there is boot code
-//   neither                         nothing: it is a disk of data
+//   boot code in the first sector          BIOS
+//   an EFI system partition                UEFI, even with leftover boot code before a GPT
+//   both, and a BIOS boot partition        both, like most cloud images
+//   a GPT that cannot be parsed            UEFI, unless there is boot code
+//   none of these                          none: a data disk
 #pragma once
 
 #include <cstddef>
@@ -15,14 +15,15 @@
 
 namespace blixard::vm {
 
-/// Of a disk's beginning: the table of a GPT ends before, whatever its blocks are.
+/// How much of a disk to read. This covers a GPT with any block size.
 inline constexpr std::size_t firmware_head_bytes = 64 * 1024;
 
-/// Pure. Of less than a sector: FIRMWARE_NONE.
+/// Returns the firmware for a disk that starts with `head`; FIRMWARE_NONE for less than a sector.
+/// Pure.
 [[nodiscard]] pb::Firmware firmware_of(std::string_view head);
 
-/// The beginning of the disk in an image, as a machine would read it. Empty: it cannot be had
-/// without QEMU (compressed, or in another file), or not at all.
+/// Returns the start of the disk in an image, as a guest would read it. Returns an empty string if
+/// it is unreadable, or would need QEMU to read (compressed, or in a backing file).
 [[nodiscard]] std::string head_of_disk(const std::string& path, std::string_view format);
 
 }  // namespace blixard::vm

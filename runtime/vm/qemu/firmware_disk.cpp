@@ -25,8 +25,8 @@ static_assert(staged_at + uefi_store_bytes <= 1024 * 1024);
 constexpr const char* note_mark = "blixard-uefi";
 
 struct firmware_note {
-  firmware_wish made_for;
-  bool is_staged = false;  // those variables are whole at `staged_at`, and maybe only there
+  firmware_settings made_for;
+  bool is_staged = false;  // the variables are complete at `staged_at`, and possibly only there
 };
 
 std::string note_text(const firmware_note& note) {
@@ -47,27 +47,27 @@ std::optional<firmware_note> note_in(const std::string& sector) {
   return in && mark == note_mark ? std::optional{out} : std::nullopt;
 }
 
-/// What a start has to do.
+/// The changes that this start has to make.
 struct firmware_work {
-  bool begins_again = false;
+  bool resets = false;
   bool renews_keys = false;
   bool changes_mode = false;
 };
 
-firmware_work work_for(const firmware_wish& wish, const std::optional<firmware_note>& note,
+firmware_work work_for(const firmware_settings& desired, const std::optional<firmware_note>& note,
                        bool is_blank) {
-  const auto had = note ? note->made_for : firmware_wish{};
+  const auto had = note ? note->made_for : firmware_settings{};
   const auto is_due = [](std::uint64_t wanted, std::uint64_t done) {
     return wanted != 0 && wanted != done;
   };
-  return {.begins_again = is_blank || is_due(wish.variables_index, had.variables_index),
-          .renews_keys = is_due(wish.keys_index, had.keys_index),
-          .changes_mode = !note || had.secure != wish.secure};
+  return {.resets = is_blank || is_due(desired.variables_index, had.variables_index),
+          .renews_keys = is_due(desired.keys_index, had.keys_index),
+          .changes_mode = !note || had.secure != desired.secure};
 }
 
-/// Keys that it has stay, also those of an imported machine.
-tl::expected<void, error> give_keys(uefi_variables& variables, bool renews,
-                                    const std::string& keys) {
+/// Installs the secure boot keys. Existing keys are kept, including those of an imported machine.
+tl::expected<void, error> install_keys(uefi_variables& variables, bool renews,
+                                       const std::string& keys) {
   const bool is_first = !variables.has_keys();
   if (is_first) {
     const auto usual = read_file(keys).and_then(uefi_variables::read);
@@ -75,8 +75,8 @@ tl::expected<void, error> give_keys(uefi_variables& variables, bool renews,
       return tl::unexpected(make_error(errc::unsupported,
                                        keys + " has no keys for secure boot" +
                                            (usual ? std::string{} : ": " + usual.error().message),
-                                       "install the package ovmf again"));
-    variables.take_keys_of(*usual);
+                                       "reinstall the package ovmf"));
+    variables.copy_keys_from(*usual);
   }
   if (is_first || renews)
     for (const auto& key : keys_of_2023()) variables.trust(key.list, key.certificate);
@@ -87,8 +87,8 @@ class firmware_file {
  public:
   firmware_file(unique_fd fd, const std::string& path) : fd_(std::move(fd)), path_(path) {}
 
-  [[nodiscard]] tl::expected<void, error> fit(const firmware_wish& wish,
-                                              const std::string& keys) const;
+  [[nodiscard]] tl::expected<void, error> update(const firmware_settings& desired,
+                                                 const std::string& keys) const;
 
  private:
   [[nodiscard]] tl::expected<std::string, error> read_at(std::size_t at, std::size_t size) const {
@@ -98,7 +98,7 @@ class firmware_file {
     return out;
   }
 
-  /// Durable on return.
+  /// Writes and syncs.
   [[nodiscard]] tl::expected<void, error> write_at(std::size_t at, std::string_view bytes) const {
     const auto written = ::pwrite(fd_.get(), bytes.data(), bytes.size(), static_cast<off_t>(at));
     if (written >= 0 && static_cast<std::size_t>(written) != bytes.size())
@@ -108,8 +108,8 @@ class firmware_file {
     return {};
   }
 
-  /// What is staged takes the place of the variables; also again.
-  [[nodiscard]] tl::expected<void, error> take_staged(const firmware_wish& made_for) const {
+  /// Replaces the variables with the staged ones. Idempotent.
+  [[nodiscard]] tl::expected<void, error> take_staged(const firmware_settings& made_for) const {
     const auto staged = read_at(staged_at, uefi_store_bytes);
     if (!staged) return tl::unexpected(staged.error());
     const auto rest = uefi_variables{}.bytes().value().substr(uefi_store_bytes);
@@ -122,43 +122,44 @@ class firmware_file {
   const std::string& path_;
 };
 
-tl::expected<void, error> firmware_file::fit(const firmware_wish& wish,
-                                             const std::string& keys) const {
+tl::expected<void, error> firmware_file::update(const firmware_settings& desired,
+                                                const std::string& keys) const {
   const auto note = read_at(note_at, sector_bytes).map(note_in);
   if (!note) return tl::unexpected(note.error());
   if (*note && (*note)->is_staged)
     if (auto taken = take_staged((*note)->made_for); !taken) return taken;
   const auto store = read_at(0, uefi_store_bytes);
   if (!store) return tl::unexpected(store.error());
-  const auto work = work_for(wish, *note, store->find_first_not_of('\0') == std::string::npos);
-  if (!work.begins_again && !work.renews_keys && !work.changes_mode) return {};
+  const auto work = work_for(desired, *note, store->find_first_not_of('\0') == std::string::npos);
+  if (!work.resets && !work.renews_keys && !work.changes_mode) return {};
 
   const auto unusable = [](const error& why) {
     return tl::unexpected(
         make_error(errc::invalid_state, "its UEFI variables cannot be changed: " + why.message));
   };
-  auto variables = work.begins_again ? uefi_variables{} : uefi_variables::read(*store);
+  auto variables = work.resets ? uefi_variables{} : uefi_variables::read(*store);
   if (!variables) return unusable(variables.error());
-  if (!wish.secure)
-    variables->take_keys_of({});  // else the other OVMF checks signatures, too
-  else if (auto given = give_keys(*variables, work.renews_keys, keys); !given)
+  if (!desired.secure)
+    variables->copy_keys_from({});  // or even the plain OVMF build would check signatures
+  else if (auto given = install_keys(*variables, work.renews_keys, keys); !given)
     return given;
   const auto flash = variables->bytes();
   if (!flash) return unusable(flash.error());
   return write_at(staged_at, std::string_view{*flash}.substr(0, uefi_store_bytes))
       .and_then([&] {
-        return write_at(note_at, note_text({wish, true}));
+        return write_at(note_at, note_text({desired, true}));
       })
-      .and_then([&] { return take_staged(wish); });
+      .and_then([&] { return take_staged(desired); });
 }
 
 }  // namespace
 
-tl::expected<void, error> fit_firmware_disk(const std::string& path, const firmware_wish& wish,
-                                            const std::string& keys) {
+tl::expected<void, error> update_firmware_disk(const std::string& path,
+                                               const firmware_settings& desired,
+                                               const std::string& keys) {
   unique_fd fd{::open(path.c_str(), O_RDWR | O_CLOEXEC)};
   if (!fd) return tl::unexpected(system_error("cannot open " + path));
-  return firmware_file{std::move(fd), path}.fit(wish, keys);
+  return firmware_file{std::move(fd), path}.update(desired, keys);
 }
 
 }  // namespace blixard::vm

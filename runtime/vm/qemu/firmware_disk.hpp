@@ -1,13 +1,14 @@
-// Makes the variables on a firmware disk (messages/domain/firmware.hpp) what the cluster wants,
-// before a start: empty ones for a new VM, keys for secure boot, none without it.
+// Updates the UEFI variables on a firmware disk (messages/domain/firmware.hpp) before a start. A
+// new VM gets an empty store, and secure boot keys are added or removed as configured.
 //
 //   0          the variables
-//   528 KiB    a note of one sector: what they were last made for
-//   768 KiB    the new variables, while they are written
+//   528 KiB    a one-sector note: the settings that were last applied
+//   768 KiB    staging area for the new variables
 //
-// Since the note is on the disk, it is right in each snapshot and copy. What it says is done once:
-// what a guest or its owner makes of the keys later stays. New variables are durable beside the old
-// ones first, so that a power cut leaves one of the two. Nothing from 1 MiB on is touched.
+// The note is on the disk, so it is correct in every snapshot and replica. Each setting is applied
+// only once, so later changes to the keys by the guest or the user are kept. New variables are
+// first written durably to the staging area, so a power loss leaves either the old or the new ones.
+// Data from 1 MiB on is not touched.
 #pragma once
 
 #include <cstdint>
@@ -18,17 +19,18 @@
 
 namespace blixard::vm {
 
-struct firmware_wish {
+struct firmware_settings {
   bool secure = false;
-  std::uint64_t keys_index = 0;  // as in pb::Vm; 0: never asked for
+  std::uint64_t keys_index = 0;  // as in pb::Vm; 0 means never requested
   std::uint64_t variables_index = 0;
 };
 
-/// Writes nothing where there is nothing to do. Precondition: nothing else has the disk.
-/// `keys`: ovmf_files::keys. Errors: errc::invalid_state (its variables are damaged, or have no
-/// room for more: nothing was changed); errc::unsupported (so are `keys`); as system_error.
-[[nodiscard]] tl::expected<void, error> fit_firmware_disk(const std::string& path,
-                                                          const firmware_wish& wish,
-                                                          const std::string& keys);
+/// Applies `desired`, and writes nothing if it is already applied. `keys` is ovmf_files::keys.
+/// Precondition: nothing else has the disk open. Errors: errc::invalid_state if the variables are
+/// damaged or full (nothing is changed); errc::unsupported if `keys` is unusable; those of
+/// system_error.
+[[nodiscard]] tl::expected<void, error> update_firmware_disk(const std::string& path,
+                                                             const firmware_settings& desired,
+                                                             const std::string& keys);
 
 }  // namespace blixard::vm

@@ -18,12 +18,13 @@ namespace {
 
 using namespace std::string_view_literals;
 
-constexpr std::size_t head_bytes = 40 * 1024;  // an ISO 9660 file system says so at 32 KiB
+constexpr std::size_t head_bytes = 40 * 1024;  // the ISO 9660 signature is at 32 KiB
 constexpr std::size_t chain_max = 16;
-constexpr std::size_t name_max_bytes = 1023;  // of a backing file, as qcow2 has it
+constexpr std::size_t name_max_bytes = 1023;  // qcow2's limit for a backing file name
 
-/// A format by the bytes at one place, and how to make an image of it; %F is the file, %N its name
-/// with another suffix. Of what is packed the program that unpacks it, which wants a suffix.
+/// An unsupported format: its magic bytes, and how to convert it. In `remedy`, %F is the file and
+/// %N the converted file. For a compressed file, `remedy` is the decompression command, which
+/// requires the file name to end in `suffix`.
 struct signature {
   std::size_t at;
   std::string_view bytes;
@@ -56,14 +57,14 @@ constexpr std::array signatures{
               "tar -xf %F unpacks it, and qemu-img convert turns its contents into an image"},
 };
 
-/// As a shell takes it for one word.
+/// Quotes `text` as one shell word.
 std::string shell_word(std::string_view text) {
   std::string out = "'";
   for (const char c : text) out += c == '\'' ? std::string{"'\\''"} : std::string{c};
   return out + "'";
 }
 
-/// Never the file itself.
+/// Returns a name for the converted file that always differs from `path`.
 std::string converted(const std::string& path) {
   const std::filesystem::path file{path};
   const auto stem = (file.parent_path() / file.stem()).string();
@@ -101,7 +102,7 @@ bool is_qcow2(std::string_view head) {
   return has(head, 0, "QFI\xfb") && header_number(head, 4, 4) >= 2;
 }
 
-/// The last 512 bytes: a fixed disk of Virtual PC is raw but for these.
+/// Returns the last 512 bytes. A fixed-size Virtual PC disk is raw except for this footer.
 std::string tail_of(const std::string& path, off_t size) {
   std::string tail(512, '\0');
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
@@ -111,7 +112,7 @@ std::string tail_of(const std::string& path, off_t size) {
   return tail;
 }
 
-/// The files that a qcow2 header names: backing file and external data file.
+/// Returns the files that a qcow2 header refers to: the backing file and the external data file.
 tl::expected<std::vector<std::string>, error> named_files(const std::string& path,
                                                           std::string_view head) {
   std::vector<std::string> names;
@@ -127,7 +128,7 @@ tl::expected<std::vector<std::string>, error> named_files(const std::string& pat
   constexpr std::uint64_t data_name = 0x44415441;  // "DATA"
   if (header_number(head, 4, 4) < 3 || (header_number(head, 72, 8) & external_data_bit) == 0)
     return names;
-  std::string data;  // QEMU would ask its command line for it where the header has no name
+  std::string data;  // stays empty if the header leaves the name to QEMU's command line
   for (std::size_t at = header_number(head, 100, 4); at + 8 <= head.size();) {
     const auto kind = header_number(head, at, 4);
     const auto size = header_number(head, at + 4, 4);
@@ -139,7 +140,7 @@ tl::expected<std::vector<std::string>, error> named_files(const std::string& pat
   return names;
 }
 
-/// As QEMU finds it: a relative name counts from the folder of the image.
+/// Resolves a name as QEMU does, relative to the image's directory.
 std::string resolve(const std::string& image, const std::string& name) {
   return (std::filesystem::path(image).parent_path() / name).lexically_normal().string();
 }
@@ -161,10 +162,10 @@ tl::expected<std::string, error> find_image_format(const std::string& path) {
   const auto tail = tail_of(path, info.st_size);
   if (has(tail, 0, "conectix")) return not_an_image(path, "a Virtual PC disk (vhd)", convert);
   if (has(tail, 0, "koly")) return not_an_image(path, "a macOS disk (dmg)", convert);
-  // Images of both kinds, for CDs and for sticks, have a boot sector, too: these are fine.
+  // Hybrid ISO images also have a boot sector, and are accepted.
   if (has(*head, 32769, "CD001") && !has(*head, 510, "\x55\xaa"))
     return not_an_image(path, "a CD that does not boot as a disk",
-                        "make an image of it, and give that with --cdrom: see `help image add`");
+                        "add it as an image, and attach it with --cdrom: see `help image add`");
   return "raw";
 }
 
@@ -183,7 +184,7 @@ tl::expected<void, error> check_named_files(const std::string& path,
         return tl::unexpected(
             make_error(errc::permission_denied,
                        "disk image " + image + " makes QEMU open another file, '" + name +
-                           "', which is not named for this VM",
+                           "', which is not allowed for this VM",
                        "qemu-img convert -O qcow2 " + shell_word(path) + " " +
                            shell_word(path + ".whole") + " merges both into one file"));
     image = resolve(image, names->front());

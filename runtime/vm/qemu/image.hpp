@@ -1,7 +1,7 @@
-// What a disk image is, from its first bytes: asked once, before its VM's first start.
+// Detects a disk image's format from its first bytes, once, before the VM's first start.
 //
-// Later the answer is kept with the VM. A guest can write any first bytes into its raw disk, and
-// whoever guesses again takes them for a header that names other files of the host.
+// The result is then stored with the VM. Probing again would be unsafe: a guest could write a qcow2
+// header into its raw disk that refers to other files on the host.
 #pragma once
 
 #include <string>
@@ -12,14 +12,13 @@
 
 namespace blixard::vm {
 
-/// "raw" or "qcow2". Anything else that is known (vmdk, compressed, empty, ...) is
-/// errc::unsupported with the command that makes an image of it as the hint. Errors: as
-/// system_error.
+/// Returns "raw" or "qcow2". Errors: errc::unsupported for any other recognized format (vmdk,
+/// compressed, empty, ...), with the conversion command as the hint; those of system_error.
 [[nodiscard]] tl::expected<std::string, error> find_image_format(const std::string& path);
 
-/// Whether every file that a qcow2 image makes QEMU open, and what that one names, is in `allowed`
-/// (absolute paths). Errors: errc::permission_denied with the command that makes one file of them;
-/// as system_error.
+/// Checks that every file which a qcow2 image refers to, directly or through its backing chain, is
+/// in `allowed` (absolute paths). Errors: errc::permission_denied, with the command that merges the
+/// files as the hint; those of system_error.
 [[nodiscard]] tl::expected<void, error> check_named_files(const std::string& path,
                                                           const std::vector<std::string>& allowed);
 

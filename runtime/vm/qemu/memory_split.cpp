@@ -20,7 +20,7 @@
 namespace blixard::vm {
 namespace {
 
-// QEMU's migration/savevm.h and migration/ram.c have these.
+// These constants come from QEMU's migration/savevm.h and migration/ram.c.
 namespace section {
 constexpr std::uint64_t start = 1, part = 2, end = 3, machine = 7, command = 8, footer = 0x7e;
 }
@@ -29,7 +29,7 @@ constexpr std::uint64_t zeroes = 2, blocks = 4, page = 8, end = 0x10, same_block
 }
 constexpr std::uint64_t stream_magic = 0x5145564d'00000003;
 constexpr std::size_t page_bytes = 4096;
-constexpr std::size_t stretch_bytes = limits::MiB;  // read or written at a time
+constexpr std::size_t chunk_bytes = limits::MiB;  // size of one read or write
 constexpr std::size_t devices_max_bytes = 256 * limits::MiB;
 
 std::uint64_t big_endian(std::string_view bytes) {
@@ -38,7 +38,8 @@ std::uint64_t big_endian(std::string_view bytes) {
   return out;
 }
 
-/// The end of the devices, and a text that says how long it is.
+/// Returns true if `tail` ends like a complete stream: the end marker and a length-prefixed
+/// description.
 bool ends_as_stream(std::string_view tail) {
   constexpr std::string_view mark{"\0\6", 2};
   for (auto at = tail.rfind(mark); at != std::string_view::npos; at = tail.rfind(mark, at - 1)) {
@@ -49,7 +50,7 @@ bool ends_as_stream(std::string_view tail) {
   return false;
 }
 
-/// After the first failure nothing is read or written any more.
+/// The parser. After the first failure it neither reads nor writes.
 class splitter {
  public:
   splitter(int from, int ram, int rest, std::uint64_t reserve_bytes)
@@ -57,10 +58,10 @@ class splitter {
 
   tl::expected<void, error> run() {
     if (number(8) != stream_magic) unknown("beginning");
-    while (!failure_ && take_section()) {
+    while (!failure_ && parse_section()) {
     }
     write_pages();
-    take_devices();
+    parse_devices();
     if (failure_) return tl::unexpected(*failure_);
     return {};
   }
@@ -69,12 +70,12 @@ class splitter {
   void fail(error why) {
     if (!failure_) failure_ = std::move(why);
   }
-  void cut_short() { fail(make_error(errc::internal, "QEMU has not sent all of it")); }
+  void cut_short() { fail(make_error(errc::internal, "QEMU's migration stream is incomplete")); }
   void unknown(const std::string& what) {
     fail(make_error(errc::unsupported, "this QEMU sends it in an unknown format (" + what + ")"));
   }
 
-  /// False: nothing more comes.
+  /// Returns false at the end of the input, or after a failure.
   bool read_more() {
     if (failure_) return false;
     std::memmove(input_.data(), input_.data() + at_, end_ - at_);
@@ -86,7 +87,8 @@ class splitter {
     if (n > 0) end_ += static_cast<std::size_t>(n);
     return n > 0;
   }
-  /// Valid until the next one. They belong to the rest, unless that is cut back.
+  /// Consumes `size` bytes, which are valid until the next call. They are also appended to kept_;
+  /// the caller removes them again if they are a RAM page.
   std::string_view bytes(std::size_t size) {
     while (end_ - at_ < size)
       if (!read_more()) {
@@ -103,8 +105,8 @@ class splitter {
   void write(int to, std::string_view text, std::uint64_t place) {
     struct statvfs space {};
     if (::fstatvfs(to, &space) == 0 && space.f_bavail * space.f_frsize < reserve_bytes_)
-      fail(make_error(errc::disk_full, "its node has no room for it: " +
-                                           format_size(reserve_bytes_) + " have to stay free"));
+      fail(make_error(errc::disk_full, "its node does not have enough free space: " +
+                                           format_size(reserve_bytes_) + " must stay free"));
     for (std::size_t done = 0; !failure_ && done < text.size();) {
       const ssize_t n =
           ::pwrite(to, text.data() + done, text.size() - done, static_cast<off_t>(place + done));
@@ -122,8 +124,8 @@ class splitter {
     pages_.clear();
   }
 
-  /// False: it was the last one with pages.
-  bool take_section() {
+  /// Parses one section. Returns false after the last section with pages.
+  bool parse_section() {
     const auto kind = number(1);
     if (kind == section::machine) {
       bytes(number(4));
@@ -132,9 +134,9 @@ class splitter {
       bytes(number(2));
     } else if (kind == section::start || kind == section::part || kind == section::end) {
       const auto id = number(4);
-      if (kind == section::start && name() != "ram") unknown("something else than RAM");
+      if (kind == section::start && name() != "ram") unknown("a section other than RAM");
       if (kind == section::start) number(8);  // instance and version
-      while (!failure_ && take_record()) {
+      while (!failure_ && parse_record()) {
       }
       if (number(1) != section::footer || number(4) != id) unknown("end of a section");
     } else {
@@ -143,16 +145,16 @@ class splitter {
     return kind != section::end;
   }
 
-  /// False: the section has ended.
-  bool take_record() {
-    if (kept_.size() >= stretch_bytes) write_rest();
+  /// Parses one record. Returns false at the end of the section.
+  bool parse_record() {
+    if (kept_.size() >= chunk_bytes) write_rest();
     const auto begin = kept_.size();
     const auto head = number(8);
     const auto place = head / page_bytes * page_bytes;
     const auto what = head % page_bytes & ~flag::same_block;
     if (what == flag::end) return false;
     if (what == flag::blocks) {
-      take_blocks(place);
+      parse_blocks(place);
     } else if (what == flag::page || what == flag::zeroes) {
       if ((head & flag::same_block) == 0) is_in_ram_ = is_ram(name());
       const auto content = bytes(what == flag::page ? page_bytes : 1);
@@ -168,7 +170,7 @@ class splitter {
 
   static bool is_ram(const std::string& block) { return block == q35_ram || block == microvm_ram; }
 
-  void take_blocks(std::uint64_t total) {
+  void parse_blocks(std::uint64_t total) {
     for (std::uint64_t sum = 0; !failure_ && sum < total;) {
       const bool is_it = is_ram(name());
       const auto size = number(8);
@@ -181,13 +183,13 @@ class splitter {
     if (is_written_.empty()) unknown("no RAM");
   }
 
-  /// `content`: all of it, or the one byte that it is full of. A page may come again.
+  /// Stores a page. `content` is the whole page, or one fill byte. A page may be sent repeatedly.
   void place_page(std::uint64_t place, std::string_view content) {
     const auto page = place / page_bytes;
     if (page >= is_written_.size()) return unknown("page outside the RAM");
     if (content.size() == 1 && content[0] == '\0' && !is_written_[page]) return;
     is_written_[page] = true;
-    if (place != pages_at_ + pages_.size() || pages_.size() >= stretch_bytes) write_pages();
+    if (place != pages_at_ + pages_.size() || pages_.size() >= chunk_bytes) write_pages();
     if (pages_.empty()) pages_at_ = place;
     if (content.size() == 1)
       pages_.append(page_bytes, content[0]);
@@ -195,7 +197,7 @@ class splitter {
       pages_ += content;
   }
 
-  void take_devices() {
+  void parse_devices() {
     write_rest();
     do bytes(end_ - at_);
     while (kept_.size() < devices_max_bytes && read_more());
@@ -209,14 +211,14 @@ class splitter {
   const std::uint64_t reserve_bytes_;
   std::optional<error> failure_;
 
-  std::vector<char> input_ = std::vector<char>(stretch_bytes);
-  std::size_t at_ = 0;  // of what is not taken yet
+  std::vector<char> input_ = std::vector<char>(chunk_bytes);
+  std::size_t at_ = 0;  // offset of the first unconsumed byte in input_
   std::size_t end_ = 0;
   bool is_in_ram_ = false;
 
-  std::string kept_;  // of the rest, behind rest_bytes_
+  std::string kept_;  // buffered output for the rest file, at offset rest_bytes_
   std::uint64_t rest_bytes_ = 0;
-  std::string pages_;  // that follow each other, from pages_at_ on
+  std::string pages_;  // buffered consecutive pages, starting at pages_at_
   std::uint64_t pages_at_ = 0;
   std::vector<bool> is_written_;  // by page
 };

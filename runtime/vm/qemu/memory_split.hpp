@@ -1,11 +1,11 @@
-// Parts what QEMU sends when it migrates into the guest's RAM, as a file that can be mapped, and
-// the rest, which is still a stream that QEMU loads: one that says nothing of any page of that RAM.
+// Splits QEMU's migration stream into two files: the guest's RAM, which can be mapped, and the
+// rest, which is still a valid migration stream but contains no pages of that RAM.
 //
-//   "QEVM" 3, machine ─ "ram": its blocks ─ pages ... pages ─ devices ─ end, their description
-//                                             └─ those of the guest's RAM go to their places
+//   "QEVM" 3, machine ─ "ram": block list ─ pages ... pages ─ devices ─ end, device description
+//                                             └─ guest RAM pages go to their offsets in the file
 //
-// Only what comes before the devices is understood, as a QEMU sends it that neither compresses nor
-// uses several channels. Anything else there is an error, never a guess.
+// Only the sections before the devices are parsed, and only for a stream without compression or
+// multiple channels. Anything unexpected in those sections is an error.
 #pragma once
 
 #include <cstdint>
@@ -15,14 +15,13 @@
 
 namespace blixard::vm {
 
-/// What QEMU calls the RAM that a machine starts with.
+/// QEMU's names of the RAM block that a machine starts with.
 inline constexpr const char* q35_ram = "pc.ram";
 inline constexpr const char* microvm_ram = "microvm.ram";
 
-/// Reads `from` to its end, and waits for it. `ram` and `rest` are empty files; pages of zeroes
-/// become holes. `reserve_bytes` stay free on their file system.
-/// Errors: errc::internal (it is cut short), errc::unsupported, errc::disk_full; as
-/// system_error.
+/// Reads `from` until end of file, blocking. `ram` and `rest` must be empty files; zero pages
+/// become holes. At least `reserve_bytes` are left free on their file system. Errors:
+/// errc::internal (truncated stream), errc::unsupported, errc::disk_full; those of system_error.
 [[nodiscard]] tl::expected<void, error> split_memory(int from, int ram, int rest,
                                                      std::uint64_t reserve_bytes);
 

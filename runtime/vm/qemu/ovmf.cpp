@@ -41,10 +41,10 @@ tl::expected<void, error> prepare_variables(const pb::Vm& vm, const qemu_request
   const auto disk = std::ranges::find(r.disks, firmware_disk_name, &qemu_disk::name);
   if (disk == r.disks.end())
     return tl::unexpected(make_error(errc::unsupported,
-                                     "it has no disk for UEFI's variables: a member of the cluster "
-                                     "had an older program when it was created"));
-  auto done = fit_firmware_disk(disk->path, {r.secure_boot, vm.keys_index(), vm.variables_index()},
-                                find_ovmf().keys);
+                                     "it has no disk for UEFI variables, because a node ran an "
+                                     "older version when the VM was created"));
+  auto done = update_firmware_disk(
+      disk->path, {r.secure_boot, vm.keys_index(), vm.variables_index()}, find_ovmf().keys);
   if (!done && done.error().code == errc::invalid_state)
     done.error().hint = "see --reset-variables in `help vm set`";
   return done;
@@ -60,7 +60,7 @@ void add_uefi(std::vector<std::string>& argv, const qemu_request& r) {
        "driver=raw,node-name=uefi-variables,offset=0,size=" + std::to_string(uefi_flash_bytes) +
            ",file=" + firmware_node,
        "-machine", "pflash0=uefi-code,pflash1=uefi-variables"});
-  // Only the firmware itself may write the keys. It cannot protect them while the guest sleeps.
+  // Only the firmware may write the keys. It cannot protect them during S3 sleep, so disable that.
   if (r.secure_boot)
     argv.insert(argv.end(),
                 {"-machine", "smm=on", "-global", "driver=cfi.pflash01,property=secure,value=on",

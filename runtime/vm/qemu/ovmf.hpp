@@ -1,7 +1,7 @@
-// UEFI for VMs: the files of Debian's package ovmf, and what QEMU is told of them.
+// UEFI for VMs: finds the files of Debian's ovmf package and adds them to QEMU's command line.
 //
-//   pflash0  uefi-code        the host's file, read only
-//   pflash1  uefi-variables   the beginning of the VM's firmware disk, with its copies
+//   pflash0  uefi-code        the host's file, read-only
+//   pflash1  uefi-variables   the start of the VM's firmware disk, replicated like any disk
 #pragma once
 
 #include <string>
@@ -18,25 +18,25 @@ namespace blixard::vm {
 
 struct qemu_request;
 
-/// Paths; empty: that file is not there.
+/// File paths. A path is empty if the file is missing.
 struct ovmf_files {
   std::string code;
   std::string secure_code;
-  std::string keys;  // variables with the keys of Debian and of Microsoft
+  std::string keys;  // a variable store with Debian's and Microsoft's keys
 
   [[nodiscard]] bool has_secure_boot() const { return !secure_code.empty() && !keys.empty(); }
 };
 
-/// In $BLIXARD_OVMF_DIR, else in /usr/share/OVMF.
+/// Searches $BLIXARD_OVMF_DIR if it is set, and /usr/share/OVMF otherwise.
 [[nodiscard]] ovmf_files find_ovmf();
 
-/// Gives the request the VM's firmware. Errors: errc::unsupported, where this host lacks it.
+/// Sets the request's firmware. Errors: errc::unsupported if this host lacks it.
 [[nodiscard]] tl::expected<void, error> choose_firmware(const pb::Vm& vm, qemu_request& r);
-/// Before a guest with UEFI boots: its variables become what the cluster wants. Precondition: the
-/// request has its disks. Errors: as fit_firmware_disk().
+/// Updates the UEFI variables before a boot. Precondition: the request has its disks. Errors: those
+/// of update_firmware_disk().
 [[nodiscard]] tl::expected<void, error> prepare_variables(const pb::Vm& vm, const qemu_request& r);
 
-/// Behind the disks. Nothing of a machine with a BIOS. Pure.
+/// Appends the UEFI arguments, which must follow the disks. Does nothing for a BIOS machine. Pure.
 void add_uefi(std::vector<std::string>& argv, const qemu_request& r);
 
 }  // namespace blixard::vm

@@ -24,7 +24,7 @@ namespace blixard::vm {
 namespace {
 
 constexpr std::uint64_t memory_min_bytes = 16 * limits::MiB;
-constexpr int memory_slots = 16;  // as often it can grow while it runs
+constexpr int memory_slots = 16;  // how often memory can be hot-plugged
 
 using arguments = std::vector<std::string>;
 
@@ -52,20 +52,22 @@ tl::expected<void, error> check(const qemu_request& r) {
   if (r.disk_format != "raw" && r.disk_format != "qcow2")
     return tl::unexpected(invalid("unknown disk format '" + r.disk_format + "'"));
   if (r.vcpus == 0 || r.vcpus > vcpus_max)
-    return tl::unexpected(invalid("1 to 255 vcpus, not " + std::to_string(r.vcpus)));
+    return tl::unexpected(
+        invalid("a QEMU VM needs 1 to 255 vcpus, not " + std::to_string(r.vcpus)));
   if (r.memory_bytes < memory_min_bytes)
     return tl::unexpected(invalid("a QEMU VM needs at least 16M of memory"));
   std::set<std::uint16_t> seen;
   for (const auto& port : r.ports)
     if (port.host == 0 || port.guest == 0 || !seen.insert(port.host).second)
-      return tl::unexpected(invalid("port forwards need two ports each and no host port twice"));
+      return tl::unexpected(invalid(
+          "each forwarded port needs a host port and a guest port, and host ports must be unique"));
   return {};
 }
 
-/// What a guest gives back (TRIM) is free on the host.
+/// Blocks that the guest discards (TRIM) are freed on the host.
 constexpr const char* frees = ",discard=unmap";
-/// QEMU's quorum passes on no TRIM: there a guest hears that the disk cannot do it, and what it
-/// overwrites with zeroes is free instead.
+/// QEMU's quorum driver does not pass on TRIM. Replicated disks therefore do not advertise it, and
+/// free the blocks that the guest overwrites with zeroes instead.
 constexpr const char* frees_zeroes = ",discard=unmap,detect-zeroes=unmap";
 constexpr const char* cannot_trim = ",discard=off";
 
@@ -79,7 +81,8 @@ void add_device(arguments& argv, const std::string& node, const std::string& nam
   argv.insert(argv.end(), {"-device", std::move(device)});
 }
 
-/// At places of their own, so that no other device changes its. No I/O space: there is little.
+/// Adds root ports at fixed addresses, so that no other device moves. They get no I/O space, which
+/// is scarce.
 void add_root_ports(arguments& argv, std::size_t count) {
   constexpr std::size_t first_slot = 0x10;
   constexpr std::size_t functions = 8;
@@ -103,26 +106,27 @@ void add_disk(arguments& argv, const std::string& node, const std::string& path,
        "-blockdev", "driver=" + format + ",node-name=" + node + ",file=" + node + "-file" + frees});
 }
 
-/// A write is done when both have it; what is read comes from here, while that works.
-/// Of a guest that comes, the file was written on this host: what is cached of it stays.
-void add_copied_disk(arguments& argv, const std::string& node, const std::string& path, int socket,
-                     bool incoming) {
+/// Adds a replicated disk. A write completes when both the local file and the relay have it. Reads
+/// use the local file unless it fails. For an incoming migration the file was written through this
+/// host's page cache, so QEMU need not drop the cache.
+void add_replicated_disk(arguments& argv, const std::string& node, const std::string& path,
+                         int socket, bool incoming) {
   const std::string file = node + "-file";
-  const std::string copies = node + "-copies";
+  const std::string replicas = node + "-copies";
   argv.insert(argv.end(),
               {"-blockdev",
                "driver=file,node-name=" + file + ",filename=" + escape_option(path) + frees_zeroes +
                    (incoming ? ",drop-cache=off" : ""),
                "-blockdev",
-               "driver=nbd,node-name=" + copies +
+               "driver=nbd,node-name=" + replicas +
                    ",server.type=fd,server.str=" + std::to_string(socket) + frees_zeroes,
                "-blockdev",
                "driver=quorum,node-name=" + node + ",vote-threshold=2,read-pattern=fifo," +
-                   "children.0=" + file + ",children.1=" + copies});
+                   "children.0=" + file + ",children.1=" + replicas});
 }
 
-/// Behind the VM's own disk, which keeps its name in the guest. Disks that were attached come
-/// behind it, whether they are there at the start or not.
+/// Adds the seed after the VM's own disk, so that the latter keeps its name in the guest. Attached
+/// disks come after the seed, whether they are present at the start or hot-plugged.
 void add_seed(arguments& argv, const qemu_request& r, bool microvm) {
   argv.insert(argv.end(),
               {"-blockdev",
@@ -148,13 +152,13 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
   int socket = guard_monitor_fd;
   std::size_t port = 0;
   for (const auto& disk : r.disks) {
-    const bool comes_and_goes = !disk.name.empty();
+    const bool is_attached = !disk.name.empty();
     const bool is_firmware_disk = disk.name == firmware_disk_name;
     const std::string node = is_firmware_disk ? firmware_node
-                             : comes_and_goes ? node_of_disk(disk.id)
+                             : is_attached    ? node_of_disk(disk.id)
                                               : "scratch";
     if (r.copied)
-      add_copied_disk(argv, node, disk.path, ++socket, r.incoming);
+      add_replicated_disk(argv, node, disk.path, ++socket, r.incoming);
     else
       add_disk(argv, node, disk.path, "raw");
     if (is_firmware_disk) continue;
@@ -162,25 +166,25 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
       argv.insert(argv.end(), {"-device", windows_disk_device(r, node)});
       continue;
     }
-    if (comes_and_goes && !r.disk_ports.empty())
+    if (is_attached && !r.disk_ports.empty())
       port =
           static_cast<std::size_t>(std::ranges::find(r.disk_ports, disk.id) - r.disk_ports.begin());
     add_device(argv, node, disk.name, microvm,
-               comes_and_goes && !microvm ? name_of_port(port++) : std::string{},
+               is_attached && !microvm ? name_of_port(port++) : std::string{},
                r.copied ? cannot_trim : "");
   }
   if (!r.seed.empty()) add_seed(argv, r, microvm);
   if (r.copied || r.incoming) argv.emplace_back("-S");
 }
 
-/// What `-device` takes for its card number `i`.
+/// Returns the `-device` value for NIC number `i`.
 std::string card_of(const qemu_request& r, std::size_t i, bool microvm) {
   if (r.windows.is) return windows_link_device(r, i);
   return microvm ? "virtio-net-device" : "virtio-net-pci";
 }
 
 void add_network(arguments& argv, const qemu_request& r, bool microvm) {
-  // Restricted: the guest reaches neither the host's own services nor the outside.
+  // With `restrict=on`, the guest can reach neither the host's services nor the outside.
   std::string network = "user,id=net0,restrict=on";
   for (const auto& port : r.ports) network += ",hostfwd=" + text_of_forward(port);
   argv.insert(argv.end(),
@@ -193,24 +197,25 @@ void add_links(arguments& argv, const qemu_request& r, bool microvm) {
     const auto& link = r.links[number];
     const auto id = "net" + std::to_string(number);
     const auto card = card_of(r, number, microvm);
-    const bool tells_mtu = link.mtu != 0 && !r.windows.e1000e;  // which hears it by DHCP
+    const bool sets_mtu = link.mtu != 0 && !r.windows.e1000e;  // an e1000e gets it by DHCP
     const auto fd = first_tap_fd + static_cast<int>(number);
     const auto backend = r.user_links.empty() ? "tap,id=" + id + ",fd=" + std::to_string(fd)
                                               : "user,id=" + id + "," + r.user_links.at(number);
     argv.insert(argv.end(), {"-netdev", backend, "-device",
                              card + ",netdev=" + id + ",mac=" + link.address +
-                                 (tells_mtu ? ",host_mtu=" + std::to_string(link.mtu) : "")});
+                                 (sets_mtu ? ",host_mtu=" + std::to_string(link.mtu) : "")});
   }
 }
 
-/// The guest finds card, address and link, and nobody there.
+/// Adds NICs that have a MAC address and a link but are not connected to anything.
 void add_detached_cards(arguments& argv, const qemu_request& r, bool microvm) {
   auto number = r.links.size();
   for (const auto& address : r.detached_cards)
     argv.insert(argv.end(), {"-device", card_of(r, number++, microvm) + ",mac=" + address});
 }
 
-/// For a guest that has one. Behind disks and links, so that no other device changes its place.
+/// Adds the guest agent's port. It follows the disks and NICs, so that their addresses do not
+/// change.
 void add_agent(arguments& argv, bool microvm) {
   argv.insert(argv.end(),
               {"-chardev", std::string{"socket,id=agent,server=on,wait=off,path="} + name_of::agent,
@@ -218,8 +223,8 @@ void add_agent(arguments& argv, bool microvm) {
                "virtserialport,chardev=agent,name=org.qemu.guest_agent.0"});
 }
 
-/// By which a guest says how much memory it uses. It is never inflated. Behind all other devices,
-/// and only where a microvm has a place left for it.
+/// Adds the balloon, which only reports memory use and is never inflated. It follows the other
+/// virtio devices, and is omitted if a microvm has no free slot.
 void add_balloon(arguments& argv, bool microvm) {
   constexpr std::ptrdiff_t microvm_places = 24;
   const auto takes_one = [](const std::string& word) { return word.starts_with("virtio-"); };
@@ -234,7 +239,8 @@ std::string cpu_of(const qemu_request& r) {
   return r.accelerator == "kvm" ? "host" : "max";
 }
 
-/// By the names that resize() gives: the memory finds its place by them.
+/// Recreates hot-plugged vCPUs and memory. The ids must match those from resize(), because the
+/// migration stream refers to them.
 void add_plugged(arguments& argv, const qemu_request& r) {
   using std::to_string;
   const auto cpu = cpu_of(r);
@@ -253,7 +259,8 @@ void add_plugged(arguments& argv, const qemu_request& r) {
   }
 }
 
-/// By the descriptor: QEMU would make a file that has lost its name anew, and empty.
+/// Maps the RAM file through its descriptor: given the path of an unlinked file, QEMU would create
+/// a new, empty one.
 void add_mapped_ram(arguments& argv, std::uint64_t mebibytes, bool microvm) {
   const std::string id = microvm ? microvm_ram : q35_ram;
   argv.insert(argv.end(), {"-object",
@@ -265,13 +272,13 @@ void add_mapped_ram(arguments& argv, std::uint64_t mebibytes, bool microvm) {
 void add_kernel(arguments& argv, const qemu_request& r) {
   argv.insert(argv.end(), {"-kernel", r.kernel});
   if (!r.initrd.empty()) argv.insert(argv.end(), {"-initrd", r.initrd});
-  // Linux panics at boot when its check of the timer interrupt is slower than expected, as it can
-  // be on a busy host; under KVM it skips the check by itself. What the user adds comes last, so
-  // that it wins.
+  // Linux panics at boot if its timer interrupt check is too slow, which can happen on a busy host.
+  // Under KVM it skips the check anyway. The user's arguments come last, so that they take
+  // precedence.
   std::string append = "panic=1 no_timer_check";
   if (r.append.find("console=") == std::string::npos) append = "console=ttyS0 " + append;
   if (!r.append.empty()) append += " " + r.append;
-  // A guest that panics or reboots ends, and the restart policy decides.
+  // QEMU exits when the guest panics or reboots, and the restart policy applies.
   argv.insert(argv.end(), {"-append", append, "-no-reboot"});
 }
 
@@ -284,8 +291,8 @@ bool is_microvm(const qemu_request& r) noexcept {
 }
 
 std::uint64_t memory_within(unsigned address_bits) noexcept {
-  // Beside memory lie there: 2 GiB below 4 GiB, one for each slot, and 32 GiB for devices. Some
-  // processors keep what is behind 1,012 GiB, and QEMU leaves a gap there.
+  // The address space also holds 2 GiB below the 4 GiB boundary, 1 GiB per memory slot and 32 GiB
+  // for devices. Some CPUs reserve the range above 1,012 GiB, so QEMU leaves a gap there.
   constexpr std::uint64_t taken = (2 + memory_slots + 32 + 2) * limits::GiB;
   constexpr std::uint64_t gap = 1012 * limits::GiB;
   constexpr unsigned bits_to_gap = 40;
@@ -366,8 +373,8 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   add_agent(argv, microvm);
   add_balloon(argv, microvm);
   add_devices(argv, r.devices);
-  // By which Linux says that it has panicked: QEMU ends then, and the restart policy decides. On
-  // the ISA bus, where it takes no other device's place.
+  // Linux reports a panic through pvpanic. QEMU then exits, and the restart policy applies. The
+  // device is on the ISA bus, so it does not affect PCI addresses.
   if (!microvm) argv.insert(argv.end(), {"-device", "pvpanic"});
   if (r.screen && !microvm) add_screen(argv);
   add_tpm(argv, r);

@@ -1,9 +1,10 @@
-// QEMU's command line, made from a typed request. Nothing a user writes becomes an option: values
-// are checked and escaped, paths are made absolute by the caller.
+// Builds QEMU's command line from a typed request. User input never becomes an option: values are
+// checked and escaped, and the caller makes paths absolute.
 //
-// Machine: microvm under KVM with a kernel (fast, small), q35 otherwise. Under TCG microvm has no
-// timer that a Linux guest can calibrate against when the host is busy: about one boot in ten hung
-// in calibration here, none of 60 did on q35, which boots as fast.
+// The machine type is microvm (fast and small) for a direct kernel boot under KVM, and q35
+// otherwise. Under TCG, microvm has no timer that Linux can calibrate against on a busy host. In
+// tests about one boot in ten hung in calibration, against none of 60 on q35, which boots equally
+// fast there.
 #pragma once
 
 #include <cstdint>
@@ -25,17 +26,17 @@ struct qemu_port {
   std::uint16_t guest = 0;
 };
 
-/// A disk that a node has made: raw.
+/// A raw disk that the node manages.
 struct qemu_disk {
   std::string path;
-  std::string name;  // by which the guest finds it: /dev/disk/by-id/virtio-NAME; may be empty
-  std::string id;    // of one that was attached
+  std::string name;  // the guest sees the disk as /dev/disk/by-id/virtio-NAME; may be empty
+  std::string id;    // set for attached disks
 };
 
-/// What QEMU calls the firmware disk (messages/domain/firmware.hpp), all of it.
+/// The name of the block node for the whole firmware disk (messages/domain/firmware.hpp).
 inline constexpr const char* firmware_node = "firmware";
 
-/// What a VM's QEMU is to be. Paths are absolute or empty.
+/// The configuration of a VM's QEMU. Paths are absolute or empty.
 struct qemu_request {
   std::string binary;
   std::string accelerator;  // "kvm" or "tcg"
@@ -43,75 +44,80 @@ struct qemu_request {
   std::string uuid;
   std::uint32_t vcpus = 1;
   std::uint64_t memory_bytes = 0;  // rounded up to whole MiB
-  // That it can have later, while it runs; at most what it has: it stays as it is.
+  // Limits for hot-plugging. A value that does not exceed the current size disables hot-plug.
   std::uint32_t vcpus_max = 0;
   std::uint64_t memory_max_bytes = 0;
-  std::string kernel;  // empty: boot from disk_image
+  std::string kernel;  // empty means boot from a disk
   std::string initrd;
-  std::string append;      // "console=ttyS0" is put in front unless it names a console
+  std::string append;      // "console=ttyS0" is prepended unless it names a console
   std::string disk_image;  // raw or qcow2, see disk_format
   std::string disk_format = "raw";
-  std::vector<qemu_disk> disks;  // beside that; the firmware disk, too, which gets no device
-  std::string uefi_code;         // OVMF; empty: a BIOS
+  /// The disks besides disk_image. Includes the firmware disk, which gets no device.
+  std::vector<qemu_disk> disks;
+  std::string uefi_code;  // path of OVMF; empty means BIOS
   bool secure_boot = false;
-  std::uint32_t free_ports = 0;  // for disks that come while it runs; a microvm has none
+  std::uint32_t free_ports = 0;  // spare ports for hot-plugged disks; a microvm has none
   qemu_devices devices;
-  std::string seed;  // what a guest finds at its first boot (seed.hpp): a drive that it only reads
-  bool boots_from_disk = false;  // from the first of these, which was made of an image
-  /// What is written to those goes to sockets, too, on the descriptors after the guard's monitor
-  /// (NBD); the guest stands still until the guard lets it begin.
+  std::string seed;              // path of the read-only cloud-init drive (seed.hpp)
+  bool boots_from_disk = false;  // boot from the first of `disks`, which was created from an image
+  /// The disks are replicated: writes also go to NBD sockets, on the descriptors after the guard's
+  /// monitor. The guest starts paused, until the guard resumes it.
   bool copied = false;
   bool tpm = false;  // on tpm_fd
   windows_machine windows;
-  std::int64_t clock_seconds = 0;  // of Windows: what its clock shows at the start, as unix time
+  std::int64_t clock_seconds = 0;  // for Windows: the RTC's initial value, as Unix time
   std::vector<qemu_port> ports;
-  bool screen = false;                      // a graphics card and a tablet; a microvm has none
-  std::vector<qemu_link> links;             // on the descriptors of tap.hpp
-  std::vector<std::string> user_links;      // or else, for each link, options of `-netdev user`
-  std::vector<std::string> detached_cards;  // hardware addresses, as text: they lead nowhere
-  std::string machine;  // the type of a q35, with its version; empty: the newest
-  std::string cpu;      // the model, with its options; empty: all that the host has
-  /// Its guest does not boot, but goes on from a memory that comes later, on a machine that has got
-  /// the following while it ran.
+  bool screen = false;           // adds a graphics card and a tablet; not on a microvm
+  std::vector<qemu_link> links;  // NICs, on the descriptors defined in tap.hpp
+  /// If set, `-netdev user` options for each NIC, instead of tap devices.
+  std::vector<std::string> user_links;
+  /// MAC addresses (as text) of NICs that are not connected.
+  std::vector<std::string> detached_cards;
+  std::string machine;  // the versioned q35 machine type; empty means the newest
+  std::string cpu;      // the CPU model with its options; empty means the host's CPU
+  /// The guest does not boot, but resumes from an incoming migration stream. The next four fields
+  /// recreate the devices that the saved machine had.
   bool incoming = false;
   std::vector<plugged_processor> more_processors;
   std::vector<plugged_memory> more_memory;
-  std::vector<std::string> disk_ports;  // the id of the disk in each; none: in their order
-  bool user_network = false;            // also without `ports`
-  bool maps_ram = false;  // its memory begins as the file on ram_fd, which stays as it is
+  /// The id of the disk in each root port; if empty, the disks are in order.
+  std::vector<std::string> disk_ports;
+  bool user_network = false;  // adds the port-forwarding NIC even if `ports` is empty
+  bool maps_ram = false;      // guest RAM is a private mapping of the file on ram_fd
 };
 
-/// With so many address bits a q35 has room for so much memory, with what comes while it runs.
+/// Returns the most memory, including hot-plugged memory, that a q35 can address with these bits.
 [[nodiscard]] std::uint64_t memory_within(unsigned address_bits) noexcept;
-/// Of a processor that QEMU emulates.
+/// The physical address bits of a CPU that QEMU emulates.
 inline constexpr unsigned emulated_address_bits = 40;
 
-/// The whole command line. Pure. Errors: errc::invalid_argument (control characters, neither kernel
-/// nor disk, 0 or more than 255 processors, less than 16 MiB, a port 0 or given twice).
+/// Returns the complete command line. Pure. Errors: errc::invalid_argument (control characters,
+/// neither a kernel nor a disk, 0 or more than 255 vCPUs, less than 16 MiB, a zero or duplicate
+/// port).
 [[nodiscard]] tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r);
 
-/// Of a machine at its start. Pure.
+/// Returns the shape of the machine as it starts. Pure.
 [[nodiscard]] machine_shape shape_of(const qemu_request& r);
-/// Makes the request that of a QEMU which waits for the memory of this machine. Pure.
-/// Errors: errc::conflict, with what is different.
-[[nodiscard]] tl::expected<void, error> take_shape(qemu_request& r, const machine_shape& shape);
+/// Changes the request so that QEMU waits for the memory of the machine `shape`. Pure. Errors:
+/// errc::conflict, naming the difference.
+[[nodiscard]] tl::expected<void, error> apply_shape(qemu_request& r, const machine_shape& shape);
 
-/// Checks that every file of the request is there, regular and readable.
-/// Errors: errc::not_found and others, with the path and the system's text.
+/// Checks that the kernel, initrd and disk image exist and are readable regular files. Errors:
+/// errc::not_found and others, with the path and the system's error text.
 [[nodiscard]] tl::expected<void, error> check_qemu_files(const qemu_request& r);
 
-/// The device by which a guest says how much memory it uses.
+/// The id of the balloon device, through which a guest reports its memory use.
 inline constexpr const char* balloon_id = "balloon";
 
-/// A microvm: small, quick, and its devices are those that it starts with.
+/// The `-machine` value for a microvm, which is small and fast but has no hot-plug.
 inline constexpr const char* microvm_machine = "microvm,acpi=on";
 [[nodiscard]] bool is_microvm(const qemu_request& r) noexcept;
 
-/// How QEMU writes a port that it forwards, and back.
+/// Convert a forwarded port to and from QEMU's `hostfwd` notation.
 [[nodiscard]] std::string text_of_forward(const qemu_port& port);
 [[nodiscard]] qemu_port forward_in(std::string_view text);
 
-/// A value inside an option: commas doubled. Pure.
+/// Escapes a value inside a QEMU option by doubling commas. Pure.
 [[nodiscard]] std::string escape_option(std::string_view value);
 
 }  // namespace blixard::vm

@@ -20,9 +20,10 @@
 namespace blixard::vm {
 namespace {
 
-/// The best first. Each is named with its version: without one a name means another model on a
-/// microvm than on a q35. Versions without TSX, which microcode takes away, and with the controls
-/// against Spectre come first. An AMD host has some of Intel's, too; the reverse never holds.
+/// CPU models, best first. Each name includes its version, because an unversioned name means
+/// different models on microvm and q35. Versions without TSX (which microcode updates remove) and
+/// with Spectre mitigations are preferred. An AMD host also supports some Intel models, but never
+/// the reverse.
 constexpr auto cpu_ladder = std::to_array<std::string_view>({"EPYC-Turin-v1",
                                                              "EPYC-Genoa-v1",
                                                              "EPYC-Milan-v2",
@@ -53,15 +54,17 @@ constexpr auto cpu_ladder = std::to_array<std::string_view>({"EPYC-Turin-v1",
                                                              "Nehalem-v1"});
 
 constexpr std::string_view q35_prefix = "pc-q35-";
-constexpr std::size_t types_max = 24;  // eight years of QEMU
+constexpr std::size_t types_max = 24;  // eight years of QEMU releases
 constexpr std::string_view bits_option = ",phys-bits=";
-/// The models that QEMU emulates whole are older than RDRAND: a guest would wait for entropy. And
-/// they are Intel's: a guest would guard against Meltdown, which no emulation has, and its system
-/// calls would take five times as long. So they say of themselves what QEMU's `max` does.
+/// CPU options for emulation. The models that QEMU emulates completely predate RDRAND, so a guest
+/// would wait for entropy. They are also Intel models, so a guest would enable Meltdown
+/// mitigations, which are unnecessary under emulation and make system calls five times slower.
+/// These options add RDRAND and make the CPU identify itself like QEMU's `max` model.
 constexpr std::string_view when_emulated =
     ",rdrand=on,vendor=AuthenticAMD,family=15,model=107,stepping=1";
 
-/// Of "pc-q35-7.2". Nothing: it is another machine, or a distribution's own version.
+/// Parses a name such as "pc-q35-7.2". Returns nullopt for other machines and distribution
+/// variants.
 std::optional<std::pair<unsigned, unsigned>> q35_version(std::string_view name) {
   if (!name.starts_with(q35_prefix)) return std::nullopt;
   const char* const end = name.data() + name.size();
@@ -77,7 +80,7 @@ bool is_offered(const std::vector<std::string>& names, const std::string& name) 
   return std::ranges::find(names, name) != names.end();
 }
 
-/// Empty: there is no such option.
+/// Returns the argument after `option`, or an empty string if the option is absent.
 std::string_view value_of_option(const std::vector<std::string>& argv, std::string_view option) {
   const auto it = std::ranges::find(argv, option);
   return argv.end() - it < 2 ? std::string_view{} : it[1];
@@ -85,7 +88,7 @@ std::string_view value_of_option(const std::vector<std::string>& argv, std::stri
 
 }  // namespace
 
-qemu_capabilities offer_in(std::string_view answers) {
+qemu_capabilities parse_capabilities(std::string_view answers) {
   std::set<std::string, std::less<>> whole;
   std::map<std::pair<unsigned, unsigned>, std::string, std::greater<>> types;
   std::istringstream lines{std::string{answers}};
@@ -108,14 +111,14 @@ qemu_capabilities offer_in(std::string_view answers) {
   return out;
 }
 
-qemu_capabilities ask_for_offer(const std::string& binary, const std::string& accelerator) {
-  std::string questions;
+qemu_capabilities query_capabilities(const std::string& binary, const std::string& accelerator) {
+  std::string commands;
   for (const char* what : {"qmp_capabilities", "query-cpu-definitions", "query-machines", "quit"})
-    questions += nlohmann::json{{"execute", what}}.dump() + "\n";
-  return offer_in(run_program({binary, "-M", "none", "-accel", accelerator, "-nodefaults",
-                               "-no-user-config", "-display", "none", "-qmp", "stdio"},
-                              {.input = questions, .limit = std::chrono::seconds{30}})
-                      .output);
+    commands += nlohmann::json{{"execute", what}}.dump() + "\n";
+  return parse_capabilities(run_program({binary, "-M", "none", "-accel", accelerator, "-nodefaults",
+                                         "-no-user-config", "-display", "none", "-qmp", "stdio"},
+                                        {.input = commands, .limit = std::chrono::seconds{30}})
+                                .output);
 }
 
 std::string vendor_in(std::string_view cpuinfo) {
@@ -135,7 +138,7 @@ unsigned choose_machine(const pb::Vm& vm, const qemu_capabilities& offer, qemu_r
   const bool is_named = !machine.cpu().empty() && machine.cpu() == vm.spec().cpu();
   if (!is_named && !is_offered(offer.cpus, machine.cpu())) return offer.address_bits;
   const auto bits = std::min(machine.address_bits(), offer.address_bits);
-  // Without `enforce` QEMU leaves out what the host lacks, and the model is another one.
+  // Without `enforce`, QEMU would silently drop features that the host lacks.
   r.cpu = escape_option(machine.cpu()) + ",enforce";
   if (r.accelerator == "tcg") r.cpu += when_emulated;
   r.cpu += std::string{bits_option} + std::to_string(bits);
@@ -149,7 +152,7 @@ pb::Machine machine_in(const std::vector<std::string>& argv) {
   if (type == microvm_type || q35_version(type)) out.set_type(std::string{type});
   const auto cpu = value_of_option(argv, "-cpu");
   const auto at = cpu.find(bits_option);
-  if (at == std::string_view::npos) return out;  // that of the host
+  if (at == std::string_view::npos) return out;  // the guest has the host's CPU
   unsigned bits = 0;
   std::from_chars(cpu.data() + at + bits_option.size(), cpu.data() + cpu.size(), bits);
   out.set_cpu(std::string{cpu.substr(0, cpu.find(','))});

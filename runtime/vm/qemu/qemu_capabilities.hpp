@@ -1,6 +1,5 @@
-// Which named processor models and versioned machine types the QEMU of this host can give to
-// guests. The cluster chooses among them what all nodes have
-// (runtime/state/placement/mobility.hpp).
+// Detects the named CPU models and versioned machine types that this host's QEMU supports. The
+// cluster chooses from those that all nodes support (runtime/state/placement/mobility.hpp).
 #pragma once
 
 #include <string>
@@ -17,27 +16,27 @@ namespace blixard::vm {
 struct qemu_request;
 
 struct qemu_capabilities {
-  std::vector<std::string> cpus;   // of which the host lacks nothing, the best first
-  std::vector<std::string> types;  // versions of q35, the newest first
-  std::string vendor;              // of the host's processor, under KVM
+  std::vector<std::string> cpus;   // fully supported models, best first
+  std::vector<std::string> types;  // q35 versions, newest first
+  std::string vendor;              // the host CPU's vendor; set only under KVM
   unsigned address_bits = 0;
 };
 
-/// Asks a QEMU without a machine, which takes about 50 ms. Blocks. Where it does not answer,
-/// nothing is offered, and VMs get what the host has.
-[[nodiscard]] qemu_capabilities ask_for_offer(const std::string& binary,
-                                              const std::string& accelerator);
-/// Of QEMU's answers to `query-cpu-definitions` and `query-machines`, one in each line. Pure.
-[[nodiscard]] qemu_capabilities offer_in(std::string_view answers);
-/// "AuthenticAMD", as /proc/cpuinfo says. Pure.
+/// Queries a QEMU that has no machine. Blocks for about 50 ms. If QEMU does not respond, the result
+/// is empty and VMs get the host's CPU.
+[[nodiscard]] qemu_capabilities query_capabilities(const std::string& binary,
+                                                   const std::string& accelerator);
+/// Parses QEMU's responses to `query-cpu-definitions` and `query-machines`, one per line. Pure.
+[[nodiscard]] qemu_capabilities parse_capabilities(std::string_view answers);
+/// Returns the vendor in /proc/cpuinfo, such as "AuthenticAMD". Pure.
 [[nodiscard]] std::string vendor_in(std::string_view cpuinfo);
 
-/// Gives the request the processor and the machine type that the cluster has chosen for the VM.
-/// What is not offered any more is left to the host, unless the VM's owner has named it: QEMU says
-/// why. Returns how many address bits the guest has.
+/// Sets the CPU model and machine type that the cluster has chosen for the VM. A choice that this
+/// host does not support falls back to the host's default. The exception is a CPU model that the
+/// user named, for which QEMU reports the error. Returns the guest's physical address bits.
 [[nodiscard]] unsigned choose_machine(const pb::Vm& vm, const qemu_capabilities& offer,
                                       qemu_request& r);
-/// What a QEMU with that command line gives its guest.
+/// Returns the machine type and CPU that a QEMU command line gives the guest.
 [[nodiscard]] pb::Machine machine_in(const std::vector<std::string>& argv);
 
 }  // namespace blixard::vm

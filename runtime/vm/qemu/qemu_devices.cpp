@@ -16,8 +16,8 @@ void plug(command_line& argv, std::string device) {
   argv.insert(argv.end(), {"-device", std::move(device)});
 }
 
-/// A medium that `-drive` has opened is closed when it is ejected; one of `-blockdev` would keep
-/// the space of a deleted image.
+/// Adds the CD drives. Uses `-drive`, which closes the file on eject; `-blockdev` would keep it
+/// open, so that a deleted image would still use space.
 void add_drives(command_line& argv, const qemu_devices& d) {
   const auto disk = std::ranges::find_if(argv, [](const std::string& word) {
     return (word.starts_with("virtio-blk-pci,") || word.starts_with("ide-hd,")) &&
@@ -27,7 +27,7 @@ void add_drives(command_line& argv, const qemu_devices& d) {
   const auto turn =
       d.drives_first ? boot_index::first_cdrom + d.drives.size() : boot_index::own_disk;
   if (disk != argv.end()) {
-    if (const auto at = disk->find(",bootindex="); at != std::string::npos)  // that of Windows
+    if (const auto at = disk->find(",bootindex="); at != std::string::npos)  // set for Windows
       disk->erase(at, disk->find(',', at + 1) - at);
     *disk += ",bootindex=" + std::to_string(turn);
   }
@@ -42,7 +42,7 @@ void add_drives(command_line& argv, const qemu_devices& d) {
   }
 }
 
-/// QEMU takes it whenever it is plugged in.
+/// Adds a USB device. QEMU attaches it whenever it is plugged into the host.
 void add_usb(command_line& argv, const device_address& at, std::size_t place) {
   if (std::ranges::count(argv, usb_controller_device()) == 0) plug(argv, usb_controller_device());
   plug(argv, "usb-host,bus=usb.0,port=" + usb_port::passed(place) +
@@ -51,9 +51,9 @@ void add_usb(command_line& argv, const device_address& at, std::size_t place) {
                       : ",vendorid=0x" + at.vendor + ",productid=0x" + at.product));
 }
 
-/// Behind a port of its own, as drivers of PCI Express expect it.
+/// Adds a PCI device behind its own root port, as PCI Express drivers expect.
 void add_card(command_line& argv, const device_address& at, std::size_t place) {
-  constexpr std::size_t first_chassis = 101;  // behind those of the ports for disks
+  constexpr std::size_t first_chassis = 101;  // above the chassis numbers of the disk ports
   const auto port = "passed" + std::to_string(place);
   plug(argv, "pcie-root-port,id=" + port +
                  ",bus=pcie.0,chassis=" + std::to_string(first_chassis + place) +
@@ -81,7 +81,7 @@ void add_devices(std::vector<std::string>& argv, const qemu_devices& devices) {
   std::size_t cards = 0;
   for (const auto& text : devices.of_host) {
     const auto at = parse_device_address(text);
-    if (!at) continue;  // a node with such a one does not start
+    if (!at) continue;  // a node with an invalid address does not start
     if (at->is == device_address::kind::pci)
       add_card(argv, *at, cards++);
     else

@@ -1,5 +1,5 @@
-// The devices that a VM has where it asks for them: CD drives, a watchdog, USB and PCI devices of
-// its host. Each is at a place of its own (pci_addresses.hpp). Pure.
+// A VM's optional devices: CD drives, a watchdog, and USB and PCI passthrough devices. Each has a
+// fixed address (pci_addresses.hpp). Pure.
 #pragma once
 
 #include <cstddef>
@@ -10,22 +10,23 @@
 namespace blixard::vm {
 
 struct qemu_devices {
-  std::vector<std::string> drives;  // for each the file that is in it; empty: none is
-  bool drives_first = false;        // they are tried before the disk
+  std::vector<std::string> drives;  // the file in each CD drive; empty for no CD
+  bool drives_first = false;        // boot from the CD drives before the disk
   bool watchdog = false;
   bool returns_memory = false;
-  std::vector<std::string> of_host;  // addresses (runtime/base/text/device_address.hpp)
+  /// Addresses of passthrough devices (runtime/base/text/device_address.hpp).
+  std::vector<std::string> of_host;
 
-  /// A microvm has no place for these.
+  /// Returns true if any of the devices is unavailable on a microvm.
   [[nodiscard]] bool need_q35() const noexcept {
     return !drives.empty() || watchdog || !of_host.empty();
   }
 };
 
-/// What QEMU calls a drive.
+/// Returns QEMU's id of a CD drive.
 [[nodiscard]] std::string id_of_drive(std::size_t drive);
 
-/// To a command line that has its disks and its balloon.
+/// Appends the devices. `argv` must already contain the disks and the balloon.
 void add_devices(std::vector<std::string>& argv, const qemu_devices& devices);
 
 }  // namespace blixard::vm

@@ -1,4 +1,4 @@
-// Between a request and the shape of its machine (runtime/guard/shared/machine_shape.hpp).
+// Converts between a qemu_request and a machine_shape (runtime/guard/shared/machine_shape.hpp).
 #include <algorithm>
 #include <string>
 #include <vector>
@@ -50,17 +50,18 @@ machine_shape shape_of(const qemu_request& r) {
   return s;
 }
 
-tl::expected<void, error> take_shape(qemu_request& r, const machine_shape& shape) {
+tl::expected<void, error> apply_shape(qemu_request& r, const machine_shape& shape) {
   const auto here = shape_of(r);
-  if (here.uuid != shape.uuid) return differs("it is another machine, with another UUID");
+  if (here.uuid != shape.uuid) return differs("it is a different machine, with a different UUID");
   if (here.accelerator != shape.accelerator)
-    return differs(shape.accelerator == "kvm" ? "the guest runs under KVM, and this node emulates"
-                                              : "the guest is emulated, and this node uses KVM");
+    return differs(shape.accelerator == "kvm"
+                       ? "the guest runs under KVM, and this node uses emulation"
+                       : "the guest is emulated, and this node uses KVM");
   if (here.links != shape.links || here.detached_cards != shape.detached_cards)
-    return differs("the guest's links (" + text_of_links(shape.links) +
-                   ") are not those that it would get (" + text_of_links(here.links) + ")");
+    return differs("the guest's NICs (" + text_of_links(shape.links) +
+                   ") differ from those that it would get (" + text_of_links(here.links) + ")");
   if (here.kernel != shape.kernel || here.seed != shape.seed)
-    return differs("the guest has booted in another way than it would now");
+    return differs("the guest's boot source differs from the one that it would get");
   if (here.tpm != shape.tpm) return differs("the guest has a TPM on one side only");
   const auto has_port = [&](const std::string& disk) {
     return is_microvm(r) || std::ranges::count(shape.disk_ports, disk) == 1 ||
@@ -69,7 +70,7 @@ tl::expected<void, error> take_shape(qemu_request& r, const machine_shape& shape
   if (here.disk_image != shape.disk_image || here.own_disk != shape.own_disk ||
       !std::ranges::is_permutation(here.attached, shape.attached) ||
       !std::ranges::all_of(here.attached, has_port))
-    return differs("the guest's disks are not those that it would get");
+    return differs("the guest's disks differ from those that it would get");
   r.incoming = true;
   r.machine = shape.machine;
   r.cpu = shape.cpu;

@@ -15,7 +15,7 @@ using nlohmann::json;
 
 std::uint64_t mebibytes(std::uint64_t bytes) { return (bytes + limits::MiB - 1) / limits::MiB; }
 
-/// Lives as long as one of its commands is under way.
+/// One resize. Its pending commands keep the object alive.
 class resizing : public std::enable_shared_from_this<resizing> {
  public:
   resizing(qmp_execute execute, machine_size now, machine_size wanted, const machine_size& most,
@@ -27,45 +27,46 @@ class resizing : public std::enable_shared_from_this<resizing> {
         most_(most) {}
 
   void begin() {
-    ++under_way_;
+    ++pending_;
     forward();
     add_processors();
     add_memory();
-    one_ended();
+    on_command_done();
   }
 
  private:
   void ask(const char* command, const json& arguments,
            const std::function<void(const qmp_client::answer&)>& then) {
-    ++under_way_;
+    ++pending_;
     execute_(command, arguments.empty() ? std::string{} : arguments.dump(),
              [self = shared_from_this(), then](const qmp_client::answer& a) {
                then(a);
-               self->one_ended();
+               self->on_command_done();
              });
   }
-  void one_ended() {
-    if (--under_way_ == 0) done_(has_);
+  void on_command_done() {
+    if (--pending_ == 0) done_(has_);
   }
 
-  /// Its monitor for people says nothing where it has worked.
-  void tell(const std::string& command, const std::function<void(const std::string& said)>& then) {
+  /// Runs a human monitor (HMP) command. Its output is empty on success.
+  void run_hmp(const std::string& command,
+               const std::function<void(const std::string& output)>& then) {
     ask(human_command, json::parse(command), [then](const qmp_client::answer& a) {
-      const auto said = a ? json::parse(*a, nullptr, false) : json{};
-      if (said.is_string()) then(said.get<std::string>());
+      const auto output = a ? json::parse(*a, nullptr, false) : json{};
+      if (output.is_string()) then(output.get<std::string>());
     });
   }
   void forward() {
     for (const auto& old : std::vector{has_.forwards})
       if (std::ranges::find(wanted_.forwards, old) == wanted_.forwards.end())
-        tell(hostfwd_remove(old),
-             [this, old](const std::string&) { std::erase(has_.forwards, old); });
+        run_hmp(hostfwd_remove(old),
+                [this, old](const std::string&) { std::erase(has_.forwards, old); });
     for (const auto& fresh : wanted_.forwards) {
       if (std::ranges::find(has_.forwards, fresh) != has_.forwards.end()) continue;
-      // It may have it: from a supervisor that ended in between.
-      tell(hostfwd_remove(fresh), [](const std::string&) {});
-      tell(hostfwd_add(fresh), [this, fresh](const std::string& said) {
-        if (said.empty()) has_.forwards.push_back(fresh);
+      // Remove the port first: an interrupted supervisor may already have added it.
+      run_hmp(hostfwd_remove(fresh), [](const std::string&) {});
+      run_hmp(hostfwd_add(fresh), [this, fresh](const std::string& output) {
+        if (output.empty()) has_.forwards.push_back(fresh);
       });
     }
   }
@@ -78,7 +79,8 @@ class resizing : public std::enable_shared_from_this<resizing> {
       has_.vcpus = static_cast<std::uint32_t>(all.size() - std::ranges::count_if(all, is_free));
       if (wanted_.vcpus > most_.vcpus) return;
       auto left = wanted_.vcpus - std::min(wanted_.vcpus, has_.vcpus);
-      for (auto cpu = all.rbegin(); cpu != all.rend() && left > 0; ++cpu) {  // the last one first
+      // QEMU lists the vCPU slots in reverse order.
+      for (auto cpu = all.rbegin(); cpu != all.rend() && left > 0; ++cpu) {
         if (!is_free(*cpu)) continue;
         --left;
         json device = cpu->value("props", json::object());
@@ -92,7 +94,7 @@ class resizing : public std::enable_shared_from_this<resizing> {
   }
 
   void add_memory() {
-    look_at_memory([this](std::uint64_t there) {
+    query_memory([this](std::uint64_t there) {
       const auto to = mebibytes(wanted_.memory_bytes) * limits::MiB;
       if (to <= there || wanted_.memory_bytes > most_.memory_bytes ||
           (to - there) % memory_block_of(started_with_) != 0)
@@ -104,13 +106,15 @@ class resizing : public std::enable_shared_from_this<resizing> {
       ask("device_add", {{"driver", "pc-dimm"}, {"id", "dimm" + name}, {"memdev", "memory" + name}},
           [this, name](const qmp_client::answer& added) {
             if (!added) ask("object-del", {{"id", "memory" + name}}, [](const auto&) {});
-            look_at_memory([](std::uint64_t) {});  // it may have come though the answer was late
+            // The memory may have been added despite a timeout.
+            query_memory([](std::uint64_t) {});
           });
     });
   }
 
-  /// Where it does not say how much it has, it may have all of it: its limit must not be less.
-  void look_at_memory(const std::function<void(std::uint64_t there)>& then) {
+  /// Queries the memory size. If QEMU does not respond, assumes the larger size, so that the cgroup
+  /// limit is never too low.
+  void query_memory(const std::function<void(std::uint64_t there)>& then) {
     ask("query-memory-size-summary", {}, [this, then](const qmp_client::answer& a) {
       const auto sum = a ? json::parse(*a, nullptr, false) : json{};
       started_with_ = sum.is_object() ? sum.value("base-memory", std::uint64_t{0}) : 0;
@@ -128,15 +132,15 @@ class resizing : public std::enable_shared_from_this<resizing> {
   machine_size has_;
   const machine_size wanted_;
   const machine_size most_;
-  std::uint64_t started_with_ = 0;  // of memory
-  int under_way_ = 0;
+  std::uint64_t started_with_ = 0;  // memory at start, in bytes
+  int pending_ = 0;
 };
 
 }  // namespace
 
 std::uint64_t memory_block_of(std::uint64_t started_with_bytes) noexcept {
-  // Of a q35 the memory beyond 2 GiB lies above 4 GiB. Where it ends at 64 GiB or later, Linux
-  // takes the largest blocks that end there, too.
+  // On a q35, memory beyond 2 GiB is mapped above 4 GiB. If it ends at 64 GiB or higher, Linux uses
+  // the largest block size that divides the end address.
   constexpr std::uint64_t smallest = 128 * limits::MiB;
   constexpr std::uint64_t largest = 2 * limits::GiB;
   constexpr std::uint64_t many = 64 * limits::GiB;

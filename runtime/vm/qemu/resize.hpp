@@ -1,11 +1,11 @@
-// What `vm set` can change of a virtual machine while it runs.
+// Applies the changes of `vm set` that are possible while a QEMU is running:
 //
-//   ports        where its QEMU forwards them itself
-//   processors   more of them
-//   memory       more of it, in blocks as guests take them
+//   ports    those that QEMU forwards itself
+//   vCPUs    can only be added
+//   memory   can only be added, in whole memory blocks
 //
-// The rest waits for its next start. A guest uses what is new once something in it says so: its
-// agent is asked to (agent.hpp).
+// All other changes wait for the next start. The guest has to bring new vCPUs and memory online,
+// which resize_hook requests through the guest agent.
 #pragma once
 
 #include <cstdint>
@@ -21,17 +21,17 @@ namespace blixard::vm {
 struct machine_size {
   std::uint32_t vcpus = 0;
   std::uint64_t memory_bytes = 0;
-  std::vector<std::string> forwards;  // as text_of_forward()
+  std::vector<std::string> forwards;  // formatted by text_of_forward()
   friend bool operator==(const machine_size&, const machine_size&) = default;
 };
 
-/// Of memory that comes while a guest runs: Linux takes no other pieces. Those of one that was
-/// started with 62 GiB or more are larger.
+/// Returns the block size in which Linux accepts hot-plugged memory. It is larger for guests that
+/// started with 62 GiB or more.
 [[nodiscard]] std::uint64_t memory_block_of(std::uint64_t started_with_bytes) noexcept;
 
-/// Brings the machine as near to `wanted` as it gets without a start. `now`: what is known of it;
-/// its QEMU is asked. `most`: processors and memory that it has room for. `done` is told once what
-/// it has then.
+/// Brings the machine as close to `wanted` as is possible without a restart. `now` is its last
+/// known size, which is checked against QEMU. `most` holds the hot-plug limits. `done` is called
+/// once, with the resulting size.
 void resize(qmp_execute execute, machine_size now, const machine_size& wanted,
             const machine_size& most, std::function<void(const machine_size&)> done);
 

@@ -1,9 +1,10 @@
-// What a screen adds to QEMU's command line. Pure.
+// Adds a screen to QEMU's command line. Pure.
 //
-// VNC listens in the VM's folder, beside the monitor and as private as that: no port, no password.
-// `share=ignore`: a viewer that asks to be alone throws nobody out. There is no `-k`: viewers send
-// the places of keys, and the guest's layout decides. The keyboard is the PS/2 one of every q35;
-// the tablet makes the guest's pointer follow the viewer's.
+// VNC listens on a Unix socket in the VM's directory, protected like the monitor socket, so it
+// needs no port or password. With `share=ignore`, a viewer that requests exclusive access does not
+// disconnect the others. There is no `-k`, because viewers send key positions and the guest applies
+// its own layout. The keyboard is the q35's built-in PS/2 keyboard. The tablet makes the guest's
+// pointer follow the viewer's.
 #pragma once
 
 #include <algorithm>

@@ -1,6 +1,6 @@
-// The certificates are Microsoft Corporation's, who publishes them for makers of firmware. These
-// are the copies in Debian's package python3-virt-firmware 26.9-1. apps/manual/how-to/firmware.md
-// has their fingerprints, and a test compares them.
+// Microsoft Corporation publishes these certificates for firmware vendors. They were copied from
+// Debian's package python3-virt-firmware 26.9-1. apps/manual/how-to/firmware.md lists their
+// fingerprints, and a test compares them.
 #include "runtime/vm/qemu/secure_boot_keys.hpp"
 
 #include "runtime/base/text/base64.hpp"
@@ -8,7 +8,7 @@
 namespace blixard::vm {
 namespace {
 
-/// Microsoft Corporation KEK 2K CA 2023: signs updates of the lists.
+/// Microsoft Corporation KEK 2K CA 2023: signs updates of the signature databases.
 constexpr const char* key_exchange_2023 =
     "MIIFsjCCA5qgAwIBAgITMwAAABMUFrhhbYKCSwAAAAAAEzANBgkqhkiG9w0BAQsFADBaMQswCQYDVQQGEwJVUzEeMBwG"
     "A1UEChMVTWljcm9zb2Z0IENvcnBvcmF0aW9uMSswKQYDVQQDEyJNaWNyb3NvZnQgUlNBIERldmljZXMgUm9vdCBDQSAy"
@@ -33,7 +33,7 @@ constexpr const char* key_exchange_2023 =
     "taltZQF68VJXGAUwXLgoZhG3evBxToZhYHptVsdbCT6i79QOnpLTH5n2nbEdeHhr/+gqBK94Zz7wKgun4F0B6YeZNTCQ"
     "7ddFa5zM5qLk5hen3Q==";
 
-/// Windows UEFI CA 2023: signs the loader of Windows.
+/// Windows UEFI CA 2023: signs the Windows boot loader.
 constexpr const char* windows_2023 =
     "MIIFqjCCA5KgAwIBAgITMwAAABqIi5gAViKEwQAAAAAAGjANBgkqhkiG9w0BAQsFADCBiDELMAkGA1UEBhMCVVMxEzAR"
     "BgNVBAgTCldhc2hpbmd0b24xEDAOBgNVBAcTB1JlZG1vbmQxHjAcBgNVBAoTFU1pY3Jvc29mdCBDb3Jwb3JhdGlvbjEy"
@@ -58,7 +58,7 @@ constexpr const char* windows_2023 =
     "do4yBJRu3fTPbUdtwtdq3Idx6qS/72eXnLjHgDYqKlnJwAynRKBztYzPOFqu+LuGlfBErWZ6M+1x5EWHg+WnzqJA0HLS"
     "SAD6+Ro=";
 
-/// Microsoft UEFI CA 2023: signs other loaders, such as the shim of Linux.
+/// Microsoft UEFI CA 2023: signs third-party boot loaders, such as Linux's shim.
 constexpr const char* loaders_2023 =
     "MIIFpDCCA4ygAwIBAgITMwAAABY2vzaJnxV1zAAAAAAAFjANBgkqhkiG9w0BAQsFADBaMQswCQYDVQQGEwJVUzEeMBwG"
     "A1UEChMVTWljcm9zb2Z0IENvcnBvcmF0aW9uMSswKQYDVQQDEyJNaWNyb3NvZnQgUlNBIERldmljZXMgUm9vdCBDQSAy"

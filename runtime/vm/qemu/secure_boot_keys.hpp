@@ -1,5 +1,6 @@
-// Microsoft's certificates of 2023 for secure boot. Those of 2011 ended in 2026, and Debian 12's
-// OVMF has no others: without these a guest stops booting once an update brings a newer loader.
+// Microsoft's 2023 certificates for secure boot. The 2011 certificates expire in 2026, and Debian
+// 12's OVMF has no others. Without the new ones, a guest stops booting once an update installs a
+// newer boot loader.
 #pragma once
 
 #include <string>

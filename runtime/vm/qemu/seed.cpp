@@ -17,8 +17,7 @@ using nlohmann::json;
 // ---------------------------------------------------------------- ISO 9660
 
 constexpr std::size_t sector = 2048;
-constexpr std::uint32_t descriptor_at =
-    16;  // then its end, and the table of folders in both orders
+constexpr std::uint32_t descriptor_at = 16;  // followed by the terminator and the two path tables
 constexpr std::uint32_t root_at = 20;
 
 std::string iso_little_endian(std::uint32_t n, int bytes) {
@@ -33,7 +32,7 @@ std::string big(std::uint32_t n, int bytes) {
   return out;
 }
 
-/// Most numbers stand there twice.
+/// ISO 9660 stores most numbers in both byte orders.
 std::string both(std::uint32_t n, int bytes) { return iso_little_endian(n, bytes) + big(n, bytes); }
 
 std::string padded(std::string text, std::size_t bytes, char with = ' ') {
@@ -46,7 +45,7 @@ std::string whole_sectors(std::string text) {
   return padded(std::move(text), sectors * sector, '\0');
 }
 
-/// Where a file begins, how long it is, and whether it is a folder.
+/// The first sector and the length of a file or directory.
 struct extent {
   std::uint32_t at = 0;
   std::uint32_t bytes = 0;
@@ -54,7 +53,7 @@ struct extent {
 };
 
 std::string record(std::string_view name, const extent& where) {
-  static constexpr char date[] = {126, 1, 1, 0, 0, 0, 0};  // 2026-01-01: equal VMs, equal bytes
+  static constexpr char date[] = {126, 1, 1, 0, 0, 0, 0};  // 2026-01-01, for reproducible output
   std::string out(1, '\0');
   out += both(where.at, 4) + both(where.bytes, 4) + std::string{date, sizeof date};
   out += std::string{where.directory ? '\2' : '\0', '\0', '\0'} + both(1, 2);
@@ -78,10 +77,10 @@ std::string volume_descriptor(std::string_view volume, std::uint32_t sectors) {
          std::string(4 * 128 + 3 * 37, ' ') + no_date + no_date + no_date + no_date + '\1';
 }
 
-// ---------------------------------------------------------------- what cloud-init reads
+// ------------------------------------------------------------------ cloud-init data
 
 std::string json_text(const json& j) {
-  return j.dump(1, ' ', false, json::error_handler_t::replace) + "\n";  // JSON is YAML, too
+  return j.dump(1, ' ', false, json::error_handler_t::replace) + "\n";  // JSON is valid YAML
 }
 
 std::string user_data(const pb::FirstBoot& wanted) {
@@ -89,28 +88,30 @@ std::string user_data(const pb::FirstBoot& wanted) {
   json user = json::object();
   if (!wanted.user().empty()) user["name"] = wanted.user();
   if (!wanted.password_hash().empty()) {
-    // The first for a user who is made now, the second for one whom the image has.
+    // `passwd` applies to a new user, `hashed_passwd` to one who exists in the image.
     user["passwd"] = user["hashed_passwd"] = wanted.password_hash();
     user["lock_passwd"] = false;
   }
   json config{{"manage_etc_hosts", "localhost"}};
   if (!user.empty()) config["user"] = std::move(user);
-  if (wanted.user() == "root") config["disable_root"] = false;  // else its keys only say no
+  // Without this, cloud-init would block root's SSH keys.
+  if (wanted.user() == "root") config["disable_root"] = false;
   if (wanted.ssh_password()) config["ssh_pwauth"] = true;
   return "#cloud-config\n" + json_text(config);
 }
 
 json link_of(const pb::Nic& nic, bool is_first) {
   json link{{"match", {{"macaddress", hex_of(nic.mac(), ":")}}}, {"dhcp4", true}};
-  // Many images take no search domain from DHCP.
+  // Many images ignore the search domain from DHCP.
   if (!nic.address().empty())
     link["nameservers"] = {{"search", json::array({std::string{vm_domain}})}};
-  // Where all links are, systemd waits two minutes for one that is not.
+  // Keep the first NIC required: if all are optional, systemd waits two minutes for a required one.
   if (!is_first) link["optional"] = true;
   return link;
 }
 
-/// Links have names, since not every tool that cloud-init writes for finds them by their addresses.
+/// Sets interface names, because some of cloud-init's network back ends cannot match by MAC
+/// address.
 json named_links(const pb::Vm& vm) {
   json links = json::object();
   for (const auto& nic : vm.nics()) {
@@ -122,8 +123,8 @@ json named_links(const pb::Vm& vm) {
   return links;
 }
 
-/// A guest that an earlier release has set up knows its links by other names. With each start
-/// cloud-init gives them the names that stand here, and they would be without addresses.
+/// Sets no interface names. A guest that an earlier release set up uses other names, and its NICs
+/// would lose their addresses if cloud-init renamed them at boot.
 json unnamed_links(const pb::Vm& vm) {
   json links = json::object();
   for (const auto& nic : vm.nics()) {
@@ -133,25 +134,25 @@ json unnamed_links(const pb::Vm& vm) {
   return links;
 }
 
-/// Such a VM was made by this release, or a later one, with a system of its own.
+/// Returns true for VMs that boot their own disk and were created by a release that names NICs.
 bool has_named_links(const pb::Vm& vm) {
-  const bool is_on_lan = vm.nics_size() == 1 && vm.nics(0).address().empty();  // which says it all
+  const bool is_on_lan = vm.nics_size() == 1 && vm.nics(0).address().empty();  // LAN DHCP is enough
   return vm.spec().boots_own_disk() && !vm.nics().empty() && !is_on_lan;
 }
 
-/// Another address is another link to cloud-init, which looks at links once in a machine's life
-/// unless it is told this.
-constexpr std::string_view looks_at_each_boot =
+/// Makes cloud-init configure the network at every boot instead of only the first. This is needed
+/// because a NIC with a new MAC address is a different NIC to cloud-init.
+constexpr std::string_view update_network_each_boot =
     "#cloud-config\n"
     "{\"updates\": {\"network\": {\"when\": [\"boot-new-instance\", \"boot\"]}}}\n";
 
 void add_network_config(const pb::Vm& vm, std::vector<iso_file>& files) {
   const bool is_named = has_named_links(vm);
-  if (!is_named && vm.nics_size() < 2) return;  // by itself cloud-init asks on one link, by DHCP
+  if (!is_named && vm.nics_size() < 2) return;  // by default, cloud-init uses DHCP on one NIC
   files.push_back(
       {"network-config",
        json_text({{"version", 2}, {"ethernets", is_named ? named_links(vm) : unnamed_links(vm)}})});
-  if (is_named) files.push_back({"vendor-data", std::string{looks_at_each_boot}});
+  if (is_named) files.push_back({"vendor-data", std::string{update_network_each_boot}});
 }
 
 }  // namespace
@@ -163,7 +164,7 @@ std::string make_iso(std::string_view volume, std::vector<iso_file> files) {
   std::string root = record({"\0", 1}, {root_at, sector, true});
   root += record({"\1", 1}, {root_at, sector, true});
   for (auto& file : files) {
-    std::string name = file.name + ".;1";  // Linux shows it without, and in lower case
+    std::string name = file.name + ".;1";  // Linux drops the suffix and shows lower case
     std::ranges::transform(name, name.begin(),
                            [](char c) { return c >= 'a' && c <= 'z' ? char(c - 'a' + 'A') : c; });
     root += record(name, {next, static_cast<std::uint32_t>(file.text.size()), false});

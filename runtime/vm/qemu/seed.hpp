@@ -1,12 +1,12 @@
-// What a guest with cloud-init finds at its first boot: a drive with the volume name "cidata" (its
-// NoCloud source) and these files in it.
+// Builds the seed drive for cloud-init: a NoCloud source with the volume name "cidata" and these
+// files:
 //
-//   meta-data   instance-id, which stays for the VM's life, so that a guest sets itself up once,
-//               wherever it starts; its name; the keys that may log in
-//   user-data   the user's own, or who may log in
-//   network-config   addresses come by DHCP, on each link; where names of other VMs are searched.
-//               Without one cloud-init asks by DHCP on the link that it finds
-//   vendor-data that the network may be another one with each boot
+//   meta-data        the host name, SSH keys and instance-id. The id never changes, so the guest
+//                    sets itself up only once, on whichever node it starts
+//   user-data        the user's own data, or the login settings
+//   network-config   DHCP on every NIC, and the search domain for other VMs. Without this file,
+//                    cloud-init uses DHCP on the first NIC that it finds
+//   vendor-data      makes cloud-init apply the network configuration at every boot
 #pragma once
 
 #include <string>
@@ -19,10 +19,10 @@ class Vm;
 
 namespace blixard::vm {
 
-inline constexpr const char* seed_name = "seed.iso";  // in the VM's folder
+inline constexpr const char* seed_name = "seed.iso";  // in the VM's directory
 
-/// The drive's bytes. `instance_id`: the UUID of the VM's machine. `has_links`: the guest has those
-/// that the cluster gives it, and not one that QEMU makes up. Pure.
+/// Returns the drive's content. `instance_id` is the machine's UUID. `has_links` is true if the
+/// guest has the NICs that the cluster assigned, rather than one with QEMU's default address. Pure.
 [[nodiscard]] std::string make_seed(const pb::Vm& vm, const std::string& instance_id,
                                     bool has_links);
 
@@ -30,8 +30,8 @@ struct iso_file {
   std::string name;  // lower case, at most 28 characters
   std::string text;
 };
-/// An ISO 9660 image (ECMA-119, level 2) with these files in its root. Pure. Precondition: their
-/// names have room in one sector (2 KiB).
+/// Returns an ISO 9660 image (ECMA-119, level 2) with these files in its root directory. Pure.
+/// Precondition: their directory records fit into one sector (2 KiB).
 [[nodiscard]] std::string make_iso(std::string_view volume, std::vector<iso_file> files);
 
 }  // namespace blixard::vm

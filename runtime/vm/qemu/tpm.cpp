@@ -16,14 +16,16 @@ tl::expected<tpm_plan, error> plan_tpm(const pb::Vm& vm, const qemu_request& r,
   const auto* disk = firmware_disk_of(vm);
   const auto file = std::ranges::find(r.disks, firmware_disk_name, &qemu_disk::name);
   if (disk == nullptr || file == r.disks.end())
-    return tl::unexpected(make_error(errc::unsupported, "it has no disk that could keep its TPM"));
+    return tl::unexpected(
+        make_error(errc::unsupported, "it has no disk that could store its TPM state"));
   return tpm_plan{.program = swtpm,
                   .disk = file->path,
                   .was_kept = disk->id() == vm.tpm_disk(),
                   .is_new = vm.spec().new_tpm()};
 }
 
-/// QEMU waits when its guest has ended, so that the guard can have the last change written.
+/// With `shutdown=pause`, QEMU waits after a guest shutdown, so that the guard can save the last
+/// TPM state.
 void add_tpm(std::vector<std::string>& argv, const qemu_request& r) {
   if (!r.tpm) return;
   argv.insert(argv.end(), {"-chardev", "socket,id=tpm,fd=" + std::to_string(tpm_fd), "-tpmdev",

@@ -1,5 +1,4 @@
-// A VM's TPM, as far as its start is planned here. Its guard does the rest
-// (runtime/guard/process/guard_tpm.hpp).
+// Plans a VM's TPM for a start. The guard runs it (runtime/guard/process/guard_tpm.hpp).
 #pragma once
 
 #include <string>
@@ -16,12 +15,12 @@ class Vm;
 
 namespace blixard::vm {
 
-/// For a request with `tpm`, whose disks are known. `swtpm`: qemu_info::swtpm. Pure.
-/// Errors: errc::unsupported.
+/// Returns the TPM plan. The request must have `tpm` set and contain its disks. `swtpm` is
+/// qemu_info::swtpm. Pure. Errors: errc::unsupported.
 [[nodiscard]] tl::expected<tpm_plan, error> plan_tpm(const pb::Vm& vm, const qemu_request& r,
                                                      const std::string& swtpm);
 
-/// Its part of QEMU's command line; nothing without a TPM.
+/// Appends the TPM to QEMU's command line. Does nothing if the VM has none.
 void add_tpm(std::vector<std::string>& argv, const qemu_request& r);
 
 }  // namespace blixard::vm

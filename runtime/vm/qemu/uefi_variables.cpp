@@ -1,5 +1,5 @@
-// The layouts are those of the UEFI specification (load options, device paths, signature lists) and
-// of EDK II (firmware volume, store of authenticated variables).
+// The layouts come from the UEFI specification (load options, device paths, signature lists) and
+// from EDK II (firmware volume, authenticated variable store).
 #include "runtime/vm/qemu/uefi_variables.hpp"
 
 #include <algorithm>
@@ -18,7 +18,7 @@ constexpr const char* database_owner = "d719b2cb-3d3a-4596-a3bc-dad00e67656f";
 constexpr const char* x509_list = "a5c059a1-94e4-4aa7-87b5-ab155c2bf072";
 constexpr const char* microsoft = "77fa9abd-0359-4d32-bd60-28f4e78f784b";
 
-/// The header of the firmware volume, and behind it that of the store, as in OVMF_VARS_4M.fd.
+/// The firmware volume header followed by the variable store header, as in OVMF_VARS_4M.fd.
 constexpr const char* flash_head =
     "00000000000000000000000000000000"
     "8d2bf1ff96768b4ca9852747075b4f50"
@@ -29,24 +29,24 @@ constexpr const char* flash_head =
     "00000000";
 constexpr std::size_t volume_mark_at = 40;
 constexpr std::size_t store_head_at = 72;
-constexpr std::size_t store_kind_bytes = 20;  // its GUID and its size
+constexpr std::size_t store_kind_bytes = 20;  // the store's GUID and size
 constexpr std::size_t first_variable_at = 100;
-/// Of the block in which the firmware notes how far it has tidied up: it has not begun.
+/// The header of the working block, in which the firmware tracks compaction, in its initial state.
 constexpr const char* working_head =
     "2b29589e687c7d49a0ce6500fd9f1b95"
     "2caf2c64feffffffe00f000000000000";
 constexpr std::size_t working_head_at = 0x41000;
 
-// A variable: mark (2), state, unused, attributes (4), proof, sizes of name and value (4 each),
-// owner, name, value.
+// The layout of a variable: mark (2 bytes), state, unused, attributes (4), proof, name size (4),
+// value size (4), owner, name, value.
 constexpr std::uint64_t variable_mark = 0x55aa;
 constexpr std::size_t proof_bytes = 28;
 constexpr std::size_t variable_head_bytes = 60;
 constexpr std::uint64_t state_added = 0x3f;
-constexpr std::uint64_t state_being_replaced = 0x3e;  // it counts until the new one is whole
+constexpr std::uint64_t state_being_replaced = 0x3e;  // valid until its replacement is complete
 constexpr std::uint64_t state_unwritten = 0xff;
 
-constexpr std::uint32_t lasting = 0x07;  // non-volatile, for the firmware and for the system
+constexpr std::uint32_t lasting = 0x07;  // non-volatile, with boot service and runtime access
 constexpr std::uint32_t lasting_and_signed = 0x27;
 constexpr std::size_t list_head_bytes = 28;
 
@@ -62,14 +62,14 @@ std::string little(std::uint64_t number, std::size_t size) {
   return out;
 }
 
-/// With the zero at its end.
+/// Encodes a name, including its null terminator.
 std::string bytes_of_name(std::u16string_view name) {
   std::string out;
   for (const char16_t c : name) out += little(c, 2);
   return out + little(0, 2);
 }
 
-/// UEFI has characters of 16 bits: any other becomes a question mark.
+/// Converts UTF-8 to UEFI's 16-bit characters. Any other character becomes '?'.
 std::u16string ucs2_of(std::string_view text) {
   constexpr std::array<unsigned, 4> first_bits{0, 0x7f, 0x1f, 0x0f};
   std::u16string out;
@@ -111,7 +111,7 @@ std::string path_node(std::uint8_t type, std::uint8_t subtype, const std::string
   return little(type, 1) + little(subtype, 1) + little(4 + data.size(), 2) + data;
 }
 
-/// By the partition alone: the firmware finds it on whichever controller the disk is.
+/// Builds a device path from the partition alone, so that it works with any disk controller.
 std::string path_to_loader(const efi_partition& partition, std::u16string loader) {
   std::ranges::replace(loader, u'/', u'\\');
   const std::uint64_t table = partition.id.size() == uuid_bytes ? 2 : 1;  // GPT, or MBR
@@ -135,7 +135,7 @@ uefi_variable empty_list(key_list list) {
   return {uefi_guid(global_owner), u"KEK", lasting_and_signed, {}, {}};
 }
 
-/// The keys, and the switches that OVMF keeps beside them.
+/// Returns true for the keys, and for OVMF's related settings.
 bool is_of_secure_boot(const uefi_variable& v) {
   constexpr std::array<std::u16string_view, 3> switches{u"SecureBootEnable", u"CustomMode",
                                                         u"VendorKeysNv"};
@@ -162,7 +162,7 @@ tl::expected<uefi_variables, error> uefi_variables::read(std::string_view flash)
   if (flash.size() < uefi_store_bytes || flash.substr(volume_mark_at, 4) != "_FVH" ||
       flash.substr(store_head_at, store_kind_bytes) !=
           bytes_of_hex(flash_head).substr(store_head_at, store_kind_bytes))
-    return no("these are not the variables of an OVMF of 4 MiB");
+    return no("these are not the variables of a 4 MiB OVMF");
   const auto store = flash.substr(0, uefi_store_bytes);
   uefi_variables out;
   for (std::size_t at = first_variable_at;
@@ -170,7 +170,7 @@ tl::expected<uefi_variables, error> uefi_variables::read(std::string_view flash)
     const auto state = little_at(store, at + 2, 1);
     const auto name_bytes = little_at(store, at + 36, 4);
     const auto size = variable_head_bytes + name_bytes + little_at(store, at + 40, 4);
-    if (state == state_unwritten) {  // the power went while its head was written
+    if (state == state_unwritten) {  // power was lost while this header was being written
       at += variable_head_bytes;
       continue;
     }
@@ -217,7 +217,7 @@ void uefi_variables::add_boot_entry(const efi_partition& partition, std::string_
                                     std::string_view title) {
   constexpr std::uint64_t active = 1;
   const auto global = uefi_guid(global_owner);
-  std::uint16_t number = 0;  // a store has no room for all of them
+  std::uint16_t number = 0;  // cannot overflow: a store is too small for 65,536 entries
   while (find(global, name_of_entry(number)) != nullptr) ++number;
   const auto path = path_to_loader(partition, ucs2_of(loader));
   const auto entry =
@@ -230,7 +230,7 @@ void uefi_variables::add_boot_entry(const efi_partition& partition, std::string_
 
 bool uefi_variables::has_keys() const { return find(uefi_guid(global_owner), u"PK") != nullptr; }
 
-void uefi_variables::take_keys_of(const uefi_variables& other) {
+void uefi_variables::copy_keys_from(const uefi_variables& other) {
   std::erase_if(all_, is_of_secure_boot);
   for (const auto& v : other.all_)
     if (is_of_secure_boot(v)) all_.push_back(v);
@@ -243,7 +243,7 @@ std::vector<std::string> uefi_variables::certificates(key_list list) const {
   for (auto rest = found == nullptr ? std::string_view{} : std::string_view{found->value};
        rest.size() >= list_head_bytes;) {
     const auto size = little_at(rest, 16, 4);
-    const auto each = little_at(rest, 24, 4);  // with the GUID of its owner
+    const auto each = little_at(rest, 24, 4);  // entry size, including the owner's GUID
     if (size < list_head_bytes || size > rest.size()) break;
     if (rest.starts_with(uefi_guid(x509_list)) && each > uuid_bytes)
       for (auto at = list_head_bytes + little_at(rest, 20, 4); at + each <= size; at += each)

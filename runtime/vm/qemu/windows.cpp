@@ -12,8 +12,9 @@
 namespace blixard::vm {
 namespace {
 
-/// Another one whenever its disk may have gone back in time; a domain controller relies on that.
-/// Clones and restored VMs have new disks. Copies that may be behind do so with each new stay.
+/// Returns an id that changes whenever the disk may have gone back in time, which domain
+/// controllers rely on. Clones and restored VMs have new disk ids. If replicas may lag, every new
+/// placement changes the id as well.
 std::string generation_id_of(const pb::Vm& vm) {
   const auto stay = vm.spec().copy_lag_seconds() != 0 ? vm.placed_index() : 0;
   return uuid_text(made_uuid(cluster_id{hash_text(own_disk_id(vm))}, vm_id{vm.windows().losses()},
@@ -49,7 +50,7 @@ std::int64_t windows_clock_seconds(const pb::Vm& vm, std::int64_t now_seconds,
 
 std::string windows_disk_device(const qemu_request& r, const std::string& node) {
   auto rest = ",drive=" + node + ",id=disk-" + node;
-  // With CD drives its turn is decided with theirs (qemu_devices.hpp).
+  // If the VM has CD drives, qemu_devices.cpp sets the boot index.
   if (r.devices.drives.empty()) rest += ",bootindex=" + std::to_string(boot_index::own_disk);
   if (r.windows.sata_disk) return "ide-hd" + rest + ",bus=" + sata_port::windows_disk;
   return "virtio-blk-pci" + rest + ",addr=" + pci_address::windows_disk +
@@ -65,7 +66,7 @@ std::string windows_link_device(const qemu_request& r, std::size_t i) {
          ",addr=" + pci_address::windows_link(i);
 }
 
-/// Without hv-passthrough, which binds it to its host, and hv-crash, with which it writes no dump.
+/// Omits hv-passthrough, which ties the VM to its host, and hv-crash, which prevents crash dumps.
 std::string hyper_v_options(const qemu_request& r) {
   if (!r.windows.is || r.accelerator != "kvm") return {};
   return ",hv-relaxed,hv-vapic,hv-time,hv-vpindex,hv-runtime,hv-synic,hv-stimer,hv-stimer-direct,"

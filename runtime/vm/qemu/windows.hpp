@@ -1,9 +1,10 @@
-// The machine of a guest that is Windows (apps/manual/how-to/windows.md). Pure.
+// The virtual hardware of Windows guests (apps/manual/how-to/windows.md). Pure.
 //
-// Windows has no drivers for virtio, and boots from a virtio disk only after it has met one. So its
-// own disk is SATA, with an empty virtio disk beside it, the probe. Once the guest has used that
-// (windows_hook.hpp), its own disk is virtio at the next start. Its links stay e1000e until its
-// owner says otherwise: a fixed address would stay with the old adapter.
+// Windows ships without virtio drivers, and can boot from a virtio disk only after it has seen one.
+// The VM's own disk therefore starts on SATA, next to an empty virtio disk called the probe. Once
+// the guest has used the probe (windows_hook.hpp), the own disk becomes virtio at the next start.
+// NICs stay e1000e until the user changes them, because a static address would stay with the old
+// adapter.
 #pragma once
 
 #include <cstddef>
@@ -21,23 +22,24 @@ namespace blixard::vm {
 
 inline constexpr const char* probe_disk_id = "probe";
 
-/// Of its next start; of another guest: nothing.
+/// Returns the Windows hardware for the VM's next start. The result is empty for other guests.
 [[nodiscard]] windows_machine windows_machine_of(const pb::Vm& vm);
 
-/// What its clock shows at a start, as unix time. Windows keeps local time in it: it is as far
-/// ahead as in its last run, and at first as the host's zone.
+/// Returns the RTC's initial value, as Unix time. Windows keeps local time in the RTC, so this
+/// applies the offset from the last run or, at first, the offset of the host's time zone.
 [[nodiscard]] std::int64_t windows_clock_seconds(const pb::Vm& vm, std::int64_t now_seconds,
                                                  std::int64_t host_offset_seconds);
 
-// For QEMU's command line, of a request for Windows.
+// The following functions build parts of QEMU's command line.
 
-/// What `-device` takes for its own disk, its seed, and its link number `i`, before their `netdev`.
+/// Return the `-device` values for the own disk, the seed, and NIC number `i` (without `netdev`).
 [[nodiscard]] std::string windows_disk_device(const qemu_request& r, const std::string& node);
 [[nodiscard]] std::string windows_seed_device();
 [[nodiscard]] std::string windows_link_device(const qemu_request& r, std::size_t i);
-/// Behind the model of its processor. Empty for other guests, and without KVM: QEMU would exit.
+/// Returns the Hyper-V options to append to the CPU model. Empty for other guests, and without KVM,
+/// where QEMU would reject them.
 [[nodiscard]] std::string hyper_v_options(const qemu_request& r);
-/// Clock, generation id and probe; nothing for other guests.
+/// Appends the RTC, the VM generation id and the probe disk. Does nothing for other guests.
 void add_windows(std::vector<std::string>& argv, const qemu_request& r);
 
 }  // namespace blixard::vm
