@@ -29,21 +29,21 @@ checksum checksum_of(std::span<const std::byte> bytes) {
 std::uint64_t next_data(int fd, std::uint64_t offset) noexcept {
   const auto at = ::lseek(fd, static_cast<off_t>(offset), SEEK_DATA);
   if (at >= 0) return static_cast<std::uint64_t>(at);
-  return errno == ENXIO ? UINT64_MAX : offset;  // a file system that cannot say has data only
+  return errno == ENXIO ? UINT64_MAX : offset;  // without SEEK_DATA, assume no holes
 }
 
 tl::expected<void, error> checksums_of(int fd, std::uint64_t offset, std::uint64_t length,
                                        std::span<checksum> out, std::span<std::byte> scratch) {
   CHECK_GE(scratch.size(), range_bytes);
   CHECK_EQ(out.size(), ranges_in(length));
-  static const std::array<std::byte, range_bytes> nothing{};
-  static const checksum of_hole = checksum_of(nothing);
+  static const std::array<std::byte, range_bytes> zero_range{};
+  static const checksum hole_checksum = checksum_of(zero_range);
   std::uint64_t data = next_data(fd, offset);
   for (auto& sum : out) {
     const auto size = static_cast<std::size_t>(std::min<std::uint64_t>(length, range_bytes));
     if (data < offset) data = next_data(fd, offset);
     if (data >= offset + size) {
-      sum = size == range_bytes ? of_hole : checksum_of(std::span{nothing}.first(size));
+      sum = size == range_bytes ? hole_checksum : checksum_of(std::span{zero_range}.first(size));
     } else {
       if (auto ok = read_at(fd, offset, scratch.first(size)); !ok) return ok;
       sum = checksum_of(scratch.first(size));

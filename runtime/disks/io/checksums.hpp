@@ -1,6 +1,6 @@
-// Checksums of a disk's ranges, by which two copies are compared without sending them: XXH3, 128
-// bits. Not against anybody who wants two ranges to look alike: a guest writes to its own disk
-// only.
+// Checksums of a disk's 64 KiB ranges, used to compare two replicas without transferring their
+// data. The hash is 128-bit XXH3. It is not collision-resistant, which is acceptable because a
+// guest can only write to its own disk.
 #pragma once
 
 #include <array>
@@ -16,13 +16,15 @@ namespace blixard::disks {
 
 using checksum = std::array<std::byte, checksum_bytes>;
 
-/// Of each range in `length` bytes at `offset`, where one begins; the last may be shorter. A hole
-/// is as good as zeroes, and not read. `scratch`: range_bytes. Errors: unreadable places.
+/// Computes one checksum for each range in the `length` bytes at `offset`. `offset` must be at the
+/// start of a range; the last range may be shorter. Holes count as zeroes and are not read.
+/// `scratch` must hold range_bytes. Fails if a read fails.
 [[nodiscard]] tl::expected<void, error> checksums_of(int fd, std::uint64_t offset,
                                                      std::uint64_t length, std::span<checksum> out,
                                                      std::span<std::byte> scratch);
 
-/// Where the next byte at or behind `offset` lies that is in no hole; UINT64_MAX: there is none.
+/// Returns the offset of the first byte at or after `offset` that is not in a hole, or UINT64_MAX
+/// if there is no such byte.
 [[nodiscard]] std::uint64_t next_data(int fd, std::uint64_t offset) noexcept;
 
 [[nodiscard]] constexpr std::size_t ranges_in(std::uint64_t length) noexcept {

@@ -25,27 +25,27 @@
 namespace blixard::disks {
 namespace {
 
-constexpr std::uint64_t batch_bytes = 64 * range_bytes;  // compared at a time
+constexpr std::uint64_t batch_bytes = 64 * range_bytes;  // compared per request
 constexpr std::uint64_t silence_ms = 15'000;
-constexpr int look_every_ms = 200;  // whether it is to be given up
+constexpr int poll_interval_ms = 200;  // how often to check for cancellation
 
-/// The disk here, and the connection to the copy.
+/// Copies one local disk to a replica on another node, over a single connection.
 class copier {
  public:
-  copier(const writer_info& who, std::string directory, const std::atomic<bool>& give_up)
-      : directory_(std::move(directory)), give_up_(give_up), to_(who, scratch_) {
+  copier(const writer_info& who, std::string directory, const std::atomic<bool>& cancelled)
+      : directory_(std::move(directory)), cancelled_(cancelled), to_(who, scratch_) {
     if (who.tls) scratch_.make();
   }
 
-  /// `mark`: of the disk here.
+  /// `mark` is the stamp of the local replica.
   tl::expected<void, error> run(const detached_replicator::task& t, const unique_fd& data,
                                 std::uint64_t bytes, replication::stamp mark) {
     if (auto ok = to_.dial(t.to, t.address, t.generation); !ok) return ok;
     if (auto ok = until([this] { return to_.now() == link::state::ready; }); !ok) return ok;
     if (auto ok = stamp({t.generation + 1, replication::stamp::word::mixture}); !ok) return ok;
     for (std::uint64_t at = 0; at < bytes; at += batch_bytes)
-      if (auto ok = bring_up(data.get(), at, std::min(batch_bytes, bytes - at)); !ok) return ok;
-    if (mark.is != replication::stamp::word::whole) {  // nobody has ever said anything of it
+      if (auto ok = copy_batch(data.get(), at, std::min(batch_bytes, bytes - at)); !ok) return ok;
+    if (mark.is != replication::stamp::word::whole) {  // the disk has never been stamped
       mark = {.generation = t.generation, .is = replication::stamp::word::whole};
       if (auto ok = write_stamp(directory_, mark); !ok) return ok;
     }
@@ -53,25 +53,25 @@ class copier {
   }
 
  private:
-  /// Sends, and hears what comes, until that is so.
+  /// Sends queued requests and processes replies until `is_done` returns true.
   template <class F>
-  tl::expected<void, error> until(F&& is_so) {
-    for (auto heard_ms = monotonic_ms(); !is_so();) {
-      if (give_up_) return tl::unexpected(make_error(errc::cancelled, "it is not wanted any more"));
-      if (monotonic_ms() - heard_ms > silence_ms)
+  tl::expected<void, error> until(F&& is_done) {
+    for (auto last_activity_ms = monotonic_ms(); !is_done();) {
+      if (cancelled_) return tl::unexpected(make_error(errc::cancelled, "the task was cancelled"));
+      if (monotonic_ms() - last_activity_ms > silence_ms)
         return tl::unexpected(make_error(errc::timeout, "it does not answer"));
       if (to_.wants_flush())
         if (auto ok = to_.flush(); !ok) return ok;
       pollfd one{to_.fd(), to_.events(), 0};
-      if (::poll(&one, 1, look_every_ms) <= 0) continue;
+      if (::poll(&one, 1, poll_interval_ms) <= 0) continue;
       if (auto ok = to_.turn(); !ok) return ok;
-      heard_ms = monotonic_ms();
-      if (auto ok = hear(); !ok) return ok;
+      last_activity_ms = monotonic_ms();
+      if (auto ok = read_replies(); !ok) return ok;
     }
     return {};
   }
 
-  tl::expected<void, error> hear() {
+  tl::expected<void, error> read_replies() {
     while (to_.now() == link::state::ready) {
       const auto next = to_.next();
       if (!next) return tl::unexpected(next.error());
@@ -81,34 +81,34 @@ class copier {
       if (head.result != errc::ok)
         return tl::unexpected(make_error(
             head.result, std::string{reinterpret_cast<const char*>(body.data()), body.size()}));
-      if (head.what == verb::checksums && body.size() == there_.size() * checksum_bytes)
-        std::memcpy(there_.data(), body.data(), body.size());
-      --owed_;
+      if (head.what == verb::checksums && body.size() == remote_sums_.size() * checksum_bytes)
+        std::memcpy(remote_sums_.data(), body.data(), body.size());
+      --outstanding_;
     }
     return {};
   }
 
   void send(const message& m, slice body = {}) {
-    ++owed_;
+    ++outstanding_;
     to_.send(m, std::move(body));
   }
-  tl::expected<void, error> answered() {
-    return until([this] { return owed_ == 0; });
+  tl::expected<void, error> await_replies() {
+    return until([this] { return outstanding_ == 0; });
   }
 
   tl::expected<void, error> stamp(const replication::stamp& mark) {
-    send({.what = verb::stamp, .offset = mark.generation, .length = told_with(mark)});
-    return answered();
+    send({.what = verb::stamp, .offset = mark.generation, .length = encode_stamp_state(mark)});
+    return await_replies();
   }
 
-  tl::expected<void, error> bring_up(int fd, std::uint64_t at, std::uint64_t length) {
+  tl::expected<void, error> copy_batch(int fd, std::uint64_t at, std::uint64_t length) {
     std::vector<checksum> here(ranges_in(length));
-    there_.assign(here.size(), {});
+    remote_sums_.assign(here.size(), {});
     send({.what = verb::checksums, .offset = at, .length = length});
     if (auto ok = checksums_of(fd, at, length, here, range_); !ok) return ok;
-    if (auto ok = answered(); !ok) return ok;
+    if (auto ok = await_replies(); !ok) return ok;
     for (std::size_t i = 0; i < here.size(); ++i) {
-      if (here[i] == there_[i]) continue;
+      if (here[i] == remote_sums_[i]) continue;
       const auto from = at + i * range_bytes;
       const auto size = std::min<std::uint64_t>(range_bytes, at + length - from);
       if (next_data(fd, from) >= from + size) {
@@ -120,15 +120,15 @@ class copier {
       const auto* begin = bytes->data();
       send({.what = verb::write, .offset = from}, slice{std::move(bytes), begin, size});
     }
-    return answered();
+    return await_replies();
   }
 
   const std::string directory_;
-  const std::atomic<bool>& give_up_;
+  const std::atomic<bool>& cancelled_;
   net::tls_scratch scratch_;
   link to_;
-  std::size_t owed_ = 0;
-  std::vector<checksum> there_;
+  std::size_t outstanding_ = 0;
+  std::vector<checksum> remote_sums_;
   std::vector<std::byte> range_ = std::vector<std::byte>(range_bytes);
 };
 
@@ -139,7 +139,7 @@ detached_replicator::~detached_replicator() { stop(); }
 void detached_replicator::stop() {
   {
     const std::scoped_lock lock{mutex_};
-    stopping_ = give_up_ = true;
+    stopping_ = cancelled_ = true;
   }
   changed_.notify_all();
   if (thread_.joinable()) thread_.join();
@@ -155,11 +155,11 @@ void detached_replicator::set(cluster_id cluster, std::vector<task> all) {
     cluster_ = cluster;
     wanted_ = std::move(all);
     std::erase_if(finished_, [this](const task& t) { return !is_wanted(t); });
-    std::erase_if(noted_, [this](const auto& n) {
+    std::erase_if(last_errors_, [this](const auto& n) {
       return std::ranges::find(wanted_, n.first, &task::key) == wanted_.end();
     });
-    const auto is_copied = [this](const task& t) { return t.disk == copied_; };
-    if (!copied_.empty() && std::ranges::none_of(wanted_, is_copied)) give_up_ = true;
+    const auto is_current = [this](const task& t) { return t.disk == current_disk_; };
+    if (!current_disk_.empty() && std::ranges::none_of(wanted_, is_current)) cancelled_ = true;
     if (!wanted_.empty() && !stopping_ && !thread_.joinable())
       thread_ = std::thread{[this] { run(); }};
   }
@@ -169,9 +169,9 @@ void detached_replicator::set(cluster_id cluster, std::vector<task> all) {
 void detached_replicator::release(const std::string& disk) {
   std::unique_lock lock{mutex_};
   std::erase_if(wanted_, [&](const task& t) { return t.disk == disk; });
-  if (copied_ != disk) return;
-  give_up_ = true;
-  changed_.wait(lock, [&] { return copied_ != disk; });
+  if (current_disk_ != disk) return;
+  cancelled_ = true;
+  changed_.wait(lock, [&] { return current_disk_ != disk; });
 }
 
 void detached_replicator::run() {
@@ -185,33 +185,34 @@ void detached_replicator::run() {
       changed_.wait(lock);
       continue;
     }
-    // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): it is used without the lock
+    // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): used after the unlock
     const task now = *next;
-    copied_ = now.disk;
-    give_up_ = false;
+    current_disk_ = now.disk;
+    cancelled_ = false;
     lock.unlock();
-    const auto done = copy(now);
+    const auto done = replicate(now);
     if (done) settings_.done(now);
     lock.lock();
-    copied_.clear();
+    current_disk_.clear();
     changed_.notify_all();
     if (done) {
       if (is_wanted(now)) finished_.push_back(now);
       continue;
     }
-    if (done.error().code != errc::cancelled) note_failure(now, done.error().message);
-    // Another one may have more luck meanwhile.
+    if (done.error().code != errc::cancelled) log_failure(now, done.error().message);
+    // Move the failed task to the back, so that it does not block the others.
     if (const auto same = std::ranges::find(wanted_, now); same != wanted_.end())
       std::rotate(same, same + 1, wanted_.end());
     changed_.wait_for(lock, settings_.again, [this] { return stopping_; });
   }
 }
 
-/// Once, however often it is tried. Precondition: mutex_ is held.
-void detached_replicator::note_failure(const task& t, const std::string& why) {
-  auto text = t.to ? "no copy of disk " + t.key + " for node " + to_string(t.to) + " yet: " + why
-                   : "disk " + t.key + ": " + why;
-  auto& last = noted_[t.key];
+/// Logs a failure unless it repeats the disk's previous one. Precondition: mutex_ is held.
+void detached_replicator::log_failure(const task& t, const std::string& why) {
+  auto text =
+      t.to ? "cannot replicate disk " + t.key + " to node " + to_string(t.to) + " yet: " + why
+           : "disk " + t.key + ": " + why;
+  auto& last = last_errors_[t.key];
   if (text == last) return;
   settings_.note(text);
   last = std::move(text);
@@ -222,7 +223,7 @@ tl::unexpected<error> detached_replicator::refuse(const task& t, const char* why
   return tl::unexpected(make_error(errc::invalid_state, why));
 }
 
-tl::expected<void, error> detached_replicator::copy(const task& t) {
+tl::expected<void, error> detached_replicator::replicate(const task& t) {
   const auto directory = directory_of(settings_.data_dir, t.disk);
   const auto path = directory + "/data";
   if (t.fresh_bytes != 0 && ::access(path.c_str(), F_OK) != 0)
@@ -233,7 +234,7 @@ tl::expected<void, error> detached_replicator::copy(const task& t) {
   struct stat info {};
   if (!data || ::fstat(data.get(), &info) != 0)
     return tl::unexpected(system_error("cannot open " + path));
-  const auto held = t.to ? lock_copy(directory) : tl::expected<unique_fd, error>{};
+  const auto held = t.to ? lock_replica(directory) : tl::expected<unique_fd, error>{};
   if (!held) return tl::unexpected(held.error());
   const auto mark = read_stamp(directory);
   if (const auto* why = replication::why_unfit(mark, t.stamp); why != nullptr)
@@ -251,7 +252,7 @@ tl::expected<void, error> detached_replicator::copy(const task& t) {
   who.tls = settings_.tls;
   who.disks.push_back({uuid_of(t.disk), bytes});
   who.owner = *owner;
-  return copier{who, directory, give_up_}.run(t, data, bytes, mark);
+  return copier{who, directory, cancelled_}.run(t, data, bytes, mark);
 }
 
 }  // namespace blixard::disks

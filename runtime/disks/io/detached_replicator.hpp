@@ -1,12 +1,14 @@
-// Makes copies of disks that no VM has, for other nodes: nobody writes to them, so that one that is
-// here and good is read from its beginning to its end.
+// Replicates detached disks (disks that no running VM has open) to other nodes. Nothing writes to
+// such a disk, so a single pass over the local in-sync replica is enough:
 //
-//   compare ─► what differs is sent ─► synced ─► its stamp says what the one here says
+//   compare checksums ─► send the ranges that differ ─► sync ─► copy the local stamp
 //
-// One here that was put back from a backup, or is gone, is not what the cluster takes it for:
-// nothing is made of it (settings::unfit). That is looked at also where nothing is to be made, once
-// for each disk. One after the other, in a thread of its own. A copy that is half done says that it
-// is a mixture.
+// If the local replica is missing or was restored from a backup, it does not match the cluster's
+// record. It is then reported through settings::unfit and not replicated. This check also runs once
+// for each disk that needs no new replica.
+//
+// Tasks run one at a time on a dedicated thread. While a transfer is incomplete, the target's stamp
+// marks the replica as inconsistent.
 #pragma once
 
 #include <atomic>
@@ -35,26 +37,27 @@ class detached_replicator {
  public:
   struct task {
     std::string key;               // pb::NamedDisk.key
-    std::string disk;              // its id, in text
-    std::uint64_t generation = 0;  // that it is about
-    node_id to;                    // none: only what is here is looked at
-    std::string address;           // where that node listens
-    std::uint64_t stamp = 0;       // that the disk here has at least; 0: nobody has said
-    /// Of a disk that nobody has written to yet: it is made where it is missing. 0: of any other.
+    std::string disk;              // the disk's UUID as text
+    std::uint64_t generation = 0;  // the generation that this task refers to
+    node_id to;                    // the target; unset: only check the local replica
+    std::string address;           // the target's host:port
+    std::uint64_t stamp = 0;       // minimum generation of the local stamp; 0: never stamped
+    /// The size of a disk that has never been written to, which is created if it is missing. 0 for
+    /// all other disks.
     std::uint64_t fresh_bytes = 0;
     friend bool operator==(const task&, const task&) = default;
   };
   struct settings {
     std::string data_dir;
     node_id self;
-    std::shared_ptr<net::tls_credentials> tls;  // null: without TLS
-    /// The copy has everything. Called in the thread, once for each time that it is so.
+    std::shared_ptr<net::tls_credentials> tls;  // null: no TLS
+    /// Called on the worker thread, once per task, when the task has succeeded.
     std::function<void(const task&)> done;
-    /// The disk here is older than the cluster knows, a mixture, or gone. Called as `done` is, with
-    /// each attempt.
+    /// Called on the worker thread, on every attempt, if the local replica is missing,
+    /// inconsistent, or older than the cluster's record.
     std::function<void(const task&)> unfit;
-    std::function<void(const std::string&)> note;  // for the log
-    std::chrono::milliseconds again{5'000};        // after one that failed
+    std::function<void(const std::string&)> note;  // writes a log line
+    std::chrono::milliseconds again{5'000};        // delay after a failed task
   };
 
   explicit detached_replicator(settings s) : settings_(std::move(s)) {}
@@ -62,30 +65,32 @@ class detached_replicator {
   detached_replicator(const detached_replicator&) = delete;
   detached_replicator& operator=(const detached_replicator&) = delete;
 
-  /// Waits for its thread; nothing is copied any more.
+  /// Cancels the current task and joins the worker thread.
   void stop();
-  /// What is to be copied from now on; what is not in it ends. Returns at once; any thread.
+  /// Replaces the list of tasks, and cancels those that are not in the new list. Thread-safe; does
+  /// not block.
   void set(cluster_id cluster, std::vector<task> all);
-  /// A VM here gets the disk: nothing of it is read any more on return, and its lock is free.
+  /// Cancels the tasks for a disk that a local VM is about to open. On return, the disk is not
+  /// being read and its lock is free.
   void release(const std::string& disk);
 
  private:
   void run();
-  [[nodiscard]] bool is_wanted(const task& t) const;  // under mutex_
-  [[nodiscard]] tl::expected<void, error> copy(const task& t);
-  void note_failure(const task& t, const std::string& why);
+  [[nodiscard]] bool is_wanted(const task& t) const;  // requires mutex_
+  [[nodiscard]] tl::expected<void, error> replicate(const task& t);
+  void log_failure(const task& t, const std::string& why);
   [[nodiscard]] tl::unexpected<error> refuse(const task& t, const char* why) const;
 
   const settings settings_;
-  mutable std::mutex mutex_;  // protects what follows
+  mutable std::mutex mutex_;  // protects the members below
   std::condition_variable changed_;
   cluster_id cluster_;
   std::vector<task> wanted_;
-  std::vector<task> finished_;                // of these
-  std::map<std::string, std::string> noted_;  // what the log was told, by disk
-  std::string copied_;                        // the disk that is read
+  std::vector<task> finished_;                      // a subset of wanted_
+  std::map<std::string, std::string> last_errors_;  // the last logged error, by disk key
+  std::string current_disk_;                        // the disk that is being read
   bool stopping_ = false;
-  std::atomic<bool> give_up_{false};  // what is being copied; written under mutex_
+  std::atomic<bool> cancelled_{false};  // cancels the current task; written under mutex_
   std::thread thread_;
 };
 

@@ -17,7 +17,7 @@ tl::expected<void, error> read_at(int fd, std::uint64_t offset, std::span<std::b
       return tl::unexpected(system_error("cannot read the disk at byte " + std::to_string(offset)));
     if (n == 0)
       return tl::unexpected(make_error(
-          errc::internal, "the disk's file ends at byte " + std::to_string(offset) + " already"));
+          errc::internal, "the disk's file ends unexpectedly at byte " + std::to_string(offset)));
     into = into.subspan(static_cast<std::size_t>(n));
     offset += static_cast<std::uint64_t>(n);
   }

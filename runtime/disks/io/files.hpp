@@ -1,4 +1,4 @@
-// Blocks of a copy's file, all or an error.
+// Positioned reads and writes on a replica's data file. Each call transfers all bytes or fails.
 #pragma once
 
 #include <cstdint>
@@ -9,10 +9,10 @@
 
 namespace blixard::disks {
 
-/// Reads all of `into`. Errors: an unreadable place, the end of the file.
+/// Fills `into`. Fails on a read error or at the end of the file.
 [[nodiscard]] tl::expected<void, error> read_at(int fd, std::uint64_t offset,
                                                 std::span<std::byte> into);
-/// `what` it is for the message.
+/// Writes all of `bytes`. `what` is the prefix of the error message.
 [[nodiscard]] tl::expected<void, error> write_at(int fd, std::uint64_t offset,
                                                  std::span<const std::byte> bytes,
                                                  const char* what);

@@ -1,11 +1,11 @@
-// When a copy begins to sync without being asked, so that it is done when it is asked.
+// Predicts the guest's next flush, so that a replica can start its sync before the flush arrives.
 //
-//   write flush write flush write ...       a data base: one write, one flush
-//   w w w flush w flush w w w flush ...     a journal: some blocks, then the one that commits them
+//   write flush write flush write ...       a database: one write, one flush
+//   w w w flush w flush w w w flush ...     a journal: some blocks, then the commit block
 //
-// QEMU flushes the disks of a quorum one after the other: without this the guest waits for the sync
-// here, and then for the one there. A guest that repeats itself is believed; a sync too many costs
-// one sync, and the next one waits for it. Pure.
+// QEMU flushes the children of a quorum one after the other. Without prediction, the guest would
+// wait for the local sync and then for the remote one. The predictor assumes that a repeating
+// pattern continues. A wrong guess costs one extra sync, which delays the next one. Pure.
 #pragma once
 
 #include <array>
@@ -15,27 +15,28 @@ namespace blixard::disks {
 
 class flush_predictor {
  public:
-  /// More writes than this between two flushes are no rhythm: their sync takes long by itself.
+  /// Flushes with more writes than this between them are not predicted; their sync is slow anyway.
   static constexpr std::uint32_t writes_max = 32;
 
-  /// Whether a sync should begin now.
+  /// Counts a write. Returns true if a sync should start now.
   [[nodiscard]] bool wrote() noexcept {
     ++writes_;
     return writes_ == expected_;
   }
   void flushed() noexcept {
-    if (writes_ == 0) return;  // one flush for each disk, or one too many
+    if (writes_ == 0) return;  // QEMU sends one flush per disk; ignore the repeats
     const bool repeats = last_[1] == writes_ && last_[2] == last_[0];
     last_ = {writes_, last_[0], last_[1]};
-    // The one before the last comes again, if the last two came again.
+    // If the last two counts repeated the two before them, expect the second-last count next.
     expected_ = repeats && last_[1] <= writes_max ? last_[1] : 0;
     writes_ = 0;
   }
 
  private:
-  std::array<std::uint32_t, 3> last_{};  // writes before each of the last flushes, the newest first
-  std::uint32_t writes_ = 0;             // since the last flush
-  std::uint32_t expected_ = 0;           // until the next one; 0: not known
+  /// The number of writes before each of the last flushes, newest first.
+  std::array<std::uint32_t, 3> last_{};
+  std::uint32_t writes_ = 0;    // since the last flush
+  std::uint32_t expected_ = 0;  // predicted writes until the next flush; 0: unknown
 };
 
 }  // namespace blixard::disks

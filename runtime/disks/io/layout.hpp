@@ -1,4 +1,5 @@
-// Where the ranges of a VM's disks lie: end to end, each disk beginning with a range of its own.
+// Maps the disks of a VM onto one sequence of 64 KiB ranges. The disks are laid out end to end, and
+// each one starts at a range boundary.
 #pragma once
 
 #include <algorithm>
@@ -10,7 +11,7 @@
 
 namespace blixard::disks {
 
-/// A part of one disk.
+/// A byte extent on one disk.
 struct place {
   std::uint8_t disk = 0;
   std::uint64_t offset = 0;  // bytes
@@ -28,14 +29,15 @@ class layout {
   [[nodiscard]] std::uint64_t ranges() const noexcept { return ranges_; }
   [[nodiscard]] std::uint64_t size_of(std::size_t disk) const noexcept { return sizes_[disk]; }
 
-  /// The ranges that a part of a disk touches; at least one.
+  /// Returns the ranges that an extent touches; always at least one.
   [[nodiscard]] replication::stretch ranges_of(const place& p) const noexcept {
     const auto first = p.offset / range_bytes;
     const auto last = (p.offset + std::max<std::uint64_t>(p.length, 1) - 1) / range_bytes;
     return {begins_[p.disk] + first, static_cast<std::uint32_t>(last - first + 1)};
   }
 
-  /// Calls f(place, number of its first range within `s`) for the part of each disk.
+  /// Splits `s` into one extent per disk, and calls f(extent, index of its first range within `s`)
+  /// for each.
   template <class F>
   void for_each_place(replication::stretch s, F&& f) const {
     std::uint32_t done = 0;

@@ -35,8 +35,8 @@ void link::close() noexcept {
   dial_.reset();
   state_ = state::closed;
   opened_ = 0;
-  told_.reset();
-  heard_ = false;
+  remote_stamp_.reset();
+  has_activity_ = false;
 }
 
 tl::expected<void, error> link::turn() {
@@ -48,17 +48,17 @@ tl::expected<void, error> link::turn() {
     state_ = state::greeting;
     return stream_->flush();
   }
-  const auto came = stream_->read();
-  if (!came) return tl::unexpected(came.error());
-  heard_ = heard_ || *came;
+  const auto has_data = stream_->read();
+  if (!has_data) return tl::unexpected(has_data.error());
+  has_activity_ = has_activity_ || *has_data;
   if (state_ == state::greeting)
-    if (auto ok = hear_hello(); !ok) return ok;
+    if (auto ok = read_hello(); !ok) return ok;
   if (state_ == state::opening)
-    if (auto ok = hear_opened(); !ok) return ok;
+    if (auto ok = read_open_replies(); !ok) return ok;
   return stream_->flush();
 }
 
-tl::expected<void, error> link::hear_hello() {
+tl::expected<void, error> link::read_hello() {
   const auto length = dial_->verify(stream_->unread());
   if (!length) return tl::unexpected(length.error());
   if (*length == 0) return {};
@@ -79,7 +79,7 @@ void link::open_disks() {
   state_ = state::opening;
 }
 
-tl::expected<void, error> link::hear_opened() {
+tl::expected<void, error> link::read_open_replies() {
   while (state_ == state::opening) {
     const auto next = stream_->next();
     if (!next) return tl::unexpected(next.error());
@@ -90,8 +90,8 @@ tl::expected<void, error> link::hear_opened() {
           head.result, std::string{reinterpret_cast<const char*>(body.data()), body.size()}));
     if (head.what != verb::open) continue;
     if (!who_.disks[opened_].unstamped) {
-      const auto says = stamp_of(head.offset, head.length);
-      told_ = told_ ? common(*told_, says) : says;
+      const auto reported = stamp_of(head.offset, head.length);
+      remote_stamp_ = remote_stamp_ ? common(*remote_stamp_, reported) : reported;
     }
     if (++opened_ == who_.disks.size()) state_ = state::ready;
   }

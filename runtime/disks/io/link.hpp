@@ -1,9 +1,10 @@
-// The way from a VM's relay to a copy on another node: one connection, until it is lost.
+// One connection from a VM's relay to the replica server on another node.
 //
 //   dial ─► connecting ─► greeting ─► opening ─► ready ─► messages (wire.hpp)
 //            (TCP)         (TLS, hello) (each disk of the VM)
 //
-// Non-blocking; whoever owns it polls and calls turn(). An error ends it: close() and dial again.
+// Non-blocking: the owner polls the descriptor and calls turn(). After an error, call close() and
+// dial again.
 #pragma once
 
 #include <cstdint>
@@ -22,46 +23,47 @@
 
 namespace blixard::disks {
 
-/// Who writes, and what. The same for all links of a VM; outlives them.
+/// Identifies the writing node and its disks. Shared by all links of a VM; must outlive them.
 struct writer_info {
   struct disk {
-    std::string id;           // uuid_bytes
-    std::uint64_t bytes = 0;  // its size
-    bool unstamped = false;   // as relay_thread::disk has it
+    std::string id;           // binary UUID, uuid_bytes long
+    std::uint64_t bytes = 0;  // the size of the disk
+    bool unstamped = false;   // see relay_thread::disk
   };
   node_id self;
   cluster_id cluster;
-  std::shared_ptr<net::tls_credentials> tls;  // null: without TLS
+  std::shared_ptr<net::tls_credentials> tls;  // null: no TLS
   std::vector<disk> disks;                    // at most disks_max
-  std::string owner;                          // the text of vm.json
+  std::string owner;                          // the contents of vm.json
 };
 
 class link {
  public:
   enum class state : std::uint8_t { closed, connecting, greeting, opening, ready };
-  /// `scratch`: of the thread; used with TLS only.
+  /// `scratch` is the calling thread's TLS buffer; it is unused without TLS.
   link(const writer_info& who, net::tls_scratch& scratch) : who_(who), scratch_(scratch) {}
 
-  /// `where`: host:port as the other node tells it. `generation`: of the writer's decision.
+  /// Starts connecting. `where` is the host:port that the other node advertises. `generation` is
+  /// that of the writer's current decision.
   [[nodiscard]] tl::expected<void, error> dial(node_id to, const std::string& where,
                                                std::uint64_t generation);
   void close() noexcept;
 
   [[nodiscard]] state now() const noexcept { return state_; }
-  [[nodiscard]] int fd() const noexcept;  // -1: closed
+  [[nodiscard]] int fd() const noexcept;  // -1 if closed
   [[nodiscard]] short events() const noexcept;
-  /// What all disks there say; once ready.
+  /// Returns the combined stamp of the remote disks. Valid once the link is ready.
   [[nodiscard]] replication::stamp told() const noexcept {
-    return told_.value_or(replication::stamp{});
+    return remote_stamp_.value_or(replication::stamp{});
   }
-  /// Something came since the last call.
-  [[nodiscard]] bool take_heard() noexcept { return std::exchange(heard_, false); }
+  /// Returns true if data has arrived since the last call.
+  [[nodiscard]] bool take_activity() noexcept { return std::exchange(has_activity_, false); }
 
-  /// The socket is ready for something. Then take what came by next() until there is nothing.
+  /// Call when poll reports an event on the socket. Then call next() until it returns nothing.
   [[nodiscard]] tl::expected<void, error> turn();
-  /// The next message of one that is ready.
+  /// Returns the next received message; nothing if there is none or the link is not ready.
   [[nodiscard]] tl::expected<std::optional<message_stream::received>, error> next();
-  /// Precondition: ready. Leaves with flush().
+  /// Queues a message, which flush() sends. Precondition: the link is ready.
   void send(const message& m, slice body = {}, std::optional<std::uint32_t> crc = {}) {
     stream_->send(m, std::move(body), crc);
   }
@@ -71,9 +73,9 @@ class link {
   [[nodiscard]] tl::expected<void, error> flush() { return stream_->flush(); }
 
  private:
-  [[nodiscard]] tl::expected<void, error> hear_hello();
+  [[nodiscard]] tl::expected<void, error> read_hello();
   void open_disks();
-  [[nodiscard]] tl::expected<void, error> hear_opened();
+  [[nodiscard]] tl::expected<void, error> read_open_replies();
 
   const writer_info& who_;
   net::tls_scratch& scratch_;
@@ -82,8 +84,8 @@ class link {
   std::uint64_t generation_ = 0;
   std::unique_ptr<message_stream> stream_;
   std::size_t opened_ = 0;
-  std::optional<replication::stamp> told_;  // by those that are to prove something
-  bool heard_ = false;
+  std::optional<replication::stamp> remote_stamp_;  // ignores disks marked `unstamped`
+  bool has_activity_ = false;
 };
 
 }  // namespace blixard::disks

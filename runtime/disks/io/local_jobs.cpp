@@ -27,9 +27,9 @@ void local_jobs::carry_out(const local_job& job) {
     case local_job::kind::compare:
       done = compare(job, r);
       break;
-    case local_job::kind::copy:
+    case local_job::kind::read_ranges:
       where_.for_each_place(job.ranges, [&](const place& p, std::uint32_t) {
-        if (done) done = copy(p, r);
+        if (done) done = read_extent(p, r);
       });
       break;
     case local_job::kind::stamp:
@@ -50,8 +50,8 @@ tl::expected<void, error> local_jobs::compare(const local_job& job, local_result
   return done;
 }
 
-/// Holes go as zeroes, so that the copy has them, too.
-tl::expected<void, error> local_jobs::copy(const place& from, local_result& to) {
+/// Holes are sent as `zeroes` requests, so that the replica stays sparse too.
+tl::expected<void, error> local_jobs::read_extent(const place& from, local_result& to) {
   const int fd = files_[from.disk].data.get();
   const auto end = from.offset + from.length;
   const auto range_end = [end](std::uint64_t at) {
@@ -61,7 +61,7 @@ tl::expected<void, error> local_jobs::copy(const place& from, local_result& to) 
     const auto data = next_data(fd, at);
     if (data >= range_end(at)) {
       const auto until = data >= end ? end : data / range_bytes * range_bytes;
-      to.parts.push_back({{from.disk, at, until - at}, {}});
+      to.chunks.push_back({{from.disk, at, until - at}, {}});
       at = until;
       continue;
     }
@@ -70,7 +70,7 @@ tl::expected<void, error> local_jobs::copy(const place& from, local_result& to) 
     auto bytes = buffer::make(until - at);
     if (auto ok = read_at(fd, at, {bytes->data(), until - at}); !ok) return ok;
     const auto* begin = bytes->data();
-    to.parts.push_back({{from.disk, at, until - at}, slice{std::move(bytes), begin, until - at}});
+    to.chunks.push_back({{from.disk, at, until - at}, slice{std::move(bytes), begin, until - at}});
     at = until;
   }
   return {};
@@ -78,9 +78,9 @@ tl::expected<void, error> local_jobs::copy(const place& from, local_result& to) 
 
 tl::expected<void, error> local_jobs::stamp(const replication::stamp& mark) {
   for (const auto& f : files_) {
-    const auto says =
-        read_stamp(f.directory);  // where nothing new is said of the data, writes wait
-    if (says.is == mark.is && says.generation == mark.generation) continue;
+    // Skip the sync if only the basis changes, because guest writes wait for that stamp.
+    const auto current = read_stamp(f.directory);
+    if (current.is == mark.is && current.generation == mark.generation) continue;
     if (::fdatasync(f.data.get()) != 0)
       return tl::unexpected(system_error("cannot sync " + f.directory + "/data"));
   }

@@ -1,5 +1,5 @@
-// What a relay has to do with the files here, in a thread of its own: no write of the guest waits
-// for a read.
+// Runs a relay's work on the local files (checksums, reads for resynchronisation, stamps) on a
+// separate thread, so that it never delays a guest write.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +19,7 @@
 namespace blixard::disks {
 
 struct local_job {
-  enum class kind : std::uint8_t { compare, copy, stamp };
+  enum class kind : std::uint8_t { compare, read_ranges, stamp };
   kind what = kind::stamp;
   std::uint32_t number = 0;
   replication::stretch ranges;
@@ -27,15 +27,15 @@ struct local_job {
 };
 
 struct local_result {
-  /// To be written to a copy as it is.
-  struct part {
+  /// An extent that is ready to be sent to a replica.
+  struct chunk {
     place where;
-    slice data;  // none: zeroes
+    slice data;  // empty: the extent is all zeroes
   };
   std::uint32_t number = 0;
   std::optional<error> failure;
-  std::vector<checksum> sums;  // of compare
-  std::vector<part> parts;     // of copy
+  std::vector<checksum> sums;  // the result of kind::compare
+  std::vector<chunk> chunks;   // the result of kind::read_ranges
 };
 
 class local_jobs {
@@ -44,17 +44,17 @@ class local_jobs {
     std::string directory;
     unique_fd data;
   };
-  /// `done` is called in the helper's thread. `files` and `where` outlive this.
+  /// `done` is called on the worker thread. `files` and `where` must outlive this object.
   local_jobs(const std::vector<file>& files, const layout& where,
              std::function<void(local_result)> done);
 
-  /// False: the system has no thread for it.
+  /// Queues a job. Returns false if the worker thread could not be started.
   [[nodiscard]] bool post(const local_job& job) { return worker_.post(job); }
 
  private:
   void carry_out(const local_job& job);
   [[nodiscard]] tl::expected<void, error> compare(const local_job& job, local_result& to);
-  [[nodiscard]] tl::expected<void, error> copy(const place& from, local_result& to);
+  [[nodiscard]] tl::expected<void, error> read_extent(const place& from, local_result& to);
   [[nodiscard]] tl::expected<void, error> stamp(const replication::stamp& mark);
 
   const std::vector<file>& files_;

@@ -13,15 +13,16 @@
 namespace blixard::disks {
 namespace {
 
-// A read asks for what is missing of a large body and little beyond it, since that is moved.
+// A read requests the rest of a large body and only this much more, because the excess has to be
+// moved to the front of the buffer.
 constexpr std::size_t beyond_bytes = net::byte_stream::read_min_bytes;
-constexpr std::size_t small_room_bytes = 2 * beyond_bytes;
+constexpr std::size_t initial_buffer_bytes = 2 * beyond_bytes;
 
 }  // namespace
 
 message_stream::message_stream(std::unique_ptr<net::byte_stream> stream,
                                std::shared_ptr<const net::tls_outcome> tls)
-    : stream_(std::move(stream)), tls_(std::move(tls)), in_(buffer::make(small_room_bytes)) {}
+    : stream_(std::move(stream)), tls_(std::move(tls)), in_(buffer::make(initial_buffer_bytes)) {}
 
 short message_stream::events() const noexcept {
   return static_cast<short>(blocked_ ? POLLIN | POLLOUT : POLLIN);
@@ -37,11 +38,11 @@ tl::unexpected<error> message_stream::broken(const net::io_result& by) const {
   return tl::unexpected(make_error(errc::unavailable, "the connection was cut"));
 }
 
-// ---------------------------------------------------------------- out
+// ---------------------------------------------------------------- sending
 
 void message_stream::send(const message& m, slice body, std::optional<std::uint32_t> crc) {
   CHECK_LE(body.size(), body_max_bytes);
-  piece p;
+  chunk p;
   p.head = encode({m, static_cast<std::uint32_t>(body.size()), crc ? *crc : crc_of(body.bytes())});
   p.head_bytes = header_bytes;
   p.body = std::move(body);
@@ -54,14 +55,14 @@ void message_stream::send(const message& m, slice body, std::optional<std::uint3
 void message_stream::send_bytes(slice bytes) {
   queued_ += bytes.size();
   const bool only = out_.empty();
-  piece p;
+  chunk p;
   p.body = std::move(bytes);
   const auto at = out_.push_back(std::move(p));
   if (only) first_ = at;
 }
 
 tl::expected<void, error> message_stream::flush() {
-  std::array<iovec, 2 * chunks_at_once> regions;
+  std::array<iovec, 2 * chunks_per_write> regions;
   needs_read_ = false;
   while (!out_.empty() || blocked_) {
     std::size_t n = 0;
@@ -74,7 +75,7 @@ tl::expected<void, error> message_stream::flush() {
       regions[n++] = {const_cast<std::byte*>(at) + before, size - before};
       asked += size - before;
     };
-    const auto count = std::min(out_.size(), chunks_at_once);
+    const auto count = std::min(out_.size(), chunks_per_write);
     for (std::size_t i = 0; i < count; ++i) {
       const auto& p = out_.at(first_ + i);
       add(p.head.data(), p.head_bytes);
@@ -111,10 +112,10 @@ void message_stream::account_sent(std::size_t bytes) {
   }
 }
 
-// ---------------------------------------------------------------- in
+// ---------------------------------------------------------------- receiving
 
-// For the rest of the message that has begun, and a little beyond.
-void message_stream::make_room() {
+// Makes space in the input buffer for the rest of the current message plus beyond_bytes.
+void message_stream::make_space() {
   if (begin_ == end_) begin_ = end_ = 0;
   const auto have = end_ - begin_;
   const auto needed = std::max(wanted_, have) + beyond_bytes;
@@ -128,11 +129,11 @@ void message_stream::make_room() {
 }
 
 tl::expected<bool, error> message_stream::read() {
-  make_room();
+  make_space();
   const auto missing = wanted_ > end_ - begin_ ? wanted_ - (end_ - begin_) : 0;
-  auto room = in_->capacity() - end_;
-  if (missing > 0) room = std::min(room, missing + beyond_bytes);
-  const iovec region{in_->data() + end_, room};
+  auto space = in_->capacity() - end_;
+  if (missing > 0) space = std::min(space, missing + beyond_bytes);
+  const iovec region{in_->data() + end_, space};
   const auto got = stream_->read({&region, 1});
   switch (got.status) {
     case net::io_status::ok:
@@ -148,7 +149,7 @@ tl::expected<bool, error> message_stream::read() {
     case net::io_status::refused:
       return broken(got);
   }
-  if (got.held > 0) blocked_ = true;  // TLS has something to say itself
+  if (got.held > 0) blocked_ = true;  // TLS has its own output to send
   if (needs_read_)
     if (auto ok = flush(); !ok) return tl::unexpected(ok.error());
   return got.status == net::io_status::ok;

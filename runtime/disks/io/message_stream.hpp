@@ -1,9 +1,10 @@
-// Messages over a stream of bytes, in both directions: gathered writes, bodies that are not copied.
+// Sends and receives the messages of wire.hpp over a byte stream, with gathered writes and without
+// copying bodies.
 //
 //   send(head, slice) ─► [ head | slice ][ head | slice ] ... ─► one write ─► socket or TLS
-//   next() ◄─ head, span of ─ [ ... | body of the last one, half here | room ] ◄─ read ─
+//   next() ◄─ head, body span ─ [ ... | partly received body | free space ] ◄─ read ─
 //
-// Non-blocking; whoever owns it waits for the descriptor. One thread at a time.
+// Non-blocking: the owner polls the descriptor. Use from one thread at a time.
 #pragma once
 
 #include <cstddef>
@@ -24,66 +25,68 @@ namespace blixard::disks {
 
 class message_stream {
  public:
-  /// `tls`: what the stream finds out about the other side; null without TLS, or where the
-  /// handshake is done.
+  /// `tls` holds the result of the TLS handshake and is used for error messages. It is null without
+  /// TLS, or if the handshake is already complete.
   explicit message_stream(std::unique_ptr<net::byte_stream> stream,
                           std::shared_ptr<const net::tls_outcome> tls = {});
 
   [[nodiscard]] int fd() const noexcept { return stream_->fd(); }
-  /// What to wait for, as poll(2) has it.
+  /// The poll(2) events to wait for.
   [[nodiscard]] short events() const noexcept;
 
-  /// Queues a message; `crc`: of the body, where it is known.
+  /// Queues a message. Pass `crc` if the checksum of the body is already known.
   void send(const message& m, slice body = {}, std::optional<std::uint32_t> crc = {});
-  /// Queues bytes that are no message.
+  /// Queues raw bytes without a message header.
   void send_bytes(slice bytes);
   [[nodiscard]] std::size_t queued_bytes() const noexcept { return queued_; }
-  /// Writes what the socket takes. Errors: unavailable, unauthenticated; the stream is broken.
+  /// Writes as much as the socket accepts. Errors: unavailable, unauthenticated. After an error the
+  /// stream is unusable.
   [[nodiscard]] tl::expected<void, error> flush();
 
-  /// Reads once. False: nothing was there. Errors: as flush(), and where the other side has ended.
+  /// Reads from the socket once. Returns false if no data was available. Fails like flush(), and
+  /// also if the peer has closed the connection.
   [[nodiscard]] tl::expected<bool, error> read();
   struct received {
     message head;
     std::span<const std::byte> body;  // valid until the next read()
   };
-  /// The next whole message of what was read. Errors: damage.
+  /// Returns the next complete message in the input buffer, if any. Fails if the data is corrupt.
   [[nodiscard]] tl::expected<std::optional<received>, error> next();
-  /// What was read and is no message; `take` bytes of it are done with.
+  /// The received bytes that have not been parsed yet. skip() consumes them.
   [[nodiscard]] std::span<const std::byte> unread() const noexcept {
     return {in_->data() + begin_, end_ - begin_};
   }
   void skip(std::size_t bytes) noexcept { begin_ += bytes; }
-  /// A message has begun and is not whole.
-  [[nodiscard]] bool is_half() const noexcept { return begin_ != end_; }
+  /// Returns true if a message has been received only in part.
+  [[nodiscard]] bool has_partial() const noexcept { return begin_ != end_; }
 
  private:
-  struct piece {
+  struct chunk {
     encoded_message head{};
     std::uint8_t head_bytes = 0;
     slice body;
     [[nodiscard]] std::size_t size() const noexcept { return head_bytes + body.size(); }
   };
-  static constexpr std::size_t chunks_at_once = 32;
+  static constexpr std::size_t chunks_per_write = 32;
 
-  void make_room();
+  void make_space();
   void account_sent(std::size_t bytes);
   [[nodiscard]] tl::unexpected<error> broken(const net::io_result& by) const;
 
   std::unique_ptr<net::byte_stream> stream_;
   std::shared_ptr<const net::tls_outcome> tls_;
 
-  routing::ring<piece> out_;
-  routing::ring<piece>::position first_ = 0;  // of out_; while there is one
-  std::size_t sent_ = 0;                      // of the first piece
+  routing::ring<chunk> out_;
+  routing::ring<chunk>::position first_ = 0;  // position of the front of out_, if any
+  std::size_t sent_ = 0;                      // bytes of the first chunk that were sent
   std::size_t queued_ = 0;                    // bytes
-  bool blocked_ = false;                      // the socket takes no more for now
-  bool needs_read_ = false;                   // TLS says nothing before it has heard something
+  bool blocked_ = false;                      // the socket's send buffer is full
+  bool needs_read_ = false;                   // TLS must read before it can write again
 
   ref<buffer> in_;
-  std::size_t begin_ = 0;  // of what next() has not seen
+  std::size_t begin_ = 0;  // start of the unparsed bytes in in_
   std::size_t end_ = 0;
-  std::size_t wanted_ = 0;  // bytes of the message that is half here; 0: not known
+  std::size_t wanted_ = 0;  // size of the partly received message; 0: unknown
 };
 
 }  // namespace blixard::disks

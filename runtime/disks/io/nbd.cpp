@@ -63,7 +63,7 @@ T read_big_endian(std::span<const std::byte> from, std::size_t at) noexcept {
   return big(value);
 }
 
-/// Numbers side by side, in network order.
+/// Concatenates integers in network byte order.
 template <class... T>
 auto pack(T... values) noexcept {
   std::array<std::byte, (sizeof(T) + ...)> out;
@@ -82,8 +82,8 @@ auto pack(T... values) noexcept {
 tl::expected<std::pair<unique_fd, unique_fd>, error> make_nbd_pair() {
   std::array<int, 2> ends{};
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
-    return tl::unexpected(system_error("cannot make a pair of sockets"));
-  for (const int end : ends)  // root gets all of it, others what the system allows
+    return tl::unexpected(system_error("cannot create a socket pair"));
+  for (const int end : ends)  // only root may exceed the system's buffer limit
     if (::setsockopt(end, SOL_SOCKET, SO_SNDBUFFORCE, &socket_buffer_bytes, sizeof(int)) != 0)
       (void)::setsockopt(end, SOL_SOCKET, SO_SNDBUF, &socket_buffer_bytes, sizeof(int));
   return std::pair{unique_fd{ends[0]}, unique_fd{ends[1]}};
@@ -97,8 +97,8 @@ nbd_server::nbd_server(unique_fd socket, std::uint64_t bytes, routing::buffer_po
 }
 
 short nbd_server::events() const noexcept {
-  const bool has_room = half_ || end_ - begin_ < in_.size();
-  return static_cast<short>((has_room ? POLLIN : 0) | (sent_ < out_.size() ? POLLOUT : 0));
+  const bool has_space = partial_write_ || end_ - begin_ < in_.size();
+  return static_cast<short>((has_space ? POLLIN : 0) | (sent_ < out_.size() ? POLLOUT : 0));
 }
 
 void nbd_server::put(const void* bytes, std::size_t size) {
@@ -126,7 +126,7 @@ tl::expected<bool, error> nbd_server::read() {
   end_ = left;
   std::array<iovec, 2> regions;
   std::size_t count = 0;
-  const std::size_t missing = half_ ? half_->length - have_ : 0;
+  const std::size_t missing = partial_write_ ? partial_write_->length - have_ : 0;
   if (missing > 0) regions[count++] = {into_->data() + have_, missing};
   if (end_ < in_.size()) regions[count++] = {in_.data() + end_, in_.size() - end_};
   if (count == 0) return false;
@@ -145,13 +145,13 @@ tl::expected<bool, error> nbd_server::read() {
   have_ += taken;
   end_ += static_cast<std::size_t>(n) - taken;
   if (phase_ != phase::requests)
-    if (auto ok = shake_hands(); !ok) return tl::unexpected(ok.error());
+    if (auto ok = run_handshake(); !ok) return tl::unexpected(ok.error());
   return true;
 }
 
-// ---------------------------------------------------------------- the handshake
+// ---------------------------------------------------------------- handshake
 
-tl::expected<void, error> nbd_server::shake_hands() {
+tl::expected<void, error> nbd_server::run_handshake() {
   if (phase_ == phase::flags && !take_flags()) return {};
   while (phase_ == phase::options) {
     const auto more = take_option();
@@ -169,14 +169,14 @@ bool nbd_server::take_flags() {
   return true;
 }
 
-/// False: it is not whole yet.
+/// Handles one option. Returns false if no complete option is buffered, or the client aborted.
 tl::expected<bool, error> nbd_server::take_option() {
   const auto bytes = unread();
   if (bytes.size() < option_header_bytes) return false;
   const auto what = read_big_endian<std::uint32_t>(bytes, 8);
   const auto size = read_big_endian<std::uint32_t>(bytes, 12);
   if (read_big_endian<std::uint64_t>(bytes, 0) != option_magic || size > option_max_bytes)
-    return tl::unexpected(make_error(errc::invalid_argument, "QEMU's end does not speak NBD"));
+    return tl::unexpected(make_error(errc::invalid_argument, "QEMU sent an invalid NBD handshake"));
   if (bytes.size() < option_header_bytes + size) return false;
   begin_ += option_header_bytes + size;
   switch (what) {
@@ -220,17 +220,17 @@ void nbd_server::answer_export(std::uint32_t what) {
 // ---------------------------------------------------------------- requests
 
 bool nbd_server::has_next() const noexcept {
-  if (phase_ != phase::requests || goodbye_) return false;
-  return half_ ? have_ == half_->length : end_ - begin_ >= request_bytes;
+  if (phase_ != phase::requests || disconnected_) return false;
+  return partial_write_ ? have_ == partial_write_->length : end_ - begin_ >= request_bytes;
 }
 
 std::optional<nbd_request> nbd_server::next() {
-  while (phase_ == phase::requests && !goodbye_) {
-    if (half_) {
-      if (have_ < half_->length) return std::nullopt;
+  while (phase_ == phase::requests && !disconnected_) {
+    if (partial_write_) {
+      if (have_ < partial_write_->length) return std::nullopt;
       const auto* begin = into_->data();
-      half_->data = slice{std::move(into_), begin, half_->length};
-      return std::exchange(half_, std::nullopt);
+      partial_write_->data = slice{std::move(into_), begin, partial_write_->length};
+      return std::exchange(partial_write_, std::nullopt);
     }
     const auto bytes = unread();
     if (bytes.size() < request_bytes) return std::nullopt;
@@ -246,7 +246,7 @@ std::optional<nbd_request> nbd_server::next() {
                       (!has_data || r.length <= request_max_bytes);
     if (read_big_endian<std::uint32_t>(bytes, 0) != request_magic ||
         (what == command::write && !fits)) {
-      lose();  // what follows cannot be told apart
+      lose();  // the start of the next request cannot be found
       return std::nullopt;
     }
     begin_ += request_bytes;
@@ -257,7 +257,7 @@ std::optional<nbd_request> nbd_server::next() {
         std::memcpy(into_->data(), in_.data() + begin_, have_);
         begin_ += have_;
         r.what = nbd_request::kind::write;
-        half_ = std::move(r);
+        partial_write_ = std::move(r);
         continue;
       }
       case command::read:
@@ -270,11 +270,11 @@ std::optional<nbd_request> nbd_server::next() {
         return r;
       case command::flush:
         return nbd_request{.what = nbd_request::kind::flush, .handle = r.handle, .data = {}};
-      case command::trim:  // may be ignored, and QEMU's quorum sends none
+      case command::trim:  // NBD allows ignoring it, and QEMU's quorum never sends it
         reply(r.handle, 0);
         continue;
       case command::disconnect:
-        goodbye_ = true;
+        disconnected_ = true;
         break;
       default:
         reply(r.handle, EINVAL);

@@ -1,11 +1,11 @@
-// A disk as QEMU sees it through a socket: the server's end of NBD, as much of it as QEMU's client
-// and qemu-img speak (fixed newstyle handshake, simple replies).
+// The NBD server through which QEMU sends a disk's writes to the relay. It implements only what
+// QEMU's client and qemu-img use: the fixed newstyle handshake and simple replies.
 //
 //   https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md
 //
-// Requests come out one by one, replies go in with their handle, in any order. The data of a write
-// are read from the socket to where they stay; small ones, which come many at a time, are copied
-// once. Non-blocking, one thread, one client for the life of the socket.
+// next() returns one request at a time; reply() answers by handle, in any order. Write data is read
+// from the socket directly into its final buffer. Small writes, which arrive many per read, are
+// copied once. Non-blocking, single-threaded, one client per socket.
 #pragma once
 
 #include <sys/uio.h>
@@ -28,40 +28,42 @@ namespace blixard::disks {
 struct nbd_request {
   enum class kind : std::uint8_t { read, write, zeroes, flush };
   kind what = kind::flush;
-  bool durable = false;  // of a write: when it is answered (FUA)
+  bool durable = false;  // the write must be durable before the reply (FUA)
   std::uint64_t handle = 0;
   std::uint64_t offset = 0;
   std::uint32_t length = 0;
-  slice data;  // of a write
+  slice data;  // writes only
 };
 
-/// A pair of sockets for it, with room for large writes: ours, and the one that QEMU inherits.
+/// Creates a socket pair with buffers for large writes. The first socket is for the server; QEMU
+/// inherits the second.
 [[nodiscard]] tl::expected<std::pair<unique_fd, unique_fd>, error> make_nbd_pair();
 
 class nbd_server {
  public:
   static constexpr std::uint32_t request_max_bytes = 1U << 20U;
 
-  /// `bytes`: the size of the disk. The pool outlives it, but not its buffers.
+  /// `bytes` is the size of the disk. `pool` must outlive the server, but buffers taken from it may
+  /// outlive the pool.
   nbd_server(unique_fd socket, std::uint64_t bytes, routing::buffer_pool& pool);
 
-  /// -1 once the client is gone.
+  /// Returns -1 once the connection is closed.
   [[nodiscard]] int fd() const noexcept { return socket_.get(); }
   [[nodiscard]] short events() const noexcept;
-  /// It has said that it ends, and that all is done.
-  [[nodiscard]] bool said_goodbye() const noexcept { return goodbye_; }
+  /// Returns true if the client has sent NBD_CMD_DISC, which means that it finished all its I/O.
+  [[nodiscard]] bool has_disconnected() const noexcept { return disconnected_; }
 
-  /// Reads once; then call next() until there is nothing. False: nothing was there, or the client
-  /// is gone. Errors: it speaks something else.
+  /// Reads from the socket once; then call next() until it returns nothing. Returns false if no
+  /// data was available or the client has gone. Fails if the client does not use the NBD protocol.
   [[nodiscard]] tl::expected<bool, error> read();
-  /// next() has something.
+  /// Returns true if a complete request is buffered.
   [[nodiscard]] bool has_next() const noexcept;
-  /// The next whole request; those that need nobody are answered here.
+  /// Returns the next complete request. Trims and invalid requests are answered internally.
   [[nodiscard]] std::optional<nbd_request> next();
 
-  /// `code`: errno, 0: done. `data`: of a read.
+  /// Queues a reply. `code` is an errno value, or 0 for success. `data` is the result of a read.
   void reply(std::uint64_t handle, int code, const slice& data = {});
-  /// Sends what the socket takes.
+  /// Sends as much of the queued output as the socket accepts.
   void flush();
 
  private:
@@ -70,7 +72,7 @@ class nbd_server {
   [[nodiscard]] std::span<const std::byte> unread() const noexcept {
     return {in_.data() + begin_, end_ - begin_};
   }
-  [[nodiscard]] tl::expected<void, error> shake_hands();
+  [[nodiscard]] tl::expected<void, error> run_handshake();
   [[nodiscard]] bool take_flags();
   [[nodiscard]] tl::expected<bool, error> take_option();
   void answer_option(std::uint32_t option, std::uint32_t what, std::span<const std::byte> data);
@@ -82,12 +84,12 @@ class nbd_server {
   const std::uint64_t bytes_;
   routing::buffer_pool& pool_;
   phase phase_ = phase::flags;
-  bool goodbye_ = false;
+  bool disconnected_ = false;
 
   std::vector<std::byte> in_;
   std::size_t begin_ = 0;
   std::size_t end_ = 0;
-  std::optional<nbd_request> half_;  // a write whose data are still coming, to `into_`
+  std::optional<nbd_request> partial_write_;  // a write whose data is still arriving in `into_`
   ref<buffer> into_;
   std::size_t have_ = 0;
 

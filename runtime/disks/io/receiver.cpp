@@ -11,53 +11,54 @@ namespace blixard::disks {
 receiver::~receiver() {
   std::unique_lock lock{mutex_};
   stopping_ = true;
-  for (const auto& k : keepers_) k->end();
+  for (const auto& k : servers_) k->end();
   changed_.notify_all();
-  changed_.wait(lock, [this] { return keepers_.empty(); });
-  const auto gone = std::move(gone_);
+  changed_.wait(lock, [this] { return servers_.empty(); });
+  const auto finished = std::move(finished_);
   lock.unlock();
 }
 
 void receiver::serve(node_id from, std::unique_ptr<net::byte_stream> stream) {
-  std::list<std::unique_ptr<keeper>> gone;  // joined without the lock
+  std::list<std::unique_ptr<keeper>> finished;  // joined after the unlock
   const std::scoped_lock lock{mutex_};
-  gone.swap(gone_);
+  finished.swap(finished_);
   if (stopping_) return;
-  if (keepers_.size() >= settings_.connections_max) {
+  if (servers_.size() >= settings_.connections_max) {
     message_stream to{std::move(stream)};
     to.send({.what = verb::open, .result = errc::overloaded},
-            slice::copy_of("this node keeps copies for too many other nodes"));
+            slice::copy_of("this node has too many replication connections"));
     (void)to.flush();
     return;
   }
-  keeper_owner& owner = *this;
-  keepers_.push_back(
+  replica_server_owner& owner = *this;
+  servers_.push_back(
       std::make_unique<keeper>(owner, settings_.data_dir, settings_.each, from, std::move(stream)));
-  if (keepers_.back()->start()) return;
+  if (servers_.back()->start()) return;
   settings_.note("node " + to_string(from) +
-                 " cannot write to copies on this node: a thread could not be started");
-  keepers_.pop_back();
+                 " cannot write to replicas on this node: a thread could not be started");
+  servers_.pop_back();
 }
 
 void receiver::end_those_of(node_id writer) {
   const std::scoped_lock lock{mutex_};
-  for (const auto& k : keepers_)
+  for (const auto& k : servers_)
     if (k->writer() == writer) k->end();
   changed_.notify_all();
 }
 
 std::size_t receiver::connections() const {
   const std::scoped_lock lock{mutex_};
-  return keepers_.size();
+  return servers_.size();
 }
 
-/// Ends whoever writes to that disk. False: it does not end, or `for_whom` is to end itself.
-bool receiver::await_end(std::unique_lock<std::mutex>& lock, const std::string& uuid,
-                         const keeper* for_whom) {
+/// Stops the current writer of a disk, and waits until it has exited or `for_whom` is itself being
+/// stopped. Returns false on timeout.
+bool receiver::stop_writer(std::unique_lock<std::mutex>& lock, const std::string& uuid,
+                           const keeper* for_whom) {
   const auto found = writers_.find(uuid);
   if (found == writers_.end()) return true;
   found->second.by->end();
-  changed_.notify_all();  // it may be waiting here, too
+  changed_.notify_all();  // that writer may itself be waiting in this function
   const auto* former = found->second.by;
   return changed_.wait_for(lock, timeout, [&] {
     const auto now = writers_.find(uuid);
@@ -71,10 +72,10 @@ tl::expected<void, error> receiver::claim(keeper& by, const std::string& uuid,
   std::unique_lock lock{mutex_};
   for (auto found = writers_.find(uuid); found != writers_.end(); found = writers_.find(uuid)) {
     if (found->second.by == &by)
-      return tl::unexpected(make_error(errc::invalid_argument, "the disk is open already"));
+      return tl::unexpected(make_error(errc::invalid_argument, "the disk is already open"));
     if (found->second.generation > generation)
-      return tl::unexpected(make_error(errc::conflict, "a newer writer has the copy"));
-    if (!await_end(lock, uuid, &by) || by.is_ending())
+      return tl::unexpected(make_error(errc::conflict, "a newer writer has the replica open"));
+    if (!stop_writer(lock, uuid, &by) || by.is_ending())
       return tl::unexpected(
           make_error(errc::unavailable, "an earlier writer's last write has not finished"));
   }
@@ -85,23 +86,23 @@ tl::expected<void, error> receiver::claim(keeper& by, const std::string& uuid,
 tl::expected<unique_fd, error> receiver::release(const std::string& uuid) {
   std::unique_lock lock{mutex_};
   while (writers_.contains(uuid))
-    if (!await_end(lock, uuid, nullptr))
+    if (!stop_writer(lock, uuid, nullptr))
       return tl::unexpected(make_error(
           errc::unavailable,
           "the last write to disk " + uuid + " has not finished: is the host's disk healthy?"));
-  // With mutex_ held: nobody can come in between.
+  // mutex_ is still held, so no remote writer can claim the disk before the lock is taken.
   const auto directory = directory_of(settings_.data_dir, uuid);
   if (auto made = make_directory(directory); !made) return tl::unexpected(made.error());
-  return lock_copy(directory);
+  return lock_replica(directory);
 }
 
 void receiver::ended(keeper& k, const error& why) {
   settings_.note("node " + to_string(k.writer()) +
-                 " has stopped writing to copies on this node: " + why.message);
+                 " has stopped writing to replicas on this node: " + why.message);
   const std::scoped_lock lock{mutex_};
   std::erase_if(writers_, [&k](const auto& w) { return w.second.by == &k; });
-  const auto at = std::ranges::find(keepers_, &k, &std::unique_ptr<keeper>::get);
-  gone_.splice(gone_.end(), keepers_, at);
+  const auto at = std::ranges::find(servers_, &k, &std::unique_ptr<keeper>::get);
+  finished_.splice(finished_.end(), servers_, at);
   changed_.notify_all();
 }
 

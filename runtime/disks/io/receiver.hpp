@@ -1,11 +1,11 @@
-// The node's end of other nodes' disks: takes the connections of those that write copies here.
+// Accepts the connections through which other nodes write to the replicas on this node.
 //
-//   transport (I/O loop) ── on_stream ──► serve() ──► a keeper each, in a thread of its own
+//   transport (I/O loop) ── on_stream ──► serve() ──► one replica_server and thread per connection
 //
-// A copy has one writer at a time, whoever it is: each holds the copy's lock (replica_file.hpp). A
-// newer connection for a disk ends the older one and waits for its last write; so does release(),
-// for a VM that is about to start here. What an older generation sends is refused while a newer
-// one writes.
+// A replica has one writer at a time, local or remote, which holds its lock (replica_file.hpp). A
+// new connection for a disk closes the previous one and waits for its last write. release() does
+// the same for a VM that is about to start on this node. A connection with an older generation than
+// the current writer's is rejected.
 #pragma once
 
 #include <chrono>
@@ -26,32 +26,33 @@
 
 namespace blixard::disks {
 
-class receiver final : keeper_owner {
+class receiver final : replica_server_owner {
  public:
   struct settings {
     std::string data_dir;
-    std::size_t connections_max = 256;  // beyond: told so, and closed
-    /// For the log, from any thread.
+    std::size_t connections_max = 256;  // further ones get an error and are closed
+    /// Writes a log line; called from any thread.
     std::function<void(const std::string&)> note = [](const std::string&) {};
     keeper::timeout each;
   };
-  static constexpr std::chrono::seconds timeout{10};  // with a writer that is to end
+  static constexpr std::chrono::seconds timeout{10};  // how long to wait for a writer to stop
 
   explicit receiver(settings s) : settings_(std::move(s)) {}
-  /// Ends all, and waits for them.
+  /// Closes all connections and joins their threads.
   ~receiver();
   receiver(const receiver&) = delete;
   receiver& operator=(const receiver&) = delete;
 
-  /// Any thread; returns at once.
+  /// Starts serving a connection. Thread-safe; does not block.
   void serve(node_id from, std::unique_ptr<net::byte_stream> stream);
 
-  /// Ends the connections of that node. Any thread; returns at once.
+  /// Closes all connections from `writer`. Thread-safe; does not block.
   void end_those_of(node_id writer);
 
-  /// Nobody from elsewhere writes to this disk (id in text) from now on, as long as the result is
-  /// held: it is the copy's lock, and may be inherited. Waits for the last write. Errors: conflict
-  /// (somebody here has it), unavailable (a write does not end), those of the disk.
+  /// Stops the remote writer of a disk, waits for its last write, and returns the replica's lock.
+  /// No other node can write to the replica while the lock is held; a child process may inherit it.
+  /// `uuid` is in text form. Errors: conflict (a local process holds the lock), unavailable (a
+  /// write did not finish in time), I/O errors.
   [[nodiscard]] tl::expected<unique_fd, error> release(const std::string& uuid);
 
   [[nodiscard]] std::size_t connections() const;
@@ -65,15 +66,15 @@ class receiver final : keeper_owner {
   tl::expected<void, error> claim(keeper& by, const std::string& uuid,
                                   std::uint64_t generation) override;
   void ended(keeper& k, const error& why) override;
-  [[nodiscard]] bool await_end(std::unique_lock<std::mutex>& lock, const std::string& uuid,
-                               const keeper* for_whom);
+  [[nodiscard]] bool stop_writer(std::unique_lock<std::mutex>& lock, const std::string& uuid,
+                                 const keeper* for_whom);
 
   const settings settings_;
-  mutable std::mutex mutex_;  // protects what follows
+  mutable std::mutex mutex_;  // protects the members below
   std::condition_variable changed_;
-  std::map<std::string, holder> writers_;  // by disk
-  std::list<std::unique_ptr<keeper>> keepers_;
-  std::list<std::unique_ptr<keeper>> gone_;  // their threads are about to end
+  std::map<std::string, holder> writers_;  // by disk UUID
+  std::list<std::unique_ptr<keeper>> servers_;
+  std::list<std::unique_ptr<keeper>> finished_;  // closed, but not yet joined
   bool stopping_ = false;
 };
 

@@ -22,11 +22,12 @@ namespace {
 
 using mode = replication::standing::mode;
 
-/// Buffers for the data of writes: made when they are needed, kept for as many as QEMU may have.
+/// Buffers for write data. They are allocated on demand, and the pool keeps enough for the requests
+/// that QEMU can have in flight.
 constexpr routing::buffer_classes data_classes{
     {{4 * limits::KiB, 0, 64}, {64 * limits::KiB, 0, 32}, {nbd_server::request_max_bytes, 0, 16}}};
 
-constexpr std::size_t notes_max = 100;  // that nobody has taken
+constexpr std::size_t notes_max = 100;  // log lines not yet taken; more are dropped
 
 bool same(const std::vector<replication::standing>& a,
           const std::vector<replication::standing>& b) {
@@ -38,7 +39,7 @@ bool same(const std::vector<replication::standing>& a,
 
 }  // namespace
 
-// ---------------------------------------------------------------- making it
+// ---------------------------------------------------------------- construction
 
 relay_shell::relay_shell(relay_thread::settings s, int wake)
     : wake_(wake), lag_ms_(s.lag_ms), pool_(data_classes) {
@@ -68,7 +69,7 @@ tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread
   return made;
 }
 
-/// All or none: what was open before stays so where one cannot be opened.
+/// Opens all disks or none. If one fails, the previous disks stay open.
 tl::expected<void, error> relay_shell::open_files(std::vector<relay_thread::disk>& disks) {
   layout where;
   std::vector<writer_info::disk> info;
@@ -129,7 +130,8 @@ void relay_shell::make_relay() {
   });
 }
 
-/// Nothing of the guest's is under way, and no copy is written to: the former relay has ended.
+/// Replaces the relay. The previous one must have finished, so that no guest request is in flight
+/// and no replica is being written to.
 void relay_shell::reopen(std::vector<relay_thread::disk>& disks) {
   CHECK(!disks.empty());
   CHECK_LE(disks.size(), disks_max);
@@ -137,11 +139,11 @@ void relay_shell::reopen(std::vector<relay_thread::disk>& disks) {
   helper_.reset();
   results_.clear();
   jobs_.clear();
-  for (auto& w : ways_) w->to.close();
-  ways_.clear();
+  for (auto& w : connections_) w->to.close();
+  connections_.clear();
   const auto opened = open_files(disks);
   make_relay();
-  if (!opened) {  // to be tried again
+  if (!opened) {  // stay closed, so that the guard can retry
     note(opened.error().message);
     return relay_->rest(now_ms_);
   }
@@ -150,16 +152,16 @@ void relay_shell::reopen(std::vector<relay_thread::disk>& disks) {
   may_have_updates_ = changed_ = true;
 }
 
-// ---------------------------------------------------------------- a turn
+// ---------------------------------------------------------------- event loop
 
-/// No time passes while it is frozen.
-std::uint64_t relay_shell::now() const noexcept { return monotonic_ms() - lost_ms_; }
+/// The relay's clock, which excludes the time spent frozen.
+std::uint64_t relay_shell::now() const noexcept { return monotonic_ms() - frozen_total_ms_; }
 
 int relay_shell::wait_ms() const {
   auto until = relay_->wake_ms();
-  for (const auto& w : ways_)
+  for (const auto& w : connections_)
     if (w->to.now() != link::state::closed && w->to.now() != link::state::ready)
-      until = std::min(until, w->heard_ms + replication::silence_ms);
+      until = std::min(until, w->last_activity_ms + replication::silence_ms);
   for (const auto& o : ops_)
     if (reads_ > 0 && o.read_from) until = std::min(until, o.since_ms + replication::silence_ms);
   if (until == UINT64_MAX) return -1;
@@ -172,7 +174,7 @@ void relay_shell::wait() {
   polled_.push_back({wake_, POLLIN, 0});
   if (!is_frozen()) {
     for (const auto& s : servers_) polled_.push_back({s->fd(), s->events(), 0});
-    for (const auto& w : ways_) polled_.push_back({w->to.fd(), w->to.events(), 0});
+    for (const auto& w : connections_) polled_.push_back({w->to.fd(), w->to.events(), 0});
   }
   (void)::poll(polled_.data(), polled_.size(), is_frozen() ? -1 : wait_ms());
   if (polled_[0].revents == 0) return;
@@ -184,53 +186,53 @@ void relay_shell::turn(orders& o) {
   now_ms_ = now();
   if (auto disks = std::exchange(o.reopen, std::nullopt); disks && closing_) {
     reopen(*disks);
-    hear_guard(o);  // what was decided since is for the new relay
+    apply_orders(o);  // pending decisions are for the new relay
     act();
-    return tell_updates();  // what was polled is of those before
+    return refresh_updates();  // polled_ refers to the old sockets
   }
-  hear_guard(o);
-  if (polled_[0].revents != 0) hear_helper();
-  hear_qemu();
-  hear_ways();
+  apply_orders(o);
+  if (polled_[0].revents != 0) take_helper_results();
+  read_qemu();
+  poll_connections();
   act();
-  // Time last: what has come in meanwhile is no silence.
+  // Run timers last, so that a reply that has already arrived is not taken for a timeout.
   if (now_ms_ >= relay_->wake_ms()) {
     relay_->tick(now_ms_);
     may_have_updates_ = true;
     act();
   }
-  if (qemu_ended_ && !end_told_) hear_end();
-  flush_ways();
+  if (qemu_ended_ && !exit_reported_) report_qemu_exit();
+  flush_connections();
   for (const auto& s : servers_) s->flush();
-  if (std::exchange(may_have_updates_, false)) tell_updates();
+  if (std::exchange(may_have_updates_, false)) refresh_updates();
 }
 
 void relay_shell::freeze(bool frozen) {
   if (frozen == is_frozen()) return;
   if (frozen) {
     frozen_ms_ = monotonic_ms();
-    for (auto& w : ways_) cut(*w);
+    for (auto& w : connections_) cut(*w);
     return;
   }
-  lost_ms_ += monotonic_ms() - std::exchange(frozen_ms_, 0);
+  frozen_total_ms_ += monotonic_ms() - std::exchange(frozen_ms_, 0);
   now_ms_ = now();
-  for (auto& w : ways_)
+  for (auto& w : connections_)
     if (std::exchange(w->was_cut, false))
       lose(*w, make_error(errc::unavailable, "this node was cut off from the cluster"));
-  const std::uint64_t one = 1;  // what came meanwhile is looked at
+  const std::uint64_t one = 1;  // wake up to process what arrived during the freeze
   [[maybe_unused]] const auto n = ::write(wake_, &one, sizeof one);
 }
 
-void relay_shell::hear_guard(orders& o) {
+void relay_shell::apply_orders(orders& o) {
   may_have_updates_ = may_have_updates_ || o.decided || o.paused;
   if (o.decided) relay_->decide(*std::exchange(o.decided, std::nullopt), now_ms_);
-  const auto still = std::exchange(o.paused, std::nullopt);
-  if (still && *still == updates_.pause_request &&
+  const auto confirmed_pause = std::exchange(o.paused, std::nullopt);
+  if (confirmed_pause && *confirmed_pause == updates_.pause_request &&
       updates_.should == relay_thread::guest::is_paused)
     relay_->paused(now_ms_);
-  if (const auto spared = std::exchange(o.spare_guest, std::nullopt)) {
+  if (const auto suppressed = std::exchange(o.spare_guest, std::nullopt)) {
     may_have_updates_ = true;
-    relay_->spare_guest(*spared, now_ms_);
+    relay_->spare_guest(*suppressed, now_ms_);
   }
   if (std::exchange(o.close, false) && !closing_) {
     closing_ = may_have_updates_ = true;
@@ -241,7 +243,7 @@ void relay_shell::hear_guard(orders& o) {
 
 // ---------------------------------------------------------------- QEMU
 
-void relay_shell::hear_qemu() {
+void relay_shell::read_qemu() {
   for (std::size_t i = 0; i < servers_.size(); ++i) {
     auto& s = *servers_[i];
     if ((polled_[1 + i].revents & ~POLLOUT) == 0 || s.fd() < 0) continue;
@@ -267,7 +269,7 @@ void relay_shell::begin(std::uint8_t disk, nbd_request r) {
   o.disk = disk;
   switch (o.request.what) {
     case nbd_request::kind::read:
-      return read_elsewhere(number);
+      return read_remote(number);
     case nbd_request::kind::write:
     case nbd_request::kind::zeroes:
       return relay_->write(number, where_.ranges_of({disk, o.request.offset, o.request.length}),
@@ -284,8 +286,8 @@ void relay_shell::answer(std::uint32_t number, int code, const slice& data) {
   free_.push_back(number);
 }
 
-/// What QEMU has sent before it ended is here, or was handed in.
-void relay_shell::hear_end() {
+/// After QEMU has exited, passes its remaining requests to the relay and then reports the exit.
+void relay_shell::report_qemu_exit() {
   bool clean = true;
   for (const auto& s : servers_) {
     while (s->fd() >= 0) {
@@ -293,24 +295,24 @@ void relay_shell::hear_end() {
       take_requests();
       if (!more || !*more) break;
     }
-    clean = clean && s->said_goodbye();
+    clean = clean && s->has_disconnected();
   }
   act();
   if (std::ranges::any_of(servers_, [](const auto& s) { return s->has_next(); }))
-    return;  // until there is a number for it
-  end_told_ = true;
+    return;  // try again when an op slot is free
+  exit_reported_ = true;
   relay_->ended(clean, now_ms_);
   may_have_updates_ = true;
   act();
 }
 
-// ---------------------------------------------------------------- what the relay wants
+// ---------------------------------------------------------------- the relay's actions
 
 void relay_shell::act() {
   for (;;) {
     relay_->take(actions_);
     if (actions_.empty()) return;
-    // Doing one may lead to others, which come behind.
+    // An action may produce more actions; the next iteration handles them.
     for (const auto& a : actions_) act_on(a);
     take_requests();
   }
@@ -328,7 +330,7 @@ void relay_shell::act_on(const action& a) {
     case action::kind::dial:
       return dial(a.copy);
     case action::kind::hang_up:
-      if (auto* w = find_way(a.copy)) close(*w);
+      if (auto* w = find_connection(a.copy)) close(*w);
       return;
     case action::kind::compare:
     case action::kind::verify:
@@ -341,7 +343,7 @@ void relay_shell::act_on(const action& a) {
       updates_.should = relay_thread::guest::is_paused;
       break;
     case action::kind::begin:
-      for (auto& disk : who_.disks) disk.unstamped = false;  // that came before it
+      for (auto& disk : who_.disks) disk.unstamped = false;  // the start has stamped them
       [[fallthrough]];
     case action::kind::go_on:
       updates_.should = relay_thread::guest::runs;
@@ -356,10 +358,10 @@ void relay_shell::note(std::string text) {
   changed_ = true;
 }
 
-void relay_shell::tell_updates() {
+void relay_shell::refresh_updates() {
   const auto& wish = relay_->wanted();
   auto copies = relay_->standings();
-  const bool finished = end_told_ && relay_->is_finished();
+  const bool finished = exit_reported_ && relay_->is_finished();
   const bool closed = closing_ && relay_->is_finished();
   if (wish == updates_.wish && finished == updates_.finished && closed == updates_.closed &&
       same(copies, updates_.copies))

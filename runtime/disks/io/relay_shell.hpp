@@ -1,8 +1,8 @@
-// The sockets and files around replication::relay, for one thread that calls turn() again and
-// again.
+// The I/O shell around the pure replication::relay: it owns the sockets and files, feeds events to
+// the relay and performs the resulting actions. One thread calls wait() and turn() in a loop.
 //
-//   requests ──► ops_ (a number each) ──► relay ──► actions: to a link, to the helper, to QEMU, or
-//   answers, results, time ───────────────►                  to the guard
+//   NBD requests ──► ops_ (numbered) ──► relay ──► actions for a link, the helper thread,
+//   replies, job results, time ────────►           QEMU or the guard
 //
 // INTERNAL to relay_thread.hpp.
 #pragma once
@@ -30,7 +30,7 @@ namespace blixard::disks {
 
 class relay_shell {
  public:
-  /// What the guard has said since the last turn.
+  /// The guard's calls since the last turn.
   struct orders {
     std::optional<replication::decision> decided;
     std::optional<std::uint32_t> paused;
@@ -40,57 +40,58 @@ class relay_shell {
     bool qemu_ended = false;
   };
 
-  /// `wake` is written to when the helper has a result.
+  /// `wake` is an eventfd, which is signalled when the helper thread has a result.
   [[nodiscard]] static tl::expected<std::unique_ptr<relay_shell>, error> open(
       relay_thread::settings s, int wake);
 
-  /// Waits for something to happen, or for `wake`, and does what follows.
+  /// Blocks until a socket is ready, a timer expires or `wake` is signalled. Call turn() next.
   void wait();
   void turn(orders& o);
-  /// relay_thread::freeze(). After the end of it wait() returns at once.
+  /// See relay_thread::freeze(). After a thaw, the next wait() returns immediately.
   void freeze(bool frozen);
   [[nodiscard]] bool is_frozen() const noexcept { return frozen_ms_ != 0; }
-  /// True: updates() has changed since the last call.
+  /// Returns true if updates() has changed since the last call.
   [[nodiscard]] bool take_changed() noexcept { return std::exchange(changed_, false); }
-  /// Its notes are for whoever takes them.
+  /// The caller must clear `notes` after taking them.
   [[nodiscard]] relay_thread::updates& updates() noexcept { return updates_; }
 
  private:
   using action = replication::action;
-  static constexpr std::size_t ops_per_disk = 16;  // QEMU's client has no more under way
+  static constexpr std::size_t ops_per_disk = 16;  // QEMU's limit on NBD requests in flight
 
   struct op {
     nbd_request request;
     std::uint8_t disk = 0;
-    bool flushing = false;             // a write that has to be durable, and is written
-    std::optional<std::uint32_t> crc;  // of its data, once somebody needs it
+    bool flushing = false;             // a FUA write that is written and awaits its flush
+    std::optional<std::uint32_t> crc;  // checksum of the data, computed on first use
     node_id read_from;
-    std::uint64_t since_ms = 0;  // of a read
+    std::uint64_t since_ms = 0;  // when the read was sent
   };
-  /// Of the guest, which was told that it is done.
+  /// A request for an asynchronous replica. The guest may already have its acknowledgement.
   struct late_request {
     message head;
     slice data;
     std::optional<std::uint32_t> crc;
   };
-  /// To another node; there is one for each that was dialled.
-  struct way {
-    way(node_id n, const writer_info& who, net::tls_scratch& scratch) : node(n), to(who, scratch) {}
+  /// The connection to another node. There is one for each node that has been dialled.
+  struct connection {
+    connection(node_id n, const writer_info& who, net::tls_scratch& scratch)
+        : node(n), to(who, scratch) {}
     node_id node;
     link to;
     std::uint64_t dialled_ms = 0;
-    std::uint64_t heard_ms = 0;
-    bool was_cut = false;  // by freeze(), and the relay does not know yet
+    std::uint64_t last_activity_ms = 0;
+    bool was_cut = false;  // closed by freeze(); not yet reported to the relay
     replication::send_order<late_request> late;
   };
   struct job {
     std::uint32_t number = 0;
     action::kind what = action::kind::sync;
     node_id copy;
-    std::uint32_t left = 0;  // answers of the copy
-    bool done_here = true;   // the helper's part
+    std::uint32_t left = 0;  // replies still expected from the replica
+    bool done_here = true;   // the helper thread has finished its share
     std::vector<checksum> here, there;
-    replication::sight seen = {};  // of verify
+    replication::sight seen = {};  // verify jobs only
   };
 
   relay_shell(relay_thread::settings s, int wake);
@@ -98,43 +99,43 @@ class relay_shell {
   void make_relay();
   void reopen(std::vector<relay_thread::disk>& disks);
 
-  // relay_shell.cpp: QEMU, the relay, the guard
+  // relay_shell.cpp: QEMU, the relay and the guard
   [[nodiscard]] std::uint64_t now() const noexcept;
   [[nodiscard]] int wait_ms() const;
-  void hear_guard(orders& o);
-  void hear_qemu();
+  void apply_orders(orders& o);
+  void read_qemu();
   void take_requests();
   void begin(std::uint8_t disk, nbd_request r);
   void answer(std::uint32_t op, int code, const slice& data = {});
-  void hear_end();
+  void report_qemu_exit();
   void act();
   void act_on(const action& a);
-  void tell_updates();
+  void refresh_updates();
   void note(std::string text);
 
-  // relay_shell_links.cpp: other nodes, and jobs
-  [[nodiscard]] way* find_way(node_id node) noexcept;
+  // relay_shell_links.cpp: connections to other nodes, and jobs
+  [[nodiscard]] connection* find_connection(node_id node) noexcept;
   void dial(node_id node);
-  void hear_ways();
-  void hear(way& w);
-  void on_message(way& w, const message_stream::received& m);
-  void on_job(way& w, const message_stream::received& m);
-  void lose(way& w, const error& why);
+  void poll_connections();
+  void read_connection(connection& w);
+  void on_message(connection& w, const message_stream::received& m);
+  void on_job(connection& w, const message_stream::received& m);
+  void lose(connection& w, const error& why);
   void fail(node_id node, const std::string& why);
-  void close(way& w);
-  void cut(way& w);
-  void flush_ways();
+  void close(connection& w);
+  void cut(connection& w);
+  void flush_connections();
   void forward(const action& a);
-  void send(way& w, const action& a, const message& m, const slice& data = {},
+  void send(connection& w, const action& a, const message& m, const slice& data = {},
             std::optional<std::uint32_t> crc = {});
-  static void send_late(way& w);
-  void read_elsewhere(std::uint32_t op);
+  static void send_late(connection& w);
+  void read_remote(std::uint32_t op);
   void stop_reading(op& o) noexcept;
   void note_read(const op& o, const std::string& outcome);
   void start_job(const action& a);
   [[nodiscard]] job* find_job(std::uint64_t number) noexcept;
-  void hear_helper();
-  void send_parts(job& j, std::vector<local_result::part>& parts);
+  void take_helper_results();
+  void send_chunks(job& j, std::vector<local_result::chunk>& chunks);
   void finish_if_done(job& j);
 
   writer_info who_;
@@ -145,7 +146,7 @@ class relay_shell {
   routing::buffer_pool pool_;
   std::vector<std::unique_ptr<nbd_server>> servers_;
   net::tls_scratch scratch_;
-  std::vector<std::unique_ptr<way>> ways_;
+  std::vector<std::unique_ptr<connection>> connections_;
 
   std::unique_ptr<replication::relay> relay_;
   std::vector<action> actions_;
@@ -153,22 +154,22 @@ class relay_shell {
   std::vector<std::uint32_t> free_;
   std::vector<job> jobs_;
 
-  std::vector<pollfd> polled_;       // wake, one for each server, one for each way
-  std::uint64_t now_ms_ = 0;         // by now()
-  std::uint64_t frozen_ms_ = 0;      // since when; 0: it is not
-  std::uint64_t lost_ms_ = 0;        // while it was
-  std::uint32_t reads_ = 0;          // that another node is asked for
-  std::uint64_t read_noted_ms_ = 0;  // 0: not yet
+  std::vector<pollfd> polled_;         // wake_, then each server, then each connection
+  std::uint64_t now_ms_ = 0;           // now() at the start of the turn
+  std::uint64_t frozen_ms_ = 0;        // when the freeze began; 0: not frozen
+  std::uint64_t frozen_total_ms_ = 0;  // total time spent frozen
+  std::uint32_t reads_ = 0;            // reads in flight to other nodes
+  std::uint64_t read_noted_ms_ = 0;    // when a failed read was last logged; 0: never
   bool qemu_ended_ = false;
-  bool end_told_ = false;
-  bool closing_ = false;  // until there is another relay
+  bool exit_reported_ = false;
+  bool closing_ = false;  // from close() until reopen() creates a new relay
   bool may_have_updates_ = true;
   bool changed_ = true;
   relay_thread::updates updates_;
 
   std::mutex mutex_;
-  std::vector<local_result> results_;   // under mutex_
-  std::unique_ptr<local_jobs> helper_;  // the last member: its thread uses the others
+  std::vector<local_result> results_;   // protected by mutex_
+  std::unique_ptr<local_jobs> helper_;  // must be last: its thread uses the other members
 };
 
 }  // namespace blixard::disks

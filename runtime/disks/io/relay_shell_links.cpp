@@ -1,4 +1,4 @@
-// The relay's shell: links to other nodes, and jobs.
+// The part of relay_shell that manages the connections to other nodes and runs the relay's jobs.
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -13,13 +13,13 @@
 namespace blixard::disks {
 namespace {
 
-// What an answer belongs to, in the highest byte of a message's number.
+// The top byte of a message's `op` field identifies the kind of request.
 constexpr unsigned use_shift = 56;
-constexpr std::uint64_t of_write = 0, of_read = 1, of_job = 2, of_late = 3;
+constexpr std::uint64_t for_write = 0, for_read = 1, for_job = 2, for_late = 3;
 constexpr std::uint64_t number_mask = UINT32_MAX;
-constexpr unsigned first_shift = 32;  // of a comparison: where its checksums belong
+constexpr unsigned first_shift = 32;  // position of a comparison's first checksum index in `op`
 
-/// A copy that takes long to be opened says that it lives, but not for ever.
+/// Limits how long opening a replica may take, even if it keeps sending `alive`.
 constexpr std::uint64_t open_within_ms = 15'000;
 
 constexpr std::uint64_t note_reads_every_ms = 10'000;
@@ -30,47 +30,49 @@ std::string text_of(std::span<const std::byte> body) {
 
 }  // namespace
 
-// ---------------------------------------------------------------- links
+// ---------------------------------------------------------------- connections
 
-relay_shell::way* relay_shell::find_way(node_id node) noexcept {
-  const auto found = std::ranges::find_if(ways_, [&](const auto& w) { return w->node == node; });
-  return found == ways_.end() ? nullptr : found->get();
+relay_shell::connection* relay_shell::find_connection(node_id node) noexcept {
+  const auto found =
+      std::ranges::find_if(connections_, [&](const auto& w) { return w->node == node; });
+  return found == connections_.end() ? nullptr : found->get();
 }
 
 void relay_shell::dial(node_id node) {
-  auto* w = find_way(node);
+  auto* w = find_connection(node);
   if (w == nullptr) {
-    ways_.push_back(std::make_unique<way>(node, who_, scratch_));
-    w = ways_.back().get();
+    connections_.push_back(std::make_unique<connection>(node, who_, scratch_));
+    w = connections_.back().get();
   }
   const auto& decided = relay_->decided();
   const auto copy = std::ranges::find(decided.copies, node, &replication::copy::node);
   const auto where = copy == decided.copies.end() ? std::string{} : copy->address;
-  w->dialled_ms = w->heard_ms = now_ms_;
+  w->dialled_ms = w->last_activity_ms = now_ms_;
   if (const auto ok = w->to.dial(node, where, decided.generation); !ok) lose(*w, ok.error());
 }
 
-void relay_shell::hear_ways() {
+void relay_shell::poll_connections() {
   const std::size_t first = 1 + servers_.size();
-  // Those that were dialled in this turn were not waited for.
+  // Connections that were created during this turn are not in polled_ yet.
   for (std::size_t i = first; i < polled_.size(); ++i) {
-    auto& w = *ways_[i - first];
+    auto& w = *connections_[i - first];
     if (w.to.fd() < 0) continue;
-    if (polled_[i].revents != 0 && polled_[i].fd == w.to.fd()) hear(w);
+    if (polled_[i].revents != 0 && polled_[i].fd == w.to.fd()) read_connection(w);
     if (w.to.fd() < 0 || w.to.now() == link::state::ready) continue;
-    if (now_ms_ >= w.heard_ms + replication::silence_ms || now_ms_ >= w.dialled_ms + open_within_ms)
+    if (now_ms_ >= w.last_activity_ms + replication::silence_ms ||
+        now_ms_ >= w.dialled_ms + open_within_ms)
       lose(w, make_error(errc::timeout, "it does not answer"));
   }
   for (std::uint32_t i = 0; i < ops_.size() && reads_ > 0; ++i)
     if (ops_[i].read_from && now_ms_ >= ops_[i].since_ms + replication::silence_ms)
-      if (auto* w = find_way(ops_[i].read_from))
+      if (auto* w = find_connection(ops_[i].read_from))
         lose(*w, make_error(errc::timeout, "it does not answer"));
 }
 
-void relay_shell::hear(way& w) {
+void relay_shell::read_connection(connection& w) {
   const bool was_ready = w.to.now() == link::state::ready;
   if (const auto ok = w.to.turn(); !ok) return lose(w, ok.error());
-  w.heard_ms = now_ms_;
+  w.last_activity_ms = now_ms_;
   if (w.to.now() != link::state::ready) return;
   if (!was_ready) {
     relay_->connected(w.node, w.to.told(), now_ms_);
@@ -84,71 +86,71 @@ void relay_shell::hear(way& w) {
   }
 }
 
-void relay_shell::on_message(way& w, const message_stream::received& m) {
+void relay_shell::on_message(connection& w, const message_stream::received& m) {
   const auto number = static_cast<std::uint32_t>(m.head.op & number_mask);
-  const auto use = m.head.what == verb::alive ? of_job : m.head.op >> use_shift;
-  if (use == of_read) {
+  const auto use = m.head.what == verb::alive ? for_job : m.head.op >> use_shift;
+  if (use == for_read) {
     auto& o = ops_[number % ops_.size()];
     if (o.read_from != w.node) return;
     stop_reading(o);
     if (m.head.result != errc::ok)
-      note("node " + to_string(w.node) + " cannot read it either: " + text_of(m.body));
-    const bool whole = m.head.result == errc::ok && m.body.size() == o.request.length;
-    return answer(number, whole ? 0 : EIO, whole ? slice::copy_of(m.body) : slice{});
+      note("node " + to_string(w.node) + " cannot read the data either: " + text_of(m.body));
+    const bool is_complete = m.head.result == errc::ok && m.body.size() == o.request.length;
+    return answer(number, is_complete ? 0 : EIO, is_complete ? slice::copy_of(m.body) : slice{});
   }
   if (m.head.result != errc::ok) {
-    auto* const j = use == of_job ? find_job(number) : nullptr;
+    auto* const j = use == for_job ? find_job(number) : nullptr;
     if (j == nullptr || j->what != action::kind::verify) return fail(w.node, text_of(m.body));
-    note("node " + to_string(w.node) + " cannot read its copy: " + text_of(m.body));
+    note("node " + to_string(w.node) + " cannot read its replica: " + text_of(m.body));
     j->seen.unreadable_there = true;
   }
-  if (use == of_late) {
+  if (use == for_late) {
     if (m.head.what == verb::flush) w.late.flushed();
     relay_->arrived(w.node, number, now_ms_);
     may_have_updates_ = may_have_updates_ || qemu_ended_;
     send_late(w);
-  } else if (use == of_write && number < ops_.size()) {
+  } else if (use == for_write && number < ops_.size()) {
     relay_->answered(w.node, number, now_ms_);
   } else {
     on_job(w, m);
   }
 }
 
-void relay_shell::close(way& w) {
+void relay_shell::close(connection& w) {
   w.to.close();
   w.late.clear();
   std::erase_if(jobs_, [&w](const job& j) { return j.copy == w.node; });
   for (std::uint32_t i = 0; i < ops_.size() && reads_ > 0; ++i)
     if (ops_[i].read_from == w.node) {
       stop_reading(ops_[i]);
-      read_elsewhere(i);
+      read_remote(i);
     }
 }
 
-/// What the kernel still has to send is dropped, too.
-void relay_shell::cut(way& w) {
+/// Resets the connection, which also discards the data in the kernel's send buffer.
+void relay_shell::cut(connection& w) {
   if (w.to.fd() < 0) return;
-  const linger at_once{1, 0};
-  ::setsockopt(w.to.fd(), SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
+  const linger reset_on_close{1, 0};
+  ::setsockopt(w.to.fd(), SOL_SOCKET, SO_LINGER, &reset_on_close, sizeof reset_on_close);
   w.to.close();
   w.was_cut = true;
 }
 
-void relay_shell::lose(way& w, const error& why) {
+void relay_shell::lose(connection& w, const error& why) {
   close(w);
   relay_->lost(w.node, why.message, now_ms_);
   may_have_updates_ = true;
 }
 
 void relay_shell::fail(node_id node, const std::string& why) {
-  if (auto* w = find_way(node)) close(*w);
+  if (auto* w = find_connection(node)) close(*w);
   relay_->failed(node, why, now_ms_);
   may_have_updates_ = true;
 }
 
-void relay_shell::flush_ways() {
-  for (std::size_t i = 0; i < ways_.size(); ++i) {
-    auto& w = *ways_[i];
+void relay_shell::flush_connections() {
+  for (std::size_t i = 0; i < connections_.size(); ++i) {
+    auto& w = *connections_[i];
     if (!w.to.wants_flush()) continue;
     if (const auto ok = w.to.flush(); !ok) {
       lose(w, ok.error());
@@ -157,13 +159,14 @@ void relay_shell::flush_ways() {
   }
 }
 
-// ---------------------------------------------------------------- the guest's requests
+// ---------------------------------------------------------------- guest requests
 
 void relay_shell::forward(const action& a) {
-  auto* w = find_way(a.copy);
-  if (w == nullptr || w->to.now() != link::state::ready) return;  // lost: the relay hears of it
+  auto* w = find_connection(a.copy);
+  // the connection is lost, which is reported separately
+  if (w == nullptr || w->to.now() != link::state::ready) return;
   auto& o = ops_[a.op];
-  message m{.disk = o.disk, .op = of_write << use_shift | a.op, .offset = o.request.offset};
+  message m{.disk = o.disk, .op = for_write << use_shift | a.op, .offset = o.request.offset};
   if (o.request.what == nbd_request::kind::flush || o.flushing) {
     m.what = verb::flush;
     return send(*w, a, m);
@@ -178,36 +181,36 @@ void relay_shell::forward(const action& a) {
   send(*w, a, m, o.request.data, o.crc);
 }
 
-void relay_shell::send(way& w, const action& a, const message& m, const slice& data,
+void relay_shell::send(connection& w, const action& a, const message& m, const slice& data,
                        std::optional<std::uint32_t> crc) {
   if (!a.late) return w.to.send(m, data, crc);
   auto head = m;
-  head.op = of_late << use_shift | a.job;
+  head.op = for_late << use_shift | a.job;
   w.late.put({head, data, crc}, m.what == verb::flush);
   send_late(w);
 }
 
-void relay_shell::send_late(way& w) {
+void relay_shell::send_late(connection& w) {
   while (auto next = w.late.next()) w.to.send(next->head, std::move(next->data), next->crc);
 }
 
-/// QEMU asks here only for what it could not read itself.
-void relay_shell::read_elsewhere(std::uint32_t number) {
+/// Reads from a remote replica. QEMU sends a read to the relay only if the local read has failed.
+void relay_shell::read_remote(std::uint32_t number) {
   auto& o = ops_[number];
-  const auto from = std::ranges::find_if(ways_, [this](const auto& w) {
+  const auto from = std::ranges::find_if(connections_, [this](const auto& w) {
     return w->to.now() == link::state::ready && relay_->is_in_step(w->node);
   });
-  if (from == ways_.end()) {
-    note_read(o, "and no other copy has it");
+  if (from == connections_.end()) {
+    note_read(o, "no other replica is available");
     return answer(number, EIO);
   }
-  note_read(o, "read from node " + to_string((*from)->node));
+  note_read(o, "reading from node " + to_string((*from)->node) + " instead");
   ++reads_;
   o.read_from = (*from)->node;
   o.since_ms = now_ms_;
   (*from)->to.send({.what = verb::read,
                     .disk = o.disk,
-                    .op = of_read << use_shift | number,
+                    .op = for_read << use_shift | number,
                     .offset = o.request.offset,
                     .length = o.request.length});
 }
@@ -217,7 +220,7 @@ void relay_shell::stop_reading(op& o) noexcept {
   --reads_;
 }
 
-/// A bad disk has many bad places: one is told, and one more now and then.
+/// Logs a failed local read. Rate-limited, because a failing disk produces many.
 void relay_shell::note_read(const op& o, const std::string& outcome) {
   if (read_noted_ms_ != 0 && now_ms_ < read_noted_ms_ + note_reads_every_ms) return;
   read_noted_ms_ = now_ms_;
@@ -235,10 +238,10 @@ relay_shell::job* relay_shell::find_job(std::uint64_t number) noexcept {
 
 void relay_shell::start_job(const action& a) {
   const bool is_own = a.copy == who_.self;
-  auto* w = is_own ? nullptr : find_way(a.copy);
+  auto* w = is_own ? nullptr : find_connection(a.copy);
   if (!is_own && (w == nullptr || w->to.now() != link::state::ready)) return;
   job j{.number = a.job, .what = a.what, .copy = a.copy, .here = {}, .there = {}};
-  const std::uint64_t number = of_job << use_shift | a.job;
+  const std::uint64_t number = for_job << use_shift | a.job;
   local_job here{.number = a.job, .ranges = a.ranges, .mark = a.mark};
   const bool compares = a.what == action::kind::compare || a.what == action::kind::verify;
   if (compares) {
@@ -253,14 +256,14 @@ void relay_shell::start_job(const action& a) {
                   .length = p.length});
     });
   } else if (a.what == action::kind::copy_ranges) {
-    here.what = local_job::kind::copy;
+    here.what = local_job::kind::read_ranges;
   } else if (!is_own) {
     j.left = 1;
     const bool stamps = a.what == action::kind::write_stamp;
     w->to.send({.what = stamps ? verb::stamp : verb::flush,
                 .op = number,
                 .offset = a.mark.generation,
-                .length = told_with(a.mark)});
+                .length = encode_stamp_state(a.mark)});
   }
   j.done_here = !is_own && j.left == 1 && !compares;
   if (!j.done_here && !helper_->post(here)) {
@@ -271,7 +274,7 @@ void relay_shell::start_job(const action& a) {
   jobs_.push_back(std::move(j));
 }
 
-void relay_shell::on_job(way& w, const message_stream::received& m) {
+void relay_shell::on_job(connection& w, const message_stream::received& m) {
   relay_->heard(w.node, now_ms_);
   auto* const j = find_job(m.head.op & number_mask);
   if (m.head.what == verb::alive || j == nullptr || j->left == 0) return;
@@ -286,7 +289,7 @@ void relay_shell::on_job(way& w, const message_stream::received& m) {
   finish_if_done(*j);
 }
 
-void relay_shell::hear_helper() {
+void relay_shell::take_helper_results() {
   std::vector<local_result> results;
   {
     const std::scoped_lock lock{mutex_};
@@ -294,7 +297,7 @@ void relay_shell::hear_helper() {
   }
   for (auto& r : results) {
     auto* const j = find_job(r.number);
-    if (j == nullptr) continue;  // ended meanwhile
+    if (j == nullptr) continue;  // the job was cancelled
     if (r.failure && j->what == action::kind::verify) {
       note("the local disk: " + r.failure->message);
       j->seen.unreadable_here = true;
@@ -306,19 +309,19 @@ void relay_shell::hear_helper() {
     }
     j->done_here = true;
     j->here = std::move(r.sums);
-    if (!r.parts.empty()) send_parts(*j, r.parts);
+    if (!r.chunks.empty()) send_chunks(*j, r.chunks);
     finish_if_done(*j);
   }
 }
 
-void relay_shell::send_parts(job& j, std::vector<local_result::part>& parts) {
-  auto* const w = find_way(j.copy);
+void relay_shell::send_chunks(job& j, std::vector<local_result::chunk>& chunks) {
+  auto* const w = find_connection(j.copy);
   CHECK(w != nullptr);
-  for (auto& [where, data] : parts) {
+  for (auto& [where, data] : chunks) {
     ++j.left;
     w->to.send({.what = data.empty() ? verb::zeroes : verb::write,
                 .disk = where.disk,
-                .op = of_job << use_shift | j.number,
+                .op = for_job << use_shift | j.number,
                 .offset = where.offset,
                 .length = data.empty() ? where.length : 0},
                std::move(data));

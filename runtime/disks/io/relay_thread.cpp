@@ -24,13 +24,14 @@ void signal(const unique_fd& event) {
 class relay_thread::impl {
  public:
   ~impl() {
-    give([this] { stopping_ = true; });
+    post([this] { stopping_ = true; });
     if (thread_.joinable()) thread_.join();
   }
 
   tl::expected<void, error> start(settings s) {
-    if (!wake_ || !told_)
-      return tl::unexpected(make_error(errc::unavailable, "no descriptors for the disks' relay"));
+    if (!wake_ || !updated_)
+      return tl::unexpected(
+          make_error(errc::unavailable, "no file descriptors are available for the disk relay"));
     auto shell = relay_shell::open(std::move(s), wake_.get());
     if (!shell) return tl::unexpected(shell.error());
     shell_ = std::move(*shell);
@@ -38,9 +39,9 @@ class relay_thread::impl {
     return {};
   }
 
-  /// Changes what the thread sees next.
+  /// Runs `change` under the mutex and wakes the thread.
   template <class F>
-  void give(F&& change) {
+  void post(F&& change) {
     {
       const std::scoped_lock lock{mutex_};
       change();
@@ -48,17 +49,17 @@ class relay_thread::impl {
     signal(wake_);
   }
 
-  [[nodiscard]] int updates_fd() const noexcept { return told_.get(); }
+  [[nodiscard]] int updates_fd() const noexcept { return updated_.get(); }
   updates take_updates() {
     std::uint64_t count = 0;
-    [[maybe_unused]] const auto n = ::read(told_.get(), &count, sizeof count);
+    [[maybe_unused]] const auto n = ::read(updated_.get(), &count, sizeof count);
     const std::scoped_lock lock{mutex_};
     updates taken = updates_;
     updates_.notes.clear();
     return taken;
   }
 
-  // Under mutex_:
+  // Protected by mutex_:
   relay_shell::orders orders_;
   bool frozen_ = false;
 
@@ -72,7 +73,7 @@ class relay_thread::impl {
         const std::scoped_lock lock{mutex_};
         if (stopping_) return;
         frozen = frozen_;
-        // What was said meanwhile is heard afterwards.
+        // Orders that arrive during a freeze stay queued until the thaw.
         if (!frozen && !shell_->is_frozen())
           now = std::exchange(orders_, {.qemu_ended = orders_.qemu_ended});
       }
@@ -81,11 +82,11 @@ class relay_thread::impl {
         continue;
       }
       shell_->turn(now);
-      if (shell_->take_changed()) tell();
+      if (shell_->take_changed()) publish();
     }
   }
 
-  void tell() {
+  void publish() {
     {
       const std::scoped_lock lock{mutex_};
       auto notes = std::move(updates_.notes);
@@ -95,14 +96,14 @@ class relay_thread::impl {
       updates_ = from;
       updates_.notes = std::move(notes);
     }
-    signal(told_);
+    signal(updated_);
   }
 
   const unique_fd wake_ = make_event();
-  const unique_fd told_ = make_event();
+  const unique_fd updated_ = make_event();
   std::mutex mutex_;
-  bool stopping_ = false;  // under mutex_
-  updates updates_;        // under mutex_
+  bool stopping_ = false;  // protected by mutex_
+  updates updates_;        // protected by mutex_
   std::unique_ptr<relay_shell> shell_;
   std::thread thread_;
 };
@@ -117,25 +118,25 @@ tl::expected<std::unique_ptr<relay_thread>, error> relay_thread::start(settings 
 }
 
 void relay_thread::decide(replication::decision d) {
-  impl_->give([&] { impl_->orders_.decided = std::move(d); });
+  impl_->post([&] { impl_->orders_.decided = std::move(d); });
 }
 void relay_thread::paused(std::uint32_t pause_request) {
-  impl_->give([&] { impl_->orders_.paused = pause_request; });
+  impl_->post([&] { impl_->orders_.paused = pause_request; });
 }
 void relay_thread::close() {
-  impl_->give([&] { impl_->orders_.close = true; });
+  impl_->post([&] { impl_->orders_.close = true; });
 }
 void relay_thread::reopen(std::vector<disk> disks) {
-  impl_->give([&] { impl_->orders_.reopen = std::move(disks); });
+  impl_->post([&] { impl_->orders_.reopen = std::move(disks); });
 }
-void relay_thread::spare_guest(bool spared) {
-  impl_->give([&] { impl_->orders_.spare_guest = spared; });
+void relay_thread::spare_guest(bool suppressed) {
+  impl_->post([&] { impl_->orders_.spare_guest = suppressed; });
 }
 void relay_thread::freeze(bool frozen) {
-  impl_->give([&] { impl_->frozen_ = frozen; });
+  impl_->post([&] { impl_->frozen_ = frozen; });
 }
 void relay_thread::qemu_ended() {
-  impl_->give([&] { impl_->orders_.qemu_ended = true; });
+  impl_->post([&] { impl_->orders_.qemu_ended = true; });
 }
 int relay_thread::updates_fd() const noexcept { return impl_->updates_fd(); }
 relay_thread::updates relay_thread::take_updates() { return impl_->take_updates(); }

@@ -1,18 +1,17 @@
-// Carries a guest's writes to the copies of its disks on other nodes: the relay of one VM, as the
-// VM's guard owns it.
+// The relay of one VM, as its guard uses it: a thread that sends the guest's writes to the replicas
+// on other nodes.
 //
-//              ┌───────────────── this thread ──────────────────┐
-//   QEMU ─NBD─►│ nbd_server ─► replication::relay ─► link, link ...  │──► keepers on other nodes
-//              │                   │   ▲                        │
-//              └───────────────────┼───┼────────────────────────┘
-//                          jobs    ▼   │        helper thread: reads the files here
+//              ┌──────────────────── this thread ────────────────────┐
+//   QEMU ─NBD─►│ nbd_server ─► replication::relay ─► link, link ...  │──► replica servers on
+//              │                   │   ▲                             │    other nodes
+//              └───────────────────┼───┼─────────────────────────────┘
+//                          jobs    ▼   │        helper thread: reads the local files
 //
-// What is done when is decided by replication::relay (pure); here are the sockets, files and
-// threads. A write allocates nothing, and its data are not copied on their way from socket to
-// sockets.
+// The pure replication::relay makes all decisions; this layer provides sockets, files and threads.
+// A write allocates no memory, and its data is not copied between the sockets.
 //
-// The guard watches updates_fd() and carries out what updates() says. All functions may be called
-// by one other thread.
+// The guard polls updates_fd() and acts on the result of take_updates(). One other thread may call
+// the member functions.
 #pragma once
 
 #include <cstdint>
@@ -33,68 +32,70 @@ namespace blixard::disks {
 class relay_thread {
  public:
   struct disk {
-    std::string directory;   // DATA/disks/UUID, with its data; whoever starts the VM holds its lock
-    unique_fd qemu;          // our end of make_nbd_pair() (nbd.hpp)
-    bool unstamped = false;  // nobody expects its files to prove anything: the others' count
+    std::string directory;   // DATA/disks/UUID; the caller must hold its lock
+    unique_fd qemu;          // the server's socket from make_nbd_pair() (nbd.hpp)
+    bool unstamped = false;  // has no stamp yet; only the other disks' stamps count
   };
   struct settings {
     std::vector<disk> disks;  // 1 to disks_max (wire.hpp)
     node_id self;
     cluster_id cluster;
-    tls_files tls;             // none: without TLS
-    std::string owner;         // the text of vm.json for the copies
-    std::uint64_t lag_ms = 0;  // replication::relay::settings
-    // For a guest that comes with its memory: as after close(). QEMU is greeted, nothing is written
-    // or dialled, and nobody needs the folders' locks before reopen().
+    tls_files tls;             // empty: no TLS
+    std::string owner;         // the contents of vm.json for the replicas
+    std::uint64_t lag_ms = 0;  // see replication::relay::settings
+    // Starts in the same state as after close(), for an incoming live migration. The NBD handshake
+    // completes, but nothing is written or dialled, and the disks' locks are not needed until
+    // reopen().
     bool closed = false;
   };
 
-  /// What the guest should do now. It starts paused (QEMU -S).
+  /// The state in which the guard must keep the guest. QEMU starts paused (-S).
   enum class guest : std::uint8_t {
-    waits,      // it has not begun, and may not yet
-    runs,       // QMP cont, unless somebody else has paused it
-    is_paused,  // QMP stop, then paused()
+    waits,      // the guest has not started and must not start yet
+    runs,       // send QMP cont, unless the guest is paused for another reason
+    is_paused,  // send QMP stop, then call paused()
   };
   struct updates {
     guest should = guest::waits;
-    std::uint32_t pause_request = 0;  // which one, for paused()
-    std::optional<replication::wish>
-        wish;  // for the cluster to decide; to be repeated while it stands
+    std::uint32_t pause_request = 0;        // identifies the pause; pass it to paused()
+    std::optional<replication::wish> wish;  // for the cluster; resend it while it is set
     std::vector<replication::standing> copies;
-    std::string unreadable;  // where QEMU could not read the disk here last, and what became of it
-    std::vector<std::string> notes;  // for the log, each told once
-    bool finished = false;           // after qemu_ended(): there is nothing to wait for any more
-    bool closed = false;             // after close(), until reopen()
+    std::string unreadable;          // the last failed local read, and its outcome
+    std::vector<std::string> notes;  // log lines, each returned once
+    bool finished = false;           // after qemu_ended(): the relay may be destroyed
+    bool closed = false;             // close() has completed; true until reopen()
   };
 
-  /// Opens the files and starts the thread. Errors: a file or certificate that cannot be used.
+  /// Opens the files and starts the thread. Fails if a file or certificate is unusable.
   [[nodiscard]] static tl::expected<std::unique_ptr<relay_thread>, error> start(settings s);
-  /// At once, whatever is under way: copies that have not everything will be known as such.
+  /// Stops immediately, even with writes in flight. Incomplete replicas are detected at the next
+  /// start.
   ~relay_thread();
   relay_thread(const relay_thread&) = delete;
   relay_thread& operator=(const relay_thread&) = delete;
 
-  /// As applied on this node; the last one counts.
+  /// Passes the latest decision that this node has applied. It replaces any unprocessed one.
   void decide(replication::decision d);
-  /// QMP stop has returned, and there was no cont since. `pause_request`: of the news that asked.
+  /// Reports that QMP stop has returned and no cont was sent since. `pause_request` is the value
+  /// from the update that requested the pause.
   void paused(std::uint32_t pause_request);
-  /// The guest is to get other disks: it stands still, and its disks are closed as after an end in
-  /// order. Then come reopen() and decide().
+  /// Pauses the guest and closes its disks as after a clean shutdown, so that the set of disks can
+  /// change. Call reopen() and decide() afterwards.
   void close();
-  /// What the guest has from here on; it goes on when the cluster knows that it writes. Of a disk
-  /// that it had before `qemu` may be empty: then QEMU goes on with the socket that it has. `disks`
-  /// as in settings. What cannot be opened is a note, and closed() stays.
+  /// Opens a new set of disks. The guest resumes once the cluster has recorded them as open. For a
+  /// disk that was open before, `qemu` may be empty; QEMU then keeps its existing socket. If a disk
+  /// cannot be opened, the error is added to `notes` and `closed` stays true.
   void reopen(std::vector<disk> disks);
-  /// As replication::relay::spare_guest. It ends with reopen(), too.
-  void spare_guest(bool spared);
-  /// Its node has no lease, and others may write to the copies by now. Until it has one again
-  /// nothing happens here, and no time passes: no message leaves, also none that was on its way,
-  /// nothing is stamped or wished for.
+  /// See replication::relay::suppress_pauses. reopen() also resets it.
+  void spare_guest(bool suppressed);
+  /// Freezes the relay while the node has no lease, because another node may be writing to the
+  /// replicas. While frozen, the relay sends nothing (queued data is discarded), writes no stamps,
+  /// makes no proposals, and its clock stops.
   void freeze(bool frozen);
-  /// QEMU's process is gone, and nobody else holds its ends of the sockets.
+  /// Reports that QEMU has exited and no other process holds its ends of the sockets.
   void qemu_ended();
 
-  /// Readable when there is news.
+  /// Becomes readable when take_updates() has something new.
   [[nodiscard]] int updates_fd() const noexcept;
   [[nodiscard]] updates take_updates();
 

@@ -19,12 +19,12 @@ namespace blixard::disks {
 namespace {
 
 constexpr std::size_t owner_max_bytes = 64 * limits::KiB;
-constexpr std::array<std::byte, 64 * limits::KiB> nothing{};
+constexpr std::array<std::byte, 64 * limits::KiB> zero_block{};
 
-/// After a failed sync the kernel keeps what it could not write, as if it were on the disk. Nobody
-/// remembers over a restart that there was one, so that nothing is kept from one writer to the
-/// next.
-tl::expected<void, error> forget_cache(int fd, const std::string& path) {
+/// Drops the file's cached pages. After a failed sync, the kernel keeps the unwritten pages as if
+/// they were on disk. That failure is not remembered across a restart, so the cache is dropped for
+/// every new writer.
+tl::expected<void, error> drop_cache(int fd, const std::string& path) {
   if (::fdatasync(fd) != 0) return tl::unexpected(system_error("cannot sync " + path));
   (void)::posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
   return {};
@@ -36,10 +36,10 @@ std::string directory_of(const std::string& data_dir, const std::string& uuid) {
   return data_dir + "/disks/" + uuid;
 }
 
-tl::expected<unique_fd, error> lock_copy(const std::string& directory) {
+tl::expected<unique_fd, error> lock_replica(const std::string& directory) {
   auto lock = take_lock(directory + "/lock");
   if (!lock && lock.error().code == errc::conflict)
-    lock.error().message = "another process writes to the copy: " + lock.error().message;
+    lock.error().message = "another process is writing to the replica: " + lock.error().message;
   return lock;
 }
 
@@ -57,7 +57,7 @@ tl::expected<replica_file, error> replica_file::open(const std::string& data_dir
   f.bytes_ = bytes;
   for (const auto& directory : {data_dir + "/disks", f.directory_})
     if (auto made = make_directory(directory); !made) return tl::unexpected(made.error());
-  auto lock = lock_copy(f.directory_);
+  auto lock = lock_replica(f.directory_);
   if (!lock) return tl::unexpected(lock.error());
   f.lock_ = std::move(*lock);
   const auto known = owner_in(f.directory_);
@@ -74,8 +74,8 @@ tl::expected<replica_file, error> replica_file::open(const std::string& data_dir
     return tl::unexpected(system_error("cannot open " + path));
   if (static_cast<std::uint64_t>(info.st_size) < bytes &&
       (::ftruncate(f.data_.get(), static_cast<off_t>(bytes)) != 0 || ::fsync(f.data_.get()) != 0))
-    return tl::unexpected(system_error("cannot size " + path));
-  if (auto ok = forget_cache(f.data_.get(), path); !ok) return tl::unexpected(ok.error());
+    return tl::unexpected(system_error("cannot resize " + path));
+  if (auto ok = drop_cache(f.data_.get(), path); !ok) return tl::unexpected(ok.error());
   if (is_new)
     for (const auto& directory : {f.directory_, data_dir + "/disks", data_dir})
       if (auto ok = sync_path(directory); !ok) return tl::unexpected(ok.error());
@@ -85,8 +85,8 @@ tl::expected<replica_file, error> replica_file::open(const std::string& data_dir
 tl::expected<void, error> replica_file::write(std::uint64_t offset,
                                               std::span<const std::byte> bytes) const {
   if (const auto fault = BLIXARD_FAULT("disks.write"); fault.error != 0)
-    return tl::unexpected(system_error("cannot write to the copy", fault.error));
-  return write_at(data_.get(), offset, bytes, "cannot write to the copy");
+    return tl::unexpected(system_error("cannot write to the replica", fault.error));
+  return write_at(data_.get(), offset, bytes, "cannot write to the replica");
 }
 
 tl::expected<void, error> replica_file::zeroes(std::uint64_t offset, std::uint64_t length) const {
@@ -96,8 +96,8 @@ tl::expected<void, error> replica_file::zeroes(std::uint64_t offset, std::uint64
   };
   if (length == 0 || change(FALLOC_FL_PUNCH_HOLE) || change(FALLOC_FL_ZERO_RANGE)) return {};
   while (length > 0) {
-    const auto size = static_cast<std::size_t>(std::min<std::uint64_t>(length, nothing.size()));
-    if (auto ok = write(offset, std::span{nothing}.first(size)); !ok) return ok;
+    const auto size = static_cast<std::size_t>(std::min<std::uint64_t>(length, zero_block.size()));
+    if (auto ok = write(offset, std::span{zero_block}.first(size)); !ok) return ok;
     offset += size;
     length -= size;
   }
@@ -106,8 +106,8 @@ tl::expected<void, error> replica_file::zeroes(std::uint64_t offset, std::uint64
 
 tl::expected<void, error> replica_file::sync() const {
   if (const auto fault = BLIXARD_FAULT("disks.sync"); fault.error != 0)
-    return tl::unexpected(system_error("cannot sync the copy", fault.error));
-  if (::fdatasync(data_.get()) != 0) return tl::unexpected(system_error("cannot sync the copy"));
+    return tl::unexpected(system_error("cannot sync the replica", fault.error));
+  if (::fdatasync(data_.get()) != 0) return tl::unexpected(system_error("cannot sync the replica"));
   return {};
 }
 

@@ -1,12 +1,12 @@
-// One copy of a disk as files on this node.
+// The files of one disk replica on this node.
 //
-//   disks/UUID/data      sparse, raw
-//   disks/UUID/stamp     what the copy is worth (stamp.hpp)
-//   disks/UUID/vm.json   whose it is
-//   disks/UUID/lock      whoever writes to the copy holds it (flock)
+//   disks/UUID/data      the disk's contents: a sparse raw file
+//   disks/UUID/stamp     the replica's generation and condition (stamp.hpp)
+//   disks/UUID/vm.json   the VM that the disk belongs to
+//   disks/UUID/lock      held (flock) by the replica's writer
 //
-// Nothing is ever deleted or made smaller here. Different threads may call different functions at
-// the same time. Errors are those of the system (system_error).
+// This code never deletes or shrinks a file. Different threads may call different functions
+// concurrently. Errors are as from system_error.
 #pragma once
 
 #include <cstddef>
@@ -21,20 +21,20 @@
 
 namespace blixard::disks {
 
-/// The folder of a disk under a node's data directory; `uuid` in text.
+/// Returns a disk's directory under a node's data directory. `uuid` is in text form.
 [[nodiscard]] std::string directory_of(const std::string& data_dir, const std::string& uuid);
 
-/// The lock of the copy in that folder. Errors: conflict, where somebody writes to it.
-[[nodiscard]] tl::expected<unique_fd, error> lock_copy(const std::string& directory);
-/// What vm.json says there; empty where there is none.
+/// Takes the lock of the replica in `directory`. Errors: conflict if another writer holds it.
+[[nodiscard]] tl::expected<unique_fd, error> lock_replica(const std::string& directory);
+/// Returns the contents of vm.json in `directory`, or an empty string if the file is missing.
 [[nodiscard]] tl::expected<std::string, error> owner_in(const std::string& directory);
 
 class replica_file {
  public:
-  replica_file() = default;  // none
-  /// Makes what is missing, and the file larger where it has less than `bytes`; durable on return.
-  /// Nothing of it is in memory then that is not on the disk. `owner`: the text of vm.json. Errors:
-  /// also those of lock_copy.
+  replica_file() = default;  // refers to no file
+  /// Locks and opens a replica. Creates missing files and grows the data file to at least `bytes`.
+  /// On return, the files are durable and the page cache holds no unwritten data. `owner` is the
+  /// contents of vm.json. Errors include those of lock_replica.
   [[nodiscard]] static tl::expected<replica_file, error> open(const std::string& data_dir,
                                                               const std::string& uuid,
                                                               std::uint64_t bytes,
@@ -46,10 +46,10 @@ class replica_file {
 
   [[nodiscard]] tl::expected<void, error> write(std::uint64_t offset,
                                                 std::span<const std::byte> bytes) const;
-  /// Frees the space where the file system can.
+  /// Zeroes an extent, and frees its space if the file system supports that.
   [[nodiscard]] tl::expected<void, error> zeroes(std::uint64_t offset, std::uint64_t length) const;
-  /// Once it has failed, the next one may say that all is well, and it is not: what was written
-  /// since the last good one is lost, and the file has to be opened anew.
+  /// Syncs the data file. After a failure, reopen the file: the writes since the last successful
+  /// sync may be lost, even if the next sync succeeds.
   [[nodiscard]] tl::expected<void, error> sync() const;
 
  private:

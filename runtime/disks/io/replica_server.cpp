@@ -18,7 +18,8 @@ namespace blixard::disks {
 namespace {
 
 constexpr int reads_per_turn = 8;
-constexpr std::size_t queue_max_bytes = 8 * limits::MiB;  // replies; then nothing more is read
+// Reading stops while more than this many bytes of replies are queued.
+constexpr std::size_t queue_max_bytes = 8 * limits::MiB;
 
 tl::unexpected<error> refuse(const char* why) {
   return tl::unexpected(make_error(errc::invalid_argument, why));
@@ -26,15 +27,15 @@ tl::unexpected<error> refuse(const char* why) {
 
 tl::expected<void, error> check_place(const message& m, std::uint64_t length,
                                       const replica_file* file) {
-  if (file == nullptr) return refuse("that disk was not opened");
+  if (file == nullptr) return refuse("the disk is not open");
   if (length > file->bytes() || m.offset > file->bytes() - length)
-    return refuse("that is beyond the end of the disk");
+    return refuse("the request extends beyond the end of the disk");
   return {};
 }
 
 }  // namespace
 
-keeper::keeper(keeper_owner& owner, std::string data_dir, const timeout& p, node_id writer,
+keeper::keeper(replica_server_owner& owner, std::string data_dir, const timeout& p, node_id writer,
                std::unique_ptr<net::byte_stream> stream)
     : owner_(owner),
       data_dir_(std::move(data_dir)),
@@ -71,8 +72,8 @@ void keeper::run() {
   scratch_.make();
   fresh_->move_to(scratch_);
   stream_ = std::make_unique<message_stream>(std::move(fresh_));
-  began_ = heard_ = spoke_ = clock::now();
-  error why = make_error(errc::unavailable, "ended here");
+  began_ = received_at_ = sent_at_ = clock::now();
+  error why = make_error(errc::unavailable, "this node closed the connection");
   while (!ending_)
     if (auto ok = turn(); !ok) {
       why = ok.error();
@@ -86,13 +87,13 @@ void keeper::run() {
   owner_.ended(*this, why);
 }
 
-// ---------------------------------------------------------------- the connection
+// ---------------------------------------------------------------- connection
 
 int keeper::wait_ms(clock::time_point now) const {
   auto until = clock::time_point::max();
   if (syncing_ || worker_jobs_ > 0) until = std::min(until, silent_since() + alive_every);
   if (!any_open_ && worker_jobs_ == 0) until = std::min(until, began_ + timeout_.open_within);
-  if (stream_->is_half()) until = std::min(until, heard_ + timeout_.whole_within);
+  if (stream_->has_partial()) until = std::min(until, received_at_ + timeout_.whole_within);
   if (until == clock::time_point::max()) return -1;
   const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - now).count();
   return static_cast<int>(std::max<std::int64_t>(left, 0));
@@ -114,29 +115,29 @@ tl::expected<void, error> keeper::turn() {
   const auto now = clock::now();
   if (!any_open_ && now >= began_ + timeout_.open_within && worker_jobs_ == 0)
     return tl::unexpected(make_error(errc::timeout, "no disk was opened in time"));
-  if (stream_->is_half() && now >= heard_ + timeout_.whole_within)
+  if (stream_->has_partial() && now >= received_at_ + timeout_.whole_within)
     return tl::unexpected(
         make_error(errc::timeout, "the rest of a message did not arrive in time"));
   if ((syncing_ || worker_jobs_ > 0) && now >= silent_since() + alive_every &&
       stream_->queued_bytes() == 0)
     stream_->send({.what = verb::alive});
-  if (stream_->queued_bytes() > 0) spoke_ = now;
+  if (stream_->queued_bytes() > 0) sent_at_ = now;
   return stream_->flush();
 }
 
 tl::expected<void, error> keeper::read_and_serve() {
   for (int i = 0; i < reads_per_turn; ++i) {
-    const auto came = stream_->read();
-    if (!came) return tl::unexpected(came.error());
-    if (!*came) return {};
-    heard_ = clock::now();
+    const auto has_data = stream_->read();
+    if (!has_data) return tl::unexpected(has_data.error());
+    if (!*has_data) return {};
+    received_at_ = clock::now();
     for (;;) {
       const auto next = stream_->next();
       if (!next) return tl::unexpected(next.error());
       if (!*next) break;
       if (auto ok = serve(**next); !ok) return ok;
     }
-    // Who waits for an answer gets it before the next large piece is read.
+    // Send pending replies before reading the next large message.
     if (stream_->queued_bytes() > 0) return {};
   }
   return {};
@@ -149,7 +150,7 @@ tl::expected<void, error> keeper::serve(const message_stream::received& m) {
       write(m);
       return {};
     case verb::flush:
-      rhythm_.flushed();
+      predictor_.flushed();
       wait_for_sync(m.head);
       return {};
     case verb::stamp:
@@ -158,7 +159,7 @@ tl::expected<void, error> keeper::serve(const message_stream::received& m) {
     case verb::open:
     case verb::read:
     case verb::checksums:
-      return give_worker(m);
+      return post_job(m);
     case verb::alive:
       break;
   }
@@ -184,13 +185,13 @@ void keeper::write(const message_stream::received& m) {
     ok = zeroes ? file->zeroes(m.head.offset, m.head.length) : file->write(m.head.offset, m.body);
   }
   reply(m.head, ok);
-  if (rhythm_.wrote() || dirty_bytes_ >= unsynced_max_bytes) begin_sync();
+  if (predictor_.wrote() || dirty_bytes_ >= unsynced_max_bytes) begin_sync();
 }
 
 void keeper::wait_for_sync(const message& m) {
   waiting_.push_back({m, written_});
   if (syncing_) return;
-  if (lost_ || durable_ == written_) return synced({durable_, 0}, {}, {});
+  if (sync_error_ || durable_ == written_) return synced({durable_, 0}, {}, {});
   begin_sync();
 }
 
@@ -198,20 +199,20 @@ void keeper::begin_sync() {
   if (syncing_ || durable_ == written_) return;
   syncing_ = true;
   dirty_bytes_ = 0;
-  if (!syncer_->post({written_, std::exchange(dirty_, 0)})) end_for_want_of_threads();
+  if (!syncer_->post({written_, std::exchange(dirty_, 0)})) end_without_thread();
 }
 
-// Answers those that waited for this one.
+// Answers the requests that were waiting for this sync.
 void keeper::synced(const sync_job& job, const message& outcome, const slice& why) {
-  if (outcome.result != errc::ok) lost_ = make_error(outcome.result, std::string{why.text()});
-  if (!lost_) durable_ = job.mark;
+  if (outcome.result != errc::ok) sync_error_ = make_error(outcome.result, std::string{why.text()});
+  if (!sync_error_) durable_ = job.mark;
   std::erase_if(waiting_, [this](const waiting& w) {
-    if (!lost_ && w.mark > durable_) return false;
-    if (lost_) {
-      reply(w.what, tl::unexpected(*lost_));
+    if (!sync_error_ && w.mark > durable_) return false;
+    if (sync_error_) {
+      reply(w.what, tl::unexpected(*sync_error_));
     } else if (w.what.what == verb::stamp) {
       ++worker_jobs_;
-      if (!worker_->post({w.what, {}, {}})) end_for_want_of_threads();
+      if (!worker_->post({w.what, {}, {}})) end_without_thread();
     } else {
       reply(w.what, {});
     }
@@ -230,15 +231,15 @@ void keeper::do_sync(sync_job& job) {
       r.body = slice::copy_of(ok.error().message);
     }
   }
-  tell(std::move(r));
+  post_result(std::move(r));
 }
 
-/// The writer sees that the connection is gone, and tries again later.
-void keeper::end_for_want_of_threads() noexcept { ending_ = true; }
+/// Closes the connection. The writer reconnects later.
+void keeper::end_without_thread() noexcept { ending_ = true; }
 
-// ---------------------------------------------------------------- what takes long
+// ---------------------------------------------------------------- worker jobs
 
-tl::expected<void, error> keeper::give_worker(const message_stream::received& m) {
+tl::expected<void, error> keeper::post_job(const message_stream::received& m) {
   if (worker_jobs_ >= jobs_max) return refuse("too many requests at a time");
   worker_job job{m.head, {}, {}};
   if (m.head.what == verb::open) {
@@ -249,7 +250,7 @@ tl::expected<void, error> keeper::give_worker(const message_stream::received& m)
     job.text = body.substr(uuid_bytes);
   }
   ++worker_jobs_;
-  if (!worker_->post(std::move(job))) end_for_want_of_threads();
+  if (!worker_->post(std::move(job))) end_without_thread();
   return {};
 }
 
@@ -262,12 +263,12 @@ void keeper::do_job(worker_job& job) {
   else if (job.what.what == verb::stamp)
     done = put_stamps(job);
   else
-    done = look_at(job, r);
+    done = read_or_hash(job, r);
   if (!done) {
     r.reply.result = done.error().code;
     r.body = slice::copy_of(done.error().message);
   }
-  tell(std::move(r));
+  post_result(std::move(r));
 }
 
 tl::expected<void, error> keeper::open(const worker_job& job, result& to) {
@@ -275,14 +276,14 @@ tl::expected<void, error> keeper::open(const worker_job& job, result& to) {
   opened_by_ = job.what.offset;
   auto file = replica_file::open(data_dir_, job.uuid, job.what.length, job.text);
   if (!file) return tl::unexpected(file.error());
-  const auto says = read_stamp(file->directory());
-  to.reply.offset = says.generation;
-  to.reply.length = told_with(says);
+  const auto current = read_stamp(file->directory());
+  to.reply.offset = current.generation;
+  to.reply.length = encode_stamp_state(current);
   to.opened = std::make_unique<replica_file>(std::move(*file));
   return {};
 }
 
-tl::expected<void, error> keeper::look_at(const worker_job& job, result& to) {
+tl::expected<void, error> keeper::read_or_hash(const worker_job& job, result& to) {
   const auto& m = job.what;
   const auto* file = m.disk < disks_max ? disks_[m.disk].get() : nullptr;
   if (auto ok = check_place(m, m.length, file); !ok) return ok;
@@ -295,7 +296,8 @@ tl::expected<void, error> keeper::look_at(const worker_job& job, result& to) {
     return {};
   }
   const auto count = ranges_in(m.length);
-  if (count > checksums_max || m.offset % range_bytes != 0) return refuse("no such ranges");
+  if (count > checksums_max || m.offset % range_bytes != 0)
+    return refuse("the requested ranges are invalid");
   std::vector<checksum> sums(count);
   const auto scratch = buffer::make(range_bytes);
   if (auto ok = checksums_of(file->fd(), m.offset, m.length, sums, {scratch->data(), range_bytes});
@@ -308,14 +310,14 @@ tl::expected<void, error> keeper::look_at(const worker_job& job, result& to) {
 tl::expected<void, error> keeper::put_stamps(const worker_job& job) {
   const auto mark = stamp_of(job.what.offset, job.what.length);
   if (mark.is != replication::stamp::word::whole && mark.is != replication::stamp::word::mixture)
-    return refuse("no such stamp");
+    return refuse("the stamp is invalid");
   for (const auto& disk : disks_)
     if (disk)
       if (auto ok = write_stamp(disk->directory(), mark, opened_by_); !ok) return ok;
   return {};
 }
 
-void keeper::tell(result r) {
+void keeper::post_result(result r) {
   {
     const std::scoped_lock lock{mutex_};
     results_.push_back(std::move(r));

@@ -1,12 +1,13 @@
-// Keeps copies of a VM's disks for the node that runs it: one connection, one thread.
+// Serves one connection from the relay of a VM on another node, and writes to the local replicas of
+// that VM's disks. Each server has its own thread and two helper threads.
 //
-//   socket ─► keeper ─┬─ writes: at once, in order
-//                     ├─► syncer: one sync for all flushes that wait; writes go on meanwhile
-//                     └─► clerk: what reads the disk or changes names
+//   socket ─► replica_server ─┬─ writes: performed immediately, in order
+//                             ├─► syncer: one sync for all waiting flushes; writes continue
+//                             └─► worker: opens, reads, checksums and stamps
 //
-// Messages: wire.hpp. Every request is answered, errors of the disk as well; while one takes long
-// the other side hears every half second that this one lives. After a sync that failed all further
-// ones fail, until the writer connects anew: nobody knows what the disk has.
+// wire.hpp defines the messages. Every request gets a reply, including on a disk error. During a
+// slow request, the server sends `alive` every half second. After a failed sync the contents of the
+// disk are unknown, so all further syncs fail until the writer reconnects.
 #pragma once
 
 #include <algorithm>
@@ -35,40 +36,41 @@ namespace blixard::disks {
 
 class keeper;
 
-/// What a keeper asks of whoever has them all. Called from its threads.
-class keeper_owner {
+/// The interface through which a server calls its owner. Called from the server's threads.
+class replica_server_owner {
  public:
-  /// The copy of that disk is this keeper's: whoever wrote to it has ended. Waits for that. Errors:
-  /// conflict (a newer writer has it), unavailable.
+  /// Makes `by` the only writer of a replica: stops the previous writer and waits for it. Errors:
+  /// conflict (the current writer has a newer generation), unavailable.
   [[nodiscard]] virtual tl::expected<void, error> claim(keeper& by, const std::string& uuid,
                                                         std::uint64_t generation) = 0;
-  /// Its files are closed. The last call; it may be deleted, but not from inside this.
+  /// Reports that the server has closed its files. This is its last call. The owner may then delete
+  /// the server, but not from within this call.
   virtual void ended(keeper& k, const error& why) = 0;
 
  protected:
-  ~keeper_owner() = default;
+  ~replica_server_owner() = default;
 };
 
 class keeper {
  public:
   static constexpr std::chrono::milliseconds alive_every{500};
-  static constexpr std::size_t jobs_max = 64;  // for the clerk
-  /// So much is never written without a sync: the next one that is asked for would take too long.
+  static constexpr std::size_t jobs_max = 64;  // queued for the worker thread
+  /// A sync starts after this many bytes even without a flush, so that no flush takes too long.
   static constexpr std::size_t unsynced_max_bytes = 64 * limits::MiB;
   struct timeout {
-    std::chrono::milliseconds open_within{5'000};    // a new connection, its first disk
-    std::chrono::milliseconds whole_within{10'000};  // a message that has begun
+    std::chrono::milliseconds open_within{5'000};    // from connecting to opening the first disk
+    std::chrono::milliseconds whole_within{10'000};  // for the rest of a partly received message
   };
 
-  keeper(keeper_owner& owner, std::string data_dir, const timeout& p, node_id writer,
+  keeper(replica_server_owner& owner, std::string data_dir, const timeout& p, node_id writer,
          std::unique_ptr<net::byte_stream> stream);
   ~keeper();
   keeper(const keeper&) = delete;
   keeper& operator=(const keeper&) = delete;
 
-  /// False: the system has no thread or descriptor for it.
+  /// Starts the thread. Returns false if no thread or file descriptor is available.
   [[nodiscard]] bool start();
-  /// Any thread: it ends after the write that it is at. ended() tells when.
+  /// Stops the server after its current write; it then calls the owner's ended(). Thread-safe.
   void end() noexcept;
   [[nodiscard]] bool is_ending() const noexcept { return ending_; }
   [[nodiscard]] node_id writer() const noexcept { return writer_; }
@@ -78,12 +80,12 @@ class keeper {
 
   struct worker_job {
     message what;
-    std::string text;  // open: what vm.json is to have
-    std::string uuid;  // open
+    std::string text;  // open only: the contents of vm.json
+    std::string uuid;  // open only
   };
   struct sync_job {
-    std::uint64_t mark = 0;   // writes that it covers
-    std::uint32_t disks = 0;  // a bit for each
+    std::uint64_t mark = 0;   // the value of written_ that the sync covers
+    std::uint32_t disks = 0;  // bit mask
   };
   struct result {
     message reply;
@@ -91,7 +93,7 @@ class keeper {
     std::unique_ptr<replica_file> opened;
     std::optional<sync_job> synced;
   };
-  struct waiting {  // for a sync
+  struct waiting {  // a request that waits for a sync
     message what;
     std::uint64_t mark = 0;
   };
@@ -99,27 +101,27 @@ class keeper {
   void run();
   [[nodiscard]] tl::expected<void, error> turn();
   [[nodiscard]] int wait_ms(clock::time_point now) const;
-  [[nodiscard]] clock::time_point silent_since() const { return std::max(heard_, spoke_); }
+  [[nodiscard]] clock::time_point silent_since() const { return std::max(received_at_, sent_at_); }
   [[nodiscard]] tl::expected<void, error> read_and_serve();
   [[nodiscard]] tl::expected<void, error> serve(const message_stream::received& m);
   void write(const message_stream::received& m);
   void wait_for_sync(const message& m);
   void begin_sync();
   void synced(const sync_job& job, const message& outcome, const slice& why);
-  [[nodiscard]] tl::expected<void, error> give_worker(const message_stream::received& m);
+  [[nodiscard]] tl::expected<void, error> post_job(const message_stream::received& m);
   void take_results();
   void reply(message m, const tl::expected<void, error>& outcome);
-  void tell(result r);
-  void end_for_want_of_threads() noexcept;
+  void post_result(result r);
+  void end_without_thread() noexcept;
 
-  // In the threads of clerk and syncer.
+  // These run on the worker and syncer threads.
   void do_job(worker_job& job);
   [[nodiscard]] tl::expected<void, error> open(const worker_job& job, result& to);
-  [[nodiscard]] tl::expected<void, error> look_at(const worker_job& job, result& to);
+  [[nodiscard]] tl::expected<void, error> read_or_hash(const worker_job& job, result& to);
   [[nodiscard]] tl::expected<void, error> put_stamps(const worker_job& job);
   void do_sync(sync_job& job);
 
-  keeper_owner& owner_;
+  replica_server_owner& owner_;
   const std::string data_dir_;
   const timeout timeout_;
   const node_id writer_;
@@ -128,33 +130,33 @@ class keeper {
   std::thread thread_;
 
   net::tls_scratch scratch_;
-  std::unique_ptr<net::byte_stream> fresh_;  // until run() takes it
+  std::unique_ptr<net::byte_stream> fresh_;  // until run() moves it to stream_
   std::unique_ptr<message_stream> stream_;
   clock::time_point began_{};
-  clock::time_point heard_{};
-  clock::time_point spoke_{};
+  clock::time_point received_at_{};
+  clock::time_point sent_at_{};
 
-  // Set once each, before anything else about that disk is given to another thread.
+  // Each entry is set once, before any job for that disk is passed to another thread.
   std::array<std::unique_ptr<replica_file>, disks_max> disks_;
   bool any_open_ = false;
 
-  flush_predictor rhythm_;
-  std::uint64_t written_ = 0;  // writes that the files have
-  std::uint64_t durable_ = 0;  // of them
-  std::uint32_t dirty_ = 0;    // disks written since the last sync began, a bit for each
+  flush_predictor predictor_;
+  std::uint64_t written_ = 0;  // number of writes performed
+  std::uint64_t durable_ = 0;  // how many of those are synced
+  std::uint32_t dirty_ = 0;    // bit mask of the disks written since the last sync began
   std::size_t dirty_bytes_ = 0;
   bool syncing_ = false;
-  std::optional<error> lost_;  // a sync has failed
+  std::optional<error> sync_error_;  // set once a sync has failed
   std::vector<waiting> waiting_;
   std::size_t worker_jobs_ = 0;
 
   std::mutex mutex_;
-  std::vector<result> results_;  // under mutex_
+  std::vector<result> results_;  // protected by mutex_
   std::vector<result> taken_;
 
   std::optional<worker<sync_job>> syncer_;
   std::optional<worker<worker_job>> worker_;
-  std::uint64_t opened_by_ = 0;  // the generation of who writes; the clerk's
+  std::uint64_t opened_by_ = 0;  // the writer's generation; worker thread only
 };
 
 }  // namespace blixard::disks

@@ -18,7 +18,7 @@ using word = replication::stamp::word;
 
 constexpr std::size_t text_max_bytes = 512;
 constexpr const char* name = "stamp";
-constexpr unsigned word_bits = 8;
+constexpr unsigned condition_bits = 8;
 
 storage::file_identity identity_in(const std::string& directory) {
   const unique_fd data{::open((directory + "/data").c_str(), O_RDONLY | O_CLOEXEC)};
@@ -63,14 +63,15 @@ std::uint64_t last_written(const std::string& directory) {
   return std::max(number("generation"), number("writer"));
 }
 
-std::uint64_t told_with(const replication::stamp& s) noexcept {
-  return s.member_context << word_bits | static_cast<std::uint64_t>(s.is);
+std::uint64_t encode_stamp_state(const replication::stamp& s) noexcept {
+  return s.member_context << condition_bits | static_cast<std::uint64_t>(s.is);
 }
 
-replication::stamp stamp_of(std::uint64_t generation, std::uint64_t told) noexcept {
-  const auto what = told & ((1U << word_bits) - 1);
+replication::stamp stamp_of(std::uint64_t generation, std::uint64_t state_bits) noexcept {
+  const auto what = state_bits & ((1U << condition_bits) - 1);
   for (const auto is : {word::whole, word::mixture, word::returned})
-    if (what == static_cast<std::uint64_t>(is)) return {generation, is, told >> word_bits};
+    if (what == static_cast<std::uint64_t>(is))
+      return {generation, is, state_bits >> condition_bits};
   return {};
 }
 
@@ -101,7 +102,8 @@ tl::expected<void, error> write_stamp(const std::string& directory, const replic
   const auto path = directory + "/" + name;
   auto replaced = write_file(path, text, true);
   if (replaced || replaced.error().code != errc::disk_full) return replaced;
-  return overwrite_file(path, text, true);  // it has its block; a torn one proves nothing
+  // Overwriting needs no new block. A torn write reads as an empty stamp, which is safe.
+  return overwrite_file(path, text, true);
 }
 
 }  // namespace blixard::disks

@@ -1,7 +1,9 @@
-// The stamp beside a copy of a disk: what the file is worth (replication::stamp), on disk.
+// Reads and writes the stamp file next to a replica, which records the replica's generation and
+// condition (replication::stamp).
 //
-// It names the disk and the file that it was written for (storage::file_identity), so that it
-// proves nothing for a file that was put back from a backup: there it only says how old that is.
+// The file also names the disk and the data file that it was written for (storage::file_identity).
+// If the data file was restored from a backup, its identity differs. The stamp then only shows how
+// old the file is, and does not prove that it is in sync.
 #pragma once
 
 #include <span>
@@ -13,22 +15,25 @@
 
 namespace blixard::disks {
 
-/// Of the copy in that folder (disks/UUID). Nothing that can be read proves nothing.
+/// Reads the stamp in `directory` (disks/UUID). Returns an empty stamp if it is missing or invalid.
 [[nodiscard]] replication::stamp read_stamp(const std::string& directory);
-/// The generation at which the copy there was last said to be something, by a VM's writer or by who
-/// made it: a copy that is made of an old disk has that one's stamp.
+/// Returns the generation at which the replica was last stamped, by a VM's relay or by the node
+/// that created the replica. This can exceed the stamp's own generation, because a new replica of a
+/// detached disk inherits the stamp of its source.
 [[nodiscard]] std::uint64_t last_written(const std::string& directory);
-/// Of all disks of a VM: what all of them prove.
+/// Returns the combined stamp of a VM's disks: the lowest generation and the worst condition.
 [[nodiscard]] replication::stamp read_stamps(std::span<const std::string> directories);
-/// What goes over the wire beside the generation.
-[[nodiscard]] std::uint64_t told_with(const replication::stamp& s) noexcept;
-/// As it came: what makes no sense proves nothing.
-[[nodiscard]] replication::stamp stamp_of(std::uint64_t generation, std::uint64_t told) noexcept;
+/// Packs a stamp's basis and condition into the `length` field of a message.
+[[nodiscard]] std::uint64_t encode_stamp_state(const replication::stamp& s) noexcept;
+/// Unpacks a stamp from a message. Returns an empty stamp if the condition is unknown.
+[[nodiscard]] replication::stamp stamp_of(std::uint64_t generation,
+                                          std::uint64_t state_bits) noexcept;
 [[nodiscard]] replication::stamp common(const replication::stamp& a,
                                         const replication::stamp& b) noexcept;
 
-/// Durable on return; also on a disk that is full, where there was one before. The data must have
-/// been synced. `writer`: the generation by which it is written. Errors: disk_full, internal.
+/// Writes a stamp durably. This works on a full disk too, if a stamp file already exists. The
+/// caller must have synced the data. `writer` is the generation of the writing connection. Errors:
+/// disk_full, internal.
 [[nodiscard]] tl::expected<void, error> write_stamp(const std::string& directory,
                                                     const replication::stamp& s,
                                                     std::uint64_t writer = 0);

@@ -8,7 +8,7 @@
 namespace blixard::disks {
 namespace {
 
-// Starts the header's checksum: a stream of something else is noticed at its first message.
+// The seed of the header checksum. It makes any other protocol fail at its first message.
 constexpr std::uint32_t header_start = 0x42644973;  // "BdIs"
 constexpr std::size_t checked_bytes = header_bytes - 4;
 

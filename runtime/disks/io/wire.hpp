@@ -1,12 +1,12 @@
-// What the writer of a disk and a node that keeps a copy of it say to each other, once the usual
-// handshake (runtime/net, channel::disk) is done.
+// The protocol between the writer of a disk and a node that stores a replica. It starts after the
+// usual handshake (runtime/net, channel::disk).
 //
 //   0     1     2       3  4     8    16      24      32          36              40
 //   | verb| disk| result| 0| size| op | offset| length| crc, body | crc, header  | body ... |
 //
-// Little-endian. Each message has a body of `size` bytes, mostly none. A reply is the request's
-// header again, with a result; where that is not ok, its body says why in words. Replies come in
-// any order, `op` tells which is which.
+// Integers are little-endian. The body has `size` bytes and is often empty. A reply repeats the
+// request's header with `result` set; on an error, its body is the error message. Replies may
+// arrive in any order and are matched by `op`.
 #pragma once
 
 #include <array>
@@ -21,26 +21,31 @@
 
 namespace blixard::disks {
 
-/// In brackets: body of the request; body of the reply.
+/// The message types. Requests and replies have no body unless one is mentioned.
 enum class verb : std::uint8_t {
-  // `disk` stands for a copy of `length` bytes from now on (16 bytes of its id, then the text of
-  // vm.json; none). `offset`: the writer's generation. The reply has the copy's stamp, see stamp.
+  // Opens a replica of `length` bytes under the index `disk`. The body is the 16-byte disk UUID
+  // followed by the contents of vm.json. `offset` is the writer's generation. The reply carries the
+  // replica's stamp, encoded as for `stamp`.
   open = 1,
-  write = 2,      // at `offset` (bytes; none)
-  zeroes = 3,     // `length` of them at `offset`
-  flush = 4,      // what was written before is durable, on all disks of the connection
-  read = 5,       // `length` at `offset` (none; bytes)
-  checksums = 6,  // of the ranges in `length` at `offset` (none; checksum_bytes each)
-  stamp = 7,      // of all disks, after a flush: generation in `offset`, the rest in `length`
-  alive = 8,      // only a reply, to nothing: what was asked for takes its time
+  write = 2,   // writes the body at `offset`
+  zeroes = 3,  // zeroes `length` bytes at `offset`
+  flush = 4,   // makes all earlier writes durable, on all disks of the connection
+  read = 5,    // reads `length` bytes at `offset` into the reply's body
+  /// Hashes the ranges in `length` bytes at `offset`. The reply's body has checksum_bytes for each
+  /// range.
+  checksums = 6,
+  /// Flushes and then stamps all disks. `offset` is the generation, `length` holds the basis and
+  /// condition (stamp.hpp).
+  stamp = 7,
+  alive = 8,  // sent only by the server, unrequested, while a request is slow
 };
 
 inline constexpr std::size_t header_bytes = 40;
 inline constexpr std::size_t body_max_bytes = limits::MiB;
-inline constexpr std::size_t disks_max = 16;  // that one connection writes
+inline constexpr std::size_t disks_max = 16;  // per connection
 inline constexpr std::size_t range_bytes = 64 * limits::KiB;
 inline constexpr std::size_t checksum_bytes = 16;
-/// At once, so that whoever asks gets an answer within seconds from a slow disk, too.
+/// Checksums per request. Limited so that even a slow disk replies within seconds.
 inline constexpr std::size_t checksums_max = 256;
 static_assert(checksums_max * checksum_bytes <= body_max_bytes);
 
@@ -54,7 +59,7 @@ struct message {
   friend bool operator==(const message&, const message&) = default;
 };
 
-/// A message and what follows it.
+/// A message header with the size and checksum of its body.
 struct envelope {
   message head;
   std::uint32_t body_bytes = 0;
@@ -63,10 +68,11 @@ struct envelope {
 
 using encoded_message = std::array<std::byte, header_bytes>;
 
-/// CRC32C of a body.
+/// Returns the CRC32C of a body.
 [[nodiscard]] std::uint32_t crc_of(std::span<const std::byte> body) noexcept;
 [[nodiscard]] encoded_message encode(const envelope& e) noexcept;
-/// Nothing: not a message, damaged, or with a body above the bound. Precondition: header_bytes.
+/// Returns nothing if the header is invalid or corrupt, or the body exceeds body_max_bytes.
+/// Precondition: `bytes` holds at least header_bytes.
 [[nodiscard]] std::optional<envelope> decode(std::span<const std::byte> bytes) noexcept;
 
 }  // namespace blixard::disks

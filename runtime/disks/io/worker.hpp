@@ -1,4 +1,4 @@
-// A thread for what may take long, one thing after the other; there is none before the first.
+// A thread that runs slow jobs one at a time, in order. It starts when the first job is posted.
 #pragma once
 
 #include <condition_variable>
@@ -12,12 +12,12 @@
 
 namespace blixard::disks {
 
-/// Job: default-constructible and movable.
+/// Job must be default-constructible and movable.
 template <class Job>
 class worker {
  public:
   explicit worker(std::function<void(Job&)> run) : run_(std::move(run)) {}
-  /// What has not begun is dropped; what has is waited for.
+  /// Waits for the running job and drops the queued ones.
   ~worker() {
     {
       const std::scoped_lock lock{mutex_};
@@ -29,7 +29,7 @@ class worker {
   worker(const worker&) = delete;
   worker& operator=(const worker&) = delete;
 
-  /// One thread only. False: the system has no thread for it.
+  /// Queues a job. Call from one thread only. Returns false if the thread could not be started.
   [[nodiscard]] bool post(Job job) {
     if (!thread_.joinable()) {
       try {

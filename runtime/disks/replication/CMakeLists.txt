@@ -1,2 +1,2 @@
-# What the relay of a VM's writes decides: pure, see README.md.
+# The pure logic of disk replication and live migration; see README.md.
 blixard_library(replication HOT *.cpp LINK blixard_messages blixard_proto)

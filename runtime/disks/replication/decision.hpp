@@ -1,5 +1,6 @@
-// What the cluster has decided about the copies of a VM's disks, and what the relay wishes to have
-// decided: pb::Vm and pb::CopiesChange without Protobuf.
+// The data that the relay exchanges with the cluster. A decision is the cluster's current record of
+// a VM's replicas, and a proposal is a change that the relay requests. They correspond to pb::Vm
+// and pb::CopiesChange, without depending on Protobuf.
 #pragma once
 
 #include <cstdint>
@@ -10,42 +11,42 @@
 
 namespace blixard::replication {
 
-/// As pb::Disk.CopyState.
+/// Matches pb::Disk.CopyState.
 enum class copy_state : std::uint8_t { in_sync, out, rewritten };
 
 struct copy {
   node_id node;
   copy_state state = copy_state::in_sync;
-  std::uint64_t stamp = 0;   // the generation that its file proves at least
-  std::uint64_t placed = 0;  // pb::Disk.Copy.placed: another number is another copy
-  std::string address;       // where its node listens, host:port; empty: not known
+  std::uint64_t stamp = 0;   // the minimum generation that the replica's stamp must have
+  std::uint64_t placed = 0;  // pb::Disk.Copy.placed; a different value means a new replica
+  std::string address;       // the node's host:port; empty: unknown
   friend bool operator==(const copy&, const copy&) = default;
 };
 
-/// Where the VM is, and where it is to go with its memory: what the movers go by (migration.hpp).
+/// The VM's node and live migration target: the input of the state machines in migration.hpp.
 struct vm_location {
-  std::uint64_t generation = 0;  // of the VM: names a try
+  std::uint64_t generation = 0;  // the VM's generation, which identifies an attempt
   node_id node;
-  std::uint64_t placed = 0;  // pb::Vm.placed_index: another number is another stay
-  node_id to;                // none: no try is to be under way
+  std::uint64_t placed = 0;  // pb::Vm.placed_index; changes with each placement on a node
+  node_id to;                // the migration target; unset: no live migration is requested
   bool verify = false;
-  std::uint64_t came_with = 0;  // the try whose memory may go on at `node`; 0: none
+  std::uint64_t came_with = 0;  // the attempt whose memory may run on `node`; 0: none
   friend bool operator==(const vm_location&, const vm_location&) = default;
 };
 
-/// As applied on this node.
+/// The cluster's record of a VM's replicas, as applied on this node.
 struct decision {
-  std::uint64_t generation = 0;  // grows with each change
-  bool open = false;             // a guest may have written since
-  std::uint64_t opener = 0;      // whose: pb::Vm.disks_opener
-  std::vector<copy> copies;      // the writer's own among them
-  std::uint64_t verify = 0;      // pb::Verifying.id of the comparison that is asked for; 0: none
+  std::uint64_t generation = 0;  // increases with each change
+  bool open = false;             // the disks are open, so a guest may have written to them
+  std::uint64_t opener = 0;      // the relay that opened them: pb::Vm.disks_opener
+  std::vector<copy> copies;      // includes the writer's local replica
+  std::uint64_t verify = 0;      // pb::Verifying.id of the requested verification; 0: none
   node_id repair_from;           // pb::Verifying.repair_from
   vm_location vm = {};
   friend bool operator==(const decision&, const decision&) = default;
 };
 
-/// As pb::CopiesChange.What.
+/// Matches pb::CopiesChange.What.
 enum class change : std::uint8_t {
   progress,
   open,
@@ -58,7 +59,7 @@ enum class change : std::uint8_t {
   hand_over
 };
 
-/// What a comparison has found of one copy, in ranges: pb::Verified.Copy.
+/// The result of verifying one replica (pb::Verified.Copy). Counts and positions are in ranges.
 struct finding {
   node_id node;
   std::uint64_t differing = 0;
@@ -69,24 +70,24 @@ struct finding {
   friend bool operator==(const finding&, const finding&) = default;
 };
 
-/// It stands until a decision fulfils it or makes it pointless; whoever carries it to the cluster
-/// may repeat it, and lose it.
+/// A change for the cluster to apply. It stays pending until a decision fulfils it or makes it
+/// obsolete, so it may be lost or sent more than once.
 struct wish {
   change what = change::open;
-  std::uint64_t generation = 0;  // of the decision that it is about
-  node_id copy;                  // of out, rewrite, in_sync, progress; of hand_over: the target
-  std::uint32_t percent = 0;     // of progress
-  std::uint64_t opener = 0;      // of open
-  std::vector<node_id> stamped;  // whose files have the stamp generation + 1: pb::CopiesChange
-  std::uint32_t disks = 0;       // that the guest has; 0: not said
-  std::uint64_t differed = 0;    // of in_sync: ranges that were others there, in a whole file
-  // Of verify:
+  std::uint64_t generation = 0;  // the generation of the decision that it is based on
+  node_id copy;               // for out, rewrite, in_sync and progress; for hand_over, the target
+  std::uint32_t percent = 0;  // for progress
+  std::uint64_t opener = 0;   // for open
+  std::vector<node_id> stamped;  // replicas that are stamped with generation + 1
+  std::uint32_t disks = 0;       // the number of the guest's disks; 0: not reported
+  std::uint64_t differed = 0;    // for in_sync: ranges that differed in a complete replica
+  // For verify:
   std::uint64_t verify = 0;      // decision::verify
-  std::uint64_t unreadable = 0;  // ranges of the writer's own file
-  std::vector<finding> found;    // none: it goes on, at `percent`
-  // Of hand_over, which names no `generation`:
+  std::uint64_t unreadable = 0;  // unreadable ranges in the local replica
+  std::vector<finding> found;    // empty: still running, at `percent`
+  // For hand_over, which does not use `generation`:
   std::uint64_t vm_generation = 0;
-  std::uint64_t still_ms = 0;
+  std::uint64_t still_ms = 0;  // the downtime until the target had all of the memory
   friend bool operator==(const wish&, const wish&) = default;
 };
 

@@ -1,5 +1,5 @@
-// A disk that no VM has, where others are made of it: whether what lies on a node is what the
-// cluster takes it for. Pure.
+// Checks whether the local replica of a detached disk matches the cluster's record, and so may be
+// the source of new replicas. Pure.
 #pragma once
 
 #include <cstdint>
@@ -8,12 +8,12 @@
 
 namespace blixard::replication {
 
-/// Why no copy is to be made of it; null: it may be. `at_least`: the stamp that the cluster knows
-/// of it; 0: nobody has ever said anything of it.
-[[nodiscard]] inline const char* why_unfit(const stamp& says, std::uint64_t at_least) noexcept {
-  if (says.is == stamp::word::mixture) return "the local disk is only partly resynchronized";
-  // A file that was put back proves nothing, as one does of which nobody has ever said anything.
-  const bool is_older = says.is != stamp::word::whole || says.generation < at_least;
+/// Returns the reason why the replica must not be used as a source, or null if it may. `at_least`
+/// is the stamp generation that the cluster has recorded; 0 means that the disk was never stamped.
+[[nodiscard]] inline const char* why_unfit(const stamp& local, std::uint64_t at_least) noexcept {
+  if (local.is == stamp::word::mixture) return "the local disk is only partly resynchronised";
+  // A file that was restored from a backup is treated like one without a stamp.
+  const bool is_older = local.is != stamp::word::whole || local.generation < at_least;
   return at_least != 0 && is_older ? "the local disk is older than expected" : nullptr;
 }
 

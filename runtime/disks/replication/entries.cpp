@@ -21,7 +21,7 @@ static_assert(static_cast<int>(change::hand_over) == pb::CopiesChange::HAND_OVER
 
 namespace {
 
-/// What the files of all disks prove there at least; 0: nothing.
+/// Returns the lowest recorded stamp among the VM's replicas on `node`, or 0 if there is none.
 std::uint64_t stamp_on(const pb::Vm& vm, std::uint64_t node) {
   constexpr auto none = std::numeric_limits<std::uint64_t>::max();
   auto least = none;

@@ -1,4 +1,4 @@
-// Decisions and wishes as the cluster has them.
+// Converts decisions and proposals from and to the cluster's Protobuf messages.
 #pragma once
 
 #include <map>
@@ -16,16 +16,16 @@ class Why;
 
 namespace blixard::replication {
 
-/// Where nodes listen, host:port.
+/// The host:port of each node.
 using node_addresses = std::map<node_id, std::string>;
 
 [[nodiscard]] decision decision_of(const pb::Vm& vm, const node_addresses& where = {});
-/// What is to be proposed for it.
+/// Returns the command to propose for `w`.
 [[nodiscard]] pb::CopiesChange change_of(const wish& w, vm_id vm, node_id self);
-/// For pb::MoveProgress.failed.
+/// Returns the value for pb::MoveProgress.failed.
 [[nodiscard]] pb::Why why_of(const move_failure& f);
 
-/// It says how far something is: that is worth one try, since nothing confirms it.
+/// Returns true for a progress report. Send those only once, because no decision confirms them.
 [[nodiscard]] inline bool is_progress(const wish& w) noexcept {
   return w.what == change::progress || (w.what == change::verify && w.found.empty());
 }

@@ -6,7 +6,7 @@
 
 namespace blixard::replication {
 
-// ---------------------------------------------------------------- the source
+// ---------------------------------------------------------------- source
 
 void move_source::decide(const vm_location& vm, std::uint64_t now_ms) {
   if (vm.generation < vm_.generation) return;
@@ -22,10 +22,10 @@ void move_source::disks(disks_are now, std::uint64_t now_ms) {
 }
 
 bool move_source::begin(std::uint64_t generation, std::uint64_t now_ms) {
-  if (at_ != stage::idle || generation != vm_.generation || generation == try_.generation ||
+  if (at_ != stage::idle || generation != vm_.generation || generation == attempt_.generation ||
       !vm_.to || vm_.node != self_)
     return false;
-  try_ = vm_;
+  attempt_ = vm_;
   cancelled_ = false;
   sent_bytes_ = stopped_ms_ = 0;
   steps_.push_back(move_step::spare_guest);
@@ -37,7 +37,7 @@ bool move_source::begin(std::uint64_t generation, std::uint64_t now_ms) {
 void move_source::sent(std::uint64_t bytes, std::uint64_t of_bytes, std::uint64_t now_ms) {
   if (at_ != stage::sends || bytes <= sent_bytes_) return;
   sent_bytes_ = bytes;
-  moved_ms_ = now_ms;
+  progress_ms_ = now_ms;
   if (of_bytes != 0 && bytes / sent_times_max >= of_bytes) hold();
   if (injected(replication_bug::closed_while_it_may_run) && disks_ != disks_are::none)
     steps_.push_back(move_step::close_disks);
@@ -48,8 +48,8 @@ void move_source::completed(std::uint64_t now_ms) {
   if (at_ != stage::sends) return;
   hold();
   still_ms_ = stopped_ms_ == 0 ? 0 : now_ms - stopped_ms_;
-  if (is_off()) return stay();
-  if (!try_.verify) return close(now_ms);
+  if (is_aborted()) return keep_here();
+  if (!attempt_.verify) return close(now_ms);
   steps_.push_back(move_step::compare);
   enter(stage::compares, now_ms);
 }
@@ -57,7 +57,7 @@ void move_source::completed(std::uint64_t now_ms) {
 void move_source::failed(std::string why, std::uint64_t /*now_ms*/) {
   if (at_ != stage::sends) return;
   fail(move_failure::cause::said, std::move(why));
-  stay();
+  keep_here();
 }
 
 void move_source::compared(std::string differences, std::uint64_t now_ms) {
@@ -77,51 +77,51 @@ void move_source::tick(std::uint64_t now_ms) {
   settle(now_ms);
 }
 
-/// Where it waits for the cluster, giving up would wait for the cluster, too.
+/// Stages that wait for the cluster have no timeout, because aborting would need the cluster too.
 std::optional<std::uint64_t> move_source::wake_ms() const noexcept {
   const bool waits = at_ == stage::waits || at_ == stage::sends || at_ == stage::compares;
-  return waits && !is_off() ? std::optional{moved_ms_ + move_timeout_ms} : std::nullopt;
+  return waits && !is_aborted() ? std::optional{progress_ms_ + move_timeout_ms} : std::nullopt;
 }
 
 std::optional<wish> move_source::wanted() const {
-  if (at_ != stage::hands_over || is_off()) return {};
+  if (at_ != stage::hands_over || is_aborted()) return {};
   return wish{.what = change::hand_over,
-              .copy = try_.to,
-              .vm_generation = try_.generation,
+              .copy = attempt_.to,
+              .vm_generation = attempt_.generation,
               .still_ms = still_ms_};
 }
 
 void move_source::settle(std::uint64_t now_ms) {
   if (at_ == stage::idle || at_ == stage::ended) return;
   if (vm_.node != self_ ||
-      (vm_.placed != try_.placed && !injected(replication_bug::source_of_another_stay))) {
+      (vm_.placed != attempt_.placed && !injected(replication_bug::source_of_another_stay))) {
     steps_.push_back(move_step::end);
     return enter(stage::ended, now_ms);
   }
   switch (at_) {
     case stage::waits:
-      if (is_off()) return stay();
+      if (is_aborted()) return keep_here();
       if (disks_ != disks_are::none && disks_ != disks_are::open) return;
       if (stops_first_) hold();
       steps_.push_back(move_step::send);
       return enter(stage::sends, now_ms);
     case stage::sends:
-      if (is_off() && !std::exchange(cancelled_, true)) steps_.push_back(move_step::cancel);
+      if (is_aborted() && !std::exchange(cancelled_, true)) steps_.push_back(move_step::cancel);
       return;
     case stage::compares:
-      if (is_off()) stay();
+      if (is_aborted()) keep_here();
       return;
     case stage::closes:
       if (disks_ == disks_are::open || disks_ == disks_are::busy) return;
-      if (is_off()) return stay();
+      if (is_aborted()) return keep_here();
       if (disks_ == disks_are::closed && !injected(replication_bug::source_keeps_locks))
         steps_.push_back(move_step::release_locks);
       return enter(stage::hands_over, now_ms);
     case stage::hands_over:
-      // That it has failed is not enough: its wish may be on its way.
-      if (vm_.generation != try_.generation ||
+      // A failure is not enough to resume: the handover proposal may still be applied.
+      if (vm_.generation != attempt_.generation ||
           (failure_ && injected(replication_bug::source_goes_on_early)))
-        stay();
+        keep_here();
       return;
     case stage::idle:
     case stage::ended:
@@ -129,15 +129,16 @@ void move_source::settle(std::uint64_t now_ms) {
   }
 }
 
-/// The first cause counts.
+/// Records a failure. Only the first one of an attempt is kept.
 void move_source::fail(move_failure::cause why, std::string said) {
-  if (at_ == stage::idle || at_ == stage::ended || is_off()) return;
-  failure_ = {.generation = try_.generation, .why = why, .to = try_.to, .said = std::move(said)};
+  if (at_ == stage::idle || at_ == stage::ended || is_aborted()) return;
+  failure_ = {
+      .generation = attempt_.generation, .why = why, .to = attempt_.to, .said = std::move(said)};
 }
 
 void move_source::enter(stage next, std::uint64_t now_ms) noexcept {
   at_ = next;
-  moved_ms_ = now_ms;
+  progress_ms_ = now_ms;
 }
 
 void move_source::close(std::uint64_t now_ms) {
@@ -151,8 +152,9 @@ void move_source::hold() {
   if (!std::exchange(holds_, true)) steps_.push_back(move_step::hold_guest);
 }
 
-/// Precondition: QEMU sends nothing, and no hand-over of this try can be applied.
-void move_source::stay() {
+/// Keeps the guest on this node. Precondition: QEMU is not sending, and no handover for this
+/// attempt can be applied.
+void move_source::keep_here() {
   const bool has_closed = at_ == stage::closes || at_ == stage::hands_over;
   if (has_closed && disks_ == disks_are::closed) steps_.push_back(move_step::open_disks);
   steps_.push_back(move_step::let_go);
@@ -160,7 +162,7 @@ void move_source::stay() {
   at_ = stage::idle;
 }
 
-// ---------------------------------------------------------------- the target
+// ---------------------------------------------------------------- target
 
 void move_target::decide(const vm_location& vm, std::uint64_t now_ms) {
   if (vm.generation < vm_.generation) return;
@@ -184,7 +186,8 @@ void move_target::failed() {
 
 void move_target::settle(std::uint64_t now_ms) {
   if (is_over_ || vm_.generation <= generation_) return;
-  // The VM may have come by a cold move or a failover since: this memory is older than its disks.
+  // If the VM is elsewhere, or came here by cold migration or failover, this memory is older than
+  // the disks.
   if (vm_.node != self_ ||
       (vm_.came_with != generation_ && !injected(replication_bug::any_memory_goes_on))) {
     is_over_ = true;

@@ -1,14 +1,16 @@
-// The two ends of a live move: when memory goes, when the disks are closed, and where the guest may
-// run. Pure, as the relay is: what happens is handed in, steps are taken out after each input.
+// The state machines for the two ends of a live migration. They decide when memory is sent, when
+// the disks are closed, and where the guest may run. Like the relay, they are pure: the owner
+// passes in events and takes the resulting steps after each one.
 //
-//   source:  send ─► (compare) ─► close the disks ─► wish hand_over ──► killed by its node
+//   source:  send ─► (compare) ─► close the disks ─► propose hand_over ──► killed by its node
 //                                                         │ the cluster
-//   target:  load ────────────────────────────────────────┴─► open the disks ─► go on
+//   target:  load ────────────────────────────────────────┴─► open the disks ─► resume
 //
-// QEMU keeps no guest from running twice, so these do. A try is named by the VM's generation, and
-// has one stream of memory. The hand-over names it and raises it, as does whatever else ends a try:
-// the first of these entries holds. Once the source has wished for the hand-over, its guest goes on
-// only after it has seen another one of them. The target's goes on only after that very one.
+// QEMU does not prevent a guest from running on both hosts, so these classes must. An attempt is
+// identified by the VM's generation and has one memory stream. Every log entry that ends an
+// attempt, including the handover, increments the generation, so only the first such entry takes
+// effect. Once the source has proposed the handover, it resumes its guest only after a different
+// entry has ended the attempt. The target resumes its guest only after the handover.
 #pragma once
 
 #include <cstdint>
@@ -22,39 +24,40 @@
 
 namespace blixard::replication {
 
-/// A try in which nothing happens for so long has failed.
+/// An attempt fails if it makes no progress for this long.
 inline constexpr std::uint64_t move_timeout_ms = 60'000;
-/// A guest that changes its memory faster than that is sent is stopped after so many times its
-/// size.
+/// A guest that dirties memory faster than it can be sent is paused once this multiple of its
+/// memory size has been sent.
 inline constexpr std::uint64_t sent_times_max = 3;
 
-/// What the relay says. Of a VM without disks: `none`.
+/// The state of the VM's relay; `none` if the VM has no replicated disks.
 enum class disks_are : std::uint8_t {
   none,
-  open,    // it lets the guest run
-  busy,    // it has the guest wait, or stand still
-  closed,  // relay::is_finished() after rest()
+  open,    // the relay allows the guest to run
+  busy,    // the relay keeps the guest waiting or paused
+  closed,  // relay::is_finished() after quiesce()
 };
 
-/// For whoever owns a mover to do, in this order. Each may come again.
+/// A step for the owner to perform. Steps must be performed in order, and each may be repeated.
 enum class move_step : std::uint8_t {
-  spare_guest,  // relay::spare_guest(true)
-  hold_guest,   // QMP stop; it stands still until let_go
-  // QMP migrate. From here until let_go QEMU is told no `cont`, for whatever cause. Then always
-  // QEMU's last word: completed() or failed()
+  spare_guest,  // call relay::suppress_pauses(true)
+  hold_guest,   // send QMP stop; the guest stays paused until release_guest
+  // Send QMP migrate. From now until release_guest, never send `cont`, for any reason. Always
+  // report QEMU's final status with completed() or failed().
   send,
-  cancel,         // QMP migrate_cancel, and the stream is closed
-  compare,        // the memory of both sides: then compared(), or lost()
-  close_disks,    // relay::rest
-  release_locks,  // of the disks' folders: the target is about to write to this copy
-  open_disks,     // with their locks, which may have to be claimed: another relay, and decide()
-  // The try is over here: relay::spare_guest(false), the stream is closed, and QMP cont unless
-  // something else holds the guest, as the relay does until its disks are open
+  cancel,         // send QMP migrate_cancel and close the stream
+  compare,        // compare the memory on both hosts, then call compared() or lost()
+  close_disks,    // call relay::quiesce
+  release_locks,  // unlock the disks, because the target is about to write to them
+  open_disks,     // lock the disks if needed, start a new relay and call its decide()
+  // The attempt is over on this host. Call relay::suppress_pauses(false), close the stream, and
+  // send QMP cont unless something else holds the guest, as the relay does until the disks are
+  // open.
   let_go,
-  end,  // QEMU is killed: its memory is worth nothing
+  end,  // kill QEMU, because its memory is out of date
 };
 
-/// Why a try has failed. It stands until the cluster has raised the generation for it.
+/// Why an attempt has failed. It is reported until the cluster increments the generation.
 struct move_failure {
   enum class cause : std::uint8_t { said, stalled, differs, copy_out };
   std::uint64_t generation = 0;
@@ -64,42 +67,47 @@ struct move_failure {
   friend bool operator==(const move_failure&, const move_failure&) = default;
 };
 
-/// One for the life of a guard.
+/// The source of a live migration. A guard has one for its whole lifetime.
 class move_source {
  public:
-  /// `stops_first`: an emulated guest loses pages if its memory moves while it runs.
+  /// Set `stops_first` for an emulated guest, which loses pages if it runs while its memory is
+  /// sent.
   move_source(node_id self, bool stops_first) noexcept : self_(self), stops_first_(stops_first) {}
 
-  /// As applied on this node. Older generations than the last are ignored.
+  /// Passes the VM's location as applied on this node. Older generations are ignored.
   void decide(const vm_location& vm, std::uint64_t now_ms);
   void disks(disks_are now, std::uint64_t now_ms);
 
-  /// There is a stream to a QEMU that waits for the memory of that try. False, and nothing happens:
-  /// that is not the try to be made, or it has been made.
+  /// Starts an attempt, once there is a stream to a target QEMU that waits for it. Returns false
+  /// and does nothing if `generation` is not the requested attempt or was already started.
   [[nodiscard]] bool begin(std::uint64_t generation, std::uint64_t now_ms);
-  /// As QEMU counts them.
+  /// Reports QEMU's counts of the bytes sent and of the total memory size.
   void sent(std::uint64_t bytes, std::uint64_t of_bytes, std::uint64_t now_ms);
-  /// QEMU's event STOP.
+  /// Reports QEMU's STOP event.
   void stopped(std::uint64_t now_ms) noexcept { stopped_ms_ = now_ms; }
-  /// QEMU's last word: the guest is stopped, and the target has loaded all of it.
+  /// Reports QEMU's final status `completed`: the guest is paused and the target has all its
+  /// memory.
   void completed(std::uint64_t now_ms);
-  /// The other one: also after `cancel`, and where it has refused to begin.
+  /// Reports any other final status, including after `cancel` or if QEMU refused to start.
   void failed(std::string why, std::uint64_t now_ms);
-  /// `differences`: for a person; empty: there are none.
+  /// Reports the result of the memory comparison. `differences` is a description for the user, or
+  /// empty if the memory is identical.
   void compared(std::string differences, std::uint64_t now_ms);
-  /// The target is gone, or the way there. At any time.
+  /// Reports that the target or the connection to it is lost. May be called at any time.
   void lost(std::string why, std::uint64_t now_ms);
 
   void tick(std::uint64_t now_ms);
-  /// When tick() has something to do; none: never.
+  /// Returns when tick() must be called next, or nothing if no timer is running.
   [[nodiscard]] std::optional<std::uint64_t> wake_ms() const noexcept;
 
   [[nodiscard]] std::vector<move_step> take() noexcept { return std::exchange(steps_, {}); }
-  /// The hand-over, to be carried to the cluster again and again. The relay has no wish meanwhile.
+  /// Returns the handover proposal, which the caller must resend while it is set. The relay has no
+  /// proposal during that time.
   [[nodiscard]] std::optional<wish> wanted() const;
-  /// To be reported.
+  /// The failure to report to the cluster, if any.
   [[nodiscard]] const std::optional<move_failure>& failure() const noexcept { return failure_; }
-  /// Meanwhile the guest gets no other disks, processors or memory, and no snapshot is taken.
+  /// While this is true, the guest's disks, processors and memory must not change, and no snapshot
+  /// may be taken.
   [[nodiscard]] bool is_under_way() const noexcept { return at_ != stage::idle; }
 
  private:
@@ -110,29 +118,30 @@ class move_source {
   void enter(stage next, std::uint64_t now_ms) noexcept;
   void close(std::uint64_t now_ms);
   void hold();
-  void stay();
-  [[nodiscard]] bool is_off() const noexcept {
-    return failure_ || vm_.generation != try_.generation;
+  void keep_here();
+  [[nodiscard]] bool is_aborted() const noexcept {
+    return failure_ || vm_.generation != attempt_.generation;
   }
 
   node_id self_;
   bool stops_first_;
   vm_location vm_;
-  vm_location try_;  // as the last one began
+  vm_location attempt_;  // vm_ when the last attempt began
   disks_are disks_ = disks_are::none;
   stage at_ = stage::idle;
   bool holds_ = false;
   bool cancelled_ = false;
   std::uint64_t sent_bytes_ = 0;
-  std::uint64_t moved_ms_ = 0;  // when something has happened last
+  std::uint64_t progress_ms_ = 0;  // the time of the last progress
   std::uint64_t stopped_ms_ = 0;
   std::uint64_t still_ms_ = 0;
   std::optional<move_failure> failure_;
   std::vector<move_step> steps_;
 };
 
-/// Of a guard whose QEMU waits for the memory of one try. Its relay begins closed, and its guest
-/// held. Steps: open_disks, let_go, end.
+/// The target of a live migration, in a guard whose QEMU waits for the memory of one attempt.
+/// Initially the relay is closed and the guest is paused. Produces the steps open_disks,
+/// release_guest and end.
 class move_target {
  public:
   move_target(node_id self, std::uint64_t generation, bool has_disks) noexcept
@@ -140,14 +149,14 @@ class move_target {
 
   void decide(const vm_location& vm, std::uint64_t now_ms);
   void disks(disks_are now, std::uint64_t now_ms);
-  /// QEMU has all of the memory.
+  /// Reports that QEMU has loaded all of the memory.
   void loaded(std::uint64_t now_ms);
-  /// It has not, and will not.
+  /// Reports that QEMU has failed to load the memory.
   void failed();
 
   [[nodiscard]] std::vector<move_step> take() noexcept { return std::exchange(steps_, {}); }
-  /// From loaded() to let_go; none: the guest has not gone on. Until it has, or QEMU has ended, the
-  /// node reports nothing of the VM.
+  /// The target's share of the downtime, from loaded() to release_guest; nothing until the guest
+  /// has resumed. The node does not report the VM's status until then, unless QEMU exits.
   [[nodiscard]] std::optional<std::uint64_t> still_ms() const noexcept { return still_ms_; }
 
  private:

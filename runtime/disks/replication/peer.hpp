@@ -1,8 +1,9 @@
-// What the relay knows of one copy on another node: its link, its file, its ranges.
+// The relay's state for one remote replica: its connection, its stamp and its dirty ranges. A range
+// passes through these sets:
 //
 //   unknown ──compared──► missed ──a round begins──► todo ──copied──► unsynced ──a sync──► equal
 //                           ▲                                            │    ▲
-//                           └──────────── the copy is lost ──────────────┘    └── the guest writes
+//                           └─────────── the replica is lost ────────────┘    └── the guest writes
 #pragma once
 
 #include <cstdint>
@@ -18,12 +19,14 @@
 
 namespace blixard::replication {
 
-/// Whether a file is at least as new as the cluster knows it to be. 0: there is nothing to prove.
-[[nodiscard]] inline bool proves(const stamp& told, const copy& known) noexcept {
-  return known.stamp == 0 || (told.is == stamp::word::whole && told.generation >= known.stamp);
+/// Returns true if a replica's stamp is at least as new as the cluster's record of it. A recorded
+/// stamp of 0 accepts any file.
+[[nodiscard]] inline bool proves(const stamp& reported, const copy& known) noexcept {
+  return known.stamp == 0 ||
+         (reported.is == stamp::word::whole && reported.generation >= known.stamp);
 }
 
-/// Of stamp::basis: what knows of that generation.
+/// Returns the stamp::basis of a remote replica whose writer has applied decision `generation`.
 [[nodiscard]] constexpr std::uint64_t basis_of(std::uint64_t generation) noexcept {
   return 2 * generation;
 }
@@ -36,25 +39,25 @@ struct backlog {
     unknown.insert_all();
   }
 
-  range_set unknown;   // may be other ones there
-  range_set missed;    // to be copied
-  range_set todo;      // ... in this round
-  range_set unsynced;  // it was given them: a loss of power may take them
-  range_set syncing;   // those of them that the sync under way makes durable
+  range_set unknown;   // may differ; must be compared
+  range_set missed;    // dirty; must be copied in a later round
+  range_set todo;      // must be copied in the current round
+  range_set unsynced;  // sent, but a power failure could lose them
+  range_set syncing;   // sent, and covered by the sync in progress
 
   [[nodiscard]] std::uint64_t left() const noexcept {
     return unknown.count() + missed.count() + todo.count();
   }
-  /// Whatever is not surely on its disk has to be copied.
+  /// Marks every range that is not known to be durable on the replica as dirty.
   void lost() noexcept;
-  /// The whole file is equal, and synced.
+  /// Records that the whole replica is identical and synced.
   void is_equal() noexcept;
 };
 
-/// What the copy gets later than the guest hears that it is done.
+/// A request for an asynchronous replica, which may arrive after the guest's acknowledgement.
 struct late_op {
-  stretch ranges;        // none of a flush
-  clock_ms told_ms = 0;  // 0: the guest waits for it
+  stretch ranges;         // empty for a flush
+  clock_ms acked_ms = 0;  // when it was acknowledged; 0: the guest is still waiting
   bool arrived = false;
 };
 
@@ -67,49 +70,50 @@ struct peer {
   standing::mode is = standing::mode::behind;
   std::string why;
 
-  // Its link
+  // The connection
   bool connected = false;
   bool dialling = false;
-  std::uint32_t owes = 0;      // answers, and ends of jobs
-  std::uint64_t heard_ms = 0;  // or, later than that, when it began to owe something
-  std::uint32_t failures = 0;  // in a row
-  std::uint64_t retry_ms = 0;  // not dialled before
+  std::uint32_t outstanding = 0;       // replies and jobs that are pending
+  std::uint64_t last_activity_ms = 0;  // last data received, or first pending request if later
+  std::uint32_t failures = 0;          // consecutive failures
+  std::uint64_t retry_ms = 0;          // earliest time to dial again
 
-  // Its file
-  std::optional<stamp> word;  // what it says, as far as we know
-  stamp told;                 // what it was last told to say
+  // The replica's files
+  std::optional<stamp> known_stamp;  // its stamp, as last reported or written
+  stamp requested_stamp;             // the stamp that it was last asked to write
   backlog ranges;
-  std::uint64_t differs = 0;           // ranges of a whole file that were others than here
-  std::optional<std::uint32_t> flush;  // the guest's, that makes ranges.syncing durable
-  std::unique_ptr<scan> verified;      // by the comparison that is asked for; null: not begun
+  std::uint64_t differs = 0;           // ranges found to differ in a complete replica
+  std::optional<std::uint32_t> flush;  // the guest flush that covers ranges.syncing
+  std::unique_ptr<scan> verified;      // the verification's progress; null: not started
 
-  // Late: first_late is the number of the oldest that has not arrived
+  // Asynchronous replication. first_late is the number of the oldest pending request.
   std::deque<late_op> late;
   std::uint32_t first_late = 0;
   std::uint64_t late_ranges = 0;
-  clock_ms late_moved_ms = 0;                                   // when the oldest became that
-  std::optional<std::uint32_t> late_flush;                      // that makes ranges.syncing durable
-  std::deque<std::pair<std::uint32_t, std::uint32_t>> delayed;  // ops that wait, and their numbers
+  clock_ms late_progress_ms = 0;            // when the queue last made progress
+  std::optional<std::uint32_t> late_flush;  // the flush that covers ranges.syncing
+  /// Ops whose acknowledgement is delayed, each with its number in `late`.
+  std::deque<std::pair<std::uint32_t, std::uint32_t>> delayed;
 
-  // What it has was synced since it was connected: a comparison sees its cache, which a loss of
-  // power may take.
+  // True if the replica has synced since it connected. A comparison needs that, because it reads
+  // the page cache, which a power failure would lose.
   bool is_synced = false;
 
-  // The guest ran when the copy was given to its node, or came with another file: what the relay
-  // had passed on by then may land in the file here later than it is compared, until the guest has
-  // stood still.
-  bool came_late = false;
+  // True if the replica was added, or came back with a different file, while the guest was running.
+  // Writes that the relay had already acknowledged could reach the local file after the comparison
+  // has read it, so the guest must be paused once first.
+  bool needs_pause = false;
 
-  // In and out
-  std::uint64_t out_ms = 0;                     // held: when "out" is wished for
-  std::optional<std::uint64_t> in_sync_wished;  // the generation that "in sync" was wished for at
-  std::uint64_t in_step_ms = 0;                 // since when it is
-  std::uint64_t most_left = 0;                  // behind: of ranges.left()
-  std::uint32_t told_percent = 0;
-  std::uint64_t told_ms = 0;
+  // Changes between in sync and out of date
+  std::uint64_t out_ms = 0;                       // while held: when to propose "out"
+  std::optional<std::uint64_t> in_sync_proposed;  // the generation at which "in sync" was proposed
+  std::uint64_t mirroring_since_ms = 0;           // when mirroring began
+  std::uint64_t most_left = 0;  // ranges.left() at the start of the resynchronisation
+  std::uint32_t reported_percent = 0;
+  std::uint64_t reported_ms = 0;
 };
 
-/// Of what it had missed, how much it has again.
+/// Returns the progress of the replica's resynchronisation, in percent.
 [[nodiscard]] inline std::uint32_t percent_of(const peer& p) noexcept {
   const auto left = p.ranges.left();
   if (p.is != standing::mode::behind || left >= p.most_left) return 0;

@@ -46,7 +46,8 @@ void range_set::insert(const range_set& other) noexcept {
   other.each_word(levels_.size() - 1, 0, [&](std::uint64_t index) {
     const auto fresh = other.levels_.front()[index] & ~levels_.front()[index];
     if (fresh == 0) return;
-    insert(index * 64 + static_cast<unsigned>(std::countr_zero(fresh)));  // marks it above
+    // Insert one bit normally, which updates the higher levels.
+    insert(index * 64 + static_cast<unsigned>(std::countr_zero(fresh)));
     levels_.front()[index] |= fresh;
     count_ += static_cast<unsigned>(std::popcount(fresh)) - 1U;
   });

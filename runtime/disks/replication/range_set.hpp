@@ -1,6 +1,7 @@
-// Some of a disk's ranges: a bitmap, above it one that says which of its words are not 0, and so on
-// up to a single word. What has few members is searched, emptied and added to another set in the
-// time that its members take, however large the disk is.
+// A set of disk ranges, stored as a hierarchical bitmap. The lowest level has one bit per range.
+// Each higher level has one bit per non-zero word of the level below, up to a single word.
+// Searching, clearing and merging therefore take time proportional to the number of members, not to
+// the size of the disk.
 #pragma once
 
 #include <bit>
@@ -9,7 +10,7 @@
 
 namespace blixard::replication {
 
-/// Ranges that lie side by side.
+/// A run of consecutive ranges.
 struct stretch {
   std::uint64_t first = 0;
   std::uint32_t count = 0;
@@ -19,7 +20,7 @@ struct stretch {
 
 class range_set {
  public:
-  /// Of ranges below `size`, which is > 0.
+  /// Creates an empty set for the ranges 0 to `size` - 1. Precondition: size > 0.
   explicit range_set(std::uint64_t size);
 
   [[nodiscard]] bool empty() const noexcept { return count_ == 0; }
@@ -27,24 +28,25 @@ class range_set {
   [[nodiscard]] bool contains(std::uint64_t range) const noexcept {
     return (levels_.front()[range / 64] >> (range % 64) & 1) != 0;
   }
-  /// How many of these are not in it.
+  /// Returns how many ranges of `s` are not in the set.
   [[nodiscard]] std::uint32_t lacks(stretch s) const noexcept;
 
   void insert(std::uint64_t range) noexcept;
   void insert(stretch s) noexcept {
     for (auto r = s.first; r < s.end(); ++r) insert(r);
   }
-  /// Of the same size.
+  /// Precondition: both sets have the same size.
   void insert(const range_set& other) noexcept;
   void insert_all() noexcept;
   void clear() noexcept;
-  /// Takes out the lowest ones that lie side by side, `max` at most; count is 0 if there are none.
+  /// Removes and returns the first run of consecutive members, at most `max` of them. The count is
+  /// 0 if the set is empty.
   [[nodiscard]] stretch take_first(std::uint32_t max) noexcept;
 
  private:
   void erase(std::uint64_t range) noexcept;
   void wipe(std::size_t level, std::uint64_t index) noexcept;
-  /// Calls visit(index) for each word of the lowest level that is not 0, below word `index` of
+  /// Calls visit(index) for each non-zero word of the lowest level that lies under word `index` of
   /// `level`.
   template <class Visit>
   void each_word(std::size_t level, std::uint64_t index, const Visit& visit) const {
@@ -55,7 +57,7 @@ class range_set {
 
   std::uint64_t size_;
   std::uint64_t count_ = 0;
-  std::vector<std::vector<std::uint64_t>> levels_;  // [0]: a bit for each range; the last: one word
+  std::vector<std::vector<std::uint64_t>> levels_;  // [0] is the lowest level; the last is one word
 };
 
 }  // namespace blixard::replication

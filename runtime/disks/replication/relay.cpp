@@ -10,8 +10,8 @@
 namespace blixard::replication {
 namespace {
 
-/// A round may leave half of its own size behind, and these.
-constexpr std::uint64_t always_remembered = 16;
+/// During a round, the guest may dirty half as many ranges as have been copied, plus this many.
+constexpr std::uint64_t dirty_allowance = 16;
 
 }  // namespace
 
@@ -41,7 +41,7 @@ relay::~relay() = default;
 // --- writes and flushes
 
 void relay::forward(peer& to, std::uint32_t op, clock_ms now_ms) {
-  if (to.owes++ == 0) to.heard_ms = now_ms;
+  if (to.outstanding++ == 0) to.last_activity_ms = now_ms;
   actions_.push_back({.what = action::kind::forward, .op = op, .copy = to.node});
 }
 
@@ -64,10 +64,10 @@ void relay::write(std::uint32_t op, stretch ranges, std::uint64_t now_ms) {
         o.waits |= bit(slot);
         break;
       case standing::mode::held:
-        o.waits |= bit(slot);  // remembered when it is let go
+        o.waits |= bit(slot);  // marked dirty when it is released
         break;
       case standing::mode::behind:
-        if (may_remember(slot, ranges)) {
+        if (may_mark_dirty(slot, ranges)) {
           p->ranges.missed.insert(ranges);
         } else {
           o.waits |= bit(slot);
@@ -84,8 +84,8 @@ void relay::flush(std::uint32_t op, std::uint64_t now_ms) {
   CHECK_EQ(int{o.waits}, 0);
   o.ranges = {};
   o.since_ms = now_ms;
-  // QEMU also flushes for a guest that does not run, when somebody pauses it: there is nothing new,
-  // and whoever waits for that keeps QEMU from hearing that it may go on.
+  // QEMU also flushes when a guest that is not running is paused. There is no new data then, and
+  // delaying the flush would block QEMU from processing the command to resume.
   if (guest_ == guest::waits || guest_ == guest::gone) return answer_if_done(op);
   for (std::size_t slot = 0; slot < peers_max; ++slot) {
     auto* const p = peers_[slot].get();
@@ -102,18 +102,18 @@ void relay::flush(std::uint32_t op, std::uint64_t now_ms) {
   answer_if_done(op);
 }
 
-// --- later than the guest hears
+// --- asynchronous replication
 
 void relay::forward_late(std::size_t slot, std::uint32_t op, clock_ms now_ms) {
   auto& p = *peers_[slot];
   const auto ranges = ops_[op].ranges;
   const auto number = p.first_late + static_cast<std::uint32_t>(p.late.size());
   const bool may = may_lag(p, now_ms);
-  if (p.late.empty()) p.late_moved_ms = now_ms;
-  if (p.owes++ == 0) p.heard_ms = now_ms;
-  p.late.push_back({.ranges = ranges, .told_ms = may ? now_ms : 0});
+  if (p.late.empty()) p.late_progress_ms = now_ms;
+  if (p.outstanding++ == 0) p.last_activity_ms = now_ms;
+  p.late.push_back({.ranges = ranges, .acked_ms = may ? now_ms : 0});
   p.late_ranges += ranges.count;
-  if (ranges.count == 0 && !p.late_flush) {  // what was sent before it is durable with it
+  if (ranges.count == 0 && !p.late_flush) {  // this flush covers everything sent before it
     p.late_flush = number;
     std::swap(p.ranges.syncing, p.ranges.unsynced);
   }
@@ -124,19 +124,20 @@ void relay::forward_late(std::size_t slot, std::uint32_t op, clock_ms now_ms) {
   p.delayed.emplace_back(op, number);
 }
 
-/// Some time is left, for what is under way to the guest.
+/// Returns true if a request may be acknowledged before the replica has it. A quarter of the lag is
+/// kept as a margin for acknowledgements that are on their way to the guest.
 bool relay::may_lag(const peer& p, clock_ms now_ms) const noexcept {
   if (injected(replication_bug::late_without_end)) return true;
   if (p.late_ranges >= late_ranges_max || p.late.size() >= late_ranges_max) return false;
-  const auto told_ms = p.late.empty() ? 0 : p.late.front().told_ms;
-  return told_ms == 0 || now_ms < told_ms + settings_.lag_ms * 3 / 4;
+  const auto acked_ms = p.late.empty() ? 0 : p.late.front().acked_ms;
+  return acked_ms == 0 || now_ms < acked_ms + settings_.lag_ms * 3 / 4;
 }
 
 void relay::arrived(node_id copy, std::uint32_t number, std::uint64_t now_ms) {
   auto* const p = find(copy);
   if (p == nullptr || !p->connected || number - p->first_late >= p->late.size()) return;
-  --p->owes;
-  p->heard_ms = p->late_moved_ms = now_ms;
+  --p->outstanding;
+  p->last_activity_ms = p->late_progress_ms = now_ms;
   p->late[number - p->first_late].arrived = true;
   if (p->late_flush == number) {
     p->ranges.syncing.clear();
@@ -148,10 +149,10 @@ void relay::arrived(node_id copy, std::uint32_t number, std::uint64_t now_ms) {
     ++p->first_late;
   }
   release_late(slot_of(*p), now_ms);
-  if (guest_ == guest::gone || verifying_.still_until_ms != 0) settle(now_ms);
+  if (guest_ == guest::gone || verifying_.pause_until_ms != 0) settle(now_ms);
 }
 
-/// The guest hears of what has arrived, and of what may be late by now.
+/// Acknowledges the delayed requests that have arrived or are now within the allowed lag.
 void relay::release_late(std::size_t slot, clock_ms now_ms) {
   auto& p = *peers_[slot];
   while (!p.delayed.empty()) {
@@ -159,17 +160,17 @@ void relay::release_late(std::size_t slot, clock_ms now_ms) {
     const auto at = number - p.first_late;
     const bool is_there = at >= p.late.size() || p.late[at].arrived;
     if (!is_there && !may_lag(p, now_ms)) return;
-    if (!is_there) p.late[at].told_ms = now_ms;
+    if (!is_there) p.late[at].acked_ms = now_ms;
     p.delayed.pop_front();
     ops_[op].waits &= static_cast<std::uint8_t>(~bit(slot));
     answer_if_done(op);
   }
 }
 
-/// QEMU is gone: whether the copies in step have all that it has written on their disks. Asks for
-/// what is missing.
+/// After the guest has stopped: returns true if all its writes are durable on the mirroring
+/// replicas. Otherwise starts the missing syncs.
 bool relay::has_drained(clock_ms now_ms) {
-  if ((settings_.lag_ms == 0 && !detached_) || injected(replication_bug::late_is_closed))
+  if ((settings_.lag_ms == 0 && !quiescing_) || injected(replication_bug::late_is_closed))
     return true;
   bool drained = true;
   for (const auto& p : peers_) {
@@ -182,8 +183,8 @@ bool relay::has_drained(clock_ms now_ms) {
   return drained;
 }
 
-/// What the copy has acknowledged by now is durable when this flush is answered; what is under way
-/// may come behind it.
+/// Records which ranges this flush makes durable: those that the replica has acknowledged. Writes
+/// that are still in flight may be performed after the flush, so they stay unsynced.
 void relay::sync_began(std::size_t slot, std::uint32_t op) {
   auto& p = *peers_[slot];
   p.flush = op;
@@ -195,16 +196,16 @@ void relay::sync_began(std::size_t slot, std::uint32_t op) {
 
 void relay::answered(node_id copy, std::uint32_t op, std::uint64_t now_ms) {
   auto* const p = find(copy);
-  if (p == nullptr || !p->connected || p->owes == 0) return;
-  --p->owes;
-  p->heard_ms = now_ms;
+  if (p == nullptr || !p->connected || p->outstanding == 0) return;
+  --p->outstanding;
+  p->last_activity_ms = now_ms;
   if (p->flush == op) {
     p->ranges.syncing.clear();
     p->flush.reset();
   }
   auto& o = ops_[op];
   const auto its = bit(slot_of(*p));
-  if ((o.waits & its) == 0) return;  // QEMU is gone
+  if ((o.waits & its) == 0) return;  // QEMU has exited
   if (injected(replication_bug::unanswered_forgotten)) p->ranges.unsynced.insert(o.ranges);
   o.waits &= static_cast<std::uint8_t>(~its);
   answer_if_done(op);
@@ -214,9 +215,9 @@ void relay::answer_if_done(std::uint32_t op) {
   if (ops_[op].waits == 0) actions_.push_back({.what = action::kind::answer, .op = op});
 }
 
-/// The copy counts for nothing any more: what waited for it is remembered and answered.
+/// Stops waiting for a replica: the writes that waited for it are marked dirty and acknowledged.
 void relay::release(std::size_t slot) {
-  if (peers_[slot]->node == brought_up_) slowed_.clear();
+  if (peers_[slot]->node == resyncing_) slowed_.clear();
   for (std::uint32_t op = 0; op < ops_.size(); ++op) {
     auto& o = ops_[op];
     if ((o.waits & bit(slot)) == 0) continue;
@@ -227,23 +228,25 @@ void relay::release(std::size_t slot) {
   }
 }
 
-/// A guest that writes faster than is copied would never be caught up with.
-bool relay::may_remember(std::size_t slot, stretch s) const {
+/// Returns false if the write must be throttled. Resynchronisation would never finish if the guest
+/// could dirty ranges faster than they are copied.
+bool relay::may_mark_dirty(std::size_t slot, stretch s) const {
   const auto& p = *peers_[slot];
-  if (p.node != brought_up_ || round_.size == 0 || guest_ != guest::runs || spared_) return true;
+  if (p.node != resyncing_ || round_.size == 0 || guest_ != guest::runs || pauses_suppressed_)
+    return true;
   if (injected(replication_bug::never_slower)) return true;
   const auto more = p.ranges.missed.lacks(s);
-  return more == 0 || p.ranges.missed.count() + more <= round_.copied / 2 + always_remembered;
+  return more == 0 || p.ranges.missed.count() + more <= round_.copied / 2 + dirty_allowance;
 }
 
 void relay::release_slowed(bool all) {
   if (slowed_.empty()) return;
-  auto* const p = find(brought_up_);
+  auto* const p = find(resyncing_);
   const auto slot = slot_of(*p);
   auto next = slowed_.begin();
   for (; next != slowed_.end(); ++next) {
     auto& o = ops_[*next];
-    if (!all && !may_remember(slot, o.ranges)) break;
+    if (!all && !may_mark_dirty(slot, o.ranges)) break;
     p->ranges.missed.insert(o.ranges);
     o.waits &= static_cast<std::uint8_t>(~bit(slot));
     answer_if_done(*next);
@@ -254,49 +257,51 @@ void relay::release_slowed(bool all) {
 // --- the guest
 
 void relay::paused(std::uint64_t now_ms) {
-  if (guest_ != guest::told_to_stop) return;
-  guest_ = guest::still;
-  if (detached_) return ended(true, now_ms);
+  if (guest_ != guest::pausing) return;
+  guest_ = guest::paused;
+  if (quiescing_) return ended(true, now_ms);
   settle(now_ms);
 }
 
 void relay::rest(std::uint64_t now_ms) {
-  if (detached_ || guest_ == guest::gone) return;
-  detached_ = true;
-  const bool stands = guest_ == guest::still || guest_ == guest::waits;
-  if (stands || injected(replication_bug::rests_while_it_runs)) return ended(true, now_ms);
+  if (quiescing_ || guest_ == guest::gone) return;
+  quiescing_ = true;
+  const bool is_paused = guest_ == guest::paused || guest_ == guest::waits;
+  if (is_paused || injected(replication_bug::rests_while_it_runs)) return ended(true, now_ms);
   settle(now_ms);
 }
 
-void relay::spare_guest(bool spared, std::uint64_t now_ms) {
-  if (spared == std::exchange(spared_, spared)) return;
-  // A round cannot end meanwhile: it slows nobody down, and is no measure for the next one.
+void relay::spare_guest(bool suppressed, std::uint64_t now_ms) {
+  if (suppressed == std::exchange(pauses_suppressed_, suppressed)) return;
+  // A round cannot end while pauses are suppressed. So stop throttling, and do not compare the next
+  // round's size with this one.
   release_slowed(true);
   if (!round_.last) round_ = {};
   settle(now_ms);
 }
 
-/// Not while writes wait for the cluster: QEMU would wait for them.
-void relay::come_to_rest() {
-  if (!detached_ || guest_ != guest::runs || is_anybody_held()) return;
-  guest_ = guest::told_to_stop;
+/// Requests the pause for quiesce(). Not while a replica is held, because QMP stop would block on
+/// the waiting writes.
+void relay::pause_to_quiesce() {
+  if (!quiescing_ || guest_ != guest::runs || is_any_held()) return;
+  guest_ = guest::pausing;
   release_slowed(true);
   actions_.push_back({.what = action::kind::pause_guest});
 }
 
 void relay::ended(bool clean, std::uint64_t now_ms) {
-  const auto owes_nothing = [](const std::unique_ptr<peer>& p) {
+  const auto is_durable = [](const std::unique_ptr<peer>& p) {
     return !p || p->is != standing::mode::in_step ||
            (p->ranges.unsynced.empty() && p->ranges.syncing.empty());
   };
-  // Where there is time to ask for what is missing, has_drained() does.
-  const bool may_ask = settings_.lag_ms != 0 || detached_;
-  clean_end_ = (clean && (may_ask || std::ranges::all_of(peers_, owes_nothing))) ||
+  // In these cases, has_drained() can still request the missing syncs.
+  const bool may_ask = settings_.lag_ms != 0 || quiescing_;
+  clean_end_ = (clean && (may_ask || std::ranges::all_of(peers_, is_durable))) ||
                injected(replication_bug::killed_is_closed);
   guest_ = guest::gone;
   for (std::uint32_t op = 0; op < ops_.size(); ++op) {
     const bool waited = std::exchange(ops_[op].waits, std::uint8_t{0}) != 0;
-    if (waited && detached_) answer_if_done(op);  // QEMU is still there: as in flush()
+    if (waited && quiescing_) answer_if_done(op);  // QEMU is still running; see flush()
   }
   for (const auto& p : peers_)
     if (p) p->delayed.clear();
@@ -311,7 +316,7 @@ bool relay::is_finished() const noexcept {
          own->state != copy_state::in_sync;
 }
 
-// --- what it tells
+// --- status
 
 std::vector<standing> relay::standings() const {
   const auto* const own = decided_of(settings_.self);

@@ -1,15 +1,15 @@
-// The relay of one VM: which write goes to which copy, and when the guest hears that it is done.
+// The replication logic of one VM: it decides which replicas receive each write, and when the write
+// is acknowledged to the guest. README.md explains the rules.
 //
-// Pure: what happens is handed in, what is to be done is taken out after each input. There is no
-// clock, socket, file or thread in it; `now_ms` is any monotonic clock. README.md has the rules.
+// The relay is pure. The owner passes in events and takes the resulting actions after each one.
+// `now_ms` may come from any monotonic clock.
 //
-//   writes, flushes ──►┌───────┐──► forward, answer, copy ranges, let the guest stand still
+//   writes, flushes ──►┌───────┐──► actions: forward, answer, copy ranges, pause the guest
 //   links, jobs ──────►│ relay │
-//   decisions, time ──►└───────┘──► one wish, for the cluster to decide
+//   decisions, time ──►└───────┘──► at most one proposal for the cluster
 //
-// The disks of a VM lie end to end, each of them beginning with a range of its own: the relay knows
-// ranges of 64 KiB and no disks. What belongs to a guest that has begun and to copies that are all
-// in step allocates nothing.
+// The relay sees all disks of the VM as one sequence of 64 KiB ranges, in which each disk starts at
+// a range boundary. It allocates no memory while the guest runs and all replicas are mirroring.
 #pragma once
 
 #include <array>
@@ -26,91 +26,95 @@
 namespace blixard::replication {
 
 inline constexpr std::uint32_t range_bytes = 64 * 1024;
-/// Other copies than the writer's: two, and one that is to replace one of them.
+/// The maximum number of remote replicas: two, plus one that is replacing one of them.
 inline constexpr std::size_t peers_max = 3;
-/// Of one job: 4 MiB compared, 1 MiB copied.
+/// Ranges per job: 4 MiB for a comparison, 1 MiB for a copy.
 inline constexpr std::uint32_t compare_ranges_max = 64;
 inline constexpr std::uint32_t copy_ranges_max = 16;
-/// Jobs that a copy has at a time.
+/// Concurrent jobs per replica.
 inline constexpr std::uint32_t jobs_max = 4;
-/// A copy that has something to answer and says nothing is lost after this; one in sync that cannot
-/// be reached is given as long at a start.
+/// A replica with pending requests is lost if it sends nothing for this long. At a start, an
+/// unreachable in-sync replica is given the same time to connect.
 inline constexpr std::uint64_t silence_ms = 2'000;
-/// One that lives and does not come to an end with what it was asked for is lost after this.
+/// A replica that sends keepalives but does not complete a request is lost after this long.
 inline constexpr std::uint64_t stuck_ms = 20'000;
 
-/// Of a comparison that somebody has asked for: what is looked at in one standstill (1 MiB), and
-/// the count at which it ends for a copy.
+/// Limits of a verification: the ranges compared in one pause (1 MiB), and the number of
+/// differences after which it stops for that replica.
 inline constexpr std::uint32_t still_ranges_max = 16;
 inline constexpr std::uint64_t differences_max = 256;
 
-/// What a copy may not have yet of what the guest was told is done: 64 MiB.
+/// How much acknowledged data an asynchronous replica may lack: 64 MiB.
 inline constexpr std::uint64_t late_ranges_max = 1'024;
 
-/// decision::opener before a start: the cluster does not know which copy is the newest.
+/// A value of decision::opener before a start: the cluster cannot tell which replica is newest.
 inline constexpr std::uint64_t any_may_be_newest = ~std::uint64_t{0};
 
-/// What a file says about itself: a synced stamp beside it.
+/// A replica's own record of its state, stored durably next to its data file.
 struct stamp {
   enum class word : std::uint8_t {
-    none,      // nothing: the file is new
-    whole,     // it is as the guest has left it at some time
-    mixture,   // it is being rewritten
-    returned,  // it was whole, and is another file than the stamp was written for
-               // (storage::file_identity): it was put back from a backup, and proves nothing
+    none,     // no stamp: the file is new
+    whole,    // the file holds a consistent state of the guest's disk
+    mixture,  // the file is being resynchronised
+    // The file was complete, but is not the one that the stamp was written for
+    // (storage::file_identity). It was restored from a backup, so it may be out of date.
+    returned,
   };
   std::uint64_t generation = 0;
   word is = word::none;
-  // What its writer knew to be decided: twice that generation, and one more in the writer's own
-  // file. Of all whole copies one with the highest has everything, whatever was never decided.
+  // Twice the generation of the last decision that the writer had applied, plus one in the writer's
+  // local replica. Unlike `generation`, it is not raised by proposals that were never applied, so
+  // the complete replica with the highest basis has all the data.
   std::uint64_t member_context = 0;
   friend bool operator==(const stamp&, const stamp&) = default;
 };
 
-/// Something for whoever owns the relay to do, in this order.
+/// An action for the relay's owner to perform. Actions must be performed in order.
 struct action {
   enum class kind : std::uint8_t {
-    // `op`, as QEMU gave it, to `copy`: then answered() or failed(). `late`: its number may soon be
-    // used again, so it is to be kept, and sent by send_order.hpp: then arrived() with `job`
+    // Send `op` unchanged to `replica`, then call answered() or failed(). If `late` is set, the
+    // op's number may be reused before it is sent: keep the request, send it through
+    // send_order.hpp, and call arrived() with `job`.
     forward,
-    answer,       // `op` is done; its number may be used again
-    dial,         // connect to `copy`: then connected() or lost()
-    hang_up,      // close what there is to `copy`, and end its jobs; nothing of it is told any more
-    compare,      // `ranges` here and on `copy`, by checksum; holes are equal to zeroes
-    verify,       // the same, then looked(); a read that fails ends no link
-    copy_ranges,  // `ranges` from here to `copy`
-    sync,         // what `copy` has, to its disk
-    write_stamp,  // `mark` to `copy`, maybe the own one: sync its data, then write and sync it
-    pause_guest,  // QMP stop: then paused(), or ended(). While a write waits, it waits, too
-    go_on,        // QMP cont, unless somebody else has paused the guest
-    begin,        // the guest may run for the first time
+    answer,       // acknowledge `op` to QEMU; its number may be reused
+    dial,         // connect to `replica`, then call connected() or lost()
+    hang_up,      // disconnect from `replica` and cancel its jobs, without reporting back
+    compare,      // compare `ranges` locally and on `replica` by checksum; holes equal zeroes
+    verify,       // like compare, but call verify_finished(); a read error does not disconnect
+    copy_ranges,  // copy `ranges` from the local file to `replica`
+    sync,         // make the data on `replica` durable
+    write_stamp,  // sync the data of `replica` (may be local), then write `mark` durably
+    pause_guest,  // send QMP stop, which waits for pending writes; then paused() or ended()
+    go_on,        // send QMP cont, unless the guest is paused for another reason
+    begin,        // let the guest run for the first time
   };
   kind what = kind::answer;
-  std::uint32_t op = 0;   // of forward, answer
-  std::uint32_t job = 0;  // of compare, copy_ranges, sync, write_stamp: then finished() or failed()
+  std::uint32_t op = 0;  // for forward and answer
+  /// For compare, copy_ranges, sync and write_stamp: pass it to finished(), or call failed().
+  std::uint32_t job = 0;
   node_id copy;
   stretch ranges;
   stamp mark;
-  bool late = false;  // of forward
+  bool late = false;  // for forward: the replica is asynchronous
 };
 
-/// How a copy on another node is, for a person and for reads that fail here.
+/// The status of one replica, as shown to the user.
 struct standing {
   enum class mode : std::uint8_t {
-    in_step,  // has each write before the guest hears that it is done
-    held,     // lost, and the cluster does not know it yet: writes wait
-    behind,   // out, or being brought up to date
+    in_step,  // every guest write is forwarded to it
+    held,     // lost, but not yet recorded as out of date: writes wait
+    behind,   // recorded as out of date; may be resynchronising
   };
   node_id node;
   mode is = mode::held;
   bool connected = false;
-  std::uint32_t percent = 0;  // behind: of what it had missed, brought there since
-  std::string why;            // not in step: the reason, where there is one to tell
+  std::uint32_t percent = 0;  // progress of the resynchronisation
+  std::string why;            // why the replica is not mirroring, if known
 };
 
-/// What came of action::kind::verify.
+/// The result of action::kind::verify.
 struct sight {
-  std::uint64_t differ = 0;  // bit i stands for its i-th range
+  std::uint64_t differ = 0;  // bit i is set if the i-th range differs
   bool unreadable_here = false;
   bool unreadable_there = false;
 };
@@ -121,16 +125,16 @@ class relay {
  public:
   struct settings {
     node_id self;
-    std::uint64_t ranges = 0;    // of all disks together; > 0
-    std::uint32_t ops_max = 64;  // QEMU's requests at a time: 16 for each disk
-    stamp own;                   // what the file here says before the start
-    // Drawn at random for each relay; not 0. The guest begins when a decision names it: then
-    // nothing that an earlier relay wished for can be applied any more.
+    std::uint64_t ranges = 0;    // the total over all disks; must be > 0
+    std::uint32_t ops_max = 64;  // QEMU's requests in flight: 16 for each disk
+    stamp own;                   // the local replica's stamp before the start
+    // A random non-zero id for this relay. The guest starts when a decision names this id. From
+    // then on, no proposal from an earlier relay can be applied.
     std::uint64_t opener = 0;
-    // 0: the guest hears that a write is done when all copies in step have it. Else they may have
-    // it later: what one lacks was told within so long.
+    // 0 means synchronous replication: a write is acknowledged when all mirroring replicas have it.
+    // Otherwise a replica may lack the writes that were acknowledged within this time.
     std::uint64_t lag_ms = 0;
-    std::uint32_t disks = 0;  // that the guest has: said with each wish
+    std::uint32_t disks = 0;  // the number of disks; included in each proposal
   };
   explicit relay(const settings& s);
   relay(const relay&) = delete;
@@ -139,85 +143,90 @@ class relay {
 
   // --- the cluster
 
-  /// As applied on this node. The first one begins the start, and is no older than the node's own
-  /// registration (README.md). Older ones than the last are ignored.
+  /// Passes a decision that this node has applied. The first one begins the start sequence, and
+  /// must not be older than the node's own registration (README.md). Decisions older than the last
+  /// one are ignored.
   void decide(const decision& d, std::uint64_t now_ms);
-  /// What is to be decided now: carry it to the cluster, again and again while it stands. Progress
-  /// is worth one try, since nothing confirms it. Changes with any input but write(), flush() and
-  /// answered().
+  /// Returns the pending proposal, which the caller must resend to the cluster while it is set.
+  /// Send progress reports only once, because nothing confirms them. Any input except write(),
+  /// flush() and answered() may change it.
   [[nodiscard]] const std::optional<wish>& wanted() const noexcept { return wanted_; }
 
-  // --- QEMU. An op is a number below ops_max that is not in use; its data stay until the answer
+  // --- QEMU. `op` is an unused number below ops_max. Keep its data until it is answered.
 
   void write(std::uint32_t op, stretch ranges, std::uint64_t now_ms);
-  /// Also after a write that has to be durable when it is answered (FUA).
+  /// Also call this after a write that must be durable before it is acknowledged (FUA).
   void flush(std::uint32_t op, std::uint64_t now_ms);
-  /// After pause_guest: nothing of QEMU's is under way, neither here nor to the local file.
+  /// Confirms pause_guest: QEMU has no I/O in flight, to the relay or to the local file.
   void paused(std::uint64_t now_ms);
-  /// QEMU is gone, and what it has sent was handed in. `clean`: it has synced and closed its disks
-  /// itself (NBD_CMD_DISC on each); one that was killed may have written here what nobody else has.
+  /// Reports that QEMU has exited and all its requests have been passed in. `clean` means that it
+  /// synced and closed its disks (NBD_CMD_DISC on each). A killed QEMU may have written data to the
+  /// local file that no other replica has.
   void ended(bool clean, std::uint64_t now_ms);
-  /// The guest is to get other disks, and another relay with them: it stands still as soon as it
-  /// can, and the disks are closed as after an end in order. Then is_finished(); the guest goes on
-  /// when the next relay lets it begin. From then on this one stamps nothing, and has no wish.
+  /// Pauses the guest as soon as possible and closes the disks as after a clean shutdown, so that a
+  /// new relay can take over. Once is_finished() is true, this relay writes no stamps and makes no
+  /// proposals. The guest resumes when the next relay allows it.
   void rest(std::uint64_t now_ms);
-  /// The guest's memory goes to another host: no standstill begins meanwhile, so no copy catches up
-  /// and no comparison ends. rest() holds all the same.
-  void spare_guest(bool spared, std::uint64_t now_ms);
-  /// After ended() or rest(): there is nothing to wait for any more.
+  /// Prevents new pauses during a live migration. No resynchronisation or verification can finish
+  /// meanwhile. quiesce() still pauses the guest.
+  void spare_guest(bool suppressed, std::uint64_t now_ms);
+  /// After ended() or quiesce(): returns true when the relay has nothing left to wait for.
   [[nodiscard]] bool is_finished() const noexcept;
 
-  // --- links. Nothing comes of a link before connected(), after lost(), after failed() or after
-  // hang_up; what was under way on it is never sent on the next one
+  // --- links. Report events of a link only between connected() and lost(), failed() or hang_up.
+  // Never resend a link's pending requests on the next link.
 
-  /// `told`: what the file there says.
-  void connected(node_id copy, stamp told, std::uint64_t now_ms);
-  /// Also where dialling has failed.
+  /// `reported` is the stamp that the replica sent when it was opened.
+  void connected(node_id copy, stamp reported, std::uint64_t now_ms);
+  /// Reports a lost connection or a failure to connect.
   void lost(node_id copy, std::string why, std::uint64_t now_ms);
-  /// It has written what was forwarded, or synced it.
+  /// Reports that the replica has completed a forwarded write or flush.
   void answered(node_id copy, std::uint32_t op, std::uint64_t now_ms);
-  /// The same of what was sent late.
+  /// Like answered(), for a request that was forwarded with `late` set.
   void arrived(node_id copy, std::uint32_t number, std::uint64_t now_ms);
-  /// Something came that is no answer: it lives. While a sync takes long, it says so.
+  /// Reports that the replica is alive, for example because it sent a keepalive during a slow sync.
   void heard(node_id copy, std::uint64_t now_ms);
-  /// It cannot do what it was asked for: its disk is full, cannot be read, a sync has failed (after
-  /// which it has to forget its cache before anything is compared). Or the file here cannot be
-  /// read for it, or the own stamp not be written (`copy` is the own node). `why` is for a person.
+  /// Reports that a request failed: the replica's disk is full or unreadable, or a sync failed (the
+  /// replica must then drop its cache before any comparison). Also call this if the local file
+  /// cannot be read for that replica, or, with the local node as `replica`, if the local stamp
+  /// cannot be written. `why` is shown to the user.
   void failed(node_id copy, std::string why, std::uint64_t now_ms);
 
   // --- jobs
 
-  /// `differ`, of a comparison: bit i stands for its i-th range. A job that was ended is ignored.
+  /// Reports a completed job. For a comparison, bit i of `differ` is set if the i-th range differs.
+  /// Cancelled jobs are ignored.
   void finished(std::uint32_t job, std::uint64_t differ, std::uint64_t now_ms);
   void looked(std::uint32_t job, const sight& seen, std::uint64_t now_ms);
 
   // --- time
 
-  /// After what has arrived was handed in: a process that was stopped for a while takes nobody else
-  /// for silent.
+  /// Call this only after passing in all received replies. Otherwise a process that was stopped for
+  /// a while would time out healthy replicas.
   void tick(std::uint64_t now_ms);
-  /// When tick() has something to do, at the latest. Grows with each answer: to be asked when it
-  /// has come, not after each write.
+  /// Returns the latest time at which tick() must be called. Replies only postpone it, so it is
+  /// enough to query it again when that time is reached, not after each write.
   [[nodiscard]] std::uint64_t wake_ms() const noexcept;
 
-  // --- what is to be done
+  // --- output
 
-  /// Gives up what has come together since the last call, in exchange for an old buffer.
+  /// Moves the actions produced since the last call to `into`, and reuses the old buffer of `into`.
   void take(std::vector<action>& into) noexcept {
     into.clear();
     into.swap(actions_);
   }
-  /// The decision that holds: it has the addresses for dialling.
+  /// Returns the current decision, which includes the addresses to dial.
   [[nodiscard]] const decision& decided() const noexcept { return decision_; }
   [[nodiscard]] std::vector<standing> standings() const;
-  /// It has every write.
+  /// Returns true if the replica is mirroring and has no asynchronous writes pending.
   [[nodiscard]] bool is_in_step(node_id copy) const noexcept;
 
  private:
   using clock_ms = std::uint64_t;
-  /// QEMU's request. Bit i of `waits`: peers_[i] has to answer, to be out, or to be copied to.
+  /// A request from QEMU. Bit i of `waits` is set while the request waits for peers_[i]: for its
+  /// reply, for it to be recorded as out of date, or for its resynchronisation to advance.
   struct op_state {
-    stretch ranges;  // none of a flush
+    stretch ranges;  // empty for a flush
     clock_ms since_ms = 0;
     std::uint8_t waits = 0;
   };
@@ -229,33 +238,33 @@ class relay {
     stamp mark;
     clock_ms since_ms = 0;
   };
-  /// A time of copying what was missed when the guest last stood still.
+  /// One round of resynchronisation. It copies the ranges that were dirty at the last pause.
   struct round {
-    std::uint64_t size = 0;  // ranges; 0: there is none
+    std::uint64_t size = 0;  // in ranges; 0: no round is running
     std::uint64_t copied = 0;
-    bool last = false;  // the guest stands still in it
+    bool last = false;  // the guest stays paused during this round
   };
-  /// An action::kind::verify that is under way.
-  struct open_look {
+  /// A pending action::kind::verify.
+  struct verify_read {
     std::uint32_t number = 0;
     node_id copy;
     stretch ranges;
     clock_ms since_ms = 0;
-    bool is_sure = false;  // the guest has stood still since, and the copy had everything
-    bool counts = true;    // false: of a comparison that has ended
+    bool is_sure = false;  // the guest has been paused throughout, and the replica had every write
+    bool counts = true;    // false if its verification was cancelled
   };
-  /// The comparison that the cluster has asked for.
+  /// The verification that the cluster has requested.
   struct verification {
     std::uint64_t id = 0;  // 0: none
-    clock_ms next_ms = 0;  // no look and no standstill before
-    clock_ms still_since_ms = 0;
-    clock_ms still_until_ms = 0;  // 0: the guest does not stand still for it
-    bool still_looked = false;
-    std::uint32_t stills_in_vain = 0;  // in a row
-    std::uint32_t told_percent = 0;
-    clock_ms told_ms = 0;
+    clock_ms next_ms = 0;  // earliest time for the next read or pause
+    clock_ms pause_since_ms = 0;
+    clock_ms pause_until_ms = 0;  // 0: the guest is not paused for the verification
+    bool has_read_in_pause = false;
+    std::uint32_t timed_out_pauses = 0;  // consecutive pauses that hit their deadline
+    std::uint32_t reported_percent = 0;
+    clock_ms reported_ms = 0;
   };
-  enum class guest : std::uint8_t { waits, runs, told_to_stop, still, gone };
+  enum class guest : std::uint8_t { waits, runs, pausing, paused, gone };
 
   // relay.cpp: writes and flushes
   [[nodiscard]] static std::uint8_t bit(std::size_t slot) noexcept {
@@ -270,82 +279,82 @@ class relay {
   void sync_began(std::size_t slot, std::uint32_t op);
   void answer_if_done(std::uint32_t op);
   void release(std::size_t slot);
-  [[nodiscard]] bool may_remember(std::size_t slot, stretch s) const;
+  [[nodiscard]] bool may_mark_dirty(std::size_t slot, stretch s) const;
   void release_slowed(bool all);
 
-  // relay_links.cpp: what becomes of the copies
+  // relay_links.cpp: decisions, connections and timeouts
   [[nodiscard]] peer* find(node_id copy) const noexcept;
   [[nodiscard]] std::size_t slot_of(const peer& p) const noexcept;
   [[nodiscard]] const copy* decided_of(node_id copy) const noexcept;
   [[nodiscard]] bool may_count(const peer& p) const noexcept;
-  [[nodiscard]] bool is_to_be_noted(const decision& d) const noexcept;
-  void note(clock_ms now_ms);
+  [[nodiscard]] bool needs_stamp_first(const decision& d) const noexcept;
+  void stamp_pending_decision(clock_ms now_ms);
   void apply(const decision& d, clock_ms now_ms);
   void update_peers();
-  void judge(std::size_t slot, clock_ms now_ms);
-  void meet(peer& p, clock_ms now_ms);
+  void update_mode(std::size_t slot, clock_ms now_ms);
+  void check_before_start(peer& p, clock_ms now_ms);
   void lose(std::size_t slot, std::string why, clock_ms now_ms);
   void drop_jobs(peer& p);
   void dial(clock_ms now_ms);
-  [[nodiscard]] std::string silence_of(const peer& p, clock_ms now_ms) const;
+  [[nodiscard]] std::string timeout_reason(const peer& p, clock_ms now_ms) const;
 
-  // relay_resync.cpp: bringing up what was out
-  [[nodiscard]] peer* one_to_bring_up() noexcept;
+  // relay_resync.cpp: resynchronising out-of-date replicas
+  [[nodiscard]] peer* next_to_resync() noexcept;
   [[nodiscard]] std::uint32_t jobs_of(node_id copy) const noexcept;
   void start(job j, clock_ms now_ms);
-  [[nodiscard]] bool is_anybody_held() const noexcept;
-  void bring_up(clock_ms now_ms);
+  [[nodiscard]] bool is_any_held() const noexcept;
+  void resync(clock_ms now_ms);
   void request_pause(peer& p, clock_ms now_ms);
-  void come_to_rest();
+  void pause_to_quiesce();
   void compare(peer& p, clock_ms now_ms);
-  void copy_from_here(peer& p, clock_ms now_ms);
+  void start_copy_jobs(peer& p, clock_ms now_ms);
   void next_round(peer& p, clock_ms now_ms);
-  void join(peer& p, clock_ms now_ms);
-  void let_go_on();
+  void start_mirroring(peer& p, clock_ms now_ms);
+  void end_pause();
 
-  // relay_verify.cpp: comparing copies that are in step
-  void verify_again();
-  [[nodiscard]] peer* one_to_verify() const noexcept;
+  // relay_verify.cpp: verifying mirroring replicas
+  void reset_verification();
+  [[nodiscard]] peer* next_to_verify() const noexcept;
   void verify(clock_ms now_ms);
-  void verify_while_still(peer& p, clock_ms now_ms);
-  void look(const peer& p, stretch ranges, clock_ms now_ms);
+  void verify_while_paused(peer& p, clock_ms now_ms);
+  void start_verify_read(const peer& p, stretch ranges, clock_ms now_ms);
   void end_pass(peer& p, clock_ms now_ms);
-  void drop_looks(peer& p);
-  [[nodiscard]] std::optional<wish> updates_of_verify(clock_ms now_ms);
+  void drop_verify_reads(peer& p);
+  [[nodiscard]] std::optional<wish> verify_proposal(clock_ms now_ms);
 
-  // relay_proposals.cpp: what the cluster is to decide
-  [[nodiscard]] std::optional<wish> next_wish(clock_ms now_ms);
-  [[nodiscard]] std::optional<bool> is_outdone() const;
-  [[nodiscard]] std::optional<wish> wish_before_start(const copy& own, clock_ms now_ms);
+  // relay_proposals.cpp: proposals and stamps
+  [[nodiscard]] std::optional<wish> next_proposal(clock_ms now_ms);
+  [[nodiscard]] std::optional<bool> has_newer_peer() const;
+  [[nodiscard]] std::optional<wish> proposal_before_start(const copy& own, clock_ms now_ms);
   [[nodiscard]] std::optional<wish> progress_of(peer& p, clock_ms now_ms) const;
-  [[nodiscard]] bool is_mixture(const peer& p) const noexcept;
+  [[nodiscard]] bool is_marked_inconsistent(const peer& p) const noexcept;
   [[nodiscard]] bool stamp_for(wish& w, clock_ms now_ms);
-  [[nodiscard]] bool is_stamped(node_id copy, const stamp& says, const stamp& mark,
+  [[nodiscard]] bool is_stamped(node_id copy, const stamp& current, const stamp& mark,
                                 clock_ms now_ms);
-  /// Everything that follows from what has changed.
+  /// Starts whatever work the current state calls for, and recomputes the proposal.
   void settle(clock_ms now_ms);
 
   settings settings_;
   decision decision_;
-  std::optional<decision> noted_;  // holds once the own file says so
-  bool decided_ = false;           // there was one
-  bool begun_ = false;             // the cluster knows that this guest writes
+  std::optional<decision> pending_decision_;  // takes effect once the local stamp records it
+  bool decided_ = false;                      // at least one decision has been applied
+  bool begun_ = false;                        // the cluster has recorded this relay as the writer
   bool clean_end_ = false;
-  bool detached_ = false;  // rest() was called
-  bool spared_ = false;
+  bool quiescing_ = false;  // quiesce() was called
+  bool pauses_suppressed_ = false;
   guest guest_ = guest::waits;
-  clock_ms reach_until_ms_ = 0;  // at a start: copies in sync
-  clock_ms settled_ms_ = 0;      // when settle() was called last
+  clock_ms reach_until_ms_ = 0;  // at a start: deadline for in-sync replicas to connect
+  clock_ms settled_ms_ = 0;      // when settle() was last called
   std::array<std::unique_ptr<peer>, peers_max> peers_;
 
   std::vector<op_state> ops_;
-  std::vector<std::uint32_t> slowed_;  // writes that wait for copying, oldest first
+  std::vector<std::uint32_t> slowed_;  // writes throttled by a resynchronisation, oldest first
   std::vector<job> jobs_;
   std::uint32_t last_job_ = 0;
-  node_id brought_up_;  // the copy that is worked on
+  node_id resyncing_;  // the replica that is being resynchronised
   round round_;
   verification verifying_;
-  std::vector<open_look> looks_;
+  std::vector<verify_read> verify_reads_;
 
   stamp own_;
   std::string own_why_;

@@ -1,12 +1,13 @@
-// Copies that are in step are compared with the local file, one after the other, beside the guest.
+// Verifies mirroring replicas against the local file, one at a time, while the guest runs.
 //
 // A write reaches the local file and the relay at different moments, so a range that differs while
-// the guest runs is only a suspect. Two passes leave few of them. These are compared while the
-// guest stands still and the copy has everything: only what differs then is a difference.
+// the guest runs is only a suspect. After two passes few suspects remain. These are compared while
+// the guest is paused and the replica has every write; only a mismatch found then counts as a
+// difference.
 //
-// A comparison only reads. The copy stays in step, however slow the reading is and whatever cannot
-// be read: for that its looks are no jobs, and nobody owes an answer to them. Nothing says which of
-// two files is right, so a difference is overwritten only where somebody has asked for it.
+// Verification only reads. The replica stays in sync even if reads are slow or fail, because verify
+// reads are not jobs and have no timeout. There is no way to tell which of two differing files is
+// correct, so differences are overwritten only if the user has requested a repair.
 #include <algorithm>
 #include <bit>
 #include <memory>
@@ -19,27 +20,29 @@
 namespace blixard::replication {
 namespace {
 
-constexpr std::uint32_t passes_beside_guest = 2;
-/// Between two standstills, or ten times as long as the last one took.
-constexpr std::uint64_t still_pause_ms = 200;
-/// A standstill ends after this, done or not. Then the next one may take twice as long.
-constexpr std::uint64_t still_first_ms = 250;
-constexpr std::uint32_t still_doublings_max = 3;
-/// Progress is an entry in the log: not for less.
-constexpr std::uint32_t told_every_percent = 5;
-constexpr std::uint64_t told_every_ms = 1'000;
+constexpr std::uint32_t passes_while_running = 2;
+/// The minimum time between two pauses. The gap is also at least ten times the length of the last
+/// pause.
+constexpr std::uint64_t pause_gap_ms = 200;
+/// The deadline of a pause. If it is reached, the next pause may take twice as long.
+constexpr std::uint64_t pause_first_ms = 250;
+constexpr std::uint32_t pause_doublings_max = 3;
+/// Each progress report is a Raft log entry, so both thresholds must be reached before the next
+/// one.
+constexpr std::uint32_t progress_percent_step = 5;
+constexpr std::uint64_t progress_interval_ms = 1'000;
 
-/// A copy that may lag is never close behind a busy guest: the more passes, the longer a
-/// standstill.
+/// An asynchronous replica of a busy guest always lags, so allow longer pauses as the passes add
+/// up.
 std::uint32_t doublings_for(const scan& s) noexcept {
   constexpr std::uint32_t passes_for_one = 8;
-  return std::min(s.passes / passes_for_one, still_doublings_max);
+  return std::min(s.passes / passes_for_one, pause_doublings_max);
 }
 
-/// A standstill would not end before the copy has what it gets late.
+/// Returns true if the replica's lag is small enough for it to catch up within one pause.
 bool is_close_behind(const peer& p, clock_ms now_ms) noexcept {
   return p.late.empty() ||
-         now_ms < p.late.front().told_ms + (still_first_ms << doublings_for(*p.verified));
+         now_ms < p.late.front().acked_ms + (pause_first_ms << doublings_for(*p.verified));
 }
 
 bool is_unverified(const peer& p) noexcept {
@@ -48,82 +51,83 @@ bool is_unverified(const peer& p) noexcept {
 
 }  // namespace
 
-/// What was found for another request says nothing about this one.
-void relay::verify_again() {
+/// Discards the results of the previous verification request.
+void relay::reset_verification() {
   for (const auto& p : peers_)
     if (p) p->verified.reset();
-  for (auto& one : looks_) one.counts = false;
+  for (auto& one : verify_reads_) one.counts = false;
   verifying_ = {.id = decision_.verify};
 }
 
-peer* relay::one_to_verify() const noexcept {
+peer* relay::next_to_verify() const noexcept {
   if (verifying_.id == 0 || guest_ == guest::waits || guest_ == guest::gone) return nullptr;
   const auto it =
       std::ranges::find_if(peers_, [](const auto& p) { return p && is_unverified(*p); });
   return it == peers_.end() ? nullptr : it->get();
 }
 
-/// No copy is being brought up to date.
+/// Precondition: no replica is being resynchronised.
 void relay::verify(clock_ms now_ms) {
-  auto* const p = one_to_verify();
-  if (p == nullptr) return let_go_on();
+  auto* const p = next_to_verify();
+  if (p == nullptr) return end_pause();
   if (!p->verified) p->verified = std::make_unique<scan>(p->node, settings_.ranges);
   auto& s = *p->verified;
-  if (guest_ == guest::still) return verify_while_still(*p, now_ms);
-  if (!looks_.empty() || now_ms < verifying_.next_ms || guest_ != guest::runs) return;
-  if (s.passes < passes_beside_guest || !is_close_behind(*p, now_ms))
-    return look(*p, s.todo.take_first(compare_ranges_max), now_ms);
-  if (spared_ || is_anybody_held()) return;  // a standstill would wait for the cluster
-  guest_ = guest::told_to_stop;
+  if (guest_ == guest::paused) return verify_while_paused(*p, now_ms);
+  if (!verify_reads_.empty() || now_ms < verifying_.next_ms || guest_ != guest::runs) return;
+  if (s.passes < passes_while_running || !is_close_behind(*p, now_ms))
+    return start_verify_read(*p, s.todo.take_first(compare_ranges_max), now_ms);
+  if (pauses_suppressed_ || is_any_held()) return;  // see request_pause()
+  guest_ = guest::pausing;
   actions_.push_back({.what = action::kind::pause_guest});
 }
 
-void relay::verify_while_still(peer& p, clock_ms now_ms) {
+void relay::verify_while_paused(peer& p, clock_ms now_ms) {
   auto& v = verifying_;
   auto& s = *p.verified;
-  if (v.still_until_ms == 0) {
-    // Somebody else has asked for this one, and needs it no more.
-    if (s.passes < passes_beside_guest || !looks_.empty()) return let_go_on();
-    v.still_since_ms = now_ms;
-    v.still_until_ms = now_ms + (still_first_ms << std::max(v.stills_in_vain, doublings_for(s)));
-    v.still_looked = false;
+  if (v.pause_until_ms == 0) {
+    // This pause was requested for another purpose, and is not needed any more.
+    if (s.passes < passes_while_running || !verify_reads_.empty()) return end_pause();
+    v.pause_since_ms = now_ms;
+    v.pause_until_ms = now_ms + (pause_first_ms << std::max(v.timed_out_pauses, doublings_for(s)));
+    v.has_read_in_pause = false;
   }
-  const bool is_done = v.still_looked && looks_.empty();
-  if (is_done || now_ms >= v.still_until_ms) {
-    v.stills_in_vain = is_done ? 0 : std::min(v.stills_in_vain + 1, still_doublings_max);
-    v.next_ms = now_ms + std::max(still_pause_ms, 10 * (now_ms - v.still_since_ms));
-    return let_go_on();
+  const bool is_done = v.has_read_in_pause && verify_reads_.empty();
+  if (is_done || now_ms >= v.pause_until_ms) {
+    v.timed_out_pauses = is_done ? 0 : std::min(v.timed_out_pauses + 1, pause_doublings_max);
+    v.next_ms = now_ms + std::max(pause_gap_ms, 10 * (now_ms - v.pause_since_ms));
+    return end_pause();
   }
-  if (v.still_looked || (p.late_ranges != 0 && !injected(replication_bug::verified_while_late)))
+  if (v.has_read_in_pause ||
+      (p.late_ranges != 0 && !injected(replication_bug::verified_while_late)))
     return;
-  v.still_looked = true;
+  v.has_read_in_pause = true;
   for (auto left = still_ranges_max; left != 0 && !s.todo.empty();) {
     const auto ranges = s.todo.take_first(left);
     left -= ranges.count;
-    look(p, ranges, now_ms);
+    start_verify_read(p, ranges, now_ms);
   }
 }
 
-void relay::look(const peer& p, stretch ranges, clock_ms now_ms) {
-  looks_.push_back({.number = ++last_job_,
-                    .copy = p.node,
-                    .ranges = ranges,
-                    .since_ms = now_ms,
-                    .is_sure = guest_ == guest::still});
+void relay::start_verify_read(const peer& p, stretch ranges, clock_ms now_ms) {
+  verify_reads_.push_back({.number = ++last_job_,
+                           .copy = p.node,
+                           .ranges = ranges,
+                           .since_ms = now_ms,
+                           .is_sure = guest_ == guest::paused});
   actions_.push_back(
       {.what = action::kind::verify, .job = last_job_, .copy = p.node, .ranges = ranges});
 }
 
 void relay::looked(std::uint32_t number, const sight& seen, std::uint64_t now_ms) {
-  const auto it = std::ranges::find(looks_, number, &open_look::number);
-  if (it == looks_.end()) return;
+  const auto it = std::ranges::find(verify_reads_, number, &verify_read::number);
+  if (it == verify_reads_.end()) return;
   const auto one = *it;
-  looks_.erase(it);
+  verify_reads_.erase(it);
   if (!one.counts) return settle(now_ms);
   auto& p = *find(one.copy);
   auto& s = *p.verified;
   const bool is_sure =
-      (one.is_sure && guest_ == guest::still) || injected(replication_bug::verified_while_it_runs);
+      (one.is_sure && guest_ == guest::paused) || injected(replication_bug::verified_while_it_runs);
   if (seen.unreadable_here) s.unreadable_here += one.ranges.count;
   if (seen.unreadable_there) {
     s.found.unreadable += one.ranges.count;
@@ -135,15 +139,15 @@ void relay::looked(std::uint32_t number, const sight& seen, std::uint64_t now_ms
     (is_sure ? s.bad : s.suspects).insert(range);
     if (is_sure && (s.found.differing++ == 0 || range < s.found.first)) s.found.first = range;
   }
-  // The disks are the guest's for at least half of the time.
-  const auto pause_ms = s.passes < passes_beside_guest ? 0 : still_pause_ms;
+  // Leave the disks to the guest for at least half of the time.
+  const auto pause_ms = s.passes < passes_while_running ? 0 : pause_gap_ms;
   verifying_.next_ms =
       std::max(verifying_.next_ms, now_ms + std::max(pause_ms, now_ms - one.since_ms));
-  if (looks_.empty()) end_pass(p, now_ms);
+  if (verify_reads_.empty()) end_pass(p, now_ms);
   settle(now_ms);
 }
 
-/// Where it has ended. No look is under way.
+/// Finishes the current pass if it is complete. Precondition: no verify read is pending.
 void relay::end_pass(peer& p, clock_ms now_ms) {
   auto& s = *p.verified;
   const bool is_enough = s.found.differing >= differences_max;
@@ -155,9 +159,10 @@ void relay::end_pass(peer& p, clock_ms now_ms) {
   s.done = true;
   s.found.more = !s.todo.empty();
   s.bad.insert(s.todo);
-  verifying_.next_ms = now_ms + still_pause_ms;
-  let_go_on();
-  // Of a local file that cannot be read the copy could get nothing, and would stay a mixture.
+  verifying_.next_ms = now_ms + pause_gap_ms;
+  end_pause();
+  // If part of the local file is unreadable, a repair could not finish and would leave the replica
+  // inconsistent.
   const bool repairs = decision_.repair_from == settings_.self && s.unreadable_here == 0;
   if (s.bad.empty() || guest_ == guest::gone ||
       !(repairs || injected(replication_bug::verify_repairs)))
@@ -169,14 +174,15 @@ void relay::end_pass(peer& p, clock_ms now_ms) {
   lose(slot_of(p), "it differs from the local disk, and is being repaired", now_ms);
 }
 
-/// Its link is gone. What it gets when it is back may change what was found so far.
-void relay::drop_looks(peer& p) {
-  std::erase_if(looks_, [&](const open_look& one) { return one.copy == p.node; });
+/// Called when a replica disconnects. Resynchronisation may change it, so partial results are
+/// discarded.
+void relay::drop_verify_reads(peer& p) {
+  std::erase_if(verify_reads_, [&](const verify_read& one) { return one.copy == p.node; });
   if (p.verified && !p.verified->done) p.verified.reset();
 }
 
-/// How far it is; or, with all copies in step done, what was found.
-std::optional<wish> relay::updates_of_verify(clock_ms now_ms) {
+/// Returns a progress report, or the results once all mirroring replicas have been verified.
+std::optional<wish> relay::verify_proposal(clock_ms now_ms) {
   auto& v = verifying_;
   if (v.id == 0) return {};
   wish w{.what = change::verify, .generation = decision_.generation, .verify = v.id};
@@ -192,15 +198,16 @@ std::optional<wish> relay::updates_of_verify(clock_ms now_ms) {
     w.unreadable = std::max(w.unreadable, p->verified->unreadable_here);
   }
   if (all == 0) return {};
-  if (one_to_verify() == nullptr) return w.found.empty() ? std::nullopt : std::optional{w};
+  if (next_to_verify() == nullptr) return w.found.empty() ? std::nullopt : std::optional{w};
   const auto percent = static_cast<std::uint32_t>(99 * (all - left) / all);
-  if (percent >= v.told_percent + told_every_percent && now_ms >= v.told_ms + told_every_ms) {
-    v.told_percent = percent;
-    v.told_ms = now_ms;
+  if (percent >= v.reported_percent + progress_percent_step &&
+      now_ms >= v.reported_ms + progress_interval_ms) {
+    v.reported_percent = percent;
+    v.reported_ms = now_ms;
   }
   return wish{.what = change::verify,
               .generation = w.generation,
-              .percent = v.told_percent,
+              .percent = v.reported_percent,
               .verify = v.id};
 }
 

@@ -1,9 +1,9 @@
-// How far the comparison of one copy with the local file is (relay_verify.cpp).
+// The progress of verifying one replica against the local file (relay_verify.cpp).
 //
 //   todo ──compared while the guest runs──► equal
 //     ▲                └──► suspects ──┐
 //     └──────────── the next pass ─────┘
-//   todo ──compared while it stands still──► equal, or bad
+//   todo ──compared while the guest is paused──► equal, or bad
 #pragma once
 
 #include <cstdint>
@@ -19,10 +19,10 @@ struct scan {
     todo.insert_all();
   }
 
-  range_set todo;            // in this pass
-  range_set suspects;        // differed in it, maybe because the guest wrote there
-  range_set bad;             // differ, or cannot be read there: what a repair overwrites
-  std::uint32_t passes = 0;  // that have ended
+  range_set todo;            // still to be compared in this pass
+  range_set suspects;        // differed in this pass, possibly because of a guest write
+  range_set bad;             // differ or are unreadable on the replica; a repair rewrites them
+  std::uint32_t passes = 0;  // completed passes
   finding found;
   std::uint64_t unreadable_here = 0;
   bool done = false;

@@ -1,8 +1,8 @@
-// What a copy gets later than the guest hears that it is done (relay::settings::lag_ms), in an
-// order in which a VM can start from it at any moment, as from a disk after a loss of power:
+// Orders the requests to an asynchronous replica (relay::settings::lag_ms). Nothing that follows a
+// flush is sent until that flush has completed. The replica is therefore always crash-consistent,
+// and a VM can start from it at any moment.
 //
-//   write write flush │ write flush │ write ...     nothing behind a flush leaves before that is
-//                                                   answered
+//   write write flush │ write flush │ write ...
 #pragma once
 
 #include <deque>
@@ -17,7 +17,7 @@ template <class Item>
 class send_order {
  public:
   void put(Item item, bool is_flush) { waiting_.emplace_back(std::move(item), is_flush); }
-  /// The next one to be sent; nothing: not now.
+  /// Returns the next item to send, or nothing if the queue is empty or a flush is pending.
   [[nodiscard]] std::optional<Item> next() {
     if (waiting_.empty() || flushing_) return std::nullopt;
     auto [item, is_flush] = std::move(waiting_.front());
@@ -25,9 +25,9 @@ class send_order {
     flushing_ = is_flush && !injected(replication_bug::late_out_of_order);
     return std::optional<Item>{std::move(item)};
   }
-  /// The flush that was sent is done.
+  /// Reports that the pending flush has completed.
   void flushed() noexcept { flushing_ = false; }
-  /// The copy is lost.
+  /// Discards the queue. Call this when the replica is lost.
   void clear() noexcept {
     waiting_.clear();
     flushing_ = false;
