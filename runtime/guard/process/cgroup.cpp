@@ -23,16 +23,17 @@ namespace {
 
 constexpr const char* leaf = "/blixard-node";
 constexpr std::array controllers{"memory", "cpu", "pids"};
-constexpr std::uint64_t nothing = 1ULL << 60U;  // version 1 has a number for "no limit", too
+constexpr std::uint64_t unlimited = 1ULL << 60U;  // cgroup v1 reports "unlimited" as a huge number
 
-bool has_word(const std::string& list, std::string_view word) {
-  std::istringstream words{list};
-  for (std::string one; std::getline(words, one, ',');)
-    if (one == word) return true;
+bool list_contains(const std::string& list, std::string_view item) {
+  std::istringstream items{list};
+  for (std::string one; std::getline(items, one, ',');)
+    if (one == item) return true;
   return false;
 }
 
-/// Our group in the hierarchy of that controller; of version 2 where it is empty.
+/// Returns this process's group in the v1 hierarchy of `controller`, or in the v2 hierarchy if
+/// `controller` is empty.
 std::optional<std::string> group_of(const std::string& root, std::string_view controller) {
   std::istringstream groups{read_file(root + "/proc/self/cgroup").value_or("")};
   for (std::string line; std::getline(groups, line);) {
@@ -40,19 +41,19 @@ std::optional<std::string> group_of(const std::string& root, std::string_view co
     const auto second = line.find(':', first + 1);
     if (first == std::string::npos || second == std::string::npos) continue;
     const auto names = line.substr(first + 1, second - first - 1);
-    if (controller.empty() ? names.empty() : has_word(names, controller))
+    if (controller.empty() ? names.empty() : list_contains(names, controller))
       return line.substr(second + 1);
   }
   return std::nullopt;
 }
 
 struct mount_point {
-  std::string shows;  // the group that is its root: another one than "/" in some containers
+  std::string root_group;  // the group at the mount's root; not "/" in some containers
   std::string path;
 };
 
-/// Where that hierarchy is mounted.
-/// mountinfo: id parent device root mount-point options... - type source options
+/// Finds the mount point of a hierarchy, chosen as in group_of(). A line of mountinfo is: id parent
+/// device root mount-point options... - type source options
 std::optional<mount_point> mount_of(const std::string& root, std::string_view controller) {
   std::istringstream mounts{read_file(root + "/proc/self/mountinfo").value_or("")};
   for (std::string line; std::getline(mounts, line);) {
@@ -64,21 +65,22 @@ std::optional<mount_point> mount_of(const std::string& root, std::string_view co
     std::string type;
     std::string options;
     mount_point m;
-    front >> skip >> skip >> skip >> m.shows >> m.path;
+    front >> skip >> skip >> skip >> m.root_group >> m.path;
     back >> type >> skip >> options;
-    if (controller.empty() ? type == "cgroup2" : type == "cgroup" && has_word(options, controller))
-      return mount_point{m.shows, root + m.path};
+    if (controller.empty() ? type == "cgroup2"
+                           : type == "cgroup" && list_contains(options, controller))
+      return mount_point{m.root_group, root + m.path};
   }
   return std::nullopt;
 }
 
-/// The directories from our own group up to what is mounted.
-std::vector<std::string> way_up(const std::string& root, std::string_view controller) {
+/// Returns the directories from this process's group up to the mount point.
+std::vector<std::string> path_to_root(const std::string& root, std::string_view controller) {
   auto group = group_of(root, controller);
   const auto mount = mount_of(root, controller);
   if (!group || !mount) return {};
-  if (mount->shows != "/")
-    group = group->starts_with(mount->shows) ? group->substr(mount->shows.size()) : "";
+  if (mount->root_group != "/")
+    group = group->starts_with(mount->root_group) ? group->substr(mount->root_group.size()) : "";
   std::vector<std::string> out;
   for (std::string at = *group; !at.empty() && at != "/"; at.resize(at.rfind('/')))
     out.push_back(mount->path + at);
@@ -86,7 +88,8 @@ std::vector<std::string> way_up(const std::string& root, std::string_view contro
   return out;
 }
 
-/// Numbers of a file; nothing where it has words ("max") or is not there.
+/// Reads a number from a file. Returns nothing if the file is missing or contains text such as
+/// "max".
 std::optional<std::uint64_t> read_number(const std::string& path) {
   const auto text = read_file(path, 64);
   std::uint64_t value = 0;
@@ -104,9 +107,9 @@ std::uint32_t whole_processors(std::uint64_t quota_us, std::uint64_t period_us) 
   return period_us == 0 ? 0 : static_cast<std::uint32_t>((quota_us + period_us - 1) / period_us);
 }
 
-/// Whether systemd has given the group away (Delegate=yes), to the service that it made it for.
-/// That it can be written to says nothing: root may write to all, a user to those of the session.
-bool is_our_own(const std::string& group) {
+/// Returns true if systemd has delegated the group to its service (Delegate=yes). Write permission
+/// does not show that: root can write to every group, and a user to the groups of their session.
+bool is_delegated(const std::string& group) {
   const auto has = [&group](const char* mark) {
     char value = 0;
     return ::getxattr(group.c_str(), mark, &value, 1) == 1 && value == '1';
@@ -114,7 +117,7 @@ bool is_our_own(const std::string& group) {
   return group.ends_with(".service") && (has("user.delegate") || has("trusted.delegate"));
 }
 
-/// A group may give controllers once it has no process itself.
+/// Moves all processes to another group. A group must be empty before it can enable controllers.
 bool move_all(const std::string& from, const std::string& to) {
   std::istringstream processes{read_file(from + "/cgroup.procs").value_or("")};
   bool all = true;
@@ -123,24 +126,25 @@ bool move_all(const std::string& from, const std::string& to) {
   return all;
 }
 
-/// Returns how many of them there are now.
-int give(const std::string& group, char sign) {
-  int given = 0;
+/// Enables ('+') or disables ('-') the controllers. Returns how many of the writes succeeded.
+int set_controllers(const std::string& group, char sign) {
+  int changed = 0;
   for (const char* name : controllers)
-    given += write_control(group + "/cgroup.subtree_control", sign + std::string(name)) ? 1 : 0;
-  return given;
+    changed += write_control(group + "/cgroup.subtree_control", sign + std::string(name)) ? 1 : 0;
+  return changed;
 }
 
-/// Waits until nobody has the other end any more, then takes the controllers back.
-[[noreturn]] void watch(int incarnation, const std::string& group) {
+/// The watcher process: waits until the other end of the pipe is closed, then disables the
+/// controllers.
+[[noreturn]] void watch(int watcher_pipe, const std::string& group) {
   ::setsid();
   ::prctl(PR_SET_NAME, "blixard-limits");
-  ::dup2(incarnation, 0);
+  ::dup2(watcher_pipe, 0);
   ::close_range(1, ~0U, 0);
   char none = 0;
   while (::read(0, &none, 1) < 0 && errno == EINTR) {
   }
-  give(group, '-');
+  set_controllers(group, '-');
   ::_exit(0);
 }
 
@@ -152,24 +156,24 @@ bool write_control(const std::string& path, const std::string& text) {
 }
 
 std::string own_cgroup(const std::string& root) {
-  const auto up = way_up(root, "");
+  const auto up = path_to_root(root, "");
   return up.empty() ? std::string{} : up.front();
 }
 
 cgroup_limits limits_of_own_cgroup(const std::string& root) {
   cgroup_limits out;
-  for (const auto& at : way_up(root, "")) {
+  for (const auto& at : path_to_root(root, "")) {
     lower(out.memory_bytes, read_number(at + "/memory.max").value_or(0));
     std::istringstream time{read_file(at + "/cpu.max", 64).value_or("")};
     std::uint64_t quota = 0;
     std::uint64_t period = 0;
     if (time >> quota >> period) lower(out.vcpus, whole_processors(quota, period));
   }
-  for (const auto& at : way_up(root, "memory")) {
+  for (const auto& at : path_to_root(root, "memory")) {
     const auto bytes = read_number(at + "/memory.limit_in_bytes").value_or(0);
-    if (bytes < nothing) lower(out.memory_bytes, bytes);
+    if (bytes < unlimited) lower(out.memory_bytes, bytes);
   }
-  for (const auto& at : way_up(root, "cpu"))
+  for (const auto& at : path_to_root(root, "cpu"))
     lower(out.vcpus, whole_processors(read_number(at + "/cpu.cfs_quota_us").value_or(0),
                                       read_number(at + "/cpu.cfs_period_us").value_or(0)));
   return out;
@@ -181,16 +185,16 @@ std::string cgroup_for_vms(const std::string& own) {
 
 vm_controllers::vm_controllers(const std::string& root) {
   const auto group = cgroup_for_vms(own_cgroup(root));
-  if (!is_our_own(group)) return;
+  if (!is_delegated(group)) return;
   const auto own = group + leaf;
   if (::mkdir(own.c_str(), 0755) != 0 && errno != EEXIST) return;
-  std::array<int, 2> incarnation{};
-  if (!move_all(group, own) || ::pipe2(incarnation.data(), O_CLOEXEC) != 0) return;
-  const unique_fd watched{incarnation[0]};
-  incarnation_ = unique_fd{incarnation[1]};
+  std::array<int, 2> watcher_pipe{};
+  if (!move_all(group, own) || ::pipe2(watcher_pipe.data(), O_CLOEXEC) != 0) return;
+  const unique_fd watched{watcher_pipe[0]};
+  watcher_pipe_ = unique_fd{watcher_pipe[1]};
   const auto watcher = ::fork();
   if (watcher == 0) watch(watched.get(), group);
-  if (watcher > 0 && give(group, '+') > 0) group_ = group;
+  if (watcher > 0 && set_controllers(group, '+') > 0) group_ = group;
 }
 
 vm_controllers::~vm_controllers() = default;
@@ -198,15 +202,14 @@ vm_controllers::~vm_controllers() = default;
 vm_cgroup::bounds bounds_of(const launch_plan& plan) {
   vm_cgroup::bounds b{plan.memory_bytes, plan.vcpus, processes_max};
   if (plan.backend == backend_kind::process) return b;
-  // Its program, buffers for devices and threads for disks; page tables and the like grow with the
-  // guest.
+  // QEMU needs a fixed amount for its code, device buffers and I/O threads. Page tables and similar
+  // structures grow with the guest.
   constexpr std::uint64_t own_bytes = 512 * limits::MiB;
   constexpr std::uint64_t grows = 32;
-  constexpr std::uint64_t translated_bytes =
-      limits::GiB;  // what TCG keeps of translated code at most
+  constexpr std::uint64_t translated_bytes = limits::GiB;  // the maximum size of TCG's code cache
   if (b.memory_bytes != 0) b.memory_bytes += own_bytes + b.memory_bytes / grows;
   if (b.memory_bytes != 0 && plan.accelerator == "tcg") b.memory_bytes += translated_bytes;
-  if (b.vcpus != 0) ++b.vcpus;  // for devices and disks
+  if (b.vcpus != 0) ++b.vcpus;  // for device emulation and disk I/O
   return b;
 }
 

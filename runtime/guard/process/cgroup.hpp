@@ -1,21 +1,21 @@
-// The control group that this process runs in: what it may use of the host, and room for VMs.
+// Control groups: the limits that apply to the node process, and the limits that it sets for VMs.
 //
-// **What it may use.** A limit holds for everything below it, so the least on the way from our own
-// group to the root counts (MemoryMax= of the service, of its slice, a container's), in version 2
-// and in version 1 of the interface, wherever they are mounted.
+// **The node's limits.** A limit applies to all groups below it, so the effective limit is the
+// lowest one between this process's group and the root (MemoryMax= of the service, of its slice, or
+// a container's limit). Both cgroup v1 and v2 are read, wherever they are mounted.
 //
-// **Room for VMs.** A VM's limits need the controllers in the group above its own, and a group that
-// has controllers to give may hold no process itself. So a service that has its group for itself
-// (systemd: Delegate=yes) becomes
+// **Limits for VMs.** A VM's group can only have limits if its parent enables the controllers, and
+// a group that enables controllers for its children must contain no processes. A service with a
+// delegated group (systemd: Delegate=yes) is therefore arranged like this:
 //
-//     blixard.service/               no process; gives memory, cpu, pids
-//         blixard-node/              daemon and guards
-//         blixard-vm-...             one per VM, with its limits
+//     blixard.service/               no processes; enables memory, cpu, pids
+//         blixard-node/              the node process and the guards
+//         blixard-<hash>/            one per VM, with its limits
 //
-// while the daemon lives, and only then: systemd starts a service in its group itself, and cannot
-// when that gives controllers, which it would as long as VMs of the former start are in it. So they
-// are given back when the daemon ends, however it does (a small process waits for that), and VMs
-// are without limits until the next one is there, which sets them again.
+// The controllers are enabled only while the node process runs. systemd starts a service directly
+// in the service's group, which fails if that group has controllers enabled, as it would while VMs
+// from the previous run remain. So a small watcher process disables the controllers when the node
+// process exits, for whatever reason. VMs have no limits until the next node process restores them.
 #pragma once
 
 #include <cstdint>
@@ -26,47 +26,49 @@
 
 namespace blixard::vm {
 
-/// What control groups leave to this process; 0: no limit.
+/// The effective cgroup limits of this process; 0 means unlimited.
 struct cgroup_limits {
   std::uint64_t memory_bytes = 0;
-  std::uint32_t vcpus = 0;  // whole processors' worth of time, at least 1
+  std::uint32_t vcpus = 0;  // the CPU quota, rounded up to whole processors
 };
-/// `root`: where /proc and the mount points are looked for; empty but in tests.
+/// `root` is a prefix for /proc and the mount points. It is empty except in tests.
 [[nodiscard]] cgroup_limits limits_of_own_cgroup(const std::string& root = {});
 
-/// This process's group of version 2, as a directory; empty where that version is not mounted.
+/// Returns the directory of this process's cgroup v2 group, or an empty string if v2 is not
+/// mounted.
 [[nodiscard]] std::string own_cgroup(const std::string& root = {});
-/// Where a group of version 2 that has its daemon in a leaf has its VMs: `own`, or the one above.
+/// Returns the group in which VM groups are created: the parent of `own` if `own` is the node's
+/// leaf group, otherwise `own`.
 [[nodiscard]] std::string cgroup_for_vms(const std::string& own);
 
-/// Controllers for VMs, given while this object lives.
+/// Enables the cgroup controllers for VMs for the lifetime of this object.
 class vm_controllers {
  public:
-  /// Moves this process into the leaf, and all that is beside it, and has the controllers given.
-  /// Nothing happens where the group is not the service's own. Call it before there are threads: it
-  /// forks.
+  /// Moves all processes of the service's group into the leaf group and enables the controllers.
+  /// Does nothing if the group is not delegated to the service. This forks, so call it before
+  /// starting any threads.
   explicit vm_controllers(const std::string& root = {});
   ~vm_controllers();
   vm_controllers(const vm_controllers&) = delete;
   vm_controllers& operator=(const vm_controllers&) = delete;
 
-  /// The group that gives them; empty: none does.
+  /// The group in which the controllers are enabled; empty if there is none.
   [[nodiscard]] const std::string& group() const noexcept { return group_; }
 
  private:
   std::string group_;
-  unique_fd incarnation_;  // closed with this process: then the watcher gives them back
+  unique_fd watcher_pipe_;  // when this pipe closes, the watcher disables the controllers
 };
 
-/// Writes a control file of a group. False when that is not possible.
+/// Writes a cgroup control file. Returns false on failure.
 bool write_control(const std::string& path, const std::string& text);
-/// What a VM may use of its host. A process: what it was given. QEMU: what its guest has, which it
-/// sees to itself, and room for its own work, so that only one that has gone wrong, or that a guest
-/// has broken out into, comes to the limit.
+/// Returns the limits for a VM. A process VM gets exactly its configured resources. QEMU enforces
+/// the guest's resources itself and gets extra for its own overhead, so only a faulty or
+/// compromised QEMU reaches the limit.
 [[nodiscard]] vm_cgroup::bounds bounds_of(const launch_plan& plan);
-/// Sets what can be had there. Returns the limits that hold.
+/// Sets the limits that the group supports, and returns those that are in effect.
 vm_cgroup::bounds set_limits(const std::string& group, const vm_cgroup::bounds& wanted);
-/// Sets the limits of VMs that were started before anew, from their records in `data_dir`.
+/// Sets the limits of already running VMs again, from their records in `data_dir`.
 void restore_vm_limits(const std::string& data_dir);
 
 }  // namespace blixard::vm

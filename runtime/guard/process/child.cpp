@@ -25,7 +25,8 @@
 namespace blixard::vm {
 namespace {
 
-/// Everything the child does between fork and exec; only async-signal-safe calls.
+/// Everything that the child needs between fork and exec, where it may only make async-signal-safe
+/// calls.
 struct exec_request {
   char* const* argv;
   char* const* envp;
@@ -34,7 +35,7 @@ struct exec_request {
   const child_files& files;
   pid_t guard;
   int cgroup_procs;   // descriptor of cgroup.procs, or -1
-  rlim_t open_files;  // soft limit; 0: as it is
+  rlim_t open_files;  // soft limit; 0: unchanged
   int error_pipe;
 };
 
@@ -44,32 +45,34 @@ struct exec_request {
   ::_exit(127);
 }
 
-/// A QEMU whose guard can press the guest's power button does not hear the signals that a host
-/// sends to all processes when it shuts down: they would be the power cord.
-void reset_signals(bool deaf) {
+/// Resets all signal handlers. If the guard can press the guest's power button, QEMU also blocks
+/// the signals that a host sends to all processes at shutdown. They would cut the guest's power.
+void reset_signals(bool block_shutdown) {
   for (int signal = 1; signal < 32; ++signal) ::signal(signal, SIG_DFL);
   sigset_t blocked;
   sigemptyset(&blocked);
-  if (deaf)
+  if (block_shutdown)
     for (const int signal : {SIGTERM, SIGINT, SIGHUP}) sigaddset(&blocked, signal);
   ::sigprocmask(SIG_SETMASK, &blocked, nullptr);
 }
 
-/// Above all that have a place of their own.
+/// Descriptors from this number up have no fixed meaning in the child.
 constexpr int free_fds = 128;
 static_assert(free_fds > first_tap_fd + 8);
 
-/// Where the VM looks for them. What comes from the guard may lie on these places itself, locks,
-/// too: all of it moves away first. Nothing is allocated: the guard has other threads.
+/// Moves descriptors to the numbers at which the VM expects them. Any source descriptor, including
+/// a lock, may occupy one of those numbers, so all are first duplicated to high numbers. This must
+/// not allocate, because the guard has other threads.
 void place_files(const child_files& files, int error_pipe) {
-  std::array<std::pair<int, int>, free_fds> moves{};  // from, to
+  std::array<std::pair<int, int>, free_fds> targets{};  // from, to
   std::size_t count = 0;
   const auto move = [&](int fd, int place) {
     const int high = ::fcntl(fd, F_DUPFD_CLOEXEC, free_fds);
-    if (high < 0 || count == moves.size()) fail_exec(error_pipe);
-    moves[count++] = {high, place};
+    if (high < 0 || count == targets.size()) fail_exec(error_pipe);
+    targets[count++] = {high, place};
   };
-  // Descriptor 3 is the guard's own here, and closes with the others.
+  // Whatever descriptor 3 is at this point belongs to the guard, and is closed with its other
+  // descriptors.
   if (files.monitor >= 0) move(files.monitor, guard_monitor_fd);
   int next = guard_monitor_fd;
   for (const int disk : files.disks) move(disk, ++next);
@@ -77,24 +80,25 @@ void place_files(const child_files& files, int error_pipe) {
   if (files.ram >= 0) move(files.ram, ram_fd);
   next = first_tap_fd;
   for (const int tap : files.taps) move(tap, next++);
-  // Locks hold as long as a descriptor of theirs is open.
+  // A lock is held as long as any descriptor for it is open.
   const auto keep_open = [&](int lock) {
     if (lock >= 0 && ::fcntl(lock, F_DUPFD, free_fds) < 0) fail_exec(error_pipe);
   };
   keep_open(files.lock);
   for (const int lock : files.disk_locks) keep_open(lock);
   for (std::size_t i = 0; i < count; ++i)
-    if (::dup2(moves[i].first, moves[i].second) < 0) fail_exec(error_pipe);
+    if (::dup2(targets[i].first, targets[i].second) < 0) fail_exec(error_pipe);
 }
 
 [[noreturn]] void run_child(const exec_request& r) {
   ::setsid();
   if (::prctl(PR_SET_PDEATHSIG, SIGKILL) != 0) fail_exec(r.error_pipe);
-  // The guard may have died before the line above: then nobody would kill us.
+  // If the guard died before PDEATHSIG was set, nothing would ever kill this process.
   if (::getppid() != r.guard) ::_exit(127);
   reset_signals(r.files.monitor >= 0);
   if (r.cgroup_procs >= 0 && ::write(r.cgroup_procs, "0", 1) != 1) fail_exec(r.error_pipe);
-  if (r.files.shield >= 0 && !ram_protection::raise(r.files.shield)) fail_exec(r.error_pipe);
+  if (r.files.protection >= 0 && !ram_protection::install_filter(r.files.protection))
+    fail_exec(r.error_pipe);
   const rlimit no_core{0, 0};
   ::setrlimit(RLIMIT_CORE, &no_core);
   if (::chdir(r.directory) != 0 || ::dup2(r.files.input, 0) < 0 || ::dup2(r.files.output, 1) < 0 ||
@@ -145,7 +149,7 @@ vm_cgroup vm_cgroup::make(const std::string& parent, const std::string& tag, con
   if (::mkdir(path.c_str(), 0755) != 0 && errno != EEXIST) return result;
   result.path_ = path;
   result.limits_ = set_limits(path, wanted);
-  // Out of memory, all of it goes: a VM that has lost one of its processes is none.
+  // On OOM, kill the whole group: a VM that has lost one of its processes is broken.
   write_control(path + "/memory.oom.group", "1");
   return result;
 }
@@ -177,7 +181,7 @@ tl::expected<child_process, error> start_child(const launch_plan& plan,
   std::array<int, 2> pipe{};
   if (::pipe2(pipe.data(), O_CLOEXEC) != 0) return tl::unexpected(system_error("pipe"));
   const unique_fd read_end{pipe[0]};
-  // Above those that the child gives a meaning.
+  // Use a number above those that the child reassigns.
   unique_fd write_end{::fcntl(pipe[1], F_DUPFD_CLOEXEC, 10)};
   ::close(pipe[1]);
   unique_fd procs;
@@ -206,7 +210,7 @@ bool kill_all_children(std::uint64_t deadline_ms) {
     pid_t reaped = 0;
     do reaped = ::waitpid(-1, nullptr, WNOHANG);
     while (reaped > 0);
-    if (reaped < 0) return true;  // ECHILD. As a rule at once, without a look at all of /proc.
+    if (reaped < 0) return true;  // ECHILD; the usual case, which avoids scanning /proc
     if (waited > deadline_ms) return false;
     for (const pid_t pid : children_of(::getpid())) ::kill(pid, SIGKILL);
     ::poll(nullptr, 0, step_ms);

@@ -1,12 +1,14 @@
-// The guard's side of one VM process: start it so that it cannot outlive the guard, limit it, and
-// kill it with everything that came out of it.
+// Starts a VM's process so that it cannot outlive the guard, limits its resources, and kills it
+// together with all its descendants.
 //
-// Every VM process has its own session and process group, PDEATHSIG = SIGKILL, and where the host
-// has cgroup v2 mounted and writable a cgroup of its own. The cgroup is what makes the kill
-// complete (cgroup.kill also reaches processes that left the session); without it the guard, as
-// subreaper, kills what is reparented to it. Limits of memory, CPU and the number of processes come
-// from the cgroup's controllers, and there are none where those are not available: RLIMIT_DATA in
-// their place counts what a program reserves and never touches, as Java and every thread do.
+// Every VM process gets its own session and process group, and PDEATHSIG = SIGKILL. If the host has
+// a writable cgroup v2 hierarchy, it also gets its own cgroup, so that cgroup.kill reaches
+// processes that have left the session. Without a cgroup, the guard acts as a subreaper and kills
+// the processes that are reparented to it.
+//
+// Limits on memory, CPU and the number of processes require cgroup controllers; without them the VM
+// is unlimited. RLIMIT_DATA is no substitute, because it counts memory that is reserved but never
+// used, such as a Java heap or thread stacks.
 #pragma once
 
 #include <sys/types.h>
@@ -20,19 +22,19 @@
 
 namespace blixard::vm {
 
-/// Processes and threads of a VM at most, where the host can limit them.
+/// The maximum number of processes and threads in a VM, if the host can enforce it.
 inline constexpr std::uint32_t processes_max = 4096;
 
-/// A cgroup of our own; removed by the destructor when nothing is left in it.
+/// The cgroup of one VM. The destructor removes it if it is empty.
 class vm_cgroup {
  public:
   struct bounds {
-    std::uint64_t memory_bytes = 0;  // zero: no such limit
+    std::uint64_t memory_bytes = 0;  // 0 means unlimited, in all fields
     std::uint32_t vcpus = 0;
-    std::uint32_t processes = 0;  // and threads
+    std::uint32_t processes = 0;  // includes threads
   };
-  /// Makes `blixard-<hash of tag>` in `parent`, with the limits that can be had there. Where that
-  /// is not possible the result has an empty path.
+  /// Creates `blixard-<hash of tag>` in `parent` and sets the limits that are available there. If
+  /// the group cannot be created, the result has an empty path.
   [[nodiscard]] static vm_cgroup make(const std::string& parent, const std::string& tag,
                                       const bounds& wanted);
   vm_cgroup() noexcept = default;
@@ -46,10 +48,10 @@ class vm_cgroup {
   ~vm_cgroup();
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
-  /// Those that hold; zero where the host does not have the controller.
+  /// The limits in effect; a field is 0 if the host lacks that controller.
   [[nodiscard]] const bounds& limits() const noexcept { return limits_; }
   void kill() const noexcept;
-  /// True when the kernel has killed something in it, since it was at its limit of memory.
+  /// Returns true if the kernel's OOM killer has killed a process in the group.
   [[nodiscard]] bool out_of_memory() const;
 
  private:
@@ -57,40 +59,40 @@ class vm_cgroup {
   bounds limits_;
 };
 
-/// Kills everything in a cgroup by its directory (cgroup.kill). Nothing happens when there is none.
+/// Kills all processes in the cgroup at `path` (cgroup.kill). Does nothing if it does not exist.
 void kill_cgroup(const std::string& path) noexcept;
 
-/// Descriptors that the VM process gets.
+/// The file descriptors that the VM process inherits.
 struct child_files {
   int input = -1;
   int output = -1;
   int errors = -1;
-  int lock = -1;     // stays open in the child, so that the lock tells whether anything of it lives
-  int monitor = -1;  // QEMU's end of the guard's monitor; becomes guard_monitor_fd
-  std::vector<int> disk_locks;  // stay open in the child, too
-  std::vector<int> disks;       // QEMU's ends of copied disks; become those after it
-  std::vector<int> taps;        // become those from first_tap_fd on
+  int lock = -1;                // inherited, so that the lock is held while any VM process exists
+  int monitor = -1;             // QEMU's end of the guard's monitor; becomes guard_monitor_fd
+  std::vector<int> disk_locks;  // inherited, like `lock`
+  std::vector<int> disks;       // QEMU's NBD sockets; numbered after guard_monitor_fd
+  std::vector<int> taps;        // numbered from first_tap_fd
   int tpm = -1;                 // becomes tpm_fd
   int ram = -1;                 // becomes ram_fd
-  int shield = -1;              // for ram_shield::raise()
+  int protection = -1;          // the socket for ram_protection::install_filter()
 };
 
 struct child_process {
   pid_t pid = 0;
   std::uint64_t start_time = 0;
-  std::string limits;  // which limits hold, for a person
+  std::string limits;  // describes the limits in effect, for the user
 };
 
-/// Forks and executes `plan` in `directory`. Blocks until the exec has happened or failed.
-/// Errors: errc::not_found and others with the program's name. Must be called by the thread whose
-/// death is to kill the child.
+/// Forks and executes `plan` in `directory`, and blocks until the exec has succeeded or failed.
+/// Errors, such as errc::not_found, include the program's name. The child is killed when the
+/// calling thread exits.
 [[nodiscard]] tl::expected<child_process, error> start_child(const launch_plan& plan,
                                                              const std::string& directory,
                                                              const child_files& files,
                                                              const vm_cgroup& group);
 
-/// Kills every child that this process has (and, as subreaper, gets) until none is left.
-/// True when none is left; false when some do not die within `deadline_ms`.
+/// Kills all children of this process, including those that it inherits as a subreaper. Returns
+/// false if some are still alive after `deadline_ms`.
 bool kill_all_children(std::uint64_t deadline_ms);
 
 }  // namespace blixard::vm

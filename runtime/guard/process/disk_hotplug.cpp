@@ -10,7 +10,7 @@ namespace blixard::vm {
 
 disk_hotplug::disk_hotplug(const launch_plan& plan, guard_monitor& qemu,
                            std::unique_ptr<guard_disks>& copies, guard_state& state)
-    : qemu_(qemu), copies_(copies), state_(state), plugs_(qemu, plan.disks, plan.ports) {
+    : qemu_(qemu), replicas_(copies), state_(state), plugs_(qemu, plan.disks, plan.ports) {
   state_.plugs = true;
   state_.disks = plan.disks;
   state_.ports = plan.ports;
@@ -20,7 +20,8 @@ bool disk_hotplug::has(const std::string& disk) const {
   return std::ranges::find(plugs_.disks(), disk) != plugs_.disks().end();
 }
 
-/// One that the guest has not yet is plugged in later.
+/// Returns the disk's entry for the relay. A disk that the guest does not have yet is also queued
+/// for plug_pending().
 tl::expected<guard_disks::disk, error> disk_hotplug::prepare(const fitted_disks::disk& disk,
                                                              bool copied, unique_fd lock) {
   guard_disks::disk out{disk.directory, {}, std::move(lock), disk.unstamped};
@@ -31,19 +32,22 @@ tl::expected<guard_disks::disk, error> disk_hotplug::prepare(const fitted_disks:
     if (!pair) return tl::unexpected(pair.error());
     out.socket = std::move(pair->first);
     fresh.copies = std::move(pair->second);
-    const int held = out.lock ? out.lock.get() : copies_ ? copies_->lock_of(disk.directory) : -1;
+    const int held = out.lock    ? out.lock.get()
+                     : replicas_ ? replicas_->lock_of(disk.directory)
+                                 : -1;
     fresh.lock = duplicate(held);
   }
-  coming_.push_back(std::move(fresh));
+  pending_.push_back(std::move(fresh));
   return out;
 }
 
-tl::expected<void, error> disk_hotplug::fit(std::string_view text, std::vector<unique_fd> locks) {
+tl::expected<void, error> disk_hotplug::set_disks(std::string_view text,
+                                                  std::vector<unique_fd> locks) {
   const auto wanted = decode_disks(text);
   if (!wanted) return tl::unexpected(wanted.error());
   const bool copied = wanted->copied.node != 0;
   std::vector<guard_disks::disk> all;
-  coming_.clear();
+  pending_.clear();
   auto next = locks.begin();
   for (const auto& disk : wanted->disks) {
     const bool has_lock = disk.lock && next != locks.end();
@@ -51,33 +55,33 @@ tl::expected<void, error> disk_hotplug::fit(std::string_view text, std::vector<u
     if (!one) return tl::unexpected(one.error());
     all.push_back(std::move(*one));
   }
-  if (copied) return copy(wanted->copied, std::move(all));
-  go_on();
+  if (copied) return replicate(wanted->copied, std::move(all));
+  plug_pending();
   return {};
 }
 
-tl::expected<void, error> disk_hotplug::copy(const copied_disks& how,
-                                             std::vector<guard_disks::disk> all) {
-  if (all.empty()) {  // the last one has gone
-    copies_.reset();
+tl::expected<void, error> disk_hotplug::replicate(const copied_disks& how,
+                                                  std::vector<guard_disks::disk> all) {
+  if (all.empty()) {  // the last disk was removed
+    replicas_.reset();
     state_.halted = state_.closed = false;
     state_.wish.clear();
     qemu_.let_go(guard_monitor::cause::copies);
     changed_ = true;
     return {};
   }
-  if (copies_) {
-    copies_->reopen(std::move(all));
+  if (replicas_) {
+    replicas_->reopen(std::move(all));
     return {};
   }
   auto made = guard_disks::start(how, std::move(all));
   if (!made) return tl::unexpected(made.error());
-  copies_ = std::move(*made);
+  replicas_ = std::move(*made);
   return {};
 }
 
-void disk_hotplug::go_on() {
-  for (auto& disk : std::exchange(coming_, {})) plugs_.plug(std::move(disk));
+void disk_hotplug::plug_pending() {
+  for (auto& disk : std::exchange(pending_, {})) plugs_.plug(std::move(disk));
 }
 
 bool disk_hotplug::tick(std::uint64_t now_ms) {

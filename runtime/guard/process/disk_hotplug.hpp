@@ -1,9 +1,9 @@
-// The guard's part in giving its guest other disks while it runs.
+// Changes the set of disks of a running guest, by coordinating the relay and QEMU.
 //
-//   supervisor ─ disks, unplug ─► disk_hotplug ─┬─► guard_disks: another relay, with all of them
-//                                              └─► disk_plugs: what is new, once that is ready
+//   supervisor ─ disks, unplug ─► disk_hotplug ─┬─► guard_disks: starts a relay for the new set
+//                                               └─► qemu_disk_hotplug: then plugs in new disks
 //
-// The supervisor sees to the order (runtime/vm/hooks/disks_hook.hpp).
+// The supervisor controls the order of the steps (runtime/vm/hooks/disks_hook.hpp).
 #pragma once
 
 #include <cstdint>
@@ -25,17 +25,20 @@ namespace blixard::vm {
 
 class disk_hotplug {
  public:
-  /// All outlive this. `copies` is made with the first disk that has some, and goes with the last.
+  /// The arguments must outlive this object. `replicas` is created with the first replicated disk
+  /// and reset when the last one is removed.
   disk_hotplug(const launch_plan& plan, guard_monitor& qemu, std::unique_ptr<guard_disks>& copies,
                guard_state& state);
 
-  /// fitted_disks in text, with the locks that it speaks of.
-  [[nodiscard]] tl::expected<void, error> fit(std::string_view text, std::vector<unique_fd> locks);
+  /// Applies a new set of disks. `text` is an encoded disk_set, and `locks` are the locks that it
+  /// lists.
+  [[nodiscard]] tl::expected<void, error> set_disks(std::string_view text,
+                                                    std::vector<unique_fd> locks);
   void unplug(std::string_view id, std::uint64_t now_ms) { plugs_.unplug(std::string{id}, now_ms); }
   void hear(const std::vector<qmp_message>& events) { plugs_.hear(events); }
-  /// The guest may write to the disks that it is to have.
-  void go_on();
-  /// True: the state has changed, and is to be told.
+  /// Plugs in the new disks. Call this once the guest may write to them.
+  void plug_pending();
+  /// Returns true if the guard's state has changed and must be published.
   [[nodiscard]] bool tick(std::uint64_t now_ms);
   [[nodiscard]] std::optional<std::uint64_t> deadline() const { return plugs_.deadline(); }
 
@@ -43,14 +46,14 @@ class disk_hotplug {
   [[nodiscard]] bool has(const std::string& disk) const;
   [[nodiscard]] tl::expected<guard_disks::disk, error> prepare(const fitted_disks::disk& disk,
                                                                bool copied, unique_fd lock);
-  [[nodiscard]] tl::expected<void, error> copy(const copied_disks& how,
-                                               std::vector<guard_disks::disk> all);
+  [[nodiscard]] tl::expected<void, error> replicate(const copied_disks& how,
+                                                    std::vector<guard_disks::disk> all);
 
   guard_monitor& qemu_;
-  std::unique_ptr<guard_disks>& copies_;
+  std::unique_ptr<guard_disks>& replicas_;
   guard_state& state_;
-  disk_plugs plugs_;
-  std::vector<plugged_disk> coming_;  // once the guest may write to them
+  qemu_disk_hotplug plugs_;
+  std::vector<plugged_disk> pending_;  // plugged in once the guest may write to them
   bool changed_ = false;
 };
 

@@ -14,15 +14,15 @@
 namespace blixard::vm {
 namespace {
 
-constexpr int look_every_ms = 1;
+constexpr int poll_interval_ms = 1;
 
-/// Until it says true, or there is no more time.
+/// Polls until `done` returns true. Returns false on timeout.
 template <class Done>
 bool wait_for(Done&& done) {
   const auto until = monotonic_ms() + freezer::freeze_within_ms;
   while (!done()) {
     if (monotonic_ms() >= until) return false;
-    ::poll(nullptr, 0, look_every_ms);
+    ::poll(nullptr, 0, poll_interval_ms);
   }
   return true;
 }
@@ -31,7 +31,7 @@ bool wait_for(Done&& done) {
 
 bool freezer::freeze() {
   by_cgroup_ = freeze_cgroup();
-  // Twice: while some of them end, the kernel's lists may miss one.
+  // Scan twice, because the kernel's process lists can skip an entry while other processes exit.
   return by_cgroup_ || wait_for([this] { return stop_all() && stop_all(); });
 }
 
@@ -41,7 +41,7 @@ void freezer::thaw() {
   for (const auto& [pid, since] : stopped_)
     if (process_start_time(pid) == since) ::kill(pid, SIGCONT);
   stopped_.clear();
-  told_.clear();
+  signalled_.clear();
 }
 
 bool freezer::freeze_cgroup() const {
@@ -54,16 +54,18 @@ bool freezer::freeze_cgroup() const {
   return frozen;
 }
 
-/// One walk. True: it met nothing that runs, so that nothing can have been started behind it.
+/// Scans all descendants once and stops those that run. Returns true if none was running, which
+/// means that none can have forked during the scan.
 bool freezer::stop_all() {
   bool all = true;
   for (const auto& p : descendants_of(::getpid())) {
     if (p.is_still) continue;
-    // Each thread gets a signal of its own: that of a process may go to one that waits for a disk.
+    // Signal each thread separately. A signal to the process may go to a thread that is blocked on
+    // I/O.
     for (const auto& thread : awake_threads_of(p.pid)) {
-      all = all && thread.is_in_kernel && told_.contains(thread.id);
+      all = all && thread.is_in_kernel && signalled_.contains(thread.id);
       if (::tgkill(p.pid, thread.id, SIGSTOP) != 0) continue;
-      told_.insert(thread.id);
+      signalled_.insert(thread.id);
       stopped_[p.pid] = p.start_time;
     }
   }

@@ -1,13 +1,12 @@
-// Stops all processes of a VM where they are, and lets them go on: by the freezer of its cgroup
-// (version 2), else by SIGSTOP to all that came out of the guard, again and again until nothing of
-// them runs.
+// Freezes and thaws all processes of a VM. It uses the cgroup v2 freezer if possible. Otherwise it
+// sends SIGSTOP to all descendants of the guard, repeatedly, until none of them is running. If they
+// have not stopped within `freeze_within_ms`, the caller must kill the VM.
 //
-//   freeze ─► stopped, or not within `freeze_within_ms`: then only a kill is sure
+// A thread that is blocked in the kernel, for example in a sync on a busy disk, counts as stopped
+// once it has been signalled: it stops before it executes another user-space instruction.
 //
-// A thread that waits in the kernel, as for the sync of a busy disk, counts as stopped once it has
-// the signal: it stops before it runs an instruction of its own.
-//
-// A process that somebody had stopped before stays so. SIGKILL ends a frozen process, too.
+// A process that was already stopped stays stopped after the thaw. SIGKILL also kills a frozen
+// process.
 #pragma once
 
 #include <sys/types.h>
@@ -21,13 +20,13 @@ namespace blixard::vm {
 
 class freezer {
  public:
-  /// Well within the margin that a leader waits beyond a lease (limits::lease_margin).
+  /// Well below the time that the leader waits after a lease has expired (limits::lease_margin).
   static constexpr std::uint64_t freeze_within_ms = 500;
 
-  /// `cgroup`: the directory of the VM's own one; empty: it has none.
+  /// `cgroup` is the directory of the VM's cgroup, or empty if it has none.
   explicit freezer(std::string cgroup = {}) : cgroup_(std::move(cgroup)) {}
 
-  /// Blocks. False: something may still run.
+  /// Blocks until the VM is frozen. Returns false if some process may still be running.
   [[nodiscard]] bool freeze();
   void thaw();
 
@@ -37,8 +36,8 @@ class freezer {
 
   std::string cgroup_;
   bool by_cgroup_ = false;
-  std::map<pid_t, std::uint64_t> stopped_;  // by us, with when each began
-  std::set<pid_t> told_;                    // threads that have got the signal
+  std::map<pid_t, std::uint64_t> stopped_;  // processes stopped by us, with their start times
+  std::set<pid_t> signalled_;               // threads that have been sent SIGSTOP
 };
 
 }  // namespace blixard::vm

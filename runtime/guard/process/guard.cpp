@@ -47,14 +47,14 @@ namespace blixard::vm {
 namespace {
 
 constexpr int listen_fd = 3;
-constexpr int lock_fd = 4;  // and behind it the locks of copied disks
+constexpr int lock_fd = 4;  // followed by the locks of replicated disks
 constexpr std::uint64_t orphan_deadline_ms = 5000;
-constexpr std::uint64_t signal_grace_ms = 200;  // between those of a VM and of its guard
+constexpr std::uint64_t signal_grace_ms = 200;  // between the signals to a VM and to its guard
 constexpr console_limits error_limits{.file_bytes = 64 * limits::KiB, .files = 2};
 
-constexpr std::size_t last_lines = 100;  // of the console, in which a kernel says why it panicked
+constexpr std::size_t last_lines = 100;  // console lines searched for a kernel panic
 
-/// A guest that comes from another node gets them when that has let go of its disks.
+/// The target of a live migration gets the locks later, once the source has closed the disks.
 unsigned inherited_locks(const launch_plan& plan) {
   return plan.arrives_as != 0 ? 0 : static_cast<unsigned>(plan.copied.directories.size());
 }
@@ -87,21 +87,23 @@ int guard::run() {
 }
 
 tl::expected<void, error> guard::prepare() {
-  // Copies above the standard range, closed on exec; whatever else was inherited is closed.
+  // Move the inherited descriptors to high numbers, with close-on-exec set.
   listen_ = duplicate(listen_fd);
   lock_ = duplicate(lock_fd);
-  if (!listen_ || !lock_) return tl::unexpected(system_error("fds 3 and 4 are needed"));
+  if (!listen_ || !lock_)
+    return tl::unexpected(system_error("file descriptors 3 and 4 are required"));
   for (unsigned i = 0; i < inherited_locks(plan_); ++i) {
     const int inherited = lock_fd + 1 + static_cast<int>(i);
     disk_locks_.push_back(duplicate(inherited));
-    if (!disk_locks_.back()) return tl::unexpected(system_error("a copied disk needs its lock"));
+    if (!disk_locks_.back())
+      return tl::unexpected(system_error("the lock of a replicated disk is missing"));
     ::close(inherited);
   }
   ::close(listen_fd);
   ::close(lock_fd);
   ::prctl(PR_SET_NAME, "blixard-guard");
   ::prctl(PR_SET_CHILD_SUBREAPER, 1);
-  // Neither a daemon that is gone nor a log that may not grow ends the VM.
+  // Survive a node process that has exited, and a log that has reached the file size limit.
   for (const int signal : {SIGPIPE, SIGXFSZ}) ::signal(signal, SIG_IGN);
   sigset_t set;
   sigemptyset(&set);
@@ -127,12 +129,12 @@ void guard::end_before_start(ended_by by, std::string reason) {
   state_.phase = guard_phase::exited;
   state_.by = by;
   state_.reason = std::move(reason);
-  if (by == ended_by::start && !plan_.warm.ram.empty())  // it may still be able to boot
+  if (by == ended_by::start && !plan_.warm.ram.empty())  // a cold boot may still work
     state_.kept = {.is = kept_memory::step::not_loaded, .why = state_.reason};
   console_->note("not started: " + state_.reason);
 }
 
-tl::expected<std::string, error> guard::prepare_place() {
+tl::expected<std::string, error> guard::prepare_environment() {
   std::array<char, 4096> cwd{};
   const std::string tag = ::getcwd(cwd.data(), cwd.size()) != nullptr ? cwd.data() : plan_.uuid;
   cgroup_ = vm_cgroup::make(cgroup_for_vms(own_cgroup()), tag, bounds_of(plan_));
@@ -140,17 +142,17 @@ tl::expected<std::string, error> guard::prepare_place() {
   freezer_ = freezer{cgroup_.path()};
   if (!is_qemu()) {
     if (::mkdir(name_of::work, 0700) != 0 && errno != EEXIST)
-      return tl::unexpected(system_error("cannot make its work folder"));
+      return tl::unexpected(system_error("cannot create its working directory"));
     return name_of::work;
   }
   if (plan_.guard_qmp && !(monitor_ = guard_monitor::open()))
-    return tl::unexpected(system_error("cannot make a monitor"));
+    return tl::unexpected(system_error("cannot create the QEMU monitor"));
   state_.pauses = monitor_.has_value();
   if (monitor_) {
     hotplug_.emplace(plan_, *monitor_, disks_, state_);
     memory_.emplace(*monitor_, state_.memory, plan_.incoming);
-    move_.emplace(plan_, *monitor_, *memory_, disks_, state_);
-    keeper_.emplace(*monitor_, *memory_, state_, plan_.resumes, plan_.warm.state);
+    migration_.emplace(plan_, *monitor_, *memory_, disks_, state_);
+    saver_.emplace(*monitor_, *memory_, state_, plan_.resumes, plan_.warm.state);
     state_.copies_memory = true;
     state_.halted = plan_.incoming;
   }
@@ -182,10 +184,10 @@ tl::expected<unique_fd, error> guard::start_tpm() {
 
 tl::expected<void, error> guard::open_ram(child_files& files) {
   if (plan_.warm.ram.empty()) return {};
-  return ram_protection::open(plan_.warm.ram).map([&](ram_protection shield) {
-    files.ram = shield.ram();
-    files.shield = shield.socket();
-    shield_ = std::move(shield);
+  return ram_protection::open(plan_.warm.ram).map([&](ram_protection protection) {
+    files.ram = protection.ram();
+    files.protection = protection.socket();
+    ram_protection_ = std::move(protection);
   });
 }
 
@@ -197,24 +199,24 @@ bool guard::start() {
     end_before_start(ended_by::start, system_error("pipe").message);
     return false;
   }
-  const auto taps = open_taps();  // before there are threads: each has rights of its own
+  const auto taps = open_taps();  // before any thread starts: capabilities are per thread
   if (!taps) {
     end_before_start(ended_by::start, taps.error().message);
     return false;
   }
-  const auto directory = prepare_place();
+  const auto directory = prepare_environment();
   if (!directory) {
     end_before_start(ended_by::start, directory.error().message);
     return false;
   }
-  // The last look at the lease before anything can run; from here on the timer watches.
+  // Check the lease one last time before anything runs. From here on, a timer watches it.
   if (!lease_.is_valid()) {
     end_before_start(ended_by::lease, "this node holds no lease");
     return false;
   }
-  (void)lease_.look();
+  (void)lease_.check();
   console_->note("start of " + plan_.name + " (" + to_string(plan_.backend) + ")" +
-                 (plan_.arrives_as != 0 ? ", which comes from another node with its memory" : ""));
+                 (plan_.arrives_as != 0 ? ", by live migration from another node" : ""));
   child_files files{input->read.get(),
                     output->write.get(),
                     is_qemu() ? errors->write.get() : output->write.get(),
@@ -226,7 +228,7 @@ bool guard::start() {
     for (const auto& lock : disks_->locks()) files.disk_locks.push_back(lock.get());
   if (disks_)
     for (auto& end : disks_->remote) {
-      end = duplicate(end.get());  // above those that the child gives a meaning
+      end = duplicate(end.get());  // above the numbers that the child reassigns
       files.disks.push_back(end.get());
     }
   for (const auto& tap : *taps) files.taps.push_back(tap.get());
@@ -238,7 +240,7 @@ bool guard::start() {
     end_before_start(ended_by::start, child.error().message);
     return false;
   }
-  if (shield_) shield_->listen();
+  if (ram_protection_) ram_protection_->listen();
   if (monitor_) monitor_->remote.reset();
   if (disks_) disks_->remote.clear();
   input_ = std::move(input->write);
@@ -258,18 +260,18 @@ void guard::turn() {
   std::vector<pollfd> fds{{signals_.get(), POLLIN, 0},
                           {lease_.fd(), POLLIN, 0},
                           {listen_.get(), POLLIN, 0},
-                          {output_.get(), POLLIN, 0},  // -1 is skipped by poll
+                          {output_.get(), POLLIN, 0},  // poll ignores -1
                           {error_out_.get(), POLLIN, 0},
                           {monitor_ ? monitor_->fd() : -1, POLLIN, 0},
                           {disks_ && !frozen_ ? disks_->fd() : -1, POLLIN, 0},
                           {memory_ ? memory_->fd() : -1, POLLIN, 0},
                           {tpm_ ? tpm_->fd() : -1, POLLIN, 0},
-                          {shield_ ? shield_->fd() : -1, POLLIN, 0},
-                          {memory_taker_.get(), 0, 0}};
+                          {ram_protection_ ? ram_protection_->fd() : -1, POLLIN, 0},
+                          {memory_receiver_.get(), 0, 0}};
   const std::size_t fixed = fds.size();
   for (const auto& [fd, unused] : controls_) fds.push_back({fd, POLLIN, 0});
   if (::poll(fds.data(), fds.size(), wait_ms()) < 0) return;  // EINTR
-  // The lease first: a VM that floods its console must not delay its own end.
+  // Handle the lease first, so that a VM cannot delay its freeze by flooding the console.
   if (fds[1].revents != 0) follow_lease();
   if (state_.stopping) on_stop_timer();
   if (fds[0].revents != 0) on_signal();
@@ -280,18 +282,19 @@ void guard::turn() {
   if (fds[6].revents != 0 && !frozen_) on_disks();
   if (fds[7].revents != 0) memory_->read();
   if (fds[8].revents != 0) tpm_->read();
-  if (fds[9].revents != 0) shield_->answer(fds[9].revents);
-  if (fds[10].revents != 0) memory_taker_.reset();
+  if (fds[9].revents != 0) ram_protection_->answer(fds[9].revents);
+  if (fds[10].revents != 0) memory_receiver_.reset();
   for (std::size_t i = fixed; i < fds.size(); ++i)
     if (fds[i].revents != 0) on_control(fds[i].fd);
   if (hotplug_ && !frozen_ && hotplug_->tick(guest_ms())) publish(false);
   if (memory_ && !frozen_ && !child_ended_) on_memory();
-  if (keeper_ && !frozen_ && !child_ended_) keep_memory();
-  if (tpm_ && !frozen_ && !child_ended_ && !killed_by_) keep_tpm();
+  if (saver_ && !frozen_ && !child_ended_) tick_saver();
+  if (tpm_ && !frozen_ && !child_ended_ && !killed_by_) tick_tpm();
 }
 
-/// The relay takes it that nothing is written once it has had the guest stand still.
-void guard::keep_tpm() {
+/// Saves the TPM state, but only while the guest may write: the relay assumes that nothing is
+/// written while it has the guest paused.
+void guard::tick_tpm() {
   const bool may_write = !state_.frozen && (!disks_ || disks_->lets_run()) &&
                          !monitor_->holds(guard_monitor::cause::copies) &&
                          (!memory_->holds_guest() || memory_->is_sending());
@@ -304,51 +307,51 @@ void guard::on_monitor() {
   const auto events = monitor_->read();
   hotplug_->hear(events);
   memory_->hear(events);
-  move_->hear(events, guest_ms());
+  migration_->hear(events, guest_ms());
   if (tpm_) tpm_->hear(events, guest_ms());
-  if (disks_) disks_->look_at(*monitor_);
+  if (disks_) disks_->check_paused(*monitor_);
 }
 
-/// Whoever has asked for it may be gone by its end.
+/// Sends the guest's memory to a socket, for a snapshot. The receiver may disconnect at any time.
 void guard::copy_memory(std::vector<unique_fd> files) {
   if (!memory_ || files.size() != 1 || memory_->holds_guest() || is_halted() || state_.is_leaving ||
       state_.kept.is == kept_memory::step::saving)
     return;
-  memory_taker_ = duplicate(files.front().get());
-  if (!memory_taker_) return;
+  memory_receiver_ = duplicate(files.front().get());
+  if (!memory_receiver_) return;
   copies_memory_ = true;
   memory_->send(std::move(files.front()), {.answers = false, .stops_first = true}, guest_ms());
 }
 
 void guard::on_memory() {
   if (copies_memory_ && memory_->now() != memory_state::step::flowing) {
-    ::shutdown(memory_taker_.get(), SHUT_WR);
-    if (memory_->now() != memory_state::step::whole) memory_taker_.reset();
-    copies_memory_ = static_cast<bool>(memory_taker_);
-    if (!copies_memory_) memory_->go_on();
+    ::shutdown(memory_receiver_.get(), SHUT_WR);
+    if (memory_->now() != memory_state::step::whole) memory_receiver_.reset();
+    copies_memory_ = static_cast<bool>(memory_receiver_);
+    if (!copies_memory_) memory_->resume_guest();
   }
   const bool has_updates = memory_->tick(guest_ms());
-  if (!has_updates && move_->is_idle()) return;
-  if (!killed_by_ && !move_->work(guest_ms()))
+  if (!has_updates && migration_->is_idle()) return;
+  if (!killed_by_ && !migration_->work(guest_ms()))
     kill_vm(ended_by::command, "its memory is out of date");
   state_.halted = is_halted();
   if (encode(state_) + "\n" != published_) publish(false);
 }
 
-/// Said for as long as the guard may keep the guest from running, so that nobody takes it for
-/// paused by a person.
+/// Returns true while the guard may be holding the guest. This is published so that the supervisor
+/// does not mistake it for a pause by the user.
 bool guard::is_halted() const {
   return state_.frozen || (disks_ && !disks_->lets_run()) || (memory_ && memory_->holds_guest());
 }
 
 void guard::follow_lease() {
   if (child_ended_) return;
-  switch (lease_.look()) {
+  switch (lease_.check()) {
     case lease_watch::step::runs:
-      return go_on();
+      return thaw();
     case lease_watch::step::halts:
       return halt();
-    case lease_watch::step::stands:
+    case lease_watch::step::freezes:
       return freeze();
     case lease_watch::step::over:
       return kill_vm(ended_by::lease,
@@ -356,15 +359,16 @@ void guard::follow_lease() {
   }
 }
 
-/// Said before it is so, so that nobody takes the guest for paused by a person.
+/// Pauses the guest just before the lease expires. The state is published first, so that the
+/// supervisor does not mistake it for a pause by the user.
 void guard::halt() {
   if (std::exchange(state_.frozen, true)) return;
   state_.halted = true;
   publish(false);
   if (!monitor_) return;
-  // A frozen QEMU would keep its ports from the node on this host that takes the VM over. The
-  // daemon changes the list while the VM runs, and opens the ports again after a thaw. This comes
-  // first because `stop` can wait for the replicas of a disk.
+  // Release the forwarded ports: a frozen QEMU would keep them from another node on this host that
+  // takes over the VM. The node updates the list while the VM runs, and reopens the ports after a
+  // thaw. This comes first because `stop` can block on a disk's replicas.
   if (plan_.has_user_links)
     if (const auto plan = read_file(name_of::spec).and_then(decode_plan))
       for (const auto& forward : plan->nat_ports)
@@ -372,7 +376,8 @@ void guard::halt() {
   monitor_->hold(guard_monitor::cause::lease);
 }
 
-/// Others may run the VM by now. It is not lost with that: they may have had no use for it.
+/// Freezes the VM when the lease has expired, because another node may now start it. The VM is not
+/// killed, so that it can resume if no other node has done so.
 void guard::freeze() {
   if (frozen_ || killed_by_) return;
   halt();
@@ -388,14 +393,14 @@ void guard::freeze() {
   console_->note("frozen: this host is cut off from the cluster");
 }
 
-/// Nobody else does that: a guest that a person has paused, or that waits for copies of its disk,
-/// still stands still.
-void guard::go_on() {
+/// Resumes the VM when the node has a lease again. The guest stays paused if the user has paused it
+/// or it is waiting for its replicas.
+void guard::thaw() {
   if (!state_.frozen || killed_by_) return;
   state_.frozen = false;
   state_.halted = is_halted();
   if (std::exchange(frozen_, false)) {
-    stood_ms_ += now_ms() - frozen_ms_;
+    frozen_total_ms_ += now_ms() - frozen_ms_;
     freezer_.thaw();
     if (!is_qemu()) pause_process(state_.phase == guard_phase::paused);
     if (disks_) disks_->freeze(false);
@@ -404,7 +409,7 @@ void guard::go_on() {
   if (monitor_) monitor_->let_go(guard_monitor::cause::lease);
   if (disks_) on_disks();
   publish(false);
-  if (std::exchange(term_waits_, false)) ask_to_stop();
+  if (std::exchange(term_pending_, false)) ask_to_stop();
 }
 
 void guard::kill_vm(ended_by by, const std::string& reason) {
@@ -412,7 +417,7 @@ void guard::kill_vm(ended_by by, const std::string& reason) {
     killed_by_ = by;
     state_.reason = reason;
   }
-  // The child is not reaped yet, so its process group is certainly still its own.
+  // The child has not been reaped, so its process group id cannot have been reused.
   ::kill(-static_cast<pid_t>(state_.pid), SIGKILL);
   ::kill(static_cast<pid_t>(state_.pid), SIGKILL);
   cgroup_.kill();
@@ -423,7 +428,7 @@ void guard::on_signal() {
   while (::read(signals_.get(), &signal, sizeof signal) == sizeof signal) {
     if (signal.ssi_signo != SIGCHLD) begin_stop(static_cast<int>(signal.ssi_signo));
   }
-  // Left unreaped until its group is killed: as long as it is a zombie, pid and group are its own.
+  // Kill the VM's group before reaping it: a zombie's pid and group id cannot be reused.
   siginfo_t info{};
   while (::waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0) {
     if (info.si_pid == static_cast<pid_t>(state_.pid)) {
@@ -431,20 +436,20 @@ void guard::on_signal() {
       note_end(info);
       return;
     }
-    if (tpm_) tpm_->hear(info);
-    ::waitpid(info.si_pid, nullptr, 0);  // an orphan that was reparented to us
+    if (tpm_) tpm_->on_child_exit(info);
+    ::waitpid(info.si_pid, nullptr, 0);  // an orphan that was reparented to the guard
     info = {};
   }
 }
 
-/// A host that shuts down sends SIGTERM to all processes, the guard among them, and SIGKILL later.
+/// Starts a graceful stop. At shutdown, a host sends SIGTERM to all processes and SIGKILL later.
 void guard::begin_stop(int signal) {
   if (state_.stopping || killed_by_) return;
   state_.stopping = true;
-  if (move_) move_->give_up("its host shuts down", guest_ms());
+  if (migration_) migration_->give_up("its host is shutting down", guest_ms());
   if (state_.is_arriving) {
     stop_deadline_ms_ = ask_again_ms_ = UINT64_MAX;
-    return kill_vm(ended_by::command, "its host shut down before it went on here");
+    return kill_vm(ended_by::command, "its host shut down before the live migration finished");
   }
   if (frozen_) {
     stop_deadline_ms_ = ask_again_ms_ = UINT64_MAX;
@@ -455,15 +460,17 @@ void guard::begin_stop(int signal) {
           ? plan_.stop_timeout_ms
           : static_cast<std::uint64_t>(std::chrono::milliseconds(limits::vm_stop_timeout).count());
   stop_deadline_ms_ = now_ms() + timeout_ms;
-  stop_cause_ = "its guard got signal " + std::to_string(signal) + ", as when the host shuts down";
-  state_.reason = "asked to stop, since " + stop_cause_;
-  console_->note(state_.reason + "; it has " + std::to_string(timeout_ms / 1000) + " s");
+  stop_cause_ =
+      "its guard received signal " + std::to_string(signal) + " (usually a host shutdown)";
+  state_.reason = "stopping, because " + stop_cause_;
+  console_->note(state_.reason + "; timeout: " + std::to_string(timeout_ms / 1000) + " s");
   ask_to_stop();
   publish(false);
 }
 
-/// A host that shuts down, and a service that is stopped with all that it has, signal a VM and its
-/// guard one after the other. What ended by that would not start again, as if it were done.
+/// Waits briefly for a signal after the VM has exited. A host shutdown or service stop signals the
+/// VM and its guard one after the other. Without this wait, the VM would be recorded as having
+/// finished by itself, and would not be restarted.
 void guard::await_signal() {
   const std::uint64_t until = now_ms() + signal_grace_ms;
   for (std::uint64_t now = now_ms(); !state_.stopping && now < until; now = now_ms()) {
@@ -474,52 +481,53 @@ void guard::await_signal() {
 
 void guard::ask_to_stop() {
   if (state_.stopping && suspends_with_host()) {
-    ask_again_ms_ = now_ms() + signal_grace_ms;  // whether that has failed
+    ask_again_ms_ = now_ms() + signal_grace_ms;  // check later whether the suspend has failed
     return;
   }
   asked_ = true;
   if (monitor_) {
     monitor_->press_power_button();
-    // Pressed while the guest boots, it is not heard.
+    // A booting guest ignores the button, so press it repeatedly.
     ask_again_ms_ = now_ms() + static_cast<std::uint64_t>(
                                    std::chrono::milliseconds(limits::vm_press_every).count());
     return;
   }
-  term_waits_ = frozen_;
+  term_pending_ = frozen_;
   if (frozen_) return;
   const auto group = -static_cast<pid_t>(state_.pid);
   ::kill(group, SIGTERM);
-  ::kill(group, SIGCONT);  // a paused process would never see it
+  ::kill(group, SIGCONT);  // a stopped process would not handle SIGTERM
   ask_again_ms_ = UINT64_MAX;
 }
 
-/// Whether the guest is left with its memory in the file, instead of being shut down.
+/// Starts suspending the guest if it is configured for that. Returns false if the guest must be
+/// shut down instead.
 bool guard::suspends_with_host() {
   using step = kept_memory::step;
-  if (!keeper_ || asked_) return false;
-  if (keeper_->may_be_ended())
+  if (!saver_ || asked_) return false;
+  if (saver_->may_be_ended())
     kill_vm(ended_by::command,
-            (plan_.resumes ? "it stays suspended, since " : "not started, since ") + stop_cause_);
+            (plan_.resumes ? "still suspended, because " : "not started, because ") + stop_cause_);
   const auto& kept = state_.kept;
   if (kept.is == step::loading || kept.is == step::saving || kept.is == step::saved) return true;
   if (kept.is == step::not_saved && kept.order == 0) return false;
-  // The supervisor writes there what `vm set` has said since the start.
+  // Reread the spec, because the supervisor updates it after `vm set`.
   const auto plan = read_file(name_of::spec).and_then(decode_plan);
   if (!(plan ? *plan : plan_).suspends_with_host) return false;
-  keeper_->save(0, guest_ms());
+  saver_->save(0, guest_ms());
   return true;
 }
 
-void guard::keep_memory() {
+void guard::tick_saver() {
   using step = kept_memory::step;
   const auto was = state_.kept.is;
-  if (!keeper_->tick(guest_ms(), !state_.frozen && (!disks_ || disks_->lets_run()))) return;
+  if (!saver_->tick(guest_ms(), !state_.frozen && (!disks_ || disks_->lets_run()))) return;
   const auto& kept = state_.kept;
   if (kept.is == step::saved) kill_vm(ended_by::command, "suspended: its memory is saved");
   if (kept.is == step::not_loaded) kill_vm(ended_by::command, "not resumed: " + kept.why);
   if (kept.is != was && kept.is == step::not_saved) console_->note("not suspended: " + kept.why);
   if (kept.is != was && kept.is == step::resumed) console_->note("resumed with its saved memory");
-  if (kept.is != was && kept.is == step::warm) console_->note("began with a snapshot's memory");
+  if (kept.is != was && kept.is == step::warm) console_->note("started from a snapshot's memory");
   on_memory();
   publish(false);
 }
@@ -534,12 +542,12 @@ void guard::on_stop_timer() {
 }
 
 int guard::wait_ms() const {
-  const auto of_guest = hotplug_ && !frozen_ ? hotplug_->deadline() : std::nullopt;
-  auto next = of_guest ? *of_guest + stood_ms_ : UINT64_MAX;
+  const auto hotplug_due = hotplug_ && !frozen_ ? hotplug_->deadline() : std::nullopt;
+  auto next = hotplug_due ? *hotplug_due + frozen_total_ms_ : UINT64_MAX;
   if (memory_ && !frozen_ && !killed_by_)
-    for (const auto due : {memory_->deadline(), move_->deadline(), keeper_->deadline(),
+    for (const auto due : {memory_->deadline(), migration_->deadline(), saver_->deadline(),
                            tpm_ ? tpm_->deadline() : std::nullopt})
-      if (due) next = std::min(next, *due + stood_ms_);
+      if (due) next = std::min(next, *due + frozen_total_ms_);
   if (state_.stopping) next = std::min({next, stop_deadline_ms_, ask_again_ms_});
   if (next == UINT64_MAX) return -1;
   const std::uint64_t now = now_ms();
@@ -557,7 +565,7 @@ void guard::note_end(const siginfo_t& info) {
 
 void guard::describe_end() {
   if (monitor_) {
-    monitor_->forget_questions();
+    monitor_->drop_pending();
     (void)monitor_->read();
     state_.shutdown = monitor_->shutdown();
     if (tpm_ && !tpm_->shutdown().empty()) state_.shutdown = tpm_->shutdown();
@@ -572,22 +580,22 @@ void guard::describe_end() {
                  .memory_bytes = plan_.memory_bytes,
                  .out_of_memory = cgroup_.out_of_memory()};
   state_.finished = state_.by == ended_by::itself && in_good_order(e);
-  if (state_.stopping && !killed_by_) state_.reason = "stopped, since " + stop_cause_;
-  // Without its TPM, QEMU exits at the guest's next reset.
+  if (state_.stopping && !killed_by_) state_.reason = "stopped, because " + stop_cause_;
+  // If swtpm has died, QEMU exits at the guest's next reset.
   if (state_.reason.empty() && state_.exit_code > 0 && tpm_) state_.reason = tpm_->death();
   if (state_.reason.empty()) state_.reason = describe(e);
 }
 
 void guard::conclude() {
   cgroup_.kill();
-  // A QEMU that has a monitor does not hear signals.
+  // A QEMU with a monitor blocks the shutdown signals, so they cannot have caused its exit.
   if (state_.by == ended_by::itself && !monitor_) await_signal();
   ::waitpid(static_cast<pid_t>(state_.pid), nullptr, 0);
   if (!kill_all_children(orphan_deadline_ms))
     report_error("some processes of the VM could not be killed");
   drain(output_, *console_, 64 * limits::MiB);
   drain(error_out_, *errors_, limits::MiB);
-  if (keeper_) keeper_->qemu_ended();
+  if (saver_) saver_->qemu_ended();
   close_disks();
   describe_end();
   tpm_.reset();
@@ -602,19 +610,19 @@ void guard::drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes) {
   while (pipe && max_bytes > 0) {
     const ssize_t n = ::read(pipe.get(), block.data(), block.size());
     if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return;  // EAGAIN: nothing more for now
+    if (n < 0) return;  // EAGAIN: no more data for now
     if (n == 0) {
       pipe.reset();
       return;
     }
     const std::string_view got{block.data(), static_cast<std::size_t>(n)};
     out.append(got);
-    if (&pipe == &output_) look_for_ready(got);
+    if (&pipe == &output_) scan_console(got);
     max_bytes -= std::min(max_bytes, static_cast<std::size_t>(n));
   }
 }
 
-void guard::look_for_ready(std::string_view console) {
+void guard::scan_console(std::string_view console) {
   if (const auto problem = plan_.uefi ? uefi_.hear(console) : boot_problem::none;
       std::exchange(state_.problem, problem) != problem)
     publish(false);

@@ -1,25 +1,27 @@
-// The guard: the small process that is parent to one VM and outlives the daemon.
+// The guard: a small process that is the parent of one VM and outlives the node process.
 //
-//   daemon ──spawn──► guard (own session) ──fork──► qemu | process     (own session, PDEATHSIG)
+//   node ────spawn──► guard (own session) ──fork──► qemu | process     (own session, PDEATHSIG)
 //      │                │  ▲ lease page (mapped file)
 //      └─ guard.sock ───┘  └ console pipes, exit status
 //
-// It holds the VM's lock, keeps the VM's identity on disk, collects its console into bounded files,
-// reaps it and records how it ended, and has it stand still when the node's lease runs out. If the
-// guard is killed, the kernel kills the VM with it. The lock (flock on vms/<id>/lock) is inherited
-// by guard and VM: while it is held something of the VM lives, and once it is free nothing does.
+// The guard holds the VM's lock, stores the VM's process identity on disk, and writes its console
+// to size-limited files. It freezes the VM when the node's lease expires, and records how the VM
+// exited. If the guard is killed, the kernel kills the VM too. Both guard and VM inherit the lock
+// (flock on vms/<id>/lock), so the lock is free exactly when none of their processes is left.
 //
-// Protocol on guard.sock: one word per line from the supervisor (term, kill, stop, cont); one JSON
-// object per line from the guard, the same as state.json (README.md).
+// On guard.sock, the supervisor sends one command per line (shared/commands.hpp). The guard sends
+// one JSON object per line, with the same contents as state.json (README.md).
 #pragma once
 
 namespace blixard::vm {
 
-/// `blixard guard DIR [--no-lease]`: runs the VM that DIR/spec.json describes until it ends.
-/// argv[0] is the first argument behind "guard". Expects fd 3 to be the listening control socket
-/// and fd 4 the locked lock file, both from the supervisor. Single-threaded on purpose: PDEATHSIG
-/// follows the thread that forked. Exit codes: 0 the VM ended and that is recorded; 2 usage;
-/// 1 anything else (stderr says what).
+/// Implements `blixard guard DIR [--no-lease]`: runs the VM described by DIR/spec.json until it
+/// exits. argv[0] is the first argument after "guard". The supervisor must pass the listening
+/// control socket as fd 3 and the locked lock file as fd 4. The main thread forks the VM, because
+/// PDEATHSIG is tied to the forking thread.
+///
+/// Exit codes: 0 if the VM has exited and that is recorded; 2 for a usage error; 1 for any other
+/// error, with a message on stderr.
 int guard_main(int argc, char** argv);
 
 }  // namespace blixard::vm

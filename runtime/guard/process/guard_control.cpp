@@ -1,4 +1,5 @@
-// What the supervisor says to a guard, and hears of it (guard_impl.hpp).
+// The guard's control socket: receives the supervisor's commands and publishes the guard's state
+// (guard_impl.hpp).
 #include <poll.h>
 #include <sys/socket.h>
 
@@ -20,8 +21,9 @@ namespace blixard::vm {
 namespace {
 
 constexpr std::size_t controls_max = 8;
-constexpr std::size_t command_max_bytes = 16 * limits::KiB;  // what was decided about copies
-constexpr std::uint64_t disks_close_ms = 5000;               // for that to be decided
+constexpr std::size_t command_max_bytes = 16 * limits::KiB;  // enough for a `decide` command
+// how long to wait for the cluster to close the disks
+constexpr std::uint64_t disks_close_ms = 5000;
 
 /// Empties `files`. Returns an invalid descriptor unless there was exactly one.
 unique_fd take_only(std::vector<unique_fd>& files) {
@@ -40,7 +42,7 @@ overloaded(Handlers...) -> overloaded<Handlers...>;
 
 void guard::accept_control() {
   unique_fd fd{::accept4(listen_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK)};
-  // A host without descriptors: who waits goes on waiting, and the loop must not turn for it.
+  // Out of file descriptors: the connection stays pending, so sleep to avoid a busy loop.
   if (!fd && (errno == ENFILE || errno == EMFILE)) ::poll(nullptr, 0, 100);
   if (!fd || controls_.size() >= controls_max) return;
   const std::string line = encode(state_) + "\n";
@@ -68,27 +70,27 @@ void guard::decide(std::string_view json) {
   const auto decision = decode_decision(json);
   if (!decision) return report_error("decide: " + decision.error().message);
   if (disks_) disks_->decide(*decision);
-  if (move_) move_->decide(decision->vm, guest_ms());
+  if (migration_) migration_->decide(decision->vm, guest_ms());
 }
 
 void guard::on_disks() {
   const auto before = encode(state_);
   const bool was_halted = state_.halted;
-  disks_->hear(state_);
-  if (move_ && !child_ended_) move_->show();
+  disks_->read_updates(state_);
+  if (migration_ && !child_ended_) migration_->update_state();
   state_.halted = is_halted();
-  const bool goes_on = was_halted && !state_.halted;
-  if (goes_on) disks_->command(*monitor_);
+  const bool resumes = was_halted && !state_.halted;
+  if (resumes) disks_->update_qemu(*monitor_);
   if (encode(state_) != before) publish(false);
-  if (!goes_on) disks_->command(*monitor_);
-  if (disks_->lets_run()) hotplug_->go_on();
+  if (!resumes) disks_->update_qemu(*monitor_);
+  if (disks_->lets_run()) hotplug_->plug_pending();
 }
 
-/// Nothing of the VM lives any more. That all copies have all of its disk is the cluster's to
-/// decide, by way of a supervisor; where there is none, the next start compares them.
+/// After the VM has exited, waits for the cluster to record that all replicas are identical. That
+/// needs a supervisor to pass on the proposal. Without one, the next start compares the replicas.
 void guard::close_disks() {
   if (!disks_) return;
-  if (frozen_ || !disks_->has_locks()) return disks_.reset();  // by now others decide
+  if (frozen_ || !disks_->has_locks()) return disks_.reset();  // another node may own them now
   disks_->qemu_ended();
   const std::uint64_t until =
       now_ms() + disks_close_ms + std::uint64_t{plan_.copied.lag_seconds} * 1'000;
@@ -107,7 +109,7 @@ void guard::close_disks() {
   state_.wish.clear();
 }
 
-/// One that is frozen does so when it goes on.
+/// Pauses or resumes a process VM. If it is frozen, the change takes effect at the thaw.
 void guard::pause_process(bool pause) {
   const auto group = -static_cast<pid_t>(state_.pid);
   if (!frozen_ && ::kill(group, pause ? SIGSTOP : SIGCONT) != 0) return;
@@ -123,20 +125,22 @@ void guard::pause(bool is_paused) {
 }
 
 void guard::set_disks(std::string_view json, std::vector<unique_fd> locks) {
-  if (!hotplug_) return report_error("there is no QEMU");
-  if (auto done = hotplug_->fit(json, std::move(locks)); !done) report_error(done.error().message);
+  if (!hotplug_) return report_error("cannot change the disks: the VM has no QEMU monitor");
+  if (auto done = hotplug_->set_disks(json, std::move(locks)); !done)
+    report_error(done.error().message);
 }
 
 void guard::execute(std::string_view line, std::vector<unique_fd>& files) {
   namespace to = guard_commands;
   const auto command = to::decode(line);
   if (!command) return report_error("unknown command");
-  // The pid of a child that has ended may belong to another process.
+  // Once the child has exited, its pid may belong to another process.
   if (child_ended_ && !std::holds_alternative<to::decide>(*command)) return;
   std::visit(
       overloaded{[&](to::terminate) { ask_to_stop(); },
                  [&](to::kill) {
-                   kill_vm(ended_by::command, state_.is_leaving ? "it has left this node" : "");
+                   kill_vm(ended_by::command,
+                           state_.is_leaving ? "it has migrated to another node" : "");
                  },
                  [&](to::pause) { pause(true); }, [&](to::resume) { pause(false); },
                  [&](const to::decide& c) { decide(c.text); },
@@ -148,29 +152,29 @@ void guard::execute(std::string_view line, std::vector<unique_fd>& files) {
                    if (disks_) disks_->close();
                  },
                  [&](to::suspend c) {
-                   if (keeper_) keeper_->save(c.generation, guest_ms());
+                   if (saver_) saver_->save(c.generation, guest_ms());
                  },
                  [&](to::cancel_suspend) {
-                   if (keeper_) keeper_->cancel();
+                   if (saver_) saver_->cancel();
                  },
                  [&](to::copy_memory) { copy_memory(std::exchange(files, {})); },
                  [&](to::send_memory c) {
-                   if (move_) move_->leave(c.generation, take_only(files), guest_ms());
+                   if (migration_) migration_->leave(c.generation, take_only(files), guest_ms());
                  },
                  [&](const to::target_digest& c) {
-                   if (move_) move_->set_target_digest(c.generation, c.text);
+                   if (migration_) migration_->set_target_digest(c.generation, c.text);
                  },
                  [&](const to::fail_migration& c) {
-                   if (move_) move_->fail(c.generation, c.text, guest_ms());
+                   if (migration_) migration_->fail(c.generation, c.text, guest_ms());
                  },
                  [&](to::receive_memory) {
-                   if (move_) move_->arrive(take_only(files));
+                   if (migration_) migration_->arrive(take_only(files));
                  },
                  [&](to::make_digest) {
-                   if (move_) move_->make_digest();
+                   if (migration_) migration_->make_digest();
                  },
                  [&](to::take_locks) {
-                   if (move_) move_->take_locks(std::exchange(files, {}));
+                   if (migration_) migration_->take_locks(std::exchange(files, {}));
                  }},
       *command);
 }
@@ -179,7 +183,8 @@ void guard::publish(bool durable) {
   const std::string& text = published_ = encode(state_) + "\n";
   if (auto written = write_file(name_of::state, text, durable); !written) {
     report_error(written.error().message);
-    // How the VM ended must not be lost with a full disk: it would be started again.
+    // Overwrite in place if the disk is full. Without a record of its exit, the VM would be
+    // restarted.
     if (auto instead = overwrite_file(name_of::state, text, false); !instead)
       report_error(instead.error().message);
   }

@@ -13,13 +13,13 @@
 namespace blixard::vm {
 namespace {
 
-/// What a person should know of the disks here, and of copies that are not as good.
+/// Describes local read errors and problems with replicas, for the user.
 std::string describe_updates(const disks::relay_thread::updates& updates) {
   std::string out = updates.unreadable;
   for (const auto& c : updates.copies) {
     if (c.why.empty()) continue;
-    out += (out.empty() ? "" : "; ") + std::string{"the copy of its disk on node "} +
-           to_string(c.node) + ": " + c.why;
+    out += (out.empty() ? "" : "; ") + std::string{"the replica on node "} + to_string(c.node) +
+           ": " + c.why;
   }
   return out;
 }
@@ -84,8 +84,8 @@ void guard_disks::reopen(std::vector<disk> disks) {
     locks.push_back(std::move(d.lock));
     all.push_back({std::move(d.directory), std::move(d.socket), d.unstamped});
   }
-  // QEMU inherited descriptors of its first locks: they hold until somebody lets go of them by
-  // word.
+  // Unlock explicitly. Closing is not enough, because QEMU has inherited descriptors for these
+  // locks.
   for (const auto& lock : locks_)
     if (lock) ::flock(lock.get(), LOCK_UN);
   directories_ = std::move(directories);
@@ -107,7 +107,7 @@ void guard_disks::open_again(std::vector<unique_fd> locks) {
   relay_->decide(decided_);
 }
 
-void guard_disks::hear(guard_state& state) {
+void guard_disks::read_updates(guard_state& state) {
   const auto updates = relay_->take_updates();
   should_ = updates.should;
   pause_ = updates.pause_request;
@@ -120,19 +120,19 @@ void guard_disks::hear(guard_state& state) {
   for (const auto& note : updates.notes) std::fprintf(stderr, "guard: %s\n", note.c_str());
 }
 
-void guard_disks::command(guard_monitor& qemu) {
-  if (should_ == guest::is_paused && pause_ != told_pause_) {
-    told_pause_ = pause_;
+void guard_disks::update_qemu(guard_monitor& qemu) {
+  if (should_ == guest::is_paused && pause_ != applied_pause_) {
+    applied_pause_ = pause_;
     qemu.hold(guard_monitor::cause::copies);
-  } else if (should_ == guest::runs && told_ != guest::runs) {
+  } else if (should_ == guest::runs && applied_ != guest::runs) {
     qemu.let_go(guard_monitor::cause::copies);
   }
-  told_ = should_;
-  look_at(qemu);
+  applied_ = should_;
+  check_paused(qemu);
 }
 
-void guard_disks::look_at(guard_monitor& qemu) {
-  if (qemu.take_pause()) relay_->paused(told_pause_);
+void guard_disks::check_paused(guard_monitor& qemu) {
+  if (qemu.take_pause()) relay_->paused(applied_pause_);
 }
 
 }  // namespace blixard::vm

@@ -1,11 +1,10 @@
-// The guard's part in copying its VM's disks: between the relay's thread (runtime/disks), QEMU's
-// monitor and the supervisor.
+// Connects a VM's relay thread (runtime/disks) to QEMU's monitor and to the supervisor.
 //
-//   relay ── news ──► guard_disks ─┬─► QEMU: stop, cont
-//         ◄─ decide, stood_still ──┴─► state.json: the wish for the cluster, and whether the guest
-//                                      is halted
+//   relay ─── updates ───► guard_disks ─┬─► QEMU: stop, cont
+//         ◄─ decide, paused ────────────┴─► state.json: the proposal for the cluster, and whether
+//                                           the guest is halted
 //
-// QEMU starts paused; its guest begins when the cluster has decided that it may write.
+// QEMU starts paused. The guest runs once the cluster has recorded that it may write.
 #pragma once
 
 #include <cstdint>
@@ -26,68 +25,70 @@ class guard_disks {
  public:
   struct disk {
     std::string directory;
-    unique_fd socket;  // our end of the one that QEMU has for it
-    unique_fd lock;    // of the folder
+    unique_fd socket;  // the relay's end of QEMU's NBD socket
+    unique_fd lock;    // the lock of the directory
     bool unstamped = false;
   };
-  /// `locks`: of the disks' folders; none: it begins closed.
-  /// Errors: a file, certificate or socket that cannot be used.
+  /// Starts the relay for a new QEMU. `locks` are the locks of the disks' directories; without them
+  /// the relay starts closed. Fails if a file, certificate or socket is unusable.
   [[nodiscard]] static tl::expected<std::unique_ptr<guard_disks>, error> start(
       const copied_disks& plan, std::vector<unique_fd> locks);
-  /// For a guest that runs, and had none.
+  /// Starts the relay for a running guest that had no replicated disks.
   [[nodiscard]] static tl::expected<std::unique_ptr<guard_disks>, error> start(
       const copied_disks& how, std::vector<disk> disks);
 
-  /// QEMU's ends of its disks, for child_files::disks; to be closed here once QEMU has them.
+  /// QEMU's NBD sockets, for child_files::disks. Close them once QEMU has inherited them.
   std::vector<unique_fd> remote;
 
   [[nodiscard]] const std::vector<unique_fd>& locks() const noexcept { return locks_; }
-  /// -1: that is not one of its folders.
+  /// Returns -1 if `directory` is not one of the VM's disks.
   [[nodiscard]] int lock_of(const std::string& directory) const noexcept;
 
-  /// The guest is to get other disks: it stands still until there are some. closed() says when.
+  /// Pauses the guest and closes the disks, so that the set can change. closed() becomes true when
+  /// that is done. The guest stays paused until reopen().
   void close() { relay_->close(); }
   [[nodiscard]] bool closed() const noexcept { return closed_; }
-  /// These it has from here on; of those that it had before folders are enough. What it has no more
-  /// may be written to by others.
+  /// Opens a new set of disks. For a disk that was open before, only `directory` is needed. Disks
+  /// that are not in the new set are unlocked.
   void reopen(std::vector<disk> disks);
-  /// Once it is closed: another node may write to the copies here.
+  /// Unlocks the disks, so that another node can write to the local replicas. Call after closed().
   void release_locks();
   [[nodiscard]] bool has_locks() const noexcept { return static_cast<bool>(locks_.front()); }
-  /// reopen() with the disks that it has. `locks`: none where it has them still.
+  /// Calls reopen() with the same disks. `locks` is empty if they are still locked.
   void open_again(std::vector<unique_fd> locks);
-  /// As relay_thread has it.
-  void spare_guest(bool spared) { relay_->spare_guest(spared); }
-  /// Its guest may write to them.
+  /// See relay_thread.
+  void spare_guest(bool suppressed) { relay_->spare_guest(suppressed); }
+  /// Returns true if the relay allows the guest to run.
   [[nodiscard]] bool lets_run() const noexcept { return should_ == guest::runs; }
 
-  /// What the cluster has decided, as the supervisor says it.
+  /// Passes on a decision of the cluster that the supervisor has sent.
   void decide(replication::decision d) { relay_->decide(decided_ = std::move(d)); }
-  /// To be polled for reading.
+  /// Poll this for reading, then call read_updates().
   [[nodiscard]] int fd() const noexcept { return relay_->updates_fd(); }
-  /// Takes what the relay says into `state`. To be published before command().
-  void hear(guard_state& state);
-  /// Lets the guest stand still or go on, as it was heard.
-  void command(guard_monitor& qemu);
-  /// QEMU has said something: maybe that the guest stands still.
-  void look_at(guard_monitor& qemu);
+  /// Copies the relay's updates into `state`. Publish the state before calling update_qemu().
+  void read_updates(guard_state& state);
+  /// Pauses or resumes the guest, as the last update requested.
+  void update_qemu(guard_monitor& qemu);
+  /// Notifies the relay if QEMU has confirmed a requested pause. Call after reading from the
+  /// monitor.
+  void check_paused(guard_monitor& qemu);
   void qemu_ended() { relay_->qemu_ended(); }
-  /// As relay_thread has it.
+  /// See relay_thread.
   void freeze(bool frozen) { relay_->freeze(frozen); }
-  /// After qemu_ended(): there is nothing to wait for any more.
+  /// After qemu_ended(): returns true when the relay has nothing left to wait for.
   [[nodiscard]] bool finished() const noexcept { return finished_; }
 
  private:
   using guest = disks::relay_thread::guest;
 
   std::vector<std::string> directories_;
-  std::vector<unique_fd> locks_;  // of these
+  std::vector<unique_fd> locks_;  // one for each of directories_
   std::unique_ptr<disks::relay_thread> relay_;
-  replication::decision decided_;  // last
+  replication::decision decided_;  // the latest decision
   guest should_ = guest::waits;
-  guest told_ = guest::waits;  // what QEMU was told last
+  guest applied_ = guest::waits;  // the value of should_ last applied to QEMU
   std::uint32_t pause_ = 0;
-  std::uint32_t told_pause_ = 0;
+  std::uint32_t applied_pause_ = 0;
   bool finished_ = false;
   bool closed_ = false;
 };

@@ -1,5 +1,5 @@
-// The guard's one loop (guard.hpp), for the two files that it is written in: guard.cpp has the life
-// of the VM, guard_control.cpp what the supervisor says and hears.
+// The guard's event loop (guard.hpp). It is implemented in two files: guard.cpp manages the VM's
+// lifecycle, and guard_control.cpp communicates with the supervisor.
 #pragma once
 
 #include <csignal>
@@ -29,27 +29,28 @@
 
 namespace blixard::vm {
 
-/// A line in guard.log.
+/// Writes a line to guard.log.
 void report_error(const std::string& text);
 
-/// One VM from its start to its recorded end.
+/// Runs one VM, from its start until its exit is recorded.
 class guard {
  public:
   guard(launch_plan plan, bool use_lease)
       : plan_(std::move(plan)), lease_(use_lease ? std::optional{plan_.lease} : std::nullopt) {}
 
-  /// The exit code.
+  /// Returns the guard's exit code.
   int run();
 
  private:
   tl::expected<void, error> prepare();
-  /// The VM's cgroup, its working directory, which it returns, and QEMU's monitor.
-  tl::expected<std::string, error> prepare_place();
-  /// The VM's links, for which rights are needed that nothing has that is started from then on.
+  /// Sets up the VM's cgroup, working directory and QEMU monitor. Returns the working directory.
+  tl::expected<std::string, error> prepare_environment();
+  /// Opens the VM's tap devices, then drops the capabilities that this needs, so that no child
+  /// inherits them.
   tl::expected<std::vector<unique_fd>, error> open_taps();
-  /// QEMU's end of the way to it; none: the guest has no TPM.
+  /// Starts swtpm and returns QEMU's socket to it; an invalid descriptor if the guest has no TPM.
   tl::expected<unique_fd, error> start_tpm();
-  /// The file that the guest's memory begins as, where it does.
+  /// For a warm start, opens the file that backs the guest's initial memory.
   tl::expected<void, error> open_ram(child_files& files);
   bool start();
   void turn();
@@ -57,17 +58,17 @@ class guard {
   void follow_lease();
   void halt();
   void freeze();
-  void go_on();
+  void thaw();
   void pause_process(bool pause);
   [[nodiscard]] static std::uint64_t now_ms() { return boottime_ns() / 1'000'000; }
-  [[nodiscard]] std::uint64_t guest_ms() const { return now_ms() - stood_ms_; }
+  [[nodiscard]] std::uint64_t guest_ms() const { return now_ms() - frozen_total_ms_; }
   void on_signal();
   void begin_stop(int signal);
   void await_signal();
   void ask_to_stop();
   [[nodiscard]] bool suspends_with_host();
-  void keep_memory();
-  void keep_tpm();
+  void tick_saver();
+  void tick_tpm();
   void on_stop_timer();
   [[nodiscard]] int wait_ms() const;
   void on_control(int fd);
@@ -83,7 +84,7 @@ class guard {
   void set_disks(std::string_view json, std::vector<unique_fd> locks);
   void accept_control();
   void drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes);
-  void look_for_ready(std::string_view console);
+  void scan_console(std::string_view console);
   void kill_vm(ended_by by, const std::string& reason);
   void note_end(const siginfo_t& info);
   void describe_end();
@@ -104,36 +105,36 @@ class guard {
   unique_fd output_;     // the VM's console
   unique_fd error_out_;  // QEMU's stderr
   uefi_watch uefi_;
-  std::string recent_;  // of the console, while the guest is not ready: less than its ready text
-  unique_fd input_;     // write end of the VM's stdin: kept open, others write there
+  std::string recent_;  // the console's last bytes, for matching the ready text across reads
+  unique_fd input_;     // write end of the VM's stdin; kept open to prevent EOF
   struct control {
     unique_fd fd;
-    std::string input;  // unfinished
+    std::string input;  // an incomplete command line
     std::vector<unique_fd> files;
   };
   std::map<int, control> controls_;
-  std::optional<guard_monitor> monitor_;  // of QEMU
-  std::vector<unique_fd> disk_locks_;     // until disks_ has them
-  std::unique_ptr<guard_disks> disks_;    // null: none of them has copies elsewhere
-  std::optional<disk_hotplug> hotplug_;   // where there is a monitor
-  std::optional<memory_stream> memory_;   // the same
-  std::optional<guard_move> move_;        // the same
-  std::optional<memory_saver> keeper_;    // the same
-  std::optional<guard_tpm> tpm_;          // where the guest has one
-  std::optional<ram_protection> shield_;  // where its memory begins as a file
-  unique_fd memory_taker_;                // of a snapshot: the guest goes on when that hangs up
-  bool copies_memory_ = false;            // to that one, until the guest goes on
-  std::uint64_t stop_deadline_ms_ = 0;    // while state_.stopping; of now_ms(), as the next one
+  std::optional<guard_monitor> monitor_;          // the connection to QEMU
+  std::vector<unique_fd> disk_locks_;             // until disks_ takes them over
+  std::unique_ptr<guard_disks> disks_;            // null if no disk is replicated
+  std::optional<disk_hotplug> hotplug_;           // set if there is a monitor
+  std::optional<memory_stream> memory_;           // set if there is a monitor
+  std::optional<guard_move> migration_;           // set if there is a monitor
+  std::optional<memory_saver> saver_;             // set if there is a monitor
+  std::optional<guard_tpm> tpm_;                  // set if the guest has a TPM
+  std::optional<ram_protection> ram_protection_;  // set for a warm start
+  unique_fd memory_receiver_;           // a snapshot's receiver; the guest resumes when it closes
+  bool copies_memory_ = false;          // true from copy_memory() until the guest resumes
+  std::uint64_t stop_deadline_ms_ = 0;  // while state_.stopping; on the now_ms() clock
   std::uint64_t ask_again_ms_ = 0;
   std::string stop_cause_;
-  std::string published_;        // last
-  bool frozen_ = false;          // nothing of the VM runs; state_.frozen: or will in a moment
-  std::uint64_t frozen_ms_ = 0;  // since when
-  std::uint64_t stood_ms_ = 0;   // all the time that it was, which no deadline of the guest counts
-  bool term_waits_ = false;      // a process is asked to end when it goes on
+  std::string published_;              // the last published state
+  bool frozen_ = false;                // the VM is frozen; state_.frozen is set slightly earlier
+  std::uint64_t frozen_ms_ = 0;        // when the freeze began
+  std::uint64_t frozen_total_ms_ = 0;  // total time frozen; excluded from guest_ms()
+  bool term_pending_ = false;          // send SIGTERM to a process VM after the thaw
   bool child_ended_ = false;
-  bool asked_ = false;                 // to end, in good order
-  std::optional<ended_by> killed_by_;  // set by the first kill that was ours
+  bool asked_ = false;                 // the VM was asked to shut down gracefully
+  std::optional<ended_by> killed_by_;  // set when the guard first kills the VM
 };
 
 }  // namespace blixard::vm

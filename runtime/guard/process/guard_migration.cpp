@@ -26,13 +26,13 @@ guard_move::guard_move(const launch_plan& plan, guard_monitor& qemu, memory_stre
   if (plan.arrives_as != 0)
     target_.emplace(node_id{plan.node}, plan.arrives_as, !plan.copied.directories.empty());
   state_.moves = true;
-  show();
+  update_state();
 }
 
 // ------------------------------------------------------------------ inputs
 
 void guard_move::set_target_digest(std::uint64_t generation, std::string digest) {
-  if (generation == state_.move_try) their_digest_ = std::move(digest);
+  if (generation == state_.move_try) target_digest_ = std::move(digest);
 }
 
 void guard_move::fail(std::uint64_t generation, std::string reason, std::uint64_t now_ms) {
@@ -47,14 +47,15 @@ void guard_move::make_digest() { compares_ = compares_ || target_.has_value(); }
 
 void guard_move::leave(std::uint64_t generation, unique_fd stream, std::uint64_t now_ms) {
   if (generation <= state_.move_try || source_.is_under_way()) return;
-  look(now_ms);
+  poll_inputs(now_ms);
   state_.move_try = generation;
   refused_ = !stream || memory_.holds_guest() || !source_.begin(generation, now_ms);
   if (!refused_) stream_ = std::move(stream);
-  their_digest_.clear();
+  target_digest_.clear();
 }
 
-/// QEMU holds them, too, as it does those that it has started with.
+/// Passes the locks to QEMU as well, so that it holds them like the locks that it inherits at a
+/// normal start.
 void guard_move::take_locks(std::vector<unique_fd> locks) {
   if (!state_.wants_locks || !disks_ || locks.size() != disks_->locks().size()) return;
   state_.wants_locks = false;
@@ -75,8 +76,8 @@ void guard_move::hear(const std::vector<qmp_message>& events, std::uint64_t now_
     if (event.name == "STOP") source_.stopped(now_ms);
 }
 
-/// Tells the movers how relay and QEMU are.
-void guard_move::look(std::uint64_t now_ms) {
+/// Passes the current state of the relay and of QEMU to the state machines.
+void guard_move::poll_inputs(std::uint64_t now_ms) {
   const auto disks = !disks_              ? disks_are::none
                      : disks_->closed()   ? disks_are::closed
                      : disks_->lets_run() ? disks_are::open
@@ -102,11 +103,11 @@ void guard_move::look(std::uint64_t now_ms) {
 void guard_move::compare(std::uint64_t now_ms) {
   const auto& memory = state_.memory;
   if (memory.reason.empty()) memory_.make_digest();
-  if (target_) return;  // its supervisor passes the digest on
+  if (target_) return;  // the supervisor sends the digest to the source
   if (!memory.reason.empty()) return source_.lost(memory.reason, now_ms);
-  if (memory.digest.empty() || their_digest_.empty()) return;
+  if (memory.digest.empty() || target_digest_.empty()) return;
   compares_ = false;
-  const auto pages = pages_that_differ(memory.digest, their_digest_);
+  const auto pages = pages_that_differ(memory.digest, target_digest_);
   source_.compared(pages == 0   ? std::string{}
                    : pages == 1 ? "at least 1 page"
                                 : "at least " + std::to_string(pages) + " pages",
@@ -122,13 +123,13 @@ bool guard_move::is_idle() const noexcept {
 
 bool guard_move::work(std::uint64_t now_ms) {
   for (bool more = true; more;) {
-    look(now_ms);
+    poll_inputs(now_ms);
     auto steps = source_.take();
     if (target_) std::ranges::copy(target_->take(), std::back_inserter(steps));
     for (const auto step : steps) carry_out(step, now_ms);
     more = !steps.empty();
   }
-  show();
+  update_state();
   return !ends_;
 }
 
@@ -137,7 +138,7 @@ void guard_move::carry_out(move_step step, std::uint64_t now_ms) {
     case move_step::spare_guest:
       if (disks_) disks_->spare_guest(true);
       return;
-    case move_step::hold_guest:  // before and after the stream that is the stream's own business
+    case move_step::hold_guest:  // at other times, memory_stream holds the guest itself
       if (sends_) qemu_.hold(guard_monitor::cause::memory);
       return;
     case move_step::send:
@@ -146,7 +147,7 @@ void guard_move::carry_out(move_step step, std::uint64_t now_ms) {
       return memory_.send(std::move(stream_), {.answers = true, .stops_first = stops_first_},
                           now_ms);
     case move_step::cancel:
-      return memory_.cancel("the move was given up");
+      return memory_.cancel("the migration was aborted");
     case move_step::compare:
       compares_ = true;
       return;
@@ -164,23 +165,23 @@ void guard_move::carry_out(move_step step, std::uint64_t now_ms) {
       if (disks_) disks_->spare_guest(false);
       stream_.reset();
       compares_ = false;
-      return memory_.go_on();
+      return memory_.resume_guest();
     case move_step::end:
       ends_ = true;
       return;
   }
 }
 
-void guard_move::show() {
+void guard_move::update_state() {
   const auto wanted = source_.wanted();
-  if (!wish_.empty() && state_.wish == wish_) state_.wish.clear();
-  wish_ = wanted ? encode(*wanted) : std::string{};
-  if (wanted) state_.wish = wish_;
+  if (!proposal_.empty() && state_.wish == proposal_) state_.wish.clear();
+  proposal_ = wanted ? encode(*wanted) : std::string{};
+  if (wanted) state_.wish = proposal_;
   state_.is_leaving = source_.is_under_way() || reopens_;
   state_.is_arriving = target_.has_value();
-  state_.wants_digest = compares_ && !target_ && their_digest_.empty();
+  state_.wants_digest = compares_ && !target_ && target_digest_.empty();
   auto failure = source_.failure();
-  if (refused_) failure = {.to = {}, .said = "its guard is not ready for it"};
+  if (refused_) failure = {.to = {}, .said = "its guard is not ready to migrate it"};
   state_.move_failure.reset();
   if (failure) state_.move_failure = static_cast<std::uint32_t>(failure->why);
   state_.move_said = failure ? failure->said : std::string{};

@@ -1,8 +1,8 @@
-// The guard's part in a live move, at either end: it carries out what the movers decide
-// (runtime/disks/replication/migration.hpp).
+// Performs either end of a live migration in the guard. The state machines in
+// runtime/disks/replication/migration.hpp make the decisions, and this class executes their steps.
 //
-//   supervisor ─ leave, arrive, locks, ... ─► guard_move ─┬─► memory_stream: QEMU
-//              ◄─ guard_state ─────────────── the movers  └─► guard_disks: the relay, the locks
+//   supervisor ─ commands ─► guard_migration ─┬─► memory_stream: QEMU
+//              ◄─ guard_state ─┘              └─► guard_disks: the relay and the locks
 #pragma once
 
 #include <cstdint>
@@ -22,11 +22,12 @@ namespace blixard::vm {
 
 class guard_move {
  public:
-  /// All outlive this.
+  /// The arguments must outlive this object.
   guard_move(const launch_plan& plan, guard_monitor& qemu, memory_stream& memory,
              const std::unique_ptr<guard_disks>& disks, guard_state& state);
 
-  // The supervisor's commands (runtime/guard/shared/commands.hpp). A stream may be invalid.
+  // The supervisor's commands (runtime/guard/shared/commands.hpp). A `stream` descriptor may be
+  // invalid.
   void leave(std::uint64_t generation, unique_fd stream, std::uint64_t now_ms);
   void set_target_digest(std::uint64_t generation, std::string digest);
   void fail(std::uint64_t generation, std::string reason, std::uint64_t now_ms);
@@ -35,19 +36,20 @@ class guard_move {
   void take_locks(std::vector<unique_fd> locks);
   void decide(const replication::vm_location& vm, std::uint64_t now_ms);
   void hear(const std::vector<qmp_message>& events, std::uint64_t now_ms);
-  /// The guest is to stay, if it still can.
+  /// Aborts an outgoing migration, if that is still possible.
   void give_up(std::string why, std::uint64_t now_ms) { source_.lost(std::move(why), now_ms); }
 
-  /// Does what is due, and puts into the state how far it is. False: QEMU is to be killed.
+  /// Executes pending steps and updates the guard's state. Returns false if QEMU must be killed.
   [[nodiscard]] bool work(std::uint64_t now_ms);
-  /// Behind guard_disks::hear, which says that nothing is wished for.
-  void show();
+  /// Writes the migration's status to the guard's state. Call this after guard_disks::read_updates,
+  /// which overwrites the proposal.
+  void update_state();
   [[nodiscard]] std::optional<std::uint64_t> deadline() const noexcept { return source_.wake_ms(); }
-  /// Nothing goes on, and so there is nothing to work at.
+  /// Returns true if no migration is in progress, so that work() need not be called.
   [[nodiscard]] bool is_idle() const noexcept;
 
  private:
-  void look(std::uint64_t now_ms);
+  void poll_inputs(std::uint64_t now_ms);
   void compare(std::uint64_t now_ms);
   void carry_out(replication::move_step step, std::uint64_t now_ms);
 
@@ -57,15 +59,15 @@ class guard_move {
   guard_state& state_;
   const bool stops_first_;
   replication::move_source source_;
-  std::optional<replication::move_target> target_;  // until the guest has gone on here
-  unique_fd stream_;                                // until the memory is sent
-  bool sends_ = false;                              // until QEMU's last word
-  bool refused_ = false;                            // the last try
+  std::optional<replication::move_target> target_;  // set until the guest has resumed on this host
+  unique_fd stream_;                                // held until sending starts
+  bool sends_ = false;                              // true until QEMU reports its final status
+  bool refused_ = false;                            // the last attempt could not be started
   bool compares_ = false;
-  bool reopens_ = false;  // its disks, after a try
+  bool reopens_ = false;  // the disks are being reopened after a failed attempt
   bool ends_ = false;
-  std::string their_digest_;
-  std::string wish_;  // as it was shown last
+  std::string target_digest_;
+  std::string proposal_;  // the last proposal written to the state
 };
 
 }  // namespace blixard::vm

@@ -21,22 +21,22 @@ namespace {
 
 constexpr const char* tpm_directory = "tpm";
 constexpr const char* tpm_state_file = "tpm/tpm2-00.permall";
-constexpr const char* tpm_slot_file = "tpm/slot";  // what QEMU is to write
+constexpr const char* tpm_slot_file = "tpm/slot";  // the data for QEMU to write
 
 void remove_tpm_directory() {
   std::error_code ignored;
   std::filesystem::remove_all(tpm_directory, ignored);
 }
 
-/// QMP has no command that writes. This one is done, and durable (-f), before QEMU takes the next:
-/// so a guest that is told to stand still afterwards has nothing under way.
+/// QMP has no write command, so this uses the human monitor's qemu-io. The write is complete and
+/// durable (-f) before QEMU runs the next command, so a later `stop` leaves nothing in flight.
 std::string command_to_write(const tpm_write& what) {
   return std::string{R"({"command-line": "qemu-io firmware \"write -q -f -s )"} + tpm_slot_file +
          " " + std::to_string(tpm_area_at + what.at) + " " + std::to_string(what.bytes.size()) +
          R"(\""})";
 }
 
-/// Of the JSON text with which that is answered; empty: it says nothing.
+/// Returns the first line of the command's output, which arrives as a JSON string.
 std::string first_line_of_answer(const std::string& answer) {
   const auto text = json_text(R"({"text":)" + answer + "}", "text");
   return text.substr(0, text.find_first_of("\r\n"));
@@ -50,10 +50,10 @@ tl::expected<std::string, error> tpm_to_start_with(kept_tpm kept, const launch_p
   if (kept.is == kept_tpm::kind::whole || (!is_damaged && !plan.tpm.was_kept))
     return std::move(kept.state);
   return tl::unexpected(make_error(
-      errc::invalid_state,
-      std::string{"the state of its TPM is "} + (is_damaged ? "damaged" : "missing") +
-          "; restore a snapshot or a backup, or stop it and give it a TPM without the keys of "
-          "this one (`vm set NAME --new-tpm`)"));
+      errc::invalid_state, std::string{"the state of its TPM is "} +
+                               (is_damaged ? "damaged" : "missing") +
+                               "; restore a snapshot or a backup, or stop the VM and give it a new "
+                               "TPM, which loses the keys (`vm set NAME --new-tpm`)"));
 }
 
 guard_tpm::~guard_tpm() { remove_tpm_directory(); }
@@ -71,7 +71,7 @@ tl::expected<std::string, error> guard_tpm::read_area() const {
 tl::expected<void, error> guard_tpm::lay_out_state() {
   remove_tpm_directory();
   disk_ = unique_fd{::open(plan_.tpm.disk.c_str(), O_RDONLY | O_CLOEXEC)};
-  // A QEMU that was killed may have left the newer slot in the host's cache alone.
+  // Sync first: a killed QEMU may have left the newer slot only in the host's page cache.
   if (!disk_ || ::fdatasync(disk_.get()) != 0)
     return tl::unexpected(system_error("cannot read the state of its TPM in " + plan_.tpm.disk));
   if (auto made = make_directory(tpm_directory); !made || plan_.incoming) return made;
@@ -79,7 +79,7 @@ tl::expected<void, error> guard_tpm::lay_out_state() {
       [this](const std::string& area) { return tpm_to_start_with(read_tpm(area), plan_); });
   if (!state) return tl::unexpected(state.error());
   if (state->empty()) return {};
-  is_due_ = true;  // one slot may be behind
+  is_due_ = true;  // one of the slots may be out of date
   return write_file(tpm_state_file, *state, false);
 }
 
@@ -91,34 +91,34 @@ tl::expected<unique_fd, error> guard_tpm::start(int lock, const vm_cgroup& group
         system_error("cannot watch the state of its TPM (see sysctl fs.inotify)"));
   std::array<int, 2> ends{};
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
-    return tl::unexpected(system_error("cannot make a socket for its TPM"));
-  unique_fd of_qemu{ends[0]};
-  const unique_fd of_swtpm{ends[1]};
-  // Read when it has died. What does not fit until then is dropped.
+    return tl::unexpected(system_error("cannot create a socket for its TPM"));
+  unique_fd qemu_end{ends[0]};
+  const unique_fd swtpm_end{ends[1]};
+  // This pipe is read only after swtpm has died. Output that does not fit is dropped.
   if (::pipe2(ends.data(), O_CLOEXEC | O_NONBLOCK) != 0)
-    return tl::unexpected(system_error("cannot make a pipe for its TPM"));
-  said_ = unique_fd{ends[0]};
-  const unique_fd says{ends[1]};
+    return tl::unexpected(system_error("cannot create a pipe for its TPM"));
+  output_ = unique_fd{ends[0]};
+  const unique_fd output_writer{ends[1]};
   launch_plan swtpm;
   swtpm.argv = {plan_.tpm.program, "socket",
                 "--tpm2",          "--terminate",
                 "--ctrl",          "type=unixio,clientfd=" + std::to_string(guard_monitor_fd),
                 "--tpmstate",      std::string{"dir="} + tpm_directory + ",mode=0600"};
   swtpm.env = plan_.env;
-  // In the place of a monitor: like QEMU it then outlasts the signals of a host that shuts down.
+  // Pass the socket as `monitor`, so that swtpm, like QEMU, blocks the host's shutdown signals.
   const child_files files{.input = STDIN_FILENO,
-                          .output = says.get(),
-                          .errors = says.get(),
+                          .output = output_writer.get(),
+                          .errors = output_writer.get(),
                           .lock = lock,
-                          .monitor = of_swtpm.get()};
+                          .monitor = swtpm_end.get()};
   const auto child = start_child(swtpm, ".", files, group);
   if (!child) return tl::unexpected(child.error());
   pid_ = child->pid;
-  return of_qemu;
+  return qemu_end;
 }
 
-/// With its QEMU it ends with code 0.
-void guard_tpm::hear(const siginfo_t& child) {
+/// Exit code 0 is normal: swtpm exits with it when QEMU exits.
+void guard_tpm::on_child_exit(const siginfo_t& child) {
   if (child.si_pid != pid_) return;
   pid_ = 0;
   const bool has_exited = child.si_code == CLD_EXITED;
@@ -127,15 +127,15 @@ void guard_tpm::hear(const siginfo_t& child) {
            describe(ending{.exit_code = has_exited ? child.si_status : -1,
                            .signal = has_exited ? 0 : child.si_status});
   std::array<char, 4096> block{};
-  const auto n = ::read(said_.get(), block.data(), block.size());
+  const auto n = ::read(output_.get(), block.data(), block.size());
   if (n <= 0) return;
-  const program_result said{.output = {block.data(), static_cast<std::size_t>(n)}};
-  death_ += " (" + said.last_line() + ")";
+  const program_result output{.output = {block.data(), static_cast<std::size_t>(n)}};
+  death_ += " (" + output.last_line() + ")";
 }
 
-// ------------------------------------------------------------------ its state
+// ------------------------------------------------------------------ saving the state
 
-/// Whichever file it was: the state is compared anyway.
+/// It does not matter which file changed, because write_next() compares the state anyway.
 void guard_tpm::read() {
   std::array<char, 4096> events{};
   if (::read(changes_.get(), events.data(), events.size()) > 0) is_due_ = true;
@@ -143,7 +143,7 @@ void guard_tpm::read() {
 
 void guard_tpm::hear(const std::vector<qmp_message>& events, std::uint64_t now_ms) {
   for (const auto& event : events) {
-    // A QEMU that is to wait at a shutdown does so at a panic, too.
+    // A QEMU that is set to pause at shutdown also pauses at a panic.
     const bool has_panicked =
         event.name == "GUEST_PANICKED" && json_text(event.text, "action") == "pause";
     if (!shutdown_.empty() || !(has_panicked || event.name == "SHUTDOWN")) continue;
@@ -155,13 +155,13 @@ void guard_tpm::hear(const std::vector<qmp_message>& events, std::uint64_t now_m
 
 tl::expected<void, error> guard_tpm::write_next() {
   const auto state = read_file(tpm_state_file, tpm_state_max_bytes + 1);
-  if (!state && state.error().code == errc::not_found) {  // swtpm has made none yet
+  if (!state && state.error().code == errc::not_found) {  // swtpm has not created it yet
     is_due_ = false;
     return {};
   }
   if (!state) return tl::unexpected(state.error());
   if (state->empty() || state->size() > tpm_state_max_bytes)
-    return tl::unexpected(make_error(errc::too_large, "it is empty, or larger than 512 KiB"));
+    return tl::unexpected(make_error(errc::too_large, "the state is empty or larger than 512 KiB"));
   const auto area = read_area();
   if (!area) return tl::unexpected(area.error());
   auto next = next_tpm_write(*area, *state);
@@ -171,7 +171,7 @@ tl::expected<void, error> guard_tpm::write_next() {
     failures_ = 0;
     return {};
   }
-  // In place: a renamed file would be a change.
+  // Write in place, because a rename would trigger the inotify watch.
   const unique_fd slot{::open(tpm_slot_file, O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
   const auto& bytes = next->bytes;
   if (!slot || ::write(slot.get(), bytes.data(), bytes.size()) != std::ssize(bytes))
@@ -185,13 +185,13 @@ tl::expected<void, error> guard_tpm::write_next() {
   return {};
 }
 
-/// Its answer does not tell of every failure, so the file is asked.
-void guard_tpm::written(const tpm_write& what, const std::string& said) {
+/// QEMU's reply does not report every failure, so check the disk's contents.
+void guard_tpm::written(const tpm_write& what, const std::string& output) {
   is_writing_ = false;
   const auto area = read_area();
   if (!area) return failed(area.error().message);
   if (area->compare(what.at, what.bytes.size(), what.bytes) != 0)
-    failed("QEMU has not written it" + (said.empty() ? "" : ": " + said));
+    failed("QEMU did not write the state" + (output.empty() ? "" : ": " + output));
 }
 
 void guard_tpm::failed(const std::string& why) {
@@ -209,10 +209,12 @@ bool guard_tpm::tick(std::uint64_t now_ms, bool may_write) {
     quit_ms_.reset();
     qemu_.ask("quit", {}, -1, [](const auto&) {});
   }
-  // One failure is no news: a memory that has just gone takes the disks with it.
-  const auto problem = !death_.empty() ? death_ + "; it has one again when it is restarted"
-                       : failures_ > 1 ? "the last change of its TPM is not kept: " + failure_
-                                       : std::string{};
+  // A single failure is not reported. It is expected just after a migration, when QEMU has released
+  // the disks.
+  const auto problem = !death_.empty() ? death_ + "; restart the VM to get its TPM back"
+                       : failures_ > 1
+                           ? "the latest state of its TPM could not be saved: " + failure_
+                           : std::string{};
   const bool is_update = state_.tpm_kept != is_kept_ || state_.tpm_problem != problem;
   state_.tpm_kept = is_kept_;
   state_.tpm_problem = problem;

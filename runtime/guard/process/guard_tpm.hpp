@@ -1,14 +1,14 @@
-// The TPM of a guest: swtpm as the guard's second child, and the way of its state.
+// Runs swtpm as the guard's second child, and stores the TPM's state on the VM's `firmware` disk
+// (tpm_slots.hpp).
 //
-//   start     disk `firmware` ─► tpm/tpm2-00.permall ─► swtpm ◄─ a pair of sockets ─► QEMU
-//   change    swtpm replaces that file ─ inotify ─► guard ─ QMP ─► QEMU writes a slot
-//   (tpm_slots.hpp) end       the guest powers off ─► QEMU waits ─► the last change is written ─►
-//   `quit`
+//   start    disk `firmware` ─► tpm/tpm2-00.permall ─► swtpm ◄─ socket pair ─► QEMU
+//   change   swtpm replaces that file ─ inotify ─► guard ─ QMP ─► QEMU writes a slot
+//   exit     the guest powers off ─► QEMU waits ─► the last change is written ─► `quit`
 //
-// QEMU writes it as it does the guest's own writes, so copies get it by the same rules. The guest
-// does not wait for that: a crash may lose what the TPM has done in its last milliseconds. Only the
-// disk counts; the folder `tpm` is made anew for each run. A guest that goes on from its memory
-// brings its TPM with that.
+// QEMU writes the state like any guest write, so it is replicated by the same rules. The guest does
+// not wait for it: a crash can lose the TPM's changes from the last few milliseconds. Only the disk
+// is authoritative; the `tpm` directory is recreated for each run. A guest that resumes from saved
+// or migrated memory gets its TPM state from that memory stream.
 #pragma once
 
 #include <sys/types.h>
@@ -29,47 +29,50 @@
 
 namespace blixard::vm {
 
-/// What swtpm begins with; empty: it makes a new TPM. Pure.
-/// Errors: errc::invalid_state where there was a TPM, and is none.
+/// Returns swtpm's initial state; an empty string makes it create a new TPM. Pure. Errors:
+/// errc::invalid_state if the VM had a TPM whose state is now missing or damaged.
 [[nodiscard]] tl::expected<std::string, error> tpm_to_start_with(kept_tpm kept,
                                                                  const launch_plan& plan);
 
 class guard_tpm {
  public:
   static constexpr std::uint64_t retry_ms = 1000;
-  /// For the last change of a guest that has ended; less than the supervisor waits for its QEMU.
+  /// How long to wait for the last change to be written after the guest has shut down. Shorter than
+  /// the supervisor's timeout for QEMU to exit.
   static constexpr std::uint64_t last_change_ms = 4000;
 
-  /// All three outlive this.
+  /// The arguments must outlive this object.
   guard_tpm(const launch_plan& plan, guard_monitor& qemu, guard_state& state)
       : plan_(plan), qemu_(qemu), state_(state) {}
   ~guard_tpm();
   guard_tpm(const guard_tpm&) = delete;
   guard_tpm& operator=(const guard_tpm&) = delete;
 
-  /// Starts swtpm, which holds the VM's `lock`, too. Returns QEMU's end of the pair.
+  /// Starts swtpm, which also inherits the VM's `lock`. Returns QEMU's end of the socket pair.
   [[nodiscard]] tl::expected<unique_fd, error> start(int lock, const vm_cgroup& group);
 
-  /// To be polled for reading, and then read().
+  /// Poll this for reading, then call read().
   [[nodiscard]] int fd() const noexcept { return changes_.get(); }
   void read();
   void hear(const std::vector<qmp_message>& events, std::uint64_t now_ms);
-  /// Of any child of the guard that has ended.
-  void hear(const siginfo_t& child);
-  /// `may_write`: a write of the guest would be in order now. True: the state is to be told.
+  /// Call this for every child of the guard that has exited.
+  void on_child_exit(const siginfo_t& child);
+  /// `may_write` is true if a guest write would be allowed now. Returns true if the guard's state
+  /// has changed and must be published.
   [[nodiscard]] bool tick(std::uint64_t now_ms, bool may_write);
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
 
-  /// Why the guest has ended, as guard_monitor::shutdown(), which hears the `quit`; or empty.
+  /// The reason for the guest's shutdown, or empty. Use it instead of guard_monitor::shutdown(),
+  /// which reports the guard's own `quit`.
   [[nodiscard]] const std::string& shutdown() const noexcept { return shutdown_; }
-  /// For a person: how swtpm has died; empty: it has not.
+  /// Describes how swtpm died, for the user; empty if it has not.
   [[nodiscard]] const std::string& death() const noexcept { return death_; }
 
  private:
   [[nodiscard]] tl::expected<void, error> lay_out_state();
   [[nodiscard]] tl::expected<std::string, error> read_area() const;
   [[nodiscard]] tl::expected<void, error> write_next();
-  void written(const tpm_write& what, const std::string& said);
+  void written(const tpm_write& what, const std::string& output);
   void failed(const std::string& why);
 
   const launch_plan& plan_;
@@ -78,18 +81,18 @@ class guard_tpm {
   pid_t pid_ = 0;
   unique_fd disk_;
   unique_fd changes_;    // inotify
-  unique_fd said_;       // by swtpm
-  bool is_due_ = false;  // the disk may lack its last change
+  unique_fd output_;     // swtpm's stdout and stderr
+  bool is_due_ = false;  // the disk may lack the latest state
   bool is_writing_ = false;
   bool is_kept_ = false;
   bool may_write_ = false;
-  std::uint32_t failures_ = 0;  // in a row
+  std::uint32_t failures_ = 0;  // consecutive failures
   std::string failure_;
   std::string death_;
   std::string shutdown_;
   std::uint64_t now_ms_ = 0;
   std::uint64_t again_ms_ = 0;
-  std::optional<std::uint64_t> quit_ms_;  // at the latest
+  std::optional<std::uint64_t> quit_ms_;  // the deadline for sending `quit`
 };
 
 }  // namespace blixard::vm

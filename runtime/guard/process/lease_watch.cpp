@@ -21,7 +21,7 @@ std::uint64_t lease_watch::ends_ns() {
 
 bool lease_watch::is_valid() { return !path_ || boottime_ns() < ends_ns(); }
 
-lease_watch::step lease_watch::look() {
+lease_watch::step lease_watch::check() {
   std::uint64_t expirations = 0;
   [[maybe_unused]] const auto n = ::read(timer_.get(), &expirations, sizeof expirations);
   if (!path_) return step::runs;
@@ -36,12 +36,12 @@ lease_watch::step lease_watch::look() {
     return step::halts;
   }
   if (is_over()) return step::over;
-  page_.reset();  // a node that joins again makes another one
-  wake_at(now + look_every_ns);
-  return step::stands;
+  page_.reset();  // reopen it next time: a node that rejoins creates a new file
+  wake_at(now + poll_interval_ns);
+  return step::freezes;
 }
 
-/// The node has left the cluster, or somebody has deleted the VM's files.
+/// Returns true if the node has left the cluster, or the VM's files have been deleted.
 bool lease_watch::is_over() const {
   return (page_ && page_->is_abandoned()) || ::access(name_of::spec, F_OK) != 0;
 }

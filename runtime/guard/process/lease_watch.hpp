@@ -1,10 +1,11 @@
-// How a VM follows its node's lease (lease.hpp):
+// Watches the node's lease (lease.hpp) and determines what the guard must do with its VM:
 //
-//     left of it     more than `halt_before`     less           nothing
-//                    runs              ──►       halts    ──►   stands  ──► the next lease: runs
+//   time left   more than halt_before_ns    less          none
+//   step        runs                  ──►   halts   ──►   freezes  ──► with a new lease: runs
 //
-// Halting comes first so that a guest's clocks stand still with it: QEMU stops them, a stopped QEMU
-// does not. Where nobody is to come any more for the VM, it is over.
+// The guest is paused (halted) before QEMU is frozen, because QMP stop also stops the guest's
+// clocks and freezing does not. The step is `over` if the node will never get a lease for this VM
+// again.
 #pragma once
 
 #include <cstdint>
@@ -18,17 +19,18 @@ namespace blixard::vm {
 
 class lease_watch {
  public:
-  enum class step : std::uint8_t { runs, halts, stands, over };
+  enum class step : std::uint8_t { runs, halts, freezes, over };
   static constexpr std::uint64_t halt_before_ns = 500'000'000;
-  static constexpr std::uint64_t look_every_ns = 100'000'000;  // for the next lease
+  static constexpr std::uint64_t poll_interval_ns =
+      100'000'000;  // how often to check for a new lease
 
-  /// `path`: of the page; nothing: the VM just runs (tests).
+  /// `path` is the lease page. Without one, the VM always runs (for tests).
   explicit lease_watch(std::optional<std::string> path);
 
   [[nodiscard]] bool is_valid();
-  /// What is due now. fd() is readable when it may be something else.
-  [[nodiscard]] step look();
-  /// -1: the system has no timer for it.
+  /// Returns the current step. fd() becomes readable when the step may have changed.
+  [[nodiscard]] step check();
+  /// Returns -1 if the timer could not be created.
   [[nodiscard]] int fd() const noexcept { return timer_.get(); }
 
  private:

@@ -14,20 +14,20 @@
 namespace blixard::vm {
 namespace {
 
-/// Whether a QEMU that is `now` may be given that memory. A q35 has its version in its name, and
-/// is the same machine in a later QEMU.
+/// Checks that saved memory can be loaded into the QEMU described by `now`. A q35 machine type is
+/// versioned and stays the same in later QEMU versions; a microvm needs the same QEMU version.
 tl::expected<void, error> check_fit(const memory_header& saved, const memory_header& now) {
   if (saved.machine.machine.empty() && saved.qemu != now.qemu)
-    return tl::unexpected(make_error(
-        errc::conflict,
-        "QEMU " + saved.qemu + " has saved it, and a microvm cannot go on in QEMU " + now.qemu));
+    return tl::unexpected(make_error(errc::conflict, "the memory was saved by QEMU " + saved.qemu +
+                                                         ", and a microvm cannot resume in QEMU " +
+                                                         now.qemu));
   return check_same_processor(saved.machine, now.machine).and_then([&] {
     return check_disks(saved);
   });
 }
 
-/// The file of a CD may be fetched anew, and is still the same. QEMU names its nodes itself, as it
-/// does those of backing files.
+/// Returns true for the block node of a CD, whose file may be downloaded again without its contents
+/// changing. QEMU generates the names of CD nodes ("#..."), but also those of backing files.
 bool is_cd(const std::string& node, const nlohmann::json& all) {
   const auto is_backed_by_it = [&](const nlohmann::json& other) {
     return json_text(other.dump(), "backing_file") == json_text(node, "file");
@@ -43,7 +43,7 @@ std::vector<std::string> disk_files_in(const std::string& nodes) {
   const auto all = nlohmann::json::parse(nodes, nullptr, false);
   for (const auto& node : all) {
     const auto text = node.dump();
-    // The guest's firmware is in its memory: the host may have a newer one by then.
+    // The guest has the firmware code in its memory, so the host's file may be updated meanwhile.
     if (json_text(text, "node-name") == "uefi-code") continue;
     if (json_text(text, "drv") == "file" && json_text(text, "node-name") != "seed-file" &&
         !is_cd(text, all))
@@ -83,7 +83,7 @@ void memory_saver::cancel() {
   if (!saves() || stage_ == stage::commits) return;
   cancelled_ = true;
   if (stage_ == stage::waits) fail({});
-  if (stage_ == stage::streams) stream_.cancel("it was told to go on");
+  if (stage_ == stage::streams) stream_.cancel("the suspend was cancelled");
 }
 
 bool memory_saver::may_be_ended() const noexcept {
@@ -97,21 +97,21 @@ void memory_saver::fail(const std::string& why) {
   if (writer_)
     freeing_ =
         std::async(std::launch::async, [gone = std::move(writer_)]() mutable { gone.reset(); });
-  if (has_sent) stream_.go_on();  // where it has failed, the guest does so by itself
+  if (has_sent) stream_.resume_guest();  // if the stream failed, the guest has already resumed
   cancelled_ ? set(step::none) : set(step::not_saved, why);
 }
 
-// ------------------------------------------------------------------ before the stream
+// ------------------------------------------------------------------ before streaming
 
 void memory_saver::ask_qemu() {
-  // The supervisor writes there what the machine has become since its start.
+  // Reread the spec, because the supervisor updates it when the running machine changes.
   const auto plan = read_file(name_of::spec).and_then(decode_plan);
   if (!plan) return fail(plan.error().message);
   stage_ = stage::asks;
   header_ = {};
   header_.placed = plan->placed;
   disk_files_.clear();
-  // Answers come in order, and if one does not, neither do those behind it.
+  // Replies arrive in order, so these two are handled before describe_machine() completes.
   qemu_.ask("query-version", {}, -1, [this](const auto& answer) {
     if (answer) header_.qemu = qemu_version_in(*answer);
   });
@@ -123,7 +123,7 @@ void memory_saver::ask_qemu() {
                    *plan, state_,
                    [this](tl::expected<machine_shape, error> shape) {
                      if (stage_ != stage::asks) return;
-                     // Of a QEMU that has ended qemu_ended() knows more.
+                     // If QEMU has exited, qemu_ended() reports a better reason.
                      if (!shape && shape.error().code == errc::connection_lost) return;
                      if (!shape) return fail(shape.error().message);
                      header_.machine = std::move(*shape);
@@ -133,10 +133,10 @@ void memory_saver::ask_qemu() {
 
 void memory_saver::begin_stream() {
   if (cancelled_) return fail({});
-  if (saves() && stream_.holds_guest()) return fail("it is moving to another node");
+  if (saves() && stream_.holds_guest()) return fail("it is migrating to another node");
   std::array<int, 2> ends{};
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
-    return fail(system_error("cannot make a socket").message);
+    return fail(system_error("cannot create a socket").message);
   socket_ = unique_fd{ends[0]};
   stage_ = stage::streams;
   streamed_ = {};
@@ -145,7 +145,7 @@ void memory_saver::begin_stream() {
 }
 
 void memory_saver::begin_saving(unique_fd theirs) {
-  if (freeing_.valid()) freeing_.wait();  // the last try has had the same name
+  if (freeing_.valid()) freeing_.wait();  // the previous attempt used the same file name
   writer_ = std::make_unique<memory_writer>(name_of::memory);
   job_ = std::async(std::launch::async, [this] { return writer_->take(socket_.get(), bytes_); });
   stream_.send(std::move(theirs), {.answers = false, .stops_first = true}, now_ms_);
@@ -154,21 +154,21 @@ void memory_saver::begin_saving(unique_fd theirs) {
 void memory_saver::begin_loading(unique_fd theirs) {
   auto file = memory_file::open(warm_.empty() ? name_of::memory : warm_);
   if (!file) return fail(file.error().message);
-  if (!warm_.empty()) file->header.disks.clear();  // its disks are new ones
+  if (!warm_.empty()) file->header.disks.clear();  // a warm start has new disks
   if (const auto fits = check_fit(file->header, header_); !fits) return fail(fits.error().message);
   file_ = std::move(*file);
   job_ = std::async(std::launch::async, [this] { return file_->give(socket_.get(), bytes_); });
   stream_.receive(std::move(theirs), false);
 }
 
-// ------------------------------------------------------------------ the stream, and its end
+// ------------------------------------------------------------------ streaming and committing
 
 bool memory_saver::job_has_ended() {
   return job_.valid() && job_.wait_for(std::chrono::seconds{0}) == std::future_status::ready;
 }
 
-void memory_saver::follow_stream(bool disks_answer) {
-  if (now_ms_ >= since_ms_ + tell_every_ms) {
+void memory_saver::follow_stream(bool disks_ready) {
+  if (now_ms_ >= since_ms_ + report_interval_ms) {
     since_ms_ = now_ms_;
     kept_.bytes = bytes_.load(std::memory_order_relaxed);
     changed_ = true;
@@ -183,7 +183,7 @@ void memory_saver::follow_stream(bool disks_answer) {
   if (job_.valid() || is == memory_state::step::flowing) return;
   if (!streamed_) return fail(streamed_.error().message);
   if (is != memory_state::step::whole || cancelled_) return fail(state_.memory.reason);
-  if (saves() || disks_answer) commit();
+  if (saves() || disks_ready) commit();
 }
 
 void memory_saver::commit() {
@@ -192,7 +192,7 @@ void memory_saver::commit() {
   socket_.reset();
   if (!saves() && !warm_.empty()) return committed({});
   const auto name_it = [this]() -> outcome {
-    for (const auto& path : disk_files_) {  // QEMU has written its last byte to them
+    for (const auto& path : disk_files_) {  // QEMU has finished writing to them
       auto mark = mark_of(path);
       if (!mark) return tl::unexpected(mark.error());
       header_.disks.push_back(std::move(*mark));
@@ -201,7 +201,7 @@ void memory_saver::commit() {
   };
   const auto remove_it = []() -> outcome {
     if (::unlink(name_of::memory) != 0)
-      return tl::unexpected(system_error("cannot remove the file of its memory"));
+      return tl::unexpected(system_error("cannot remove its memory file"));
     return sync_path(".");
   };
   job_ =
@@ -213,23 +213,22 @@ void memory_saver::committed(const outcome& done) {
   stage_ = stage::idle;
   if (saves()) return set(step::saved);
   set(warm_.empty() ? step::resumed : step::warm);
-  stream_.go_on();
+  stream_.resume_guest();
   freeing_ =
       std::async(std::launch::async, [gone = std::move(file_->fd)]() mutable { gone.reset(); });
 }
 
-bool memory_saver::tick(std::uint64_t now_ms, bool disks_answer) {
+bool memory_saver::tick(std::uint64_t now_ms, bool disks_ready) {
   now_ms_ = now_ms;
-  // A host that shuts down has given that move up, but QEMU or the cluster has the last word.
-  const bool is_moving = saves() && stream_.holds_guest();
-  if (stage_ == stage::waits && disks_answer && !is_moving)
+  // A host shutdown aborts a running migration, but QEMU or the cluster still has to confirm that.
+  const bool is_migrating = saves() && stream_.holds_guest();
+  if (stage_ == stage::waits && disks_ready && !is_migrating)
     ask_qemu();
   else if (stage_ == stage::waits && saves() && now_ms >= since_ms_ + disks_wait_ms)
-    fail(std::string{"its guest has waited for "} +
-         (is_moving ? "the end of its move" : "the copies of its disks") + " for " +
-         std::to_string(disks_wait_ms / 1000) + " s");
+    fail("timed out after " + std::to_string(disks_wait_ms / 1000) + " s while waiting for " +
+         (is_migrating ? "its migration to finish" : "the replicas of its disks"));
   else if (stage_ == stage::streams)
-    follow_stream(disks_answer);
+    follow_stream(disks_ready);
   else if (stage_ == stage::commits && job_has_ended())
     committed(job_.get());
   return std::exchange(changed_, false);
@@ -247,14 +246,15 @@ void memory_saver::qemu_ended() {
   writer_.reset();
   if (saves()) return set(was == stage::commits && done ? step::saved : step::none);
   if (was == stage::commits && done) return set(step::resumed);
-  // A QEMU that was killed may do better the next time. One that gives up says why.
+  // If QEMU was killed, the next attempt may succeed. If it exited with an error, loading has
+  // failed.
   if (!done)
     set(step::not_loaded, done.error().message);
   else if (state_.exit_code > 0 || !warm_.empty())
-    set(step::not_loaded,
-        "QEMU could not load it" + (file_ && file_->header.qemu != header_.qemu
-                                        ? " (version " + file_->header.qemu + " has saved it)"
-                                        : ""));
+    set(step::not_loaded, "QEMU could not load the saved memory" +
+                              (file_ && file_->header.qemu != header_.qemu
+                                   ? " (saved by version " + file_->header.qemu + ")"
+                                   : ""));
 }
 
 }  // namespace blixard::vm

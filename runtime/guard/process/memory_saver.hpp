@@ -1,14 +1,14 @@
-// The guard's part in suspending and resuming: between QEMU's stream (memory_stream.hpp) and the
-// file (memory_file.hpp). It needs no supervisor: a host that shuts down has none.
+// Suspends and resumes a guest, by moving its memory between QEMU (memory_stream.hpp) and a file
+// (memory_file.hpp). It works without a supervisor, because none runs during a host shutdown.
 //
-//   saving   wait for the disks ─► describe ─► stream ─► name the file ─► saved: QEMU is ended
-//   loading  wait for the disks ─► compare  ─► stream ─► remove the file ─► resumed: it runs
+//   saving   wait for the disks ─► describe machine ─► stream ─► rename the file ─► kill QEMU
+//   loading  wait for the disks ─► check machine    ─► stream ─► delete the file ─► resume
 //
-// One rule keeps a memory from running twice, whenever a process or the host dies: the guest and
-// the file never exist as two futures. A guest whose file has its name does not go on, and a guest
-// that was loaded runs only when the file is gone for good. Until then a failure loses nothing.
+// Saved memory must never run twice, even if a process or the host crashes. So a guest never
+// resumes once its file has its final name, and a loaded guest resumes only after the file is
+// durably deleted. A failure before those points loses nothing.
 //
-// What waits for the host's disk is done by one job at a time, on another thread.
+// Blocking file I/O runs on another thread, one job at a time.
 #pragma once
 
 #include <atomic>
@@ -24,35 +24,37 @@
 
 namespace blixard::vm {
 
-/// Of QEMU's answer to `query-named-block-nodes`: the files that the guest's disks are made of,
-/// without its seed, which is made anew for each start. Pure.
+/// Returns the files that back the guest's disks, given QEMU's reply to `query-named-block-nodes`.
+/// Omits the seed image, which is recreated for each start. Pure.
 [[nodiscard]] std::vector<std::string> disk_files_in(const std::string& nodes);
 
 class memory_saver {
  public:
   static constexpr std::uint64_t look_every_ms = 5;
-  static constexpr std::uint64_t tell_every_ms = 5000;
-  static constexpr std::uint64_t disks_wait_ms = 30'000;  // of saving
+  static constexpr std::uint64_t report_interval_ms = 5000;
+  static constexpr std::uint64_t disks_wait_ms = 30'000;  // timeout before saving can start
 
-  /// All outlive this; it writes state.kept. `resumes`: as in launch_plan. `warm`: as
-  /// warm_plan::state; that file is loaded in the same way, and stays.
+  /// The references must outlive this object, which updates state.kept. `resumes` is as in
+  /// launch_plan. `warm` is warm_plan::state; that file is loaded in the same way, but not deleted.
   memory_saver(guard_monitor& qemu, memory_stream& stream, guard_state& state, bool resumes,
                std::string warm = {});
   ~memory_saver() { qemu_ended(); }
   memory_saver(const memory_saver&) = delete;
   memory_saver& operator=(const memory_saver&) = delete;
 
-  /// `order`: as in kept_memory. Nothing happens while it loads.
+  /// Starts saving. `order` is as in kept_memory. Does nothing while memory is being loaded.
   void save(std::uint64_t order, std::uint64_t now_ms);
-  /// The guest goes on, unless its file is being named.
+  /// Cancels saving and resumes the guest, unless the file is already being renamed.
   void cancel();
-  /// It loads, and its file is still there: QEMU may be ended without a loss.
+  /// Returns true while loading, as long as the file still exists, so that killing QEMU loses
+  /// nothing.
   [[nodiscard]] bool may_be_ended() const noexcept;
-  /// Waits for the job, and says in the state what has come of it all.
+  /// Waits for the running job and records the final outcome in the state.
   void qemu_ended();
 
-  /// `disks_answer`: QEMU can flush them, and the guest may run. True: the state has changed.
-  [[nodiscard]] bool tick(std::uint64_t now_ms, bool disks_answer);
+  /// `disks_ready` is true if QEMU can flush the disks and the guest may run. Returns true if the
+  /// state has changed.
+  [[nodiscard]] bool tick(std::uint64_t now_ms, bool disks_ready);
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
 
  private:
@@ -64,7 +66,7 @@ class memory_saver {
   void begin_stream();
   void begin_saving(unique_fd theirs);
   void begin_loading(unique_fd theirs);
-  void follow_stream(bool disks_answer);
+  void follow_stream(bool disks_ready);
   void commit();
   void committed(const outcome& done);
   void fail(const std::string& why);
@@ -81,18 +83,18 @@ class memory_saver {
   bool changed_ = false;
   bool cancelled_ = false;
   std::uint64_t now_ms_ = 0;
-  std::uint64_t since_ms_ = 0;  // that it waits, or has told how far it is
-  memory_header header_;        // of this QEMU
+  std::uint64_t since_ms_ = 0;  // when the wait began, or progress was last reported
+  memory_header header_;        // describes the running QEMU
   std::vector<std::string> disk_files_;
 
-  // The job's, while there is one.
+  // These belong to the job while one is running.
   unique_fd socket_;
   std::unique_ptr<memory_writer> writer_;
   std::optional<memory_file> file_;
-  std::atomic<std::uint64_t> bytes_{0};  // written by the job, read here; relaxed
+  std::atomic<std::uint64_t> bytes_{0};  // written by the job, read by the guard; relaxed
   std::future<outcome> job_;
-  outcome streamed_;           // what the job of the stream has said
-  std::future<void> freeing_;  // the blocks of a large file that is gone
+  outcome streamed_;           // the result of the streaming job
+  std::future<void> freeing_;  // closes a deleted file, which is slow if it is large
 };
 
 }  // namespace blixard::vm

@@ -17,7 +17,7 @@ using nlohmann::json;
 constexpr const char* stream_name = R"({"fdname": "memory"})";
 constexpr const char* stream_uri = R"({"uri": "fd:memory"})";
 
-/// Without the return path a source says `completed` of what its target has refused.
+/// Without the return path, the source reports `completed` even if the target rejected the stream.
 std::string capabilities_for(bool answers, bool throttles) {
   const auto one = [](const char* name, bool on) {
     return json{{"capability", name}, {"state", on}};
@@ -40,22 +40,22 @@ std::uint32_t pause_ms_after(std::uint32_t rounds) noexcept {
 }
 
 memory_stream::memory_stream(guard_monitor& qemu, memory_state& state, bool incoming)
-    : qemu_(qemu), state_(state), holds_(incoming), told_holds_(incoming) {
-  if (incoming) qemu_.stands_for_memory();
+    : qemu_(qemu), state_(state), holds_(incoming), published_holds_(incoming) {
+  if (incoming) qemu_.mark_paused_for_memory();
 }
 
-void memory_stream::send(unique_fd to, way how, std::uint64_t now_ms) {
+void memory_stream::send(unique_fd to, send_options how, std::uint64_t now_ms) {
   if (holds_) return;
   state_ = {};
   state_.is = step::flowing;
   holds_ = sends_ = true;
   cancelled_.clear();
   stream_ = std::move(to);
-  now_ms_ = moved_ms_ = now_ms;
-  look_ms_ = now_ms + look_every_ms;
+  now_ms_ = progress_ms_ = now_ms;
+  poll_ms_ = now_ms + look_every_ms;
   pause_ms_ = pause_ms_after(0);
-  how.stops_first ? qemu_.hold(guard_monitor::cause::memory) : qemu_.keep_for_memory();
-  const json parameters{{"max-bandwidth", std::uint64_t{1} << 40U},  // QEMU's own limit is 1 Gbit/s
+  how.stops_first ? qemu_.hold(guard_monitor::cause::memory) : qemu_.hold_for_memory();
+  const json parameters{{"max-bandwidth", std::uint64_t{1} << 40U},  // the default is 1 Gbit/s
                         {"downtime-limit", pause_ms_},
                         {"cpu-throttle-initial", 30},
                         {"cpu-throttle-increment", 20}};
@@ -69,18 +69,19 @@ void memory_stream::receive(unique_fd from, bool answers) {
   if (!holds_ || state_.is != step::none) return;
   state_.is = step::flowing;
   stream_ = std::move(from);
-  // The node announces the guest's links once it runs here, and QEMU sends nothing before that.
-  // With no round at all, QEMU 7.2 frees a timer and crashes at the guest's next reset or shutdown.
+  // The node announces the guest's NICs once the guest runs here, so QEMU's announcements are not
+  // needed. But with zero rounds, QEMU 7.2 frees a timer and crashes at the guest's next reset or
+  // shutdown.
   run({{"migrate-set-capabilities", capabilities_for(answers, false)},
        {"migrate-set-parameters", R"({"announce-rounds": 1})"},
        {"getfd", stream_name, true},
        {"migrate-incoming", stream_uri}});
 }
 
-/// One after the other: none is safe without those before it.
+/// Runs the commands one at a time and stops at a failure, because each depends on those before it.
 void memory_stream::run(std::vector<command> rest) {
   if (rest.empty()) {
-    if (!sends_) stream_.reset();  // its end is QEMU's to tell the other side
+    if (!sends_) stream_.reset();  // so that the sender sees when QEMU closes it
     return;
   }
   if (!cancelled_.empty()) return fail(cancelled_);
@@ -103,20 +104,22 @@ void memory_stream::hear(const std::vector<qmp_message>& events) {
   for (const auto& event : events) {
     if (event.name != "MIGRATION" || state_.is != step::flowing) continue;
     const auto status = json_text(event.text, "status");
-    if (status == "completed") is_whole();
+    if (status == "completed") mark_complete();
     if (status != "failed" && status != "cancelled") continue;
     qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
-      const auto said = answer ? json_text(*answer, "error-desc") : std::string{};
-      fail(!cancelled_.empty() ? cancelled_ : said.empty() ? "the stream has broken" : said);
+      const auto message = answer ? json_text(*answer, "error-desc") : std::string{};
+      fail(!cancelled_.empty() ? cancelled_
+           : message.empty()   ? "the memory stream was interrupted"
+                               : message);
     });
   }
 }
 
-void memory_stream::is_whole() {
+void memory_stream::mark_complete() {
   state_.is = step::whole;
   state_.left_bytes = 0;
   stream_.reset();
-  qemu_.stands_for_memory();
+  qemu_.mark_paused_for_memory();
   if (sends_)
     qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
       if (answer && state_.is == step::whole) take_stats(*answer);
@@ -129,12 +132,12 @@ void memory_stream::fail(const std::string& reason) {
   state_.reason = reason;
   stream_.reset();
   if (!sends_) return;
-  qemu_.ask("closefd", stream_name, -1, [](const auto&) {});  // where it was never used
+  qemu_.ask("closefd", stream_name, -1, [](const auto&) {});  // in case `migrate` never took it
   holds_ = false;
   qemu_.let_go(guard_monitor::cause::memory);
 }
 
-void memory_stream::go_on() {
+void memory_stream::resume_guest() {
   if (state_.is != step::whole) return;
   state_ = {};
   holds_ = false;
@@ -146,7 +149,7 @@ void memory_stream::take_stats(std::string_view text) {
   const auto all = json::parse(text, nullptr, false);
   const auto ram = all.find("ram");
   if (ram == all.end()) return;
-  if (statistic(*ram, "transferred") != state_.sent_bytes) moved_ms_ = now_ms_;
+  if (statistic(*ram, "transferred") != state_.sent_bytes) progress_ms_ = now_ms_;
   state_.sent_bytes = statistic(*ram, "transferred");
   state_.left_bytes = statistic(*ram, "remaining");
   state_.total_bytes = statistic(*ram, "total");
@@ -162,8 +165,8 @@ void memory_stream::take_stats(std::string_view text) {
 bool memory_stream::tick(std::uint64_t now_ms) {
   now_ms_ = now_ms;
   if (const auto due = deadline(); due && *due <= now_ms) {
-    look_ms_ = now_ms + look_every_ms;
-    if (now_ms >= moved_ms_ + silence_ms)
+    poll_ms_ = now_ms + look_every_ms;
+    if (now_ms >= progress_ms_ + silence_ms)
       cancel("nothing could be sent for " + std::to_string(silence_ms / 1000) + " s");
     if (!std::exchange(is_asking_, true))
       qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
@@ -171,17 +174,17 @@ bool memory_stream::tick(std::uint64_t now_ms) {
         if (answer && state_.is == step::flowing) take_stats(*answer);
       });
   }
-  const bool same = told_ == state_ && told_holds_ == holds_;
-  if (!same) told_ = state_;
-  told_holds_ = holds_;
+  const bool same = published_ == state_ && published_holds_ == holds_;
+  if (!same) published_ = state_;
+  published_holds_ = holds_;
   return !same;
 }
 
 std::optional<std::uint64_t> memory_stream::deadline() const {
-  return sends_ && state_.is == step::flowing ? std::optional{look_ms_} : std::nullopt;
+  return sends_ && state_.is == step::flowing ? std::optional{poll_ms_} : std::nullopt;
 }
 
-// ------------------------------------------------------------------ the digest
+// ------------------------------------------------------------------ digest
 
 void memory_stream::make_digest() {
   if (state_.is != step::whole || dump_ || !state_.digest.empty()) return;
@@ -202,7 +205,8 @@ void memory_stream::make_digest() {
             });
 }
 
-/// No more at a time than keeps the guard from its lease for a few milliseconds.
+/// Reads a limited amount per call, so that the lease check is delayed by a few milliseconds at
+/// most.
 void memory_stream::read() {
   std::array<char, 65536> block{};
   for (int blocks = 0; dump_ && blocks < 64; ++blocks) {
@@ -214,7 +218,7 @@ void memory_stream::read() {
     }
     dump_.reset();
     state_.digest = digest_.text();
-    if (state_.digest.empty()) state_.reason = "cannot read the memory: QEMU has written none";
+    if (state_.digest.empty()) state_.reason = "cannot read the memory: QEMU's dump is empty";
   }
 }
 

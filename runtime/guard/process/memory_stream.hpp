@@ -1,11 +1,11 @@
-// A guest's memory on its way out of its QEMU or into it, by the guard's monitor.
+// Streams a guest's memory out of or into QEMU, with QEMU's migration commands.
 //
-//   none ── send, receive ──► flowing ──► whole ── go_on ──► none
-//                                └──────► failed: a guest that was sent goes on here
+//   none ── send, receive ──► flowing ──► complete ── resume_guest ──► none
+//                                └──────► failed: on the sending side, the guest resumes
 //
-// The other end is a descriptor: a socket to another QEMU, or a file. From send() on nothing lets
-// the guest go on, and once its memory is whole only go_on() does: QEMU itself would let a guest
-// run on both sides.
+// The other end is a file descriptor: a socket to another QEMU, or a file. After send(), nothing
+// else may resume the guest, and once the stream is complete only resume_guest() does. QEMU itself
+// would let the guest run on both sides.
 #pragma once
 
 #include <cstdint>
@@ -21,46 +21,48 @@
 
 namespace blixard::vm {
 
-/// For how long a guest that runs may stand still for the rest of its memory, after so many rounds:
-/// a busy one gets longer. Pure.
+/// Returns QEMU's downtime limit after `rounds` passes over the memory. The limit grows, so that a
+/// busy guest's migration converges. Pure.
 [[nodiscard]] std::uint32_t pause_ms_after(std::uint32_t rounds) noexcept;
 
 class memory_stream {
  public:
   using step = memory_state::step;
   static constexpr std::uint64_t look_every_ms = 100;
-  static constexpr std::uint64_t silence_ms = 10'000;  // in which nothing leaves: that is a failure
+  /// Sending fails if it makes no progress for this long.
+  static constexpr std::uint64_t silence_ms = 10'000;
 
-  /// Both outlive this. `incoming`: as in launch_plan.
+  /// `qemu` and `state` must outlive this object. `incoming` is as in launch_plan.
   memory_stream(guard_monitor& qemu, memory_state& state, bool incoming);
   memory_stream(const memory_stream&) = delete;
   memory_stream& operator=(const memory_stream&) = delete;
 
-  struct way {
-    bool answers = false;     // the other end is a QEMU: it is whole when that has loaded all of it
-    bool stops_first = true;  // else the guest runs until the last round, slowed down if need be
+  struct send_options {
+    bool answers = false;     // the receiver is a QEMU, which must confirm that it has loaded
+    bool stops_first = true;  // if false, the guest runs until the last pass, throttled if needed
   };
-  void send(unique_fd to, way how, std::uint64_t now_ms);
-  /// A QEMU that cannot load it ends. `answers`: as the sender has it.
+  void send(unique_fd to, send_options how, std::uint64_t now_ms);
+  /// Starts loading memory. QEMU exits if that fails. `answers` must match the sender's option.
   void receive(unique_fd from, bool answers);
-  /// What is being sent fails soon, unless it is whole by then.
+  /// Makes the current send fail soon, unless it completes first.
   void cancel(const std::string& reason);
-  /// Of a memory that is whole: memory_state::digest follows, or `reason`.
+  /// Starts hashing the memory of a complete stream. Sets memory_state::digest, or `reason` on
+  /// failure.
   void make_digest();
-  /// The guest whose memory is whole may run here.
-  void go_on();
+  /// After a complete stream, allows the guest to run on this host.
+  void resume_guest();
 
   [[nodiscard]] step now() const noexcept { return state_.is; }
-  /// The memory of a guest that may still run is on its way out.
+  /// Returns true while memory is being sent. The guest may still be running.
   [[nodiscard]] bool is_sending() const noexcept { return sends_ && now() == step::flowing; }
-  /// It keeps the guest from running, or may at any moment.
+  /// Returns true if the stream keeps the guest paused, or may pause it at any moment.
   [[nodiscard]] bool holds_guest() const noexcept { return holds_; }
 
   void hear(const std::vector<qmp_message>& events);
-  /// To be polled for reading, and then read(); -1: there is nothing.
+  /// Poll this for reading, then call read(). It is -1 unless a digest is being computed.
   [[nodiscard]] int fd() const noexcept { return dump_.get(); }
   void read();
-  /// True: the state has changed, and is to be told.
+  /// Returns true if the state has changed and must be published.
   [[nodiscard]] bool tick(std::uint64_t now_ms);
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
 
@@ -72,21 +74,21 @@ class memory_stream {
   };
   void run(std::vector<command> rest);
   void take_stats(std::string_view json);
-  void is_whole();
+  void mark_complete();
   void fail(const std::string& reason);
 
   guard_monitor& qemu_;
   memory_state& state_;
-  memory_state told_;
+  memory_state published_;
   bool holds_ = false;
-  bool told_holds_ = false;
+  bool published_holds_ = false;
   bool sends_ = false;
-  bool is_asking_ = false;  // for figures
-  unique_fd stream_;        // kept to shut it down: a QEMU that waits for it hears no command
-  std::string cancelled_;   // why
+  bool is_asking_ = false;  // a query for statistics is pending
+  unique_fd stream_;        // kept for shutdown(2): a QEMU that is blocked on it ignores commands
+  std::string cancelled_;   // the reason, if the send was cancelled
   std::uint64_t now_ms_ = 0;
-  std::uint64_t look_ms_ = 0;
-  std::uint64_t moved_ms_ = 0;  // when something has left last
+  std::uint64_t poll_ms_ = 0;
+  std::uint64_t progress_ms_ = 0;  // the time of the last progress
   std::uint32_t pause_ms_ = 0;
   unique_fd dump_;
   memory_digest digest_;

@@ -15,79 +15,80 @@ std::optional<guard_monitor> guard_monitor::open() {
   guard_monitor m;
   m.fd_ = unique_fd{ends[0]};
   m.remote = unique_fd{ends[1]};
-  m.say("qmp_capabilities");
+  m.send_command("qmp_capabilities");
   return m;
 }
 
-void guard_monitor::say(std::string_view command, std::uint64_t id) {
-  // A buffer that is full means that QEMU hangs: then it is killed in the end.
+void guard_monitor::send_command(std::string_view command, std::uint64_t id) {
+  // Errors are ignored: a full buffer means that QEMU hangs, and it will eventually be killed.
   const std::string line = encode_qmp(command, id);
   if (fd_) ::send(fd_.get(), line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
 void guard_monitor::ask(std::string_view command, std::string_view arguments, int file,
                         answer_handler done) {
-  const auto id = ++last_question_;
+  const auto id = ++last_request_id_;
   const std::string line = encode_qmp(command, id, arguments);
   if (!fd_ || !send_with_files(fd_.get(), line, {&file, file < 0 ? 0U : 1U}))
     return done(
         tl::unexpected(make_error(errc::connection_lost, "there is no connection to QEMU")));
-  asked_.emplace(id, std::move(done));
+  pending_.emplace(id, std::move(done));
 }
 
 void guard_monitor::press_power_button() {
   let_go(cause::person);
-  say("system_wakeup");
-  say("system_powerdown");
+  send_command("system_wakeup");
+  send_command("system_powerdown");
 }
 
 void guard_monitor::hold(cause why) {
   held_.set(static_cast<std::size_t>(why));
-  if (stands_) {
+  if (paused_for_memory_) {
     paused_ = paused_ || why == cause::copies;
     return;
   }
-  if (why != cause::copies) return say("stop");
+  if (why != cause::copies) return send_command("stop");
   stopping_ = true;
   paused_ = false;
-  say("stop", ++last_stop_);
+  send_command("stop", ++last_stop_);
 }
 
-/// Also where it was not held: QEMU itself stops a guest whose disk is full.
+/// Sends `cont` even if the guest was not held, because QEMU itself pauses a guest whose disk is
+/// full.
 void guard_monitor::let_go(cause why) {
   held_.reset(static_cast<std::size_t>(why));
   if (held_.none()) {
-    stands_ = false;
-    return say("cont");
+    paused_for_memory_ = false;
+    return send_command("cont");
   }
-  // After a stream that failed QEMU lets the guest go on by itself.
-  if (why == cause::memory && !stands_) say("stop");
+  // After a failed stream, QEMU resumes the guest by itself, but other causes still hold it.
+  if (why == cause::memory && !paused_for_memory_) send_command("stop");
   if (!is_only_paused()) return;
-  if (std::exchange(stands_, false) || why == cause::memory) take_back_paused();
+  if (std::exchange(paused_for_memory_, false) || why == cause::memory) reactivate_disks();
 }
 
 bool guard_monitor::is_only_paused() const noexcept {
   return held_.count() == 1 && held_.test(static_cast<std::size_t>(cause::person));
 }
 
-/// QEMU has let go of the disks of a guest whose memory has gone, and sends it no second time. Only
-/// `cont` undoes that, so a paused guest runs for an instant.
-void guard_monitor::take_back_paused() {
+/// After sending a guest's memory, QEMU releases the disks and refuses to send the memory again.
+/// Only `cont` undoes that, so a paused guest has to run for an instant.
+void guard_monitor::reactivate_disks() {
   ask("query-status", {}, -1, [this](const auto& answer) {
     if (!answer || json_text(*answer, "status") != "postmigrate" || !is_only_paused()) return;
-    say("cont");
-    say("stop");
+    send_command("cont");
+    send_command("stop");
   });
 }
 
-void guard_monitor::hear(const qmp_message& m) {
+void guard_monitor::on_message(const qmp_message& m) {
   if (m.kind == qmp_kind::event && m.name == "SHUTDOWN") shutdown_ = json_text(m.text, "reason");
   if (m.kind == qmp_kind::result && m.id == last_stop_ && stopping_) {
     stopping_ = false;
     paused_ = true;
   }
-  if (m.id <= first_question) return;
-  const auto asked = asked_.extract(m.id);
+  if (m.id <= first_request_id) return;
+  const auto asked = pending_.extract(m.id);
   if (asked.empty()) return;
   if (m.kind == qmp_kind::result)
     asked.mapped()(m.text);
@@ -98,8 +99,8 @@ void guard_monitor::hear(const qmp_message& m) {
 std::vector<qmp_message> guard_monitor::read() {
   std::vector<qmp_message> events;
   std::array<char, 16384> block{};
-  // No more at a time than a socket holds: whoever has broken into a QEMU must not keep the guard
-  // from looking at the lease.
+  // Limit the amount per call, so that a compromised QEMU cannot keep the guard from checking the
+  // lease.
   for (int blocks = 0; fd_ && blocks < 64; ++blocks) {
     const ssize_t n = ::recv(fd_.get(), block.data(), block.size(), MSG_DONTWAIT);
     if (n < 0 && errno == EINTR) continue;
@@ -109,7 +110,7 @@ std::vector<qmp_message> guard_monitor::read() {
       break;
     }
     for (auto& m : parser_.feed({block.data(), static_cast<std::size_t>(n)})) {
-      hear(m);
+      on_message(m);
       if (m.kind == qmp_kind::event) events.push_back(std::move(m));
     }
   }

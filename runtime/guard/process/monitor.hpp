@@ -1,9 +1,9 @@
-// The guard's own line to QEMU: a pair of sockets that exists before QEMU does.
+// The guard's own QMP connection to QEMU: a socket pair that is created before QEMU starts.
 //
-// By it the guard learns why a guest ended and can press its power button, also while there is no
-// daemon. QMP tells events only to who has agreed on its capabilities: that wish lies in the socket
-// when QEMU starts, since a guest can be over a tenth of a second later. Nothing here waits. Disks
-// that come and go while the guest runs do so by it, too (qemu_disk_hotplug.hpp).
+// Through it the guard pauses the guest, presses its power button, hot-plugs disks
+// (qemu_disk_hotplug.hpp) and learns why it shut down, even while no node process is running. QMP
+// sends events only after capability negotiation, and a guest can exit within a tenth of a second.
+// So `qmp_capabilities` is already in the socket when QEMU starts. No function here blocks.
 #pragma once
 
 #include <bitset>
@@ -25,69 +25,72 @@ namespace blixard::vm {
 
 class guard_monitor {
  public:
-  /// Nothing where the system has no sockets left (errno says why).
+  /// Returns nothing, with errno set, if the socket pair cannot be created.
   [[nodiscard]] static std::optional<guard_monitor> open();
 
-  /// QEMU's end, for child_files::monitor; to be closed here once QEMU has it.
+  /// QEMU's socket, for child_files::monitor. Close it once QEMU has inherited it.
   unique_fd remote;
 
-  /// Why the guest stands still. It goes on when none of these is left.
+  /// The reasons for keeping the guest paused. The guest runs when none of them is set.
   enum class cause : std::uint8_t { person, copies, lease, memory };
   static constexpr std::size_t causes = 4;
-  /// QEMU stops the guest, with nothing of it under way; of `copies` take_pause() says when.
+  /// Pauses the guest; QEMU first completes its pending I/O. For cause::replicas, take_pause()
+  /// reports when the pause is in effect.
   void hold(cause why);
   void let_go(cause why);
-  /// QEMU was started with its guest stopped, for the sake of its copies.
+  /// Records that QEMU was started paused, to wait for the replicas.
   void begins_held() noexcept { held_.set(static_cast<std::size_t>(cause::copies)); }
-  /// Its memory is on its way: whatever else lets go, the guest is not told to go on.
-  void keep_for_memory() noexcept { held_.set(static_cast<std::size_t>(cause::memory)); }
-  /// It stands still for that until at most a person holds it, and hold() need not tell QEMU: that
-  /// would flush disks whose relay is closed, and wait for ever.
-  void stands_for_memory() noexcept {
-    keep_for_memory();
-    stands_ = true;
+  /// Records that memory is being sent, so that releasing other causes does not resume the guest.
+  void hold_for_memory() noexcept { held_.set(static_cast<std::size_t>(cause::memory)); }
+  /// Records that the guest is already paused for a memory stream. hold() then sends no `stop`,
+  /// which would flush disks whose relay is closed and block forever. This lasts until no cause
+  /// other than cause::user is left.
+  void mark_paused_for_memory() noexcept {
+    hold_for_memory();
+    paused_for_memory_ = true;
   }
-  /// True once, when what hold(copies) asked for is so.
+  /// Returns true once after QEMU has confirmed hold(cause::replicas).
   [[nodiscard]] bool take_pause() noexcept { return std::exchange(paused_, false); }
-  /// Whether the guest stands still for that, or was told to.
+  /// Returns true if the guest is paused, or is being paused, for this cause.
   [[nodiscard]] bool holds(cause why) const noexcept {
     return held_.test(static_cast<std::size_t>(why));
   }
-  /// A guest that somebody has paused or that has suspended itself would not hear it, and goes on
-  /// first. One that still boots does not, either, nor one that is held for another cause.
+  /// Presses the power button. First resumes a guest that the user has paused or that has suspended
+  /// itself. A guest that is still booting, or is held for another cause, does not react.
   void press_power_button();
-  /// The "return" value as JSON, or QEMU's reason.
+  /// Receives the "return" value as JSON, or QEMU's error.
   using answer_handler = std::function<void(const tl::expected<std::string, error>&)>;
-  /// `done` is called from read(), unless QEMU ends before. `file`: QEMU gets it with the command.
+  /// Sends a command. `done` is called from read(), unless QEMU exits first. `file` is a descriptor
+  /// to pass with the command, or -1.
   void ask(std::string_view command, std::string_view arguments, int file, answer_handler done);
-  /// Of what is not answered by then nobody hears any more.
-  void forget_questions() noexcept { asked_.clear(); }
-  /// Takes what QEMU has said. Closed by its end. Returns events.
+  /// Drops the handlers of all unanswered commands.
+  void drop_pending() noexcept { pending_.clear(); }
+  /// Reads from QEMU, calls reply handlers and returns the events. Closes the socket at EOF.
   std::vector<qmp_message> read();
 
-  /// To be polled for reading; -1 when QEMU is gone.
+  /// Poll this for reading. It is -1 once QEMU has exited.
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
-  /// The reason in QEMU's SHUTDOWN event ("guest-shutdown", "guest-reset", ...); empty: none yet.
+  /// The reason in QEMU's SHUTDOWN event ("guest-shutdown", "guest-reset", ...); empty before that.
   [[nodiscard]] const std::string& shutdown() const noexcept { return shutdown_; }
 
  private:
-  static constexpr std::uint64_t first_question = std::uint64_t{1} << 32U;
+  static constexpr std::uint64_t first_request_id = std::uint64_t{1} << 32U;
 
-  void say(std::string_view command, std::uint64_t id = 1);
-  void hear(const qmp_message& m);
+  void send_command(std::string_view command, std::uint64_t id = 1);
+  void on_message(const qmp_message& m);
   [[nodiscard]] bool is_only_paused() const noexcept;
-  void take_back_paused();
+  void reactivate_disks();
 
   unique_fd fd_;
   qmp_parser parser_;
   std::string shutdown_;
-  std::uint64_t last_stop_ = 1;  // id of the last command to stop
-  bool stopping_ = false;        // it is not answered yet
+  std::uint64_t last_stop_ = 1;  // the id of the last `stop` for the relay
+  bool stopping_ = false;        // that `stop` has not been answered yet
   bool paused_ = false;
-  bool stands_ = false;  // stands_for_memory()
+  bool paused_for_memory_ = false;  // see mark_paused_for_memory()
   std::bitset<causes> held_;
-  std::uint64_t last_question_ = first_question;
-  std::map<std::uint64_t, answer_handler> asked_;
+  std::uint64_t last_request_id_ = first_request_id;
+  std::map<std::uint64_t, answer_handler> pending_;
 };
 
 }  // namespace blixard::vm

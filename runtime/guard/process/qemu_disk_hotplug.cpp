@@ -12,14 +12,15 @@ namespace {
 using nlohmann::json;
 
 std::string file_node(const std::string& node) { return node + "-file"; }
-std::string copies_node(const std::string& node) { return node + "-copies"; }
+std::string replicas_node(const std::string& node) { return node + "-copies"; }
 std::string socket_of(const std::string& node) { return node + "-socket"; }
 std::string lock_of(const std::string& node) { return node + "-lock"; }
 
 }  // namespace
 
-/// As qemu_argv() does it for disks that are there at the start.
-disk_plugs::steps disk_plugs::coming(const plugged_disk& disk, const std::string& port) {
+/// Builds the same block nodes that qemu_argv() creates for disks that are present at the start.
+qemu_disk_hotplug::steps qemu_disk_hotplug::plug_steps(const plugged_disk& disk,
+                                                       const std::string& port) {
   const auto node = node_of_disk(disk.id);
   steps out;
   const auto add = [&](const char* command, const json& arguments, int file = -1) {
@@ -35,7 +36,7 @@ disk_plugs::steps disk_plugs::coming(const plugged_disk& disk, const std::string
                        {"detect-zeroes", zeroes}});
   if (disk.copies) {
     add("blockdev-add", {{"driver", "nbd"},
-                         {"node-name", copies_node(node)},
+                         {"node-name", replicas_node(node)},
                          {"discard", "unmap"},
                          {"detect-zeroes", zeroes},
                          {"server", {{"type", "fd"}, {"str", socket_of(node)}}}});
@@ -43,7 +44,7 @@ disk_plugs::steps disk_plugs::coming(const plugged_disk& disk, const std::string
                          {"node-name", node},
                          {"vote-threshold", 2},
                          {"read-pattern", "fifo"},
-                         {"children", {file_node(node), copies_node(node)}}});
+                         {"children", {file_node(node), replicas_node(node)}}});
   } else {
     add("blockdev-add",
         {{"driver", "raw"}, {"node-name", node}, {"file", file_node(node)}, {"discard", "unmap"}});
@@ -57,18 +58,18 @@ disk_plugs::steps disk_plugs::coming(const plugged_disk& disk, const std::string
   return out;
 }
 
-disk_plugs::steps disk_plugs::going(const std::string& id) {
+qemu_disk_hotplug::steps qemu_disk_hotplug::unplug_steps(const std::string& id) {
   const auto node = node_of_disk(id);
   steps out;
-  for (const auto& one : {node, copies_node(node), file_node(node)})
+  for (const auto& one : {node, replicas_node(node), file_node(node)})
     out.push_back({"blockdev-del", json{{"node-name", one}}.dump()});
   for (const auto& one : {socket_of(node), lock_of(node)})
     out.push_back({"closefd", json{{"fdname", one}}.dump()});
   return out;
 }
 
-void disk_plugs::run(std::shared_ptr<const steps> all, std::size_t at, bool all_must_work,
-                     outcome then) {
+void qemu_disk_hotplug::run(std::shared_ptr<const steps> all, std::size_t at, bool all_must_work,
+                            outcome then) {
   if (at == all->size()) return then({});
   const auto& now = (*all)[at];
   qemu_.ask(now.command, now.arguments, now.file,
@@ -78,7 +79,7 @@ void disk_plugs::run(std::shared_ptr<const steps> all, std::size_t at, bool all_
             });
 }
 
-void disk_plugs::plug(plugged_disk disk) {
+void qemu_disk_hotplug::plug(plugged_disk disk) {
   const auto free = std::ranges::find(ports_, std::string{});
   if (free == ports_.end()) {
     why_ = "QEMU has no port left for disk " + disk.name;
@@ -86,8 +87,8 @@ void disk_plugs::plug(plugged_disk disk) {
   }
   *free = disk.id;
   const auto port = name_of_port(static_cast<std::size_t>(free - ports_.begin()));
-  auto what = std::make_shared<const steps>(coming(disk, port));
-  // QEMU has its own descriptors once the first steps are done.
+  auto what = std::make_shared<const steps>(plug_steps(disk, port));
+  // Keep the descriptors open until QEMU has received its own copies in the first steps.
   auto kept = std::make_shared<plugged_disk>(std::move(disk));
   run(std::move(what), 0, true, [this, kept](const std::string& failure) {
     if (failure.empty()) {
@@ -95,57 +96,58 @@ void disk_plugs::plug(plugged_disk disk) {
       return disks_.push_back(kept->id);
     }
     why_ = "QEMU rejected disk " + kept->name + ": " + failure;
-    run(std::make_shared<const steps>(going(kept->id)), 0, false,
+    run(std::make_shared<const steps>(unplug_steps(kept->id)), 0, false,
         [this, id = kept->id](const std::string&) {
           std::ranges::replace(ports_, id, std::string{});
         });
   });
 }
 
-void disk_plugs::unplug(const std::string& id, std::uint64_t now_ms) {
+void qemu_disk_hotplug::unplug(const std::string& id, std::uint64_t now_ms) {
   if (std::ranges::find(ports_, id) == ports_.end()) {
     why_ = "a disk that is not hot-pluggable stays attached until its VM stops";
     return;
   }
-  leaving_[id] = now_ms + let_go_within_ms;
+  unplugging_[id] = now_ms + unplug_timeout_ms;
   qemu_.ask("device_del", json{{"id", device_of_disk(id)}}.dump(), -1,
             [this, id](const auto& answer) {
-              // It is on its way out already, or was gone before.
+              // Ignore errors from a removal that is already in progress. "not found" means that it
+              // has finished.
               if (!answer && answer.error().message.find("not found") != std::string::npos)
-                is_gone(id);
+                finish_unplug(id);
             });
 }
 
-void disk_plugs::is_gone(const std::string& id) {
-  if (leaving_.erase(id) == 0) return;
-  run(std::make_shared<const steps>(going(id)), 0, false, [this, id](const std::string&) {
+void qemu_disk_hotplug::finish_unplug(const std::string& id) {
+  if (unplugging_.erase(id) == 0) return;
+  run(std::make_shared<const steps>(unplug_steps(id)), 0, false, [this, id](const std::string&) {
     std::erase(disks_, id);
     std::ranges::replace(ports_, id, std::string{});
     why_.clear();
   });
 }
 
-void disk_plugs::hear(const std::vector<qmp_message>& events) {
+void qemu_disk_hotplug::hear(const std::vector<qmp_message>& events) {
   for (const auto& event : events) {
     if (event.name != "DEVICE_DELETED") continue;
     const auto device = json_text(event.text, "device");
-    const auto all = leaving_;
+    const auto all = unplugging_;
     for (const auto& [id, until] : all)
-      if (device == device_of_disk(id)) is_gone(id);
+      if (device == device_of_disk(id)) finish_unplug(id);
   }
 }
 
-void disk_plugs::tick(std::uint64_t now_ms) {
-  for (auto& [id, until] : leaving_) {
+void qemu_disk_hotplug::tick(std::uint64_t now_ms) {
+  for (auto& [id, until] : unplugging_) {
     if (until == 0 || now_ms < until) continue;
     until = 0;
     why_ = "its guest does not release a disk: it may be in use, or the guest does not react";
   }
 }
 
-std::optional<std::uint64_t> disk_plugs::deadline() const {
+std::optional<std::uint64_t> qemu_disk_hotplug::deadline() const {
   std::optional<std::uint64_t> out;
-  for (const auto& [id, until] : leaving_)
+  for (const auto& [id, until] : unplugging_)
     if (until != 0) out = std::min(out.value_or(until), until);
   return out;
 }

@@ -1,10 +1,10 @@
-// Disks that come and go while QEMU runs, by the guard's monitor.
+// Adds and removes the disks of a running QEMU, through the guard's monitor.
 //
-//   plug      its sockets and files ─► block nodes ─► a device in a free port
-//   unplug    the guest lets go of the device ─► the nodes go
+//   plug      pass the descriptors ─► add block nodes ─► add a device in a free PCIe port
+//   unplug    the guest releases the device ─► delete the block nodes
 //
-// A guest may not answer, or not for long: then the disk stays as it is, why() says so, and it
-// still goes when the guest lets go later, as it does when it reboots.
+// If the guest does not release a device in time, the disk stays attached and why() reports that.
+// The disk is still removed when the guest releases it later, for example at a reboot.
 #pragma once
 
 #include <cstdint>
@@ -20,27 +20,28 @@
 
 namespace blixard::vm {
 
-/// A disk that the node has made: raw.
+/// A raw disk that the node manages.
 struct plugged_disk {
-  std::string id;  // in text
+  std::string id;  // the UUID as text
   std::string name;
   std::string path;
-  unique_fd copies;  // QEMU's end of the socket behind which its copies are; none: it has none
-  unique_fd lock;    // of its folder: held as long as QEMU lives
+  unique_fd copies;  // QEMU's NBD socket to the relay; invalid if not replicated
+  unique_fd lock;    // the lock of the disk's directory, which QEMU keeps open
 };
 
-class disk_plugs {
+class qemu_disk_hotplug {
  public:
-  static constexpr std::uint64_t let_go_within_ms = 20'000;
+  static constexpr std::uint64_t unplug_timeout_ms = 20'000;
 
-  /// As in launch_plan. `qemu` outlives this.
-  disk_plugs(guard_monitor& qemu, std::vector<std::string> disks, std::vector<std::string> ports)
+  /// `disks` and `ports` are as in launch_plan. `qemu` must outlive this object.
+  qemu_disk_hotplug(guard_monitor& qemu, std::vector<std::string> disks,
+                    std::vector<std::string> ports)
       : qemu_(qemu), disks_(std::move(disks)), ports_(std::move(ports)) {}
-  disk_plugs(const disk_plugs&) = delete;
-  disk_plugs& operator=(const disk_plugs&) = delete;
+  qemu_disk_hotplug(const qemu_disk_hotplug&) = delete;
+  qemu_disk_hotplug& operator=(const qemu_disk_hotplug&) = delete;
 
   void plug(plugged_disk disk);
-  /// Also again: then the guest is asked again.
+  /// Asks the guest to release a disk. May be called again to repeat the request.
   void unplug(const std::string& id, std::uint64_t now_ms);
   void hear(const std::vector<qmp_message>& events);
   void tick(std::uint64_t now_ms);
@@ -48,7 +49,7 @@ class disk_plugs {
 
   [[nodiscard]] const std::vector<std::string>& disks() const noexcept { return disks_; }
   [[nodiscard]] const std::vector<std::string>& ports() const noexcept { return ports_; }
-  /// For a person: why a disk has not come, or not gone; empty: all is well.
+  /// Describes why a disk could not be added or removed, for the user; empty if nothing has failed.
   [[nodiscard]] const std::string& why() const noexcept { return why_; }
 
  private:
@@ -60,15 +61,15 @@ class disk_plugs {
   using steps = std::vector<step>;
   using outcome = std::function<void(const std::string& failure)>;
 
-  [[nodiscard]] static steps coming(const plugged_disk& disk, const std::string& port);
-  [[nodiscard]] static steps going(const std::string& id);
+  [[nodiscard]] static steps plug_steps(const plugged_disk& disk, const std::string& port);
+  [[nodiscard]] static steps unplug_steps(const std::string& id);
   void run(std::shared_ptr<const steps> all, std::size_t at, bool all_must_work, outcome then);
-  void is_gone(const std::string& id);
+  void finish_unplug(const std::string& id);
 
   guard_monitor& qemu_;
   std::vector<std::string> disks_;
   std::vector<std::string> ports_;
-  std::map<std::string, std::uint64_t> leaving_;  // until when the guest is waited for; 0: it was
+  std::map<std::string, std::uint64_t> unplugging_;  // deadline for each unplug; 0: timed out
   std::string why_;
 };
 

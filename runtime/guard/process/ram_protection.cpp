@@ -25,55 +25,55 @@ tl::expected<ram_protection, error> ram_protection::open(const std::string& path
   ram_protection out;
   out.ram_ = unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!out.ram_ || ::fstat(out.ram_.get(), &out.file_) != 0)
-    return tl::unexpected(system_error("cannot open the file of its memory"));
+    return tl::unexpected(system_error("cannot open its memory file"));
   std::array<int, 2> ends{};
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
-    return tl::unexpected(system_error("cannot make a socket"));
+    return tl::unexpected(system_error("cannot create a socket"));
   out.ours_ = unique_fd{ends[0]};
   out.theirs_ = unique_fd{ends[1]};
   return out;
 }
 
-bool ram_protection::raise(int socket) noexcept {
+bool ram_protection::install_filter(int socket) noexcept {
   std::array<sock_filter, 4> rules{{{BPF_LD | BPF_W | BPF_ABS, 0, 0, offsetof(seccomp_data, nr)},
                                     {BPF_JMP | BPF_JEQ | BPF_K, 0, 1, SYS_fallocate},
                                     {BPF_RET | BPF_K, 0, 0, SECCOMP_RET_USER_NOTIF},
                                     {BPF_RET | BPF_K, 0, 0, SECCOMP_RET_ALLOW}}};
   const sock_fprog filter{static_cast<unsigned short>(rules.size()), rules.data()};
   if (::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0) return false;
-  const auto questions = static_cast<int>(
+  const auto listener = static_cast<int>(
       ::syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_NEW_LISTENER, &filter));
-  return questions >= 0 && send_with_files(socket, "\n", {&questions, 1});
+  return listener >= 0 && send_with_files(socket, "\n", {&listener, 1});
 }
 
 void ram_protection::listen() {
   std::array<char, 1> byte{};
   std::vector<unique_fd> files;
   if (receive_with_files(ours_.get(), byte, files) == 1 && files.size() == 1)
-    questions_ = std::move(files.front());
+    listener_ = std::move(files.front());
   for (auto* fd : {&ram_, &ours_, &theirs_}) fd->reset();
 }
 
 void ram_protection::answer(short events) {
-  if ((events & POLLIN) == 0) return questions_.reset();  // QEMU has ended
-  seccomp_notif asked{};
-  if (::ioctl(questions_.get(), SECCOMP_IOCTL_NOTIF_RECV, &asked) != 0) return;  // interrupted
-  const auto path = "/proc/" + std::to_string(asked.pid) + "/fd/" +
-                    std::to_string(static_cast<int>(asked.data.args[0]));
+  if ((events & POLLIN) == 0) return listener_.reset();  // QEMU has exited
+  seccomp_notif request{};
+  if (::ioctl(listener_.get(), SECCOMP_IOCTL_NOTIF_RECV, &request) != 0) return;  // interrupted
+  const auto path = "/proc/" + std::to_string(request.pid) + "/fd/" +
+                    std::to_string(static_cast<int>(request.data.args[0]));
   struct stat file {};
   const bool is_other = ::stat(path.c_str(), &file) == 0 &&
                         (file.st_dev != file_.st_dev || file.st_ino != file_.st_ino);
-  seccomp_notif_resp said{};
-  said.id = asked.id;
+  seccomp_notif_resp response{};
+  response.id = request.id;
   if (is_other)
-    said.flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE;
+    response.flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE;
   else
-    said.error = -EOPNOTSUPP;
-  if (::ioctl(questions_.get(), SECCOMP_IOCTL_NOTIF_SEND, &said) == 0 || errno != EINVAL) return;
-  // Linux before 5.5 cannot let it go on. QEMU does without.
-  said.flags = 0;
-  said.error = -EOPNOTSUPP;
-  ::ioctl(questions_.get(), SECCOMP_IOCTL_NOTIF_SEND, &said);
+    response.error = -EOPNOTSUPP;
+  if (::ioctl(listener_.get(), SECCOMP_IOCTL_NOTIF_SEND, &response) == 0 || errno != EINVAL) return;
+  // Linux before 5.5 cannot continue the call, so deny it. QEMU works without fallocate.
+  response.flags = 0;
+  response.error = -EOPNOTSUPP;
+  ::ioctl(listener_.get(), SECCOMP_IOCTL_NOTIF_SEND, &response);
 }
 
 }  // namespace blixard::vm

@@ -1,9 +1,9 @@
-// Keeps a guest from changing the file that its memory began as, which others begin as, too.
+// Protects the memory file of a warm start, which many guests share, from changes by any of them.
 //
-// QEMU maps that file privately, but opens it for writing. When a guest gives pages back by its
-// balloon, which any guest can, QEMU punches holes into the file: into the memory of all others.
-// So the kernel asks the guard at each fallocate(2) of such a QEMU (seccomp), and the guard allows
-// it for every file but that one.
+// QEMU maps the file privately but opens it for writing. When a guest returns pages through its
+// balloon, which any guest can do, QEMU punches holes into the file and so corrupts the memory of
+// the other guests. A seccomp filter therefore passes each of QEMU's fallocate(2) calls to the
+// guard, which allows it for every file except this one.
 #pragma once
 
 #include <sys/stat.h>
@@ -18,20 +18,22 @@ namespace blixard::vm {
 
 class ram_protection {
  public:
-  /// Errors: as system_error.
+  /// Opens the memory file. Errors are as from system_error.
   [[nodiscard]] static tl::expected<ram_protection, error> open(const std::string& path);
 
-  /// For child_files.
+  /// The descriptors for child_files.
   [[nodiscard]] int ram() const noexcept { return ram_.get(); }
   [[nodiscard]] int socket() const noexcept { return theirs_.get(); }
-  /// In the child, with that socket, between fork and exec. False: errno says why not.
-  [[nodiscard]] static bool raise(int socket) noexcept;
-  /// Once the child has done that. Without it the child can fallocate nothing.
+  /// Installs the filter and sends its listener over `socket`. Call this in the child, between fork
+  /// and exec. Returns false with errno set on failure.
+  [[nodiscard]] static bool install_filter(int socket) noexcept;
+  /// Receives the listener after the child has installed the filter. Without this, none of the
+  /// child's fallocate calls can succeed.
   void listen();
 
-  /// To be polled for reading; -1: there is nothing.
-  [[nodiscard]] int fd() const noexcept { return questions_.get(); }
-  /// `events`: what poll has said of it.
+  /// Poll this for reading, then call answer(). It is -1 if there is no listener.
+  [[nodiscard]] int fd() const noexcept { return listener_.get(); }
+  /// Allows or denies one call. `events` is the result of poll.
   void answer(short events);
 
  private:
@@ -39,7 +41,7 @@ class ram_protection {
   unique_fd ram_;
   unique_fd ours_;
   unique_fd theirs_;
-  unique_fd questions_;
+  unique_fd listener_;
 };
 
 }  // namespace blixard::vm

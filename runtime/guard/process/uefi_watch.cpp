@@ -19,11 +19,12 @@ boot_problem uefi_watch::hear(std::string_view printed) {
 }
 
 void uefi_watch::take_line(std::string_view line) {
-  const bool is_built_in = line.find(" from Fv(") != std::string_view::npos;  // its shell, its menu
+  // OVMF's shell or menu
+  const bool is_built_in = line.find(" from Fv(") != std::string_view::npos;
   const bool starts = line.starts_with("BdsDxe: starting ");
   const bool is_refused = line.starts_with("BdsDxe: failed to ") &&
                           (line.ends_with("Access Denied") || line.ends_with("Security Violation"));
-  // It tries the network when it has tried all disks.
+  // OVMF tries the network only after all disks have failed.
   const bool gives_up = line.starts_with("BdsDxe: No bootable option") ||
                         line.starts_with(">>Start PXE") ||
                         (starts && line.find("\"EFI Internal Shell\"") != std::string_view::npos);

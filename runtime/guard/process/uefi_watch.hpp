@@ -1,5 +1,5 @@
-// Whether UEFI has found something to boot. QEMU knows nothing of that: OVMF says it on the serial
-// console, goes on to the network and to its shell, and waits there for ever. Pure.
+// Detects UEFI boot failures by watching the serial console. QEMU does not report them: OVMF prints
+// lines like those below, tries the network, and then waits in its shell forever. Pure.
 //
 //   BdsDxe: failed to load Boot0001 "UEFI Misc Device" from PciRoot(0x0)/...: Access Denied
 //   BdsDxe: starting Boot0002 "debian" from HD(1,GPT,...)
@@ -15,13 +15,13 @@ namespace blixard::vm {
 
 class uefi_watch {
  public:
-  /// Of the console, in pieces of any size. Returns how it is by now.
+  /// Processes console output, in chunks of any size. Returns the current boot problem.
   boot_problem hear(std::string_view printed);
 
  private:
   void take_line(std::string_view line);
 
-  std::string line_;  // the beginning of one that has no end yet
+  std::string line_;  // the current, incomplete line
   boot_problem problem_ = boot_problem::none;
 };
 

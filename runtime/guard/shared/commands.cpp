@@ -16,7 +16,7 @@ concept has_text = requires(Command c) {
   c.text;
 };
 
-/// Removes the first word and the space behind it from `line`, and returns the word.
+/// Removes the first word and the space after it from `line`, and returns the word.
 std::string_view take_first_word(std::string_view& line) {
   const auto word = line.substr(0, line.find(' '));
   line.remove_prefix(std::min(line.size(), word.size() + 1));

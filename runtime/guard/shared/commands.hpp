@@ -1,8 +1,8 @@
 // The commands that a supervisor sends to a guard: one line of text each, on guard.sock.
 //
 // Guards outlive updates of the node, so the text of a command never changes. A guard logs and
-// ignores a command that it does not know. Commands are not acknowledged: the supervisor sees their
-// effect in the guard's state (record.hpp).
+// ignores unknown commands. Commands are not acknowledged: the supervisor sees their effect in the
+// guard's state (record.hpp).
 #pragma once
 
 #include <cstdint>

@@ -19,15 +19,15 @@ namespace blixard::vm {
 namespace {
 
 constexpr std::size_t line_max_bytes = 4096;
-// What a line costs beside its bytes: a million empty ones are no small answer.
+// The overhead counted for each line, so that a million empty lines do not fit in one response.
 constexpr std::size_t line_extra_bytes = 32;
-constexpr std::size_t window_bytes = limits::list_max_bytes;  // read for one answer
+constexpr std::size_t window_bytes = limits::list_max_bytes;  // bytes read for one response
 
 unique_fd open_append(const std::string& path) {
   return unique_fd{::open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600)};
 }
 
-/// Length of the escape sequence that starts at raw[0] == ESC.
+/// Returns the length of the escape sequence that starts with the ESC at raw[0].
 std::size_t escape_length(std::string_view raw) {
   if (raw.size() < 2) return raw.size();
   if (raw[1] == '[') {  // CSI: parameters up to a final byte @ to ~
@@ -45,14 +45,15 @@ std::size_t escape_length(std::string_view raw) {
   return 2;
 }
 
-/// Length of the character at raw[0], which is beyond ASCII; 0: there is none, or it drives a
-/// terminal (C1 controls).
+/// Returns the length of the non-ASCII character at raw[0], or 0 if it is invalid UTF-8 or a C1
+/// control character.
 std::size_t printable_length(std::string_view raw) {
   const auto length = utf8_length(raw);
   return length == 2 && raw[0] == '\xC2' && raw[1] < '\xA0' ? 0 : length;
 }
 
-/// The end of a log with that many whole lines, or all of it: mostly a few blocks are enough.
+/// Reads enough of the log's end to contain `lines` complete lines, or the whole log. Starts with a
+/// small read, which is usually enough.
 std::string read_end(const std::vector<log_file>& files, std::size_t lines) {
   std::size_t all = 0;
   for (const auto& file : files) all += file.size;
@@ -64,18 +65,18 @@ std::string read_end(const std::vector<log_file>& files, std::size_t lines) {
   }
 }
 
-/// Where a reader stands: console_part::next in parts.
+/// A reader's cursor: the decoded form of console_batch::next.
 struct mark {
-  std::uint64_t file = 0;  // log_file::id; 0: there was none yet
+  std::uint64_t file = 0;  // log_file::id; 0: the log did not exist yet
   std::uint64_t offset = 0;
-  std::uint64_t held = 0;  // bytes of a line without an end that were there and not told
+  std::uint64_t held = 0;  // bytes of an incomplete line that were seen but not returned
 };
 
 std::string encode_mark(const mark& m) {
   return std::to_string(m.file) + "." + std::to_string(m.offset) + "." + std::to_string(m.held);
 }
 
-/// What is no mark is one of a file that nobody has.
+/// An invalid cursor decodes to a position that matches no file.
 mark decode_mark(std::string_view text) {
   std::array<std::uint64_t, 3> numbers{};
   for (auto& number : numbers) {
@@ -94,7 +95,8 @@ std::optional<log_place> find(const std::vector<log_file>& files, const mark& m)
   return std::nullopt;
 }
 
-/// The VM's last start, or the first whole line where that is not kept any more.
+/// Returns the position of the VM's last start, or of the first complete line if that start has
+/// been rotated away.
 log_place last_start(const std::vector<log_file>& files) {
   const std::string text = read_at(files, {}, SIZE_MAX);
   const auto start = text.rfind("\n" + std::string{start_note});
@@ -103,11 +105,11 @@ log_place last_start(const std::vector<log_file>& files) {
   return forward(files, {}, line == std::string::npos ? 0 : line + 1);
 }
 
-/// False where the answer has no room for it.
-bool add_line(std::vector<std::string>& lines, std::string_view raw, std::size_t& room) {
+/// Appends a cleaned line. Returns false if it does not fit in the response.
+bool add_line(std::vector<std::string>& lines, std::string_view raw, std::size_t& space) {
   auto line = clean_line(raw);
-  if (line.size() + line_extra_bytes > room) return false;
-  room -= line.size() + line_extra_bytes;
+  if (line.size() + line_extra_bytes > space) return false;
+  space -= line.size() + line_extra_bytes;
   lines.push_back(std::move(line));
   return true;
 }
@@ -137,10 +139,11 @@ console_writer::console_writer(std::string path, console_limits limits, unique_f
 }
 
 void console_writer::append(std::string_view bytes) {
-  if (lost_ > told_) {
+  if (lost_ > lost_reported_) {
     std::string gap = at_line_start_ ? "" : "\n";
-    gap += "[blixard] " + std::to_string(lost_ - told_) + " bytes are missing here: " + why_lost_;
-    if (write(gap + "\n") == 0) told_ = lost_;
+    gap += "[blixard] " + std::to_string(lost_ - lost_reported_) +
+           " bytes are missing here: " + why_lost_;
+    if (write(gap + "\n") == 0) lost_reported_ = lost_;
   }
   lost_ += write(bytes);
 }
@@ -149,8 +152,8 @@ std::size_t console_writer::write(std::string_view bytes) {
   while (!bytes.empty()) {
     if (size_ >= limits_.file_bytes) rotate();
     if (!fd_) open_newest();
-    const std::size_t room = limits_.file_bytes - std::min(size_, limits_.file_bytes);
-    const ssize_t n = fd_ ? ::write(fd_.get(), bytes.data(), std::min(room, bytes.size())) : -1;
+    const std::size_t space = limits_.file_bytes - std::min(size_, limits_.file_bytes);
+    const ssize_t n = fd_ ? ::write(fd_.get(), bytes.data(), std::min(space, bytes.size())) : -1;
     if (n < 0 && errno == EINTR) continue;
     if (n <= 0) {
       why_lost_ = system_text();
@@ -165,7 +168,7 @@ std::size_t console_writer::write(std::string_view bytes) {
 }
 
 void console_writer::note(std::string_view text) {
-  // As terminals want it: people are attached.
+  // Use CRLF, because terminals may be attached to the console.
   std::string line = at_line_start_ ? "" : "\r\n";
   line.append("[blixard] ").append(text).append("\r\n");
   append(line);
@@ -213,14 +216,14 @@ console_part read_last(const std::string& path, std::size_t lines, console_limit
   result.next = encode_mark({files.back().id, files.back().size, 0});
   const std::string text = read_end(files, lines);
   if (text.empty()) return result;
-  std::size_t room = blixard::limits::list_max_bytes;
+  std::size_t space = blixard::limits::list_max_bytes;
   std::string_view rest{text};
   const bool ended = rest.ends_with('\n');
   if (ended) rest.remove_suffix(1);
   for (bool more = true; more && result.lines.size() < lines;) {
     const auto newline = rest.rfind('\n');
     more = newline != std::string_view::npos;
-    if (!add_line(result.lines, rest.substr(more ? newline + 1 : 0), room)) break;
+    if (!add_line(result.lines, rest.substr(more ? newline + 1 : 0), space)) break;
     rest = rest.substr(0, more ? newline : 0);
   }
   result.partial = !ended && !result.lines.empty();
@@ -230,25 +233,25 @@ console_part read_last(const std::string& path, std::size_t lines, console_limit
 
 console_part read_since(const std::string& path, const std::string& after, console_limits limits) {
   const auto files = open_log(path, limits);
-  const auto told = decode_mark(after);
+  const auto cursor = decode_mark(after);
   console_part result;
   result.next = after;
   if (files.empty()) return result;
-  auto at = find(files, told);
+  auto at = find(files, cursor);
   result.skipped = !at;
   if (!at) at = last_start(files);
   const std::string text = read_at(files, *at, window_bytes);
-  std::size_t room = blixard::limits::list_max_bytes;
+  std::size_t space = blixard::limits::list_max_bytes;
   std::size_t used = 0;
   bool full = false;
   for (auto end = text.find('\n'); end != std::string::npos && !full; end = text.find('\n', used)) {
-    full = !add_line(result.lines, std::string_view{text}.substr(used, end - used), room);
+    full = !add_line(result.lines, std::string_view{text}.substr(used, end - used), space);
     if (!full) used = end + 1;
   }
   std::size_t held = text.size() - used;
-  const bool quiet = !result.skipped && used == 0 && held == told.held;
+  const bool quiet = !result.skipped && used == 0 && held == cursor.held;
   if (held != 0 && !full && (quiet || held == window_bytes)) {
-    result.partial = add_line(result.lines, std::string_view{text}.substr(used), room);
+    result.partial = add_line(result.lines, std::string_view{text}.substr(used), space);
     held = 0;
   }
   const auto next = forward(files, *at, text.size() - held);

@@ -1,7 +1,8 @@
-// A VM's console in bounded files: console.log and older ones (.1, .2, ...), each of a fixed size.
+// Writes and reads a VM's console log: console.log and its rotated predecessors (.1, .2, ...), each
+// limited in size.
 //
-// The guard writes raw bytes as the guest sends them; readers see text: control characters and
-// terminal escape sequences are taken out, so that showing a log cannot drive a person's terminal.
+// The guard writes the guest's raw bytes. The line-based readers remove control characters and
+// escape sequences, so that displaying a log cannot manipulate the user's terminal.
 #pragma once
 
 #include <cstdint>
@@ -17,23 +18,23 @@
 namespace blixard::vm {
 
 struct console_limits {
-  std::size_t file_bytes = limits::console_max_bytes;  // then the file is rotated
-  std::size_t files = limits::console_files;           // current and older ones
-  bool counts = false;  // for readers by offset: it is kept how much was rotated away
+  std::size_t file_bytes = limits::console_max_bytes;  // the size at which a file is rotated
+  std::size_t files = limits::console_files;           // including the current file
+  bool counts = false;  // record how many bytes were rotated away, for reading by offset
 };
 
-/// How the guard's line at each start of the VM begins.
+/// The prefix of the line that the guard writes at each start of the VM.
 inline constexpr std::string_view start_note = "[blixard] start of ";
 
-/// Appends to a rotating log. A write error (full disk) loses output, never the VM: the next write
-/// tries again, and says first how much is missing.
+/// Appends to a rotating log. A write error, such as a full disk, loses output but does not affect
+/// the VM. The next successful write first notes how many bytes are missing.
 class console_writer {
  public:
-  /// Errors: as system_error. A full disk is none, as above.
+  /// Errors are as from system_error. A full disk is not an error.
   [[nodiscard]] static tl::expected<console_writer, error> open(const std::string& path,
                                                                 console_limits limits);
   void append(std::string_view bytes);
-  /// A line of the guard itself: on a line of its own, marked with "[blixard]".
+  /// Writes a message from the guard on its own line, prefixed with "[blixard]".
   void note(std::string_view text);
   [[nodiscard]] std::uint64_t lost_bytes() const noexcept { return lost_; }
 
@@ -48,55 +49,55 @@ class console_writer {
   console_limits limits_;
   unique_fd fd_;
   std::size_t size_ = 0;
-  std::uint64_t start_ = 0;  // of this file, in all that was ever written
+  std::uint64_t start_ = 0;  // the current file's offset in the whole output
   std::uint64_t lost_ = 0;
-  std::uint64_t told_ = 0;  // of these, in the log itself
+  std::uint64_t lost_reported_ = 0;  // how many of the lost bytes the log already mentions
   std::string why_lost_;
   bool at_line_start_ = true;
 };
 
-/// The last `lines` lines over all files of the log, oldest first, cleaned as above; fewer where
-/// they are more than one answer may have (limits::list_max_bytes).
+/// Returns the last `lines` lines of the log, oldest first, cleaned by clean_line(). Returns fewer
+/// if they exceed the size of one response (limits::list_max_bytes).
 [[nodiscard]] std::vector<std::string> read_tail(const std::string& path, std::size_t lines,
                                                  console_limits limits = {});
 
-/// Of these what the VM itself has printed since its last start.
+/// Like read_tail(), but returns only lines that the VM itself has printed since its last start.
 [[nodiscard]] std::vector<std::string> read_own_lines(const std::string& path, std::size_t lines);
 
-/// A part of a console, and where the next one begins.
+/// A batch of console lines, with a cursor for the next read.
 struct console_part {
-  std::vector<std::string> lines;  // cleaned as above
-  /// Goes into the next question. Opaque: which file, where in it, and what was held back there.
+  std::vector<std::string> lines;  // cleaned by clean_line()
+  /// An opaque cursor for read_since(). It encodes the file, the offset and any withheld bytes.
   std::string next;
-  bool skipped = false;  // what came in between is not kept any more
-  /// The last line has no end yet. The first line of the answer to `next` goes on with it, and is
-  /// empty where only the end was missing.
+  bool skipped = false;  // lines before these have been rotated away
+  /// True if the last line is incomplete. The first line of the next batch continues it, and is
+  /// empty if only the line feed was missing.
   bool partial = false;
 };
 
-/// The last `lines` lines, as read_tail().
+/// Returns the same lines as read_tail(), with a cursor.
 [[nodiscard]] console_part read_last(const std::string& path, std::size_t lines,
                                      console_limits limits = {});
-/// What came since `after`, the `next` of the answer before: whole lines, and no more than one
-/// answer may have; the next question gets the rest. A line without an end (a prompt) comes when
-/// nothing was added to it from one question to the next. What is no place in these files (they
-/// were rotated away, the VM has run on another node) is `skipped`, and the lines are those since
-/// the VM's last start, as far as they are kept.
+/// Returns the complete lines after the cursor `after`, up to the size of one response. An
+/// incomplete line, such as a prompt, is returned once it has not grown between two calls. If the
+/// cursor does not point into these files (they were rotated, or the VM ran on another node),
+/// `skipped` is set and reading restarts at the VM's last start, or at the oldest line kept.
 [[nodiscard]] console_part read_since(const std::string& path, const std::string& after,
                                       console_limits limits = {});
 
-/// Bytes as they were printed, by their place in all that the VM has ever printed on this node.
+/// Raw console bytes, with their offset in the VM's whole output on this node.
 struct console_bytes {
-  std::uint64_t offset = 0;  // more than asked for: what came before is not kept any more
+  std::uint64_t offset = 0;  // greater than requested if earlier bytes were rotated away
   std::string data;
 };
-/// From `offset` on, or from the end where that is beyond it. For a log that counts.
+/// Reads from `offset`, or from the end if `offset` is beyond it. The log must have been written
+/// with console_limits::counts.
 [[nodiscard]] console_bytes read_bytes(const std::string& path, std::uint64_t offset,
                                        std::size_t max_bytes, console_limits limits = {});
 [[nodiscard]] console_bytes read_last_bytes(const std::string& path, std::size_t bytes,
                                             console_limits limits = {});
 
-/// Another one when something was added to the log; costs one look at the file's size.
+/// A value that changes whenever the log grows. Computing it costs one stat call.
 struct console_mark {
   std::uint64_t file = 0;
   std::uint64_t size = 0;
@@ -104,8 +105,8 @@ struct console_mark {
 };
 [[nodiscard]] console_mark console_mark_of(const std::string& path);
 
-/// One line without escape sequences, carriage returns and other control characters; bytes that are
-/// no UTF-8 become '?'. At most 4096 bytes are kept. Pure.
+/// Removes escape sequences, carriage returns and other control characters from a line, and
+/// replaces invalid UTF-8 with '?'. Keeps at most 4096 bytes. Pure.
 [[nodiscard]] std::string clean_line(std::string_view raw);
 
 }  // namespace blixard::vm

@@ -14,13 +14,13 @@
 namespace blixard::vm {
 namespace {
 
-constexpr int tries_max = 5;  // at files that are being rotated
+constexpr int tries_max = 5;  // to get a consistent view during a rotation
 
 std::optional<log_file> identify(unique_fd fd) {
   struct statx info {};
   if (!fd || ::statx(fd.get(), "", AT_EMPTY_PATH, STATX_BASIC_STATS | STATX_BTIME, &info) != 0)
     return std::nullopt;
-  // The inode's number alone comes again, as a rule in the next file but one.
+  // Include the creation time, because the inode number is usually reused two files later.
   const auto id =
       hash_text(std::to_string(info.stx_ino) + "." + std::to_string(info.stx_btime.tv_sec) + "." +
                 std::to_string(info.stx_btime.tv_nsec));
@@ -58,11 +58,11 @@ std::vector<log_file> open_log(const std::string& path, console_limits limits) {
     files.clear();
     for (std::size_t n = 0; n < limits.files; ++n) {
       auto file = open_log_file(log_file_name(path, n));
-      if (!file && n == 0) continue;  // being rotated: its lines are in the next one by now
+      if (!file && n == 0) continue;  // being rotated: its lines are now in the next file
       if (!file) break;
       files.insert(files.begin(), std::move(*file));
     }
-    // Rotated while they were opened, one would be here twice, or be missing.
+    // Retry if a rotation happened meanwhile, because a file could be missing or listed twice.
     const auto newest = open_log_file(path);
     if (newest && !files.empty() && newest->id == files.back().id) break;
   }
@@ -99,7 +99,7 @@ counted_log open_counted(const std::string& path, console_limits limits) {
   for (int tries = 0; tries < tries_max; ++tries) {
     log.files = open_log(path, limits);
     const auto known = read_start(path);
-    std::uint64_t before = 0;  // in the files that are older than the one that is known
+    std::uint64_t before = 0;  // total size of the files older than the recorded one
     for (const auto& file : log.files) {
       if (known && file.id == known->file) {
         log.start = known->start - std::min(known->start, before);
@@ -107,7 +107,7 @@ counted_log open_counted(const std::string& path, console_limits limits) {
       }
       before += file.size;
     }
-    if (!known) break;  // a guard of an earlier version writes it
+    if (!known) break;  // guards of earlier versions do not record the offset
   }
   return log;
 }

@@ -20,7 +20,7 @@ tl::expected<input_pipe, error> make_input(const std::string& path) {
   if (::mkfifo(path.c_str(), 0600) == 0) {
     out.read = unique_fd{::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC)};
     out.write = unique_fd{::open(path.c_str(), O_WRONLY | O_NONBLOCK | O_CLOEXEC)};
-    // Only the opening was not to wait: programs expect a standard input that does.
+    // Clear O_NONBLOCK, which only open() needed: programs expect a blocking standard input.
     if (out.read && out.write && ::fcntl(out.read.get(), F_SETFL, 0) == 0) return out;
   }
   std::array<int, 2> fds{};
@@ -36,8 +36,9 @@ tl::expected<void, error> type_into(const std::string& path, std::string_view te
   const ssize_t n = pipe ? ::write(pipe.get(), text.data(), text.size()) : -1;
   if (n >= 0) return {};
   if (errno == ENXIO || errno == ENOENT || errno == EPIPE)
-    return tl::unexpected(make_error(errc::invalid_state, "the console does not accept input",
-                                     "the VM does not run, or an earlier version has started it"));
+    return tl::unexpected(
+        make_error(errc::invalid_state, "the console does not accept input",
+                   "the VM is not running, or was started by an earlier version"));
   if (errno != EAGAIN) return tl::unexpected(system_error("cannot write to " + path));
   auto busy = make_error(errc::overloaded, "the VM has not read the earlier input yet");
   busy.retry_after_ms = 50;

@@ -1,6 +1,6 @@
-// What people type on a VM's console: a named pipe in the VM's folder, from which the VM reads its
-// standard input. Whoever may write there can type, any number at once, without the guard's help;
-// the guard keeps it open, so that it has no end.
+// Console input: a named pipe in the VM's directory that serves as the VM's standard input. Any
+// number of processes with permission can write to it, without involving the guard. The guard keeps
+// the write end open, so that the VM never sees EOF.
 #pragma once
 
 #include <cstddef>
@@ -15,18 +15,20 @@ namespace blixard::vm {
 
 struct input_pipe {
   unique_fd read;   // the VM's end
-  unique_fd write;  // to be kept as long as it lives
+  unique_fd write;  // keep it open while the VM runs
 };
 
-/// Where the disk has no room for the name the pipe has none, and nobody can type. Errors: as
-/// system_error.
+/// Creates the pipe. If the disk is full, it falls back to an anonymous pipe, and the console
+/// accepts no input. Errors are as from system_error.
 [[nodiscard]] tl::expected<input_pipe, error> make_input(const std::string& path);
 
-/// At once, and so never mixed with what others type (PIPE_BUF).
+/// The limit for one write. Up to PIPE_BUF, a write is never interleaved with those of other
+/// writers.
 inline constexpr std::size_t typed_max_bytes = 4096;
 
-/// Gives the VM all of it, or nothing. Never waits. Errors: errc::overloaded (the VM does not read
-/// what was typed before), invalid_state (nothing reads there), too_large; as system_error.
+/// Writes all of `text` to the VM, or nothing. Never blocks. Errors: errc::overloaded (the VM has
+/// not read earlier input), invalid_state (the pipe has no reader), too_large, and those of
+/// system_error.
 [[nodiscard]] tl::expected<void, error> type_into(const std::string& path, std::string_view text);
 
 }  // namespace blixard::vm

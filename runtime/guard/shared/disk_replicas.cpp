@@ -19,7 +19,7 @@ template <class Enum, std::size_t N>
 Enum enum_from_json(const std::array<const char*, N>& names, const json& name) {
   for (std::size_t i = 0; i < N; ++i)
     if (name == names[i]) return static_cast<Enum>(i);
-  throw std::out_of_range("unknown word " + name.dump());
+  throw std::out_of_range("unknown value " + name.dump());
 }
 
 template <class F>

@@ -1,7 +1,7 @@
-// Disks with copies on other nodes, as the VM's guard and its supervisor speak of them.
+// The JSON encoding of replication decisions and proposals between a supervisor and its guard.
 //
 //   cluster ─► decision ── "decide {...}" ──► guard ─► relay (runtime/disks)
-//   cluster ◄─ wish ── state.json ── guard ◄──┘
+//   cluster ◄─ proposal ── state.json ─────── guard ◄──┘
 #pragma once
 
 #include <string>
@@ -13,7 +13,7 @@
 
 namespace blixard::vm {
 
-// JSON objects of one line. Errors: errc::internal with what is wrong.
+// Each is a JSON object on one line. Decoding fails with errc::internal and a description.
 [[nodiscard]] std::string encode(const replication::decision& d);
 [[nodiscard]] std::string encode(const replication::wish& w);
 [[nodiscard]] tl::expected<replication::decision, error> decode_decision(std::string_view text);

@@ -18,7 +18,8 @@ std::string describe_exit(const ending& e) {
          (name != nullptr ? " (SIG" + std::string{name} + ")" : "");
 }
 
-/// The guest's kernel says why, as a rule some twenty lines before its last.
+/// The guest's kernel prints the cause of a panic, usually about twenty lines before its last
+/// output.
 std::string describe_panic(std::string_view console) {
   constexpr std::string_view words = "Kernel panic - not syncing: ";
   const auto at = console.find(words);

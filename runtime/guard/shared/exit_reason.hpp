@@ -1,7 +1,7 @@
-// Why a VM ended, from what its guard saw: pure.
+// Determines why a VM exited, from what its guard observed. Pure.
 //
-// QEMU ends with code 0 after a power-off, and, where a kernel was booted (-no-reboot), after a
-// reset or a panic, too: what tells them apart is the reason in its SHUTDOWN event.
+// QEMU exits with code 0 after a power-off. With direct kernel boot (-no-reboot), it also does so
+// after a reset or a panic. The reason in its SHUTDOWN event distinguishes these cases.
 #pragma once
 
 #include <cstdint>
@@ -11,18 +11,18 @@
 namespace blixard::vm {
 
 struct ending {
-  int exit_code = -1;  // -1: a signal killed it
+  int exit_code = -1;  // -1 if it was killed by a signal
   int signal = 0;
   bool qemu = false;
-  std::string_view shutdown;       // QEMU's reason; empty: it told none
-  std::string_view console;        // the end of what it printed since its start
-  std::uint64_t memory_bytes = 0;  // that the guest had, or the process might use; 0: not known
-  bool out_of_memory = false;      // the host's kernel killed something of it for its memory
+  std::string_view shutdown;       // the reason in QEMU's SHUTDOWN event, if any
+  std::string_view console;        // the last console output since the start
+  std::uint64_t memory_bytes = 0;  // the guest's memory or the process's limit; 0: unknown
+  bool out_of_memory = false;      // the host's OOM killer killed one of its processes
 };
 
-/// True where it ended in good order: a process with code 0, a guest that powered itself off.
+/// Returns true if a process exited with code 0, or a guest powered off.
 [[nodiscard]] bool in_good_order(const ending& e);
-/// For a person: "exited with code 3", "the guest's kernel panicked: ...".
+/// Returns a description for the user: "exited with code 3", "the guest's kernel panicked: ...".
 [[nodiscard]] std::string describe(const ending& e);
 
 }  // namespace blixard::vm

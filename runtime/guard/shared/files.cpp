@@ -15,10 +15,10 @@
 namespace blixard::vm {
 namespace {
 
-constexpr std::size_t files_max = 16;  // in one message: as many as a VM has disks
+constexpr std::size_t files_max = 16;  // per message; the maximum number of disks of a VM
 
 struct message_of_files {
-  alignas(cmsghdr) std::array<char, CMSG_SPACE(files_max * sizeof(int))> room{};
+  alignas(cmsghdr) std::array<char, CMSG_SPACE(files_max * sizeof(int))> control{};
   iovec bytes{};
   msghdr head{};
 
@@ -26,8 +26,8 @@ struct message_of_files {
     bytes = {const_cast<char*>(text.data()), text.size()};
     head.msg_iov = &bytes;
     head.msg_iovlen = 1;
-    head.msg_control = room.data();
-    head.msg_controllen = room.size();
+    head.msg_control = control.data();
+    head.msg_controllen = control.size();
   }
 };
 

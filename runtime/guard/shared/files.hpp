@@ -1,4 +1,5 @@
-// Descriptors that travel over unix sockets, and ids of a guard's files.
+// Helpers for guards and supervisors: passing file descriptors over Unix sockets, and generating
+// ids.
 #pragma once
 
 #include <sys/types.h>
@@ -13,17 +14,18 @@
 
 namespace blixard::vm {
 
-/// Above those that a child gives a meaning, closed on exec.
+/// Duplicates `fd` to a number above those that a child process reassigns, with close-on-exec set.
 [[nodiscard]] unique_fd duplicate(int fd) noexcept;
-/// Sends a line with descriptors over a unix socket, all or nothing, without waiting.
+/// Sends a line with descriptors over a Unix socket, without blocking. Returns false unless the
+/// whole line was sent.
 [[nodiscard]] bool send_with_files(int socket, std::string_view line, std::span<const int> files);
-/// As recv(2) without waiting; descriptors that come with the bytes go into `files`.
+/// Like a non-blocking recv(2). Descriptors that arrive with the data are appended to `files`.
 [[nodiscard]] ssize_t receive_with_files(int socket, std::span<char> into,
                                          std::vector<unique_fd>& files);
 
-/// A number that is another one after a reboot (from the kernel's boot id).
+/// Returns a hash of the kernel's boot id, which changes at every reboot.
 [[nodiscard]] std::uint64_t boot_id_hash();
-/// A random version 4 UUID in text.
+/// Returns a random version 4 UUID as text.
 [[nodiscard]] std::string random_uuid();
 
 }  // namespace blixard::vm

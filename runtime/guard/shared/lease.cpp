@@ -46,7 +46,7 @@ struct page {
 static_assert(sizeof(page) == 120);
 
 std::uint64_t load(const std::uint64_t& word) noexcept {
-  // The mapping may be read-only, but the object is not const: atomic_ref wants it writable.
+  // The mapping may be read-only, but atomic_ref needs a non-const reference.
   return std::atomic_ref(const_cast<std::uint64_t&>(word)).load(std::memory_order_acquire);
 }
 void store(std::uint64_t& word, std::uint64_t v) noexcept {
@@ -68,7 +68,7 @@ struct location {
   std::uint64_t machine = 0;
 };
 
-/// What this file system or machine does not tell counts as nothing.
+/// Values that the file system or machine does not provide are left out.
 location location_of(int fd) {
   struct statx info {};
   if (::statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &info) != 0) return {};
@@ -90,7 +90,7 @@ std::string spare_path(std::uint64_t disk) {
   return path.data();
 }
 
-/// Maps the file, which must have `page_bytes`.
+/// Maps the file, which must be at least `page_bytes` long.
 tl::expected<void*, error> map_page(int fd, const std::string& path, bool writable) {
   const int protection = writable ? PROT_READ | PROT_WRITE : PROT_READ;
   void* memory = ::mmap(nullptr, page_bytes, protection, MAP_SHARED, fd, 0);
@@ -105,7 +105,7 @@ std::uint64_t boottime_ns() noexcept { return blixard::boottime_ns(); }
 tl::expected<lease_page, error> lease_page::open(const std::string& path) {
   unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
   if (!fd) return tl::unexpected(system_error("cannot open " + path));
-  // Allocated, not sparse: a store into the mapping must not fail on a full disk.
+  // Allocate the block now, so that a store to the mapping cannot fail on a full disk.
   write_in_place(fd.get());
   if (const int failed = ::posix_fallocate(fd.get(), 0, page_bytes); failed != 0)
     return tl::unexpected(system_error("cannot allocate " + path, failed));
@@ -116,7 +116,7 @@ tl::expected<lease_page, error> lease_page::open(const std::string& path) {
   auto* p = static_cast<page*>(*memory);
   const location here = location_of(fd.get());
   const bool same_boot = load_slot(p->slots[load(p->sequence) & 1]).boot == result.boot_;
-  const std::uint64_t made_at = load(p->place);  // 0: by a program that did not say
+  const std::uint64_t made_at = load(p->place);  // 0: written by an older version
   const bool elsewhere = made_at != here.place || (same_boot ? load(p->device) != here.device
                                                              : load(p->machine) != here.machine);
   if (load(p->magic) != magic || (made_at != 0 && elsewhere)) {
@@ -126,25 +126,25 @@ tl::expected<lease_page, error> lease_page::open(const std::string& path) {
   store(p->device, here.device);
   store(p->machine, here.machine);
   store(p->abandoned, 0);
-  store(p->place, here.place);  // last: until then nothing is said
+  store(p->place, here.place);  // last, because it validates the other two
   if (result.current() == lease_value{}) result.publish({});
   const bool is_new = load(p->disk) == 0;
   while (load(p->disk) == 0) {
     std::uint64_t drawn = 0;
     if (::getrandom(&drawn, sizeof drawn, 0) != sizeof drawn)
-      return tl::unexpected(system_error("cannot draw a random number"));
+      return tl::unexpected(system_error("cannot generate a random number"));
     store(p->disk, drawn);
   }
-  // Before the cluster hears of it: after a loss of power the former one would be back, which the
-  // cluster refuses, since this one has replaced it.
+  // Sync a new id before it is reported. Otherwise a power failure could bring back the old id,
+  // which the cluster would reject because the new one has replaced it.
   if (is_new && ::msync(*memory, page_bytes, MS_SYNC) != 0)
     return tl::unexpected(system_error("cannot sync " + path));
   result.take_back_spare();
   return result;
 }
 
-/// Null where there is none, or none can be made. Anybody may write to that folder: what is not our
-/// own is not believed.
+/// Returns null if the spare page does not exist or cannot be created. /dev/shm is world-writable,
+/// so a file that belongs to another user is ignored.
 std::unique_ptr<lease_page> lease_page::open_spare(std::uint64_t disk, bool writable) {
   const std::string path = spare_path(disk);
   const int how = writable ? O_RDWR | O_CREAT : O_RDONLY;
@@ -160,7 +160,7 @@ std::unique_ptr<lease_page> lease_page::open_spare(std::uint64_t disk, bool writ
   return std::unique_ptr<lease_page>{new lease_page{*memory, boot_id_hash(), writable}};
 }
 
-/// A former writer may have had to use it: its lease is still ours.
+/// Adopts the lease from a spare page that a previous writer had to use, and removes that page.
 void lease_page::take_back_spare() {
   const auto spare = open_spare(disk(), false);
   if (!spare) return;
@@ -247,8 +247,8 @@ lease_value lease_page::current() const noexcept {
 lease_value lease_page::read() const noexcept {
   const auto* p = static_cast<const page*>(memory_);
   if (load(p->magic) != magic) return {};
-  // A slot is rewritten only by the publication after next: two tries see a stable one unless the
-  // writer is publishing continuously, and then "no lease" is the safe answer.
+  // A slot is only overwritten by the publication after next, so a retry finds a stable slot unless
+  // the writer publishes continuously. In that case, "no lease" is the safe answer.
   for (int attempt = 0; attempt < 16; ++attempt) {
     const std::uint64_t sequence = load(p->sequence);
     const slot s = load_slot(p->slots[sequence & 1]);

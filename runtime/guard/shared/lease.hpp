@@ -1,39 +1,40 @@
-// The lease page: until when this node may run virtual machines, readable by every guard without
-// asking the daemon.
+// The lease page: a small mapped file that records until when this node may run VMs. Every guard
+// reads it directly, without the node process.
 //
-// A VM of a dead node is placed elsewhere, so it must be certain that the old one no longer runs.
-// The node therefore holds a lease from the leader. The daemon writes the lease's end into a small
-// mapped file; each VM's guard watches the file and freezes its VM when the end passes, whatever
-// has become of the daemon. It goes on with the next lease, unless nobody is to come (`abandoned`).
-// Times are CLOCK_BOOTTIME nanoseconds: a suspended host ages too, and a page from before a reboot
-// is never valid (the boot id is part of it).
+// The VMs of a failed node are started elsewhere, so it must be certain that the old instances have
+// stopped. Each node therefore holds a lease from the leader. The node process writes the lease's
+// deadline to the page, and each guard freezes its VM when the deadline passes, even if the node
+// process has died. The VM resumes with the next lease, unless the page is `abandoned`. Times are
+// CLOCK_BOOTTIME nanoseconds, so they advance while the host is suspended. The page includes the
+// boot id, so it is never valid after a reboot.
 //
 //   page:  magic u64 | sequence u64 | slot 0 | slot 1 | disk, place, device, machine, abandoned u64
 //          (slot = sequence & 1)
 //   slot:  incarnation u64 | deadline_ns u64 | boot u64 | crc u64 (CRC32C of the three)
 //
-// The writer fills the slot that is not current and then publishes the sequence: a writer killed at
-// any point leaves a valid page. Anything that does not check out reads as "no lease".
+// The writer fills the inactive slot and then increments the sequence, so the page stays valid if
+// the writer is killed at any point. An invalid page reads as "no lease".
 //
-// A disk that copies on write and is full may refuse the store (pinned_page.hpp). Then the writer
-// goes on in a spare page in memory, /dev/shm/blixard-lease-DISK, where readers look once the lease
-// on the disk is over. The next writer that can store removes it.
+// A full copy-on-write file system may reject a store to the mapping (pinned_page.hpp). The writer
+// then continues in a spare page, /dev/shm/blixard-lease-DISK, which readers check once the lease
+// on disk has expired. The next writer that can use the real page removes the spare one.
 //
-// `disk` tells data directories apart: a node that comes back with an empty one knows nothing of
-// the VMs that its former one may still be running. Neither does one that comes back with a copy:
-// the locks that tell it are held on the original. The last three say where the page was made and
-// last opened; a page that finds itself elsewhere starts anew, with a `disk` of its own.
+// `disk` is a random id of the data directory. A node that restarts with an empty directory cannot
+// tell whether VMs from its previous directory are still running. Neither can a node that restarts
+// with a copy, because their locks are held on the original. To detect a copy, the page records
+// where it was created and last opened. If that location has changed, the page is reset and gets a
+// new `disk`.
 //
-//   place    the file's inode number and time of birth; 0 in pages that older programs made: they
-//            are where they were
-//   device   the file system's device, which counts within one boot only
-//   machine  its ids, which count across boots: within one they may read differently for another
-//            user
+//   place    the file's inode number and creation time; 0 in pages from older versions, which
+//            are assumed not to have moved
+//   device   the file system's device number; compared only within one boot
+//   machine  the machine's ids; compared only across boots, because different users may read
+//            different values
 //
-// So a restart, a reboot or a file system that is mounted again leaves `disk` as it is; cp, rsync,
-// another machine and a snapshot that is mounted beside the original do not. Where this errs (a
-// device number that another mount got meanwhile), the node waits for its former lease to end. Not
-// noticed: a clone of the whole machine that kept all of its ids.
+// So `disk` survives a restart, a reboot and a remount. It changes after cp or rsync, on another
+// machine, and in a snapshot that is mounted next to the original. After a false positive (another
+// mount has taken the device number), the node merely waits for its previous lease to expire. A
+// clone of the whole machine that keeps all its ids is not detected.
 #pragma once
 
 #include <cstdint>
@@ -45,23 +46,23 @@
 
 namespace blixard::vm {
 
-/// CLOCK_BOOTTIME now, in nanoseconds.
+/// Returns the current CLOCK_BOOTTIME in nanoseconds.
 [[nodiscard]] std::uint64_t boottime_ns() noexcept;
 
-/// What the page says. All zero: no lease.
+/// The contents of the page. All zero means no lease.
 struct lease_value {
-  std::uint64_t incarnation = 0;  // of the process that the lease was granted to
+  std::uint64_t incarnation = 0;  // the node process that the lease was granted to
   std::uint64_t deadline_ns = 0;  // CLOCK_BOOTTIME; the first instant at which no VM may run
   friend bool operator==(const lease_value&, const lease_value&) = default;
 };
 
-/// A mapping of the lease file. One writer (the node's daemon, one thread at a time); any number of
-/// readers, in any process and thread. Move-only.
+/// A mapping of the lease file. There is one writer (the node process, one thread at a time) and
+/// any number of readers, in any process or thread. Move-only.
 class lease_page {
  public:
-  /// Opens or makes the file for writing. A page of another boot, or a damaged one, becomes "no
-  /// lease", a copy also another disk; a valid one is kept, so that VMs survive the daemon's
-  /// restart. Errors: errc::disk_full, errc::internal with the system's text.
+  /// Opens or creates the file for writing. A valid page is kept, so that VMs survive a restart of
+  /// the node process. A damaged page or one from another boot is reset to "no lease"; a copied one
+  /// also gets a new disk id. Errors: errc::disk_full, errc::internal with the system's message.
   [[nodiscard]] static tl::expected<lease_page, error> open(const std::string& path);
   /// Opens an existing file for reading. Errors: errc::not_found, errc::internal.
   [[nodiscard]] static tl::expected<lease_page, error> open_readonly(const std::string& path);
@@ -72,22 +73,22 @@ class lease_page {
   lease_page& operator=(const lease_page&) = delete;
   ~lease_page();
 
-  /// Moves the deadline forward; an earlier one than the current is ignored (a late grant), unless
-  /// the incarnation is a newer one. Writer only.
+  /// Extends the lease. The call is ignored if the deadline is not later than the current one (a
+  /// delayed grant), or if the incarnation is older. Writer only.
   void extend(std::uint64_t incarnation, std::uint64_t deadline_boottime_ns) noexcept;
-  /// This node is none of the cluster's any more: with the lease its VMs end. The next open() takes
-  /// that back. Writer only.
+  /// Records that the node has left the cluster, so that its VMs are killed when the lease expires.
+  /// The next open() clears this. Writer only.
   void abandon() noexcept;
   [[nodiscard]] bool is_abandoned() const noexcept;
-  /// Ends the lease now: guards freeze their VMs when they next look (at most the old deadline).
-  /// Writer only.
+  /// Ends the lease now. Guards freeze their VMs at their next check, by the old deadline at the
+  /// latest. Writer only.
   void revoke() noexcept;
-  /// What is published. All zero when there is no lease or the page does not check out.
+  /// Returns the published lease; all zero if there is none or the page is invalid.
   [[nodiscard]] lease_value current() const noexcept;
-  /// Drawn at random when the file was made or copied; not 0. The same for as long as the page is
-  /// there.
+  /// Returns the data directory's id: a non-zero random number, chosen when the file was created or
+  /// found to be a copy. It stays the same for as long as the page exists.
   [[nodiscard]] std::uint64_t disk() const noexcept;
-  /// True while the published deadline lies ahead.
+  /// Returns true if the published deadline has not passed.
   [[nodiscard]] bool valid_at(std::uint64_t now_boottime_ns) const noexcept {
     return now_boottime_ns < current().deadline_ns;
   }
@@ -104,7 +105,7 @@ class lease_page {
   void* memory_ = nullptr;
   std::uint64_t boot_ = 0;
   bool writable_ = false;
-  std::unique_ptr<lease_page> spare_;  // the writer's, once the disk has refused a store
+  std::unique_ptr<lease_page> spare_;  // writer only; set once the disk has rejected a store
 };
 
 }  // namespace blixard::vm

@@ -14,7 +14,8 @@
 
 namespace blixard::vm {
 
-// Found by the library beside their types.
+// These must be in the types' namespace for argument-dependent lookup. The member names are the
+// JSON keys, which other versions read, so do not rename them.
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(qemu_link, address, mtu)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(windows_machine, is, sata_disk, e1000e, probe_disk,
                                    generation_id)
@@ -32,10 +33,10 @@ namespace {
 
 using nlohmann::json;
 
-constexpr std::size_t parts_max = 256;  // of one kind
+constexpr std::size_t devices_max = 256;  // for each kind of device
 constexpr std::size_t word_max_bytes = 256;
 
-/// Letters, digits, and these signs.
+/// Returns true if `word` is short and contains only letters, digits and the characters in `signs`.
 bool is_plain(std::string_view word, std::string_view signs) {
   return word.size() <= word_max_bytes && std::ranges::all_of(word, [signs](char c) {
            return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
@@ -43,7 +44,7 @@ bool is_plain(std::string_view word, std::string_view signs) {
          });
 }
 
-/// The number at the end of a name that resize() has given.
+/// Returns the number at the end of a device id that resize() has assigned.
 std::uint64_t device_number(std::string_view name) {
   const auto digits = name.substr(name.find_last_not_of("0123456789") + 1);
   std::uint64_t out = 0;
@@ -51,24 +52,24 @@ std::uint64_t device_number(std::string_view name) {
   return out;
 }
 
-/// Lives as long as one of its questions is under way.
-class describing : public std::enable_shared_from_this<describing> {
+/// Collects a shape from several QMP queries. The object lives until the last one is answered.
+class shape_query : public std::enable_shared_from_this<shape_query> {
  public:
-  describing(qmp_execute execute, machine_shape shape,
-             std::function<void(tl::expected<machine_shape, error>)> done)
+  shape_query(qmp_execute execute, machine_shape shape,
+              std::function<void(tl::expected<machine_shape, error>)> done)
       : execute_(std::move(execute)), done_(std::move(done)), shape_(std::move(shape)) {}
 
   void begin() {
     ++under_way_;
-    ask("query-status", {}, &describing::take_status);
-    ask("query-cpus-fast", {}, &describing::take_processors);
-    ask("query-memory-devices", {}, &describing::take_memory);
-    ask("qom-get", {{"path", "/machine"}, {"property", "type"}}, &describing::take_type);
+    ask("query-status", {}, &shape_query::take_status);
+    ask("query-cpus-fast", {}, &shape_query::take_processors);
+    ask("query-memory-devices", {}, &shape_query::take_memory);
+    ask("qom-get", {{"path", "/machine"}, {"property", "type"}}, &shape_query::take_type);
     one_ended();
   }
 
  private:
-  void ask(const char* command, const json& arguments, void (describing::*take)(const json&)) {
+  void ask(const char* command, const json& arguments, void (shape_query::*take)(const json&)) {
     ++under_way_;
     execute_(command, arguments.empty() ? std::string{} : arguments.dump(),
              [self = shared_from_this(), take](const qmp_client::answer& a) {
@@ -86,7 +87,7 @@ class describing : public std::enable_shared_from_this<describing> {
     failure_ ? done_(tl::unexpected(*failure_)) : done_(shape_);
   }
 
-  /// QEMU would let it go on without waking it up.
+  /// Rejects a sleeping guest, because QEMU would resume it without waking it up.
   void take_status(const json& status) {
     if (status.at("status") == "suspended")
       failure_ = make_error(errc::unsupported, "its guest has suspended itself");
@@ -101,7 +102,7 @@ class describing : public std::enable_shared_from_this<describing> {
                                           place.value("thread-id", 0U)});
     }
     ask("qom-get", {{"path", all.at(0).at("qom-path")}, {"property", "feature-words"}},
-        &describing::take_features);
+        &shape_query::take_features);
   }
   void take_features(const json& words) { shape_.cpu_features = cpu_features_in(words.dump()); }
   void take_memory(const json& all) {
@@ -112,7 +113,7 @@ class describing : public std::enable_shared_from_this<describing> {
            is.at("addr").get<std::uint64_t>(), is.at("size").get<std::uint64_t>()});
     }
   }
-  /// "q35" is another machine in each version of QEMU.
+  /// Records the versioned machine type, because "q35" means a different one in each QEMU version.
   void take_type(const json& type) {
     const auto name = type.get<std::string>();
     if (name.starts_with("pc-q35-")) shape_.machine = name.substr(0, name.rfind("-machine"));
@@ -144,11 +145,11 @@ tl::expected<machine_shape, error> decode_shape(std::string_view text) {
     return malformed(e.what());
   }
   if (!is_plain(s.machine, "-.") || !(s.machine.empty() || s.machine.starts_with("pc-q35-")))
-    return malformed("that is no type of machine");
-  if (!is_plain(s.windows.generation_id, "-")) return malformed("that is no generation id");
-  if (!is_plain(s.cpu, "-._,=+")) return malformed("that is no model of a processor");
+    return malformed("invalid machine type");
+  if (!is_plain(s.windows.generation_id, "-")) return malformed("invalid generation id");
+  if (!is_plain(s.cpu, "-._,=+")) return malformed("invalid processor model");
   if (std::max({s.links.size(), s.forwards.size(), s.more_processors.size(), s.more_memory.size(),
-                s.disk_ports.size(), s.attached.size()}) > parts_max)
+                s.disk_ports.size(), s.attached.size()}) > devices_max)
     return malformed("it has too many devices");
   return s;
 }
@@ -158,15 +159,15 @@ void describe_machine(qmp_execute execute, const launch_plan& plan, const guard_
   auto shape = decode_shape(plan.shape);
   if (!shape)
     return done(tl::unexpected(
-        make_error(errc::unsupported, "an earlier version of Blixard has started it")));
-  // An own disk is the first, and never comes or goes.
+        make_error(errc::unsupported, "it was started by an earlier version of Blixard")));
+  // The VM's own disk is always the first, and is never hot-plugged.
   const bool has_own = shape->own_disk && !state.disks.empty();
   shape->attached.assign(state.disks.begin() + (has_own ? 1 : 0), state.disks.end());
   shape->disk_ports = state.ports;
   shape->copied = !plan.copied.directories.empty();
   shape->forwards = plan.forwards;
   shape->run = {plan.memory_bytes, plan.restarts, plan.set_index, plan.started_index};
-  std::make_shared<describing>(std::move(execute), std::move(*shape), std::move(done))->begin();
+  std::make_shared<shape_query>(std::move(execute), std::move(*shape), std::move(done))->begin();
 }
 
 std::string qemu_version_in(const std::string& answer) {
@@ -195,11 +196,11 @@ tl::expected<void, error> check_same_processor(const machine_shape& wanted,
                                                const machine_shape& has) {
   if (wanted.cpu_features == has.cpu_features) return {};
   return tl::unexpected(make_error(
-      errc::conflict,
-      wanted.cpu.empty()
-          ? "the guest uses all features of its host's processor, and this one has others"
-          : "the processor model " + wanted.cpu.substr(0, wanted.cpu.find(',')) +
-                " has other features on this node"));
+      errc::conflict, wanted.cpu.empty()
+                          ? "the guest uses all features of its host's processor, and this host's "
+                            "processor has different features"
+                          : "the processor model " + wanted.cpu.substr(0, wanted.cpu.find(',')) +
+                                " has different features on this node"));
 }
 
 }  // namespace blixard::vm

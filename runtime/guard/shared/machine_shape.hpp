@@ -1,12 +1,14 @@
-// The machine that a guest's memory fits: as it was started, and what was plugged in since.
+// Describes the virtual hardware that a guest's saved or migrated memory requires: the machine as
+// it was started, plus the devices that were hot-plugged since.
 //
 //   qemu_request ─ shape_of ─► launch_plan.shape ─ describe_machine ─► another node, or a file
-//                                                      (asks QEMU)         │
-//   the VM's spec there ─► qemu_request ◄─ take_shape ─────────────────────┘
+//                                                    (queries QEMU)        │
+//   the VM's spec there ─► qemu_request ◄─ apply_shape ────────────────────┘
 //
-// A shape is numbers and a few checked words, never a command line or a path: whoever takes it up
-// builds the machine from its own files, and the shape says how much of everything. QEMU does not
-// notice another processor, hardware address, UUID or MTU, so these are compared here.
+// A shape contains numbers and a few validated names, never a command line or a path. The receiver
+// builds the machine from its own files, and takes only counts and sizes from the shape. QEMU does
+// not detect a different processor, MAC address, UUID or MTU when it loads memory, so Blixard
+// compares those itself.
 #pragma once
 
 #include <cstdint>
@@ -23,34 +25,34 @@ namespace blixard::vm {
 struct guard_state;
 struct launch_plan;
 
-/// To the network of its node.
+/// A NIC on the node's VM network.
 struct qemu_link {
-  std::string address;    // hardware address, as text
-  std::uint32_t mtu = 0;  // that the guest is told; 0: none
+  std::string address;    // the MAC address as text
+  std::uint32_t mtu = 0;  // advertised to the guest; 0: not advertised
   friend bool operator==(const qemu_link&, const qemu_link&) = default;
 };
 
-/// What a machine has got while it ran (resize.hpp), and where.
+/// A processor that was hot-plugged (resize.hpp), and its position.
 struct plugged_processor {
-  std::uint32_t number = 0;  // in its name
+  std::uint32_t number = 0;  // the suffix of the device's id
   std::uint32_t socket = 0;
   std::uint32_t core = 0;
   std::uint32_t thread = 0;
   friend bool operator==(const plugged_processor&, const plugged_processor&) = default;
 };
 struct plugged_memory {
-  std::uint64_t number = 0;  // in its name
+  std::uint64_t number = 0;  // the suffix of the device's id
   std::uint32_t slot = 0;
   std::uint64_t address = 0;
   std::uint64_t bytes = 0;
   friend bool operator==(const plugged_memory&, const plugged_memory&) = default;
 };
 
-/// What a machine has because its guest is Windows (runtime/vm/qemu/windows.hpp).
+/// The hardware options for a Windows guest (runtime/vm/qemu/windows.hpp).
 struct windows_machine {
   bool is = false;
-  bool sata_disk = false;  // its own disk; else virtio
-  bool e1000e = false;     // its links; else virtio
+  bool sata_disk = false;  // the system disk is SATA instead of virtio
+  bool e1000e = false;     // the NICs are e1000e instead of virtio
   bool probe_disk = false;
   std::string generation_id;  // a UUID
   friend bool operator==(const windows_machine&, const windows_machine&) = default;
@@ -66,7 +68,7 @@ struct machine_shape {
   std::uint32_t vcpus_max = 0;
   std::uint64_t memory_bytes = 0;
   std::uint64_t memory_max_bytes = 0;
-  bool kernel = false;  // whether it has one of each
+  bool kernel = false;  // this and the following: whether the machine has that feature
   bool disk_image = false;
   bool own_disk = false;
   bool seed = false;
@@ -81,10 +83,10 @@ struct machine_shape {
   std::vector<plugged_processor> more_processors;
   std::vector<plugged_memory> more_memory;
   std::vector<std::string> disk_ports;
-  std::vector<std::string> attached;  // ids of the disks that it has beside its own
-  /// All that its processor tells the guest that it can do (`cpu_features_in`).
+  std::vector<std::string> attached;  // ids of the disks other than the VM's own
+  /// The CPUID features that the guest sees (`cpu_features_in`).
   std::string cpu_features;
-  /// As in launch_plan: a guest that goes on is the same run.
+  /// As in launch_plan. They are carried over, because a resumed guest continues the same run.
   struct of_run {
     std::uint64_t memory_bytes = 0;
     std::uint64_t restarts = 0;
@@ -95,26 +97,26 @@ struct machine_shape {
   friend bool operator==(const machine_shape&, const machine_shape&) = default;
 };
 
-/// A JSON object of one line.
+/// Returns a JSON object on one line.
 [[nodiscard]] std::string encode(const machine_shape& shape);
-/// Errors: errc::invalid_argument, with what is wrong.
+/// Errors: errc::invalid_argument, with a description.
 [[nodiscard]] tl::expected<machine_shape, error> decode_shape(std::string_view text);
 
-/// Gives QEMU a command; the handler gets the "return" value as JSON, once.
+/// Sends a command to QEMU. The handler is called once, with the "return" value as JSON.
 using qmp_execute = std::function<void(const char* command, std::string arguments,
                                        std::function<void(tl::expected<std::string, error>)>)>;
 
-/// Asks the QEMU of a plan what it is now. `done` is told once. Errors: errc::unsupported (an
-/// earlier version has started it; its guest has suspended itself), those of `execute`.
+/// Queries the running QEMU for its current shape, and calls `done` once. Errors: errc::unsupported
+/// (an earlier version started the VM, or the guest has suspended itself), and those of `execute`.
 void describe_machine(qmp_execute execute, const launch_plan& plan, const guard_state& state,
                       std::function<void(tl::expected<machine_shape, error>)> done);
 
-/// Of QEMU's answer to `query-version`: "7.2.15". Pure.
+/// Extracts a version such as "7.2.15" from QEMU's reply to `query-version`. Pure.
 [[nodiscard]] std::string qemu_version_in(const std::string& answer);
-/// Of QEMU's answer about the property `feature-words` of a processor. Pure.
+/// Converts a processor's `feature-words` property, as QEMU returns it, to canonical text. Pure.
 [[nodiscard]] std::string cpu_features_in(std::string_view json);
-/// Whether a guest of `wanted` may go on in a QEMU that was started for it and is `has`. Pure.
-/// Errors: errc::conflict, with what is different.
+/// Checks that a guest saved with the shape `wanted` can resume in a QEMU with the shape `has`.
+/// Pure. Errors: errc::conflict, naming the difference.
 [[nodiscard]] tl::expected<void, error> check_same_processor(const machine_shape& wanted,
                                                              const machine_shape& has);
 

@@ -17,7 +17,7 @@ constexpr std::uint64_t nowhere = UINT64_MAX;
 
 /// The notes are the first segment, and the memory follows them.
 template <class Header, class Segment>
-std::uint64_t behind_notes(std::string_view head) {
+std::uint64_t offset_after_notes(std::string_view head) {
   Header header{};
   Segment notes{};
   std::memcpy(&header, head.data(), sizeof header);
@@ -28,8 +28,8 @@ std::uint64_t behind_notes(std::string_view head) {
 
 std::uint64_t memory_begins(std::string_view head) {
   if (!head.starts_with(ELFMAG)) return nowhere;
-  return head[EI_CLASS] == ELFCLASS64 ? behind_notes<Elf64_Ehdr, Elf64_Phdr>(head)
-                                      : behind_notes<Elf32_Ehdr, Elf32_Phdr>(head);
+  return head[EI_CLASS] == ELFCLASS64 ? offset_after_notes<Elf64_Ehdr, Elf64_Phdr>(head)
+                                      : offset_after_notes<Elf32_Ehdr, Elf32_Phdr>(head);
 }
 
 }  // namespace
@@ -39,19 +39,19 @@ void memory_digest::feed(std::string_view bytes) {
     const auto skipped = static_cast<std::size_t>(std::min<std::uint64_t>(skip_, bytes.size()));
     skip_ -= skipped;
     bytes.remove_prefix(skipped);
-    const auto part = bytes.substr(0, page_bytes - begun_.size());
+    const auto part = bytes.substr(0, page_bytes - partial_page_.size());
     bytes.remove_prefix(part.size());
-    begun_ += part;
-    if (begun_.size() < page_bytes) return;
+    partial_page_ += part;
+    if (partial_page_.size() < page_bytes) return;
     if (has_header_) {
-      add(begun_);
-      begun_.clear();
+      add(partial_page_);
+      partial_page_.clear();
       continue;
     }
     has_header_ = true;
-    const auto begins = memory_begins(begun_);
+    const auto begins = memory_begins(partial_page_);
     const auto here = static_cast<std::size_t>(std::min<std::uint64_t>(begins, page_bytes));
-    begun_.erase(0, here);
+    partial_page_.erase(0, here);
     skip_ = begins - here;
   }
 }
@@ -64,7 +64,7 @@ void memory_digest::add(std::string_view page) {
 std::string memory_digest::text() const {
   if (pages_ == 0) return {};
   auto all = *this;
-  if (!begun_.empty()) all.add(begun_);
+  if (!partial_page_.empty()) all.add(partial_page_);
   std::string out;
   for (const auto sum : all.sums_) out += hex_digits(sum);
   return out;

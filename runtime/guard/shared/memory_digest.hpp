@@ -1,8 +1,8 @@
-// A guest's memory in 2 KiB of text, to compare it with that on another node. Pure.
+// A 2 KiB text digest of a guest's memory, for comparing the two ends of a live migration. Pure.
 //
-// It is made of what QEMU's `dump-guest-memory` writes: an ELF file whose headers and notes are
-// left out. Each page's checksum goes into one of 128 sums, by the number of the page: so two
-// digests also say how many pages differ at least.
+// The input is the ELF file that QEMU's `dump-guest-memory` writes; its headers and notes are
+// skipped. Each page's checksum is added to one of 128 sums, chosen by page number. Comparing two
+// digests therefore also gives a lower bound for the number of pages that differ.
 #pragma once
 
 #include <array>
@@ -18,22 +18,23 @@ class memory_digest {
   static constexpr std::size_t page_bytes = 4096;
   static constexpr std::size_t sums = 128;
 
-  /// The next bytes of the dump, cut anywhere.
+  /// Processes the next bytes of the dump, in chunks of any size.
   void feed(std::string_view bytes);
-  /// Empty: that was no dump, or one without memory.
+  /// Returns the digest, or an empty string if the input was not a dump or contained no memory.
   [[nodiscard]] std::string text() const;
 
  private:
   void add(std::string_view page);
 
-  std::string begun_;        // a page that is not whole; the first one has the headers
-  bool has_header_ = false;  // it was seen
-  std::uint64_t skip_ = 0;   // bytes that are still to come before the memory
+  std::string partial_page_;  // the incomplete current page; the first holds the headers
+  bool has_header_ = false;   // the ELF header has been parsed
+  std::uint64_t skip_ = 0;    // bytes to skip before the memory starts
   std::uint64_t pages_ = 0;
   std::array<std::uint64_t, sums> sums_{};
 };
 
-/// Of two texts: 0 where they are equal, at most memory_digest::sums.
+/// Returns a lower bound for the number of differing pages: 0 if the digests are equal, and at most
+/// memory_digest::sums.
 [[nodiscard]] std::size_t pages_that_differ(std::string_view a, std::string_view b) noexcept;
 
 }  // namespace blixard::vm

@@ -31,15 +31,15 @@ constexpr std::array<char, 8> memory_magic{'B', 'X', 'M', 'E', 'M', 'R', 'Y', '1
 constexpr std::uint64_t head_bytes = 256 * limits::KiB;
 constexpr std::uint64_t block_bytes = limits::MiB;
 constexpr std::uint64_t crc_bytes = sizeof(std::uint32_t);
-/// After so much the free space is looked at, and what is older is on the disk: a large guest does
-/// not fill the host's memory a second time.
-constexpr std::uint64_t stretch_bytes = 32 * block_bytes;
+/// At this interval, the writer checks the free space and writes older data out to disk, so that a
+/// large guest does not fill the host's page cache.
+constexpr std::uint64_t writeback_bytes = 32 * block_bytes;
 
 constexpr std::uint32_t crc_start = 0xFFFFFFFF;
 
-/// Of at most a block.
+/// `size` must not exceed one block.
 std::uint32_t crc32c(std::uint32_t so_far, const char* data, std::size_t size) {
-  // The library only reads them.
+  // The library does not modify the data.
   auto* const bytes = reinterpret_cast<unsigned char*>(const_cast<char*>(data));
   return crc32_iscsi(bytes, static_cast<int>(size), so_far);
 }
@@ -50,22 +50,22 @@ struct preamble {
   std::uint32_t crc = 0;
 };
 
-/// Where the block begins that follows so much of the stream; behind all of it: the file's end.
-std::uint64_t place_behind(std::uint64_t stream_bytes) {
+/// Returns the file offset of the block that follows `stream_bytes` of the stream. For the whole
+/// stream, this is the file's size.
+std::uint64_t offset_after(std::uint64_t stream_bytes) {
   return head_bytes + stream_bytes + (stream_bytes + block_bytes - 1) / block_bytes * crc_bytes;
 }
 
 tl::unexpected<error> damaged(const std::string& how) {
-  return tl::unexpected(
-      make_error(errc::invalid_argument, "the file of its memory is damaged: " + how));
+  return tl::unexpected(make_error(errc::invalid_argument, "its memory file is damaged: " + how));
 }
 
 tl::unexpected<error> cannot(const char* what) {
-  return tl::unexpected(system_error(std::string{"cannot "} + what + " the file of its memory"));
+  return tl::unexpected(system_error(std::string{"cannot "} + what + " its memory file"));
 }
 
-/// Calls `some(done)` until it has done `all`. Returns less at the end of a file, and -1 with
-/// errno.
+/// Calls `some(done)` until `all` bytes are transferred. Returns fewer at EOF, or -1 with errno
+/// set.
 template <class Some>
 ssize_t in_full(std::size_t all, Some some) {
   std::size_t done = 0;
@@ -90,7 +90,7 @@ tl::expected<void, error> read_exactly(int fd, std::span<char> bytes, std::uint6
     return ::pread(fd, &bytes[done], bytes.size() - done, static_cast<off_t>(at + done));
   });
   if (n < 0) return cannot("read");
-  if (n != std::ssize(bytes)) return damaged("it is cut short");
+  if (n != std::ssize(bytes)) return damaged("it is truncated");
   return {};
 }
 
@@ -146,16 +146,15 @@ memory_writer::~memory_writer() {
   if (file_) ::unlink((path_ + unfinished_memory).c_str());
 }
 
-tl::expected<void, error> memory_writer::check_room() const {
+tl::expected<void, error> memory_writer::check_free_space() const {
   struct statvfs space {};
-  if (::fstatvfs(file_.get(), &space) != 0) return {};  // a write will say it
+  if (::fstatvfs(file_.get(), &space) != 0) return {};  // a later write will report any problem
   const std::uint64_t free_bytes = space.f_bavail * space.f_frsize;
   if (free_bytes >= reserve_bytes_) return {};
   const auto had = (free_bytes + stream_bytes_) / limits::MiB * limits::MiB;
-  return tl::unexpected(
-      make_error(errc::disk_full, "its node has no room for it: " + format_size(had) +
-                                      " are free there, of which " + format_size(reserve_bytes_) +
-                                      " are kept for other things"));
+  return tl::unexpected(make_error(
+      errc::disk_full, "not enough disk space on its node: " + format_size(had) +
+                           " free, of which " + format_size(reserve_bytes_) + " is reserved"));
 }
 
 tl::expected<void, error> memory_writer::take(int from, std::atomic<std::uint64_t>& so_far) {
@@ -166,10 +165,10 @@ tl::expected<void, error> memory_writer::take(int from, std::atomic<std::uint64_
   crc_ = crc_start;
   std::vector<char> block(block_bytes + crc_bytes);
   for (std::size_t got = block_bytes; got == block_bytes;) {
-    const auto at = place_behind(stream_bytes_);
-    if (stream_bytes_ % stretch_bytes == 0) {
-      if (auto room = check_room(); !room) return room;
-      // This takes the error of an earlier write with it: fsync would not tell it again.
+    const auto at = offset_after(stream_bytes_);
+    if (stream_bytes_ % writeback_bytes == 0) {
+      if (auto space_ok = check_free_space(); !space_ok) return space_ok;
+      // This call consumes the error of an earlier write, and fsync would not report it again.
       if (::sync_file_range(file_.get(), 0, 0,
                             SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) != 0 &&
           errno != ENOSYS && errno != ESPIPE && errno != EINVAL)
@@ -203,9 +202,10 @@ tl::expected<void, error> memory_writer::finish(memory_header header) {
   head += text;
   head.resize(head_bytes);
   if (!write_at(file_.get(), head, 0) || ::fsync(file_.get()) != 0) return cannot("write");
-  if (::rename((path_ + unfinished_memory).c_str(), path_.c_str()) != 0) return cannot("name");
+  if (::rename((path_ + unfinished_memory).c_str(), path_.c_str()) != 0) return cannot("rename");
   auto named = sync_path(std::filesystem::absolute(path_).parent_path());
-  // Its guest goes on after an error, so it must not be there. If it stays all the same, it counts.
+  // The guest resumes after an error, so the file must be removed. If that fails too, report
+  // success, so that the guest does not resume.
   return named || ::unlink(path_.c_str()) != 0 ? tl::expected<void, error>{} : named;
 }
 
@@ -220,7 +220,7 @@ tl::expected<memory_file, error> memory_file::open(const std::string& path) {
   preamble first;
   std::memcpy(&first, bytes.data(), sizeof first);
   if (first.magic != memory_magic || first.length > head_bytes - sizeof first)
-    return damaged("it does not begin as saved memory does");
+    return damaged("its header is invalid");
   std::string text(first.length, '\0');
   if (auto got = read_exactly(file.get(), text, sizeof first); !got)
     return tl::unexpected(got.error());
@@ -229,9 +229,9 @@ tl::expected<memory_file, error> memory_file::open(const std::string& path) {
   auto found = header_in(text);
   if (!found) return tl::unexpected(found.error());
   const auto size = static_cast<std::uint64_t>(info.st_size);
-  if (found->stream_bytes > size || size != place_behind(found->stream_bytes))
+  if (found->stream_bytes > size || size != offset_after(found->stream_bytes))
     return damaged("it has " + std::to_string(size) + " bytes instead of " +
-                   std::to_string(place_behind(found->stream_bytes)));
+                   std::to_string(offset_after(found->stream_bytes)));
   return memory_file{std::move(file), std::move(*found)};
 }
 
@@ -240,7 +240,7 @@ tl::expected<void, error> memory_file::give(int to, std::atomic<std::uint64_t>& 
   std::uint32_t crc = crc_start;
   for (std::uint64_t given = 0; given < header.stream_bytes;) {
     const std::size_t size = std::min(block_bytes, header.stream_bytes - given);
-    const auto at = place_behind(given);
+    const auto at = offset_after(given);
     if (auto got = read_exactly(fd.get(), {block.data(), size + crc_bytes}, at); !got) return got;
     crc = crc32c(crc, block.data(), size);
     given += size;
@@ -250,7 +250,7 @@ tl::expected<void, error> memory_file::give(int to, std::atomic<std::uint64_t>& 
     const auto sent = in_full(size, [&](std::size_t done) {
       return ::send(to, &block[done], size - done, MSG_NOSIGNAL);
     });
-    if (sent < 0) return {};  // who has closed it says why
+    if (sent < 0) return {};  // QEMU closed the socket and reports the reason itself
     so_far.store(given, std::memory_order_relaxed);
   }
   return {};

@@ -1,14 +1,16 @@
-// The file of a suspended guest: what QEMU sends when it migrates, and what that is good for.
+// The memory file of a suspended guest: QEMU's migration stream, with a header that describes the
+// machine and disks that it belongs to.
 //
 //        0  "BXMEMRY1", length u32, crc u32, the header as JSON; zeros up to 256 KiB
 //   256 KiB  the stream in blocks of 1 MiB (the last one shorter), each followed by its crc u32
 //
-// Numbers are in native byte order, checksums CRC32C. That of a block continues the one before, and
-// the header has the last, so no block can be missing or stand elsewhere. QEMU gets a block only
-// after it was checked. The file has its name only when it is whole and durable, and it never
-// changes. It has all of the guest's secrets: mode 0600.
+// Integers are in native byte order, and checksums are CRC32C. Each block's checksum continues from
+// the previous one, and the header contains the last, so a missing or misplaced block is detected.
+// A block is verified before QEMU receives it. The file gets its final name only when it is
+// complete and durable, and never changes afterwards. It contains all of the guest's secrets, so
+// its mode is 0600.
 //
-// Reading and writing the stream wait: they belong on a thread of their own.
+// Reading and writing the stream block, so call them on a separate thread.
 #pragma once
 
 #include <atomic>
@@ -25,35 +27,36 @@
 
 namespace blixard::vm {
 
-/// Behind the name of a file that is not whole yet.
+/// The suffix of a file that is still being written.
 inline constexpr const char* unfinished_memory = ".part";
 
-/// A file of a guest's disks as the guest has left it.
+/// The size and modification time of a disk's file when the memory was saved.
 struct disk_mark {
   std::string path;
   std::uint64_t bytes = 0;
   std::int64_t written_ns = 0;  // st_mtim
   friend bool operator==(const disk_mark&, const disk_mark&) = default;
 };
-/// Errors: as system_error.
+/// Errors are as from system_error.
 [[nodiscard]] tl::expected<disk_mark, error> mark_of(const std::string& path);
 
 struct memory_header {
   machine_shape machine;
-  std::string qemu;          // the version that has written it
+  std::string qemu;          // the QEMU version that wrote the stream
   std::uint64_t placed = 0;  // launch_plan::placed
   std::vector<disk_mark> disks;
   std::uint64_t stream_bytes = 0;
   std::uint32_t stream_crc = 0;
 };
 
-/// Whether nobody has written to the disks since. Errors: errc::conflict, naming the file.
+/// Checks that the disks have not changed since the memory was saved. Errors: errc::conflict,
+/// naming the file.
 [[nodiscard]] tl::expected<void, error> check_disks(const memory_header& header);
 
-/// A file that is not finished is removed with its writer.
+/// Writes a memory file. The destructor removes an unfinished file.
 class memory_writer {
  public:
-  /// What stays free for the node's log and the disks of other VMs.
+  /// The space to leave free for the node's log and the disks of other VMs.
   static constexpr std::uint64_t usual_reserve_bytes = 256 * limits::MiB;
 
   explicit memory_writer(std::string path, std::uint64_t reserve_bytes = usual_reserve_bytes)
@@ -62,14 +65,15 @@ class memory_writer {
   memory_writer(const memory_writer&) = delete;
   memory_writer& operator=(const memory_writer&) = delete;
 
-  /// All that comes from `from`, up to its end; `so_far` counts it. Once. Errors: errc::disk_full;
-  /// as system_error.
+  /// Writes everything from the descriptor `from` to the file, until EOF. `so_far` counts the
+  /// bytes. Call it once. Errors: errc::disk_full, and those of system_error.
   [[nodiscard]] tl::expected<void, error> take(int from, std::atomic<std::uint64_t>& so_far);
-  /// The file has its name and survives a power cut. After an error there is none of that name.
+  /// Writes the header, and durably renames the file to its final name. After an error, no file has
+  /// that name.
   [[nodiscard]] tl::expected<void, error> finish(memory_header header);
 
  private:
-  [[nodiscard]] tl::expected<void, error> check_room() const;
+  [[nodiscard]] tl::expected<void, error> check_free_space() const;
 
   const std::string path_;
   const std::uint64_t reserve_bytes_;
@@ -79,11 +83,11 @@ class memory_writer {
 };
 
 struct memory_file {
-  /// Reads its header. Errors: errc::not_found; errc::invalid_argument (it is damaged, or no such
-  /// file); as system_error.
+  /// Opens a file and reads its header. Errors: errc::not_found, errc::invalid_argument (damaged,
+  /// or not a memory file), and those of system_error.
   [[nodiscard]] static tl::expected<memory_file, error> open(const std::string& path);
-  /// Sends the stream to the socket `to`, until that is closed or a block is damaged. Errors: as
-  /// above.
+  /// Sends the stream to the socket `to`. Stops early if the socket is closed or a block is
+  /// damaged. Errors are as for open().
   [[nodiscard]] tl::expected<void, error> give(int to, std::atomic<std::uint64_t>& so_far) const;
 
   unique_fd fd;

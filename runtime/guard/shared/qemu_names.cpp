@@ -5,7 +5,7 @@
 namespace blixard::vm {
 
 std::string node_of_disk(std::string_view id) {
-  constexpr std::size_t digits = 16;  // QEMU takes names of 31 bytes
+  constexpr std::size_t digits = 16;  // QEMU limits node names to 31 bytes
   std::string out = "d";
   for (const char c : id)
     if (c != '-' && out.size() <= digits) out.push_back(c);

@@ -1,5 +1,5 @@
-// What QEMU calls disks that come and go while it runs: its command line has the same names as the
-// commands that plug them, copy them and let them grow.
+// The names of hot-pluggable disks and ports in QEMU. The command line and the QMP commands that
+// plug, copy and resize disks must all use the same names.
 #pragma once
 
 #include <cstddef>
@@ -8,14 +8,15 @@
 
 namespace blixard::vm {
 
-/// What QEMU calls a disk that was attached, its device, and a port.
+/// Return the block node name and the device id of an attached disk, and the id of a PCIe port.
 [[nodiscard]] std::string node_of_disk(std::string_view id);
 [[nodiscard]] std::string device_of_disk(std::string_view id);
 [[nodiscard]] std::string name_of_port(std::size_t port);
-/// By which the guest finds it, as long as virtio takes it.
+/// Returns the serial number by which the guest identifies the disk: its name, cut to virtio's
+/// limit.
 [[nodiscard]] std::string serial_of_disk(const std::string& name);
 
-/// The QMP command, and its arguments, that open and close a port of the first network card.
+/// The QMP command, and its arguments, for adding or removing a port forward on the first NIC.
 /// `forward` is in QEMU's notation: "tcp:127.0.0.1:8080-:80".
 inline constexpr const char* human_command = "human-monitor-command";
 [[nodiscard]] std::string hostfwd_add(const std::string& forward);

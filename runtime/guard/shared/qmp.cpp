@@ -59,7 +59,7 @@ std::string json_line(const json& j) {
 
 qmp_message parse_qmp(std::string_view line) {
   qmp_message m;
-  // A guest that has broken into its QEMU must not end the node.
+  // A compromised QEMU must not be able to crash the node with deeply nested JSON.
   if (nests_too_deeply(line)) return m;
   const json j = json::parse(line, nullptr, false);
   if (!j.is_object()) return m;
@@ -159,14 +159,14 @@ void qmp_client::execute(std::string_view command, answer_handler done, std::uin
   outstanding_.emplace(id, outstanding{std::move(done), now_ms + options_.deadline_ms});
   std::string line = encode_qmp(command, id, arguments);
   if (ready_)
-    send(line);  // a failure shows as end of file, or as the deadline
+    send(line);  // a failure shows up as EOF or as a timeout
   else
     held_.push_back(std::move(line));
 }
 
 bool qmp_client::send(const std::string& line) {
-  // Commands are short and QEMU reads them at once: a socket buffer that is full means that it
-  // hangs, and then the deadline is what counts.
+  // Commands are short and QEMU reads them immediately. A full socket buffer means that QEMU hangs,
+  // which the deadline handles.
   return fd_ && ::send(fd_.get(), line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT) ==
                     static_cast<ssize_t>(line.size());
 }
@@ -211,7 +211,7 @@ void qmp_client::handle(const qmp_message& m) {
 
 void qmp_client::finish(std::uint64_t id, answer a) {
   const auto found = outstanding_.find(id);
-  if (found == outstanding_.end()) return;  // late, or nobody's
+  if (found == outstanding_.end()) return;  // timed out, or an unknown id
   auto done = std::move(found->second.done);
   outstanding_.erase(found);
   done(std::move(a));

@@ -1,10 +1,11 @@
-// QMP, the protocol that QEMU is controlled by: JSON objects over a unix socket, one per line.
+// A parser and client for QMP, QEMU's control protocol: one JSON object per line, over a Unix
+// socket.
 //
-//   greeting {"QMP":..} ─► qmp_capabilities ─► ready ─► commands with an id, answers, events
+//   greeting {"QMP":..} ─► qmp_capabilities ─► ready ─► commands with an id, replies, events
 //
-// The parser is pure and survives garbage: a line that is no object is reported as such and the
-// next one is read. The client is asynchronous: it owns the socket, is fed by an event loop of
-// others, and gives every command a deadline, so that a hung QEMU costs nobody anything.
+// The parser is pure. It reports a line that is not a JSON object as garbage and continues with the
+// next one. The client is asynchronous: it owns the socket and is driven by the caller's event
+// loop. Every command has a deadline, so a hung QEMU cannot block the caller.
 #pragma once
 
 #include <cstdint>
@@ -26,12 +27,12 @@ enum class qmp_kind : std::uint8_t { greeting, result, failure, event, garbage }
 
 struct qmp_message {
   qmp_kind kind = qmp_kind::garbage;
-  std::uint64_t id = 0;  // of the command; 0: none
-  std::string name;      // event: its name; failure: its class
+  std::uint64_t id = 0;  // the id of the command; 0: none
+  std::string name;      // event: its name; failure: the error class
   std::string text;  // result: the "return" value as JSON; failure: the description; event: data
 };
 
-/// Cuts the stream into messages. Pure.
+/// Splits the byte stream into messages. Pure.
 class qmp_parser {
  public:
   /// A line longer than this is dropped and reported as garbage.
@@ -44,46 +45,48 @@ class qmp_parser {
   bool skipping_ = false;  // inside a line that is too long
 };
 
-/// One message of a line. Pure.
+/// Parses one line. Pure.
 [[nodiscard]] qmp_message parse_qmp(std::string_view line);
-/// A command's line. `arguments` is a JSON object or empty. Pure.
+/// Returns the line for a command. `arguments` is a JSON object or empty. Pure.
 [[nodiscard]] std::string encode_qmp(std::string_view command, std::uint64_t id,
                                      std::string_view arguments = {});
-/// The text of a string member of a JSON object; empty when there is none.
+/// Returns a string member of a JSON object, or an empty string if there is none.
 [[nodiscard]] std::string json_text(std::string_view object, const char* key);
 
-/// The value of a member that is true or false; false when there is none.
+/// Returns a boolean member of a JSON object, or false if there is none.
 [[nodiscard]] bool json_flag(std::string_view object, const char* key);
 
-/// What QEMU's run states mean for a VM.
+/// QEMU's run states, grouped by their meaning for the VM.
 enum class run_state : std::uint8_t {
   running,
-  paused,   // told to; it goes on when it is told to
-  stalled,  // an error of its disk stopped it; it may go on when that is gone
-  broken,   // it will never do anything again
-  busy,     // on its way to another state
+  paused,   // paused on request; resumes on request
+  stalled,  // stopped by a disk error; can resume once that is fixed
+  broken,   // cannot resume
+  busy,     // in transition to another state
 };
 struct run_state_meaning {
   run_state state = run_state::busy;
-  const char* remark = "";  // for a person; empty: nothing to say
+  const char* remark = "";  // an explanation for the user; may be empty
 };
-/// Of the text in `query-status`. A state that is not known is one that goes by.
+/// Interprets the status from `query-status`. An unknown status counts as `busy`.
 [[nodiscard]] run_state_meaning meaning_of(std::string_view status) noexcept;
 
-/// A connection to one QEMU. Single-threaded; every time is milliseconds of one monotonic clock.
+/// A connection to one QEMU. Single-threaded. All times are milliseconds on the same monotonic
+/// clock.
 class qmp_client {
  public:
-  /// The "return" value as JSON, or why there is none: errc::timeout (deadline),
-  /// errc::connection_lost, errc::invalid_argument (QEMU refused; the message is QEMU's).
+  /// The "return" value as JSON, or an error: errc::timeout (the deadline passed),
+  /// errc::connection_lost, or errc::invalid_argument (QEMU rejected the command; the message is
+  /// QEMU's).
   using answer = tl::expected<std::string, error>;
   using answer_handler = std::function<void(answer)>;
   struct options {
-    std::uint64_t deadline_ms = 5000;  // of each command, and of the greeting
+    std::uint64_t deadline_ms = 5000;  // for each command, and for the greeting
     std::function<void(const qmp_message&)> on_event;
   };
 
-  /// Connects to `directory`/`name` (any length of path). Errors: as system_error, when nobody
-  /// listens (yet).
+  /// Connects to `directory`/`name`; the path may have any length. Fails, as from system_error, if
+  /// QEMU is not listening yet.
   [[nodiscard]] static tl::expected<qmp_client, error> connect(const std::string& directory,
                                                                const std::string& name,
                                                                options opts, std::uint64_t now_ms);
@@ -94,13 +97,15 @@ class qmp_client {
   /// on_readable(), tick() or close().
   void execute(std::string_view command, answer_handler done, std::uint64_t now_ms,
                std::string_view arguments = {});
-  /// Reads what is there. False: the connection is over (everything outstanding has failed).
+  /// Reads the available data. Returns false if the connection has closed; all outstanding commands
+  /// have then failed.
   [[nodiscard]] bool on_readable();
-  /// Fails what is overdue. False: the handshake is overdue and the connection is over.
+  /// Fails overdue commands. Returns false if the handshake has timed out, which closes the
+  /// connection.
   [[nodiscard]] bool tick(std::uint64_t now_ms);
-  /// The next instant at which tick() is needed.
+  /// Returns when tick() must be called next.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
-  /// Fails everything outstanding with connection_lost and closes the socket.
+  /// Fails all outstanding commands with connection_lost and closes the socket.
   void close();
 
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
@@ -126,8 +131,9 @@ class qmp_client {
   bool ready_ = false;
 };
 
-/// A stream socket connected to, or listening at, `directory`/`name`: through /proc/self/fd, since
-/// a socket's address is limited to 107 bytes and a data directory is not.
+/// Create a stream socket that is connected to, or listens at, `directory`/`name`. They go through
+/// /proc/self/fd, because a socket address is limited to 107 bytes and a data directory's path may
+/// be longer.
 [[nodiscard]] tl::expected<unique_fd, error> connect_unix(const std::string& directory,
                                                           const std::string& name);
 [[nodiscard]] tl::expected<unique_fd, error> listen_unix(const std::string& directory,

@@ -25,16 +25,17 @@ std::optional<Enum> by_name(const std::array<const char*, N>& names, const std::
   return std::nullopt;
 }
 
-/// Invalid UTF-8 (a name of a file, a line of stderr) is replaced, never an exception.
+/// Replaces invalid UTF-8 (in a file name or a line of stderr) instead of throwing.
 std::string dump(const json& j) { return j.dump(-1, ' ', false, json::error_handler_t::replace); }
 
 error malformed(const std::string& what) {
   return make_error(errc::internal, "malformed record: " + what);
 }
 
-/// A number that is a whole one and fits; the library would convert any.
+/// Reads an integer member, and throws if it is not an integer that fits in T. The library would
+/// silently convert it.
 template <class T>
-T whole(const json& j, const char* key, T otherwise) {
+T integer_in(const json& j, const char* key, T otherwise) {
   const auto at = j.find(key);
   if (at == j.end()) return otherwise;
   if (at->is_number_unsigned() && std::in_range<T>(at->get<std::uint64_t>())) return at->get<T>();
@@ -59,10 +60,10 @@ copied_disks copied_in(const json& j) {
   return {
       j.at("folders").get<std::vector<std::string>>(),
       j.value("unstamped", std::vector<std::string>{}),
-      whole(j, "node", std::uint64_t{0}),
-      whole(j, "cluster", std::uint64_t{0}),
+      integer_in(j, "node", std::uint64_t{0}),
+      integer_in(j, "cluster", std::uint64_t{0}),
       j.at("owner").get<std::string>(),
-      whole(j, "lag_seconds", std::uint32_t{0}),
+      integer_in(j, "lag_seconds", std::uint32_t{0}),
       {tls.at(0).get<std::string>(), tls.at(1).get<std::string>(), tls.at(2).get<std::string>()}};
 }
 
@@ -84,7 +85,7 @@ json json_of(const warm_plan& w) {
 }
 
 warm_plan warm_in(const json& j) {
-  return {whole(j, "index", std::uint64_t{0}), j.value("ram", ""), j.value("state", ""),
+  return {integer_in(j, "index", std::uint64_t{0}), j.value("ram", ""), j.value("state", ""),
           j.value("why_cold", ""), j.value("is_held", false)};
 }
 
@@ -98,7 +99,7 @@ json json_of(const kept_memory& k) {
 kept_memory kept_in(const json& j) {
   using step = kept_memory::step;
   return {by_name<step>(kept_names, j.value("is", "")).value_or(step::none),
-          whole(j, "order", std::uint64_t{0}), whole(j, "bytes", std::uint64_t{0}),
+          integer_in(j, "order", std::uint64_t{0}), integer_in(j, "bytes", std::uint64_t{0}),
           j.value("why", "")};
 }
 
@@ -116,11 +117,11 @@ json json_of(const memory_state& m) {
 memory_state memory_in(const json& j) {
   using step = memory_state::step;
   return {by_name<step>(memory_names, j.value("is", "")).value_or(step::none),
-          whole(j, "sent_bytes", std::uint64_t{0}),
-          whole(j, "left_bytes", std::uint64_t{0}),
-          whole(j, "total_bytes", std::uint64_t{0}),
-          whole(j, "rounds", 0U),
-          whole(j, "throttle_percent", 0U),
+          integer_in(j, "sent_bytes", std::uint64_t{0}),
+          integer_in(j, "left_bytes", std::uint64_t{0}),
+          integer_in(j, "total_bytes", std::uint64_t{0}),
+          integer_in(j, "rounds", 0U),
+          integer_in(j, "throttle_percent", 0U),
           j.value("reason", ""),
           j.value("digest", "")};
 }
@@ -232,30 +233,30 @@ std::string encode(const guard_state& s) {
 tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   const json j = json::parse(text);
   launch_plan p;
-  p.vm = whole(j, "vm", std::uint64_t{0});
+  p.vm = integer_in(j, "vm", std::uint64_t{0});
   if (p.vm == 0) return tl::unexpected(malformed("no vm"));
-  p.generation = whole(j, "generation", std::uint64_t{0});
-  p.restarts = whole(j, "restarts", std::uint64_t{0});
-  p.set_index = whole(j, "set_index", std::uint64_t{0});
-  p.started_index = whole(j, "started_index", std::uint64_t{0});
-  p.placed = whole(j, "placed", std::uint64_t{0});
-  p.failures = whole(j, "failures", 0U);
+  p.generation = integer_in(j, "generation", std::uint64_t{0});
+  p.restarts = integer_in(j, "restarts", std::uint64_t{0});
+  p.set_index = integer_in(j, "set_index", std::uint64_t{0});
+  p.started_index = integer_in(j, "started_index", std::uint64_t{0});
+  p.placed = integer_in(j, "placed", std::uint64_t{0});
+  p.failures = integer_in(j, "failures", 0U);
   p.name = j.value("name", "");
   p.backend = j.value("backend", "") == "qemu" ? backend_kind::qemu : backend_kind::process;
   p.accelerator = j.value("accelerator", "");
   p.uuid = j.value("uuid", "");
   p.argv = j.at("argv").get<std::vector<std::string>>();
   p.env = j.value("env", std::vector<std::string>{});
-  p.vcpus = whole(j, "vcpus", 0U);
-  p.memory_bytes = whole(j, "memory_bytes", std::uint64_t{0});
-  p.vcpus_max = whole(j, "vcpus_max", 0U);
-  p.memory_max_bytes = whole(j, "memory_max_bytes", std::uint64_t{0});
+  p.vcpus = integer_in(j, "vcpus", 0U);
+  p.memory_bytes = integer_in(j, "memory_bytes", std::uint64_t{0});
+  p.vcpus_max = integer_in(j, "vcpus_max", 0U);
+  p.memory_max_bytes = integer_in(j, "memory_max_bytes", std::uint64_t{0});
   p.forwards = j.value("forwards", std::vector<std::string>{});
-  p.open_files = whole(j, "open_files", std::uint64_t{0});
+  p.open_files = integer_in(j, "open_files", std::uint64_t{0});
   p.lease = j.value("lease", "");
   p.ready_text = j.value("ready_text", "");
   p.uefi = j.value("uefi", false);
-  p.stop_timeout_ms = whole(j, "stop_timeout_ms", std::uint64_t{0});
+  p.stop_timeout_ms = integer_in(j, "stop_timeout_ms", std::uint64_t{0});
   p.guard_qmp = j.value("guard_qmp", false);
   p.resumes = j.value("resumes", false);
   p.suspends_with_host = j.value("suspends_with_host", false);
@@ -270,8 +271,8 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.ports = j.value("ports", std::vector<std::string>{});
   p.shape = j.value("shape", "");
   p.incoming = j.value("incoming", false);
-  p.node = whole(j, "node", std::uint64_t{0});
-  p.arrives_as = whole(j, "arrives_as", std::uint64_t{0});
+  p.node = integer_in(j, "node", std::uint64_t{0});
+  p.arrives_as = integer_in(j, "arrives_as", std::uint64_t{0});
   if (const auto copied = j.find("copied"); copied != j.end()) p.copied = copied_in(*copied);
   if (p.argv.empty()) return tl::unexpected(malformed("no argv"));
   return p;
@@ -289,19 +290,19 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   if (!phase || !by) return tl::unexpected(malformed("unknown phase or cause"));
   s.phase = *phase;
   s.by = *by;
-  s.guard_pid = whole(j, "guard_pid", std::uint64_t{0});
-  s.guard_start = whole(j, "guard_start", std::uint64_t{0});
-  s.pid = whole(j, "pid", std::uint64_t{0});
-  s.pid_start = whole(j, "pid_start", std::uint64_t{0});
-  s.boot = whole(j, "boot", std::uint64_t{0});
+  s.guard_pid = integer_in(j, "guard_pid", std::uint64_t{0});
+  s.guard_start = integer_in(j, "guard_start", std::uint64_t{0});
+  s.pid = integer_in(j, "pid", std::uint64_t{0});
+  s.pid_start = integer_in(j, "pid_start", std::uint64_t{0});
+  s.boot = integer_in(j, "boot", std::uint64_t{0});
   s.cgroup = j.value("cgroup", "");
   s.limits = j.value("limits", "");
   s.ready = j.value("ready", false);
   s.problem =
       by_name<boot_problem>(problem_names, j.value("trouble", "")).value_or(boot_problem::none);
   s.stopping = j.value("stopping", false);
-  s.exit_code = whole(j, "exit_code", -1);
-  s.signal = whole(j, "signal", 0);
+  s.exit_code = integer_in(j, "exit_code", -1);
+  s.signal = integer_in(j, "signal", 0);
   s.reason = j.value("reason", "");
   s.finished = j.value("finished", false);
   s.shutdown = j.value("shutdown", "");
@@ -321,11 +322,13 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.disks_reason = j.value("disks_reason", "");
   s.moves = j.value("moves", false);
   if (const auto memory = j.find("memory"); memory != j.end()) s.memory = memory_in(*memory);
-  s.move_try = whole(j, "move_try", std::uint64_t{0});
-  if (!j.value("move_failure", json{}).is_null()) s.move_failure = whole(j, "move_failure", 0U);
+  s.move_try = integer_in(j, "move_try", std::uint64_t{0});
+  if (!j.value("move_failure", json{}).is_null())
+    s.move_failure = integer_in(j, "move_failure", 0U);
   s.move_said = j.value("move_said", "");
   s.wants_digest = j.value("wants_digest", false);
-  if (!j.value("still_ms", json{}).is_null()) s.still_ms = whole(j, "still_ms", std::uint64_t{0});
+  if (!j.value("still_ms", json{}).is_null())
+    s.still_ms = integer_in(j, "still_ms", std::uint64_t{0});
   s.is_leaving = j.value("is_leaving", false);
   s.is_arriving = j.value("is_arriving", false);
   s.wants_locks = j.value("wants_locks", false);

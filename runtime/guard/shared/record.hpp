@@ -1,10 +1,12 @@
-// What stands on disk about a VM: the plan that a guard is to carry out and the state it reports.
+// The two records that are stored for each VM: the plan that its guard executes, and the state that
+// the guard reports.
 //
 //   vms/<id>/spec.json    launch_plan: written by the supervisor before the guard starts
-//   vms/<id>/state.json   guard_state: written by the guard; the same text goes over guard.sock
+//   vms/<id>/state.json   guard_state: written by the guard, and also sent over guard.sock
 //
-// Both are JSON objects of one line; unknown keys are ignored, so that an older guard can be
-// adopted by a newer daemon and the other way round.
+// Each is a JSON object on one line. Unknown keys are ignored, so that a node can adopt guards of
+// an older or newer version. For the same reason, keys never change; record.cpp maps them to
+// members.
 #pragma once
 
 #include <cstdint>
@@ -23,125 +25,126 @@ enum class backend_kind : std::uint8_t { qemu = 1, process = 2 };
 
 [[nodiscard]] const char* to_string(backend_kind b) noexcept;  // "qemu", "process"
 
-// Files of a VM's directory.
+// The files in a VM's directory.
 namespace name_of {
 inline constexpr const char* spec = "spec.json";
 inline constexpr const char* state = "state.json";
 inline constexpr const char* lock = "lock";
 inline constexpr const char* socket = "guard.sock";
 inline constexpr const char* qmp = "qmp.sock";
-inline constexpr const char* agent = "agent.sock";    // of the guest's agent
-inline constexpr const char* screen = "screen.sock";  // VNC, for its node alone
+inline constexpr const char* agent = "agent.sock";    // the guest agent's socket
+inline constexpr const char* screen = "screen.sock";  // VNC; only the node connects to it
 inline constexpr const char* console = "console.log";
-inline constexpr const char* typed = "console.in";     // what people type there, a named pipe
+inline constexpr const char* typed = "console.in";     // console input, a named pipe
 inline constexpr const char* errors = "stderr.log";    // QEMU's own messages
 inline constexpr const char* guard_log = "guard.log";  // the guard's own messages
 inline constexpr const char* work = "work";            // working directory of a process VM
-inline constexpr const char* memory = "memory";        // of a suspended guest (memory_file.hpp)
+inline constexpr const char* memory = "memory";        // a suspended guest (memory_file.hpp)
 }  // namespace name_of
 
-/// Disks whose writes go to copies on other nodes (runtime/disks). QEMU starts paused and has a
-/// socket for each of them, on the descriptors after its monitor's; the guard has the locks of
-/// their folders, on those after the VM's.
+/// Disks whose writes are replicated to other nodes (runtime/disks). QEMU starts paused and
+/// inherits one NBD socket per disk, numbered after its monitor. The guard inherits the locks of
+/// the disks' directories, numbered after the VM's lock.
 struct copied_disks {
-  std::vector<std::string> directories;  // DATA/disks/UUID; none: no disk is copied
-  std::vector<std::string> unstamped;    // those of them of which that is true (vm_replicas.hpp)
-  std::uint64_t node = 0;                // this one
+  std::vector<std::string> directories;  // DATA/disks/UUID; empty: nothing is replicated
+  std::vector<std::string> unstamped;    // the directories without a stamp yet (vm_replicas.hpp)
+  std::uint64_t node = 0;                // the local node's id
   std::uint64_t cluster = 0;
-  std::string owner;              // the text of vm.json
+  std::string owner;              // the contents of vm.json
   std::uint32_t lag_seconds = 0;  // pb::VmSpec.copy_lag_seconds
   tls_files tls;
 };
 
 /// The TPM of a guest (guard_tpm.hpp).
 struct tpm_plan {
-  std::string program;    // swtpm; empty: there is no TPM
-  std::string disk;       // the file of the VM's disk `firmware`, which keeps its state
-  bool was_kept = false;  // there, as the cluster knows: if it is not, the VM does not start
-  bool is_new = false;    // whatever is there
+  std::string program;    // the path of swtpm; empty: no TPM
+  std::string disk;       // the file of the `firmware` disk, which stores the TPM's state
+  bool was_kept = false;  // the cluster has recorded a stored state; fail if it is missing
+  bool is_new = false;    // create a new TPM, ignoring any stored state
 };
 
-/// A start that was to be from the memory of a snapshot (runtime/vm/hooks/warm_hook.hpp).
+/// A requested start from the memory of a snapshot (runtime/vm/hooks/warm_hook.hpp).
 struct warm_plan {
-  std::uint64_t index = 0;  // pb::WarmStart.planned_index; 0: none was
-  std::string ram;          // paths of its two files; empty: the guest boots instead
+  std::uint64_t index = 0;  // pb::WarmStart.planned_index; 0: no warm start was requested
+  std::string ram;          // this and `state` are file paths; empty: the guest boots instead
   std::string state;
-  std::string why_cold;  // then: a pb::Why, in hex
-  bool is_held = false;  // its programs do not go on yet, and it does not count as running
+  std::string why_cold;  // why the guest boots instead: a pb::Why, in hex
+  bool is_held = false;  // the guest's programs are still frozen; it does not count as running
 };
 
-/// One start of a VM, resolved to the last argument.
+/// Everything that is needed for one start of a VM, including the complete command line.
 struct launch_plan {
   std::uint64_t vm = 0;
-  std::uint64_t generation = 0;     // of the desired state at the start
-  std::uint64_t restarts = 0;       // value of Vm.restarts that this start honours
-  std::uint64_t set_index = 0;      // pb::Vm.set_index of the spec that it has taken over
-  std::uint64_t started_index = 0;  // the same, of the one that it was made from
-  std::uint64_t placed = 0;         // pb::Vm.placed_index: which stay on this node it belongs to
+  std::uint64_t generation = 0;     // the generation of the desired state at the start
+  std::uint64_t restarts = 0;       // the value of Vm.restarts that this start fulfils
+  std::uint64_t set_index = 0;      // pb::Vm.set_index of the spec now in effect
+  std::uint64_t started_index = 0;  // pb::Vm.set_index of the spec at the start
+  std::uint64_t placed = 0;         // pb::Vm.placed_index: identifies the placement on this node
   std::uint32_t failures = 0;       // failed attempts before this one (restart policy)
   std::string name;
   backend_kind backend = backend_kind::process;
   std::string accelerator;         // qemu: kvm or tcg
-  std::string uuid;                // qemu: what query-uuid must answer
+  std::string uuid;                // qemu: what query-uuid must return
   std::vector<std::string> argv;   // argv[0] is looked up in PATH of `env` when it has no slash
   std::vector<std::string> env;    // the whole environment, KEY=value
-  std::uint32_t vcpus = 0;         // limit of a process, what a guest has; 0: none, not known
-  std::uint64_t memory_bytes = 0;  // the same
-  // What `vm set` may make of them while it runs (resize.hpp); 0: not known, it stays as it is.
+  std::uint32_t vcpus = 0;         // a process's limit or a guest's vCPUs; 0: unlimited or unknown
+  std::uint64_t memory_bytes = 0;  // like `vcpus`, for memory
+  // The limits for hot-plugging with `vm set` (resize.hpp); 0 means unknown, so no change is
+  // possible.
   std::uint32_t vcpus_max = 0;
   std::uint64_t memory_max_bytes = 0;
-  std::vector<std::string> forwards;  // ports that QEMU itself forwards, as text_of_forward()
-  std::uint64_t open_files = 0;       // soft limit of descriptors; 0: the guard's
+  std::vector<std::string> forwards;  // ports that QEMU forwards, as from text_of_forward()
+  std::uint64_t open_files = 0;       // soft limit on descriptors; 0: the same as the guard's
   std::string lease;                  // path of the lease page
-  std::string ready_text;             // on the console, when the guest is up; empty: not known
-  bool uefi = false;                  // qemu: its firmware says on the console what it boots
-  /// How long an orderly stop may take that the guard sees to; 0: limits::vm_stop_timeout.
+  std::string ready_text;             // console text that shows the guest is up; empty: unknown
+  bool uefi = false;                  // qemu: the firmware logs its boot attempts to the console
+  /// The timeout for a graceful stop that the guard initiates; 0 means limits::vm_stop_timeout.
   std::uint64_t stop_timeout_ms = 0;
   /// qemu: argv has a monitor for the guard on descriptor guard_monitor_fd.
   bool guard_qmp = false;
-  bool resumes = false;             // qemu: its guest goes on from name_of::memory
-  bool suspends_with_host = false;  // qemu: a guard that is told to end saves its memory there
+  bool resumes = false;             // qemu: the guest resumes from name_of::memory
+  bool suspends_with_host = false;  // qemu: on SIGTERM, the guard suspends the guest
   tpm_plan tpm;
   warm_plan warm;
-  bool presses_keys = false;  // qemu: an installer on a CD waits for one (windows_hook.hpp)
+  bool presses_keys = false;  // qemu: an installer CD waits for a key press (windows_hook.hpp)
   copied_disks copied;
-  /// qemu: ids of the disks that the node has made, in order, and what is in the ports in which
-  /// disks come and go while it runs; empty: nothing.
+  /// qemu: `disks` lists the ids of the disks that the node manages, in order. `ports` has one
+  /// entry for each hot-plug port: the id of its disk, or an empty string if the port is free.
   std::vector<std::string> disks;
   std::vector<std::string> ports;
-  std::vector<std::string>
-      taps;                   // names of its links (tap.hpp); QEMU finds them from first_tap_fd on
-  std::string network_space;  // where these are; empty: on the host
-  /// qemu: its links are on QEMU's user-mode network instead (runtime/vm/host/user_network.hpp).
+  std::vector<std::string> taps;  // tap names (tap.hpp); QEMU gets them from first_tap_fd on
+  std::string network_space;      // the taps' network namespace; empty: the host's
+  /// qemu: the NICs use QEMU's user-mode network instead of taps
+  /// (runtime/vm/host/user_network.hpp).
   bool has_user_links = false;
-  std::vector<std::string> nat_ports;  // the ports that are open there, written like `forwards`
-  /// qemu: what it was started as (machine_shape.hpp), in text; empty: not known.
+  std::vector<std::string> nat_ports;  // ports open on that network, formatted like `forwards`
+  /// qemu: the encoded machine_shape at the start; empty if unknown.
   std::string shape;
-  /// qemu: its guest does not boot, but goes on from a memory that the guard is given.
+  /// qemu: the guest does not boot, but resumes from memory that is passed to the guard.
   bool incoming = false;
-  /// Of one that comes from another node: the try, by the VM's generation. Its guard starts without
-  /// the locks of its disks.
+  /// For an incoming live migration, the attempt (the VM's generation); otherwise 0. Such a guard
+  /// starts without the locks of the disks.
   std::uint64_t arrives_as = 0;
-  std::uint64_t node = 0;  // qemu: this one; 0: its guard knows nothing of moves
+  std::uint64_t node = 0;  // qemu: the local node's id; 0: the guard does not support migration
 };
 
-/// Where QEMU finds its end of the guard's monitor, a pair of sockets that exists before QEMU does.
+/// The descriptor at which QEMU inherits its end of the guard's monitor.
 inline constexpr int guard_monitor_fd = 3;
-/// And that of the pair to swtpm: behind those of the disks, before those of the links.
+/// QEMU's descriptor for the socket to swtpm: above those of the disks, below those of the taps.
 inline constexpr int tpm_fd = 99;
-/// And warm_plan::ram.
+/// QEMU's descriptor for warm_plan::ram.
 inline constexpr int ram_fd = 98;
 
 enum class guard_phase : std::uint8_t { starting, running, paused, exited };
-/// Who ended a VM.
+/// What caused a VM to exit.
 enum class ended_by : std::uint8_t {
-  itself,   // it exited, crashed, or something outside killed it
-  command,  // the supervisor asked the guard
-  lease,    // the node's lease ran out (or was not there at the start)
-  start,    // it could not be started at all
+  itself,   // it exited, crashed, or was killed by another process
+  command,  // the supervisor requested it
+  lease,    // the node's lease expired, or was missing at the start
+  start,    // it could not be started
 };
 
-/// What a guard does with its guest's memory and name_of::memory (memory_saver.hpp).
+/// The progress of saving or loading name_of::memory (memory_saver.hpp).
 struct kept_memory {
   enum class step : std::uint8_t {
     none,
@@ -151,115 +154,116 @@ struct kept_memory {
     loading,
     resumed,
     not_loaded,
-    warm,  // as resumed, from warm_plan's files
+    warm,  // like resumed, but from the files in warm_plan
   };
   step is = step::none;
-  std::uint64_t order = 0;  // that came with the word `suspend`; 0: its host shuts down
-  std::uint64_t bytes = 0;  // of the file, so far
-  std::string why;          // of not_saved and not_loaded, for a person
+  std::uint64_t order = 0;  // the argument of `suspend`; 0: saved for a host shutdown
+  std::uint64_t bytes = 0;  // bytes transferred so far
+  std::string why;          // for not_saved and not_loaded: the reason, for the user
 };
 
-/// How far a guest's memory is on its way out of its QEMU, or into it (memory_stream.hpp).
+/// The progress of streaming a guest's memory out of or into QEMU (memory_stream.hpp).
 struct memory_state {
   enum class step : std::uint8_t {
     none,
     flowing,
-    whole,  // all of it has gone, or come; the guest stands still
+    whole,  // all memory has been sent or received; the guest is paused
     failed,
   };
   step is = step::none;
   std::uint64_t sent_bytes = 0;
   std::uint64_t left_bytes = 0;
   std::uint64_t total_bytes = 0;
-  std::uint32_t rounds = 0;            // over all that the guest has changed meanwhile
-  std::uint32_t throttle_percent = 0;  // of its processors' time that it does not get
-  std::string reason;                  // failed: for a person
-  std::string digest;                  // whole, where it was asked for: memory_digest.hpp
+  std::uint32_t rounds = 0;            // passes over the guest's dirty pages
+  std::uint32_t throttle_percent = 0;  // how much of the guest's CPU time is withheld
+  std::string reason;                  // why it failed, for the user
+  std::string digest;                  // set on request once complete (memory_digest.hpp)
   friend bool operator==(const memory_state&, const memory_state&) = default;
 };
 
-/// Why UEFI starts no system, by what it prints (uefi_watch.hpp).
+/// Why UEFI did not boot a system, according to its console output (uefi_watch.hpp).
 enum class boot_problem : std::uint8_t { none, loader_refused, no_loader };
 
 struct guard_state {
   guard_phase phase = guard_phase::starting;
   std::uint64_t guard_pid = 0;
-  std::uint64_t guard_start = 0;  // ticks since boot, as process_start_time()
-  std::uint64_t pid = 0;          // of the VM; also its process group and session
+  std::uint64_t guard_start = 0;  // ticks since boot, as from process_start_time()
+  std::uint64_t pid = 0;          // the VM's pid, process group and session
   std::uint64_t pid_start = 0;
   std::uint64_t boot = 0;  // boot_id_hash()
-  std::string cgroup;      // directory of its own cgroup, or empty
-  std::string limits;      // which limits hold, for a person
-  bool ready = false;      // launch_plan::ready_text has been on the console
+  std::string cgroup;      // the directory of the VM's cgroup, or empty
+  std::string limits;      // describes the limits in effect, for the user
+  bool ready = false;      // launch_plan::ready_text has appeared on the console
   boot_problem problem = boot_problem::none;
-  /// The guard itself was told to end (SIGTERM: the host shuts down) and stops the VM in good
-  /// order. Stays true when it has exited: then nobody has asked for the VM's end, and it has not
-  /// failed.
+  /// True if the guard has received SIGTERM (the host is shutting down) and is stopping the VM
+  /// gracefully. It stays true after the exit, which then counts neither as requested nor as a
+  /// failure.
   bool stopping = false;
-  // Only when exited:
+  // Valid only in the phase `exited`:
   ended_by by = ended_by::itself;
-  int exit_code = -1;  // or -1
-  int signal = 0;      // that killed it, or 0
-  std::string reason;  // for a person
-  /// It ended by itself and in good order: a process with code 0, a guest that powered off. A guest
-  /// does that, too, when somebody presses its power button: whether that was asked for is known to
-  /// who did. Guards of the first release do not say it: false.
+  int exit_code = -1;  // -1 if there is none
+  int signal = 0;      // the signal that killed the VM, or 0
+  std::string reason;  // for the user
+  /// True if the VM exited cleanly by itself: a process with code 0, or a guest that powered off.
+  /// A power-off also counts if the power button was pressed without the guard's involvement, so
+  /// the caller that pressed it must track that. Guards of the first release always report false.
   bool finished = false;
-  std::string shutdown;  // qemu: the reason in its SHUTDOWN event; empty: there was none, or no
-                         // monitor (guards of the first release)
-  /// The guard keeps the guest from running, for the sake of the copies of its disks: until the
-  /// first start was decided, and for moments later on. Nobody else lets it go on.
+  /// qemu: the reason in its SHUTDOWN event. Empty if there was none, or if the guard has no
+  /// monitor (first release).
+  std::string shutdown;
+  /// True while the guard keeps the guest paused: for its replicas (until the cluster allows the
+  /// start, and briefly later on), for a memory stream, or for the lease. Only the guard may resume
+  /// it.
   bool halted = false;
-  /// The node has no lease, or is about to lose it: nothing of the VM runs, and no time counts.
+  /// True if the node's lease has expired or is about to. The VM does not run, and its timeouts are
+  /// suspended.
   bool frozen = false;
-  /// qemu: `stop` and `cont` are words to the guard, who knows why else the guest stands still.
+  /// qemu: the guard accepts `stop` and `cont`, and combines them with its own reasons for pausing.
   bool pauses = false;
   kept_memory kept;
-  bool copies_memory = false;  // qemu: the guard knows the word `copy-memory`
-  std::string
-      wish;  // replication::wish, to be carried to the cluster (disk_replicas.hpp); empty: none
-  std::string copies;       // for a person: what is wrong with them
-  bool tpm_kept = false;    // the state of this run's TPM has reached its disk
-  std::string tpm_problem;  // for a person: why its last change has not
-  // qemu: disks that come and go while it runs (qemu_disk_hotplug.hpp)
-  bool plugs = false;              // the guard knows how
-  bool closed = false;             // the guest stands still, to be given other disks
-  std::vector<std::string> disks;  // ids of those that it has now
+  bool copies_memory = false;  // qemu: the guard supports `copy-memory`
+  std::string wish;            // encoded as in disk_replicas.hpp, for the cluster; may be empty
+  std::string copies;          // describes problems with the replicas, for the user
+  bool tpm_kept = false;       // the TPM state of this run has been written to the disk
+  std::string tpm_problem;     // describes a problem with the TPM, for the user
+  // qemu: disk hot-plug (qemu_disk_hotplug.hpp)
+  bool plugs = false;              // the guard supports it
+  bool closed = false;             // the guest is paused and its disks are closed for a change
+  std::vector<std::string> disks;  // ids of the disks that are attached now
   std::vector<std::string> ports;  // as in launch_plan
-  std::string disks_reason;        // why one has not come, or not gone
-  // qemu: a guest that goes to another node, or comes from one (guard_migration.hpp)
-  bool moves = false;  // the guard knows how
+  std::string disks_reason;        // why a disk could not be added or removed
+  // qemu: live migration (guard_migration.hpp)
+  bool moves = false;  // the guard supports it
   memory_state memory;
-  std::uint64_t move_try = 0;  // the VM's generation, of the last try to leave
-  bool is_leaving = false;     // that try has not ended
-  /// Why it has failed: replication::move_failure::cause, and its words.
+  std::uint64_t move_try = 0;  // the VM's generation at the last outgoing attempt
+  bool is_leaving = false;     // that attempt is still in progress
+  /// Why the attempt failed: a replication::migration_failure::cause, and its message.
   std::optional<std::uint32_t> move_failure;
   std::string move_said;
-  bool wants_digest = false;  // of the memory on the other node
-  std::optional<std::uint64_t>
-      still_ms;              // of a guest that has come and gone on: replication::move_target
-  bool is_arriving = false;  // its guest has not gone on here yet
-  bool wants_locks = false;  // of its disks, to go on here
+  bool wants_digest = false;              // the guard needs the digest of the target's memory
+  std::optional<std::uint64_t> still_ms;  // on the target, once resumed: its share of the downtime
+  bool is_arriving = false;               // on the target: the guest has not resumed yet
+  bool wants_locks = false;               // the guard needs the disks' locks to resume the guest
 };
 
-/// What a supervisor tells a guard whose guest gets other disks: all of them, in order.
+/// The complete, ordered set of disks for a running guest: the argument of the `disks` command.
 struct fitted_disks {
   struct disk {
     std::string id;
     std::string name;
-    std::string directory;  // DATA/disks/UUID
-    bool lock = false;  // that of the folder comes with it; else the guard has it, or needs none
-    bool unstamped = false;  // as copied_disks has it
+    std::string directory;   // DATA/disks/UUID
+    bool lock = false;       // its lock is sent with the command; else already held or not needed
+    bool unstamped = false;  // see replicated_disks
     friend bool operator==(const disk&, const disk&) = default;
   };
   std::vector<disk> disks;
-  copied_disks copied;  // its folders are those of `disks`; no node: nothing is copied
+  copied_disks copied;  // takes its directories from `disks`; node 0: no replication
 };
 
 [[nodiscard]] std::string encode(const fitted_disks& disks);
 [[nodiscard]] std::string encode(const launch_plan& plan);
 [[nodiscard]] std::string encode(const guard_state& state);
-/// Errors: errc::internal with what is wrong with the text.
+/// Decoding fails with errc::internal and a description of the problem.
 [[nodiscard]] tl::expected<launch_plan, error> decode_plan(std::string_view text);
 [[nodiscard]] tl::expected<guard_state, error> decode_state(std::string_view text);
 [[nodiscard]] tl::expected<fitted_disks, error> decode_disks(std::string_view text);

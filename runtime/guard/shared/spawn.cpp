@@ -42,7 +42,7 @@ tl::expected<pid_t, error> spawn_detached(const std::vector<std::string>& argv, 
   posix_spawnattr_setsigdefault(&setup.attributes, &all);
   posix_spawnattr_setflags(&setup.attributes,
                            POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-  // Out of the way first: the sources could be 3 and 4 themselves.
+  // Duplicate the sources to high numbers first, because they could be 3 or 4 themselves.
   const unique_fd high_listener{::fcntl(listener, F_DUPFD_CLOEXEC, 10)};
   const unique_fd high_lock{::fcntl(lock, F_DUPFD_CLOEXEC, 10)};
   auto* actions = &setup.actions;

@@ -27,13 +27,13 @@ tl::expected<unique_fd, error> open(const std::string& name, int most) {
   std::strncpy(request.ifr_name, name.c_str(), IFNAMSIZ - 1);
   request.ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR;
   for (int i = 1; ::ioctl(fd.get(), TUNSETIFF, &request) != 0; ++i) {
-    if (errno != EBUSY || i == most) return tl::unexpected(system_error("link " + name));
+    if (errno != EBUSY || i == most) return tl::unexpected(system_error("tap device " + name));
     ::poll(nullptr, 0, between_ms);
   }
-  // A link without an owner is anybody's while no VM has it open.
+  // Without an owner, any user could open the tap while no VM has it open.
   if (::ioctl(fd.get(), TUNSETOWNER, static_cast<unsigned long>(::geteuid())) != 0 ||
       ::ioctl(fd.get(), TUNSETPERSIST, 1) != 0)
-    return tl::unexpected(system_error("link " + name));
+    return tl::unexpected(system_error("tap device " + name));
   return fd;
 }
 
@@ -53,13 +53,13 @@ bool remove_idle_tap(const std::string& name) {
 tl::expected<unique_fd, error> open_tap(const std::string& name, const std::string& space) {
   if (space.empty()) return open_tap(name);
   tl::expected<unique_fd, error> out;
-  // There is no way back from there: a thread goes, and ends.
+  // A thread cannot return from that namespace, so use a temporary thread.
   std::thread{[&] {
     const unique_fd there{::open(space.c_str(), O_RDONLY | O_CLOEXEC)};
     if (there && ::setns(there.get(), CLONE_NEWNET) == 0)
       out = open_tap(name);
     else
-      out = tl::unexpected(system_error("the network of VMs, " + space));
+      out = tl::unexpected(system_error("cannot enter the VM network namespace " + space));
   }}.join();
   return out;
 }

@@ -1,7 +1,6 @@
-// A VM's link to the network of its node: a tap, made by whoever needs it first, the node or the
-// VM's guard, and kept by the kernel until the node removes it. QEMU gets a descriptor of it, and
-// needs no privileges of its own. What the link has besides (addresses, routes) is the node's
-// (runtime/network).
+// The tap device that connects a VM to its node's network. The node or the guard creates it,
+// whichever needs it first, and it persists until the node removes it. QEMU inherits a descriptor
+// for it and needs no privileges. The node configures its addresses and routes (runtime/network).
 #pragma once
 
 #include <string>
@@ -13,26 +12,27 @@
 
 namespace blixard::vm {
 
-/// Where QEMU finds the first of its taps; the others follow.
+/// QEMU's descriptor for its first tap; the others follow.
 inline constexpr int first_tap_fd = 100;
-/// As many as a VM has at most.
+/// The maximum number of taps per VM.
 inline constexpr int taps_max = 8;
 
-/// "bxt" and the last four bytes of the link's address in hex: bxt0a4d0005 is that of 10.77.0.5.
+/// Returns "bxt" followed by the last four bytes of the MAC address in hex. For example, the tap
+/// for 10.77.0.5 is bxt0a4d0005.
 [[nodiscard]] std::string tap_name(std::string_view mac);
 
-/// Makes the link where there is none: this user's, and nobody else's but root's. One that somebody
-/// else has open is waited for, for a moment.
-/// Errors: as system_error.
+/// Opens a tap, and creates it if needed. Only this user and root can open it. Retries briefly if
+/// another process has it open. Errors are as from system_error.
 [[nodiscard]] tl::expected<unique_fd, error> open_tap(const std::string& name);
-/// The same in another network namespace, of which this is the path; empty: in the thread's own.
+/// Opens a tap in the network namespace at the path `space`, or in the calling thread's namespace
+/// if `space` is empty.
 [[nodiscard]] tl::expected<unique_fd, error> open_tap(const std::string& name,
                                                       const std::string& space);
 
-/// The same for a link that was made without an owner, as programs of the first release do. False:
-/// its VM has it open, so that nobody else can have it either.
+/// Sets the owner of a tap that has none, such as one created by the first release. Returns false
+/// if its VM has it open, in which case no other process can open it either.
 bool own_tap(const std::string& name);
-/// False: somebody has it open, and it stays.
+/// Removes a tap. Returns false, and leaves the tap in place, if a process has it open.
 [[nodiscard]] bool remove_idle_tap(const std::string& name);
 
 }  // namespace blixard::vm

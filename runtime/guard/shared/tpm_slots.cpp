@@ -35,7 +35,7 @@ std::uint32_t checksum_of_slot(std::string_view head, std::string_view state) {
 }
 
 struct tpm_slot {
-  std::uint64_t number = 0;  // 0: it is not whole
+  std::uint64_t number = 0;  // 0: the slot is invalid
   std::string_view state;
 };
 
@@ -58,7 +58,8 @@ kept_tpm read_tpm(std::string_view area) {
   const auto slots = slots_in(area);
   const auto& newest = slots[slots[0].number > slots[1].number ? 0 : 1];
   if (newest.number != 0) return {kept_tpm::kind::whole, std::string{newest.state}};
-  // Slot 1 is first written when slot 0 is whole.
+  // Slot 1 is first written after slot 0 is valid, so any data in it shows that a state once
+  // existed.
   const bool was_written = area.find_first_not_of('\0', tpm_slot_bytes) != std::string_view::npos;
   return {was_written ? kept_tpm::kind::damaged : kept_tpm::kind::nothing, {}};
 }
