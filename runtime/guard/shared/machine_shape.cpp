@@ -26,8 +26,8 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape::of_run, memory_bytes, restarts
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape, accelerator, machine, cpu, uuid, vcpus, vcpus_max,
                                    memory_bytes, memory_max_bytes, kernel, disk_image, own_disk,
                                    seed, screen, tpm, windows, copied, user_network, links,
-                                   detached_cards, forwards, more_processors, more_memory,
-                                   disk_ports, attached, cpu_features, run)
+                                   forwards, more_processors, more_memory, disk_ports, attached,
+                                   cpu_features, run)
 
 namespace {
 
@@ -35,6 +35,8 @@ using nlohmann::json;
 
 constexpr std::size_t devices_max = 256;  // for each kind of device
 constexpr std::size_t word_max_bytes = 256;
+/// The JSON key of machine_shape::detached_cards.
+constexpr const char* detached_cards_key = "loose_cards";  // released name
 
 /// Returns true if `word` is short and contains only letters, digits and the characters in `signs`.
 bool is_plain(std::string_view word, std::string_view signs) {
@@ -129,7 +131,9 @@ class shape_query : public std::enable_shared_from_this<shape_query> {
 }  // namespace
 
 std::string encode(const machine_shape& shape) {
-  return json(shape).dump(-1, ' ', false, json::error_handler_t::replace);
+  json out = shape;
+  out[detached_cards_key] = shape.detached_cards;
+  return out.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
 tl::expected<machine_shape, error> decode_shape(std::string_view text) {
@@ -140,7 +144,9 @@ tl::expected<machine_shape, error> decode_shape(std::string_view text) {
   if (nests_too_deeply(text)) return malformed("it is nested too deeply");
   machine_shape s;
   try {
-    s = json::parse(text).get<machine_shape>();
+    const auto all = json::parse(text);
+    s = all.get<machine_shape>();
+    all.at(detached_cards_key).get_to(s.detached_cards);
   } catch (const json::exception& e) {
     return malformed(e.what());
   }
