@@ -1,2 +1,2 @@
-# Features whose tests span several libraries.
+# Tests of features that span several libraries.
 blixard_subdirectories()

@@ -1,4 +1,4 @@
-// What answers show beside the codes.
+// Tests that answers get human-readable text alongside their reason codes.
 #include "runtime/describe/annotate.hpp"
 
 #include <gtest/gtest.h>
@@ -8,7 +8,7 @@
 namespace blixard::describe {
 namespace {
 
-TEST(words, stand_beside_each_reason_of_a_vm) {
+TEST(annotation, text_is_added_for_each_reason_of_a_vm) {
   pb::Answer a;
   auto& vm = *a.mutable_vm();
   *vm.mutable_why() = make_reason(reason::NODE_DOWN, {2});
@@ -27,10 +27,10 @@ TEST(words, stand_beside_each_reason_of_a_vm) {
   EXPECT_EQ(vm.events(0).text(), "stopped [3 times]");
   const auto once = a.SerializeAsString();
   put_words(a);
-  EXPECT_EQ(a.SerializeAsString(), once) << "they are not added twice";
+  EXPECT_EQ(a.SerializeAsString(), once) << "the text is not added twice";
 }
 
-TEST(words, that_an_earlier_level_has_left_stay) {
+TEST(annotation, text_stored_by_an_earlier_feature_level_is_kept) {
   pb::Vm vm;
   vm.set_reason("node 2 is down");
   vm.set_fix("wait");

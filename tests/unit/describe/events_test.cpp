@@ -1,4 +1,4 @@
-// Each event has a sentence, and a kind that stays.
+// Tests that every event has a text and a stable kind, such as "vm.stop".
 #include "runtime/describe/events.hpp"
 
 #include <gtest/gtest.h>
@@ -19,7 +19,7 @@ pb::Event event_of(const char* resource, const reason& why, std::uint32_t error 
   return event;
 }
 
-TEST(event_words, each_code_of_the_stream_has_a_sentence) {
+TEST(event_text, every_event_code_has_a_text) {
   for (int code = reason::COMMAND; code < reason::WAITS_FOR_VM; ++code) {
     if (!reason::Code_IsValid(code)) continue;
     const auto text = say(make_reason(static_cast<reason::Code>(code)));
@@ -27,7 +27,7 @@ TEST(event_words, each_code_of_the_stream_has_a_sentence) {
   }
 }
 
-TEST(event_words, a_kind_is_the_noun_and_the_name_of_the_code_unless_a_command_names_it) {
+TEST(event_text, the_kind_is_the_resource_and_the_code_name_unless_a_command_defines_it) {
   EXPECT_EQ(event_of("vm", make_reason(reason::TOLD_TO_STOP_NOW)).kind(), "vm.stop");
   EXPECT_EQ(event_of("vm", make_reason(reason::PLACED)).kind(), "vm.placed");
   EXPECT_EQ(event_of("vm", make_reason(reason::MOVED)).kind(), "vm.moved");
@@ -38,7 +38,7 @@ TEST(event_words, a_kind_is_the_noun_and_the_name_of_the_code_unless_a_command_n
   EXPECT_EQ(event_of("task", make_reason(reason::TASK_DONE)).kind(), "task.done");
 }
 
-TEST(event_words, the_known_kinds_are_of_commands_and_codes_and_their_first_words) {
+TEST(event_text, the_known_kinds_include_commands_codes_and_resource_prefixes) {
   const auto known = known_kinds();
   for (const char* kind : {"vm", "trash", "access.grant", "vm.stop", "vm.placed", "vm.copy_differs",
                            "vm.verify_begun", "node.down", "task.failed", "events.gap"})
@@ -47,14 +47,14 @@ TEST(event_words, the_known_kinds_are_of_commands_and_codes_and_their_first_word
     EXPECT_EQ(std::ranges::count(known, kind), 0) << kind;
 }
 
-TEST(event_words, a_command_without_a_sentence_goes_by_its_name) {
+TEST(event_text, a_command_without_a_text_is_described_by_its_name) {
   const auto why = make_reason(reason::COMMAND, {pb::Command::kNodeLease});
   EXPECT_EQ(event_of("disk", why).kind(), "node.lease");
   EXPECT_EQ(event_of("disk", why).text(), "disk x: `node lease` was carried out");
   EXPECT_EQ(event_of("disk", why, 2).text(), "disk x: could not carry out `node lease`: not found");
 }
 
-TEST(event_words, what_a_newer_program_has_brought_goes_by_its_number) {
+TEST(event_text, codes_from_a_newer_version_are_described_by_number) {
   EXPECT_EQ(event_of("vm", make_reason(reason::COMMAND, {999})).kind(), "command.999");
   EXPECT_EQ(event_of("vm", make_reason(static_cast<reason::Code>(999))).kind(), "vm.reason_999");
   EXPECT_EQ(event_of("vm", make_reason(reason::READ_BACKUP), 99).text(),

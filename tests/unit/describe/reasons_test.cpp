@@ -1,4 +1,5 @@
-// Every code has a sentence, and clusters of levels 0 and 1 keep theirs.
+// Tests that every reason code has a text, and that the texts of feature levels 0 and 1 never
+// change.
 #include "runtime/describe/reasons.hpp"
 #include "messages/errc.hpp"
 
@@ -40,7 +41,8 @@ reason make(code c, std::initializer_list<std::uint64_t> n = {},
   return make_reason(c, n, names);
 }
 
-// As released programs write them, and members of levels 0 and 1 have to.
+// This table and the next four hold the texts that released versions write. Members of a cluster at
+// feature level 0 or 1 must produce exactly these texts.
 
 std::vector<row> of_runs() {
   return {
@@ -226,7 +228,7 @@ std::vector<std::pair<reason, std::string>> of_kept_data() {
       {make(reason::TRASH_MADE_ROOM, {3}), "deleted from the trash: node 3 needed the room"}};
 }
 
-TEST(words, say_what_a_comparison_has_found_and_what_became_of_a_deleted_vm) {
+TEST(reason_text, describes_disk_verification_the_trash_and_jobs) {
   for (const auto& [why, text] : of_kept_data()) EXPECT_EQ(say(why), text);
 }
 
@@ -246,15 +248,15 @@ std::vector<row> of_saved_memory() {
           {make(reason::MEMORY_NOT_THERE, {2}), "node 2 has no file of it"}};
 }
 
-TEST(words, say_what_became_of_saved_memory) {
+TEST(reason_text, describes_suspend_and_resume) {
   for (const auto& [why, text] : of_saved_memory()) EXPECT_EQ(say(why), text);
 }
 
-TEST(words, of_levels_0_and_1_stay_as_they_were_released) {
+TEST(reason_text, is_unchanged_at_levels_0_and_1) {
   for (const auto& [why, text] : released()) EXPECT_EQ(say(why, 1), text);
 }
 
-TEST(words, of_later_levels_may_be_plainer) {
+TEST(reason_text, may_be_reworded_at_later_levels) {
   const auto needs = [](const reason& lack) {
     return say(because(make(reason::WOULD_NEED, {1}), lack));
   };
@@ -290,7 +292,7 @@ std::vector<std::pair<reason, std::string>> about_health() {
       {make(reason::NO_GUEST), "not checked: a process stands in for the virtual machine"}};
 }
 
-TEST(words, about_health_name_what_has_failed) {
+TEST(reason_text, describes_health_check_results) {
   for (const auto& [why, text] : about_health()) EXPECT_EQ(say(why), text);
 }
 
@@ -339,11 +341,11 @@ std::vector<row> about_moves() {
           {make(reason::SENDS_MEMORY, {2}), "its memory goes to node 2"}};
 }
 
-TEST(words, about_moves_say_how_they_go_and_how_they_have_ended) {
+TEST(reason_text, describes_migration_progress_and_outcomes) {
   for (const auto& [why, text] : about_moves()) EXPECT_EQ(say(why), text);
 }
 
-TEST(words, about_tasks_say_what_they_wait_for_and_how_they_have_ended) {
+TEST(reason_text, describes_what_tasks_wait_for_and_their_outcomes) {
   for (const auto& [why, text] : about_tasks()) EXPECT_EQ(say(why), text);
 }
 
@@ -385,7 +387,7 @@ std::vector<std::pair<reason, std::string>> about_policies() {
       {by(reason::RUN_IN_LINE), "its turn is still to come"}};
 }
 
-TEST(words, about_policies_say_what_was_done_and_what_comes_next) {
+TEST(reason_text, describes_policy_runs) {
   for (const auto& [why, text] : about_policies()) EXPECT_EQ(say(why), text);
 }
 
@@ -406,7 +408,7 @@ std::vector<std::pair<reason, std::string>> about_restores() {
            "restored from the backup of 2026-12-26 02:00:07Z of VM 'web'"}};
 }
 
-TEST(words, about_restores_say_which_backup_and_what_came_of_it) {
+TEST(reason_text, describes_restores_and_backup_tests) {
   for (const auto& [why, text] : about_restores()) EXPECT_EQ(say(why), text);
 }
 
@@ -425,12 +427,12 @@ std::vector<std::pair<reason, std::string>> of_memory_that_stays() {
            "its QEMU forwards its ports, because its node has no network for VMs"}};
 }
 
-TEST(words, about_memory_say_why_it_has_not_moved) {
+TEST(reason_text, describes_why_memory_could_not_be_migrated) {
   for (const auto& [why, text] : of_memory_that_stays()) EXPECT_EQ(say(why), text);
 }
 
-TEST(words, there_are_some_for_every_code) {
-  // Of a fix, or inside another reason.
+TEST(reason_text, every_code_is_covered_by_a_test) {
+  // These codes appear only in a suggested fix or inside another reason.
   std::set<int> known{reason::NOTHING,      reason::RESTARTS,     reason::GAVE_UP_AFTER,
                       reason::STAYS_FAILED, reason::STARTS_AGAIN, reason::MORE_VCPUS,
                       reason::MORE_MEMORY,  reason::ADD_NODE,     reason::PIN_TO_KNOWN,
@@ -439,35 +441,35 @@ TEST(words, there_are_some_for_every_code) {
   for (const auto& [why, text] : of_kept_data()) known.insert(why.code());
   for (const auto& [why, text] : released()) known.insert(why.code());
   for (int of_events = reason::COMMAND; of_events < reason::WAITS_FOR_VM; ++of_events)
-    known.insert(of_events);  // events_test.cpp
+    known.insert(of_events);  // tested in events_test.cpp
   EXPECT_EQ(say(make(reason::STARTS_AFTER, {}, {"db"})), "waiting until VM 'db' runs");
   known.insert(reason::STARTS_AFTER);
   for (int code = reason::COPIES_NEED_AGENT; code <= reason::GUEST_NOT_RENEWED; ++code)
-    known.insert(code);  // the texts: the tests of a guest's identity
+    known.insert(code);  // the guest identity tests check these texts
   EXPECT_EQ(say(make(reason::OPENED_SCREEN)), "opened its screen");
   known.insert(reason::OPENED_SCREEN);
   for (const auto& [why, text] : about_moves()) known.insert(why.code());
   for (const auto one : {reason::LACKS_SWTPM, reason::GOT_NEW_TPM, reason::HAS_VIRTIO_DRIVER}) {
-    EXPECT_FALSE(say(make(one)).starts_with("reason ")) << one;  // the texts: tpm_state_test.cpp
+    EXPECT_FALSE(say(make(one)).starts_with("reason ")) << one;  // see tpm_state_test.cpp
     known.insert(one);
   }
   for (int code = reason::BEGAN_WARM; code <= reason::WARM_NOT_COPIED; ++code) {
     EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
-    known.insert(code);  // the texts: warm_state_test.cpp
+    known.insert(code);  // warm_state_test.cpp checks these texts
   }
   for (const auto& [why, text] : about_restores()) known.insert(why.code());
   for (const auto& [why, text] : of_saved_memory()) known.insert(why.code());
   for (const auto& [why, text] : of_memory_that_stays()) known.insert(why.code());
   for (int code = reason::LACKS_FIRMWARE; code <= reason::RESETS_VARIABLES; ++code) {
     EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
-    known.insert(code);  // the texts: the tests of firmware
+    known.insert(code);  // the firmware tests check these texts
   }
   for (int of_devices = reason::LACKS_DEVICE; of_devices <= reason::DISK_LIMITED; ++of_devices)
-    known.insert(of_devices);  // tests/unit/combined/devices
+    known.insert(of_devices);  // tested in tests/unit/combined/devices
   for (const auto& [why, text] : about_health()) known.insert(why.code());
   for (const auto& [why, text] : about_tasks()) known.insert(why.code());
   for (int code = reason::COLD_BY_LEVEL; code <= reason::NO_ROOM_BY_COPY; ++code) {
-    if (!reason::Code_IsValid(code)) continue;  // the texts: mobility_test.cpp, drain_test.cpp
+    if (!reason::Code_IsValid(code)) continue;  // see mobility_test.cpp and drain_test.cpp
     EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
     known.insert(code);
   }
@@ -477,13 +479,13 @@ TEST(words, there_are_some_for_every_code) {
         << codes->value(i)->name() << " has no sentence in this test";
 }
 
-TEST(words, of_what_a_newer_program_brought_say_all_that_there_is) {
+TEST(reason_text, an_unknown_code_is_printed_with_all_its_arguments) {
   auto why = because(make_reason(static_cast<code>(999), {1, 2}, {"x"}), said("so"));
   EXPECT_EQ(say(why), "reason 999 (1, 2) 'x': so");
   EXPECT_EQ(say(reason{}), "");
 }
 
-TEST(words, of_an_entry_that_lacks_something_are_no_less_a_sentence) {
+TEST(reason_text, a_reason_with_missing_arguments_still_has_a_text) {
   const auto* codes = reason::Code_descriptor();
   for (int i = 0; i < codes->value_count(); ++i) {
     const auto bare = make_reason(static_cast<code>(codes->value(i)->number()));
@@ -496,7 +498,7 @@ TEST(words, of_an_entry_that_lacks_something_are_no_less_a_sentence) {
   }
 }
 
-TEST(words, of_a_fix_name_what_can_be_typed) {
+TEST(reason_text, a_fix_suggests_commands_to_run) {
   const auto said_of = [](std::initializer_list<reason> all, std::uint32_t level = 1) {
     reasons fixes;
     for (const auto& one : all) *fixes.Add() = one;

@@ -1,4 +1,5 @@
-// What the tests of the state machine share: entries from commands, a machine with nodes, queries.
+// Shared helpers for the state machine tests: they build log entries from commands, register nodes,
+// create VMs and run queries.
 #pragma once
 
 #include <google/protobuf/text_format.h>
@@ -21,14 +22,15 @@
 
 namespace blixard::state::testing {
 
-/// Of clusters whose members know the rules of today; BLIXARD_TEST_LEVEL=1 makes it that of
-/// f3ebe34.
+/// Returns the feature level under test: the latest, unless BLIXARD_TEST_LEVEL selects another (1
+/// is the level of release f3ebe34).
 inline std::uint32_t tested_level() {
   const char* const level = std::getenv("BLIXARD_TEST_LEVEL");
   return level == nullptr ? limits::level : static_cast<std::uint32_t>(std::atoi(level));
 }
 
-/// What the tested level says, where levels 0 and 1 have other words.
+/// Returns the expected text for the tested feature level: `released` at levels 0 and 1, otherwise
+/// `today`.
 inline std::string worded(const char* today, const char* released) {
   return tested_level() < describe::codes_level ? released : today;
 }
@@ -38,7 +40,7 @@ inline constexpr std::uint64_t GiB = limits::GiB;
 
 inline errc code_of(const pb::Answer& a) { return static_cast<errc>(a.error()); }
 
-/// A message in protobuf's text format.
+/// Parses a message in Protobuf text format.
 template <class Message>
 Message from_text(const std::string& text) {
   Message out;
@@ -46,17 +48,18 @@ Message from_text(const std::string& text) {
   return out;
 }
 
-/// A node says why, for members of all levels.
-inline void say(pb::VmReport::One& to, describe::reason why) {
+/// Sets a report's reason both as text and as a code, so that members of every feature level can
+/// read it.
+inline void set_report_reason(pb::VmReport::One& to, describe::reason why) {
   to.set_reason(describe::say(why));
   *to.mutable_why() = std::move(why);
 }
 
-/// A machine that is fed commands as entries of term 1.
+/// A state machine that applies commands as log entries of term 1.
 class fixture {
  public:
   machine sm;
-  std::int64_t clock_ms = 1234;  // the proposer's, of commands that do not say
+  std::int64_t clock_ms = 1234;  // the proposer's time, for commands that have no timestamp
 
   applied_result apply_bytes(std::string_view bytes, entry_kind kind = entry_kind::normal) {
     return sm.apply(entry{term{1}, sm.applied_index().next(), kind, slice::copy_of(bytes)});
@@ -180,7 +183,7 @@ class fixture {
     c.mutable_vm_action()->set_force(force);
     return run(c);
   }
-  /// Without the trash.
+  /// Deletes a VM immediately, bypassing the trash.
   pb::Answer delete_now(std::string name) {
     pb::Command c;
     c.mutable_vm_action()->set_name(std::move(name));
@@ -195,7 +198,7 @@ class fixture {
     c.mutable_vm_place()->mutable_decision()->set_node(node);
     return run(c);
   }
-  /// A report about a VM as the node knows it now; change it before it is sent.
+  /// Builds a report for the VM's current generation. The caller can modify it before sending it.
   pb::VmReport::One one_of(const std::string& name, pb::Phase phase) const {
     pb::VmReport::One one;
     const auto v = vm(name);
@@ -212,11 +215,11 @@ class fixture {
     *c.mutable_vm_report()->add_vms() = one;
     return run(c);
   }
-  /// The VM's node reports that phase.
+  /// Reports `phase` from the VM's node.
   pb::Answer observe(const std::string& name, pb::Phase phase) {
     return report(vm(name).node(), one_of(name, phase));
   }
-  /// The VM as an answer shows it, or an empty one.
+  /// Returns the VM as a query would show it, or an empty VM if it does not exist.
   pb::Vm vm(const std::string& name) const {
     const auto v = sm.vm("default", name);
     pb::Vm out = v ? *v : pb::Vm{};
@@ -225,8 +228,8 @@ class fixture {
   }
 };
 
-/// Puts as many of the largest values as there is room for, in next to no memory: all of them are
-/// the same bytes, behind a key that is written anew.
+/// Stores values of the maximum size until the state is full. This needs almost no memory: all
+/// entries share one buffer, in which only the key is overwritten.
 inline void fill(machine& sm) {
   const auto name = [](int key) { return std::to_string(1'000'000 + key); };
   const auto put = fixture::put_command(name(0), std::string(limits::value_max_bytes, 'v'));

@@ -1,4 +1,5 @@
-// What the tests of processors and drains share: nodes with QEMU, and guests that can move live.
+// Shared fixture for the CPU model and drain tests: nodes with QEMU, and VMs that support live
+// migration.
 #pragma once
 
 #include <string>
@@ -7,7 +8,7 @@
 
 namespace blixard::state::testing {
 
-/// What hosts of three ages register, in protobuf's text format.
+/// The registration data of three kinds of host, in Protobuf text format.
 inline const std::string new_host =
     "accelerator: 'kvm' qemu { version: '9.2.0' cpus: ['Skylake', 'Haswell', 'Nehalem'] "
     "types: ['pc-q35-9.2', 'pc-q35-7.2'] vendor: 'Intel' address_bits: 46 }";
@@ -18,7 +19,7 @@ inline const std::string emulating_host =
     "accelerator: 'tcg' qemu { version: '7.2.0' cpus: 'Nehalem' types: 'pc-q35-7.2' "
     "address_bits: 40 }";
 
-/// Always of today's level.
+/// A cluster that always has the latest feature level, regardless of BLIXARD_TEST_LEVEL.
 struct live_cluster : ::testing::Test {
   fixture f;
 
@@ -34,7 +35,7 @@ struct live_cluster : ::testing::Test {
   }
   pb::Answer give(const std::string& command) { return f.run(from_text<pb::Command>(command)); }
 
-  /// As its node reports a guest that it has started.
+  /// Builds the report that a node sends after it has started the VM.
   pb::VmReport::One running(const std::string& name) const {
     auto one = f.one_of(name, pb::PHASE_RUNNING);
     *one.mutable_started_as() = f.vm(name).machine();
@@ -42,14 +43,14 @@ struct live_cluster : ::testing::Test {
     return one;
   }
   void comes_up(const std::string& name) { f.report(f.vm(name).node(), running(name)); }
-  /// `more`: of its spec.
+  /// Creates a VM on `node` and reports it as running. `more` holds additional spec fields.
   void runs(const std::string& name, std::uint64_t node, const std::string& more = {}) {
     const auto spec = from_text<pb::VmSpec>("name: '" + name + "' " + more);
     ASSERT_EQ(f.create(spec, node).vm().node(), node) << name;
     comes_up(name);
   }
 
-  /// A VM without disks is on the node that it moves to, and does not run there yet.
+  /// Hands a migrating VM without disks over to its target node. The VM is not yet running there.
   void leaves(const std::string& name) {
     const auto vm = f.vm(name);
     ASSERT_NE(vm.move_to(), 0U) << name;

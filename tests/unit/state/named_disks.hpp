@@ -1,4 +1,5 @@
-// What the tests of disks that have names share: three nodes, VMs that have used their disks.
+// Shared fixture for the tests of named disks: three nodes, and helpers to create, run and stop VMs
+// that have disks.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -12,17 +13,17 @@
 
 namespace blixard::state::testing {
 
-/// Three nodes of 100 GiB of disk each.
+/// Three nodes with 100 GiB of disk space each.
 struct named_disks : ::testing::Test {
   using change = pb::CopiesChange;
   fixture f;
   void SetUp() override {
-    for (const std::uint64_t id : {1, 2, 3}) come(id, id * 100);
+    for (const std::uint64_t id : {1, 2, 3}) join_node(id, id * 100);
     pb::Command c;
     c.mutable_cluster_level()->set_level(testing::tested_level());
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
-  void come(std::uint64_t id, std::uint64_t disk) {
+  void join_node(std::uint64_t id, std::uint64_t disk) {
     auto n = fixture::node_of(id);
     n.set_incarnation(disk);
     n.set_level(limits::level);
@@ -69,7 +70,8 @@ struct named_disks : ::testing::Test {
     return a.disks().items().empty() ? pb::Disk{} : a.disks().items(0).disk();
   }
 
-  /// Stopped, with a disk of its own where `bytes` is not 0; `ids` tells VMs apart.
+  /// Creates a stopped VM, with a disk unless `bytes` is 0. The VM's UUID and disk ID are derived
+  /// from `ids`, so pass a different value for each VM.
   pb::Answer create_vm(const std::string& name, std::uint64_t bytes, char ids = 'a',
                        std::uint32_t wanted_copies = 0) {
     auto spec = fixture::spec_of(name);
@@ -89,42 +91,42 @@ struct named_disks : ::testing::Test {
     c.mutable_vm_action()->set_keep_disks(keep_disks);
     return f.run(c);
   }
-  errc say(const std::string& name, change::What what, std::uint64_t copy = 0) {
+  errc change_replicas(const std::string& name, change::What what, std::uint64_t copy = 0) {
     const auto vm = f.vm(name);
     pb::Command c;
-    auto& said = *c.mutable_copies_change();
-    said.set_vm(vm.id());
-    said.set_node(vm.node());
-    said.set_generation(vm.copies_generation());
-    said.set_what(what);
-    said.set_copy(copy);
-    said.add_stamped(vm.node());
-    if (copy != 0) said.add_stamped(copy);
+    auto& update = *c.mutable_copies_change();
+    update.set_vm(vm.id());
+    update.set_node(vm.node());
+    update.set_generation(vm.copies_generation());
+    update.set_what(what);
+    update.set_copy(copy);
+    update.add_stamped(vm.node());
+    if (copy != 0) update.add_stamped(copy);
     return code_of(f.run(c));
   }
-  /// It has written, and all copies have it.
-  void run_well(const std::string& name) {
+  /// Starts the VM, opens its disks for writing and brings all replicas in sync.
+  void run_in_sync(const std::string& name) {
     ASSERT_EQ(code_of(act(name, pb::VM_START)), errc::ok);
-    ASSERT_EQ(say(name, change::OPEN), errc::ok);
+    ASSERT_EQ(change_replicas(name, change::OPEN), errc::ok);
     f.observe(name, pb::PHASE_RUNNING);
     const auto vm = f.vm(name);
     for (const auto& c : vm.disks(0).copies()) {
       if (c.state() == pb::Disk::COPY_IN_SYNC) continue;
-      ASSERT_EQ(say(name, change::IN_SYNC, c.node()), errc::ok);
+      ASSERT_EQ(change_replicas(name, change::IN_SYNC, c.node()), errc::ok);
     }
   }
   void stop(const std::string& name) {
     ASSERT_EQ(code_of(act(name, pb::VM_STOP)), errc::ok);
-    ASSERT_EQ(say(name, change::CLOSE), errc::ok);
+    ASSERT_EQ(change_replicas(name, change::CLOSE), errc::ok);
     f.observe(name, pb::PHASE_STOPPED);
   }
-  pb::Answer say_gone(const std::string& name) {
+  pb::Answer report_gone(const std::string& name) {
     auto one = f.one_of(name, pb::PHASE_DELETING);
     one.set_gone(true);
     return f.report(f.vm(name).node(), one);
   }
 
-  static std::vector<std::uint64_t> good_on(const pb::Disk& disk) {
+  static std::vector<std::uint64_t> in_sync_nodes(const pb::Disk& disk) {
     std::vector<std::uint64_t> out;
     for (const auto& c : disk.copies())
       if (c.state() == pb::Disk::COPY_IN_SYNC) out.push_back(c.node());

@@ -1,7 +1,8 @@
-// Random logs of commands, seeded: the material of the property tests.
+// Generates seeded random logs of commands for the property tests.
 //
-// Names, keys, nodes and clients are few, so that commands meet each other's objects; what an actor
-// knows (generations, ids) is mostly right and sometimes stale. Some entries are garbage.
+// There are few distinct names, keys, nodes and clients, so that commands often affect the same
+// objects. The generations and IDs in commands are mostly current and sometimes stale. Some entries
+// are garbage.
 #pragma once
 
 #include <google/protobuf/descriptor.h>
@@ -21,7 +22,7 @@ class random_log {
  public:
   explicit random_log(std::uint64_t seed) : random_(seed) {}
 
-  /// The next entry for a machine in this state.
+  /// Generates the next entry, based on the current state of `sm`.
   entry next(const machine& sm) {
     entry e;
     e.index = sm.applied_index().next();
@@ -91,7 +92,8 @@ class random_log {
     return c;
   }
 
-  /// Snapshots with a memory, and VMs that begin as one.
+  /// Generates a command that adds, deletes or restores a memory snapshot, or creates a VM from
+  /// one.
   void warm_command(const machine& sm, pb::Command& c) {
     const auto image = name("warm", 2);
     const auto vm = some_vm(sm);
@@ -139,7 +141,7 @@ class random_log {
 
   void disk_command(pb::Command& c) {
     const auto what = below(11);
-    const auto disk = name("vm", 25);  // a VM's own disk goes by its name
+    const auto disk = name("vm", 25);  // a VM's own disk has the VM's name
     if (what == 8) {
       c.mutable_vm_undelete()->mutable_which()->set_name(disk);
       c.mutable_vm_undelete()->set_force(below(2) == 0);
@@ -163,7 +165,8 @@ class random_log {
     }
   }
 
-  /// What the nodes that run VMs, and the leader, say of copies; some of it late.
+  /// Generates a migration request, or a replica change from a VM's node or from the leader. Some
+  /// changes have a stale generation.
   void copies_command(const machine& sm, pb::Command& c) {
     const auto vm = some_vm(sm);
     const auto generation = vm->copies_generation() - (below(8) == 0 ? 1 : 0);
@@ -187,14 +190,15 @@ class random_log {
     }
   }
 
-  /// Of every kind that there is, whoever added it: small numbers and names that others use, too.
+  /// Generates a command of any type by reflection, so that new command types are covered too. The
+  /// fields get small numbers and names that other commands also use.
   void any_command(pb::Command& c) {
     const auto& operations = *pb::Command::descriptor()->FindOneofByName("op");
     fill(c,
          *operations.field(
              static_cast<int>(below(static_cast<std::uint64_t>(operations.field_count())))),
          3);
-    // Of a higher one this program would have to stop.
+    // A higher feature level would force this program to stop.
     if (c.has_cluster_level()) c.mutable_cluster_level()->set_level(limits::level);
   }
 
@@ -272,7 +276,7 @@ class random_log {
 
   void action(pb::VmAction& action) {
     action.set_name(name("vm", 25));
-    action.set_action(static_cast<pb::VmActionKind>(below(8)));  // one more than there are
+    action.set_action(static_cast<pb::VmActionKind>(below(8)));  // includes one invalid value
     action.set_force(below(4) == 0);
     action.set_accept_loss(below(4) == 0);
     action.set_keep_disks(below(3) == 0);

@@ -1,5 +1,5 @@
-// Claims about what a node makes of devices: their addresses, a /sys that the test has made up,
-// QEMU's command line, and what a QEMU that runs is told.
+// Tests how a node handles devices: parsing their addresses, checking them against a fake /sys,
+// inspecting CD images, building QEMU's command line, and the commands sent to a running QEMU.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <unistd.h>
@@ -23,7 +23,7 @@ using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsSupersetOf;
 
-TEST(device_addresses, are_taken_as_lsusb_and_lspci_write_them) {
+TEST(device_addresses, are_parsed_in_the_formats_of_lsusb_and_lspci) {
   const std::pair<const char*, const char*> rows[] = {
       {"usb:0529:0001", "usb:0529:0001"},
       {"USB:0BDA:8153", "usb:0bda:8153"},
@@ -53,7 +53,7 @@ struct made_up_files : ::testing::Test {
   }
 };
 
-TEST_F(made_up_files, a_card_is_refused_with_the_next_thing_that_it_lacks) {
+TEST_F(made_up_files, a_pci_device_is_rejected_with_its_first_missing_prerequisite) {
   const std::string card = "sys/bus/pci/devices/0000:03:00.0";
   EXPECT_THAT(problem("pci:03:00.0"), HasSubstr("has no PCI device 0000:03:00.0"));
   write(card + "/vendor", "");
@@ -69,7 +69,7 @@ TEST_F(made_up_files, a_card_is_refused_with_the_next_thing_that_it_lacks) {
   EXPECT_THAT(problem("pci:03:00.0+03:00.1"), HasSubstr("0000:03:00.1"));
 }
 
-TEST_F(made_up_files, a_usb_device_may_be_absent_but_not_out_of_reach) {
+TEST_F(made_up_files, a_usb_device_may_be_absent_but_must_be_accessible_if_present) {
   EXPECT_EQ(problem("usb:0529:0001"), "");
   for (const auto& [file, text] : {std::pair{"idVendor", "0529\n"},
                                    {"idProduct", "0001\n"},
@@ -82,7 +82,7 @@ TEST_F(made_up_files, a_usb_device_may_be_absent_but_not_out_of_reach) {
   EXPECT_EQ(problem("usb:0529:0001"), "");
 }
 
-TEST_F(made_up_files, a_cd_says_what_starts_it) {
+TEST_F(made_up_files, detects_which_firmware_can_boot_a_cd_image) {
   using namespace std::string_literals;
   constexpr std::size_t sector = 2048;
   std::string cd(20 * sector, '\0');
@@ -94,7 +94,8 @@ TEST_F(made_up_files, a_cd_says_what_starts_it) {
   EXPECT_EQ(found(0, ""), "none");
   EXPECT_EQ(found(16 * sector, "\1CD001"), "");
   EXPECT_EQ(found(17 * sector, "\0CD001\1EL TORITO SPECIFICATION"s), "");
-  EXPECT_EQ(found(17 * sector + 71, "\xff\xff\xff\xff"), "") << "a catalogue behind its end";
+  EXPECT_EQ(found(17 * sector + 71, "\xff\xff\xff\xff"), "")
+      << "the boot catalogue is beyond the end of the image";
   found(17 * sector + 71, "\x13\0\0\0"s);
   EXPECT_EQ(found(19 * sector, "\1" + std::string(29, '\0') + "\x55\xaa\x88"), "bios: true");
   EXPECT_EQ(found(19 * sector + 64, "\x91\xef"), "bios: true");
@@ -103,7 +104,7 @@ TEST_F(made_up_files, a_cd_says_what_starts_it) {
   EXPECT_EQ(found(510, "\x55\xaa"), "uefi: true is_disk_too: true");
 }
 
-TEST(qemu_devices, have_places_of_their_own_and_change_no_other_word) {
+TEST(qemu_devices, get_fixed_addresses_and_do_not_change_other_arguments) {
   qemu_request r;
   r.accelerator = "kvm";
   r.memory_bytes = 1U << 30U;
@@ -132,7 +133,7 @@ TEST(qemu_devices, have_places_of_their_own_and_change_no_other_word) {
   EXPECT_FALSE(is_microvm(r));
 }
 
-TEST(qemu_devices, that_run_are_told_only_what_is_not_so) {
+TEST(qemu_devices, a_running_qemu_receives_only_the_necessary_changes) {
   constexpr const char* blocks = R"([
       {"qdev": "/machine/peripheral/disk-scratch/virtio-backend",
        "inserted": {"iops": 10, "bps": 0, "group": "shared"}},

@@ -1,4 +1,4 @@
-// Claims about the drives, limits and devices of VMs in the replicated state.
+// Tests the CD drives, I/O limits and host devices of VMs in the replicated state.
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
@@ -15,7 +15,7 @@ namespace {
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 
-/// Node 1 has no device, nodes 2 and 3 have a dongle each.
+/// Node 1 has no devices. Nodes 2 and 3 each have one named "dongle".
 struct vm_devices : ::testing::Test {
   testing::fixture f;
 
@@ -55,7 +55,7 @@ struct vm_devices : ::testing::Test {
   }
 };
 
-TEST_F(vm_devices, a_vm_without_a_system_boots_a_cd_with_the_firmware_for_it) {
+TEST_F(vm_devices, a_vm_without_an_os_boots_from_cd_with_matching_firmware) {
   const auto both = create("a", "cdroms: ['data', 'both']").vm();
   EXPECT_TRUE(both.spec().boots_from_cd());
   EXPECT_EQ(both.spec().firmware(), pb::FIRMWARE_UEFI);
@@ -67,14 +67,14 @@ TEST_F(vm_devices, a_vm_without_a_system_boots_a_cd_with_the_firmware_for_it) {
   EXPECT_EQ(installed.firmware(), pb::FIRMWARE_UNKNOWN);
 }
 
-TEST_F(vm_devices, what_is_installed_later_boots_instead_of_the_linux_of_its_node) {
+TEST_F(vm_devices, a_system_installed_later_from_cd_boots_instead_of_the_default_guest) {
   create("pc", "cdroms: '' disk_bytes: 1048576");
   EXPECT_FALSE(set("spec { cdroms: 'old' } fields: 43").vm().spec().boots_from_cd());
   set("spec { cdrom_first: true } fields: 49");
   EXPECT_TRUE(set("fields: [43, 49]").vm().spec().boots_from_cd());
 }
 
-TEST_F(vm_devices, what_cannot_be_is_refused_with_its_cause) {
+TEST_F(vm_devices, invalid_specs_are_rejected_with_a_reason) {
   const std::pair<const char*, const char*> rows[] = {
       {"cdroms: 'nope'", "there is no image 'nope'"},
       {"cdroms: 'disk'", "is a disk, not a CD"},
@@ -88,7 +88,7 @@ TEST_F(vm_devices, what_cannot_be_is_refused_with_its_cause) {
   for (const auto& [spec, why] : rows) EXPECT_THAT(create("pc", spec).message(), HasSubstr(why));
 }
 
-TEST_F(vm_devices, a_cd_changes_at_once_and_a_drive_comes_with_the_next_start) {
+TEST_F(vm_devices, a_cd_is_changed_immediately_but_a_drive_is_added_at_the_next_start) {
   create("pc", "cdroms: 'old'");
   f.observe("pc", pb::PHASE_RUNNING);
   auto vm = set("spec { cdroms: ['data', 'both'] } fields: 43").vm();
@@ -103,7 +103,7 @@ TEST_F(vm_devices, a_cd_changes_at_once_and_a_drive_comes_with_the_next_start) {
   EXPECT_TRUE(f.vm("pc").spec().cdroms().empty());
 }
 
-TEST_F(vm_devices, one_from_the_trash_does_without_a_cd_that_was_deleted_meanwhile) {
+TEST_F(vm_devices, an_undeleted_vm_omits_a_cd_that_was_deleted_in_the_meantime) {
   create("pc", "cdroms: ['old', 'data']");
   f.act("pc", pb::VM_DELETE);
   auto gone = f.one_of("pc", pb::PHASE_STOPPED);
@@ -115,7 +115,7 @@ TEST_F(vm_devices, one_from_the_trash_does_without_a_cd_that_was_deleted_meanwhi
   EXPECT_EQ(f.vm("pc").media_size(), 1);
 }
 
-TEST_F(vm_devices, each_device_of_a_name_has_one_vm_also_while_that_is_stopped) {
+TEST_F(vm_devices, a_host_device_belongs_to_one_vm_even_while_that_vm_is_stopped) {
   const auto first = create("pc", "devices: 'dongle'").vm().node();
   EXPECT_EQ(first + create("second", "devices: 'dongle'").vm().node(), 2U + 3U);
   f.observe("pc", pb::PHASE_RUNNING);
@@ -132,14 +132,14 @@ TEST_F(vm_devices, each_device_of_a_name_has_one_vm_also_while_that_is_stopped) 
   EXPECT_THAT(set("spec { devices: 'dongle' } fields: 45").message(), HasSubstr("no node has"));
 }
 
-TEST_F(vm_devices, a_stopped_vm_that_gets_a_device_leaves_a_node_without_it) {
+TEST_F(vm_devices, a_stopped_vm_that_gets_a_device_leaves_a_node_that_lacks_it) {
   ASSERT_EQ(f.create("pc", 1).vm().node(), 1U);
   stop();
   EXPECT_EQ(set("spec { devices: 'dongle' } fields: 45").message(), "");
   EXPECT_EQ(f.vm("pc").node(), 0U);
 }
 
-TEST_F(vm_devices, a_limit_changes_alone_and_a_disk_takes_its_own_along) {
+TEST_F(vm_devices, io_limits_change_individually_and_a_disk_keeps_its_limits_when_attached) {
   create("pc", "io { iops: 10 bandwidth: 1048576 }");
   EXPECT_EQ(set("spec { io { iops: 0 } }").vm().spec().io().ShortDebugString(),
             "bandwidth: 1048576");
@@ -152,7 +152,7 @@ TEST_F(vm_devices, a_limit_changes_alone_and_a_disk_takes_its_own_along) {
             "disk 'logs' is limited to 5 operations and 64 KiB a second");
 }
 
-TEST_F(vm_devices, a_watchdog_leaves_one_event_however_often_that_is_reported) {
+TEST_F(vm_devices, a_watchdog_reset_is_recorded_once_however_often_it_is_reported) {
   create("pc", "watchdog: true");
   auto one = f.one_of("pc", pb::PHASE_RUNNING);
   for (const std::uint64_t when : {0U, 7U, 7U, 9U, 0U}) {

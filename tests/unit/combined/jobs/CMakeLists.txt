@@ -1,2 +1,3 @@
-# VMs that go by themselves: the state's rules, the leader's count, a node's report, the commands.
+# Tests jobs (VMs that are deleted automatically): the state machine's rules, the leader's TTL timers, the node's
+# reports and the CLI commands.
 blixard_test(jobs_test LINK blixard_state blixard_consensus blixard_vm blixard_cli)

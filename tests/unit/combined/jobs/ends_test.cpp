@@ -1,4 +1,5 @@
-// What a node makes of the end of a job, and what commands make of it.
+// Tests how a node determines the exit code and output of a job, and how CLI commands create jobs
+// and wait for them.
 #include <gmock/gmock.h>
 
 #include <algorithm>
@@ -30,23 +31,24 @@ std::string run_ends(vm::backend_kind backend, int code, int signal, bool finish
   return vm::end_of_run(s, backend, std::move(console)).ShortDebugString();
 }
 
-TEST(job_end, of_a_process_is_as_a_shell_has_it) {
+TEST(job_end, a_process_has_a_shell_style_exit_code) {
   constexpr auto process = vm::backend_kind::process;
   EXPECT_EQ(run_ends(process, 3, 0, false, {"a", ""}), R"(exit_code: 3 output: "a")");
   EXPECT_EQ(run_ends(process, -1, 9, false, {}), "exit_code: 137");
   EXPECT_EQ(run_ends(process, -1, 9, false, {}, vm::ended_by::command), "");
 }
 
-TEST(job_end, of_a_guest_is_what_it_said_before_it_powered_off) {
+TEST(job_end, a_guest_has_the_exit_code_that_it_printed_before_powering_off) {
   constexpr auto qemu = vm::backend_kind::qemu;
   EXPECT_EQ(run_ends(qemu, 0, 0, true, {"blixard-exit 1", "a", "init[7]: blixard-exit 3", "halt"}),
             R"(exit_code: 3 output: "blixard-exit 1" output: "a")");
   EXPECT_EQ(run_ends(qemu, 0, 0, true, {"blixard-exit 256"}),
             R"(exit_code: 0 output: "blixard-exit 256")");
-  EXPECT_EQ(run_ends(qemu, 0, 0, false, {"panic"}), R"(output: "panic")") << "QEMU's 0 is not its";
+  EXPECT_EQ(run_ends(qemu, 0, 0, false, {"panic"}), R"(output: "panic")")
+      << "QEMU's exit code is not the guest's";
 }
 
-TEST(job_end, of_a_command_has_the_last_of_its_output_as_text) {
+TEST(job_end, a_command_keeps_the_last_lines_of_its_output_as_plain_text) {
   pb::GuestOutput said;
   said.set_ended(true);
   for (int i = 0; i < 100'000; ++i) said.mutable_out()->append(std::to_string(i) + "\n");
@@ -57,7 +59,8 @@ TEST(job_end, of_a_command_has_the_last_of_its_output_as_text) {
   EXPECT_EQ(end.output(19), "bad?");
 }
 
-/// Of the spec that the command asks for; or why it does not.
+/// Returns a summary of the job settings in the request that the command line builds, or the error
+/// message if the command line is invalid.
 std::string job_flags_of(const std::string& line) {
   const auto inv = test::command(line);
   const auto r = inv.spec->build(inv, {});
@@ -69,7 +72,7 @@ std::string job_flags_of(const std::string& line) {
          (spec.restart().when() == pb::RESTART_NEVER ? " once" : "");
 }
 
-TEST(job_flags, are_whole_seconds_and_a_job_runs_once_unless_it_is_told_otherwise) {
+TEST(job_flags, the_ttl_is_in_whole_seconds_and_a_job_runs_once_by_default) {
   EXPECT_EQ(job_flags_of("vm create a --ttl 10m --on-exit delete"), "600 delete once");
   EXPECT_EQ(job_flags_of("vm create a --on-exit delete --restarts 2"), "0 delete");
   EXPECT_EQ(job_flags_of("vm create a --ttl 1ms"), "1");
@@ -78,7 +81,8 @@ TEST(job_flags, are_whole_seconds_and_a_job_runs_once_unless_it_is_told_otherwis
   EXPECT_THAT(job_flags_of("vm set a --ttl soon"), ::testing::HasSubstr("not a duration"));
 }
 
-/// With these answers, of which the last comes again and again; each takes a second.
+/// Runs a CLI command against scripted answers. The last answer is repeated as often as needed, and
+/// each step takes one simulated second.
 command_result answered(const std::string& line, const std::vector<std::string>& answers) {
   task t(test::command(line), {}, 10'000);
   task_clock now;
@@ -103,7 +107,7 @@ constexpr const char* job_has_ended =
     "events { items { text: 'a: ended' why { code: JOB_ENDED n: [0, 3] names: ['x', 'y'] } } "
     "items { error: 1 why { code: COMMAND } } }";
 
-TEST(wait_job, outlasts_a_change_of_leader_and_ends_as_the_job) {
+TEST(wait_job, survives_a_leader_change_and_exits_with_the_jobs_exit_code) {
   const auto end = answered("wait job a", {"vm { lifetime {} }", refusal_with(errc::no_leader),
                                            "vm { desired: DESIRED_DELETED lifetime { end {} } }",
                                            refusal_with(errc::not_found), job_has_ended});
@@ -112,7 +116,7 @@ TEST(wait_job, outlasts_a_change_of_leader_and_ends_as_the_job) {
   EXPECT_EQ(end.answer->guest_output().out(), "x\ny\n");
 }
 
-TEST(wait_job, fails_without_an_exit_code_and_for_what_is_no_job) {
+TEST(wait_job, fails_if_there_is_no_exit_code_or_the_vm_is_not_a_job) {
   const auto gone = refusal_with(errc::not_found);
   const auto code = [](const std::vector<std::string>& answers) {
     return answered("wait job a --timeout 5", answers).failure.code;
@@ -122,18 +126,18 @@ TEST(wait_job, fails_without_an_exit_code_and_for_what_is_no_job) {
                   "events { items { why { code: JOB_ENDED n: [0, 0] } } "
                   "items { why { code: CREATED } } }"}),
             errc::not_found)
-      << "that was an earlier VM of its name";
+      << "the event belongs to an earlier VM with the same name";
   EXPECT_EQ(code({"vm {}"}), errc::invalid_state);
   EXPECT_EQ(code({"vm { lifetime {} }"}), errc::timeout);
 }
 
-TEST(wait_vm, says_what_became_of_a_job_that_is_gone) {
+TEST(wait_vm, reports_the_outcome_of_a_deleted_job) {
   const std::vector<std::string> answers{refusal_with(errc::not_found), job_has_ended};
   EXPECT_EQ(answered("wait vm a", answers).failure.message, "a: ended; it is deleted");
   EXPECT_TRUE(answered("wait vm a --for stopped", answers).ok());
 }
 
-TEST(vm_exec, waits_for_a_guest_that_is_on_its_way_but_not_beyond_its_timeout) {
+TEST(vm_exec, waits_for_a_starting_guest_but_not_beyond_its_timeout) {
   const auto not_yet = refusal_with(errc::invalid_state, "retry_after_ms: 50");
   const std::string ran = "guest_output { ended: true }";
   EXPECT_TRUE(answered("vm exec a true", {not_yet, not_yet, ran}).ok());

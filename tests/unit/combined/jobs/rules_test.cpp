@@ -1,4 +1,5 @@
-// Jobs in the replicated state, and when a leader says that a time is up.
+// Tests jobs (VMs that are deleted automatically) in the replicated state, and when the leader
+// expires a job's TTL.
 #include <gmock/gmock.h>
 
 #include <string>
@@ -25,17 +26,18 @@ constexpr const char* exits_with_3 =
 struct jobs : testing::named_disks {
   consensus::expiry_controller leader;
   std::uint64_t now_s = 1000;
-  std::int64_t calendar_ahead_s = 0;  // the leader's, of that of the commands
+  // How far the leader's wall clock is ahead of the commands' timestamps.
+  std::int64_t calendar_ahead_s = 0;
 
   pb::Answer does(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
-  /// It runs, and has written to a disk with two copies.
+  /// Creates and runs the VM "job", which has a disk with two in-sync replicas.
   void create(const std::string& spec) {
     const auto a = does(
         "vm_create { uuid: 'aaaaaaaaaaaaaaaa' disk_id: 'bbbbbbbbbbbbbbbb' spec { name: 'job' "
         "backend: BACKEND_QEMU desired: DESIRED_STOPPED disk_bytes: 1073741824 " +
         spec + " } }");
     ASSERT_EQ(a.message(), "");
-    run_well("job");
+    run_in_sync("job");
     pass(0);
   }
   errc set(const std::string& what) {
@@ -48,7 +50,7 @@ struct jobs : testing::named_disks {
     one.MergeFrom(from_text<pb::VmReport::One>(more));
     EXPECT_THAT(f.report(f.vm("job").node(), one).lines().lines(), IsEmpty());
   }
-  /// What the leader asks for after so long.
+  /// Advances time by `seconds` and returns the commands that the leader then proposes.
   std::vector<slice> due_after(std::uint64_t seconds) {
     now_s += seconds;
     f.clock_ms += static_cast<std::int64_t>(seconds) * 1000;
@@ -64,7 +66,7 @@ struct jobs : testing::named_disks {
   void SetUp() override {
     named_disks::SetUp();
     pass(0);
-    pass(10);  // it has caught up
+    pass(10);  // lets the new leader catch up
   }
 
   [[nodiscard]] bool is_there() const { return f.sm.vm("default", "job") != nullptr; }
@@ -80,7 +82,7 @@ struct jobs : testing::named_disks {
   }
 };
 
-TEST_F(jobs, go_for_good_when_their_time_is_up_and_leave_attached_disks) {
+TEST_F(jobs, are_deleted_permanently_when_their_ttl_expires_and_attached_disks_are_kept) {
   create("ttl_seconds: 600");
   stop("job");
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
@@ -92,14 +94,14 @@ TEST_F(jobs, go_for_good_when_their_time_is_up_and_leave_attached_disks) {
   node_says(pb::PHASE_DELETING, "gone: true end { output: 'half way' }");
   EXPECT_FALSE(is_there());
   EXPECT_EQ(in_trash(), 0);
-  EXPECT_NE(removals(), 0U) << "the other copy goes, too";
+  EXPECT_NE(removals(), 0U) << "the other replica is removed too";
   EXPECT_EQ(code_of(show("data")), errc::ok);
   ASSERT_EQ(ends().size(), 1U);
   EXPECT_EQ(ends()[0].text(), "job: had not ended when its time was up");
   EXPECT_THAT(ends()[0].why().names(), ElementsAre("half way"));
 }
 
-TEST_F(jobs, whose_nodes_are_down_go_all_the_same) {
+TEST_F(jobs, expire_even_if_their_nodes_are_down) {
   create("ttl_seconds: 600");
   for (const std::uint64_t id : {1, 2, 3}) f.node_down(id, id * 100);
   pass(600);
@@ -109,7 +111,7 @@ TEST_F(jobs, whose_nodes_are_down_go_all_the_same) {
   EXPECT_EQ(ends().size(), 1U);
 }
 
-TEST_F(jobs, do_not_go_by_the_calendar_of_a_leader_that_saw_them_come) {
+TEST_F(jobs, a_leader_that_saw_a_job_created_ignores_its_wall_clock) {
   for (const std::int64_t ahead_s : {86'400, -86'400}) {
     calendar_ahead_s = ahead_s;
     create("ttl_seconds: 600");
@@ -117,11 +119,11 @@ TEST_F(jobs, do_not_go_by_the_calendar_of_a_leader_that_saw_them_come) {
     EXPECT_TRUE(stays());
     pass(1);
     EXPECT_FALSE(stays());
-    say_gone("job");
+    report_gone("job");
   }
 }
 
-TEST_F(jobs, that_a_leader_finds_go_by_its_calendar_once_that_can_be_set) {
+TEST_F(jobs, a_new_leader_uses_its_wall_clock_after_allowing_time_to_correct_it) {
   create("ttl_seconds: 3600");
   pass(1000);
   leader = {};
@@ -136,7 +138,7 @@ TEST_F(jobs, that_a_leader_finds_go_by_its_calendar_once_that_can_be_set) {
   EXPECT_FALSE(stays());
 }
 
-TEST_F(jobs, are_asked_for_again_and_a_late_request_deletes_none_with_another_time) {
+TEST_F(jobs, expiry_is_retried_and_a_stale_expiry_is_rejected_after_the_ttl_changed) {
   create("ttl_seconds: 600");
   EXPECT_EQ(due_after(600).size(), 1U);
   EXPECT_THAT(due_after(0), IsEmpty());
@@ -152,7 +154,7 @@ TEST_F(jobs, are_asked_for_again_and_a_late_request_deletes_none_with_another_ti
   EXPECT_FALSE(f.vm("job").has_lifetime());
 }
 
-TEST_F(jobs, go_when_they_have_ended_and_leave_one_event) {
+TEST_F(jobs, are_deleted_on_exit_and_record_one_event) {
   create(goes_at_exit);
   node_says(pb::PHASE_FAILED, exits_with_3);
   EXPECT_FALSE(stays());
@@ -164,7 +166,7 @@ TEST_F(jobs, go_when_they_have_ended_and_leave_one_event) {
   EXPECT_THAT(ends()[0].why().names(), ElementsAre("a", "b"));
 }
 
-TEST_F(jobs, stay_when_they_are_stopped_or_tried_again) {
+TEST_F(jobs, are_not_deleted_when_stopped_or_about_to_be_restarted) {
   create("on_exit: ON_EXIT_DELETE");
   node_says(pb::PHASE_FAILED, "why { code: SAID said: 'exited' then { code: RESTARTS } }");
   EXPECT_TRUE(stays());
@@ -173,10 +175,10 @@ TEST_F(jobs, stay_when_they_are_stopped_or_tried_again) {
   EXPECT_TRUE(stays());
   ASSERT_EQ(code_of(act("job", pb::VM_START)), errc::ok);
   node_says(pb::PHASE_FAILED, "gave_up: true end { exit_code: 1 }");
-  EXPECT_FALSE(stays()) << "no other node gets it";
+  EXPECT_FALSE(stays()) << "the job is not retried on another node";
 }
 
-TEST_F(jobs, with_a_time_alone_stay_behind_each_end) {
+TEST_F(jobs, a_job_with_only_a_ttl_is_kept_after_each_exit) {
   create("ttl_seconds: 600 restart { when: RESTART_NEVER }");
   for (int run = 0; run < 2; ++run) {
     node_says(pb::PHASE_FAILED, exits_with_3);
@@ -188,7 +190,7 @@ TEST_F(jobs, with_a_time_alone_stay_behind_each_end) {
   EXPECT_EQ(ends().size(), 2U);
 }
 
-TEST_F(jobs, are_not_deleted_for_an_end_before_the_flag) {
+TEST_F(jobs, are_not_deleted_for_an_exit_that_preceded_on_exit_delete) {
   create("restart { when: RESTART_NEVER }");
   node_says(pb::PHASE_FAILED, exits_with_3);
   EXPECT_THAT(ends(), IsEmpty());
@@ -197,11 +199,11 @@ TEST_F(jobs, are_not_deleted_for_an_end_before_the_flag) {
   EXPECT_TRUE(stays());
 }
 
-TEST_F(jobs, that_were_other_vms_go_to_the_trash_and_come_back_to_stay) {
+TEST_F(jobs, a_vm_turned_into_a_job_goes_to_the_trash_and_is_undeleted_as_an_ordinary_vm) {
   create("");
   ASSERT_EQ(set("fields: 63 spec { ttl_seconds: 10 }"), errc::ok);
   pass(10);
-  say_gone("job");
+  report_gone("job");
   EXPECT_EQ(in_trash(), 1);
   ASSERT_EQ(does("vm_undelete { which { name: 'job' } }").message(), "");
   pass(100'000);
@@ -209,7 +211,7 @@ TEST_F(jobs, that_were_other_vms_go_to_the_trash_and_come_back_to_stay) {
   EXPECT_FALSE(is_job(f.vm("job").spec()));
 }
 
-TEST_F(jobs, are_none_when_they_come_from_a_backup_or_a_former_cluster) {
+TEST_F(jobs, become_ordinary_vms_when_restored_from_a_backup_or_a_former_cluster) {
   const auto back = does(
       "vm_create { restored {} spec { name: 'back' ttl_seconds: 1 on_exit: ON_EXIT_DELETE } }");
   ASSERT_EQ(back.message(), "");
@@ -220,7 +222,7 @@ TEST_F(jobs, are_none_when_they_come_from_a_backup_or_a_former_cluster) {
   EXPECT_THAT(due_after(600), IsEmpty());
 }
 
-TEST_F(jobs, keep_the_end_of_more_output_than_an_event_holds) {
+TEST_F(jobs, output_too_long_for_an_event_keeps_its_last_lines) {
   create(goes_at_exit);
   std::string lines;
   for (int i = 0; i < 50; ++i) lines += "output: '" + std::string(200, 'x') + "' ";
@@ -233,7 +235,7 @@ TEST_F(jobs, keep_the_end_of_more_output_than_an_event_holds) {
   EXPECT_THAT(ends()[0].text(), HasSubstr("without an exit code: yyy"));
 }
 
-TEST_F(jobs, that_could_never_end_are_refused) {
+TEST_F(jobs, settings_with_which_a_job_would_never_end_are_rejected) {
   create(goes_at_exit);
   EXPECT_EQ(set("fields: 14 spec { restart { when: RESTART_ALWAYS } }"), errc::invalid_argument);
   EXPECT_EQ(set("fields: 63 spec { ttl_seconds: 40000000 }"), errc::invalid_argument);

@@ -1,4 +1,5 @@
-// Claims about the three caches: never different from what they stand for.
+// Tests the placement, summary and peer caches. A cached result must always equal the result
+// computed without the cache.
 #include "runtime/state/cache/caches.hpp"
 
 #include <gmock/gmock.h>
@@ -30,7 +31,7 @@ pb::VmSpec shape(random_log& random) {
 
 using inventory_ptr = std::shared_ptr<const state::inventory>;
 
-/// The decision, planned on the spot where the cache has none.
+/// Returns the cached decision, or computes it synchronously on a cache miss.
 pb::Decision decide(placement_cache& cache, const inventory_ptr& in, const pb::VmSpec& spec,
                     const state::plan_options& options, std::uint64_t now_ns) {
   const auto answer = cache.ask(in, spec, options, 1, now_ns);
@@ -41,10 +42,10 @@ pb::Decision decide(placement_cache& cache, const inventory_ptr& in, const pb::V
   return found->decision();
 }
 
-/// As the node asks for a `vm create`.
+/// The options that a node uses for `vm create`.
 constexpr state::plan_options for_a_create{.listed_max = 8, .rejected_max = 0};
 
-TEST(placement_cache, is_never_different_from_a_full_scan) {
+TEST(placement_cache, always_matches_a_full_scan) {
   for (std::uint64_t seed = 0; seed < 20; ++seed) {
     random_log log(seed);
     machine sm;
@@ -54,7 +55,7 @@ TEST(placement_cache, is_never_different_from_a_full_scan) {
       sm.apply(log.next(sm));
       const auto in = sm.inventory();
       for (int k = 0; k < 12; ++k) {
-        now += 100'000'000;  // 100 ms: the time to live passes now and then
+        now += 100'000'000;  // 100 ms, so that entries occasionally expire
         const auto spec = shape(log);
         auto options = k % 2 == 0 ? for_a_create : state::plan_options{};
         const std::vector<std::uint64_t> gave_up{log.below(3)};
@@ -71,7 +72,7 @@ TEST(placement_cache, is_never_different_from_a_full_scan) {
   }
 }
 
-TEST(placement_cache, knows_that_a_vm_from_an_image_needs_no_default_guest) {
+TEST(placement_cache, a_vm_from_an_image_does_not_need_the_default_guest) {
   fixture f;
   auto n = fixture::node_of(1);
   n.set_level(limits::level);
@@ -105,11 +106,12 @@ TEST(placement_cache, plans_once_per_shape_and_version) {
   f.create("c", first.node());
   const auto second = decide(cache, f.sm.inventory(), spec, {}, 3);
   EXPECT_EQ(second.inventory_version(), f.sm.inventory()->version.value());
-  EXPECT_EQ(cache.stats().misses.get(), 2) << "reasons are wanted of every node";
+  EXPECT_EQ(cache.stats().misses.get(), 2)
+      << "a decision that lists every rejected node cannot be renewed";
   EXPECT_EQ(cache.stats().hits.get(), 2);
 }
 
-TEST(placement_cache, creates_of_one_shape_one_after_the_other_are_planned_once) {
+TEST(placement_cache, consecutive_creates_of_the_same_shape_are_planned_once) {
   fixture f;
   for (std::uint64_t id = 1; id <= 20; ++id) f.register_node(id);
   placement_cache cache;
@@ -125,7 +127,7 @@ TEST(placement_cache, creates_of_one_shape_one_after_the_other_are_planned_once)
   EXPECT_EQ(cache.stats().renewals.get(), 99);
 }
 
-TEST(placement_cache, a_decision_lives_ten_seconds_at_most) {
+TEST(placement_cache, a_decision_expires_after_ten_seconds) {
   fixture f;
   f.register_node(1);
   placement_cache cache;
@@ -138,10 +140,10 @@ TEST(placement_cache, a_decision_lives_ten_seconds_at_most) {
   (void)decide(cache, f.sm.inventory(), spec, for_a_create, 10 * second - 1);
   EXPECT_EQ(cache.stats().hits.get(), 2);
   (void)decide(cache, f.sm.inventory(), spec, for_a_create, 10 * second);
-  EXPECT_EQ(cache.stats().misses.get(), 2) << "since it was planned, however often it moved on";
+  EXPECT_EQ(cache.stats().misses.get(), 2) << "renewals do not extend the TTL";
 }
 
-TEST(placement_cache, a_thousand_who_ask_at_once_get_one_plan) {
+TEST(placement_cache, a_thousand_concurrent_callers_share_one_plan) {
   fixture f;
   f.register_node(1);
   placement_cache cache;
@@ -161,7 +163,7 @@ TEST(placement_cache, a_thousand_who_ask_at_once_get_one_plan) {
   EXPECT_EQ(cache.stats().waited.get(), 999);
 }
 
-TEST(placement_cache, a_job_holds_all_it_needs) {
+TEST(placement_cache, a_job_owns_its_inputs) {
   placement_cache cache;
   std::optional<placement_cache::job> job;
   pb::Decision expected;
@@ -179,7 +181,7 @@ TEST(placement_cache, a_job_holds_all_it_needs) {
   EXPECT_EQ((*job)->run()->decision().SerializeAsString(), expected.SerializeAsString());
 }
 
-TEST(placement_cache, beyond_its_flights_everybody_plans_and_the_result_is_kept_all_the_same) {
+TEST(placement_cache, beyond_the_in_flight_limit_each_caller_plans_and_the_result_is_still_cached) {
   fixture f;
   f.register_node(1);
   placement_cache cache;
@@ -197,7 +199,7 @@ TEST(placement_cache, beyond_its_flights_everybody_plans_and_the_result_is_kept_
       cache.ask(f.sm.inventory(), spec, {}, 9999, 0)));
 }
 
-TEST(placement_cache, shapes_of_many_constraints_do_not_add_up) {
+TEST(placement_cache, large_shapes_are_evicted_to_limit_memory_use) {
   fixture f;
   f.register_node(1);
   placement_cache cache;
@@ -213,11 +215,11 @@ TEST(placement_cache, shapes_of_many_constraints_do_not_add_up) {
   EXPECT_LT(cache.stats().size.get(), 10u);
   EXPECT_GT(cache.stats().evictions.get(), 10u);
   (void)decide(cache, f.sm.inventory(), spec, {}, 0);
-  EXPECT_EQ(cache.stats().hits.get(), 1u) << "the newest is there";
+  EXPECT_EQ(cache.stats().hits.get(), 1u) << "the newest entry is still cached";
 }
 
-/// The summary of the cluster (node 0) or of one node, added up from every node and every VM there
-/// is; nothing if the node is not known.
+/// Computes the summary of the cluster (node 0) or of one node by scanning every node and VM.
+/// Returns nullopt if the node is unknown.
 std::optional<pb::Summary> recount(const machine& sm, node_id node) {
   pb::Summary out;
   state::resources capacity;
@@ -229,15 +231,15 @@ std::optional<pb::Summary> recount(const machine& sm, node_id node) {
     known = true;
     const auto info = sm.node(n.id);
     const bool is_leaving = !node && info->removed() && info->state() != pb::NODE_LEFT;
-    const bool is_there = info->state() != pb::NODE_LEFT && !is_leaving;
+    const bool is_member = info->state() != pb::NODE_LEFT && !is_leaving;
     const bool is_healthy = !is_leaving && info->state() != pb::NODE_JOINING &&
                             info->state() != pb::NODE_DOWN && info->state() != pb::NODE_LEFT;
     if (is_leaving) out.set_nodes_leaving(out.nodes_leaving() + 1);
-    if (is_there || node) out.set_nodes_total(out.nodes_total() + 1);
+    if (is_member || node) out.set_nodes_total(out.nodes_total() + 1);
     if (is_healthy) out.set_nodes_healthy(out.nodes_healthy() + 1);
     if (is_healthy || node) capacity += state::from_proto(info->capacity());
   });
-  // What waits for a node that is away uses nothing of what is there.
+  // VMs and replicas on a node that is down or has left do not count towards the cluster's usage.
   const auto counts = [&](node_id on) {
     const auto where = on ? sm.node(on) : nullptr;
     if (!where || (node && on != node)) return false;
@@ -312,7 +314,7 @@ TEST(summary_cache, is_exact_at_every_version) {
   EXPECT_GT(cache.stats().hits.get(), 1000);
 }
 
-TEST(summary_cache, sees_a_change_of_phase_that_placement_does_not_care_about) {
+TEST(summary_cache, detects_a_phase_change_that_does_not_affect_placement) {
   fixture f;
   f.register_node(1);
   f.create("web", 1);
@@ -326,7 +328,7 @@ TEST(summary_cache, sees_a_change_of_phase_that_placement_does_not_care_about) {
   EXPECT_EQ(after->vms_by_phase(pb::PHASE_RUNNING), 1);
 }
 
-TEST(peer_cache, grades_the_connection_and_forgets_after_five_seconds) {
+TEST(peer_cache, rates_connection_quality_and_expires_after_five_seconds) {
   const struct {
     bool connected;
     std::uint32_t rtt_us;

@@ -1,4 +1,5 @@
-// Claims about the versioned cache: versions, age, bound, single flight, counters.
+// Tests the versioned cache: versions, expiry, size limits, counters, and single flight (concurrent
+// misses share one computation).
 #include "runtime/state/cache/versioned_cache.hpp"
 
 #include <gmock/gmock.h>
@@ -29,14 +30,14 @@ bool hit(const cache_type::result& r, int value) {
 }
 ticket of(const cache_type::result& r) { return std::get<miss>(r).ticket; }
 
-TEST(versioned_cache, is_bounded_in_bytes_too_and_the_newest_value_stays_whatever_its_size) {
+TEST(versioned_cache, limits_total_bytes_but_always_keeps_the_newest_value) {
   versioned_cache<std::string, int> c({.entries_max = 10, .bytes_max = 100});
   c.put("a", v1, 1, 0, 40);
   c.put("b", v1, 2, 0, 40);
   c.put("a", v1, 3, 0, 50);
   EXPECT_EQ(c.size(), 2);
   c.put("c", v1, 4, 0, 50);
-  EXPECT_EQ(c.get("b", v1, 0), nullptr) << "the least recently used goes";
+  EXPECT_EQ(c.get("b", v1, 0), nullptr) << "the least recently used entry is evicted";
   EXPECT_EQ(c.size(), 2);
   c.put("d", v1, 5, 0, 1000);
   EXPECT_EQ(c.size(), 1);
@@ -52,11 +53,11 @@ TEST(versioned_cache, serves_an_entry_for_its_own_version_only) {
   c.put("k", v1, 11, 0);
   EXPECT_EQ(*c.get("k", v1, 0), 11);
   EXPECT_EQ(c.get("k", v2, 0), nullptr);
-  EXPECT_EQ(c.size(), 0) << "an outdated entry is dropped when it is met";
+  EXPECT_EQ(c.size(), 0) << "an outdated entry is dropped on lookup";
   EXPECT_EQ(c.stats().invalidations.get(), 1);
 }
 
-TEST(versioned_cache, an_older_request_neither_gets_nor_disturbs_a_newer_entry) {
+TEST(versioned_cache, a_request_for_an_older_version_neither_reads_nor_replaces_a_newer_entry) {
   cache_type c(small());
   c.put("k", v2, 22, 0);
   EXPECT_EQ(c.get("k", v1, 0), nullptr);
@@ -64,7 +65,7 @@ TEST(versioned_cache, an_older_request_neither_gets_nor_disturbs_a_newer_entry) 
   EXPECT_EQ(*c.get("k", v2, 0), 22);
 }
 
-TEST(versioned_cache, serves_nothing_at_or_beyond_its_time_to_live) {
+TEST(versioned_cache, an_entry_expires_at_its_ttl) {
   cache_type c(small());
   c.put("k", v1, 11, 1000);
   EXPECT_NE(c.get("k", v1, 1099), nullptr);
@@ -72,7 +73,7 @@ TEST(versioned_cache, serves_nothing_at_or_beyond_its_time_to_live) {
   EXPECT_EQ(c.size(), 0);
 }
 
-TEST(versioned_cache, a_hit_does_not_prolong_the_time_to_live_a_new_value_does) {
+TEST(versioned_cache, a_new_value_resets_the_ttl_but_a_hit_does_not) {
   cache_type c(small());
   c.put("k", v1, 11, 0);
   EXPECT_NE(c.get("k", v1, 99), nullptr);
@@ -82,27 +83,29 @@ TEST(versioned_cache, a_hit_does_not_prolong_the_time_to_live_a_new_value_does) 
   EXPECT_EQ(*c.get("k", v1, 249), 13);
 }
 
-TEST(versioned_cache, without_a_time_to_live_only_the_version_counts) {
+TEST(versioned_cache, entries_do_not_expire_without_a_ttl) {
   cache_type c({.entries_max = 1});
   c.put("k", v1, 11, 0);
   EXPECT_NE(c.get("k", v1, UINT64_MAX), nullptr);
 }
 
-TEST(versioned_cache, an_entry_that_is_brought_to_the_version_asked_for_is_a_hit) {
+TEST(versioned_cache, an_entry_renewed_to_the_requested_version_is_a_hit) {
   cache_type c(small());
   c.put("k", v1, 11, 0);
   const auto add_one = [](int& value) { return ++value > 0; };
   EXPECT_TRUE(hit(c.lookup("k", v2, 50, 1, add_one), 12));
-  EXPECT_TRUE(hit(c.lookup("k", v2, 50, 1, add_one), 12)) << "it is there already";
+  EXPECT_TRUE(hit(c.lookup("k", v2, 50, 1, add_one), 12)) << "the entry is already at this version";
   EXPECT_EQ(c.stats().hits.get(), 2);
   EXPECT_EQ(c.stats().renewals.get(), 1);
   EXPECT_EQ(c.stats().misses.get(), 0);
-  EXPECT_EQ(c.get("k", v1, 50, add_one), nullptr) << "never back: it serves others yet";
-  EXPECT_EQ(c.get("k", log_index{3}, 100, add_one), nullptr) << "as old as when it was computed";
+  EXPECT_EQ(c.get("k", v1, 50, add_one), nullptr)
+      << "an entry is never renewed to an older version";
+  EXPECT_EQ(c.get("k", log_index{3}, 100, add_one), nullptr)
+      << "renewal does not reset the entry's age";
   EXPECT_EQ(c.size(), 0);
 }
 
-TEST(versioned_cache, an_entry_that_cannot_be_brought_to_the_version_asked_for_is_dropped) {
+TEST(versioned_cache, an_entry_that_cannot_be_renewed_is_dropped) {
   cache_type c(small());
   c.put("k", v1, 11, 0);
   EXPECT_NE(of(c.lookup("k", v2, 0, 1, [](int&) { return false; })), ticket{});
@@ -111,9 +114,9 @@ TEST(versioned_cache, an_entry_that_cannot_be_brought_to_the_version_asked_for_i
   EXPECT_EQ(c.stats().invalidations.get(), 1);
 }
 
-// ---------------------------------------------------------------- bound
+// ---------------------------------------------------------------- size limits
 
-TEST(versioned_cache, what_is_too_old_goes_as_others_come) {
+TEST(versioned_cache, inserting_an_entry_drops_expired_entries) {
   cache_type c(small());
   c.put("a", v1, 1, 0);
   c.put("b", v1, 2, 0);
@@ -121,11 +124,11 @@ TEST(versioned_cache, what_is_too_old_goes_as_others_come) {
   c.put("d", v1, 4, 100);
   EXPECT_EQ(c.size(), 2);
   EXPECT_NE(c.get("c", v1, 100), nullptr);
-  EXPECT_EQ(c.stats().evictions.get(), 0) << "there was room";
+  EXPECT_EQ(c.stats().evictions.get(), 0) << "the cache was not full";
   EXPECT_EQ(c.stats().invalidations.get(), 2);
 }
 
-TEST(versioned_cache, evicts_what_was_not_used_for_longest) {
+TEST(versioned_cache, evicts_the_least_recently_used_entry) {
   cache_type c(small());
   c.put("a", v1, 1, 0);
   c.put("b", v1, 2, 0);
@@ -139,7 +142,7 @@ TEST(versioned_cache, evicts_what_was_not_used_for_longest) {
   EXPECT_EQ(c.stats().size.get(), 3);
 }
 
-TEST(versioned_cache, invalidate_drops_one) {
+TEST(versioned_cache, invalidate_drops_only_the_given_key) {
   cache_type c(small());
   c.put("a", v1, 1, 0);
   c.put("b", v1, 2, 0);
@@ -152,7 +155,7 @@ TEST(versioned_cache, invalidate_drops_one) {
 
 // ---------------------------------------------------------------- single flight
 
-TEST(single_flight, one_computes_and_the_others_wait) {
+TEST(single_flight, the_first_caller_computes_and_the_others_wait) {
   cache_type c(small());
   const auto first = c.lookup("k", v1, 0, 1);
   const ticket t = of(first);
@@ -185,11 +188,11 @@ TEST(single_flight, a_thousand_concurrent_misses_compute_once) {
   EXPECT_EQ(c.complete(t, 1, 0).size(), 999);
 }
 
-TEST(single_flight, another_version_is_a_flight_of_its_own) {
+TEST(single_flight, each_version_is_computed_separately) {
   cache_type c(small());
   const ticket old = of(c.lookup("k", v1, 0, 1));
   const ticket newer = of(c.lookup("k", v2, 0, 2));
-  EXPECT_TRUE(newer) << "the older one does not stand in its way";
+  EXPECT_TRUE(newer) << "the computation for the older version does not block it";
   EXPECT_NE(newer, old);
   EXPECT_EQ(std::get<join>(c.lookup("k", v1, 0, 3)).ticket, old);
   EXPECT_EQ(std::get<join>(c.lookup("k", v2, 0, 4)).ticket, newer);
@@ -210,7 +213,7 @@ TEST(single_flight, waiters_and_flights_are_bounded) {
   EXPECT_EQ(c.complete(t, 1, 0).size(), 4);
 }
 
-TEST(single_flight, a_key_invalidated_under_way_is_answered_and_not_kept) {
+TEST(single_flight, a_result_invalidated_in_flight_is_delivered_but_not_cached) {
   cache_type c(small());
   const ticket t = of(c.lookup("k", v1, 0, 1));
   (void)c.lookup("k", v1, 0, 2);
@@ -219,12 +222,12 @@ TEST(single_flight, a_key_invalidated_under_way_is_answered_and_not_kept) {
   EXPECT_EQ(c.get("k", v1, 0), nullptr);
 }
 
-TEST(single_flight, nobody_joins_a_computation_that_was_invalidated) {
+TEST(single_flight, new_callers_do_not_join_an_invalidated_computation) {
   cache_type c(small());
   const ticket first = of(c.lookup("k", v1, 0, 1));
   c.invalidate("k");
   const ticket second = of(c.lookup("k", v1, 0, 2));
-  EXPECT_TRUE(second) << "the next one starts a flight of its own";
+  EXPECT_TRUE(second) << "the next caller starts a new computation";
   EXPECT_THAT(c.complete(first, 1, 0), IsEmpty());
   EXPECT_EQ(c.get("k", v1, 0), nullptr);
   (void)c.complete(second, 2, 0);
@@ -240,8 +243,8 @@ TEST(single_flight, an_unknown_ticket_does_nothing) {
 
 // ---------------------------------------------------------------- property
 
-TEST(versioned_cache, never_serves_another_version_or_an_old_value_whatever_happens) {
-  // The value says what it was computed for: key, version and when.
+TEST(versioned_cache, never_serves_a_wrong_version_or_an_expired_value_under_random_use) {
+  // Each value records the key, version and time for which it was computed.
   struct made {
     int key;
     log_index version;
@@ -280,7 +283,7 @@ TEST(versioned_cache, never_serves_another_version_or_an_old_value_whatever_happ
       if (!flights.empty() && random() % 2 == 0) {
         const auto f = flights.back();
         flights.pop_back();
-        // What was computed earlier counts from when it is stored; store it as of then.
+        // An entry's age counts from the time passed to complete(), so pass the computation time.
         c.complete(f.t, f.value, f.value.at);
       }
       if (random() % 50 == 0) c.invalidate(key);

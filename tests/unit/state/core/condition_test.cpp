@@ -1,4 +1,5 @@
-// Claims about what a node is by now: one word for what the state says and what is seen of it.
+// Tests a node's condition: a single status derived from the replicated state and from live
+// observations of the node.
 #include "runtime/state/core/condition.hpp"
 
 #include <gtest/gtest.h>
@@ -34,7 +35,7 @@ pb::Node node_with(const info& f) {
   return out;
 }
 
-TEST(condition, is_made_of_the_state_and_of_what_is_seen) {
+TEST(condition, is_derived_from_the_state_and_from_observations) {
   const node_sight fine;
   const node_sight gone{.answers = false};
   const struct {
@@ -73,14 +74,14 @@ TEST(condition, is_made_of_the_state_and_of_what_is_seen) {
         << node_with(row.state).ShortDebugString();
 }
 
-TEST(condition, metrics_have_the_same_words) {
+TEST(condition, metric_labels_match_the_condition_names) {
   const auto& label = metrics::info(metrics::label::state);
   ASSERT_EQ(label.count, condition_count);
   for (std::size_t i = 0; i < condition_count; ++i)
     EXPECT_EQ(label.values[i], to_string(static_cast<condition>(i)));
 }
 
-TEST(condition, who_does_not_answer_is_not_healthy_and_has_nothing_to_give) {
+TEST(condition, an_unreachable_node_is_not_healthy_and_adds_no_capacity) {
   fixture f;
   for (const std::uint64_t id : {1, 2, 3}) f.register_node(id);
   const eyes see = [](node_id id) { return node_sight{.answers = id == node_id{1}}; };
@@ -88,7 +89,8 @@ TEST(condition, who_does_not_answer_is_not_healthy_and_has_nothing_to_give) {
   EXPECT_EQ(seen.healthy, 1U);
   EXPECT_EQ(seen.capacity.vcpus, 8U);
   EXPECT_EQ(seen.nodes[static_cast<std::size_t>(condition::unreachable)], 2U);
-  EXPECT_EQ(count_nodes(*f.sm.inventory(), {}).healthy, 3U) << "as far as the state knows";
+  EXPECT_EQ(count_nodes(*f.sm.inventory(), {}).healthy, 3U)
+      << "according to the replicated state alone";
 }
 
 TEST(condition, a_disk_that_cannot_be_written_has_no_free_space) {
@@ -102,7 +104,7 @@ TEST(condition, a_disk_that_cannot_be_written_has_no_free_space) {
   EXPECT_EQ(seen.healthy, 0U);
 }
 
-TEST(condition, a_list_and_one_node_say_the_same) {
+TEST(condition, node_list_and_node_show_report_the_same_condition) {
   fixture f;
   for (const std::uint64_t id : {1, 2}) f.register_node(id);
   const eyes see = [](node_id id) { return node_sight{.answers = id == node_id{1}}; };
@@ -112,7 +114,7 @@ TEST(condition, a_list_and_one_node_say_the_same) {
   while (list->go_on()) {
   }
   std::string bytes;
-  for (const auto& piece : list->take({})) bytes += piece.text();
+  for (const auto& chunk : list->take({})) bytes += chunk.text();
   pb::Answer listed;
   ASSERT_TRUE(listed.ParseFromString(bytes));
   ASSERT_EQ(listed.nodes().nodes_size(), 2);
@@ -125,7 +127,7 @@ TEST(condition, a_list_and_one_node_say_the_same) {
   EXPECT_EQ(shown.nodes().nodes(0).condition(), "unreachable");
 }
 
-TEST(condition, says_what_keeps_new_vms_away_and_what_ends_that) {
+TEST(condition, a_placement_refusal_names_the_condition_and_a_fix) {
   fixture f;
   auto node = fixture::node_of(1);
   node.set_level(limits::level);

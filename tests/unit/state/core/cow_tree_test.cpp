@@ -1,4 +1,4 @@
-// Claims about the copy-on-write tree, against std::map.
+// Tests the copy-on-write tree, using std::map as the reference model.
 #include "runtime/state/core/cow_tree.hpp"
 
 #include <gtest/gtest.h>
@@ -37,7 +37,7 @@ std::map<int, int> content(const tree& t) {
   return out;
 }
 
-TEST(cow_tree, does_what_a_map_does) {
+TEST(cow_tree, behaves_like_a_map) {
   for (unsigned seed = 0; seed < 20; ++seed) {
     std::mt19937 random(seed);
     const int keys = seed % 2 == 0 ? 50 : 5000;
@@ -45,7 +45,7 @@ TEST(cow_tree, does_what_a_map_does) {
     std::map<int, int> model;
     for (int i = 0; i < 5000; ++i) {
       const int key = static_cast<int>(random() % static_cast<unsigned>(keys));
-      // Grows, then shrinks to nothing much.
+      // The tree first grows, then shrinks.
       if (random() % 10 < (i < 2500 ? 7U : 2U)) {
         item old;
         const bool fresh = t.put({key, i}, &old);
@@ -74,7 +74,7 @@ TEST(cow_tree, does_what_a_map_does) {
   }
 }
 
-TEST(cow_tree, copies_stay_as_they_were) {
+TEST(cow_tree, copies_are_unaffected_by_later_changes) {
   std::mt19937 random(7);
   tree t;
   std::map<int, int> model;
@@ -102,7 +102,7 @@ struct text_item {
   int value = 0;
 };
 
-/// Tags out of `tags` different ones: with one, all keys collide.
+/// An ordering with `tags` distinct tag values. If `tags` is 1, all keys collide.
 template <unsigned tags>
 struct text_order {
   using key_type = std::string;
@@ -116,8 +116,9 @@ struct text_order {
   static std::string_view text_of(std::string_view key) noexcept { return key; }
 };
 
-/// Keys that are hard to tell apart: short ones of few bytes (zero and those above 0x7F among
-/// them), one of which begins another; behind nothing, a short or a very long beginning.
+/// Generates keys that are hard to distinguish. Each has an empty, short or very long prefix,
+/// followed by a short suffix from a small alphabet that includes zero and bytes above 0x7F. Some
+/// keys are prefixes of others.
 std::string hard_key(std::mt19937& random) {
   static constexpr std::string_view bytes{
       "\0\x01"
@@ -140,7 +141,8 @@ std::map<std::string, int> texts(const Tree& t) {
   return out;
 }
 
-/// Changes a tree and a map alike, and copies the tree on the way.
+/// Applies the same random changes to a tree and a map and compares them. Also checks that copies
+/// of the tree taken along the way do not change.
 template <class Order>
 void texts_as_in_a_map(unsigned seed) {
   std::mt19937 random(seed);
@@ -179,18 +181,18 @@ void texts_as_in_a_map(unsigned seed) {
   EXPECT_TRUE(t.empty());
 }
 
-TEST(cow_tree, with_tags_and_heads_does_what_a_map_does_and_copies_stay) {
+TEST(cow_tree, behaves_like_a_map_with_tags_and_key_heads) {
   for (unsigned seed = 0; seed < 5; ++seed) texts_as_in_a_map<text_order<256>>(seed);
 }
 
-TEST(cow_tree, tags_that_collide_cost_comparisons_only) {
+TEST(cow_tree, colliding_tags_do_not_affect_results) {
   for (unsigned seed = 0; seed < 5; ++seed) {
     texts_as_in_a_map<text_order<1>>(seed);
     texts_as_in_a_map<text_order<2>>(seed);
   }
 }
 
-TEST(cow_tree, a_put_in_steps_is_a_put) {
+TEST(cow_tree, descend_and_put_at_are_equivalent_to_put) {
   std::mt19937 random(3);
   cow_tree<text_item, text_order<256>> t;
   std::map<std::string, int> model;
@@ -209,16 +211,16 @@ TEST(cow_tree, a_put_in_steps_is_a_put) {
   EXPECT_EQ(texts(t), model);
 }
 
-TEST(cow_tree, putting_a_key_again_splits_no_leaf) {
+TEST(cow_tree, overwriting_a_key_does_not_split_a_leaf) {
   tree t;
   for (int k = 0; k < 32; ++k) t.put({k, k});
   for (int k = 0; k < 32; ++k) t.put({k, -k});
   int leaves = 0;
   t.let_go([&] { ++leaves; });
-  EXPECT_EQ(leaves, 1) << "it is full, and nothing new came";
+  EXPECT_EQ(leaves, 1) << "the leaf is full, but no key was added";
 }
 
-TEST(key_heads, find_what_a_comparison_with_every_text_finds) {
+TEST(key_heads, agree_with_a_linear_search) {
   std::mt19937 random(11);
   for (int round = 0; round < 300; ++round) {
     std::set<std::string> set;
@@ -238,7 +240,7 @@ TEST(key_heads, find_what_a_comparison_with_every_text_finds) {
   }
 }
 
-TEST(key_heads, leave_one_text_to_compare_where_texts_differ_early) {
+TEST(key_heads, leave_at_most_one_candidate_when_keys_differ_early) {
   const std::vector<std::string> all{"bench/10422", "bench/10835", "bench/12407"};
   key_heads<32> heads;
   heads.read(all.size(), [&](std::size_t i) { return std::string_view{all[i]}; });
@@ -247,12 +249,12 @@ TEST(key_heads, leave_one_text_to_compare_where_texts_differ_early) {
     return std::pair{r.first, r.last};
   };
   EXPECT_EQ(at("bench/10835"), (std::pair<std::size_t, std::size_t>{1, 2})) << "the key itself";
-  EXPECT_EQ(at("bench/11"), (std::pair<std::size_t, std::size_t>{2, 2})) << "none";
-  EXPECT_EQ(at("bench/"), (std::pair<std::size_t, std::size_t>{0, 0})) << "before all";
-  EXPECT_EQ(at("bench/2"), (std::pair<std::size_t, std::size_t>{3, 3})) << "behind all";
+  EXPECT_EQ(at("bench/11"), (std::pair<std::size_t, std::size_t>{2, 2})) << "no candidate";
+  EXPECT_EQ(at("bench/"), (std::pair<std::size_t, std::size_t>{0, 0})) << "before the first key";
+  EXPECT_EQ(at("bench/2"), (std::pair<std::size_t, std::size_t>{3, 3})) << "after the last key";
 }
 
-TEST(cow_tree, let_go_pauses_at_each_leaf_that_only_it_holds_and_leaves_copies_as_they_were) {
+TEST(cow_tree, incremental_release_pauses_at_each_unshared_leaf_and_does_not_affect_copies) {
   tree t;
   for (int k = 0; k < 10'000; ++k) t.put({k, k});
   const auto expected = content(t);
@@ -260,7 +262,7 @@ TEST(cow_tree, let_go_pauses_at_each_leaf_that_only_it_holds_and_leaves_copies_a
   const auto count = [&] { ++pauses; };
   tree copy = t;
   copy.let_go(count);
-  EXPECT_EQ(pauses, 0) << "all of it is held by the other one, too";
+  EXPECT_EQ(pauses, 0) << "every leaf is shared with the other tree";
   EXPECT_TRUE(copy.empty());
 
   copy = t;
@@ -276,10 +278,10 @@ TEST(cow_tree, let_go_pauses_at_each_leaf_that_only_it_holds_and_leaves_copies_a
   EXPECT_GE(pauses, 10'000 / 32) << "every leaf";
   EXPECT_TRUE(t.empty());
   t.put({1, 1});
-  EXPECT_EQ(t.size(), 1U) << "and it can be used again";
+  EXPECT_EQ(t.size(), 1U) << "the tree can be reused";
 }
 
-TEST(cow_tree, for_each_from_starts_at_the_first_that_is_not_below_and_stops_on_false) {
+TEST(cow_tree, for_each_from_starts_at_the_lower_bound_and_stops_on_false) {
   tree t;
   for (int k = 0; k < 1000; k += 10) t.put({k, k});
   for (int from = -5; from < 1005; ++from) {
@@ -295,7 +297,7 @@ TEST(cow_tree, for_each_from_starts_at_the_first_that_is_not_below_and_stops_on_
   }
 }
 
-TEST(cow_tree, two_copies_are_compared_by_what_was_changed_between_them) {
+TEST(cow_tree, compare_visits_only_the_leaves_that_changed) {
   std::mt19937 random(11);
   tree t;
   for (const int changes : {0, 1, 5, 300, 30'000, 0, 40, 20'000}) {
@@ -332,15 +334,15 @@ TEST(cow_tree, two_copies_are_compared_by_what_was_changed_between_them) {
     EXPECT_TRUE(old == nullptr && is != nullptr);
     return ++told < 3;
   });
-  EXPECT_EQ(told, 3) << "until somebody has heard enough";
+  EXPECT_EQ(told, 3) << "the comparison stops when the callback returns false";
 }
 
-TEST(cow_tree, erasing_what_is_not_there_copies_nothing) {
+TEST(cow_tree, erasing_a_missing_key_copies_nothing) {
   tree t;
   for (int k = 0; k < 100; ++k) t.put({k, k});
   const tree copy = t;
   EXPECT_FALSE(t.erase(1000));
-  EXPECT_EQ(t.find(5), copy.find(5)) << "still the same node";
+  EXPECT_EQ(t.find(5), copy.find(5)) << "both trees still share the leaf";
 }
 
 }  // namespace

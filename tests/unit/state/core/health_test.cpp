@@ -1,4 +1,5 @@
-// Health checks in the state: which are taken, what reports make of a VM's health, who may.
+// Tests health checks in the state machine: validation, how reports change a VM's health, and the
+// required permissions.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -29,7 +30,7 @@ struct checked_vm : ::testing::Test {
     ASSERT_EQ(does("cluster_level { level: 2 }"), "");
     ASSERT_EQ(does("vm_create { spec { name: 'web' health { kind: HTTP port: 80 } } }"), "");
   }
-  /// Why not.
+  /// Runs a command given in text format. Returns its error message, or "" on success.
   std::string does(const std::string& text) {
     return f.run(from_text<pb::Command>(text)).message();
   }
@@ -46,13 +47,13 @@ struct checked_vm : ::testing::Test {
   void gives_up() {
     auto one = f.one_of("web", pb::PHASE_FAILED);
     one.set_gave_up(true);
-    testing::say(one, unhealthy);
+    testing::set_report_reason(one, unhealthy);
     f.report(vm().node(), one);
   }
   void is_placed_on(std::uint64_t node) { f.place(vm().id(), vm().generation(), node); }
 };
 
-TEST_F(checked_vm, has_defaults_and_keeps_what_vm_set_does_not_name) {
+TEST_F(checked_vm, has_defaults_and_vm_set_keeps_unspecified_fields) {
   const auto check = [&] { return vm().spec().health().ShortDebugString(); };
   EXPECT_EQ(check(),
             "kind: HTTP port: 80 path: \"/\" interval_seconds: 10 timeout_seconds: 5 threshold: 3 "
@@ -66,7 +67,7 @@ TEST_F(checked_vm, has_defaults_and_keeps_what_vm_set_does_not_name) {
   EXPECT_EQ(set("threshold: 5"), "the VM has no health check");
 }
 
-TEST_F(checked_vm, refuses_a_check_that_no_node_could_carry_out) {
+TEST_F(checked_vm, rejects_an_invalid_check) {
   const auto before = vm().spec().SerializeAsString();
   for (const std::string& bad : std::vector<std::string>{
            "kind: TCP", "kind: TCP port: 65536", "kind: HTTP port: 80 path: 'x'",
@@ -80,7 +81,7 @@ TEST_F(checked_vm, refuses_a_check_that_no_node_could_carry_out) {
             "a process has no guest, and no agent that could check it");
 }
 
-TEST_F(checked_vm, takes_clients_only_while_it_is_well) {
+TEST_F(checked_vm, receives_traffic_only_while_healthy) {
   EXPECT_FALSE(takes_clients(vm()));
   says(pb::PHASE_RUNNING, pb::HEALTH_STARTING);
   EXPECT_FALSE(takes_clients(vm()) || runs_well(vm()));
@@ -92,7 +93,7 @@ TEST_F(checked_vm, takes_clients_only_while_it_is_well) {
   EXPECT_FALSE(takes_clients(vm()));
 }
 
-TEST_F(checked_vm, stays_unwell_over_restarts_and_moves_until_it_is_well_or_stopped) {
+TEST_F(checked_vm, stays_unhealthy_across_restarts_and_nodes_until_it_recovers_or_is_stopped) {
   says(pb::PHASE_RUNNING, pb::HEALTH_WELL);
   f.clock_ms = 5000;
   gives_up();
@@ -110,7 +111,7 @@ TEST_F(checked_vm, stays_unwell_over_restarts_and_moves_until_it_is_well_or_stop
   EXPECT_EQ(vm().health(), pb::HEALTH_UNKNOWN);
 }
 
-TEST_F(checked_vm, is_forgiven_only_for_the_time_in_which_it_was_well) {
+TEST_F(checked_vm, the_give_up_count_is_reset_only_by_time_spent_healthy) {
   gives_up();
   is_placed_on(2);
   says(pb::PHASE_RUNNING, pb::HEALTH_STARTING);
@@ -124,7 +125,7 @@ TEST_F(checked_vm, is_forgiven_only_for_the_time_in_which_it_was_well) {
   EXPECT_EQ(vm().give_ups(), 1U);
 }
 
-TEST_F(checked_vm, keeps_its_clients_with_another_check_but_not_the_former_verdict) {
+TEST_F(checked_vm, changing_the_check_discards_the_old_result_but_the_vm_still_receives_traffic) {
   says(pb::PHASE_RUNNING, pb::HEALTH_WELL);
   auto late = f.one_of("web", pb::PHASE_RUNNING);
   late.set_health(pb::HEALTH_WELL);
@@ -136,7 +137,7 @@ TEST_F(checked_vm, keeps_its_clients_with_another_check_but_not_the_former_verdi
   EXPECT_TRUE(takes_clients(vm()));
 }
 
-TEST_F(checked_vm, is_entered_by_its_operators_and_a_process_is_checked_by_admins) {
+TEST_F(checked_vm, guest_access_requires_operator_and_checking_a_process_requires_admin) {
   ASSERT_EQ(does("vm_create { spec { name: 'p' process { argv: 'x' } } }"), "");
   for (const char* grant : {"name: 'olga' tenant: 'default' role: ROLE_OPERATOR",
                             "name: 'vic' tenant: 'default' role: ROLE_VIEWER",

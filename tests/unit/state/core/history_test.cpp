@@ -1,4 +1,4 @@
-// Claims about what a VM remembers of its life, as `vm show` tells it.
+// Tests the event history that is stored with each VM and printed by `vm show`.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -22,7 +22,7 @@ struct history : ::testing::Test {
     for (const auto& e : vm.events()) out.push_back(e.text());
     return out;
   }
-  /// A create as the leader's planner proposes it.
+  /// Creates a VM with a placement decision, as the leader's planner would propose it.
   void create_planned(const std::string& name) {
     auto spec = fixture::spec_of(name);
     fill_defaults(spec);
@@ -38,7 +38,7 @@ struct history : ::testing::Test {
   }
 };
 
-TEST_F(history, says_where_a_vm_was_placed_why_there_and_that_it_runs) {
+TEST_F(history, records_creation_placement_and_start) {
   create_planned("web");
   report(pb::PHASE_STARTING, "");
   report(pb::PHASE_RUNNING, "", 4711);
@@ -48,14 +48,14 @@ TEST_F(history, says_where_a_vm_was_placed_why_there_and_that_it_runs) {
                   "runs on node 1 as process 4711, qemu"));
 }
 
-TEST_F(history, a_pinned_vm_was_placed_by_its_pin) {
+TEST_F(history, records_that_a_vm_was_placed_by_its_pin) {
   auto spec = fixture::spec_of("web");
   spec.mutable_placement()->set_node(2);
   f.create(spec);
   EXPECT_EQ(texts().back(), "placed on node 2: pinned, score 0.95");
 }
 
-TEST_F(history, carries_index_and_time_of_the_entry) {
+TEST_F(history, events_have_the_index_and_time_of_their_log_entry) {
   f.clock_ms = 5000;
   const auto a = f.create("web", 1);
   f.clock_ms = 7000;
@@ -65,10 +65,10 @@ TEST_F(history, carries_index_and_time_of_the_entry) {
   EXPECT_EQ(vm.events(0).time_ms(), 5000);
   EXPECT_EQ(vm.events(2).index(), b.index());
   EXPECT_EQ(vm.events(2).time_ms(), 7000);
-  EXPECT_EQ(vm.phase_ms(), 7000) << "since when it is stopping";
+  EXPECT_EQ(vm.phase_ms(), 7000) << "the time at which the VM began stopping";
 }
 
-TEST_F(history, tells_why_a_vm_restarted_and_counts_its_crashes) {
+TEST_F(history, records_why_a_vm_restarted_and_counts_its_crashes) {
   f.create("web", 1);
   report(pb::PHASE_RUNNING, "", 10);
   report(pb::PHASE_FAILED, "exited with code 3 (restart 1 of 3 in 5 s)");
@@ -83,7 +83,7 @@ TEST_F(history, tells_why_a_vm_restarted_and_counts_its_crashes) {
                           "runs on node 1 as process 11, qemu"));
 }
 
-TEST_F(history, tells_why_a_vm_is_on_another_node) {
+TEST_F(history, records_why_a_vm_is_on_another_node) {
   f.create("web", 1);
   report(pb::PHASE_RUNNING, "", 10);
   f.node_down(1);
@@ -96,7 +96,7 @@ TEST_F(history, tells_why_a_vm_is_on_another_node) {
                   "runs on node 2 as process 20, qemu"));
 }
 
-TEST_F(history, tells_what_a_person_asked_for) {
+TEST_F(history, records_user_actions) {
   f.create("web", 1);
   report(pb::PHASE_RUNNING, "", 10);
   f.act("web", pb::VM_PAUSE);
@@ -111,7 +111,7 @@ TEST_F(history, tells_what_a_person_asked_for) {
                           "stopped"));
 }
 
-TEST_F(history, a_remark_about_a_running_vm_is_kept_once) {
+TEST_F(history, a_repeated_message_about_a_running_vm_is_recorded_once) {
   f.create("web", 1);
   report(pb::PHASE_RUNNING, "", 10);
   report(pb::PHASE_RUNNING, "QEMU does not answer its control socket", 10);
@@ -121,7 +121,7 @@ TEST_F(history, a_remark_about_a_running_vm_is_kept_once) {
   EXPECT_EQ(texts(), before);
 }
 
-TEST_F(history, keeps_the_last_ones_and_cuts_long_ones) {
+TEST_F(history, keeps_the_latest_events_and_truncates_long_ones) {
   f.create("web", 1);
   for (std::uint64_t pid = 1; pid <= 30; ++pid) report(pb::PHASE_RUNNING, "", pid);
   report(pb::PHASE_FAILED, std::string(10'000, 'x'));
@@ -131,7 +131,7 @@ TEST_F(history, keeps_the_last_ones_and_cuts_long_ones) {
   EXPECT_EQ(all.back().size(), limits::vm_event_max_bytes);
 }
 
-TEST_F(history, is_shown_but_not_listed) {
+TEST_F(history, is_included_in_vm_show_but_not_in_vm_list) {
   f.create("web", 1);
   pb::Query q;
   q.mutable_vm_list();
@@ -140,7 +140,7 @@ TEST_F(history, is_shown_but_not_listed) {
   EXPECT_EQ(f.ask(q).vm().events_size(), 2);
 }
 
-TEST_F(history, an_entry_with_absurd_numbers_does_no_harm) {
+TEST_F(history, tolerates_extreme_numbers_in_a_log_entry) {
   auto c = fixture::create_command(fixture::spec_of("web"));
   c.set_time_ms(INT64_MIN);
   auto& score = *c.mutable_vm_create()->mutable_decision();

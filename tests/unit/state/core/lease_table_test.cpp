@@ -1,4 +1,4 @@
-// Claims about the leader's table of node leases.
+// Tests the leader's table of node leases.
 #include "runtime/state/core/lease_table.hpp"
 
 #include <gmock/gmock.h>
@@ -11,36 +11,37 @@ constexpr std::uint64_t duration = 600;
 constexpr std::uint64_t margin = 200;
 constexpr node_id n1{1};
 
-constexpr log_index last{40};  // of the leader's log when it was elected
+constexpr log_index last{40};  // the leader's last log index at its election
 
 struct lease_table_of_one : ::testing::Test {
   void knows(std::uint64_t incarnation, std::uint64_t now = 0, bool down = false) {
     table.set_nodes({{n1, incarnation, down}}, now);
   }
-  /// Whether the node is told to be expired at that moment.
+  /// Returns true if the table reports the node's lease as expired at `now`.
   bool expires(std::uint64_t now) { return !table.take_expired(now, last).empty(); }
 
   lease_table table{duration, margin};
 };
 
-TEST_F(lease_table_of_one, a_new_leader_assumes_that_every_lease_was_granted_just_before) {
+TEST_F(lease_table_of_one,
+       a_new_leader_assumes_that_every_lease_was_granted_just_before_its_election) {
   knows(5);
   table.lead(1000, last);
   EXPECT_FALSE(expires(1000 + duration + margin - 1));
   EXPECT_TRUE(expires(1000 + duration + margin));
-  EXPECT_FALSE(expires(1000 + duration + margin)) << "it is told once";
+  EXPECT_FALSE(expires(1000 + duration + margin)) << "an expiry is reported only once";
   table.retry(n1);
-  EXPECT_TRUE(expires(1000 + duration + margin)) << "nobody heard it";
+  EXPECT_TRUE(expires(1000 + duration + margin)) << "retry() reports the expiry again";
 }
 
-TEST_F(lease_table_of_one, a_new_leader_declares_nobody_down_before_it_knows_what_was_promised) {
+TEST_F(lease_table_of_one, a_new_leader_expires_no_lease_until_it_has_applied_its_log) {
   knows(5);
   table.lead(1000, last);
   EXPECT_TRUE(table.take_expired(5000, log_index{last.value() - 1}).empty());
   EXPECT_FALSE(table.take_expired(5000, last).empty());
 }
 
-TEST_F(lease_table_of_one, grants_go_to_the_registered_life_and_put_the_end_off) {
+TEST_F(lease_table_of_one, only_the_registered_incarnation_gets_a_grant_which_extends_the_lease) {
   knows(5);
   table.lead(1000, last);
   EXPECT_EQ(table.grant(n1, 4, 1500), 0U);
@@ -50,7 +51,7 @@ TEST_F(lease_table_of_one, grants_go_to_the_registered_life_and_put_the_end_off)
   EXPECT_TRUE(expires(1500 + duration + margin));
 }
 
-TEST_F(lease_table_of_one, who_was_told_to_have_expired_gets_nothing_more_in_that_life) {
+TEST_F(lease_table_of_one, an_expired_incarnation_gets_no_further_grants) {
   knows(5);
   table.lead(1000, last);
   ASSERT_TRUE(expires(2000));
@@ -59,34 +60,35 @@ TEST_F(lease_table_of_one, who_was_told_to_have_expired_gets_nothing_more_in_tha
   EXPECT_EQ(table.grant(n1, 6, 2100), duration);
 }
 
-TEST_F(lease_table_of_one, nobody_gets_one_while_nodes_of_a_former_cluster_may_have_theirs) {
+TEST_F(lease_table_of_one, no_lease_is_granted_while_nodes_of_a_former_cluster_may_still_hold_one) {
   table.set_nodes({{node_id{}, 1}, {n1, 5}}, 0);
   table.lead(1000, last);
   EXPECT_EQ(table.grant(n1, 5, 1500), 0U);
   const auto ended = table.take_expired(1000 + duration + margin, last);
-  ASSERT_EQ(ended.size(), 1U) << "who asks is there";
+  ASSERT_EQ(ended.size(), 1U) << "a node that requests a lease is alive and does not expire";
   EXPECT_EQ(ended.front().id, node_id{});
-  EXPECT_EQ(table.grant(n1, 5, 1900), 0U) << "that is not decided yet";
+  EXPECT_EQ(table.grant(n1, 5, 1900), 0U) << "the expiry is not committed yet";
   knows(5, 1900);
   EXPECT_EQ(table.grant(n1, 5, 1900), duration);
 }
 
-TEST_F(lease_table_of_one, a_new_life_gets_the_whole_time_for_its_first_renewal) {
+TEST_F(lease_table_of_one, a_new_incarnation_gets_a_full_lease_period_for_its_first_renewal) {
   knows(5);
   table.lead(1000, last);
   ASSERT_TRUE(expires(2000));
   knows(5, 2100, true);
-  EXPECT_FALSE(expires(3000)) << "it is down already";
+  EXPECT_FALSE(expires(3000)) << "the node is already down";
   knows(6, 3100);
   EXPECT_FALSE(expires(3100));
   EXPECT_FALSE(expires(3100 + duration + margin - 1));
-  EXPECT_TRUE(expires(3100 + duration + margin)) << "it never asked";
+  EXPECT_TRUE(expires(3100 + duration + margin)) << "the node never requested a lease";
 }
 
 // ---------------------------------------------------------------- planned restarts
 
 constexpr std::uint64_t planned_ns = 10 * duration;
-constexpr std::uint64_t planned_over = planned_ns + 10 * margin;  // clocks drift ten times as long
+// a lease ten times as long needs ten times the margin for clock drift
+constexpr std::uint64_t planned_over = planned_ns + 10 * margin;
 
 struct lease_of_a_node_that_restarts : lease_table_of_one {
   void may_hold(std::uint64_t incarnation, std::uint64_t lease, std::uint64_t now = 0) {
@@ -94,7 +96,7 @@ struct lease_of_a_node_that_restarts : lease_table_of_one {
   }
 };
 
-TEST_F(lease_of_a_node_that_restarts, is_as_long_as_the_state_says_and_is_waited_for) {
+TEST_F(lease_of_a_node_that_restarts, lasts_as_long_as_the_replicated_state_specifies) {
   may_hold(5, planned_ns);
   table.lead(1000, last);
   EXPECT_EQ(table.grant(n1, 5, 1500), planned_ns);
@@ -102,22 +104,23 @@ TEST_F(lease_of_a_node_that_restarts, is_as_long_as_the_state_says_and_is_waited
   EXPECT_TRUE(expires(1500 + planned_over));
 }
 
-TEST_F(lease_of_a_node_that_restarts, is_waited_for_by_a_new_leader_from_its_own_election) {
+TEST_F(lease_of_a_node_that_restarts, is_counted_from_the_election_by_a_new_leader) {
   may_hold(5, planned_ns);
   table.lead(1000, last);
   EXPECT_FALSE(expires(1000 + planned_over - 1));
   EXPECT_TRUE(expires(1000 + planned_over));
 }
 
-TEST_F(lease_of_a_node_that_restarts, is_waited_for_where_the_leader_hears_of_it_later) {
+TEST_F(lease_of_a_node_that_restarts, is_honoured_if_the_leader_applies_it_after_its_election) {
   knows(5);
   table.lead(1000, last);
-  may_hold(5, planned_ns, 1100);  // committed before it was elected, applied after that
+  may_hold(5, planned_ns, 1100);  // committed before the election, applied after it
   EXPECT_FALSE(expires(1100 + planned_over - 1));
   EXPECT_TRUE(expires(1100 + planned_over));
 }
 
-TEST_F(lease_of_a_node_that_restarts, is_waited_for_also_when_its_next_life_has_a_shorter_one) {
+TEST_F(lease_of_a_node_that_restarts,
+       is_honoured_even_if_the_next_incarnation_has_a_shorter_lease) {
   may_hold(5, planned_ns);
   table.lead(1000, last);
   ASSERT_EQ(table.grant(n1, 5, 1500), planned_ns);

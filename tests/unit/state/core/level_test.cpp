@@ -1,5 +1,5 @@
-// The cluster's level: raised once all members know its rules, kept by snapshots, part of the
-// digest, and not there for who is at level 0.
+// Tests the cluster's feature level. It is raised only when all members support it, is stored in
+// snapshots and is part of the digest. Also tests rules that apply only from a given level.
 #include "runtime/state/core/level.hpp"
 
 #include <gtest/gtest.h>
@@ -28,7 +28,7 @@ struct levels : fixture {
   [[nodiscard]] std::uint32_t level() const { return sm.inventory()->level; }
 };
 
-TEST(level, is_raised_when_all_members_know_it_also_those_that_are_down) {
+TEST(level, is_raised_only_when_all_members_support_it_including_those_that_are_down) {
   levels l;
   l.add(1, 1);
   l.add(2, 0);
@@ -41,10 +41,10 @@ TEST(level, is_raised_when_all_members_know_it_also_those_that_are_down) {
   (void)l.register_node(updated);
   EXPECT_EQ(code_of(l.raise(1)), errc::ok);
   EXPECT_EQ(l.level(), 1U);
-  EXPECT_EQ(code_of(l.raise(1)), errc::ok) << "two leaders asked";
+  EXPECT_EQ(code_of(l.raise(1)), errc::ok) << "a second leader may propose the same level";
 }
 
-TEST(level, of_a_witness_is_what_its_leader_vouches_for) {
+TEST(level, the_leader_vouches_for_the_level_of_a_witness) {
   levels l;
   l.add(1, 1);
 
@@ -60,7 +60,7 @@ TEST(level, refuses_a_registration_by_an_older_program) {
   EXPECT_EQ(code_of(l.register_node(2)), errc::unsupported);
 }
 
-TEST(level, from_which_a_replaced_data_directory_does_not_come_back) {
+TEST(level, from_level_1_a_replaced_data_directory_cannot_rejoin) {
   for (const bool raised : {false, true}) {
     levels l;
     auto n = fixture::node_of(1);
@@ -81,7 +81,7 @@ TEST(level, from_which_a_replaced_data_directory_does_not_come_back) {
   }
 }
 
-TEST(level, from_which_a_vm_that_will_be_a_process_says_so) {
+TEST(level, from_level_1_a_vm_reports_that_it_will_run_as_a_process) {
   for (const bool raised : {false, true}) {
     levels l;
     auto n = fixture::node_of(1);
@@ -94,11 +94,11 @@ TEST(level, from_which_a_vm_that_will_be_a_process_says_so) {
               raised ? "will be a process, no virtual machine: node 1 does not offer QEMU" : "");
     auto command = fixture::spec_of("job");
     command.mutable_process()->add_argv("true");
-    EXPECT_EQ(l.create(command).vm().reason(), "") << "nothing else was wanted";
+    EXPECT_EQ(l.create(command).vm().reason(), "") << "the spec asks for a process";
   }
 }
 
-TEST(level, from_which_a_reports_sentence_is_no_part_of_the_state) {
+TEST(level, from_level_2_the_text_of_a_report_is_not_part_of_the_state) {
   const auto digest = [](std::uint32_t level, const char* sentence) {
     levels l;
     l.add(1, level);
@@ -114,7 +114,7 @@ TEST(level, from_which_a_reports_sentence_is_no_part_of_the_state) {
   EXPECT_NE(digest(1, "did not come up within 30 s"), digest(1, "was not there after 30 s"));
 }
 
-TEST(level, from_which_a_report_may_be_absurd_and_the_state_can_still_be_read) {
+TEST(level, a_deeply_nested_reason_does_not_make_the_snapshot_unreadable) {
   levels l;
   l.add(1, limits::level);
   ASSERT_EQ(code_of(l.raise(limits::level)), errc::ok);
@@ -131,7 +131,7 @@ TEST(level, from_which_a_report_may_be_absurd_and_the_state_can_still_be_read) {
   EXPECT_TRUE(restored.load({bytes.data(), bytes.size()}));
 }
 
-TEST(level, is_in_the_digest_and_comes_back_from_a_snapshot) {
+TEST(level, is_part_of_the_digest_and_is_restored_from_a_snapshot) {
   levels a;
   levels b;
   a.add(1, 1);
@@ -145,13 +145,14 @@ TEST(level, is_in_the_digest_and_comes_back_from_a_snapshot) {
   EXPECT_EQ(restored.digest(), a.sm.digest());
 }
 
-TEST(level, above_what_this_program_knows_is_not_loaded) {
+TEST(level, a_snapshot_with_an_unsupported_level_is_not_loaded) {
   levels l;
   auto n = fixture::node_of(1);
   n.set_level(limits::level + 1);
   (void)l.register_node(n);
   (void)l.raise(limits::level + 1);
-  EXPECT_EQ(l.level(), limits::level + 1) << "who runs it has to see it and stop";
+  EXPECT_EQ(l.level(), limits::level + 1)
+      << "the node must see the unsupported level so that it can stop";
   machine restored;
   const auto loaded = restored.load(l.sm.view().encode({}).bytes());
   ASSERT_FALSE(loaded);

@@ -1,4 +1,5 @@
-// Claims about lists: made in pieces, of one moment, with pages that leave nothing out.
+// Tests list queries. They are built in chunks from a consistent view of the state, and pagination
+// skips no item.
 #include "runtime/state/core/listing.hpp"
 
 #include <gmock/gmock.h>
@@ -21,7 +22,7 @@ std::vector<std::string> names_in(const pb::Answer& a) {
   return out;
 }
 
-/// Three nodes; VMs in two tenants, some with labels.
+/// Three nodes, and labelled VMs in two tenants.
 struct fleet_of_two : fixture {
   fleet_of_two() {
     for (std::uint64_t id = 1; id <= 3; ++id) register_node(id);
@@ -44,7 +45,7 @@ struct fleet_of_two : fixture {
   }
 };
 
-TEST(listing, vms_come_by_tenant_and_name_in_pages_that_go_on_behind_each_other) {
+TEST(listing, vms_are_sorted_by_tenant_and_name_and_paginated) {
   fleet_of_two f;
   pb::Query q;
   q.mutable_vm_list()->set_limit(4);
@@ -59,7 +60,7 @@ TEST(listing, vms_come_by_tenant_and_name_in_pages_that_go_on_behind_each_other)
   EXPECT_THAT(second.vms().next(), IsEmpty());
 }
 
-TEST(listing, a_page_goes_on_where_the_last_one_was_also_when_that_vm_is_gone) {
+TEST(listing, pagination_continues_after_the_last_listed_vm_was_deleted) {
   fleet_of_two f;
   pb::Query q;
   q.mutable_vm_list()->set_tenant("default");
@@ -74,10 +75,11 @@ TEST(listing, a_page_goes_on_where_the_last_one_was_also_when_that_vm_is_gone) {
   f.make("default", "db-3");
   EXPECT_THAT(names_in(f.ask(q)), ElementsAre("default/db-3", "default/web-1"));
   q.mutable_vm_list()->set_after("web-1");
-  EXPECT_THAT(names_in(f.ask(q)), ElementsAre("default/web-2")) << "a name alone";
+  EXPECT_THAT(names_in(f.ask(q)), ElementsAre("default/web-2"))
+      << "the cursor may be a name without a tenant";
 }
 
-TEST(listing, of_filters_all_have_to_hold_and_truncated_means_that_another_one_would_match) {
+TEST(listing, all_filters_must_match_and_truncated_means_that_more_vms_match) {
   fleet_of_two f;
   pb::Query q;
   auto& list = *q.mutable_vm_list();
@@ -88,7 +90,7 @@ TEST(listing, of_filters_all_have_to_hold_and_truncated_means_that_another_one_w
   list.set_node(f.vm("web-1").node());
   list.set_limit(2);
   EXPECT_THAT(names_in(f.ask(q)), ElementsAre("acme/web-9", "default/web-1"));
-  EXPECT_FALSE(f.ask(q).vms().truncated()) << "what is left does not match";
+  EXPECT_FALSE(f.ask(q).vms().truncated()) << "the remaining VMs do not match";
   list.add_phases(pb::PHASE_RUNNING);
   EXPECT_THAT(names_in(f.ask(q)), IsEmpty());
   f.observe("web-1", pb::PHASE_RUNNING);
@@ -97,7 +99,7 @@ TEST(listing, of_filters_all_have_to_hold_and_truncated_means_that_another_one_w
   EXPECT_THAT(names_in(f.ask(q)), IsEmpty());
 }
 
-TEST(listing, vms_are_shown_whole_but_for_their_events) {
+TEST(listing, listed_vms_have_all_fields_except_events) {
   fleet_of_two f;
   pb::Query q;
   q.mutable_vm_list()->set_tenant("acme");
@@ -107,7 +109,7 @@ TEST(listing, vms_are_shown_whole_but_for_their_events) {
   EXPECT_EQ(f.ask(q).vms().vms(0).SerializeAsString(), expected.SerializeAsString());
 }
 
-TEST(listing, names_for_completion_are_found_in_every_tenant_by_their_beginning) {
+TEST(listing, completion_finds_names_by_prefix_in_every_tenant) {
   fleet_of_two f;
   EXPECT_THAT(f.complete("web"), ElementsAre("web-9", "web-1", "web-2"));
   EXPECT_THAT(f.complete("db-2"), ElementsAre("db-2"));
@@ -115,7 +117,7 @@ TEST(listing, names_for_completion_are_found_in_every_tenant_by_their_beginning)
   EXPECT_EQ(f.complete("").size(), 6);
 }
 
-TEST(listing, nodes_have_pages_and_labels_and_are_completed_by_their_first_digits) {
+TEST(listing, nodes_are_paginated_filtered_by_label_and_completed_by_prefix) {
   fixture f;
   for (const std::uint64_t id : {1, 2, 10, 12, 20, 100, 123}) {
     auto n = fixture::node_of(id);
@@ -158,7 +160,7 @@ TEST(listing, nodes_have_pages_and_labels_and_are_completed_by_their_first_digit
   EXPECT_THAT(complete("ra"), ElementsAre("rack-7"));
 }
 
-TEST(listing, keys_that_are_not_text_have_pages_like_others) {
+TEST(listing, binary_keys_are_paginated_like_text_keys) {
   fixture f;
   std::set<std::string> all;
   for (int i = 0; i < 256; ++i) all.insert(std::string{"k"} + static_cast<char>(i));
@@ -178,15 +180,15 @@ TEST(listing, keys_that_are_not_text_have_pages_like_others) {
   EXPECT_EQ(seen, all);
 }
 
-TEST(listing, a_piece_is_bounded_also_where_nothing_matches_and_shows_the_state_as_it_was) {
+TEST(listing, work_per_chunk_is_bounded_and_later_changes_are_not_visible) {
   fixture f;
   for (int i = 0; i < 5000; ++i) f.put("\x01" + std::to_string(i), "v");
   pb::Query q;
   q.mutable_complete()->set_what(pb::Complete::KEYS);
   auto none = f.sm.list(q);
-  int pieces = 1;
-  while (none->go_on()) ++pieces;
-  EXPECT_GT(pieces, 20);
+  int chunks = 1;
+  while (none->go_on()) ++chunks;
+  EXPECT_GT(chunks, 20);
   EXPECT_EQ(none->bytes(), 0);
 
   q.mutable_kv_list();
@@ -196,7 +198,7 @@ TEST(listing, a_piece_is_bounded_also_where_nothing_matches_and_shows_the_state_
   while (list->go_on()) {
   }
   std::string bytes;
-  for (const auto& piece : list->take({})) bytes += piece.text();
+  for (const auto& chunk : list->take({})) bytes += chunk.text();
   pb::Answer a;
   ASSERT_TRUE(a.ParseFromString(bytes));
   EXPECT_EQ(a.kv_items().items_size(), 5000);

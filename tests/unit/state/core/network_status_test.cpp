@@ -1,4 +1,5 @@
-// Claims about who reaches the VMs of a node, in the words of the first releases and as today.
+// Tests the network status of a node (from where its VMs are reachable, and any problems), both in
+// the text format of feature levels 0 and 1 and in the structured format.
 #include "runtime/state/core/network_status.hpp"
 
 #include <gmock/gmock.h>
@@ -10,7 +11,7 @@ namespace {
 using ::testing::ElementsAre;
 using ::testing::IsEmpty;
 
-TEST(reach, members_of_the_first_levels_say_it_in_words) {
+TEST(reach, is_also_stored_as_text_for_members_of_levels_0_and_1) {
   const std::pair<const char*, node_reach> all[] = {{"routed", {pb::Node::REACH_ALL, true}},
                                                     {"routed (IPv4)", {pb::Node::REACH_ALL, false}},
                                                     {"local", {pb::Node::REACH_HERE, true}},
@@ -24,25 +25,26 @@ TEST(reach, members_of_the_first_levels_say_it_in_words) {
     pb::Node now;
     set_reach(now, reach);
     if (*word != '\0') {
-      EXPECT_EQ(now.network(), word) << "they read it";
+      EXPECT_EQ(now.network(), word) << "older members read this field";
     }
     now.set_network("something else");
     EXPECT_EQ(reach_of(now), reach) << word;
   }
 }
 
-TEST(reach, what_is_in_the_way_stands_by_itself_once_all_members_know_that) {
+TEST(reach, problems_are_stored_separately_from_level_2) {
   pb::Node n;
   set_troubles(n, "by VXLAN", {"a VPN is there", "so is a firewall"}, 1);
   EXPECT_EQ(n.network_reason(), "by VXLAN; but a VPN is there; so is a firewall");
-  EXPECT_THAT(n.troubles(), IsEmpty()) << "the state is that of the members of level 1";
+  EXPECT_THAT(n.troubles(), IsEmpty()) << "the state must match that of level 1 members";
   EXPECT_THAT(problems_of(n), ElementsAre("a VPN is there; so is a firewall"));
 
   set_troubles(n, "by VXLAN", {"a VPN is there", "so is a firewall"}, 2);
   EXPECT_EQ(n.network_reason(), "by VXLAN");
   EXPECT_THAT(problems_of(n), ElementsAre("a VPN is there", "so is a firewall"));
   name_problems(n);
-  EXPECT_EQ(n.network_reason(), "by VXLAN; but a VPN is there; so is a firewall") << "in answers";
+  EXPECT_EQ(n.network_reason(), "by VXLAN; but a VPN is there; so is a firewall")
+      << "query results append the problems";
 
   set_troubles(n, "by VXLAN", {}, 2);
   name_problems(n);

@@ -1,4 +1,5 @@
-// Claims about copies of a VM's disks: who may change what, where they go, and where the VM starts.
+// Tests the replicas of a VM's disks: which state changes are allowed, where replicas are placed,
+// and where the VM can start.
 #include "runtime/state/core/replicas.hpp"
 
 #include <gmock/gmock.h>
@@ -21,8 +22,9 @@ using testing::GiB;
 using ::testing::HasSubstr;
 using change = pb::CopiesChange;
 
-/// Three nodes whose programs know the rules of level 1; VM db of 1 GiB, on two of them.
-struct copies : ::testing::Test {
+/// Three nodes at the tested feature level. create() adds the VM "db" with a 1 GiB disk, which has
+/// two replicas by default.
+struct vm_replicas : ::testing::Test {
   fixture f;
   void SetUp() override {
     for (const std::uint64_t id : {1, 2, 3}) come(id, 1);
@@ -95,7 +97,7 @@ struct copies : ::testing::Test {
     EXPECT_EQ(code_of(a), errc::ok) << a.message();
     return a.vm();
   }
-  /// It runs on node 1 with a good copy on another one.
+  /// Runs the VM on node 1, with an in-sync replica on another node.
   void run_with_two() {
     create(1);
     ASSERT_EQ(say(change::OPEN), errc::ok);
@@ -104,24 +106,24 @@ struct copies : ::testing::Test {
   }
 };
 
-TEST_F(copies, a_disk_gets_a_second_one_that_is_out_until_it_is_brought_up) {
+TEST_F(vm_replicas, a_new_disk_gets_a_second_replica_that_starts_out_of_sync) {
   const auto vm = create(1);
   ASSERT_EQ(vm.disks(0).copies_size(), 2);
   EXPECT_EQ(vm.disks(0).copies(1).state(), pb::Disk::COPY_OUT);
   EXPECT_THAT(locations(), ElementsAre(1));
 }
 
-TEST_F(copies, as_many_as_there_are_nodes_with_room) {
+TEST_F(vm_replicas, three_replicas_are_placed_on_three_nodes) {
   create(1, 3);
   EXPECT_THAT(nodes_with_copies(), ::testing::UnorderedElementsAre(1, 2, 3));
 }
 
-TEST_F(copies, one_where_that_is_wanted) {
+TEST_F(vm_replicas, a_disk_has_a_single_replica_if_requested) {
   create(1, 1);
   EXPECT_THAT(nodes_with_copies(), ElementsAre(1));
 }
 
-TEST_F(copies, go_to_another_zone_where_there_is_one) {
+TEST_F(vm_replicas, are_placed_in_another_zone_if_possible) {
   come(1, 2, 0, "a");
   come(2, 2, 0, "a");
   come(3, 2, 0, "b");
@@ -129,7 +131,7 @@ TEST_F(copies, go_to_another_zone_where_there_is_one) {
   EXPECT_EQ(other(), 3u);
 }
 
-TEST_F(copies, take_disk_space_of_their_node_and_nothing_else) {
+TEST_F(vm_replicas, allocate_only_disk_space_on_their_node) {
   create(1);
   const auto in = f.sm.inventory();
   EXPECT_EQ(in->find(node_id{other()})->allocated, (resources{0, 0, GiB}));
@@ -152,25 +154,27 @@ TEST_F(copies, take_disk_space_of_their_node_and_nothing_else) {
   EXPECT_EQ(f.sm.inventory()->sums.allocated, resources{});
 }
 
-TEST_F(copies, an_older_generation_changes_nothing) {
+TEST_F(vm_replicas, a_change_with_a_stale_generation_is_rejected) {
   create(1);
   ASSERT_EQ(say(change::OPEN), errc::ok);
   EXPECT_EQ(say(change::IN_SYNC, other(), 1), errc::conflict);
   EXPECT_THAT(locations(), ElementsAre(1));
 }
 
-TEST_F(copies, the_last_good_one_stays) {
-  if (testing::tested_level() >= doubt_level) GTEST_SKIP() << "there the copies are compared";
+TEST_F(vm_replicas, the_last_in_sync_replica_cannot_be_marked_out_of_date) {
+  if (testing::tested_level() >= doubt_level)
+    GTEST_SKIP() << "at this feature level the replicas are compared instead";
   create(1);
   EXPECT_EQ(say(change::OUT, 1), errc::invalid_state);
 }
 
-TEST_F(copies, that_were_all_put_back_are_seen_before_the_newest_counts) {
-  if (testing::tested_level() < doubt_level) GTEST_SKIP() << "there the VM never starts again";
+TEST_F(vm_replicas, if_all_were_restored_from_backups_each_is_checked_before_the_vm_starts) {
+  if (testing::tested_level() < doubt_level)
+    GTEST_SKIP() << "at this feature level the VM never starts again";
   run_with_two();
   const auto there = other();
   ASSERT_EQ(say(change::OUT, there), errc::ok);
-  ASSERT_EQ(say(change::OUT, 1), errc::ok) << "the file there is older, too";
+  ASSERT_EQ(say(change::OUT, 1), errc::ok) << "the file on node 1 is out of date too";
   auto vm = f.vm("db");
   EXPECT_EQ(vm.node(), 0U);
   EXPECT_THAT(vm.reason(),
@@ -186,24 +190,25 @@ TEST_F(copies, that_were_all_put_back_are_seen_before_the_newest_counts) {
   ASSERT_EQ(place(), errc::ok);
   const auto node = f.vm("db").node();
   ASSERT_EQ(say(change::OPEN), errc::ok);
-  EXPECT_THAT(locations(), ElementsAre(node)) << "it started there, and the other one is compared";
+  EXPECT_THAT(locations(), ElementsAre(node))
+      << "the VM started on this node, and the other replica must be compared";
 }
 
-TEST_F(copies, after_an_unclean_end_only_the_one_it_starts_from_is_good) {
+TEST_F(vm_replicas, after_an_unclean_shutdown_only_the_local_replica_is_in_sync) {
   run_with_two();
   ASSERT_EQ(locations().size(), 2u);
-  ASSERT_EQ(say(change::OPEN), errc::ok);  // a next start, and nobody has said "close"
+  ASSERT_EQ(say(change::OPEN), errc::ok);  // a second start without a preceding CLOSE
   EXPECT_THAT(locations(), ElementsAre(1));
 }
 
-TEST_F(copies, after_an_orderly_end_all_stay_good) {
+TEST_F(vm_replicas, after_a_clean_shutdown_all_stay_in_sync) {
   run_with_two();
   ASSERT_EQ(say(change::CLOSE), errc::ok);
   ASSERT_EQ(say(change::OPEN), errc::ok);
   EXPECT_EQ(locations().size(), 2u);
 }
 
-TEST_F(copies, a_vm_whose_node_is_down_goes_where_a_good_one_is) {
+TEST_F(vm_replicas, a_vm_whose_node_is_down_is_placed_on_a_node_with_an_in_sync_replica) {
   run_with_two();
   const auto there = other();
   f.node_down(1);
@@ -214,7 +219,7 @@ TEST_F(copies, a_vm_whose_node_is_down_goes_where_a_good_one_is) {
   EXPECT_EQ(f.vm("db").node(), there);
 }
 
-TEST_F(copies, a_vm_waits_for_the_node_of_the_only_good_one) {
+TEST_F(vm_replicas, a_vm_waits_for_the_node_with_the_only_in_sync_replica) {
   run_with_two();
   ASSERT_EQ(say(change::OUT, other()), errc::ok);
   f.node_down(1);
@@ -223,26 +228,27 @@ TEST_F(copies, a_vm_waits_for_the_node_of_the_only_good_one) {
   EXPECT_EQ(place(), errc::unplaceable);
 }
 
-TEST_F(copies, its_owner_may_go_on_from_the_newest_older_one) {
+TEST_F(vm_replicas, accept_loss_starts_from_the_newest_out_of_date_replica) {
   run_with_two();
   const auto there = other();
   ASSERT_EQ(say(change::OUT, there), errc::ok);
   f.node_down(1);
   const auto vm = start_with_loss();
   EXPECT_EQ(vm.node(), there);
-  EXPECT_EQ(vm.disks(0).id(), std::string(uuid_bytes, 'd')) << "no new, empty disk";
+  EXPECT_EQ(vm.disks(0).id(), std::string(uuid_bytes, 'd')) << "the VM keeps its disk";
 }
 
-TEST_F(copies, one_that_was_being_rewritten_is_never_started_from) {
+TEST_F(vm_replicas, a_vm_never_starts_from_a_partly_rewritten_replica) {
   run_with_two();
   const auto there = other();
   ASSERT_EQ(say(change::OUT, there), errc::ok);
   ASSERT_EQ(say(change::REWRITE, there), errc::ok);
   f.node_down(1);
-  EXPECT_NE(start_with_loss().disks(0).id(), std::string(uuid_bytes, 'd')) << "an empty disk";
+  EXPECT_NE(start_with_loss().disks(0).id(), std::string(uuid_bytes, 'd'))
+      << "the VM gets a new, empty disk";
 }
 
-TEST_F(copies, are_out_on_a_node_that_comes_back_with_another_data_directory) {
+TEST_F(vm_replicas, are_out_of_date_on_a_node_that_returns_with_another_data_directory) {
   run_with_two();
   const auto there = other();
   f.node_down(there);
@@ -250,7 +256,7 @@ TEST_F(copies, are_out_on_a_node_that_comes_back_with_another_data_directory) {
   EXPECT_THAT(locations(), ElementsAre(1));
 }
 
-TEST_F(copies, the_leader_asks_for_another_one_when_one_stays_away) {
+TEST_F(vm_replicas, the_leader_replaces_a_replica_whose_node_stays_down) {
   run_with_two();
   const auto lost = other();
   ASSERT_EQ(say(change::OUT, lost), errc::ok);
@@ -265,7 +271,7 @@ TEST_F(copies, the_leader_asks_for_another_one_when_one_stays_away) {
   EXPECT_THAT(nodes_with_copies(), ElementsAre(1, lost == 2 ? 3 : 2));
 }
 
-TEST_F(copies, what_a_node_is_to_delete_of_one_is_no_newer_than_its_end) {
+TEST_F(vm_replicas, a_pending_removal_does_not_cover_a_newer_replica_on_the_same_node) {
   run_with_two();
   const auto node = other();
   const auto place = [&](std::uint64_t add, std::uint64_t drop) {
@@ -283,19 +289,20 @@ TEST_F(copies, what_a_node_is_to_delete_of_one_is_no_newer_than_its_end) {
   const auto newest = newest_of_removal(removals[0]);
   EXPECT_EQ(newest, f.vm("db").copies_generation());
   ASSERT_EQ(place(node, 0), errc::ok);
-  EXPECT_TRUE(f.sm.node(node_id{node})->removals().empty()) << "it has another one now";
+  EXPECT_TRUE(f.sm.node(node_id{node})->removals().empty()) << "the node has a new replica";
   ASSERT_EQ(say(change::IN_SYNC, node), errc::ok);
   EXPECT_GT(copy_on(f.vm("db"), node_id{node})->stamp(), newest);
 }
 
-TEST_F(copies, a_move_makes_one_there_ends_the_vm_and_starts_it_there) {
+TEST_F(vm_replicas, a_cold_migration_syncs_a_replica_stops_the_vm_and_starts_it_on_the_target) {
   run_with_two();
   const std::uint64_t to = other() == 2 ? 3 : 2;
   pb::Command c;
   c.mutable_vm_move()->set_name("db");
   c.mutable_vm_move()->set_to(to);
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
-  EXPECT_FALSE(is_leaving(f.vm("db"))) << "it runs on until its disk is there";
+  EXPECT_FALSE(is_leaving(f.vm("db")))
+      << "the VM keeps running until the target's replica is in sync";
   ASSERT_EQ(say(change::IN_SYNC, to), errc::ok);
   ASSERT_TRUE(is_leaving(f.vm("db")));
   f.observe("db", pb::PHASE_STOPPED);
@@ -305,11 +312,11 @@ TEST_F(copies, a_move_makes_one_there_ends_the_vm_and_starts_it_there) {
   EXPECT_EQ(vm.move_to(), 0u);
   f.observe("db", pb::PHASE_RUNNING);
   const auto request = copies_wanted(*f.sm.inventory(), f.vm("db"), 0, 1000);
-  ASSERT_TRUE(request) << "three copies are one too many";
-  EXPECT_EQ(request->drop(), 1u) << "the one that it has left";
+  ASSERT_TRUE(request) << "three replicas are one too many";
+  EXPECT_EQ(request->drop(), 1u) << "the replica on the source node";
 }
 
-TEST_F(copies, a_vm_with_one_is_restarted_to_make_another_and_has_one_again) {
+TEST_F(vm_replicas, a_vm_with_one_replica_is_restarted_to_migrate_and_ends_up_with_one_replica) {
   create(1, 1);
   f.observe("db", pb::PHASE_RUNNING);
   const auto before = f.vm("db");
@@ -339,7 +346,7 @@ TEST_F(copies, a_vm_with_one_is_restarted_to_make_another_and_has_one_again) {
   EXPECT_FALSE(is_copied(f.vm("db")));
 }
 
-TEST_F(copies, a_stopped_vm_whose_disk_is_on_one_node_says_why_it_stays) {
+TEST_F(vm_replicas, a_stopped_vm_whose_disk_is_on_one_node_cannot_be_migrated) {
   create(1, 1);
   f.observe("db", pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(f.act("db", pb::VM_STOP)), errc::ok);
@@ -352,7 +359,7 @@ TEST_F(copies, a_stopped_vm_whose_disk_is_on_one_node_says_why_it_stays) {
   EXPECT_EQ(refused.message(), "VM 'db' is stopped, with all of its disk only on node 1");
 }
 
-TEST_F(copies, none_is_made_where_an_older_one_may_be_set_aside) {
+TEST_F(vm_replicas, are_not_placed_on_a_node_that_may_have_set_an_older_replica_aside) {
   create(1);
   auto vm = f.vm("db");
   const auto third = 2 + 3 - other();
@@ -367,10 +374,11 @@ TEST_F(copies, none_is_made_where_an_older_one_may_be_set_aside) {
   EXPECT_EQ(node_for_copy(*f.sm.inventory(), vm), node_id{third});
   told.add_kept()->set_id(std::string(uuid_bytes, 'k'));
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
-  EXPECT_EQ(node_for_copy(*f.sm.inventory(), vm), node_id{}) << "the list may leave it out";
+  EXPECT_EQ(node_for_copy(*f.sm.inventory(), vm), node_id{})
+      << "the node's list of kept files is full and may omit the old replica";
 }
 
-TEST_F(copies, need_the_default_guest_only_where_their_vm_boots_it) {
+TEST_F(vm_replicas, need_the_default_guest_on_their_node_only_if_the_vm_boots_it) {
   auto vm = create(1, 1);
   for (const std::uint64_t id : {2, 3}) {
     auto n = *f.sm.inventory()->find(node_id{id})->info;
@@ -384,10 +392,10 @@ TEST_F(copies, need_the_default_guest_only_where_their_vm_boots_it) {
   EXPECT_EQ(has_place(), testing::tested_level() >= 2);
   vm.mutable_spec()->clear_image();
   vm.mutable_spec()->clear_name();
-  EXPECT_EQ(has_place(), testing::tested_level() >= 2) << "a disk that no VM has";
+  EXPECT_EQ(has_place(), testing::tested_level() >= 2) << "a disk that is not attached to a VM";
 }
 
-TEST(copies_in_doubt, may_be_the_newest_but_for_one_that_a_move_had_only_begun) {
+TEST(replicas_in_doubt, any_may_be_the_newest_except_one_left_by_an_unfinished_migration) {
   for (const std::uint32_t wanted : {1, 2}) {
     pb::Vm vm;
     vm.mutable_spec()->set_copies(wanted);

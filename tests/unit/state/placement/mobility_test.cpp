@@ -1,4 +1,4 @@
-// Claims about the processor and the machine that a VM gets, and about where it can move live.
+// Tests which CPU model and machine type a VM gets, and to which nodes it can be migrated live.
 #include "runtime/state/placement/mobility.hpp"
 
 #include <gmock/gmock.h>
@@ -25,25 +25,26 @@ struct mixed_cluster : live_cluster {
   }
 };
 
-TEST_F(mixed_cluster, a_vm_gets_the_best_that_all_nodes_of_its_kind_have) {
+TEST_F(mixed_cluster, a_vm_gets_the_best_cpu_and_machine_type_that_all_comparable_nodes_support) {
   come(1);
   come(2, old_host);
   come(3, emulating_host);
   come(4, new_host + " labels { key: 'age' value: 'new' }");
   f.node_down(2);
   runs("web", 1);
-  EXPECT_EQ(machine("web"), "Haswell 39 pc-q35-7.2") << "also a node that is away counts";
+  EXPECT_EQ(machine("web"), "Haswell 39 pc-q35-7.2") << "a node that is down counts too";
   runs("slow", 3);
   EXPECT_EQ(machine("slow"), "Nehalem 40 pc-q35-7.2");
   runs("picky", 4, "placement { constraints { key: 'age' value: 'new' } }");
-  EXPECT_EQ(machine("picky"), "Skylake 46 pc-q35-9.2") << "it never runs on the others";
+  EXPECT_EQ(machine("picky"), "Skylake 46 pc-q35-9.2") << "its constraint excludes the other nodes";
   runs("bare", 1, "cpu: 'host'");
   EXPECT_EQ(machine("bare"), " 0 pc-q35-7.2");
   runs("named", 1, "cpu: 'Skylake'");
   EXPECT_EQ(machine("named"), "Skylake 46 pc-q35-9.2");
 }
 
-TEST_F(mixed_cluster, a_vm_keeps_what_it_has_until_it_starts_on_a_node_without_it) {
+TEST_F(mixed_cluster,
+       a_vm_keeps_its_cpu_and_machine_type_until_it_starts_on_a_node_that_lacks_them) {
   come(1);
   runs("web", 1);
   come(2, old_host);
@@ -59,7 +60,7 @@ TEST_F(mixed_cluster, a_vm_keeps_what_it_has_until_it_starts_on_a_node_without_i
             "gets CPU model Haswell and machine type pc-q35-7.2: node 2 lacks what it had");
 }
 
-TEST_F(mixed_cluster, a_vm_of_an_earlier_release_keeps_its_cpu_until_somebody_says_so) {
+TEST_F(mixed_cluster, a_vm_from_an_earlier_release_keeps_its_cpu_until_vm_set_changes_it) {
   auto n = fixture::node_of(1);
   n.MergeFrom(from_text<pb::Node>(new_host));
   n.set_disk(1);
@@ -78,7 +79,7 @@ TEST_F(mixed_cluster, a_vm_of_an_earlier_release_keeps_its_cpu_until_somebody_sa
             "it has the CPU of its host until its next start");
 }
 
-TEST_F(mixed_cluster, a_named_model_is_a_requirement) {
+TEST_F(mixed_cluster, an_explicit_cpu_model_is_a_placement_requirement) {
   come(1, old_host);
   const auto refused = f.create(from_text<pb::VmSpec>("name: 'web' cpu: 'Skylake'"));
   EXPECT_EQ(code_of(refused), errc::unplaceable);
@@ -93,20 +94,20 @@ TEST_F(mixed_cluster, a_named_model_is_a_requirement) {
       "a process has the CPU of its host");
 }
 
-TEST_F(mixed_cluster, a_move_prefers_a_node_that_takes_the_vm_live) {
+TEST_F(mixed_cluster, migration_prefers_a_node_that_allows_live_migration) {
   come(1);
   come(2);
   runs("web", 1, "placement { anti_affinity_group: 'g' soft: true }");
   runs("ballast", 2, "vcpus: 4");
   come(3, old_host);
-  EXPECT_EQ(target_of("web"), 2U) << "though node 3 has more room";
+  EXPECT_EQ(target_of("web"), 2U) << "although node 3 has more free capacity";
   runs("twin", 2, "placement { anti_affinity_group: 'g' soft: true }");
-  EXPECT_EQ(target_of("web"), 3U) << "but not against its group";
+  EXPECT_EQ(target_of("web"), 3U) << "anti-affinity takes precedence";
 }
 
-TEST(why_not_live, names_the_node_and_the_reason) {
+TEST(live_migration_blocker, names_the_node_and_the_reason) {
   struct row {
-    std::string vm;  // what differs from one that can
+    std::string vm;  // overrides for a VM that can be migrated live
     std::string to;
     std::string says;
   };

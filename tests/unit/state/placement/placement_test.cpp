@@ -1,4 +1,5 @@
-// Claims about placement: feasibility, scores, words.
+// Tests VM placement: which nodes are feasible, how they are scored, and the reasons and suggested
+// fixes in a refusal.
 #include "runtime/state/placement/placement.hpp"
 
 #include <gmock/gmock.h>
@@ -26,7 +27,7 @@ struct used {
   std::uint64_t memory = 0;
 };
 
-/// An inventory made up by hand.
+/// A hand-built inventory.
 struct world {
   inventory in;
 
@@ -66,7 +67,7 @@ std::vector<std::uint64_t> ranked_nodes(const pb::Decision& d) {
   return out;
 }
 
-/// With the words that clusters of level 0 and 1 have for it.
+/// Plans a placement and adds the text that feature levels 0 and 1 store in the decision.
 pb::Decision planned(const inventory& in, const pb::VmSpec& spec,
                      const plan_options& options = {}) {
   return in_level(plan(in, spec, options), in.level);
@@ -114,7 +115,7 @@ TEST(plan, least_available_counts_the_scarcest_resource) {
   EXPECT_EQ(planned(w.in, with(pb::STRATEGY_LEAST_AVAILABLE)).node(), 1);
 }
 
-TEST(plan, round_robin_takes_turns_by_id_and_skips_what_does_not_fit) {
+TEST(plan, round_robin_cycles_by_id_and_skips_nodes_that_do_not_fit) {
   fixture f;
   for (std::uint64_t id : {1, 2, 3, 4}) f.register_node(id);
   f.cordon(3);
@@ -127,7 +128,7 @@ TEST(plan, round_robin_takes_turns_by_id_and_skips_what_does_not_fit) {
   EXPECT_THAT(turns, ElementsAre(1, 2, 4, 1, 2));
 }
 
-TEST(plan, manual_takes_the_named_node_or_none) {
+TEST(plan, manual_uses_only_the_named_node) {
   world w;
   w.node(1);
   w.node(2, {8, 0});
@@ -143,7 +144,7 @@ TEST(plan, manual_takes_the_named_node_or_none) {
   EXPECT_EQ(reasons(planned(w.in, s), 1), "manual placement names no node");
 }
 
-TEST(plan, equal_nodes_are_taken_by_id_or_as_the_seed_says) {
+TEST(plan, ties_are_broken_by_id_or_by_the_seed) {
   world w;
   for (std::uint64_t id = 1; id <= 16; ++id) w.node(id);
   EXPECT_EQ(planned(w.in, sized_spec()).node(), 1);
@@ -158,9 +159,9 @@ TEST(plan, equal_nodes_are_taken_by_id_or_as_the_seed_says) {
   EXPECT_GT(chosen.size(), 5);
 }
 
-// ---------------------------------------------------------------- feasibility, in words
+// ---------------------------------------------------------------- feasibility and reasons
 
-TEST(plan, says_every_reason_against_a_node_with_numbers) {
+TEST(plan, lists_every_reason_for_rejecting_a_node_with_numbers) {
   world w;
   auto& n = w.node(1, {7, 7 * GiB + 512 * MiB});
   n.clear_backends();
@@ -204,12 +205,11 @@ TEST(plan, uses_ready_nodes_only) {
   EXPECT_EQ(reasons(planned(w.in, sized_spec()), 1),
             "is leaving: it was removed, and may run VMs until its lease has ended (about 8 s)");
   w.node(1).set_state(pb::NODE_LEFT);
-  EXPECT_EQ(planned(w.in, sized_spec()).rejected_size(), 0)
-      << "it is no node of the cluster any more";
+  EXPECT_EQ(planned(w.in, sized_spec()).rejected_size(), 0) << "a node that has left is not listed";
   EXPECT_FALSE(fits(w.in, sized_spec(), node_id{1}));
 }
 
-TEST(plan, says_of_a_node_that_never_registered_only_that) {
+TEST(plan, an_unregistered_node_is_rejected_with_a_single_reason) {
   world w;
   pb::Node info;
   info.set_id(1);
@@ -252,7 +252,7 @@ TEST(plan, label_constraints_require_or_forbid) {
   }
 }
 
-TEST(plan, any_backend_is_enough_where_none_is_asked_for) {
+TEST(plan, any_backend_is_accepted_if_the_spec_names_none) {
   world w;
   w.node(1).clear_backends();
   auto& n = w.node(2);
@@ -285,7 +285,7 @@ TEST(plan, a_hard_group_is_a_limit_per_node_and_a_soft_one_a_preference) {
   EXPECT_THAT(ranked_nodes(planned(w.in, s)), ElementsAre(1, 2)) << "another tenant's group";
 }
 
-TEST(plan, a_node_that_gave_the_vm_up_is_the_last_resort) {
+TEST(plan, a_node_that_gave_up_on_the_vm_is_the_last_resort) {
   world w;
   w.node(1);
   w.node(2, {7, 7 * GiB});
@@ -294,10 +294,10 @@ TEST(plan, a_node_that_gave_the_vm_up_is_the_last_resort) {
   o.avoid = first;
   EXPECT_THAT(ranked_nodes(planned(w.in, sized_spec(), o)), ElementsAre(2, 1));
   w.node(2, {8, 8 * GiB});
-  EXPECT_EQ(planned(w.in, sized_spec(), o).node(), 1) << "no other one fits";
+  EXPECT_EQ(planned(w.in, sized_spec(), o).node(), 1) << "no other node fits";
 }
 
-TEST(plan, of_nodes_that_all_gave_the_vm_up_the_one_whose_turn_is_longest_ago_is_next) {
+TEST(plan, if_all_nodes_gave_up_on_the_vm_the_least_recently_tried_is_next) {
   world w;
   w.node(1);
   w.node(2, {1, 1 * GiB});
@@ -306,7 +306,7 @@ TEST(plan, of_nodes_that_all_gave_the_vm_up_the_one_whose_turn_is_longest_ago_is
   EXPECT_THAT(ranked_nodes(planned(w.in, sized_spec(), {.avoid = all})), ElementsAre(3, 1, 2));
 }
 
-TEST(plan, says_how_many_nodes_fit_however_few_are_listed) {
+TEST(plan, counts_all_fitting_nodes_even_if_the_list_is_truncated) {
   world w;
   for (std::uint64_t id = 1; id <= 5; ++id) w.node(id);
   w.node(6, {8, 8 * GiB});
@@ -315,11 +315,11 @@ TEST(plan, says_how_many_nodes_fit_however_few_are_listed) {
 
 TEST(plan, a_node_that_is_allocated_beyond_its_capacity_has_nothing_free) {
   world w;
-  w.node(1, {20, 0});  // it registered again with less
+  w.node(1, {20, 0});  // as if the node had registered again with less capacity
   EXPECT_EQ(reasons(planned(w.in, sized_spec()), 1), "needs 1 vcpu, 0 of 8 vcpus free");
 }
 
-TEST(plan, exactly_what_is_free_fits_and_one_more_does_not) {
+TEST(plan, a_vm_may_use_exactly_the_free_resources_but_no_more) {
   world w;
   w.node(1, {7, 7 * GiB});
   EXPECT_EQ(planned(w.in, sized_spec(1, GiB)).node(), 1);
@@ -327,7 +327,7 @@ TEST(plan, exactly_what_is_free_fits_and_one_more_does_not) {
   EXPECT_EQ(planned(w.in, sized_spec(2, GiB)).node(), 0);
 }
 
-TEST(plan, fits_says_the_same_as_the_list_of_candidates) {
+TEST(plan, fits_agrees_with_the_list_of_candidates) {
   world w;
   w.node(1, {7, 0});
   w.node(2).set_state(pb::NODE_DOWN);
@@ -340,7 +340,7 @@ TEST(plan, fits_says_the_same_as_the_list_of_candidates) {
   }
 }
 
-TEST(plan, lists_can_be_cut_without_another_choice) {
+TEST(plan, truncating_the_lists_does_not_change_the_choice) {
   world w;
   for (std::uint64_t id = 1; id <= 10; ++id) w.node(id, {id % 2 == 0 ? 8U : 1U, 0});
   plan_options o;
@@ -353,14 +353,14 @@ TEST(plan, lists_can_be_cut_without_another_choice) {
 
 // ---------------------------------------------------------------- the cheapest fix
 
-TEST(fix, names_the_least_effort) {
+TEST(fix, suggests_the_cheapest_fix) {
   struct {
     const char* what;
     void (*build)(world&);
     const char* fix;
   } const rows[] = {
       {"no node at all", [](world&) {}, "add a node: none is registered"},
-      {"a cordon before missing memory",
+      {"uncordoning is cheaper than freeing memory",
        [](world& w) {
          w.node(1, {0, 7 * GiB});
          w.node(2).set_state(pb::NODE_CORDONED);
@@ -377,20 +377,20 @@ TEST(fix, names_the_least_effort) {
          w.node(1, {0, 8 * GiB});
        },
        "free 2 GiB memory on node 1"},
-      {"one reason before two",
+      {"a node with one problem is preferred to a node with two",
        [](world& w) {
          w.node(1, {8, 8 * GiB});
          w.node(2, {0, 8 * GiB});
        },
        "free 2 GiB memory on node 2"},
-      {"a full disk before a node that is down",
+      {"freeing disk space is cheaper than bringing a node back",
        [](world& w) {
          w.node(1).set_state(pb::NODE_DOWN);
          w.node(2).set_state(pb::NODE_DISK_FULL);
        },
        "free space on the disk with the data directory of node 2"},
-      {"a node that is down is the last", [](world& w) { w.node(1).set_state(pb::NODE_DOWN); },
-       "bring node 1 back"},
+      {"bringing a node back is the last resort",
+       [](world& w) { w.node(1).set_state(pb::NODE_DOWN); }, "bring node 1 back"},
       {"two reasons",
        [](world& w) {
          w.node(1, {8, 0}).set_state(pb::NODE_CORDONED);
@@ -404,14 +404,14 @@ TEST(fix, names_the_least_effort) {
   }
 }
 
-TEST(fix, of_a_request_that_no_node_could_ever_take) {
+TEST(fix, suggests_a_larger_node_if_the_vm_exceeds_every_node) {
   world w;
   w.node(1, {0, 6 * GiB});
   EXPECT_EQ(planned(w.in, sized_spec(1, 16 * GiB)).fix(),
             "add a node with at least 16 GiB memory or ask for at most 2 GiB memory");
 }
 
-TEST(plan, a_vm_does_not_stand_in_its_own_way_with_its_ports) {
+TEST(plan, a_vm_does_not_conflict_with_its_own_ports) {
   world w;
   w.node(1, {.vcpus = 1, .memory = GiB});  // the VM itself
   w.in.groups.put({port_name(8080), node_id{1}, 1});
@@ -419,10 +419,10 @@ TEST(plan, a_vm_does_not_stand_in_its_own_way_with_its_ports) {
   s.add_ports()->set_host(8080);
   EXPECT_EQ(planned(w.in, s).node(), 0);
   EXPECT_EQ(planned(w.in, s, {.resident = node_id{1}}).node(), 1);
-  EXPECT_NE(shape_of(s, {}), shape_of(sized_spec(), {})) << "two entries of the cache";
+  EXPECT_NE(shape_of(s, {}), shape_of(sized_spec(), {})) << "ports are part of the cache key";
 }
 
-TEST(fix, of_groups_labels_backends_and_pins) {
+TEST(fix, covers_groups_labels_backends_and_pins) {
   world w;
   w.node(1);
   w.group("db", 1, 1);
@@ -440,7 +440,7 @@ TEST(fix, of_groups_labels_backends_and_pins) {
   EXPECT_EQ(planned(w.in, sized_spec()).fix(), "start node 1 with --backend qemu");
 }
 
-TEST(fix, names_what_can_be_typed_once_all_members_know_it) {
+TEST(fix, suggests_commands_and_flags_from_level_1) {
   world w;
   w.in.level = 1;
   w.node(1).set_state(pb::NODE_CORDONED);
@@ -456,7 +456,7 @@ TEST(fix, names_what_can_be_typed_once_all_members_know_it) {
   EXPECT_EQ(planned(w.in, s).fix(), "create it with --node 1 instead of --node 2");
 }
 
-TEST(fix, of_a_vm_that_is_there_already_does_not_change_its_pin) {
+TEST(fix, does_not_suggest_changing_the_pin_of_an_existing_vm) {
   world w;
   w.in.level = 1;
   w.node(1);
@@ -464,14 +464,14 @@ TEST(fix, of_a_vm_that_is_there_already_does_not_change_its_pin) {
   pb::Vm vm;
   *vm.mutable_spec() = sized_spec();
   EXPECT_EQ(describe::say_fixes(fixes_where_pinned(w.in, vm, {}), w.in.level), "")
-      << "it is not pinned";
+      << "the VM is not pinned";
   vm.mutable_spec()->mutable_placement()->set_node(2);
   vm.mutable_spec()->set_memory_bytes(1000 * GiB);
   EXPECT_THAT(describe::say_fixes(fixes_where_pinned(w.in, vm, {}), w.in.level),
               AllOf(HasSubstr("`node uncordon 2`"), HasSubstr("give node 2 at least 1000 GiB")));
 }
 
-TEST(plan, a_vm_that_names_nothing_to_boot_needs_a_node_with_a_guest) {
+TEST(plan, a_vm_without_a_boot_source_needs_a_node_with_the_default_guest) {
   world w;
   w.in.level = 1;
   w.node(1).set_guest_missing("/g");
@@ -491,11 +491,10 @@ TEST(plan, a_vm_that_names_nothing_to_boot_needs_a_node_with_a_guest) {
   EXPECT_EQ(planned(w.in, sized_spec()).node(), 2);
   w.in.level = 0;
   w.node(3).set_guest_missing("/g");
-  EXPECT_EQ(planned(w.in, sized_spec()).fitting(), 3U)
-      << "the released program does not know the rule";
+  EXPECT_EQ(planned(w.in, sized_spec()).fitting(), 3U) << "feature level 0 does not have this rule";
 }
 
-TEST(fix, of_a_vm_with_a_disk_is_never_another_node) {
+TEST(fix, never_suggests_another_node_for_a_vm_with_a_disk) {
   world w;
   w.in.level = 1;
   w.node(1, {0, 6 * GiB});
@@ -505,7 +504,7 @@ TEST(fix, of_a_vm_with_a_disk_is_never_another_node) {
             "free 2 GiB memory on node 1");
   w.node(1).set_state(pb::NODE_CORDONED);
   EXPECT_EQ(planned(w.in, sized_spec(), {.locations = locations}).node(), 1)
-      << "it is not new there";
+      << "a cordon does not exclude a VM whose disk is already on the node";
 }
 
 // ---------------------------------------------------------------- shapes
@@ -548,7 +547,7 @@ TEST(shape, is_equal_exactly_for_requests_that_are_placed_alike) {
 
 // ---------------------------------------------------------------- summaries
 
-TEST(summary, of_a_node_counts_only_its_own) {
+TEST(summary, a_node_summary_counts_only_that_nodes_vms) {
   fixture f;
   f.register_node(1);
   f.register_node(2);

@@ -1,5 +1,5 @@
-// Claims about rankings: moved on by what has changed they say what a full scan says, to the byte,
-// and a burst of placements needs a full scan hardly ever.
+// Tests incremental rankings. After an update, a ranking must give byte for byte the same decision
+// as a full scan, and a burst of placements must rarely need a full scan.
 #include "runtime/state/placement/ranking.hpp"
 
 #include <gtest/gtest.h>
@@ -25,12 +25,13 @@ pb::VmSpec spec_with(pb::Strategy strategy) {
   return s;
 }
 
-/// A fleet that changes at random. The changes need not make sense, placement is to follow them.
+/// An inventory that changes at random. The changes need not be realistic: placement only has to
+/// follow them.
 class fleet_of {
  public:
   fleet_of(std::size_t nodes, std::uint64_t seed) : nodes_(nodes), random_(seed) {
     for (std::uint64_t id = 1; id <= nodes; ++id) change_node(id);
-    move();
+    next_version();
   }
 
   std::uint64_t below(std::uint64_t n) { return random_() % n; }
@@ -38,24 +39,24 @@ class fleet_of {
   std::shared_ptr<const inventory> publish() const {
     return std::make_shared<const inventory>(in_);
   }
-  /// One placement of one VCPU and 1 GiB.
+  /// Places one VM with one vCPU and 1 GiB of memory.
   void place(node_id where) {
     remember(where.value());
     auto n = *in_.find(where);
     n.allocated += {1, GiB, 0};
     in_.nodes.put(std::move(n));
     in_.round_robin = where;
-    move();
+    next_version();
   }
   void change() {
     const auto what = below(100);
     const std::uint64_t many = what == 0 ? 2 * rescored_max : 1 + below(3);
     for (std::uint64_t i = 0; i < many; ++i) change_something();
-    move();
+    next_version();
   }
 
  private:
-  void move() { in_.version = in_.version.next(); }
+  void next_version() { in_.version = in_.version.next(); }
   void remember(std::uint64_t id, std::string group = {}) {
     in_.remember(node_id{id}, in_.version.next(), std::move(group));
   }
@@ -70,7 +71,7 @@ class fleet_of {
       change_node(some_node());
     else
       in_.round_robin = node_id{below(nodes_ + 2)};
-    if (below(30) == 0) change_node(++nodes_);  // joins
+    if (below(30) == 0) change_node(++nodes_);  // a new node joins
   }
   std::uint64_t some_node() { return 1 + below(nodes_); }
 
@@ -78,7 +79,7 @@ class fleet_of {
     remember(id);
     auto n = *in_.find(node_id{id});
     n.allocated = {below(9), below(9) * GiB, below(2) * GiB};
-    ++n.vms[below(phase_count)];  // nobody is to care
+    ++n.vms[below(phase_count)];  // must not affect placement
     in_.nodes.put(std::move(n));
   }
   void change_group(std::uint64_t id) {
@@ -110,7 +111,8 @@ class fleet_of {
   std::mt19937_64 random_;
 };
 
-/// One request that is asked again and again: as the cache does it.
+/// Repeats one placement request and reuses its ranking where possible, as the placement cache
+/// does.
 struct follower {
   pb::VmSpec spec;
   plan_options options;
@@ -125,7 +127,7 @@ struct follower {
   }
 };
 
-/// Requests of every kind that there is.
+/// Returns requests that cover all strategies and options.
 std::vector<follower> all_kinds(const std::vector<std::uint64_t>& gave_up) {
   std::vector<follower> out;
   const auto add = [&](pb::VmSpec spec, plan_options options) {
@@ -154,18 +156,19 @@ std::vector<follower> all_kinds(const std::vector<std::uint64_t>& gave_up) {
       where.set_value("1");
       add(zoned, {.avoid = gave_up, .listed_max = 0, .rejected_max = 0});
     }
-    add(plain, {.listed_max = 8, .rejected_max = 2});  // reasons are wanted: a scan each time
+    // listing rejected nodes always needs a full scan
+    add(plain, {.listed_max = 8, .rejected_max = 2});
   }
   auto pinned = spec_with(pb::STRATEGY_MANUAL);
   pinned.mutable_placement()->set_node(2);
   add(pinned, without_reasons);
   auto large = spec_with(pb::STRATEGY_MOST_AVAILABLE);
-  large.set_vcpus(11);  // fits now and then, in few places
+  large.set_vcpus(11);  // fits only occasionally, and on few nodes
   add(large, without_reasons);
   return out;
 }
 
-TEST(ranking, says_what_a_full_scan_says_after_any_changes) {
+TEST(ranking, matches_a_full_scan_after_random_changes) {
   const std::vector<std::uint64_t> gave_up{2, 5, 9};
   for (const std::size_t nodes : {3, 40, 1500}) {
     if (is_quick_tier() && nodes > 100) break;
@@ -178,7 +181,7 @@ TEST(ranking, says_what_a_full_scan_says_after_any_changes) {
         fleet.change();
         const auto in = fleet.publish();
         for (std::size_t i = 0; i < all.size(); ++i) {
-          if (fleet.below(3) == 0) continue;  // falls behind by some versions
+          if (fleet.below(3) == 0) continue;  // this ranking skips some versions
           auto& one = all[i];
           ++asked;
           ASSERT_EQ(one.ask(in).SerializeAsString(),
@@ -188,12 +191,13 @@ TEST(ranking, says_what_a_full_scan_says_after_any_changes) {
         }
       }
       for (const auto& one : all) scans += one.options.rejected_max == 0 ? one.scans : 0;
-      EXPECT_LT(scans, asked / 2) << "most moved on: " << nodes << " nodes, seed " << seed;
+      EXPECT_LT(scans, asked / 2) << "most requests must avoid a full scan: " << nodes
+                                  << " nodes, seed " << seed;
     }
   }
 }
 
-TEST(ranking, of_a_burst_of_placements_of_one_shape_hardly_one_needs_a_full_scan) {
+TEST(ranking, a_burst_of_placements_of_one_shape_rarely_needs_a_full_scan) {
   constexpr int placements = 3000;
   for (const auto strategy :
        {pb::STRATEGY_MOST_AVAILABLE, pb::STRATEGY_LEAST_AVAILABLE, pb::STRATEGY_ROUND_ROBIN}) {
@@ -203,7 +207,7 @@ TEST(ranking, of_a_burst_of_placements_of_one_shape_hardly_one_needs_a_full_scan
       for (int i = 0; i < placements; ++i) {
         const auto in = fleet.publish();
         const auto& decision = one.ask(in);
-        if (decision.node() == 0) break;  // full
+        if (decision.node() == 0) break;  // the cluster is full
         if (i % 50 == 0) {
           ASSERT_EQ(decision.SerializeAsString(),
                     plan(*in, one.spec, one.options).SerializeAsString());
@@ -217,7 +221,7 @@ TEST(ranking, of_a_burst_of_placements_of_one_shape_hardly_one_needs_a_full_scan
   }
 }
 
-TEST(ranking, does_not_move_on_where_more_has_changed_than_a_scan_is_worth) {
+TEST(ranking, does_not_advance_if_a_full_scan_is_cheaper) {
   fleet_of fleet(rescored_max + 2, 1);
   const auto ask = [&](std::uint64_t changed) {
     ranking known(*fleet.publish(), spec_with(pb::STRATEGY_MOST_AVAILABLE), without_reasons);
@@ -228,7 +232,7 @@ TEST(ranking, does_not_move_on_where_more_has_changed_than_a_scan_is_worth) {
   EXPECT_FALSE(ask(rescored_max + 1));
 }
 
-TEST(ranking, does_not_move_on_from_what_the_inventory_has_forgotten_nor_back) {
+TEST(ranking, does_not_advance_backwards_or_beyond_the_retained_changes) {
   fleet_of fleet(40, 1);
   const auto old = fleet.publish();
   const auto spec = spec_with(pb::STRATEGY_MOST_AVAILABLE);

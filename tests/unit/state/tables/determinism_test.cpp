@@ -1,5 +1,5 @@
-// Properties over random logs: the same log gives the same bytes, a snapshot loses nothing, and
-// everything that is kept incrementally equals what is computed from scratch.
+// Property tests over random logs. The same log must give the same bytes, a snapshot must lose
+// nothing, and every incrementally maintained value must equal the value computed from scratch.
 #include <google/protobuf/stubs/logging.h>
 #include <gtest/gtest.h>
 
@@ -45,7 +45,7 @@ TEST(determinism, the_same_log_gives_equal_answers_digests_and_snapshots) {
   }
 }
 
-TEST(determinism, snapshot_restore_and_continue_equals_no_snapshot) {
+TEST(determinism, restoring_snapshots_along_the_way_does_not_change_the_result) {
   for (int seed = 0; seed < seeds; ++seed) {
     random_log log(1000 + static_cast<std::uint64_t>(seed));
     machine a;
@@ -71,7 +71,7 @@ TEST(determinism, snapshot_restore_and_continue_equals_no_snapshot) {
   }
 }
 
-TEST(determinism, the_rolling_digest_is_the_digest_from_scratch) {
+TEST(determinism, the_rolling_digest_equals_the_digest_computed_from_scratch) {
   for (int seed = 0; seed < seeds; ++seed) {
     random_log log(2000 + static_cast<std::uint64_t>(seed));
     machine sm;
@@ -83,7 +83,7 @@ TEST(determinism, the_rolling_digest_is_the_digest_from_scratch) {
   }
 }
 
-/// Allocation and totals by adding up every VM, and the disks that no VM has.
+/// Checks the inventory's allocations and totals against the sum of all VMs and unattached disks.
 void expect_inventory_adds_up(const machine& sm, const std::string& where) {
   std::map<node_id, resources> allocated;
   std::array<std::uint64_t, phase_count> phases{};
@@ -99,14 +99,14 @@ void expect_inventory_adds_up(const machine& sm, const std::string& where) {
         if (node_id{copy.node()} != slot)
           allocated[node_id{copy.node()}].disk_bytes += disk_bytes_of(s);
     if (!slot) continue;
-    // Until its next start it has what it was started with, too.
+    // Until its next start, a VM also holds the resources that it was started with.
     const auto& has = vm->runs_as();
     const auto& group = s.placement().anti_affinity_group();
     std::set<std::uint32_t> ports;
     for (const auto* all : {&s.ports(), &has.ports()})
       for (const auto& p : *all) ports.insert(p.host());
     allocated[slot].disk_bytes += disk_bytes_of(s);
-    // The node that it moves to keeps room for it.
+    // The target node of a migration reserves capacity for the VM.
     for (const auto node : {slot, node_id{vm->has_move() ? vm->move_to() : 0}}) {
       if (!node) continue;
       allocated[node] +=
@@ -134,7 +134,7 @@ void expect_inventory_adds_up(const machine& sm, const std::string& where) {
       const std::uint32_t counted = groups[{group, n.id}];
       EXPECT_EQ(in->group_count(group, n.id), counted) << where;
       if (group[0] == '/') {
-        EXPECT_LE(counted, 1U) << where << ": a port of one host, twice";
+        EXPECT_LE(counted, 1U) << where << ": a host port is used twice on one node";
       }
     }
   });
@@ -178,7 +178,7 @@ TEST(determinism, no_node_is_ever_allocated_beyond_its_capacity_by_a_placement) 
   }
 }
 
-TEST(determinism, versions_move_exactly_when_apply_says_so) {
+TEST(determinism, inventory_versions_change_exactly_when_apply_reports_a_change) {
   random_log log(5000);
   machine sm;
   for (int i = 0; i < 2000; ++i) {
@@ -187,18 +187,19 @@ TEST(determinism, versions_move_exactly_when_apply_says_so) {
     const auto after = sm.inventory();
     ASSERT_EQ(r.changed.inventory, after->version != before->version) << i;
     ASSERT_EQ(r.changed.summary, after->summary_version != before->summary_version) << i;
-    ASSERT_EQ(after == before, !r.changed.summary) << "the same value is handed out until it moves";
+    ASSERT_EQ(after == before, !r.changed.summary)
+        << "the same inventory is returned until it changes";
     if (r.changed.inventory) {
       ASSERT_EQ(after->version, sm.applied_index());
     }
   }
 }
 
-TEST(determinism, what_an_entry_changed_is_told_once) {
+TEST(determinism, a_reused_result_reports_only_the_changes_of_the_latest_entry) {
   random_log log(5001);
   machine sm;
   machine same;
-  applied_result used;  // again and again, as nodes do
+  applied_result used;  // reused for every entry, as on a real node
   std::size_t disks = 0;
   for (int i = 0; i < 2000; ++i) {
     const entry e = log.next(sm);
@@ -211,8 +212,8 @@ TEST(determinism, what_an_entry_changed_is_told_once) {
 }
 
 TEST(determinism, a_decision_made_at_the_current_version_is_never_planned_again) {
-  // The planner and apply agree: whatever `plan` chooses is where the VM goes. One of an image may
-  // go where that is instead.
+  // The planner and apply must agree: the VM is placed on the node that `plan` chose. VMs with an
+  // image are skipped, because they may be placed on a node that has the image instead.
   for (int seed = 0; seed < 20; ++seed) {
     random_log log(6000 + static_cast<std::uint64_t>(seed));
     machine sm;
@@ -244,7 +245,7 @@ TEST(determinism, a_decision_made_at_the_current_version_is_never_planned_again)
   }
 }
 
-TEST(determinism, a_vm_with_a_disk_is_only_ever_where_that_is) {
+TEST(determinism, a_vm_with_a_disk_is_only_assigned_to_a_node_that_has_the_disk) {
   std::size_t bound = 0;
   for (int seed = 0; seed < 20; ++seed) {
     random_log log(7000 + static_cast<std::uint64_t>(seed));
@@ -266,7 +267,7 @@ TEST(determinism, a_vm_with_a_disk_is_only_ever_where_that_is) {
 
 // ---------------------------------------------------------------- snapshots
 
-/// A machine with something of everything.
+/// Returns a state machine filled by a random log.
 machine sample() {
   random_log log(42);
   machine sm;
@@ -274,7 +275,7 @@ machine sample() {
   return sm;
 }
 
-TEST(snapshot, of_an_empty_machine_loads) {
+TEST(snapshot, an_empty_snapshot_can_be_loaded) {
   machine sm;
   machine other = sample();
   ASSERT_TRUE(other.load(sm.view().encode(context).bytes()));
@@ -300,19 +301,19 @@ TEST(snapshot, a_view_does_not_see_what_is_applied_later) {
   EXPECT_EQ(restored.size().keys, 500);
 }
 
-TEST(snapshot, is_written_in_pieces_and_stops_when_the_sink_does) {
+TEST(snapshot, is_written_in_chunks_and_stops_when_the_sink_fails) {
   fixture f;
   for (int i = 0; i < 100; ++i) f.put("k" + std::to_string(i), std::string(10'000, 'x'));
-  std::size_t pieces = 0;
-  EXPECT_TRUE(f.sm.view().write(context, [&](auto) { return ++pieces > 0; }));
-  EXPECT_GT(pieces, 10);
+  std::size_t chunks = 0;
+  EXPECT_TRUE(f.sm.view().write(context, [&](auto) { return ++chunks > 0; }));
+  EXPECT_GT(chunks, 10);
   std::size_t taken = 0;
   EXPECT_FALSE(f.sm.view().write(context, [&](auto) { return ++taken < 3; }));
   EXPECT_EQ(taken, 3);
 }
 
-TEST(snapshot, every_flipped_bit_is_noticed_or_harmless_and_the_state_stays) {
-  const google::protobuf::LogSilencer quiet;  // text that is not UTF-8 any more
+TEST(snapshot, every_flipped_bit_is_detected_or_harmless_and_a_failed_load_changes_nothing) {
+  const google::protobuf::LogSilencer quiet;  // flipped bits produce invalid UTF-8
   const machine source = sample();
   const std::string good = bytes_of(source);
   machine target = sample();
@@ -329,11 +330,11 @@ TEST(snapshot, every_flipped_bit_is_noticed_or_harmless_and_the_state_stays) {
       ++refused;
       continue;
     }
-    // What the digest does not cover is the header's context, which the caller checks, and fields
-    // that are derived (allocation), and texts of remembered answers.
+    // A flip can go unnoticed only in data that the digest does not cover: the header's context
+    // (which the caller checks), derived fields (allocation), and the text of cached answers.
     EXPECT_EQ(sm.digest(), source.digest()) << "byte " << at;
   }
-  EXPECT_GT(refused * 100, tried * 80) << "the rest is mostly texts of refusals";
+  EXPECT_GT(refused * 100, tried * 80) << "most undetected flips are in cached error messages";
   EXPECT_FALSE(target.load(std::as_bytes(std::span{good}.first(good.size() - 1))));
   EXPECT_EQ(bytes_of(target), untouched) << "a refused snapshot changes nothing";
 }
@@ -361,15 +362,15 @@ TEST(snapshot, a_newer_format_is_unsupported) {
   EXPECT_EQ(loaded.error().code, errc::unsupported);
 }
 
-TEST(snapshot, is_written_by_another_thread_while_apply_goes_on) {
+TEST(snapshot, can_be_written_by_another_thread_while_entries_are_applied) {
   fixture f;
   f.register_node(1);
   for (int i = 0; i < 2000; ++i) f.put("k" + std::to_string(i), std::string(100, 'a'));
   const auto view = f.sm.view();
   std::string from_thread;
   std::thread writer([&] {
-    view.write(context, [&](std::span<const std::byte> piece) {
-      from_thread.append(reinterpret_cast<const char*>(piece.data()), piece.size());
+    view.write(context, [&](std::span<const std::byte> chunk) {
+      from_thread.append(reinterpret_cast<const char*>(chunk.data()), chunk.size());
       return true;
     });
   });
@@ -382,7 +383,7 @@ TEST(snapshot, is_written_by_another_thread_while_apply_goes_on) {
   EXPECT_EQ(restored.digest(), restored.digest_from_scratch());
 }
 
-TEST(snapshot, sessions_survive_it) {
+TEST(snapshot, preserves_sessions) {
   fixture f;
   auto c = fixture::put_command("k", "v");
   c.set_client("c1");

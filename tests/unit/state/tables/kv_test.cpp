@@ -1,4 +1,5 @@
-// Claims about commands and queries on keys.
+// Tests the key-value commands and queries, the fast decoder for puts, and which commands a client
+// may send.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -61,9 +62,9 @@ TEST(kv, put_if_checks_the_version_and_zero_means_absent) {
   } const rows[] = {
       {"absent, wanted absent", false, 0, errc::ok},
       {"absent, wanted a version", false, 7, errc::conflict},
-      {"there, wanted absent", true, 0, errc::conflict},
-      {"there, wanted its version", true, 1, errc::ok},
-      {"there, wanted another version", true, 2, errc::conflict},
+      {"present, wanted absent", true, 0, errc::conflict},
+      {"present, wanted its version", true, 1, errc::ok},
+      {"present, wanted another version", true, 2, errc::conflict},
   };
   for (const auto& row : rows) {
     fixture f;
@@ -74,7 +75,7 @@ TEST(kv, put_if_checks_the_version_and_zero_means_absent) {
   }
 }
 
-TEST(kv, a_state_as_large_as_a_snapshot_can_carry_takes_nothing_more_but_can_shrink) {
+TEST(kv, a_full_state_rejects_growth_but_can_shrink) {
   fixture f;
   f.register_node(1);
   EXPECT_EQ(code_of(f.create("old")), errc::ok);
@@ -84,11 +85,12 @@ TEST(kv, a_state_as_large_as_a_snapshot_can_carry_takes_nothing_more_but_can_shr
   EXPECT_EQ(code_of(f.put("rest", rest)), errc::ok);
   EXPECT_EQ(f.sm.size().bytes, limits::state_max_bytes);
   std::size_t written = 0;
-  f.sm.view().write({}, [&](std::span<const std::byte> piece) {
-    written += piece.size();
+  f.sm.view().write({}, [&](std::span<const std::byte> chunk) {
+    written += chunk.size();
     return true;
   });
-  EXPECT_LE(written, limits::state_max_bytes + limits::KiB) << "and a node";
+  EXPECT_LE(written, limits::state_max_bytes + limits::KiB)
+      << "the extra KiB allows for the node record";
 
   const auto refused = f.put("new", "");
   EXPECT_EQ(code_of(refused), errc::quota_exceeded);
@@ -99,10 +101,11 @@ TEST(kv, a_state_as_large_as_a_snapshot_can_carry_takes_nothing_more_but_can_shr
   EXPECT_EQ(code_of(f.cas("rest", rest, rest + "r")), errc::quota_exceeded);
   EXPECT_EQ(code_of(f.create("new")), errc::quota_exceeded);
 
-  EXPECT_EQ(code_of(f.put("rest", rest)), errc::ok) << "in the place of as much";
+  EXPECT_EQ(code_of(f.put("rest", rest)), errc::ok)
+      << "a value can be replaced by one of the same size";
   EXPECT_EQ(code_of(f.act("old", pb::VM_STOP)), errc::ok);
   EXPECT_EQ(code_of(f.act("old", pb::VM_DELETE)), errc::ok);
-  EXPECT_GT(f.sm.size().bytes, limits::state_max_bytes) << "what a VM went through";
+  EXPECT_GT(f.sm.size().bytes, limits::state_max_bytes) << "a VM's history may exceed the limit";
   EXPECT_EQ(code_of(f.put("rest", rest)), errc::ok);
   EXPECT_EQ(code_of(f.cas("rest", rest, "less")), errc::ok);
   EXPECT_EQ(code_of(f.create("new")), errc::ok);
@@ -162,7 +165,7 @@ TEST(kv, list_is_ordered_by_bytes_and_bounded_by_prefix_and_limit) {
   EXPECT_FALSE(f.ask(list_of("b", 5)).kv_items().truncated());
 }
 
-TEST(kv, list_stays_below_the_size_of_an_answer) {
+TEST(kv, a_list_is_truncated_to_fit_the_maximum_frame_size) {
   fixture f;
   for (int i = 0; i < 6; ++i) f.put("k" + std::to_string(i), std::string(testing::MiB, 'x'));
   const auto a = f.ask(list_of(""));
@@ -182,7 +185,7 @@ TEST(kv, a_put_reports_that_keys_changed_and_a_refused_one_that_nothing_did) {
 
 // --- the fast decoder
 
-TEST(put_view, says_the_same_as_protobuf_for_every_field) {
+TEST(put_view, decodes_every_field_like_protobuf) {
   pb::Command c;
   c.set_client("c1");
   c.set_seq(300);
@@ -198,7 +201,7 @@ TEST(put_view, says_the_same_as_protobuf_for_every_field) {
   EXPECT_EQ(v->seq, 300);
   EXPECT_EQ(v->key, "key");
   EXPECT_EQ(v->value.text(), std::string(300, 'v'));
-  EXPECT_EQ(v->value.owner(), bytes.owner()) << "the value is a part of the entry";
+  EXPECT_EQ(v->value.owner(), bytes.owner()) << "the value shares the entry's buffer";
   EXPECT_TRUE(v->if_version_set);
   EXPECT_EQ(v->if_version, 1ULL << 60);
 }
@@ -217,12 +220,12 @@ TEST(put_view, leaves_everything_unusual_to_protobuf) {
       {"an unknown field", put + std::string{"\xa8\x06\x01", 3}},
       {"cut short", put.substr(0, put.size() - 1)},
       {"a client that is not ASCII", std::string{"\x0a\x02\xc3\xa4", 4} + put},
-      {"a length that is a lie", std::string{"\x52\xff\xff\xff\xff\x0f", 6}},
+      {"a length beyond the end of the data", std::string{"\x52\xff\xff\xff\xff\x0f", 6}},
   };
   for (const auto& row : rows) EXPECT_FALSE(view_kv_put(slice::copy_of(row.bytes))) << row.what;
 }
 
-TEST(clients_command, what_nodes_say_of_themselves_and_each_other_is_not_a_clients_to_say) {
+TEST(clients_command, a_client_cannot_send_commands_reserved_for_nodes) {
   using enum frame_kind;
   const auto judged = [](auto fill, frame_kind kind = command) {
     pb::Command c;
@@ -239,7 +242,8 @@ TEST(clients_command, what_nodes_say_of_themselves_and_each_other_is_not_a_clien
   EXPECT_EQ(judged([](auto& c) { c.mutable_node_cordon(); }), errc::ok);
   EXPECT_EQ(judged([](auto& c) { c.mutable_vm_create(); }, planned), errc::ok);
   const auto no = errc::permission_denied;
-  EXPECT_EQ(judged([](auto& c) { c.mutable_vm_create(); }), no) << "its decision is the leader's";
+  EXPECT_EQ(judged([](auto& c) { c.mutable_vm_create(); }), no)
+      << "only the leader may supply the placement decision";
   EXPECT_EQ(judged([](auto& c) { c.mutable_vm_place(); }), no);
   EXPECT_EQ(judged([](auto& c) { c.mutable_vm_report(); }), no);
   EXPECT_EQ(judged([](auto& c) { c.mutable_node_register(); }), no);
@@ -247,7 +251,7 @@ TEST(clients_command, what_nodes_say_of_themselves_and_each_other_is_not_a_clien
   EXPECT_EQ(judged([](auto& c) { c.mutable_node_down(); }, planned), no);
 }
 
-TEST(clients_command, nothing_hides_behind_another_operation_or_what_is_no_command) {
+TEST(clients_command, a_reserved_command_cannot_be_hidden_behind_other_fields) {
   const auto judged = [](const std::string& bytes) {
     return judge_client_command(frame_kind::command, slice::copy_of(bytes), limits::level);
   };
@@ -259,7 +263,8 @@ TEST(clients_command, nothing_hides_behind_another_operation_or_what_is_no_comma
       << "many fields";
   EXPECT_EQ(judged(""), errc::invalid_argument);
   EXPECT_EQ(judged(put.substr(0, put.size() - 1)), errc::invalid_argument);
-  EXPECT_EQ(judged("\x0b" + down.SerializeAsString()), errc::invalid_argument) << "a group";
+  EXPECT_EQ(judged("\x0b" + down.SerializeAsString()), errc::invalid_argument)
+      << "a Protobuf group";
 }
 
 TEST(put_view, agrees_with_protobuf_on_every_damaged_byte) {
@@ -289,9 +294,9 @@ TEST(put_view, agrees_with_protobuf_on_every_damaged_byte) {
   EXPECT_GT(seen, 50) << "most flips only change text";
 }
 
-// --- how values are held
+// --- how values are stored
 
-TEST(kv_item, shares_a_large_value_and_copies_one_that_would_pin_more_than_itself) {
+TEST(kv_item, shares_a_large_value_but_copies_one_that_would_pin_a_larger_buffer) {
   const auto large = slice::copy_of(std::string(128 * 1024, 'x'));
   const auto shares = kv_item::make("k", large, 1);
   EXPECT_TRUE(shares->shares_entry());

@@ -1,4 +1,5 @@
-// Claims about sessions: a repeated command is answered with its first result.
+// Tests client sessions, which make commands idempotent: a retried command is answered with its
+// first result and is not applied again.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -37,7 +38,7 @@ TEST(session, a_repeated_command_is_not_executed_again) {
   EXPECT_TRUE(second.duplicate);
   EXPECT_FALSE(second.changed.kv);
   EXPECT_EQ(second.answer->SerializeAsString(), first.answer->SerializeAsString());
-  EXPECT_EQ(second.answer->index(), 2) << "the index of the first";
+  EXPECT_EQ(second.answer->index(), 2) << "the index of the first attempt";
   EXPECT_EQ(f.get("k").kv().value(), "a");
 }
 
@@ -50,11 +51,11 @@ TEST(session, failures_are_remembered_too) {
   EXPECT_EQ(f.get("k").kv().value(), "a");
 }
 
-TEST(session, the_fast_path_and_the_parsed_one_share_sessions) {
+TEST(session, the_fast_decoder_and_the_protobuf_parser_share_sessions) {
   fixture f;
   const auto fast = of(fixture::put_command("k", "v1"), "c", 1);
   f.run(fast);
-  // Field 2000, unknown: goes through Protobuf.
+  // Append the unknown field 2000, which forces the command through the Protobuf parser.
   const auto slow = fast.SerializeAsString() + std::string{"\x82\x7d\x01x", 4};
   EXPECT_TRUE(f.apply_bytes(slow).duplicate);
 }
@@ -67,7 +68,7 @@ TEST(session, clients_do_not_see_each_others_sequences) {
   EXPECT_EQ(f.sm.size().sessions, 2);
 }
 
-TEST(session, commands_of_a_window_may_come_in_any_order_and_all_be_repeated) {
+TEST(session, commands_within_the_window_may_arrive_in_any_order_and_be_retried) {
   fixture f;
   for (const std::uint64_t seq : {3, 1, 2})
     EXPECT_FALSE(f.apply(of(fixture::put_command("k", "v"), "c", seq)).duplicate) << seq;
@@ -75,18 +76,19 @@ TEST(session, commands_of_a_window_may_come_in_any_order_and_all_be_repeated) {
     EXPECT_TRUE(f.apply(of(fixture::put_command("k", "v"), "c", seq)).duplicate) << seq;
 }
 
-TEST(session, what_is_older_than_the_window_is_not_run_and_its_outcome_unknown) {
+TEST(session, a_command_older_than_the_window_is_not_run_and_its_outcome_is_unknown) {
   fixture f;
   for (std::uint64_t seq = 1; seq <= limits::session_window + 1; ++seq)
     f.run(of(fixture::put_command("k", std::to_string(seq)), "c", seq));
   const auto old = f.apply(of(fixture::put_command("k", "1"), "c", 1));
-  EXPECT_EQ(code_of(*old.answer), errc::internal) << "no code that says it never happened";
+  EXPECT_EQ(code_of(*old.answer), errc::internal)
+      << "the error must not imply that the command was never applied";
   EXPECT_FALSE(old.duplicate);
   EXPECT_NE(f.get("k").kv().value(), "1");
   EXPECT_TRUE(f.apply(of(fixture::put_command("k", "2"), "c", 2)).duplicate);
 }
 
-TEST(session, a_sequence_starts_at_one_and_a_client_has_a_short_name) {
+TEST(session, sequence_numbers_start_at_one_and_client_names_are_limited) {
   fixture f;
   EXPECT_EQ(code_of(f.run(of(fixture::put_command("k", "v"), "c", 0))), errc::invalid_argument);
   EXPECT_EQ(code_of(f.run(of(fixture::put_command("k", "v"), std::string(256, 'c'), 1))),
@@ -95,7 +97,8 @@ TEST(session, a_sequence_starts_at_one_and_a_client_has_a_short_name) {
   EXPECT_EQ(f.sm.size().keys, 0);
 }
 
-/// Of the rules that tell one command from another.
+/// A state machine at the tested feature level. Unlike level 0, it detects a different command that
+/// reuses a sequence number.
 struct newer : fixture {
   newer() {
     auto n = node_of(1);
@@ -107,7 +110,7 @@ struct newer : fixture {
   }
 };
 
-TEST(session, another_command_under_the_same_sequence_is_refused_not_answered_with_the_first) {
+TEST(session, a_different_command_with_the_same_sequence_number_is_rejected) {
   newer f;
   f.run(of(fixture::put_command("a", "1"), "c", 1));
   const auto other = f.apply(of(fixture::put_command("a", "2"), "c", 1));
@@ -115,11 +118,11 @@ TEST(session, another_command_under_the_same_sequence_is_refused_not_answered_wi
   EXPECT_FALSE(other.duplicate);
   EXPECT_EQ(f.get("a").kv().value(), "1");
   auto again = of(fixture::put_command("a", "1"), "c", 1);
-  again.set_time_ms(99);  // a repetition has a time of its own
+  again.set_time_ms(99);  // a retry has a different timestamp
   EXPECT_TRUE(f.apply(again).duplicate);
 }
 
-TEST(session, a_create_that_is_repeated_may_come_with_another_decision_of_the_leader) {
+TEST(session, a_retried_create_may_carry_a_different_placement_decision) {
   newer f;
   auto create = of(fixture::create_command(fixture::spec_of("web"), 1), "c", 1);
   create.mutable_vm_create()->set_uuid("0123456789abcdef");
@@ -132,7 +135,7 @@ TEST(session, a_create_that_is_repeated_may_come_with_another_decision_of_the_le
   EXPECT_EQ(code_of(f.run(create)), errc::conflict);
 }
 
-TEST(session, a_refusal_that_is_repeated_is_told_in_the_same_words_also_after_a_snapshot) {
+TEST(session, a_retried_failure_returns_the_same_text_even_after_a_snapshot) {
   newer f;
   const auto twice = of(fixture::create_command(fixture::spec_of("web"), 1), "c", 2);
   f.run(of(fixture::create_command(fixture::spec_of("web"), 1), "c", 1));
@@ -154,7 +157,7 @@ TEST(session, a_refusal_that_is_repeated_is_told_in_the_same_words_also_after_a_
   same(*again.answer);
 }
 
-TEST(session, the_words_of_an_answer_are_no_part_of_the_state) {
+TEST(session, the_text_of_an_answer_is_not_part_of_the_digest) {
   session_table a;
   session_table b;
   a.remember("c", 1, 7, "answer", 1, "no node can take it");
@@ -163,22 +166,24 @@ TEST(session, the_words_of_an_answer_are_no_part_of_the_state) {
   EXPECT_NE(*a.look_up("c", 1).words, *b.look_up("c", 1).words);
 }
 
-TEST(session, beside_the_first_release_a_sequence_alone_says_what_is_repeated) {
+TEST(session, at_level_0_only_the_sequence_number_identifies_a_retry) {
   fixture f;
   f.run(of(fixture::put_command("a", "1"), "c", 1));
   EXPECT_TRUE(f.apply(of(fixture::put_command("a", "2"), "c", 1)).duplicate);
 }
 
-TEST(session, a_client_that_was_forgotten_does_not_have_a_command_done_twice) {
+TEST(session, a_command_from_an_evicted_client_is_not_applied_twice) {
   newer f;
   f.run(of(fixture::put_command("a", "1"), "forgotten", 7));
   for (std::size_t i = 0; i < limits::sessions_max; ++i)
     f.run(of(fixture::put_command("b", "1"), "c" + std::to_string(i), 1 + i % 9));
   f.put("a", "2");
   const auto again = f.apply(of(fixture::put_command("a", "1"), "forgotten", 7));
-  EXPECT_EQ(code_of(*again.answer), errc::internal) << "it may have happened, and it has";
+  EXPECT_EQ(code_of(*again.answer), errc::internal)
+      << "the outcome is reported as unknown; the command was in fact applied";
   EXPECT_EQ(f.get("a").kv().value(), "2");
-  // The state is whole after a snapshot, too, and the client goes on with its next command.
+  // The forgotten client's record survives a snapshot, and the client can continue with its next
+  // command.
   machine other;
   const auto bytes = f.sm.view().encode({});
   ASSERT_TRUE(other.load(bytes.bytes()));
@@ -192,33 +197,36 @@ TEST(session, a_client_that_was_forgotten_does_not_have_a_command_done_twice) {
 
 // ---------------------------------------------------------------- the table and its bounds
 
-TEST(session_table, forgets_the_client_that_was_silent_longest) {
+TEST(session_table, evicts_the_least_recently_active_client) {
   session_table t{{.clients = 2, .results = 100, .window = 10}};
   t.remember("a", 1, 1, "ra");
   t.remember("b", 1, 2, "rb");
   t.touch("a", 3);
   t.remember("c", 1, 4, "rc");
   EXPECT_EQ(t.look_up("a", 1).what, verdict::repeated);
-  EXPECT_EQ(t.look_up("b", 1).what, verdict::fresh) << "forgotten whole, so it is new";
+  EXPECT_EQ(t.look_up("b", 1).what, verdict::fresh)
+      << "the client was evicted entirely, so it counts as new";
   EXPECT_EQ(*t.look_up("c", 1).answer, "rc");
   EXPECT_EQ(t.clients().size(), 2);
   EXPECT_EQ(t.results().size(), 2);
 }
 
-TEST(session_table, knows_the_highest_sequence_of_so_many_clients_that_it_forgot) {
+TEST(session_table, remembers_the_highest_sequence_number_of_a_limited_number_of_evicted_clients) {
   session_table t{{.clients = 1, .results = 100, .window = 10, .forgotten = 2}};
   t.remember("a", 3, 1, "x", 9);
   t.remember("a", 5, 2, "x", 9);
   for (std::uint64_t i = 0; i < 2; ++i) t.remember(std::string(1, 'b' + i), 1, 3 + i, "x", 9);
   EXPECT_EQ(t.look_up("a", 5, 9).what, verdict::forgotten);
-  EXPECT_EQ(t.look_up("a", 4, 9).what, verdict::forgotten) << "nobody knows whether it was done";
+  EXPECT_EQ(t.look_up("a", 4, 9).what, verdict::forgotten)
+      << "it is unknown whether this command was applied";
   EXPECT_EQ(t.look_up("a", 6, 9).what, verdict::fresh);
   t.remember("d", 1, 5, "x", 9);
   EXPECT_EQ(t.former().size(), 2);
-  EXPECT_EQ(t.look_up("a", 5, 9).what, verdict::fresh) << "after so many others it is new";
+  EXPECT_EQ(t.look_up("a", 5, 9).what, verdict::fresh)
+      << "once its record is evicted too, the client counts as new";
 }
 
-TEST(session_table, a_client_that_comes_back_is_known_whoever_is_forgotten_for_it) {
+TEST(session_table, a_returning_client_keeps_its_record_when_it_evicts_another) {
   session_table t{{.clients = 1, .results = 100, .window = 10, .forgotten = 1}};
   t.remember("a", 5, 1, "x", 9);
   t.remember("b", 1, 2, "x", 9);
@@ -227,7 +235,7 @@ TEST(session_table, a_client_that_comes_back_is_known_whoever_is_forgotten_for_i
   EXPECT_EQ(t.look_up("b", 1, 9).what, verdict::forgotten);
 }
 
-TEST(session_table, forgets_the_oldest_answer_of_all_but_not_that_it_was_there) {
+TEST(session_table, evicts_the_oldest_answer_but_remembers_that_the_command_was_seen) {
   session_table t{{.clients = 10, .results = 2, .window = 10}};
   t.remember("a", 5, 1, "x");
   t.remember("b", 1, 2, "y");
@@ -238,7 +246,7 @@ TEST(session_table, forgets_the_oldest_answer_of_all_but_not_that_it_was_there) 
   EXPECT_EQ(t.look_up("b", 1).what, verdict::repeated);
 }
 
-TEST(session_table, forgets_the_oldest_answers_where_they_have_too_many_bytes) {
+TEST(session_table, evicts_the_oldest_answers_when_over_the_byte_limit) {
   session_table t{{.clients = 10, .results = 10, .window = 10, .bytes = 1000}};
   t.remember("a", 1, 1, std::string(900, 'x'));
   t.remember("b", 1, 2, std::string(100, 'y'));
@@ -247,14 +255,15 @@ TEST(session_table, forgets_the_oldest_answers_where_they_have_too_many_bytes) {
   EXPECT_EQ(t.look_up("a", 1).what, verdict::forgotten);
   EXPECT_EQ(t.look_up("b", 1).what, verdict::repeated);
   t.remember("b", 3, 4, std::string(5000, 'z'));
-  EXPECT_EQ(t.look_up("b", 3).what, verdict::repeated) << "the latest always stays";
+  EXPECT_EQ(t.look_up("b", 3).what, verdict::repeated) << "the latest answer is always kept";
   EXPECT_EQ(t.results().size(), 1);
   t.remember("b", 4, 5, std::string(1000, 'z'));
-  EXPECT_EQ(t.look_up("b", 4).what, verdict::repeated) << "what is forgotten no longer counts";
+  EXPECT_EQ(t.look_up("b", 4).what, verdict::repeated)
+      << "evicted answers do not count towards the limit";
   EXPECT_EQ(t.results().size(), 1);
 }
 
-TEST(session_table, its_sum_is_that_of_what_it_holds) {
+TEST(session_table, the_incremental_checksum_matches_the_contents) {
   session_table t{{.clients = 3, .results = 8, .window = 4}};
   std::uint64_t index = 0;
   for (std::uint64_t i = 0; i < 200; ++i) {

@@ -1,4 +1,5 @@
-// Claims about all commands that there are, whoever added them.
+// Tests properties that every command type must have. The commands are enumerated by reflection, so
+// new ones are covered automatically.
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
@@ -20,14 +21,14 @@ using testing::code_of;
 using testing::fixture;
 using testing::random_log;
 
-/// The commands that came with the release of each level: d13cc1e, f3ebe34. All others came
-/// with level 2. 150 raises the level.
+/// The field numbers of the commands introduced by feature level 0 (release d13cc1e) and level 1
+/// (release f3ebe34). All other commands were introduced by level 2. Command 150 raises the level.
 const std::array<std::vector<int>, 2> released{
     {{10, 11, 12, 20, 21, 22, 23, 30, 31, 32, 34, 150},
      {100, 101, 102, 103, 104, 105, 110, 111, 112, 113, 114, 151, 160,
       161, 170, 180, 190, 191, 192, 193, 200, 201, 202, 203, 204}}};
 
-TEST(commands, each_has_a_rule_from_the_level_on_at_which_it_came) {
+TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
   for (int i = 0; i < all.field_count(); ++i) {
     const auto& field = *all.field(i);
@@ -38,11 +39,11 @@ TEST(commands, each_has_a_rule_from_the_level_on_at_which_it_came) {
       return std::ranges::count(numbers, field.number()) == 1;
     };
     EXPECT_EQ(rule->level, std::ranges::find_if(released, knows_it) - released.begin())
-        << field.name() << ": members of a lower level do not know it";
+        << field.name() << ": members of a lower feature level do not support it";
   }
 }
 
-/// For each command that asks for room, one that works where there is some.
+/// One sample of each command that needs free space in the state. Each succeeds if there is space.
 constexpr std::array storing{
     R"(kv_put { key: "new" })",
     R"(kv_cas { key: "old" expected: "" value: "more" })",
@@ -59,7 +60,7 @@ constexpr std::array storing{
     R"(policy_set { policy { name: "old" vms: "old" } fields: 5 })",
     R"(rule_create { name: "new" })"};
 
-TEST(commands, that_ask_for_room_are_refused_by_a_full_state_and_work_once_there_is_room) {
+TEST(commands, those_that_need_space_are_rejected_while_the_state_is_full) {
   fixture f;
   auto node = fixture::node_of(1);
   node.set_level(limits::level);
@@ -102,7 +103,8 @@ TEST(commands, that_ask_for_room_are_refused_by_a_full_state_and_work_once_there
   }
 }
 
-/// A name, and a long text in one other place: as little as may be right.
+/// Sets the name and writes `text` into one other randomly chosen field. All other fields stay
+/// unset, so that the command is as likely as possible to be valid.
 void write_long(google::protobuf::Message& m, random_log& random, const std::string& text) {
   const auto& r = *m.GetReflection();
   std::vector<const FieldDescriptor*> places;
@@ -124,7 +126,7 @@ void write_long(google::protobuf::Message& m, random_log& random, const std::str
     r.SetString(&m, f, text);
 }
 
-TEST(commands, that_store_what_clients_sent_store_nothing_in_a_state_that_is_full) {
+TEST(commands, client_data_cannot_grow_a_full_state) {
   random_log log(8000);
   fixture f;
   for (int i = 0; i < 1000; ++i) f.sm.apply(log.next(f.sm));

@@ -1,4 +1,5 @@
-// The cluster's own authority, and the hosts that it lets in.
+// Tests the cluster's built-in certificate authority (CA) and the enrollment of new nodes with join
+// tokens.
 #include "runtime/state/rules/cluster/enrollment.hpp"
 
 #include <gtest/gtest.h>
@@ -49,7 +50,7 @@ class hosts : public ::testing::Test, public testing::fixture {
     next.set_key("secret " + called);
     return c;
   }
-  /// The id of a new invitation.
+  /// Creates a join token, or an access token if `name` is given. Returns the token's ID.
   std::string invite(std::uint64_t host = 0, const std::string& name = {}) {
     pb::Command c;
     c.mutable_who()->set_node(1);
@@ -60,7 +61,8 @@ class hosts : public ::testing::Test, public testing::fixture {
     EXPECT_EQ(run(c).message(), "");
     return token_id(key(drawn_));
   }
-  /// What is asked beforehand is what apply says.
+  /// Claims a join token, and checks that validating the claim in advance gives the same result as
+  /// applying it.
   pb::Answer claim(const std::string& token, char with, std::uint64_t data_of = 0,
                    const std::string& address = "10.0.0.9:7001") {
     pb::Command c;
@@ -88,7 +90,7 @@ class hosts : public ::testing::Test, public testing::fixture {
     if (op != pb::CONF_REMOVE) c.set_context(who.SerializeAsString());
     apply_bytes(c.SerializeAsString(), entry_kind::conf);
   }
-  /// Node 2 is a member with the key '2'. Returns its invitation.
+  /// Adds node 2 as a member with the key '2'. Returns the ID of its join token.
   std::string add_second() {
     auto word = invite();
     EXPECT_EQ(id_of(claim(word, '2')), 2);
@@ -101,14 +103,14 @@ class hosts : public ::testing::Test, public testing::fixture {
   char drawn_ = 'a';
 };
 
-TEST_F(hosts, the_first_authority_notes_its_node_and_leaves_strangers_nothing) {
+TEST_F(hosts, the_first_ca_records_its_nodes_key_and_gives_unknown_users_no_role) {
   EXPECT_EQ(noted(1), key('1'));
   pb::Who stranger;
   stranger.set_name("mallory");
   EXPECT_EQ(sm.permissions_of(stranger).somewhere(), pb::ROLE_NONE);
 }
 
-TEST_F(hosts, the_same_word_with_the_same_key_gives_the_same_id_also_after_its_hour) {
+TEST_F(hosts, repeating_a_claim_with_the_same_key_returns_the_same_id_even_after_expiry) {
   const auto word = invite();
   const auto first = claim(word, '2');
   EXPECT_EQ(id_of(first), 2);
@@ -118,7 +120,7 @@ TEST_F(hosts, the_same_word_with_the_same_key_gives_the_same_id_also_after_its_h
   EXPECT_EQ(id_of(claim(invite(), '3')), 3);
 }
 
-TEST_F(hosts, the_second_host_with_one_word_hears_when_and_from_where_it_was_used) {
+TEST_F(hosts, a_second_host_using_a_token_gets_the_time_and_address_of_its_first_use) {
   const auto word = invite();
   claim(word, '2');
   const auto second = claim(word, 'x', 0, "10.0.0.8:7001");
@@ -129,7 +131,7 @@ TEST_F(hosts, the_second_host_with_one_word_hears_when_and_from_where_it_was_use
   EXPECT_EQ(noted(2), key('2'));
 }
 
-TEST_F(hosts, the_time_of_the_entry_says_whether_the_hour_is_over) {
+TEST_F(hosts, token_expiry_is_decided_by_the_time_of_the_log_entry) {
   const auto early = invite();
   const auto late = invite();
   clock_ms += hour_ms - 1;
@@ -138,12 +140,12 @@ TEST_F(hosts, the_time_of_the_entry_says_whether_the_hour_is_over) {
   EXPECT_EQ(claim(late, '3').message(), "this invitation expired at 2027-01-15 09:00:00Z");
 }
 
-TEST_F(hosts, a_token_of_a_name_and_an_unknown_one_claim_nothing) {
+TEST_F(hosts, an_access_token_or_an_unknown_token_cannot_be_claimed) {
   EXPECT_EQ(code_of(claim(invite(0, "alice"), '2')), errc::unauthenticated);
   EXPECT_EQ(code_of(claim("000000", '2')), errc::unauthenticated);
 }
 
-TEST_F(hosts, a_claim_that_never_starts_is_no_member_ends_after_a_day_and_keeps_its_id) {
+TEST_F(hosts, a_claim_whose_node_never_joins_expires_after_a_day_and_its_id_is_not_reused) {
   const auto word = invite();
   claim(word, '2');
   EXPECT_EQ(sm.node(node_id{2}), nullptr);
@@ -159,7 +161,7 @@ TEST_F(hosts, a_claim_that_never_starts_is_no_member_ends_after_a_day_and_keeps_
   EXPECT_EQ(id_of(claim(invite(), '3')), 3);
 }
 
-TEST_F(hosts, a_new_id_is_beyond_all_nodes_and_none_that_an_invitation_is_for) {
+TEST_F(hosts, a_new_id_is_above_all_node_ids_and_not_reserved_by_a_token) {
   change(pb::CONF_LEARNER, 7);
   change(pb::CONF_REMOVE, 7);
   const auto promised = invite(8);
@@ -168,7 +170,7 @@ TEST_F(hosts, a_new_id_is_beyond_all_nodes_and_none_that_an_invitation_is_for) {
   EXPECT_EQ(id_of(claim(promised, 'b')), 8);
 }
 
-TEST_F(hosts, a_member_has_the_key_of_its_claim_whatever_it_registers_with) {
+TEST_F(hosts, a_member_keeps_the_key_of_its_claim_whatever_key_it_registers_with) {
   add_second();
   EXPECT_EQ(node(2).key(), key('2'));
   EXPECT_EQ(enroll(2, key('x')).message(), "");
@@ -177,7 +179,7 @@ TEST_F(hosts, a_member_has_the_key_of_its_claim_whatever_it_registers_with) {
   EXPECT_EQ(node(5).key(), "");
 }
 
-TEST_F(hosts, a_removed_host_comes_back_only_by_an_invitation_from_after_that) {
+TEST_F(hosts, a_removed_node_can_rejoin_only_with_a_token_created_after_its_removal) {
   const auto word = add_second();
   const auto unused = invite(2);
   change(pb::CONF_REMOVE, 2);
@@ -190,10 +192,10 @@ TEST_F(hosts, a_removed_host_comes_back_only_by_an_invitation_from_after_that) {
   EXPECT_EQ(node(2).key(), key('n'));
 }
 
-TEST_F(hosts, a_claim_for_a_member_replaces_its_key_at_once_and_for_good) {
+TEST_F(hosts, a_claim_for_a_member_replaces_its_key_immediately_and_permanently) {
   const auto former = add_second();
   const auto word = invite(2);
-  clock_ms -= 1000;  // another proposer's
+  clock_ms -= 1000;  // another proposer, whose clock is behind
   EXPECT_EQ(id_of(claim(word, 'n', 2, node_of(2).address())), 2);
   EXPECT_EQ(noted(2), key('n'));
   EXPECT_EQ(code_of(claim(former, '2')), errc::unauthenticated);
@@ -201,7 +203,7 @@ TEST_F(hosts, a_claim_for_a_member_replaces_its_key_at_once_and_for_good) {
   EXPECT_EQ(noted(2), key('n'));
 }
 
-TEST_F(hosts, the_data_or_the_address_of_a_node_takes_a_word_for_its_id) {
+TEST_F(hosts, reusing_the_data_or_address_of_a_node_requires_a_token_for_its_id) {
   add_second();
   const auto word = invite();
   EXPECT_EQ(claim(word, 'n', 2).hint(), "an admin can: node invite --id 2");
@@ -210,7 +212,7 @@ TEST_F(hosts, the_data_or_the_address_of_a_node_takes_a_word_for_its_id) {
   EXPECT_EQ(id_of(claim(word, 'n')), 3);
 }
 
-TEST_F(hosts, of_two_next_authorities_one_counts_and_only_the_newest_has_a_key) {
+TEST_F(hosts, only_one_of_two_concurrent_ca_rotations_succeeds_and_only_the_newest_ca_has_a_key) {
   const auto other = authority("other");
   EXPECT_EQ(run(authority("next")).message(), "");
   EXPECT_EQ(code_of(run(other)), errc::conflict);
@@ -227,7 +229,7 @@ TEST_F(hosts, of_two_next_authorities_one_counts_and_only_the_newest_has_a_key) 
   EXPECT_EQ(noted(1), key('1'));
 }
 
-TEST_F(hosts, a_backup_has_no_authority_and_loads) {
+TEST_F(hosts, a_backup_omits_the_ca_and_can_be_loaded) {
   const auto whole = sm.view().encode({cluster_id{1}, {}});
   const auto backup = sm.view().encode({cluster_id{1}, {}, true});
   EXPECT_NE(whole.text().find("secret first"), std::string::npos);
@@ -237,7 +239,7 @@ TEST_F(hosts, a_backup_has_no_authority_and_loads) {
   EXPECT_TRUE(loaded.for_doors().authorities.empty());
 }
 
-TEST_F(hosts, a_restored_cluster_has_its_names_but_no_authority_key_or_invitation) {
+TEST_F(hosts, a_restored_cluster_keeps_its_users_but_no_ca_node_key_or_join_token) {
   add_second();
   invite();
   invite(0, "alice");
@@ -249,7 +251,7 @@ TEST_F(hosts, a_restored_cluster_has_its_names_but_no_authority_key_or_invitatio
   EXPECT_EQ(sm.digest(), sm.digest_from_scratch());
 }
 
-TEST_F(hosts, a_recovered_cluster_keeps_its_authority_and_the_key_of_its_member) {
+TEST_F(hosts, a_recovered_cluster_keeps_its_ca_and_the_key_of_the_surviving_node) {
   add_second();
   sm.begin_cluster({.former = cluster_id{1}, .member = node_id{1}, .keeps_directory = true});
   EXPECT_EQ(sm.for_doors().authorities.size(), 1);

@@ -1,5 +1,5 @@
-// The stream of events: what leaves one, what it says, who sees it, what is kept, and how it is
-// read.
+// Tests the cluster's event log: which changes create events, their text, who may see them,
+// retention, and queries.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -23,13 +23,13 @@ using ::testing::Not;
 using ::testing::StartsWith;
 using lines = std::vector<std::string>;
 
-/// "root": a member. Empty: nobody says.
+/// Builds a caller identity. "root" is a cluster member, and an empty name is an anonymous caller.
 pb::Who caller(const std::string& name) {
   if (name.empty()) return {};
   return from_text<pb::Who>(name == "root" ? "node: 1" : "name: '" + name + "' from: '10.0.0.9:5'");
 }
 
-/// "alice vm.stop shop/web: told to stop"
+/// Formats each event as one line, such as "alice vm.stop shop/web: told to stop".
 lines told(const pb::EventItems& all) {
   lines out;
   for (const auto& e : all.items())
@@ -69,7 +69,7 @@ struct events : ::testing::Test {
     *q.mutable_who() = caller(name);
     return f.ask(q).events();
   }
-  /// Since the last call.
+  /// Returns the events added since the previous call.
   lines updates() {
     const auto got = list("after: " + std::to_string(seen));
     seen = got.next();
@@ -91,7 +91,7 @@ struct events : ::testing::Test {
   }
 };
 
-TEST_F(events, of_a_vm_are_its_history_with_who_asked_and_outlive_it) {
+TEST_F(events, vm_events_match_its_history_name_the_caller_and_outlive_the_vm) {
   does("alice", "vm_create { spec { name: 'web' } decision { node: 2 } }");
   f.observe("web", pb::PHASE_RUNNING);
   does("bob", "vm_action { name: 'web' action: VM_STOP }");
@@ -120,7 +120,7 @@ TEST_F(events, of_a_vm_are_its_history_with_who_asked_and_outlive_it) {
                           "carol vm.delete web: told to be deleted", "vm.deleted web: deleted"));
 }
 
-TEST_F(events, say_who_deleted_a_vm_that_was_gone_at_once) {
+TEST_F(events, an_immediate_deletion_names_the_caller) {
   does("", "vm_create { spec { name: 'web' desired: DESIRED_STOPPED } }");
   does("bob", "vm_action { name: 'web' action: VM_DELETE now: true }");
   EXPECT_THAT(updates(),
@@ -128,7 +128,7 @@ TEST_F(events, say_who_deleted_a_vm_that_was_gone_at_once) {
                           "bob vm.deleted web: deleted"));
 }
 
-TEST_F(events, of_commands_say_what_was_done) {
+TEST_F(events, describe_what_each_command_did) {
   const std::string file =
       "files { hash: '0123456789abcdef0123456789abcdef' disk_bytes: 1 format: 'raw' }";
   const std::vector<std::pair<std::string, std::string>> rows{
@@ -164,10 +164,10 @@ TEST_F(events, of_commands_say_what_was_done) {
   }
   EXPECT_THAT(told(list("tenant: 'shop' kinds: 'image.delete' kinds: 'rule.delete'")),
               ::testing::SizeIs(2))
-      << "whose it was is known when it is gone";
+      << "a delete event has the tenant of the deleted object";
 }
 
-TEST(events_of_commands, each_has_a_sentence) {
+TEST(events_of_commands, every_client_command_has_an_event_text) {
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
   for (int i = 0; i < all.field_count(); ++i) {
     const auto* field = all.field(i);
@@ -179,7 +179,7 @@ TEST(events_of_commands, each_has_a_sentence) {
   }
 }
 
-TEST_F(events, of_refused_and_failed_commands_say_why) {
+TEST_F(events, rejected_and_failed_commands_record_the_reason) {
   lock();
   does("bob", "vm_action { tenant: 'shop' name: 'web' action: VM_DELETE }");
   does("alice", "vm_create { spec { tenant: 'shop' name: 'web' } }");
@@ -197,7 +197,7 @@ TEST_F(events, of_refused_and_failed_commands_say_why) {
                   "and that takes an admin"));
 }
 
-TEST_F(events, have_no_secret_and_no_escape_of_a_command) {
+TEST_F(events, contain_no_secrets_or_raw_escape_sequences_from_a_command) {
   does("alice",
        "vm_create { spec { name: '\\033[2J" + std::string(500, 'x') +
            "' process { env { key: 'A' value: 'hush' } } first_boot { user_data: 'hush' } } }");
@@ -207,7 +207,7 @@ TEST_F(events, have_no_secret_and_no_escape_of_a_command) {
   EXPECT_THAT(got.SerializeAsString(), Not(HasSubstr("hush")));
 }
 
-TEST_F(events, of_vm_set_say_what_has_changed_and_no_secret) {
+TEST_F(events, vm_set_records_what_changed_but_no_secrets) {
   does("",
        "vm_create { spec { name: 'web' backend: BACKEND_PROCESS vcpus: 1 memory_bytes: 1073741824 "
        "process { argv: 'true' } } decision { node: 1 } }");
@@ -224,25 +224,25 @@ TEST_F(events, of_vm_set_say_what_has_changed_and_no_secret) {
               ElementsAre("alice vm.set web: changed command or variables"));
   EXPECT_THAT(set("fields: [4, 10] spec { vcpus: 2 labels { key: 'a' value: 'hush' } }"),
               ElementsAre("alice vm.set web: changed labels"))
-      << "not what is as it was, nor what has been waiting for its next start";
+      << "unchanged fields and earlier changes that await the next start are not listed";
   EXPECT_THAT(list("").SerializeAsString(), Not(HasSubstr("hush")));
 }
 
-TEST_F(events, keys_have_none) {
+TEST_F(events, key_value_commands_create_no_events) {
   f.put("k", "v");
   f.cas("k", "v", "w");
   f.del("k");
   EXPECT_THAT(updates(), IsEmpty());
-  EXPECT_EQ(seen, f.sm.applied_index().value()) << "`next` moves on all the same";
+  EXPECT_EQ(seen, f.sm.applied_index().value()) << "the `next` cursor still advances";
 }
 
-TEST_F(events, a_command_that_is_repeated_has_one) {
+TEST_F(events, a_retried_command_creates_one_event) {
   for (int i = 0; i < 2; ++i)
     does("bob", "client: 'c' seq: 1 node_cordon { node: 1 cordon: true }");
   EXPECT_THAT(updates(), ElementsAre("bob node.cordon node 1: cordoned"));
 }
 
-TEST_F(events, what_a_node_sees_again_comes_the_1st_2nd_4th_and_8th_time) {
+TEST_F(events, a_repeated_report_is_recorded_the_1st_2nd_4th_and_8th_time) {
   does("", "vm_create { spec { name: 'web' } decision { node: 1 } }");
   for (int i = 0; i < 9; ++i) {
     f.observe("web", pb::PHASE_RUNNING);
@@ -253,11 +253,11 @@ TEST_F(events, what_a_node_sees_again_comes_the_1st_2nd_4th_and_8th_time) {
                           "vm.failed web: failed [4 times]", "vm.failed web: failed [8 times]"));
 }
 
-TEST_F(events, of_nodes_say_who_added_and_removed_them_and_when) {
+TEST_F(events, record_who_added_and_removed_a_node_and_when) {
   change_members("changes { op: CONF_LEARNER node: 3 }",
                  "node: 3 address: '127.0.0.1:7003' who { name: 'alice' } time_ms: 5000");
   change_members("changes { op: CONF_VOTER node: 3 }", "");
-  EXPECT_EQ(list("limit: 1").items(0).time_ms(), 5000) << "that of the event before";
+  EXPECT_EQ(list("limit: 1").items(0).time_ms(), 5000) << "the time of the previous event";
   enroll(3);
   enroll(3, 2);
   f.disk_full(3, true, 2);
@@ -276,7 +276,7 @@ TEST_F(events, of_nodes_say_who_added_and_removed_them_and_when) {
                   "bob node.left node 3: has left"));
 }
 
-TEST_F(events, a_note_of_a_node_says_who_has_read_what) {
+TEST_F(events, an_audit_note_from_a_node_records_who_accessed_what) {
   does("alice",
        "event_note { noun: 'vm' tenant: 'shop' name: 'db' why { code: RAN_IN_GUEST "
        "names: '/bin/df' } }");
@@ -287,7 +287,7 @@ TEST_F(events, a_note_of_a_node_says_who_has_read_what) {
                   "bob cluster.backup cluster: refused to read it as a backup: not allowed"));
 }
 
-TEST_F(events, are_seen_by_viewers_of_their_tenant_and_by_who_caused_them) {
+TEST_F(events, are_visible_to_viewers_of_their_tenant_and_to_the_user_who_caused_them) {
   lock();
   const auto from = "after: " + std::to_string(seen);
   does("root", "rule_create { name: 'in' to_tenant: 'crm' }");
@@ -304,7 +304,7 @@ TEST_F(events, are_seen_by_viewers_of_their_tenant_and_by_who_caused_them) {
   EXPECT_THAT(kinds("bob"), ElementsAre("vm.stop shop"));
   EXPECT_THAT(kinds("carol"), ElementsAre("rule.create crm", "vm.stop crm"));
   EXPECT_THAT(kinds("alice"), ElementsAre("vm.stop shop", "vm.stop crm", "rule.delete "))
-      << "she does not learn whose rule that is";
+      << "alice must not learn which tenant owns the rule";
   EXPECT_EQ(kinds("root").size(), 5U);
   EXPECT_EQ(list(from, "bob").items(0).who().from(), "");
   EXPECT_EQ(list(from, "carol").items(1).who().from(), "10.0.0.9:5");
@@ -315,7 +315,7 @@ TEST_F(events, are_seen_by_viewers_of_their_tenant_and_by_who_caused_them) {
   EXPECT_EQ(f.sm.refusal_of(q)->code, errc::permission_denied);
 }
 
-TEST_F(events, that_a_command_brings_about_elsewhere_are_not_those_of_its_client) {
+TEST_F(events, side_effects_in_another_tenant_are_not_attributed_to_the_caller) {
   lock();
   const auto begun = does("carol",
                           "task_begin { task { kind: IMAGE tenant: 'crm' name: 'plans' node: 1 "
@@ -329,7 +329,7 @@ TEST_F(events, that_a_command_brings_about_elsewhere_are_not_those_of_its_client
   EXPECT_THAT(told(list(from, "carol")), ElementsAre(StartsWith("task.done ")));
 }
 
-TEST_F(events, are_filtered) {
+TEST_F(events, can_be_filtered) {
   lock();
   f.clock_ms = 7000;
   does("bob", "disk_create { tenant: 'shop' name: 'web' }");
@@ -355,7 +355,7 @@ TEST_F(events, a_mistyped_kind_is_refused) {
   EXPECT_EQ(why->hint, "did you mean vm.delete?");
 }
 
-TEST_F(events, come_in_pages_that_end_with_an_entry_and_leave_nothing_out) {
+TEST_F(events, pages_end_at_a_log_entry_boundary_and_skip_nothing) {
   for (int i = 0; i < 200; ++i) f.create("vm" + std::to_string(i), 1);
   const auto all = told(list("after: 0"));
   ASSERT_EQ(all.size(), 401U);
@@ -368,16 +368,16 @@ TEST_F(events, come_in_pages_that_end_with_an_entry_and_leave_nothing_out) {
   } while (page.truncated());
   EXPECT_EQ(paged, all);
   EXPECT_EQ(told(list("limit: 301")), lines(all.end() - 301, all.end()));
-  EXPECT_EQ(list("after: 99999").next(), 99999U) << "of a node that is behind";
+  EXPECT_EQ(list("after: 99999").next(), 99999U) << "a lagging node must not move the cursor back";
 }
 
-TEST_F(events, are_in_the_order_of_the_log_whatever_clocks_say) {
+TEST_F(events, are_in_log_order_regardless_of_timestamps) {
   does("alice", "time_ms: 9000 node_cordon { node: 1 }");
   does("bob", "time_ms: 2000 node_cordon { node: 1 }");
   EXPECT_THAT(updates(), ElementsAre(StartsWith("alice"), StartsWith("bob")));
 }
 
-TEST_F(events, are_the_same_after_a_snapshot_and_go_on_the_same) {
+TEST_F(events, continue_identically_after_loading_a_snapshot) {
   flood(1000, "time_ms: 77 quota_delete: 'x'");
   fixture other;
   ASSERT_TRUE(other.sm.load(f.sm.view().encode({}).bytes()));
@@ -390,7 +390,7 @@ TEST_F(events, are_the_same_after_a_snapshot_and_go_on_the_same) {
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(events, the_oldest_go_and_who_asks_for_them_is_told_from_where_they_are_kept) {
+TEST_F(events, the_oldest_are_dropped_and_queries_report_the_first_retained_index) {
   flood(static_cast<int>(event_table::events_max) + 500, "quota_delete: 'x'");
   EXPECT_LE(f.sm.size().events, event_table::events_max);
   EXPECT_GT(f.sm.size().events, event_table::events_max - 1000);
@@ -402,13 +402,14 @@ TEST_F(events, the_oldest_go_and_who_asks_for_them_is_told_from_where_they_are_k
   EXPECT_EQ(list("limit: 1 after: " + std::to_string(late.kept_from() - 2)).kept_from(),
             late.kept_from());
   EXPECT_EQ(list("limit: 5").kept_from(), 0U);
-  EXPECT_EQ(list("by: 'alice'").kept_from(), late.kept_from()) << "she may be among the older ones";
+  EXPECT_EQ(list("by: 'alice'").kept_from(), late.kept_from())
+      << "the dropped events may include some by alice";
   fixture other;
   ASSERT_TRUE(other.sm.load(f.sm.view().encode({}).bytes()));
   EXPECT_EQ(other.sm.digest_from_scratch(), f.sm.digest());
 }
 
-TEST(event_table, keeps_no_more_bytes_than_its_bound) {
+TEST(event_table, stays_within_its_byte_limit) {
   event_table table;
   for (std::uint64_t index = 1; index <= 20'000; ++index) {
     table.open_bytes().append(2048, 'x');
@@ -418,7 +419,7 @@ TEST(event_table, keeps_no_more_bytes_than_its_bound) {
   EXPECT_EQ(table.size(), event_table::bytes_max / 2048);
 }
 
-TEST_F(events, of_a_host_with_3000_vms_that_dies_are_1000_and_say_how_many_more) {
+TEST_F(events, one_log_entry_creates_at_most_1000_and_reports_how_many_were_omitted) {
   for (int i = 0; i < 3000; ++i) f.create("vm" + std::to_string(i), 2);
   seen = f.sm.applied_index().value();
   const auto from = "after: " + std::to_string(seen);
@@ -432,7 +433,7 @@ TEST_F(events, of_a_host_with_3000_vms_that_dies_are_1000_and_say_how_many_more)
   EXPECT_EQ(f.vm("vm2999").events().rbegin()->text(), "node 2 is down: waits for another node");
 }
 
-TEST(events_and_levels, there_are_none_before_all_members_know_them) {
+TEST(events_and_levels, no_events_are_recorded_below_level_2) {
   fixture f;
   auto node = fixture::node_of(1);
   node.set_level(limits::level);
@@ -447,7 +448,7 @@ TEST(events_and_levels, there_are_none_before_all_members_know_them) {
               ElementsAre(StartsWith("cluster.level cluster: is at level 2: events are kept")));
 }
 
-TEST_F(events, are_kept_by_recover_and_restore_which_say_so_first) {
+TEST_F(events, survive_recover_and_restore_which_record_their_own_event_first) {
   does("alice", "node_cordon { node: 1 }");
   const auto last = std::to_string(f.sm.applied_index().value());
   const auto before = f.sm.view().encode({.is_backup = true});

@@ -1,4 +1,5 @@
-// May one host fail: what is foreseen, that it is what then happens, and in which order.
+// Tests failure forecasts (`cluster plan` and the failover reserve), and that real failovers match
+// them. Also tests spreading VMs across zones and the order in which VMs start.
 #include "runtime/state/rules/cluster/forecast.hpp"
 
 #include <gmock/gmock.h>
@@ -31,9 +32,10 @@ using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::UnorderedElementsAre;
 
-/// Nodes of today's level, and a leader that places VMs when it is told to.
+/// A cluster at feature level 2 whose leader places pending VMs only when the test calls lead().
 struct led_cluster : fixture {
-  /// One node for each number of vcpus; `zones`: a letter for each.
+  /// Creates one node for each element of `vcpus`. `zones` has one letter per node, which is the
+  /// node's zone.
   explicit led_cluster(const std::vector<std::uint64_t>& vcpus, const std::string& zones = {}) {
     for (std::size_t i = 0; i < vcpus.size(); ++i)
       join(i + 1, vcpus[i], zones.empty() ? "" : zones.substr(i, 1));
@@ -55,7 +57,7 @@ struct led_cluster : fixture {
     const auto a = tries(name, spec, node);
     ASSERT_EQ(a.message(), "") << name;
   }
-  /// It runs, and all copies of its disk have everything.
+  /// Reports the VM as running and brings all replicas of its disk in sync.
   void runs(const std::string& name) {
     const auto change = [&](pb::CopiesChange::What what, std::uint64_t copy) {
       const auto now = vm(name);
@@ -79,7 +81,8 @@ struct led_cluster : fixture {
       change(pb::CopiesChange::IN_SYNC, copy.node());
     }
   }
-  /// Each turn is planned as a whole before any of it is applied.
+  /// Runs the leader's placement controller for a few ticks. All placements of a tick are planned
+  /// before any of them is applied.
   void lead() {
     consensus::placement_controller asked;
     for (int tick = 0; tick < 4; ++tick) {
@@ -98,7 +101,7 @@ struct led_cluster : fixture {
   }
 };
 
-/// "web STARTS 3", in the order of the answer.
+/// Formats each VM's outcome as a line such as "web STARTS 3", in the order of the forecast.
 std::vector<std::string> forecast_lines(const pb::Forecast& f) {
   std::vector<std::string> out;
   for (const auto& vm : f.vms())
@@ -115,7 +118,7 @@ const std::string a_disk = "disk_bytes: 1048576 ";
 
 // ---------------------------------------------------------------- failures
 
-TEST(a_failure, gives_the_room_to_who_matters_most_and_puts_nobody_out) {
+TEST(a_failure, gives_free_capacity_to_the_highest_priority_and_evicts_no_vm) {
   led_cluster c{{8, 8}};
   c.has("lodger", "vcpus: 4 priority: 0", 1);
   c.has("low", "vcpus: 3 priority: 100", 2);
@@ -133,7 +136,7 @@ TEST(a_failure, gives_the_room_to_who_matters_most_and_puts_nobody_out) {
   EXPECT_EQ(c.vm("low").phase(), pb::PHASE_PENDING);
 }
 
-TEST(a_failure, leaves_vms_waiting_for_their_disk_or_their_node_but_no_stopped_one) {
+TEST(a_failure, reports_vms_that_wait_for_their_disk_or_pinned_node_but_not_stopped_vms) {
   led_cluster c{{8, 8}};
   c.has("alone", a_disk + "copies: 1", 2);
   c.has("behind", a_disk, 2);
@@ -146,10 +149,11 @@ TEST(a_failure, leaves_vms_waiting_for_their_disk_or_their_node_but_no_stopped_o
   EXPECT_THAT(forecast_lines(plan), ElementsAre("alone WAITS_FOR_DISK", "behind WAITS_FOR_DISK",
                                                 "pinned PINNED", "copied STARTS 1"));
   EXPECT_EQ(plan.forecast().vms(0).note(), "no node that is left has an up-to-date copy");
-  EXPECT_EQ(c.reserve().vms_without_reserve(), 1U) << "the owners of the others asked for it";
+  EXPECT_EQ(c.reserve().vms_without_reserve(), 1U)
+      << "VMs that are pinned or configured with one replica do not count";
 }
 
-TEST(a_failure, of_several_nodes_is_one_line_for_the_room_that_is_left) {
+TEST(a_failure, vms_of_several_failed_nodes_share_one_priority_queue) {
   led_cluster c{{4, 4, 4}};
   c.has("low", "vcpus: 4 priority: 1", 1);
   c.has("high", "vcpus: 4 priority: 2", 2);
@@ -157,7 +161,7 @@ TEST(a_failure, of_several_nodes_is_one_line_for_the_room_that_is_left) {
               ElementsAre("low NO_ROOM", "high STARTS 3"));
 }
 
-TEST(a_failure, does_not_have_vms_stand_in_each_others_way_where_their_disks_began) {
+TEST(a_failure, vms_failing_back_to_their_original_node_do_not_block_each_other) {
   led_cluster c{{8, 8}};
   for (const auto* name : {"first", "second"}) {
     c.has(name, a_disk + "vcpus: 4", 1);
@@ -174,7 +178,7 @@ TEST(a_failure, does_not_have_vms_stand_in_each_others_way_where_their_disks_beg
   EXPECT_EQ(c.vm("second").phase(), pb::PHASE_PENDING);
 }
 
-TEST(a_failure, of_more_vms_than_one_turn_has_is_by_priority_too) {
+TEST(a_failure, priority_also_holds_for_more_vms_than_one_tick_places) {
   constexpr auto many = consensus::placement_controller::per_tick + 10;
   led_cluster c{{1000, 5}};
   for (std::size_t i = 0; i < many; ++i)
@@ -185,7 +189,7 @@ TEST(a_failure, of_more_vms_than_one_turn_has_is_by_priority_too) {
     EXPECT_EQ(c.vm("vm" + std::to_string(i)).node(), i + 5 >= many ? 2U : 0U) << i;
 }
 
-/// Fills a cluster with VMs of every kind.
+/// Fills a cluster with VMs that have random sizes, priorities, placement rules, disks and ports.
 void fill_at_random(led_cluster& c, std::mt19937& dice) {
   const auto below = [&](unsigned n) { return dice() % n; };
   for (int i = 0; i < 30; ++i) {
@@ -208,7 +212,7 @@ void fill_at_random(led_cluster& c, std::mt19937& dice) {
   }
 }
 
-TEST(a_failure, goes_exactly_as_the_status_and_the_plan_have_said) {
+TEST(a_failure, real_failovers_match_the_reserve_and_the_plan) {
   std::size_t waited = 0;
   std::size_t started = 0;
   for (std::uint32_t seed = 1; seed <= 40; ++seed) {
@@ -216,7 +220,7 @@ TEST(a_failure, goes_exactly_as_the_status_and_the_plan_have_said) {
     std::mt19937 dice{seed};
     led_cluster c{{16, 24, 20, 28, 16}, "aabbc"};
     fill_at_random(c, dice);
-    // The second one finds VMs that have failed over before.
+    // The second failure also affects VMs that have already failed over once.
     for (const std::uint64_t node : {1 + seed % 5, 1 + (seed + 1 + seed / 5 % 4) % 5}) {
       std::map<std::string, std::uint64_t> places;
       for (const auto& vm : c.sm.vms_after({}, 100))
@@ -240,7 +244,7 @@ TEST(a_failure, goes_exactly_as_the_status_and_the_plan_have_said) {
 
 // ---------------------------------------------------------------- drains, new nodes
 
-TEST(a_drain, moves_what_can_leave_and_says_why_the_rest_stays) {
+TEST(a_drain, migrates_what_it_can_and_explains_why_the_rest_stays) {
   led_cluster c{{4, 16}};
   c.has("wide", "vcpus: 5", 2);
   c.has("pinned", "placement { node: 2 }");
@@ -253,13 +257,13 @@ TEST(a_drain, moves_what_can_leave_and_says_why_the_rest_stays) {
   EXPECT_EQ(plan.forecast().vms(2).note(), "no other node can have a copy");
 }
 
-TEST(a_plan, adds_then_drains_then_lets_fail) {
+TEST(a_plan, applies_additions_then_drains_then_failures) {
   led_cluster c{{4, 8}};
   c.has("db", a_disk + "vcpus: 2", 1);
   c.has("wide", "vcpus: 5", 2);
   c.runs("db");
   EXPECT_THAT(forecast_lines(c.what_if("drain: 2")), ElementsAre("wide STAYS", "db COPY_STAYS"));
-  // The copy that the drain has made on the new node is what `db` starts from.
+  // `db` starts from the replica that the drain created on the new node.
   EXPECT_THAT(
       forecast_lines(c.what_if("fail: 1 drain: 2 add { vcpus: 8 memory_bytes: 8589934592 }")),
       ElementsAre("db STARTS 3", "wide MOVES 3"));
@@ -274,20 +278,21 @@ TEST(a_plan, starts_no_vm_on_a_node_that_was_drained_and_switched_off) {
               ElementsAre("db WAITS_FOR_DISK", "db COPY_STAYS"));
 }
 
-TEST(a_new_node, takes_the_vms_that_wait_and_has_the_labels_that_it_was_given) {
+TEST(a_new_node, receives_pending_vms_and_has_the_given_labels) {
   led_cluster c{{4, 4}, "ab"};
   c.has("picky", "placement { constraints { key: 'zone' value: 'b' } }");
   c.node_down(2);
   c.lead();
   const std::string node = "add { vcpus: 4 memory_bytes: 1073741824 ";
-  EXPECT_THAT(forecast_lines(c.what_if("fail: 1")), IsEmpty()) << "it waits anyway";
+  EXPECT_THAT(forecast_lines(c.what_if("fail: 1")), IsEmpty())
+      << "the VM is pending with or without this failure";
   EXPECT_THAT(forecast_lines(c.what_if(node + "}")), ElementsAre("picky NO_ROOM"));
   const auto plan = c.what_if(node + "} " + node + "labels { key: 'zone' value: 'b' } }");
   EXPECT_THAT(forecast_lines(plan), ElementsAre("picky STARTS 4"));
   EXPECT_THAT(plan.forecast().added(), ElementsAre(3, 4));
 }
 
-TEST(a_plan, about_what_cannot_be_is_refused) {
+TEST(a_plan, an_invalid_scenario_is_rejected) {
   led_cluster c{{4}};
   EXPECT_EQ(c.what_if("fail: 9").message(), "there is no node 9");
   EXPECT_EQ(code_of(c.what_if("drain: 0")), errc::not_found);
@@ -300,7 +305,7 @@ TEST(a_plan, about_what_cannot_be_is_refused) {
   EXPECT_EQ(code_of(c.what_if(many + "drain: 1")), errc::too_large);
 }
 
-TEST(a_plan, is_made_in_steps_of_the_state_at_its_beginning) {
+TEST(a_plan, is_computed_in_steps_from_the_state_at_its_start) {
   led_cluster c{{1000, 1000}};
   for (int i = 0; i < 300; ++i) c.has("vm" + std::to_string(i), "", 1);
   const auto plan = c.sm.list(from_text<pb::Query>("cluster_plan { fail: 1 }"));
@@ -313,9 +318,9 @@ TEST(a_plan, is_made_in_steps_of_the_state_at_its_beginning) {
   EXPECT_EQ(a.forecast().counts(pb::Fate::STARTS), 300U);
 }
 
-// ---------------------------------------------------------------- the survey
+// ---------------------------------------------------------------- the failover reserve
 
-TEST(the_survey, says_of_each_node_whether_a_majority_is_left) {
+TEST(the_survey, reports_for_each_node_how_many_voters_would_be_left) {
   led_cluster c{{4, 4, 4, 4}};
   const eyes see = [](node_id id) {
     return node_sight{.answers = id != node_id{3}, .votes = id != node_id{4}};
@@ -329,7 +334,7 @@ TEST(the_survey, says_of_each_node_whether_a_majority_is_left) {
   EXPECT_THAT(left, ElementsAre(1, 1, 2, 2));
 }
 
-TEST(the_survey, and_a_plan_count_all_vms_and_name_those_of_who_asks) {
+TEST(the_survey, reserve_and_plan_count_all_vms_but_name_only_those_the_caller_may_see) {
   led_cluster c{{4}};
   c.has("till", "tenant: 'shop'");
   c.has("leads", "tenant: 'crm'");
@@ -343,7 +348,7 @@ TEST(the_survey, and_a_plan_count_all_vms_and_name_those_of_who_asks) {
   }
 }
 
-TEST(a_forecast, of_the_only_node_does_not_say_that_there_is_none) {
+TEST(a_forecast, failure_of_the_only_node_suggests_adding_another) {
   led_cluster c{{4}};
   c.has("web", "");
   const auto plan = c.ask(from_text<pb::Query>("cluster_plan { fail: 1 }")).forecast();
@@ -352,16 +357,17 @@ TEST(a_forecast, of_the_only_node_does_not_say_that_there_is_none) {
 
 using disks_in_a_plan = testing::named_disks;
 
-TEST_F(disks_in_a_plan, are_those_of_no_vm_that_no_node_is_left_with) {
-  if (testing::tested_level() < 2) GTEST_SKIP() << "there is no plan";
+TEST_F(disks_in_a_plan, lists_unattached_disks_that_would_have_no_available_replica) {
+  if (testing::tested_level() < 2) GTEST_SKIP() << "`cluster plan` requires feature level 2";
   create_vm("db", testing::GiB, 'a', 1);
   create_disk("data");
   ASSERT_EQ(attach("data", "db").message(), "");
-  run_well("db");
+  run_in_sync("db");
   ASSERT_EQ(act("db", pb::VM_DELETE).message(), "");
-  say_gone("db");
+  report_gone("db");
   ASSERT_EQ(disk("data").copies_size(), 1);
-  for (int i = 0; i < 40; ++i) create_disk("a" + std::to_string(i));  // never used: on no node
+  // never used, so they have no replicas
+  for (int i = 0; i < 40; ++i) create_disk("a" + std::to_string(i));
   const auto home = std::to_string(disk("data").copies(0).node());
   const auto other = std::to_string(disk("data").copies(0).node() % 3 + 1);
   const auto lost_by = [&](const std::string& question) {
@@ -377,7 +383,7 @@ TEST_F(disks_in_a_plan, are_those_of_no_vm_that_no_node_is_left_with) {
   EXPECT_EQ(lost_by("drain: [1, 2, 3]"), "data STAYS");
 }
 
-TEST(the_survey, names_some_of_many_and_knows_when_it_is_old) {
+TEST(the_survey, truncates_its_list_of_vms_and_detects_when_it_is_stale) {
   led_cluster c{{100}};
   for (int i = 0; i <= survey::named_max_per_node; ++i) c.has("vm" + std::to_string(i), "");
   survey all{c.sm.for_hosts(), c.sm.applied_index()};
@@ -396,7 +402,7 @@ TEST(the_survey, names_some_of_many_and_knows_when_it_is_old) {
 
 const std::string spread = "placement { anti_affinity_group: 'web' spread: 'zone' }";
 
-TEST(a_group_that_is_spread, fills_zones_in_turn_whatever_is_free) {
+TEST(a_group_that_is_spread, fills_zones_in_turn_regardless_of_free_capacity) {
   led_cluster c{{64, 64, 64, 2, 2}, "aaabc"};
   std::vector<std::uint64_t> nodes;
   for (const auto* name : {"one", "two", "three", "four"}) {
@@ -406,7 +412,7 @@ TEST(a_group_that_is_spread, fills_zones_in_turn_whatever_is_free) {
   EXPECT_THAT(nodes, ElementsAre(1, 4, 5, 2));
 }
 
-TEST(a_group_that_is_spread, is_so_also_when_all_were_planned_at_once) {
+TEST(a_group_that_is_spread, is_spread_even_if_all_vms_were_planned_from_the_same_state) {
   led_cluster c{{64, 64, 2}, "aab"};
   auto create = fixture::create_command(from_text<pb::VmSpec>(spread));
   auto spec = create.vm_create().spec();
@@ -420,7 +426,7 @@ TEST(a_group_that_is_spread, is_so_also_when_all_were_planned_at_once) {
   EXPECT_EQ(c.vm("two").node(), 3U);
 }
 
-TEST(a_group_that_is_spread, keeps_its_zone_after_a_failure_and_is_explained) {
+TEST(a_group_that_is_spread, a_vm_fails_over_within_its_zone_and_vm_explain_shows_the_zones) {
   led_cluster c{{64, 64, 4, 2}, "aabb"};
   c.has("one", spread);
   c.has("two", spread);
@@ -444,9 +450,9 @@ TEST(a_group_that_is_spread, shares_a_zone_rather_than_a_node) {
   EXPECT_EQ(code_of(c.tries("lone", "placement { spread: 'zone' }")), errc::invalid_argument);
 }
 
-// ---------------------------------------------------------------- who starts after whom
+// ---------------------------------------------------------------- start order
 
-TEST(starting_after, a_vm_that_is_not_there_or_in_a_circle_is_refused) {
+TEST(starting_after, a_missing_vm_or_a_cycle_is_rejected) {
   led_cluster c{{8}};
   EXPECT_EQ(c.tries("web", "after: 'db'").message(),
             "there is no VM 'db' that 'web' could start after");
@@ -464,7 +470,7 @@ TEST(starting_after, a_vm_that_is_not_there_or_in_a_circle_is_refused) {
   EXPECT_THAT(c.does("vm_set { name: 'web' fields: 25 }").vm().spec().after(), IsEmpty());
 }
 
-TEST(starting_after, has_bounds) {
+TEST(starting_after, limits_the_depth_and_number_of_dependencies) {
   led_cluster c{{8}};
   const std::string stopped = "desired: DESIRED_STOPPED ";
   const auto after = [](std::size_t n) { return "after: 'vm" + std::to_string(n) + "' "; };
@@ -478,13 +484,13 @@ TEST(starting_after, has_bounds) {
   c.has("wide", names);
 }
 
-TEST(starting_after, comes_back_from_a_backup_in_any_order) {
+TEST(starting_after, vms_can_be_restored_from_a_backup_in_any_order) {
   led_cluster c{{8}};
   const auto a = c.does("vm_create { spec { name: 'web' after: 'db' after: 'web' } restored {} }");
   EXPECT_THAT(a.vm().spec().after(), ElementsAre("db"));
 }
 
-/// `web` on node 1 starts after `db` on node 2.
+/// The VM `web` on node 1 is configured to start after the VM `db` on node 2.
 struct the_order_of_starts : ::testing::Test {
   led_cluster c{{8, 8}};
   consensus::start_order order{node_id{1}};
@@ -494,7 +500,9 @@ struct the_order_of_starts : ::testing::Test {
     c.has("web", "after: 'db'", 1);
   }
   std::string at_the_beginning() { return order.begin(c.sm).at(0)->waits_for(); }
-  /// What the supervisor hears of `web` when that VM has changed; "-": nothing.
+  /// Processes a change of VM `id` (0 means no change). Returns the name of the VM that the
+  /// supervisor must wait for before starting `web`, or "-" if the supervisor receives no update
+  /// for `web`.
   std::string on_updates_of(std::uint64_t id) {
     std::vector<vm_id> changed;
     if (id != 0) changed.emplace_back(id);
@@ -509,16 +517,16 @@ struct the_order_of_starts : ::testing::Test {
   }
 };
 
-TEST_F(the_order_of_starts, holds_a_vm_back_while_the_other_is_on_its_way_up) {
+TEST_F(the_order_of_starts, holds_a_vm_back_while_its_dependency_is_starting) {
   EXPECT_EQ(at_the_beginning(), "db");
   EXPECT_EQ(when_db_is(pb::PHASE_STARTING), "-");
   EXPECT_EQ(when_db_is(pb::PHASE_RUNNING), "");
   EXPECT_EQ(when_db_is(pb::PHASE_STARTING), "db");
   EXPECT_EQ(when_db_is(pb::PHASE_FAILED), "");
-  EXPECT_EQ(c.vm("web").waits_for(), "") << "none of it is in the state";
+  EXPECT_EQ(c.vm("web").waits_for(), "") << "the wait is not stored in the replicated state";
 }
 
-TEST_F(the_order_of_starts, lets_it_go_when_the_other_finds_no_node_or_is_gone) {
+TEST_F(the_order_of_starts, releases_a_vm_if_its_dependency_cannot_be_placed_or_is_deleted) {
   const auto db = c.vm("db").id();
   c.node_down(2);
   EXPECT_EQ(at_the_beginning(), "db");
@@ -532,21 +540,23 @@ TEST_F(the_order_of_starts, lets_it_go_when_the_other_finds_no_node_or_is_gone) 
   EXPECT_EQ(on_updates_of(db), "");
 }
 
-TEST_F(the_order_of_starts, lets_it_go_when_the_other_is_stopped) {
+TEST_F(the_order_of_starts, releases_a_vm_if_its_dependency_is_stopped) {
   EXPECT_EQ(at_the_beginning(), "db");
   c.act("db", pb::VM_STOP);
   EXPECT_EQ(on_updates_of(c.vm("db").id()), "");
 }
 
-TEST_F(the_order_of_starts, after_a_power_cut_waits_for_news_that_the_other_runs) {
+TEST_F(the_order_of_starts,
+       after_a_power_cut_waits_for_a_new_report_that_the_dependency_is_running) {
   for (const auto* name : {"db", "web"}) c.runs(name);
   EXPECT_EQ(at_the_beginning(), "db");
-  EXPECT_EQ(on_updates_of(c.vm("db").id()), "-") << "that came with the registration";
+  EXPECT_EQ(on_updates_of(c.vm("db").id()), "-")
+      << "this update is not a new report from the dependency's node";
   EXPECT_EQ(when_db_is(pb::PHASE_STARTING), "-");
   EXPECT_EQ(when_db_is(pb::PHASE_RUNNING), "");
 }
 
-TEST_F(the_order_of_starts, believes_the_state_when_a_dead_node_would_be_down_by_now) {
+TEST_F(the_order_of_starts, trusts_the_state_once_a_dead_node_would_have_been_marked_down) {
   for (const auto* name : {"db", "web"}) c.runs(name);
   EXPECT_EQ(at_the_beginning(), "db");
   std::uint64_t ticks = 1;
@@ -555,7 +565,7 @@ TEST_F(the_order_of_starts, believes_the_state_when_a_dead_node_would_be_down_by
   EXPECT_EQ(on_updates_of(0), "");
 }
 
-TEST_F(the_order_of_starts, tells_a_host_that_boots_of_the_highest_priority_first) {
+TEST_F(the_order_of_starts, a_booting_node_starts_the_highest_priority_first) {
   c.has("vital", "priority: 900", 1);
   EXPECT_EQ(order.begin(c.sm).at(0)->spec().name(), "vital");
 }

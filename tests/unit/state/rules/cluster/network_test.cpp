@@ -1,4 +1,5 @@
-// Networks: every VM has an address of its own from its create to its delete, and no other one.
+// Tests networks and address allocation. Each VM keeps the same unique address from its creation to
+// its deletion.
 #include "runtime/state/rules/cluster/networks.hpp"
 
 #include <gmock/gmock.h>
@@ -73,7 +74,7 @@ class networks : public ::testing::Test {
   }
 };
 
-TEST_F(networks, a_vm_has_its_address_at_once_and_until_it_is_deleted) {
+TEST_F(networks, a_vm_keeps_its_address_from_creation_to_deletion) {
   create("web");
   create("db");
   EXPECT_EQ(address_of("web"), "10.77.0.2");
@@ -84,11 +85,13 @@ TEST_F(networks, a_vm_has_its_address_at_once_and_until_it_is_deleted) {
   f.node_down(1);
   EXPECT_EQ(address_of("web"), "10.77.0.2");
   f.act("web", pb::VM_DELETE);
-  EXPECT_EQ(create("other").vm().nics(0).address(), "10.77.0.4") << "what was given back rests";
-  EXPECT_EQ(code_of(create("again", "", "10.77.0.2")), errc::ok) << "unless somebody asks for it";
+  EXPECT_EQ(create("other").vm().nics(0).address(), "10.77.0.4")
+      << "a released address is not reused immediately";
+  EXPECT_EQ(code_of(create("again", "", "10.77.0.2")), errc::ok)
+      << "a released address can be requested explicitly";
 }
 
-TEST_F(networks, an_address_is_one_vms_only) {
+TEST_F(networks, an_explicit_address_must_be_free_and_usable) {
   create("web", "", "10.77.5.5");
   const auto refused = create("db", "", "10.77.5.5");
   EXPECT_EQ(code_of(refused), errc::already_exists);
@@ -98,7 +101,7 @@ TEST_F(networks, an_address_is_one_vms_only) {
   EXPECT_TRUE(f.vm("db").spec().name().empty());
 }
 
-TEST_F(networks, a_full_one_says_so_and_creates_nothing) {
+TEST_F(networks, a_full_network_rejects_new_vms) {
   ASSERT_EQ(code_of(make(network("small", "10.88.0.0/29"))), errc::ok);
   std::set<std::string> seen;
   for (int i = 0; i < 5; ++i) {
@@ -115,10 +118,10 @@ TEST_F(networks, a_full_one_says_so_and_creates_nothing) {
   auto gone = f.one_of("vm3", pb::PHASE_DELETING);
   gone.set_gone(true);
   f.report(1, gone);
-  EXPECT_EQ(code_of(create("more", "small")), errc::ok) << "the one that was given back";
+  EXPECT_EQ(code_of(create("more", "small")), errc::ok) << "the released address is reused";
 }
 
-TEST_F(networks, reserved_addresses_are_for_those_who_ask) {
+TEST_F(networks, reserved_addresses_are_assigned_only_on_request) {
   auto n = network("small", "10.88.0.0/29");
   n.add_reserved("10.88.0.2-10.88.0.5");
   make(n);
@@ -128,7 +131,7 @@ TEST_F(networks, reserved_addresses_are_for_those_who_ask) {
   EXPECT_EQ(code_of(create("db", "small", "10.88.0.3")), errc::ok);
 }
 
-TEST_F(networks, one_in_use_stays_and_keeps_its_subnet) {
+TEST_F(networks, a_network_in_use_cannot_be_deleted_or_change_its_subnet) {
   make(network("shop", "10.88.0.0/24"));
   create("web", "shop");
   EXPECT_THAT(remove("shop").message(), HasSubstr("in use by 1 VM"));
@@ -136,13 +139,13 @@ TEST_F(networks, one_in_use_stays_and_keeps_its_subnet) {
             errc::invalid_state);
   EXPECT_EQ(code_of(set(network("default", "10.90.0.0/16"), pb::Network::kSubnetFieldNumber)),
             errc::ok)
-      << "no VM has an address of it";
+      << "no VM has an address in this network";
   create("db");
   EXPECT_EQ(address_of("db").substr(0, 6), "10.90.");
   EXPECT_EQ(code_of(remove("default")), errc::invalid_state);
 }
 
-TEST_F(networks, no_two_share_an_address_and_none_is_where_hosts_cannot_be) {
+TEST_F(networks, overlapping_and_unusable_subnets_are_rejected) {
   for (const char* subnet : {"10.77.8.0/24", "10.0.0.0/8", "127.0.0.0/24", "224.0.0.0/24",
                              "10.88.0.1/24", "10.88.0.0/30", "169.254.0.0/16", "x"})
     EXPECT_NE(code_of(make(network("shop", subnet))), errc::ok) << subnet;
@@ -150,7 +153,7 @@ TEST_F(networks, no_two_share_an_address_and_none_is_where_hosts_cannot_be) {
   EXPECT_EQ(code_of(make(network("shop", "10.89.0.0/24"))), errc::already_exists);
 }
 
-TEST_F(networks, none_has_the_address_of_a_node) {
+TEST_F(networks, a_new_subnet_must_not_contain_the_address_of_a_node) {
   auto n = fixture::node_of(3);
   n.set_level(limits::level);
   n.set_address("10.77.9.9:7001");
@@ -163,10 +166,11 @@ TEST_F(networks, none_has_the_address_of_a_node) {
   EXPECT_EQ(code_of(make(network("shop", "10.88.1.0/24"))), errc::ok);
   auto usual = network("default", "");
   usual.add_dns("10.99.0.1");
-  EXPECT_EQ(code_of(set(usual, pb::Network::kDnsFieldNumber)), errc::ok) << "it was there before";
+  EXPECT_EQ(code_of(set(usual, pb::Network::kDnsFieldNumber)), errc::ok)
+      << "an existing subnet is not checked again";
 }
 
-TEST_F(networks, a_vm_may_be_on_several) {
+TEST_F(networks, a_vm_can_be_on_several_networks) {
   make(network("shop", "10.88.0.0/24"));
   auto lan = network("lan", "");
   lan.set_bridge("br0");
@@ -179,22 +183,24 @@ TEST_F(networks, a_vm_may_be_on_several) {
   const auto vm = f.vm("web");
   ASSERT_EQ(vm.nics_size(), 3);
   EXPECT_EQ(vm.nics(0).address().substr(0, 6), "10.77.");
-  EXPECT_EQ(vm.nics(1).address(), "10.88.0.9") << "whose it is";
-  EXPECT_EQ(vm.nics(2).address(), "") << "the LAN gives it one";
+  EXPECT_EQ(vm.nics(1).address(), "10.88.0.9")
+      << "the address goes to the NIC whose subnet contains it";
+  EXPECT_EQ(vm.nics(2).address(), "") << "the LAN assigns the address";
   EXPECT_EQ(vm.nics(2).mac().size(), 6U);
   EXPECT_EQ(code_of(remove("lan")), errc::invalid_state);
   spec.set_name("db");
   spec.mutable_nics(0)->clear_address();
   spec.add_nics()->set_network("shop");
-  EXPECT_EQ(code_of(f.create(spec, 1)), errc::invalid_argument) << "twice on one";
+  EXPECT_EQ(code_of(f.create(spec, 1)), errc::invalid_argument) << "two NICs on the same network";
 }
 
-TEST_F(networks, one_may_be_a_vlan_behind_a_bridge_once_all_programs_know_it) {
+TEST_F(networks, a_bridged_network_can_use_a_vlan_if_the_feature_level_supports_it) {
   auto lan = network("dmz", "");
   lan.set_bridge("br0/20");
   const auto made = make(lan);
   if (testing::tested_level() < vlan_level) {
-    EXPECT_EQ(code_of(made), errc::invalid_argument) << "VMs would be on what is untagged there";
+    EXPECT_EQ(code_of(made), errc::invalid_argument)
+        << "older members would put the VMs on the untagged network";
     return;
   }
   ASSERT_EQ(code_of(made), errc::ok) << made.message();
@@ -207,10 +213,10 @@ TEST_F(networks, one_may_be_a_vlan_behind_a_bridge_once_all_programs_know_it) {
   }
 }
 
-TEST_F(networks, a_bridge_of_the_hosts_needs_none) {
+TEST_F(networks, a_vm_can_use_a_host_bridge_without_a_network) {
   EXPECT_EQ(code_of(create("web", "bridge:br0")), errc::ok);
   EXPECT_EQ(f.vm("web").nics(0).network(), "bridge:br0");
-  EXPECT_EQ(address_of("web"), "") << "the LAN gives it one";
+  EXPECT_EQ(address_of("web"), "") << "the LAN assigns the address";
   for (const char* name : {"bridge:", "bridge:a/b", "bridge:longer-than-a-link"})
     EXPECT_EQ(code_of(create("db", name)), errc::not_found) << name;
   EXPECT_EQ(code_of(create("db", "bridge:br0", "10.0.0.5")), errc::invalid_argument);
@@ -223,7 +229,7 @@ TEST_F(networks, a_bridge_of_the_hosts_needs_none) {
       HasSubstr(testing::worded("its addresses are assigned by the LAN", "the LAN gives them")));
 }
 
-TEST_F(networks, a_port_of_all_nodes_is_one_vms) {
+TEST_F(networks, a_published_port_belongs_to_one_vm) {
   const auto with = [&](const std::string& name, std::uint32_t host, bool udp) {
     auto spec = fixture::spec_of(name);
     auto& p = *spec.add_publish();
@@ -238,7 +244,7 @@ TEST_F(networks, a_port_of_all_nodes_is_one_vms) {
   EXPECT_EQ(with("db", 7001, false).message(), "nodes listen on port 7001");
 }
 
-TEST_F(networks, what_is_between_two_vms_is_said) {
+TEST_F(networks, vm_reach_explains_what_blocks_traffic_between_two_vms) {
   const auto reach = [&] {
     pb::Query q;
     q.mutable_vm_reach()->set_name("web");
@@ -279,7 +285,7 @@ TEST_F(networks, what_is_between_two_vms_is_said) {
   EXPECT_THAT(reach(), HasSubstr("whose VMs do not reach each other"));
 }
 
-TEST_F(networks, no_rules_hold_on_a_bridge) {
+TEST_F(networks, rules_are_rejected_on_a_bridged_network) {
   pb::Network lan;
   lan.set_name("lan");
   lan.set_bridge("br0");
@@ -293,7 +299,7 @@ TEST_F(networks, no_rules_hold_on_a_bridge) {
   }
 }
 
-TEST_F(networks, a_vm_records_which_addresses_its_guest_lacks_once_all_members_can) {
+TEST_F(networks, missing_guest_addresses_are_recorded_if_the_feature_level_supports_it) {
   create("web");
   auto one = f.one_of("web", pb::PHASE_RUNNING);
   f.report(1, one);
@@ -301,10 +307,10 @@ TEST_F(networks, a_vm_records_which_addresses_its_guest_lacks_once_all_members_c
   f.report(1, one);
   const bool is_recorded = testing::tested_level() >= missing_addresses_level;
   EXPECT_EQ(f.vm("web").missing_addresses(), is_recorded ? pb::MISSING_ALL : pb::MISSING_NONE);
-  EXPECT_EQ(address_of("web"), "10.77.0.2") << "it stays reserved";
+  EXPECT_EQ(address_of("web"), "10.77.0.2") << "the address stays reserved";
 }
 
-TEST_F(networks, vms_of_the_first_release_get_an_address_when_they_start_again) {
+TEST_F(networks, vms_from_the_first_release_get_an_address_when_they_restart) {
   fixture old;
   auto n = fixture::node_of(1);
   n.set_level(limits::level);
@@ -314,12 +320,12 @@ TEST_F(networks, vms_of_the_first_release_get_an_address_when_they_start_again) 
   pb::Command c;
   c.mutable_cluster_level()->set_level(testing::tested_level());
   old.run(c);
-  EXPECT_TRUE(old.vm("web").nics().empty()) << "it runs without";
+  EXPECT_TRUE(old.vm("web").nics().empty()) << "the VM keeps running without an address";
   old.act("web", pb::VM_RESTART);
   EXPECT_EQ(old.vm("web").nics_size(), 1);
 }
 
-TEST(address_plan, nodes_have_the_addresses_of_their_ids_and_never_one_twice) {
+TEST(address_plan, node_addresses_are_derived_from_node_ids_and_are_unique) {
   fixture f;
   for (std::uint64_t id : {1, 3, 254, 255, 256, 5000, 9095}) f.register_node(id);
   const auto plan = *address_plan::of(usual_network());

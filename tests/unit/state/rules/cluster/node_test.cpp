@@ -1,4 +1,5 @@
-// Claims about commands on nodes, configuration entries and what entries that make no sense do.
+// Tests node commands, Raft configuration entries, invalid log entries, the cluster status and
+// digest, and extended leases.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -35,7 +36,7 @@ std::string removing(std::uint64_t id) {
   return change.SerializeAsString();
 }
 
-TEST(node, registers_as_ready_with_what_it_has) {
+TEST(node, registers_as_ready_with_its_capacity) {
   fixture f;
   const auto a = f.register_node(1);
   ASSERT_EQ(code_of(a), errc::ok);
@@ -47,7 +48,7 @@ TEST(node, registers_as_ready_with_what_it_has) {
   EXPECT_EQ(n.allocated().memory_bytes(), 0);
 }
 
-TEST(node, a_registration_cannot_bring_its_own_allocation_or_state) {
+TEST(node, a_registration_cannot_set_allocation_or_state) {
   fixture f;
   auto n = fixture::node_of(1);
   n.mutable_allocated()->set_vcpus(7);
@@ -99,7 +100,7 @@ TEST(node, registering_again_keeps_vms_and_their_allocation) {
   EXPECT_EQ(f.vm("web").node(), 1);
 }
 
-TEST(node, down_counts_only_for_the_incarnation_whose_lease_expired) {
+TEST(node, node_down_applies_only_to_the_incarnation_whose_lease_expired) {
   fixture f;
   auto n = fixture::node_of(1);
   n.set_incarnation(2);
@@ -113,7 +114,7 @@ TEST(node, down_counts_only_for_the_incarnation_whose_lease_expired) {
   EXPECT_EQ(code_of(*f.node_down(9, 1).answer), errc::not_found);
 }
 
-TEST(node, what_was_declared_down_comes_back_as_another_incarnation_only) {
+TEST(node, a_node_marked_down_can_return_only_as_a_new_incarnation) {
   fixture f;
   auto n = fixture::node_of(1);
   n.set_incarnation(2);
@@ -121,14 +122,14 @@ TEST(node, what_was_declared_down_comes_back_as_another_incarnation_only) {
   f.create("web", 1);
   f.node_down(1, 2);
   EXPECT_EQ(code_of(f.register_node(n)), errc::conflict)
-      << "it does not know yet, and would start what its older state assigns to it";
+      << "the node has not seen that it is down, and would start VMs based on its stale state";
   EXPECT_EQ(f.node(1).state(), pb::NODE_DOWN);
   n.set_incarnation(3);
   EXPECT_EQ(code_of(f.register_node(n)), errc::ok);
   EXPECT_EQ(f.node(1).state(), pb::NODE_READY);
 }
 
-TEST(node, down_frees_its_vms_by_what_is_wanted_of_them) {
+TEST(node, node_down_unassigns_vms_according_to_their_desired_state) {
   fixture f;
   f.register_node(1);
   for (const char* name : {"run", "halt", "gone", "nap"}) {
@@ -146,7 +147,8 @@ TEST(node, down_frees_its_vms_by_what_is_wanted_of_them) {
   EXPECT_THAT(f.vm("run").reason(), HasSubstr("node 1 is down"));
   EXPECT_EQ(f.vm("halt").phase(), pb::PHASE_STOPPED);
   EXPECT_EQ(f.vm("halt").node(), 0);
-  EXPECT_EQ(f.sm.vm("default", "gone"), nullptr) << "the node that had to clean up has nothing";
+  EXPECT_EQ(f.sm.vm("default", "gone"), nullptr)
+      << "deletion does not wait for a node that is down";
   EXPECT_EQ(f.vm("nap").phase(), pb::PHASE_PENDING);
   EXPECT_EQ(f.vm("nap").desired(), pb::DESIRED_PAUSED);
   EXPECT_EQ(f.node(1).allocated().vcpus(), 0);
@@ -155,7 +157,7 @@ TEST(node, down_frees_its_vms_by_what_is_wanted_of_them) {
   EXPECT_THAT(waiting, ElementsAre("run", "nap"));
   EXPECT_EQ(f.sm.pending_vms(nullptr, 1).size(), 1);
   const pb::Vm first = f.vm("run");
-  ASSERT_EQ(f.sm.pending_vms(&first, 10).size(), 1) << "the rest, for a planner that takes turns";
+  ASSERT_EQ(f.sm.pending_vms(&first, 10).size(), 1) << "the planner can continue after a given VM";
   EXPECT_EQ(f.sm.pending_vms(&first, 10).front()->spec().name(), "nap");
 }
 
@@ -173,19 +175,20 @@ TEST(node, comes_back_from_down_by_registering) {
   fixture f;
   f.register_node(1);
   f.node_down(1);
-  EXPECT_EQ(code_of(*f.node_down(1).answer), errc::ok) << "down twice is no harm";
+  EXPECT_EQ(code_of(*f.node_down(1).answer), errc::ok) << "marking a node down twice is harmless";
   f.register_node(1, 2);
   EXPECT_EQ(f.node(1).state(), pb::NODE_READY);
 }
 
-TEST(node, another_disk_registers_only_when_the_former_life_is_down) {
+TEST(node, a_new_data_directory_can_register_only_after_the_old_incarnation_is_down) {
   fixture f;
   auto n = fixture::node_of(1);
   n.set_disk(7);
   f.register_node(n);
   f.create("web", 1);
   n.set_incarnation(2);
-  EXPECT_EQ(code_of(f.register_node(n)), errc::ok) << "the same disk sees what it runs";
+  EXPECT_EQ(code_of(f.register_node(n)), errc::ok)
+      << "with the same data directory the node finds its running VMs";
   n.set_incarnation(3);
   n.set_disk(8);
   const auto refused = f.register_node(n);
@@ -198,7 +201,7 @@ TEST(node, another_disk_registers_only_when_the_former_life_is_down) {
   EXPECT_EQ(f.node(1).disk(), 8);
 }
 
-TEST(node, a_removed_one_that_joins_again_on_another_disk_waits_for_the_end_of_its_lease) {
+TEST(node, a_removed_node_rejoining_with_a_new_data_directory_waits_for_its_lease_to_expire) {
   fixture f;
   auto n = fixture::node_of(1);
   n.set_disk(7);
@@ -210,11 +213,11 @@ TEST(node, a_removed_one_that_joins_again_on_another_disk_waits_for_the_end_of_i
   n.set_disk(8);
   EXPECT_EQ(code_of(f.register_node(n)), errc::conflict);
   f.node_down(1, 1);
-  EXPECT_EQ(f.node(1).state(), pb::NODE_DOWN) << "a member again, so it has not left";
+  EXPECT_EQ(f.node(1).state(), pb::NODE_DOWN) << "the node is a member again, so it has not left";
   EXPECT_EQ(code_of(f.register_node(n)), errc::ok);
 }
 
-TEST(node, of_a_version_that_named_no_disk_registers_with_one) {
+TEST(node, a_node_that_registered_without_a_data_directory_id_can_add_one) {
   fixture f;
   auto n = fixture::node_of(1);
   f.register_node(n);
@@ -256,7 +259,7 @@ TEST(node, with_a_full_disk_keeps_its_vms_and_gets_no_new_ones_until_there_is_sp
   EXPECT_EQ(code_of(f.create("db")), errc::ok);
 }
 
-TEST(node, word_of_a_full_disk_counts_only_from_the_life_that_is_there) {
+TEST(node, a_disk_full_report_is_accepted_only_from_the_current_incarnation) {
   fixture f;
   EXPECT_EQ(code_of(f.disk_full(1)), errc::not_found);
   f.register_node(1, 2);
@@ -267,10 +270,10 @@ TEST(node, word_of_a_full_disk_counts_only_from_the_life_that_is_there) {
   EXPECT_EQ(code_of(f.disk_full(1, false, 2)), errc::conflict);
   EXPECT_EQ(f.node(1).state(), pb::NODE_DOWN);
   f.register_node(1, 3);
-  EXPECT_EQ(f.node(1).state(), pb::NODE_READY) << "it says anew how its disk is";
+  EXPECT_EQ(f.node(1).state(), pb::NODE_READY) << "a new incarnation reports its disk state again";
 }
 
-TEST(node, a_cordon_that_changes_nothing_moves_no_version) {
+TEST(node, a_redundant_uncordon_does_not_change_the_inventory) {
   fixture f;
   f.register_node(1);
   const auto before = f.sm.inventory();
@@ -278,7 +281,7 @@ TEST(node, a_cordon_that_changes_nothing_moves_no_version) {
   EXPECT_EQ(f.sm.inventory(), before);
 }
 
-TEST(node, left_frees_its_vms_and_is_out_until_it_joins_again) {
+TEST(node, a_node_that_left_loses_its_vms_and_cannot_register_until_it_rejoins) {
   fixture f;
   f.register_node(1);
   f.register_node(2);
@@ -297,7 +300,7 @@ TEST(node, left_frees_its_vms_and_is_out_until_it_joins_again) {
 
 // ---------------------------------------------------------------- configuration entries
 
-TEST(conf_entry, makes_a_joining_node_known_with_its_address) {
+TEST(conf_entry, records_a_joining_node_and_its_address) {
   fixture f;
   const auto r = f.apply_bytes(joining(3, "10.0.0.3:7001"), entry_kind::conf);
   EXPECT_EQ(code_of(*r.answer), errc::ok);
@@ -316,21 +319,21 @@ TEST(conf_entry, updates_the_address_of_a_known_node_and_nothing_else) {
   EXPECT_EQ(f.node(3).capacity().vcpus(), 8);
 }
 
-TEST(conf_entry, that_removes_a_node_without_a_lease_lets_it_leave) {
+TEST(conf_entry, a_removed_node_without_a_lease_leaves_immediately) {
   fixture f;
   for (const std::uint64_t id : {1, 2, 3}) f.register_node(id);
   f.create("web", 1);
   f.node_down(1);
   f.apply_bytes(joining(4, "10.0.0.4:7001"), entry_kind::conf);
   f.apply_bytes(removing(1), entry_kind::conf);
-  EXPECT_EQ(f.node(1).state(), pb::NODE_LEFT) << "nothing of it can run any more";
+  EXPECT_EQ(f.node(1).state(), pb::NODE_LEFT) << "the node is down, so it runs no VMs";
   f.apply_bytes(removing(4), entry_kind::conf);
-  EXPECT_EQ(f.node(4).state(), pb::NODE_LEFT) << "nothing of it ever ran";
+  EXPECT_EQ(f.node(4).state(), pb::NODE_LEFT) << "the node never ran a VM";
   EXPECT_EQ(f.sm.inventory()->sums.nodes, 2U);
   f.apply_bytes(removing(9), entry_kind::conf);
 }
 
-TEST(conf_entry, that_removes_a_living_node_waits_for_its_lease) {
+TEST(conf_entry, a_removed_live_node_leaves_when_its_lease_expires) {
   fixture f;
   for (const std::uint64_t id : {1, 2}) f.register_node(id);
   f.create("web", 1);
@@ -340,9 +343,9 @@ TEST(conf_entry, that_removes_a_living_node_waits_for_its_lease) {
     f.cordon(1, cordon);
     EXPECT_EQ(f.node(1).state(), pb::NODE_DRAINING);
   }
-  EXPECT_EQ(f.vm("web").node(), 1) << "it may run there until the lease has ended";
-  EXPECT_EQ(f.create("db").vm().node(), 2) << "and gets nothing new";
-  EXPECT_EQ(f.sm.inventory()->sums.nodes, 1U) << "it is no member any more";
+  EXPECT_EQ(f.vm("web").node(), 1) << "the VM may run on node 1 until the lease expires";
+  EXPECT_EQ(f.create("db").vm().node(), 2) << "node 1 gets no new VMs";
+  EXPECT_EQ(f.sm.inventory()->sums.nodes, 1U) << "node 1 does not count as a member";
   EXPECT_EQ(f.sm.inventory()->sums.nodes_healthy, 1U);
   EXPECT_EQ(f.sm.inventory()->sums.nodes_leaving, 1U);
   EXPECT_EQ(f.sm.inventory()->sums.capacity.vcpus, f.node(2).capacity().vcpus());
@@ -353,14 +356,14 @@ TEST(conf_entry, that_removes_a_living_node_waits_for_its_lease) {
   EXPECT_THAT(f.vm("web").reason(), HasSubstr("node 1 was removed"));
 }
 
-TEST(conf_entry, that_adds_a_removed_node_again_makes_it_an_ordinary_one) {
+TEST(conf_entry, adding_a_removed_node_again_makes_it_an_ordinary_member) {
   fixture f;
   f.register_node(1);
   f.apply_bytes(removing(1), entry_kind::conf);
   auto again = fixture::node_of(1);
   again.set_incarnation(2);
   f.register_node(again);
-  EXPECT_TRUE(f.node(1).removed()) << "its process was started anew, which changes nothing";
+  EXPECT_TRUE(f.node(1).removed()) << "restarting the node does not undo its removal";
   EXPECT_EQ(f.node(1).state(), pb::NODE_DRAINING);
   f.apply_bytes(joining(1, f.node(1).address()), entry_kind::conf);
   EXPECT_FALSE(f.node(1).removed());
@@ -369,7 +372,7 @@ TEST(conf_entry, that_adds_a_removed_node_again_makes_it_an_ordinary_one) {
   EXPECT_EQ(f.node(1).state(), pb::NODE_DOWN);
 }
 
-TEST(conf_entry, that_admits_a_witness_with_another_disk_keeps_those_before) {
+TEST(conf_entry, records_the_former_data_directories_of_a_witness) {
   fixture f;
   const auto former = [&] {
     const auto n = f.node(3);
@@ -379,24 +382,24 @@ TEST(conf_entry, that_admits_a_witness_with_another_disk_keeps_those_before) {
   EXPECT_EQ(f.node(3).disk(), 31);
   EXPECT_THAT(former(), ElementsAre());
   f.apply_bytes(joining(3, "10.0.0.3:1", 31), entry_kind::conf);
-  EXPECT_THAT(former(), ElementsAre()) << "asked again";
+  EXPECT_THAT(former(), ElementsAre()) << "the same entry again";
   f.apply_bytes(joining(3, "10.0.0.3:1", 32), entry_kind::conf);
   EXPECT_EQ(f.node(3).disk(), 32) << "at the same address";
   EXPECT_THAT(former(), ElementsAre(31));
   f.apply_bytes(joining(3, "10.0.0.3:2"), entry_kind::conf);
-  EXPECT_EQ(f.node(3).disk(), 32) << "another address is no other disk";
+  EXPECT_EQ(f.node(3).disk(), 32) << "a new address does not change the data directory";
   f.apply_bytes(removing(3), entry_kind::conf);
   f.apply_bytes(joining(3, "10.0.0.3:3", 33), entry_kind::conf);
-  EXPECT_THAT(former(), ElementsAre(31, 32)) << "also of who was removed meanwhile";
+  EXPECT_THAT(former(), ElementsAre(31, 32)) << "the list survives the removal of the node";
   f.apply_bytes(joining(3, "10.0.0.3:3", 31), entry_kind::conf);
-  EXPECT_THAT(former(), ElementsAre(32, 33)) << "the present one is no former one";
+  EXPECT_THAT(former(), ElementsAre(32, 33)) << "the current data directory is not in the list";
   for (std::uint64_t disk = 100; disk < 150; ++disk)
     f.apply_bytes(joining(3, "10.0.0.3:3", disk), entry_kind::conf);
   EXPECT_EQ(former().size(), limits::former_disks_max);
   EXPECT_EQ(former().back(), 148);
 }
 
-/// Node 1 has registered, and the cluster is at that level.
+/// Registers node 1 and raises the cluster to feature level `level`.
 void begin_at(fixture& f, std::uint32_t level) {
   auto n = fixture::node_of(1);
   n.set_level(level);
@@ -406,7 +409,7 @@ void begin_at(fixture& f, std::uint32_t level) {
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
 }
 
-TEST(conf_entry, names_a_witness_from_level_2_on) {
+TEST(conf_entry, stores_the_name_of_a_witness_from_level_2) {
   for (const std::uint32_t level : {1, 2}) {
     fixture f;
     begin_at(f, level);
@@ -416,12 +419,13 @@ TEST(conf_entry, names_a_witness_from_level_2_on) {
     };
     EXPECT_EQ(name_after(31, "gamma"), level == 2 ? "gamma" : "");
     EXPECT_EQ(name_after(0, "delta"), level == 2 ? "delta" : "");
-    EXPECT_EQ(name_after(0, ""), level == 2 ? "delta" : "") << "as `cluster join` says it";
+    EXPECT_EQ(name_after(0, ""), level == 2 ? "delta" : "")
+        << "an empty name, as `cluster join` sends it, changes nothing";
     EXPECT_EQ(name_after(0, std::string(2000, 'x')), level == 2 ? "delta" : "");
   }
 }
 
-TEST(conf_entry, of_a_witness_makes_no_node_that_a_vm_waits_for) {
+TEST(conf_entry, a_witness_is_not_suggested_for_placement_from_level_2) {
   for (const std::uint32_t level : {1, 2}) {
     fixture f;
     begin_at(f, level);
@@ -449,9 +453,9 @@ TEST(conf_entry, without_context_or_with_garbage_only_advances_the_index) {
   EXPECT_EQ(f.sm.size().nodes, 0);
 }
 
-// ---------------------------------------------------------------- entries that make no sense
+// ---------------------------------------------------------------- empty and invalid entries
 
-TEST(entry, an_empty_one_advances_index_and_term) {
+TEST(entry, an_empty_entry_advances_index_and_term) {
   fixture f;
   const auto r = f.sm.apply(entry{term{7}, log_index{1}, entry_kind::normal, {}});
   EXPECT_EQ(code_of(*r.answer), errc::ok);
@@ -459,7 +463,7 @@ TEST(entry, an_empty_one_advances_index_and_term) {
   EXPECT_EQ(f.sm.applied_term(), term{7});
 }
 
-TEST(entry, garbage_and_unknown_commands_are_answered_alike_on_every_machine) {
+TEST(entry, garbage_and_unknown_commands_give_the_same_result_on_every_node) {
   pb::Command unknown;
   unknown.set_client("c");
   unknown.set_seq(1);
@@ -477,7 +481,7 @@ TEST(entry, garbage_and_unknown_commands_are_answered_alike_on_every_machine) {
   EXPECT_EQ(a.sm.digest(), a.sm.digest_from_scratch());
 }
 
-TEST(entry, one_that_is_out_of_order_is_a_programming_error) {
+TEST(entry, an_out_of_order_entry_is_a_programming_error) {
   fixture f;
   EXPECT_DEATH(f.sm.apply(entry{term{1}, log_index{2}, entry_kind::normal, {}}), "2 vs 1");
 }
@@ -507,12 +511,12 @@ TEST(status, fills_in_members_and_totals) {
   EXPECT_EQ(s.members(1).state(), "down");
   EXPECT_EQ(s.summary().nodes_total(), 2);
   EXPECT_EQ(s.summary().nodes_healthy(), 1);
-  EXPECT_EQ(s.summary().total().vcpus(), 8) << "of healthy nodes";
+  EXPECT_EQ(s.summary().total().vcpus(), 8) << "only healthy nodes count";
   EXPECT_EQ(s.summary().used().memory_bytes(), 256 * MiB);
   EXPECT_EQ(s.summary().vms_by_phase(pb::PHASE_RUNNING), 1);
 }
 
-TEST(digest, is_given_for_the_applied_index_only) {
+TEST(digest, is_available_only_for_the_applied_index) {
   fixture f;
   f.put("k", "v");
   pb::Query q;
@@ -527,13 +531,13 @@ TEST(digest, is_given_for_the_applied_index_only) {
   EXPECT_EQ(code_of(f.ask(q)), errc::unavailable);
 }
 
-TEST(digest, differs_when_one_byte_differs_and_returns_with_the_content) {
+TEST(digest, differs_if_one_byte_differs_or_values_are_swapped) {
   fixture a;
   fixture b;
   a.put("k", "v");
   b.put("k", "w");
   EXPECT_NE(a.sm.digest(), b.sm.digest());
-  // Swapped values are another state: a digest of unordered parts must not miss it.
+  // Swapping two values gives a different state, which an order-independent digest must detect.
   fixture c;
   fixture d;
   c.put("x", "1");
@@ -543,7 +547,7 @@ TEST(digest, differs_when_one_byte_differs_and_returns_with_the_content) {
   EXPECT_NE(c.sm.digest(), d.sm.digest());
 }
 
-TEST(query, what_is_not_in_the_state_is_unsupported) {
+TEST(query, queries_for_data_outside_the_state_are_unsupported) {
   fixture f;
   pb::Query q;
   EXPECT_EQ(code_of(f.ask(q)), errc::unsupported);
@@ -559,20 +563,21 @@ TEST(query, what_is_not_in_the_state_is_unsupported) {
 
 struct restarting : fixture {
   restarting() {
-    (void)live(1);
+    (void)register_incarnation(1);
     pb::Command c;
     c.mutable_cluster_level()->set_level(testing::tested_level());
     (void)run(c);
   }
-  /// Registers node 1 as that incarnation, of whose former lease so much is left.
-  pb::Answer live(std::uint64_t incarnation, std::uint32_t left = 0) {
+  /// Registers node 1 with the given incarnation. `left` is the time remaining of its previous
+  /// lease, in seconds.
+  pb::Answer register_incarnation(std::uint64_t incarnation, std::uint32_t left = 0) {
     auto n = node_of(1);
     n.set_level(limits::level);
     n.set_incarnation(incarnation);
     n.set_lease_seconds(left);
     return register_node(n);
   }
-  pb::Answer ask(std::uint32_t seconds, std::uint64_t incarnation = 1) {
+  pb::Answer request_lease(std::uint32_t seconds, std::uint64_t incarnation = 1) {
     pb::Command c;
     c.mutable_node_lease()->set_node(1);
     c.mutable_node_lease()->set_incarnation(incarnation);
@@ -581,35 +586,38 @@ struct restarting : fixture {
   }
 };
 
-TEST(longer_lease, holds_until_the_next_life_says_what_is_left) {
+TEST(longer_lease, lasts_until_the_next_incarnation_reports_the_remaining_time) {
   restarting r;
-  EXPECT_EQ(code_of(r.ask(60)), errc::ok);
+  EXPECT_EQ(code_of(r.request_lease(60)), errc::ok);
   EXPECT_EQ(r.node(1).lease_seconds(), 60);
-  EXPECT_EQ(r.node(1).state(), pb::NODE_CORDONED) << "it is away, and gets nothing new";
+  EXPECT_EQ(r.node(1).state(), pb::NODE_CORDONED) << "a restarting node gets no new VMs";
   EXPECT_FALSE(r.node(1).cordoned());
-  EXPECT_EQ(code_of(r.ask(5)), errc::ok);
-  EXPECT_EQ(r.node(1).lease_seconds(), 60) << "no entry takes back what may have been granted";
-  EXPECT_EQ(code_of(r.live(1)), errc::ok);
-  EXPECT_EQ(r.node(1).lease_seconds(), 60) << "one on its way is no new life";
-  EXPECT_EQ(code_of(r.live(2, 48)), errc::ok);
+  EXPECT_EQ(code_of(r.request_lease(5)), errc::ok);
+  EXPECT_EQ(r.node(1).lease_seconds(), 60)
+      << "a lease that may already have been granted is never shortened";
+  EXPECT_EQ(code_of(r.register_incarnation(1)), errc::ok);
+  EXPECT_EQ(r.node(1).lease_seconds(), 60)
+      << "a delayed registration of the same incarnation changes nothing";
+  EXPECT_EQ(code_of(r.register_incarnation(2, 48)), errc::ok);
   EXPECT_EQ(r.node(1).lease_seconds(), 48);
   EXPECT_EQ(r.node(1).state(), pb::NODE_READY);
-  EXPECT_EQ(code_of(r.live(3)), errc::ok);
+  EXPECT_EQ(code_of(r.register_incarnation(3)), errc::ok);
   EXPECT_EQ(r.node(1).lease_seconds(), 0);
-  EXPECT_EQ(code_of(r.ask(3600, 3)), errc::ok) << "its host shuts down, and its VMs take an hour";
+  EXPECT_EQ(code_of(r.request_lease(3600, 3)), errc::ok)
+      << "a host shutdown may take an hour to stop its VMs";
   EXPECT_EQ(r.node(1).lease_seconds(), 3600);
 }
 
-TEST(longer_lease, is_for_a_node_that_is_there_and_of_a_bounded_length) {
+TEST(longer_lease, requires_a_live_incarnation_and_has_a_maximum_length) {
   restarting r;
-  EXPECT_EQ(code_of(r.ask(60, 2)), errc::conflict);
-  EXPECT_EQ(code_of(r.ask(3601)), errc::invalid_argument);
+  EXPECT_EQ(code_of(r.request_lease(60, 2)), errc::conflict);
+  EXPECT_EQ(code_of(r.request_lease(3601)), errc::invalid_argument);
   (void)r.node_down(1);
-  EXPECT_EQ(code_of(r.ask(60)), errc::conflict);
+  EXPECT_EQ(code_of(r.request_lease(60)), errc::conflict);
   EXPECT_EQ(r.node(1).lease_seconds(), 0);
 }
 
-TEST(longer_lease, is_no_command_for_members_of_the_first_release) {
+TEST(longer_lease, is_an_unknown_command_at_level_0) {
   fixture f;
   f.register_node(1);
   pb::Command c;

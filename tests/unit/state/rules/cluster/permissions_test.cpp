@@ -1,4 +1,5 @@
-// Who may do what: roles, what reaches beyond a tenant, what is not seen, tokens, repeats.
+// Tests access control: roles, operations that affect more than one tenant, visibility of other
+// tenants' objects, access tokens and retried commands.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -24,7 +25,7 @@ using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::Not;
 
-/// "root": a member. Empty: nobody says.
+/// Builds a caller identity. "root" is a cluster member, and an empty name is an anonymous caller.
 pb::Who called(const std::string& name) {
   pb::Who who;
   if (name == "root")
@@ -64,7 +65,7 @@ struct unlocked : ::testing::Test {
   void grant(const std::string& name, const std::string& role, const std::string& tenant) {
     done("access_set { name: '" + name + "' tenant: '" + tenant + "' role: ROLE_" + role + " }");
   }
-  /// As a node answers.
+  /// Answers a query as a node would: checks the permissions first, then runs the query.
   pb::Answer asks(const std::string& name, const std::string& text) {
     auto q = from_text<pb::Query>(text);
     *q.mutable_who() = called(name);
@@ -87,7 +88,8 @@ struct unlocked : ::testing::Test {
   }
 };
 
-/// Two tenants, each with some of everything; "*" has nothing.
+/// A cluster with two tenants that each have objects of every kind. The default user "*" has no
+/// role.
 struct locked : unlocked {
   void SetUp() override {
     unlocked::SetUp();
@@ -122,7 +124,7 @@ const std::vector<std::string> admins_in_shop{"admin-shop", "admin-all"};
 
 struct judged {
   std::string command;
-  const std::vector<std::string>& may;
+  const std::vector<std::string>& allowed;
 };
 
 std::string new_vm(const std::string& more) {
@@ -157,8 +159,8 @@ std::vector<judged> of_ways_back() {
   };
 }
 
-/// The rules of level 2. Members of every version judge by them while that level holds: a later
-/// one gets a table of its own.
+/// The permission rules of feature level 2. Members of every version must enforce exactly these
+/// rules while the cluster is at that level, so a later level needs a separate table.
 std::vector<judged> level_2() {
   std::vector<judged> rows{
       {new_vm(""), in_shop},
@@ -229,16 +231,18 @@ std::vector<judged> level_2() {
   return rows;
 }
 
-TEST_F(locked, each_command_is_for_just_those_that_the_rules_of_its_level_name) {
+TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table) {
   const auto before = f.sm.view().encode({});
   std::set<int> tried{pb::Command::kKvPut, pb::Command::kKvCas, pb::Command::kKvDelete,
-                      pb::Command::kTokenRevoke};  // the door's; and below
+                      // The authenticator checks the key-value commands. Token revocation is tested
+                      // below.
+                      pb::Command::kTokenRevoke};
   for (const auto& row : level_2()) {
     tried.insert(from_text<pb::Command>(row.command).op_case());
     for (const std::string name : {"", "stranger", "viewer-shop", "operator-shop", "admin-shop",
                                    "viewer-all", "operator-all", "admin-all", "root"}) {
       ASSERT_TRUE(f.sm.load(before.bytes()));
-      const bool is_for_it = name == "root" || std::ranges::count(row.may, name) == 1;
+      const bool is_for_it = name == "root" || std::ranges::count(row.allowed, name) == 1;
       EXPECT_EQ(may(name, row.command) != errc::permission_denied, is_for_it)
           << name << ": " << row.command;
     }
@@ -252,7 +256,7 @@ TEST_F(locked, each_command_is_for_just_those_that_the_rules_of_its_level_name) 
   }
 }
 
-TEST_F(locked, backups_are_listed_by_viewers_deleted_by_admins_and_sought_elsewhere_by_few) {
+TEST_F(locked, viewers_list_backups_admins_delete_them_and_only_cluster_admins_choose_a_target) {
   const auto may_ask = [this](const std::string& name, const std::string& errand) {
     auto q = from_text<pb::Query>("store_errand { " + errand + " }");
     *q.mutable_who() = called(name);
@@ -269,7 +273,7 @@ TEST_F(locked, backups_are_listed_by_viewers_deleted_by_admins_and_sought_elsewh
   EXPECT_TRUE(may_ask("admin-all", "target { url: '/t' } contact {}"));
 }
 
-TEST_F(locked, a_refusal_says_what_is_lacking_and_who_can_give_it_and_changes_nothing) {
+TEST_F(locked, a_denial_names_the_missing_role_and_who_can_grant_it_and_changes_nothing) {
   grant("alice", "VIEWER", "crm");
   const auto a = does("alice", "vm_action { tenant: 'crm' name: 'crm-db' action: VM_DELETE }");
   EXPECT_EQ(a.message(), "alice is viewer in crm, and `vm delete` takes an operator");
@@ -281,12 +285,12 @@ TEST_F(locked, a_refusal_says_what_is_lacking_and_who_can_give_it_and_changes_no
   EXPECT_EQ(b.hint(), "an admin of '*' can: access grant operator-shop admin --tenant '*'");
 }
 
-TEST_F(locked, the_trash_shows_and_gives_back_no_more_than_one_could_see_and_create) {
+TEST_F(locked, the_trash_shows_and_restores_only_what_the_caller_may_see_and_create) {
   done("vm_create { spec { name: 'own' tenant: 'shop' desired: DESIRED_STOPPED priority: 900 } }");
   const std::string deletes = "vm_action { tenant: 'shop' name: 'own' action: VM_DELETE }";
   const std::string back = "vm_undelete { which { tenant: 'shop' name: 'own' } }";
   EXPECT_EQ(code_of(does("operator-shop", deletes)), errc::ok);
-  EXPECT_EQ(does("operator-shop", back).message(), "") << "one's own mistake";
+  EXPECT_EQ(does("operator-shop", back).message(), "") << "a user can undo their own deletion";
   EXPECT_EQ(code_of(does("admin-all", deletes)), errc::ok);
   EXPECT_THAT(does("operator-shop", back).message(), HasSubstr("--priority above 500"));
   grant("alice", "ADMIN", "crm");
@@ -294,7 +298,7 @@ TEST_F(locked, the_trash_shows_and_gives_back_no_more_than_one_could_see_and_cre
   EXPECT_EQ(asks("alice", "trash_list {}").trash().items_size(), 0);
 }
 
-TEST_F(unlocked, without_rows_everybody_is_admin_and_the_first_grant_shuts_nobody_out) {
+TEST_F(unlocked, everyone_is_admin_by_default_and_the_first_grant_locks_no_other_user_out) {
   EXPECT_EQ(may("alice", "cluster_set { voters: 3 }"), errc::ok);
   EXPECT_EQ(may("alice", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }"), errc::ok);
   EXPECT_EQ(may("alice", "cluster_set { voters: 3 }"), errc::ok);
@@ -304,7 +308,7 @@ TEST_F(unlocked, without_rows_everybody_is_admin_and_the_first_grant_shuts_nobod
   EXPECT_EQ(may("bob", "cluster_set { voters: 3 }"), errc::ok);
 }
 
-TEST_F(unlocked, the_last_admin_may_revoke_himself_and_root_grants_anew) {
+TEST_F(unlocked, the_last_admin_can_revoke_their_own_role_and_root_can_grant_it_again) {
   EXPECT_EQ(may("alice", "access_set { name: '*' }"), errc::ok);
   const std::string back = "access_set { name: 'alice' tenant: '*' role: ROLE_ADMIN }";
   EXPECT_EQ(may("alice", back), errc::permission_denied);
@@ -313,21 +317,21 @@ TEST_F(unlocked, the_last_admin_may_revoke_himself_and_root_grants_anew) {
   EXPECT_EQ(may("alice", back), errc::ok);
 }
 
-TEST_F(locked, an_empty_row_has_nothing_of_what_anybody_has) {
+TEST_F(locked, a_user_with_an_empty_entry_does_not_get_the_default_roles) {
   grant("*", "VIEWER", "*");
   done("access_set { name: 'stolen' }");
   EXPECT_EQ(asks("stranger", "vm_list {}").vms().vms_size(), 2);
   EXPECT_EQ(code_of(asks("stolen", "vm_list {}")), errc::permission_denied);
 }
 
-TEST_F(locked, the_admin_of_a_tenant_takes_nothing_from_a_name_elsewhere) {
+TEST_F(locked, a_tenant_admin_cannot_remove_a_users_default_roles_in_other_tenants) {
   grant("*", "VIEWER", "crm");
   const auto a = does("admin-shop", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }");
   EXPECT_THAT(a.message(), HasSubstr("ends what it has as '*'"));
   EXPECT_EQ(asks("bob", "vm_list {}").vms().vms_size(), 1);
 }
 
-TEST_F(locked, a_node_that_was_removed_may_nothing_whatever_its_door_says) {
+TEST_F(locked, a_removed_node_has_no_permissions_even_if_it_is_authenticated) {
   auto node = fixture::node_of(2);
   node.set_level(limits::level);
   ASSERT_EQ(code_of(f.register_node(node)), errc::ok);
@@ -341,9 +345,9 @@ TEST_F(locked, a_node_that_was_removed_may_nothing_whatever_its_door_says) {
   EXPECT_EQ(code_of(does(two, "cluster_set { voters: 3 }")), errc::permission_denied);
 }
 
-// ---------------------------------------------------------------- what is seen
+// ---------------------------------------------------------------- visibility
 
-TEST_F(locked, lists_have_nothing_of_other_tenants_on_any_page) {
+TEST_F(locked, lists_show_nothing_from_other_tenants_on_any_page) {
   done(
       "node_files { node: 1 incarnation: 1 kept { id: '0123456789abcdef' vm: 'crm-old' tenant: "
       "'crm' } }");
@@ -369,7 +373,7 @@ TEST_F(locked, lists_have_nothing_of_other_tenants_on_any_page) {
   EXPECT_EQ(asks("viewer-shop", "network_list {}").networks().items_size(), 2);
 }
 
-TEST_F(locked, what_is_hidden_is_answered_as_what_is_not_there) {
+TEST_F(locked, hidden_objects_give_the_same_errors_as_missing_ones) {
   const std::vector<std::string> questions{
       "vm_show { tenant: 'crm' name: 'crm-db' }",
       "vm_explain { tenant: 'crm' name: 'crm-db' }",
@@ -402,18 +406,18 @@ TEST_F(locked, what_is_hidden_is_answered_as_what_is_not_there) {
         "disk_delete { tenant: 'crm' name: 'crm-data' }", "quota_delete: 'crm'",
         "image_delete: 'crm-gold'", "rule_delete: 'crm-in'", "network_delete: 'crm-net'"})
     done(c);
-  f.node_down(1);  // with it goes what was being deleted
+  f.node_down(1);  // completes the pending deletion of the VM
   ASSERT_EQ(f.sm.vm("crm", "crm-db"), nullptr);
   EXPECT_EQ(hidden, heard());
 }
 
-TEST_F(locked, a_viewer_of_its_tenant_may_begin_as_an_image) {
+TEST_F(locked, a_viewer_of_an_images_tenant_can_use_the_image_but_not_delete_it) {
   grant("operator-shop", "VIEWER", "crm");
   EXPECT_EQ(may("operator-shop", new_vm("image: 'crm-gold'")), errc::ok);
   EXPECT_EQ(may("operator-shop", "image_delete: 'crm-gold'"), errc::permission_denied);
 }
 
-TEST_F(locked, the_same_files_under_the_name_of_anothers_image_are_not_that_image) {
+TEST_F(locked, adding_identical_files_under_the_name_of_another_tenants_image_is_rejected) {
   const auto a =
       does("operator-shop",
            "image_add { node: 1 image { name: 'crm-gold' tenant: 'shop' " + crm_file + " } }");
@@ -434,7 +438,7 @@ TEST_F(locked, viewers_see_no_user_data_and_no_variables) {
   }
 }
 
-TEST_F(locked, the_figures_of_a_vm_are_for_those_who_see_it) {
+TEST_F(locked, vm_stats_require_permission_to_see_the_vm) {
   const auto hears = [&](const std::string& name) {
     auto q = from_text<pb::Query>("vm_figures { tenant: 'crm' name: 'crm-db' }");
     *q.mutable_who() = called(name);
@@ -445,7 +449,7 @@ TEST_F(locked, the_figures_of_a_vm_are_for_those_who_see_it) {
   EXPECT_EQ(hears("stranger"), errc::permission_denied);
 }
 
-TEST_F(locked, who_has_an_address_is_not_named_to_another_tenant) {
+TEST_F(locked, an_address_conflict_does_not_name_another_tenants_vm) {
   const auto taken = f.sm.vm("crm", "crm-db")->nics(0).address();
   const auto wish = new_vm("nics { address: '" + taken + "' }");
   EXPECT_EQ(does("operator-shop", wish).message(), "a VM of another tenant has " + taken);
@@ -454,7 +458,7 @@ TEST_F(locked, who_has_an_address_is_not_named_to_another_tenant) {
 
 // ---------------------------------------------------------------- tokens
 
-TEST_F(locked, a_token_that_is_revoked_counts_no_more_whatever_its_door_knows) {
+TEST_F(locked, a_revoked_token_is_rejected_even_if_the_authenticator_accepted_it) {
   const auto made = does("admin-shop", token_for("operator-shop", 1)).tokens().items(0);
   EXPECT_EQ(made.ends_ms(), f.clock_ms + 100'000);
   EXPECT_EQ(made.by(), "admin-shop");
@@ -473,7 +477,7 @@ TEST_F(locked, a_token_that_is_revoked_counts_no_more_whatever_its_door_knows) {
   EXPECT_EQ(code_of(does(who, stop)), errc::permission_denied);
 }
 
-TEST_F(locked, who_comes_with_a_token_makes_none_for_himself_that_lasts_longer) {
+TEST_F(locked, a_token_cannot_create_a_longer_lived_token_for_the_same_user) {
   auto who = called("viewer-shop");
   const auto first = does(who, token_for("viewer-shop", 1, 100)).tokens().items(0);
   who.set_token(first.id());
@@ -481,7 +485,7 @@ TEST_F(locked, who_comes_with_a_token_makes_none_for_himself_that_lasts_longer) 
             first.ends_ms());
 }
 
-TEST_F(locked, a_token_takes_with_it_those_that_were_made_with_it) {
+TEST_F(locked, revoking_a_token_also_revokes_the_tokens_created_with_it) {
   auto who = called("viewer-shop");
   const auto first = does(who, token_for("viewer-shop", 1)).tokens().items(0);
   const auto apart = does(who, token_for("viewer-shop", 2)).tokens().items(0);
@@ -497,7 +501,7 @@ TEST_F(locked, a_token_takes_with_it_those_that_were_made_with_it) {
   EXPECT_EQ(left.items(0).id(), apart.id());
 }
 
-TEST_F(locked, nobody_gets_a_role_by_a_token_that_he_has_made_for_another_name) {
+TEST_F(locked, a_token_created_for_another_user_cannot_be_used_to_gain_a_role) {
   const auto id = does("admin-shop", token_for("viewer-shop", 1)).tokens().items(0).id();
   grant("viewer-shop", "OPERATOR", "shop");
   const std::string more = "access_set { name: 'viewer-shop' tenant: 'crm' role: ROLE_VIEWER }";
@@ -508,7 +512,7 @@ TEST_F(locked, nobody_gets_a_role_by_a_token_that_he_has_made_for_another_name) 
   done(more);
 }
 
-TEST_F(locked, who_has_made_a_token_can_revoke_it_and_hears_of_no_other_tenant) {
+TEST_F(locked, the_creator_of_a_token_can_revoke_it_and_errors_do_not_reveal_other_tenants) {
   grant("admin-shop", "VIEWER", "bank");
   const auto id = does("admin-shop", token_for("viewer-shop", 1)).tokens().items(0).id();
   grant("viewer-shop", "VIEWER", "bank");
@@ -519,7 +523,7 @@ TEST_F(locked, who_has_made_a_token_can_revoke_it_and_hears_of_no_other_tenant) 
   EXPECT_THAT(a.message() + a.hint(), Not(HasSubstr("bank")));
 }
 
-TEST_F(locked, a_vm_of_a_backup_does_not_get_the_id_of_anothers_disk) {
+TEST_F(locked, a_restored_vm_cannot_take_the_id_of_another_tenants_disk) {
   const auto id = f.sm.disk("crm/crm-data")->disk().id();
   auto c = from_text<pb::Command>(new_vm("desired: DESIRED_STOPPED"));
   c.mutable_vm_create()->mutable_restored()->set_uuid(id);
@@ -529,7 +533,7 @@ TEST_F(locked, a_vm_of_a_backup_does_not_get_the_id_of_anothers_disk) {
   EXPECT_NE(a.vm().uuid(), id);
 }
 
-TEST_F(locked, an_operator_of_one_tenant_chooses_no_hardware_address_on_a_lan) {
+TEST_F(locked, a_tenant_operator_cannot_choose_a_mac_address_on_a_bridged_network) {
   done("network_create { name: 'lan' bridge: 'br0' tenants: 'shop' }");
   const auto refused = [&](const std::string& text) {
     return may("operator-shop", text) == errc::permission_denied;
@@ -542,12 +546,13 @@ TEST_F(locked, an_operator_of_one_tenant_chooses_no_hardware_address_on_a_lan) {
   EXPECT_TRUE(
       refused(create("network: 'lan'", "restored { nics { network: 'lan' mac: 'RT1234' } }")));
   EXPECT_EQ(may("operator-shop", create("network: 'shop-net' mac: 'RT1234'")), errc::ok);
-  EXPECT_TRUE(refused(set + "network: 'lan' } } fields: 22 }")) << "it would take it along";
+  EXPECT_TRUE(refused(set + "network: 'lan' } } fields: 22 }"))
+      << "the NIC would keep its chosen MAC address";
   done(set + "network: 'lan' } } fields: 22 }");
   EXPECT_TRUE(refused(set + "mac: 'RT5678' } } }"));
 }
 
-TEST_F(locked, the_kernel_that_one_tenant_was_given_is_not_cloned_into_another) {
+TEST_F(locked, a_custom_kernel_cannot_be_cloned_into_another_tenant) {
   const auto vm =
       does("root", "vm_create { spec { name: 'k' tenant: 'crm' qemu { kernel: '/k' } } }").vm();
   done("image_add { node: 1 image { name: 'snap' source { tenant: 'crm' vm: 'k' vm_id: " +
@@ -558,7 +563,7 @@ TEST_F(locked, the_kernel_that_one_tenant_was_given_is_not_cloned_into_another) 
             errc::ok);
 }
 
-TEST_F(locked, tokens_of_a_name_have_a_bound_and_those_that_ended_long_ago_go) {
+TEST_F(locked, tokens_per_user_are_limited_and_long_expired_ones_are_deleted) {
   for (int i = 0; i < 100; ++i) done(token_for("viewer-shop", i));
   EXPECT_EQ(may("viewer-shop", token_for("viewer-shop", 100)), errc::quota_exceeded);
   f.clock_ms += std::int64_t{31} * 24 * 3'600'000;
@@ -566,14 +571,14 @@ TEST_F(locked, tokens_of_a_name_have_a_bound_and_those_that_ended_long_ago_go) {
   EXPECT_EQ(f.sm.for_doors().tokens.size(), 1U);
 }
 
-TEST_F(locked, a_node_whose_clock_is_a_year_ahead_takes_no_tokens_of_other_names) {
+TEST_F(locked, a_node_whose_clock_is_a_year_ahead_does_not_delete_other_users_tokens) {
   done(token_for("admin-all", 1));
   f.clock_ms += std::int64_t{365} * 24 * 3'600'000;
   EXPECT_EQ(may("viewer-shop", token_for("viewer-shop", 2)), errc::ok);
   EXPECT_NE(f.sm.for_doors().token(hash_of_token(1)), nullptr);
 }
 
-TEST_F(unlocked, names_and_their_roles_have_bounds) {
+TEST_F(unlocked, the_number_of_users_and_of_roles_per_user_is_limited) {
   for (int i = 0; i < 256; ++i) grant("many", "VIEWER", "t" + std::to_string(i));
   EXPECT_EQ(may("root", "access_set { name: 'many' tenant: 'more' role: ROLE_VIEWER }"),
             errc::quota_exceeded);
@@ -583,10 +588,11 @@ TEST_F(unlocked, names_and_their_roles_have_bounds) {
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
   EXPECT_EQ(may("root", "access_set { name: 'more' }"), errc::quota_exceeded);
-  EXPECT_EQ(may("root", "access_set { name: '*' }"), errc::ok) << "it can still be locked";
+  EXPECT_EQ(may("root", "access_set { name: '*' }"), errc::ok)
+      << "the default user can still be restricted";
 }
 
-TEST_F(unlocked, what_is_no_name_no_tenant_or_no_token_is_refused) {
+TEST_F(unlocked, invalid_names_tenants_roles_and_tokens_are_rejected) {
   for (const char* c : {"access_set { name: 'Alice' tenant: 'a' role: ROLE_VIEWER }",
                         "access_set { name: '' tenant: 'a' role: ROLE_VIEWER }",
                         "access_set { name: 'a' tenant: 'a b' role: ROLE_VIEWER }",
@@ -600,9 +606,9 @@ TEST_F(unlocked, what_is_no_name_no_tenant_or_no_token_is_refused) {
   EXPECT_FALSE(f.sm.for_doors().is_in_force());
 }
 
-// ---------------------------------------------------------------- repeats, levels
+// ---------------------------------------------------------------- retries, feature levels
 
-TEST_F(locked, a_repeat_gets_the_first_answer_by_any_node_and_whatever_has_become_of_its_rights) {
+TEST_F(locked, a_retry_gets_the_first_result_through_any_node_even_if_permissions_changed) {
   const auto once = "client: 'c' seq: 1 " + new_vm("");
   auto who = called("operator-shop");
   who.set_via(1);
@@ -618,13 +624,13 @@ TEST_F(locked, a_repeat_gets_the_first_answer_by_any_node_and_whatever_has_becom
   EXPECT_EQ(may("admin-all", once), errc::conflict);
 }
 
-TEST_F(unlocked, what_was_asked_before_there_were_names_is_repeated_by_any) {
+TEST_F(unlocked, any_user_can_retry_a_command_that_was_sent_anonymously) {
   const auto once = "client: 'c' seq: 1 " + new_vm("");
   const auto first = does("", once);
   EXPECT_EQ(does("alice", once).index(), first.index());
 }
 
-TEST(subject_of, finds_a_name_wherever_a_client_puts_it_and_reads_what_the_state_will) {
+TEST(subject_of, detects_a_forged_identity_anywhere_and_parses_requests_like_the_state_machine) {
   const auto of = [](frame_kind kind, const std::string& bytes) {
     return subject_of(kind, slice::copy_of(bytes));
   };
@@ -643,7 +649,8 @@ TEST(subject_of, finds_a_name_wherever_a_client_puts_it_and_reads_what_the_state
                            of(frame_kind::query, query("vm_list {}") + get),
                            of(frame_kind::command, put + command("quota_delete: 'a'")),
                            of(frame_kind::query,
-                              get + "\x1a\x05"),  // it would swallow what is put behind it
+                              // a truncated field would swallow bytes appended to it
+                              get + "\x1a\x05"),
                            of(frame_kind::query, get + std::string(2, '\0'))}),
               ElementsAre(subject::key_write, subject::key_read, subject::other, subject::forged,
                           subject::forged, subject::unreadable, subject::unreadable,

@@ -1,4 +1,4 @@
-// Quotas: what the VMs of a tenant may have together.
+// Tests quotas, which limit the total resources of a tenant's VMs.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -45,20 +45,21 @@ struct quotas : ::testing::Test {
   }
 };
 
-TEST_F(quotas, limit_what_the_vms_of_a_tenant_have_together) {
+TEST_F(quotas, limit_the_total_resources_of_a_tenants_vms) {
   set([](auto& s) { s.mutable_quota()->set_vcpus(4); });
   EXPECT_EQ(code_of(create("a", 3)), errc::ok);
   const auto refused = create("b", 2);
   EXPECT_EQ(code_of(refused), errc::quota_exceeded);
   EXPECT_EQ(refused.message(), "tenant 'acme' may have 4 vcpus, has 3, and this VM needs 2");
-  EXPECT_EQ(code_of(create("b", 1)), errc::ok) << "up to the limit itself";
-  EXPECT_EQ(code_of(create("b", 9, "other")), errc::ok) << "a tenant without one is not limited";
+  EXPECT_EQ(code_of(create("b", 1)), errc::ok) << "the limit is inclusive";
+  EXPECT_EQ(code_of(create("b", 9, "other")), errc::ok)
+      << "a tenant without a quota is not limited";
   set([](auto& s) { s.mutable_quota()->set_memory_bytes(2 * GiB); });
   set([](auto& s) { s.add_lift(pb::Quota::kVcpusFieldNumber); });
   EXPECT_THAT(create("c", 9).message(), HasSubstr("may have 2 GiB memory, has 2 GiB"));
 }
 
-TEST_F(quotas, that_fall_below_what_is_there_stop_nobody_who_is) {
+TEST_F(quotas, lowering_a_quota_below_current_usage_stops_no_vm) {
   create("a");
   create("b");
   set([](auto& s) { s.mutable_quota()->set_vms(1); });
@@ -66,7 +67,7 @@ TEST_F(quotas, that_fall_below_what_is_there_stop_nobody_who_is) {
   EXPECT_EQ(code_of(create("c")), errc::quota_exceeded);
 }
 
-TEST_F(quotas, are_shown_with_what_is_used_of_them) {
+TEST_F(quotas, are_shown_with_their_usage) {
   EXPECT_EQ(code_of(show("acme")), errc::not_found);
   for (const char* tenant : {"b", "acme", "c"})
     set([](auto& s) { s.mutable_quota()->set_vms(5); }, tenant);

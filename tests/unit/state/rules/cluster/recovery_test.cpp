@@ -1,4 +1,5 @@
-// Claims about a state that goes on in another cluster: nothing is lost, no number comes again.
+// Tests carrying a state over into a new cluster (`cluster recover` and `cluster restore`). No data
+// may be lost, and no index, ID or generation may be reused.
 #include <gtest/gtest.h>
 
 #include "messages/domain/vm_replicas.hpp"
@@ -16,7 +17,7 @@ using testing::GiB;
 
 constexpr cluster_id former{0xABCD};
 
-/// Three nodes, and keys, a quota and answers to find again.
+/// A cluster of three nodes.
 struct recovery_test : ::testing::Test {
   fixture f;
   void SetUp() override {
@@ -55,7 +56,7 @@ struct recovery_test : ::testing::Test {
   }
 };
 
-TEST_F(recovery_test, keys_quotas_and_remembered_answers_stay) {
+TEST_F(recovery_test, keys_quotas_and_cached_results_are_kept) {
   raise();
   auto put = fixture::put_command("k", "v");
   put.set_client("c");
@@ -67,13 +68,14 @@ TEST_F(recovery_test, keys_quotas_and_remembered_answers_stay) {
   f.run(quota);
   survive(1);
   EXPECT_EQ(f.get("k").kv().value(), "v");
-  EXPECT_EQ(f.run(put).index(), first.index()) << "the first answer, not a second put";
+  EXPECT_EQ(f.run(put).index(), first.index())
+      << "a retry gets the first result and is not applied again";
   pb::Query q;
   q.set_quota_show("acme");
   EXPECT_EQ(f.ask(q).quotas().items(0).vms(), 3);
 }
 
-TEST_F(recovery_test, no_index_version_or_vm_number_of_the_former_cluster_comes_again) {
+TEST_F(recovery_test, indexes_terms_and_vm_ids_of_the_former_cluster_are_not_reused) {
   create("old", 1);
   const auto before = f.sm.applied_index();
   const auto term_before = f.sm.applied_term();
@@ -85,26 +87,29 @@ TEST_F(recovery_test, no_index_version_or_vm_number_of_the_former_cluster_comes_
   EXPECT_GT(f.vm("next").id(), f.vm("old").id() + 1'000'000'000);
 }
 
-// B is made of what is left of A; then C of a backup of A that is older than B.
-TEST(first_number, lies_behind_whatever_clusters_gave_out_that_the_state_knows_nothing_of) {
+// Cluster B is recovered from the survivors of cluster A. Cluster C is then restored from a backup
+// of A that predates B.
+TEST(first_number, exceeds_numbers_issued_by_clusters_unknown_to_the_state) {
   constexpr std::int64_t now = first_ms + 1'000'000'000;
   constexpr std::int64_t day = 24 * 3600 * 1000;
   const auto b = first_number(5'000, now);
   const auto c = first_number(4'000, now + day);
-  EXPECT_GT(c, b + 100 * day) << "of 100 entries each millisecond";
-  EXPECT_GT(first_number(0, now + 2 * day), c + 100 * day) << "of a disk that had got nothing";
+  EXPECT_GT(c, b + 100 * day) << "even if B wrote 100 entries per millisecond";
+  EXPECT_GT(first_number(0, now + 2 * day), c + 100 * day)
+      << "even when starting from an empty log";
 }
 
-TEST(first_number, goes_on_far_behind_what_is_known_where_the_clock_is_wrong) {
+TEST(first_number, is_far_above_the_known_numbers_even_if_the_clock_is_wrong) {
   const auto known = first_number(0, first_ms + 1'000'000'000);
   for (const std::int64_t clock : {std::int64_t{0}, first_ms, first_ms + 1'000'000}) {
     EXPECT_GT(first_number(known, clock), known + 1'000'000'000);
     EXPECT_LT(first_number(known, clock), 1ULL << 53);
   }
-  EXPECT_LT(first_number(known, INT64_MAX / 2), 1ULL << 53) << "exact in JSON";
+  EXPECT_LT(first_number(known, INT64_MAX / 2), 1ULL << 53)
+      << "JSON numbers must represent it exactly";
 }
 
-TEST_F(recovery_test, nobody_knows_what_the_others_run_before_their_leases_are_over) {
+TEST_F(recovery_test, former_nodes_may_run_vms_until_their_leases_expire) {
   EXPECT_FALSE(f.sm.former_nodes_may_run());
   survive(1);
   EXPECT_TRUE(f.sm.former_nodes_may_run());
@@ -117,14 +122,14 @@ TEST_F(recovery_test, nobody_knows_what_the_others_run_before_their_leases_are_o
   EXPECT_EQ(code_of(*f.node_down(0).answer), errc::not_found);
 }
 
-TEST_F(recovery_test, the_others_have_left_once_their_leases_are_over_and_their_vms_are_free) {
+TEST_F(recovery_test, other_nodes_leave_and_release_their_vms_when_their_leases_expire) {
   raise();
   create("web", 2);
   create("db", 3, GiB);
   create("here", 1, GiB, 1);
   const auto generation = f.vm("here").generation();
   survive(1);
-  EXPECT_EQ(f.node(2).state(), pb::NODE_DRAINING) << "it may still run what it ran";
+  EXPECT_EQ(f.node(2).state(), pb::NODE_DRAINING) << "node 2 may still be running its VMs";
   EXPECT_EQ(f.vm("web").node(), 2);
   f.node_down(2);
   f.node_down(3);
@@ -132,10 +137,11 @@ TEST_F(recovery_test, the_others_have_left_once_their_leases_are_over_and_their_
   EXPECT_EQ(f.vm("web").phase(), pb::PHASE_PENDING);
   EXPECT_EQ(f.vm("db").reason(), "its disk is on node 3, which was removed");
   EXPECT_EQ(f.vm("here").node(), 1);
-  EXPECT_EQ(f.vm("here").generation(), generation) << "a run that the node saw end has ended";
+  EXPECT_EQ(f.vm("here").generation(), generation)
+      << "the survivor's record of its own runs stays valid";
 }
 
-TEST_F(recovery_test, a_node_that_had_left_may_be_the_one_that_goes_on) {
+TEST_F(recovery_test, a_node_that_had_left_can_start_the_new_cluster) {
   raise();
   pb::ConfChange change;
   auto& one = *change.add_changes();
@@ -151,18 +157,19 @@ TEST_F(recovery_test, a_node_that_had_left_may_be_the_one_that_goes_on) {
   EXPECT_EQ(f.vm("web").node(), 3);
 }
 
-TEST_F(recovery_test, a_vm_that_ran_elsewhere_has_no_generation_that_may_be_known_there) {
+TEST_F(recovery_test, vm_generations_skip_past_any_that_other_nodes_may_have_seen) {
   create("web", 2);
   create("here", 1);
   const auto web = f.vm("web").generation();
   const auto here = f.vm("here").generation();
   survive(1, false);
   EXPECT_GT(f.vm("web").generation(), web + 1'000'000'000);
-  EXPECT_GT(f.vm("here").generation(), here + 1'000'000'000) << "the directory is lost, too";
+  EXPECT_GT(f.vm("here").generation(), here + 1'000'000'000)
+      << "this node's data directory is lost too";
 }
 
-// Its ids are made from the cluster's id, which is another one from here on.
-TEST_F(recovery_test, a_vm_of_the_first_release_finds_the_disk_that_it_had) {
+// The VM's IDs are derived from the cluster ID, which changes during recovery.
+TEST_F(recovery_test, a_vm_from_the_first_release_keeps_its_disk) {
   create("db", 1, GiB);
   ASSERT_TRUE(f.vm("db").uuid().empty());
   const auto vm = f.vm("db");
@@ -172,22 +179,24 @@ TEST_F(recovery_test, a_vm_of_the_first_release_finds_the_disk_that_it_had) {
   ASSERT_EQ(f.vm("db").disks_size(), 1);
   EXPECT_EQ(f.vm("db").disks(0).id(),
             made_uuid(former, vm_id{vm.id()}, vm.created_index(), made_for::disk));
-  EXPECT_EQ(f.vm("db").disks(0).copies(0).node(), 1) << "it binds, as from level 1 on";
+  EXPECT_EQ(f.vm("db").disks(0).copies(0).node(), 1)
+      << "the disk binds the VM to its node, as it does from level 1";
 }
 
-TEST_F(recovery_test, recovered_clusters_are_known_to_have_ended_and_those_of_a_backup_are_not) {
+TEST_F(recovery_test, recover_records_the_former_cluster_as_ended_but_restore_does_not) {
   const auto ended = [&] { return ended_clusters(*f.sm.inventory()); };
   EXPECT_TRUE(ended().empty());
   survive(1);
   EXPECT_EQ(ended(), std::vector{former});
   come(4, 1);
   f.sm.begin_cluster({.former = cluster_id{7}, .member = node_id{1}, .keeps_directory = true});
-  EXPECT_EQ(ended(), (std::vector{former, cluster_id{7}})) << "of nodes 2 and 3, and of 4";
+  EXPECT_EQ(ended(), (std::vector{former, cluster_id{7}}))
+      << "the former cluster of nodes 2 and 3, and that of node 4";
   survive(1, false);
   EXPECT_TRUE(ended().empty());
 }
 
-TEST_F(recovery_test, a_disk_with_copies_is_started_from_when_all_of_them_can_be_compared) {
+TEST_F(recovery_test, a_vm_with_replicas_starts_only_when_all_can_be_compared_or_loss_is_accepted) {
   raise();
   create("db", 1, GiB);
   ASSERT_EQ(f.vm("db").disks(0).copies_size(), 2);
@@ -209,7 +218,7 @@ TEST_F(recovery_test, a_disk_with_copies_is_started_from_when_all_of_them_can_be
   EXPECT_EQ(copy_on(f.vm("db"), node_id{other}), nullptr);
 }
 
-TEST_F(recovery_test, what_comes_of_it_is_a_state_like_any_other) {
+TEST_F(recovery_test, the_resulting_state_has_a_valid_digest_and_snapshot) {
   create("web", 2);
   create("db", 3, GiB);
   f.put("k", "v");

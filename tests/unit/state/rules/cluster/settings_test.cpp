@@ -1,4 +1,4 @@
-// What is set for the whole cluster.
+// Tests the cluster-wide settings (`cluster set`).
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -27,7 +27,7 @@ struct settings : ::testing::Test {
   }
 };
 
-TEST_F(settings, five_vote_unless_another_odd_number_is_set) {
+TEST_F(settings, the_number_of_voters_defaults_to_five_and_must_be_odd) {
   EXPECT_EQ(f.sm.voters_wanted(), 5u);
   EXPECT_EQ(code_of(set_voters(3)), errc::ok);
   EXPECT_EQ(f.sm.voters_wanted(), 3u);
@@ -39,7 +39,8 @@ TEST_F(settings, five_vote_unless_another_odd_number_is_set) {
   EXPECT_EQ(f.sm.voters_wanted(), 3u);
 }
 
-TEST_F(settings, a_longer_failover_holds_for_all_at_once_and_a_shorter_one_from_the_next_life_on) {
+TEST_F(settings,
+       a_longer_failover_time_applies_immediately_and_a_shorter_one_from_the_next_incarnation) {
   const auto set = [&](std::uint32_t seconds) {
     pb::Command c;
     c.mutable_cluster_set()->set_failover_after_seconds(seconds);
@@ -55,16 +56,16 @@ TEST_F(settings, a_longer_failover_holds_for_all_at_once_and_a_shorter_one_from_
   EXPECT_EQ(f.sm.failover_after_seconds(), 60U);
   EXPECT_EQ(f.node(1).lease_seconds(), 45U);
   EXPECT_EQ(set(8), errc::ok);
-  EXPECT_EQ(f.node(1).lease_seconds(), 45U) << "it may hold one that long";
+  EXPECT_EQ(f.node(1).lease_seconds(), 45U) << "the node may still hold the longer lease";
   auto next = fixture::node_of(1, 64);
   next.set_level(limits::level);
   next.set_incarnation(2);
   ASSERT_EQ(code_of(f.register_node(next)), errc::ok);
   EXPECT_EQ(f.node(1).lease_seconds(), 0U);
-  EXPECT_EQ(f.sm.voters_wanted(), 5U) << "what was not said stays";
+  EXPECT_EQ(f.sm.voters_wanted(), 5U) << "other settings are unchanged";
 }
 
-TEST_F(settings, are_in_snapshots) {
+TEST_F(settings, are_stored_in_snapshots) {
   set_voters(7);
   state::machine other;
   const auto bytes = f.sm.view().encode({cluster_id{1}, {}});

@@ -1,4 +1,4 @@
-// Claims about tasks: what is listed, how each kind ends, who sees and who cancels.
+// Tests tasks: how they are listed, how each kind ends, and who may see and cancel them.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -20,11 +20,12 @@ using testing::GiB;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-/// Three nodes, as incarnations 100, 200 and 300.
+/// Three nodes with the incarnations 100, 200 and 300.
 struct tasks : testing::named_disks {
   void SetUp() override {
     named_disks::SetUp();
-    if (testing::tested_level() < tasks_level) GTEST_SKIP() << "there are none at this level";
+    if (testing::tested_level() < tasks_level)
+      GTEST_SKIP() << "tasks require a higher feature level";
   }
 
   template <class Message>
@@ -36,7 +37,7 @@ struct tasks : testing::named_disks {
   pb::Answer give(const std::string& text, const std::string& name = {}) {
     return f.run(typed<pb::Command>(text, name));
   }
-  /// As a node answers.
+  /// Answers a query as a node would: checks the permissions first, then runs the query.
   pb::Answer look(const std::string& text, const std::string& name = {}) {
     const auto q = typed<pb::Query>(text, name);
     pb::Answer a;
@@ -57,7 +58,7 @@ struct tasks : testing::named_disks {
     EXPECT_EQ(a.tasks().items_size(), 1) << a.message();
     return a.tasks().items().empty() ? pb::Task{} : a.tasks().items(0);
   }
-  /// The sentences of the events of tasks, without those of commands that changed nothing.
+  /// Returns the text of the task events, omitting events for commands that changed nothing.
   std::vector<std::string> told() {
     const auto a = look("event_list { noun: 'task' }");
     std::vector<std::string> out;
@@ -95,12 +96,12 @@ struct tasks : testing::named_disks {
   }
   bool has_image() { return look("image_show: 'debian'").error() == 0; }
 
-  /// Without a disk, on node 1.
+  /// Creates a VM without a disk on node 1 and reports it as running.
   void runs(const std::string& name) {
     ASSERT_EQ(f.create(name, 1).vm().node(), 1U);
     f.observe(name, pb::PHASE_RUNNING);
   }
-  /// As the leader does it for a drain.
+  /// Migrates the VM to any other node, as the leader does during a drain. Returns the task ID.
   std::uint64_t send_away(const std::string& name) {
     return give("vm_move { name: '" + name + "' anywhere: true }").index();
   }
@@ -114,9 +115,9 @@ struct tasks : testing::named_disks {
   }
 };
 
-// ---------------------------------------------------------------- jobs
+// ---------------------------------------------------------------- tasks that a node runs as jobs
 
-TEST_F(tasks, a_job_says_who_since_when_and_how_far) {
+TEST_F(tasks, a_job_shows_its_user_start_time_and_progress) {
   f.clock_ms = 5000;
   const auto id = begin("kind: IMAGE name: 'debian'", "alice");
   give("task_say { id: " + std::to_string(id) +
@@ -129,11 +130,11 @@ TEST_F(tasks, a_job_says_who_since_when_and_how_far) {
   EXPECT_EQ(t.percent(), 43U);
 }
 
-TEST_F(tasks, an_image_ends_its_task_in_the_same_entry_and_may_be_added_again) {
+TEST_F(tasks, image_add_ends_its_task_in_the_same_entry_and_can_be_retried) {
   const auto id = begin();
   EXPECT_EQ(code_of(add_image(id)), errc::ok);
   EXPECT_THAT(listed(), IsEmpty());
-  EXPECT_EQ(code_of(add_image(id)), errc::ok) << "its answer was lost";
+  EXPECT_EQ(code_of(add_image(id)), errc::ok) << "a retry after a lost response succeeds";
   ends(id, errc::ok);
   EXPECT_THAT(told(), ElementsAre("image add debian has begun", "image add debian is done"));
   const auto gone = look("task_show: " + std::to_string(id));
@@ -141,13 +142,14 @@ TEST_F(tasks, an_image_ends_its_task_in_the_same_entry_and_may_be_added_again) {
   EXPECT_THAT(gone.hint(), HasSubstr("event list --from " + std::to_string(id)));
 }
 
-TEST_F(tasks, a_job_ends_with_the_reason_when_its_node_dies_or_is_started_again) {
+TEST_F(tasks, a_job_fails_with_a_reason_when_its_node_goes_down_or_restarts) {
   const auto first = begin();
-  come(1, 100);
-  EXPECT_EQ(listed().size(), 1U) << "the same process has said something new";
+  join_node(1, 100);
+  EXPECT_EQ(listed().size(), 1U) << "registering again with the same incarnation keeps the job";
   f.node_down(1, 100);
   EXPECT_THAT(listed(), IsEmpty());
-  EXPECT_EQ(code_of(add_image(first)), errc::invalid_state) << "it was only cut off";
+  EXPECT_EQ(code_of(add_image(first)), errc::invalid_state)
+      << "a node that was only partitioned cannot finish the job later";
   EXPECT_FALSE(has_image());
   EXPECT_EQ(code_of(give(job("kind: IMAGE"))), errc::conflict);
   EXPECT_EQ(last_told(), "image add debian has failed: node 1 is down");
@@ -160,7 +162,7 @@ TEST_F(tasks, a_job_ends_with_the_reason_when_its_node_dies_or_is_started_again)
   EXPECT_EQ(last_told(), "backup of shop/db has failed: node 2 was started again");
 }
 
-TEST_F(tasks, a_beginning_that_is_said_again_is_one_task_also_behind_its_end) {
+TEST_F(tasks, a_retried_begin_creates_one_task_even_after_that_task_has_ended) {
   const auto again = [&] { return give("client: 'n' seq: 1 " + job("kind: IMAGE name: 'a'")); };
   const auto id = again().tasks().items(0).id();
   EXPECT_EQ(again().tasks().items(0).id(), id);
@@ -170,7 +172,7 @@ TEST_F(tasks, a_beginning_that_is_said_again_is_one_task_also_behind_its_end) {
   EXPECT_THAT(told(), ElementsAre("image add a has begun", "image add a has failed: no space"));
 }
 
-TEST_F(tasks, of_a_cancel_and_an_end_the_first_in_the_log_wins) {
+TEST_F(tasks, if_cancel_and_completion_race_the_first_in_the_log_wins) {
   const auto late = begin();
   EXPECT_EQ(code_of(cancel(late)), errc::ok);
   EXPECT_EQ(code_of(add_image(late)), errc::cancelled);
@@ -186,7 +188,7 @@ TEST_F(tasks, of_a_cancel_and_an_end_the_first_in_the_log_wins) {
                                   "image add debian is done"));
 }
 
-TEST_F(tasks, one_whose_node_is_away_is_shown_as_cancelled_until_that_is_declared_down) {
+TEST_F(tasks, a_cancelled_job_on_an_unreachable_node_is_shown_until_the_node_is_down) {
   const auto id = begin();
   cancel(id);
   EXPECT_EQ(code_of(cancel(id)), errc::ok);
@@ -196,7 +198,7 @@ TEST_F(tasks, one_whose_node_is_away_is_shown_as_cancelled_until_that_is_declare
                                   "image add debian was cancelled: node 1 is down"));
 }
 
-TEST_F(tasks, of_two_that_add_one_name_the_second_fails) {
+TEST_F(tasks, if_two_jobs_add_the_same_image_name_the_second_fails) {
   const auto first = begin();
   const auto second = begin();
   EXPECT_EQ(code_of(add_image(first, 'a')), errc::ok);
@@ -207,7 +209,7 @@ TEST_F(tasks, of_two_that_add_one_name_the_second_fails) {
   EXPECT_EQ(last_told(), "image add debian has failed: there is an image");
 }
 
-TEST_F(tasks, jobs_are_in_a_snapshot_and_end_with_their_cluster) {
+TEST_F(tasks, jobs_survive_a_snapshot_but_not_a_cluster_restore) {
   const auto id = begin();
   runs("web");
   const auto drained = drain();
@@ -220,19 +222,20 @@ TEST_F(tasks, jobs_are_in_a_snapshot_and_end_with_their_cluster) {
   EXPECT_THAT(listed("only_jobs: true"), IsEmpty());
 }
 
-TEST_F(tasks, there_are_no_more_jobs_than_their_limit) {
+TEST_F(tasks, the_number_of_jobs_is_limited) {
   const auto c = typed<pb::Command>(job("kind: IMAGE"), {});
   for (std::size_t i = 0; i < task_rows_max; ++i) ASSERT_EQ(f.run(c).error(), 0U);
   EXPECT_EQ(code_of(f.run(c)), errc::quota_exceeded);
 }
 
-// ---------------------------------------------------------------- drains, moves, copies
+// ---------------------------------------------------------------- drains, migrations, replicas
 
-TEST_F(tasks, a_drain_counts_its_vms_and_is_over_when_the_last_runs_elsewhere) {
+TEST_F(tasks, a_drain_counts_its_vms_and_ends_when_the_last_one_runs_elsewhere) {
   for (const auto* name : {"a", "b"}) runs(name);
   const auto id = drain(1, "bob");
   EXPECT_NE(drain(1, "alice"), id);
-  EXPECT_THAT(listed(), ElementsAre("drain node 1")) << "the same command finds the same task";
+  EXPECT_THAT(listed(), ElementsAre("drain node 1"))
+      << "repeating the command creates no second task";
   const auto move = shown(send_away("a"));
   EXPECT_EQ(move.part_of(), id);
   EXPECT_EQ(move.by(), "bob");
@@ -241,7 +244,7 @@ TEST_F(tasks, a_drain_counts_its_vms_and_is_over_when_the_last_runs_elsewhere) {
               ElementsAre("a moves to node " + std::to_string(move.to()), "b waits for its turn"));
   has_left("a");
   f.observe("a", pb::PHASE_RUNNING);
-  come(1, 100);
+  join_node(1, 100);
   const auto half = shown(id);
   EXPECT_EQ(half.by(), "bob");
   EXPECT_EQ(std::pair(half.vms_done(), half.vms()), std::pair(std::uint64_t{1}, std::uint64_t{2}));
@@ -250,11 +253,11 @@ TEST_F(tasks, a_drain_counts_its_vms_and_is_over_when_the_last_runs_elsewhere) {
   has_left("b");
   f.observe("b", pb::PHASE_RUNNING);
   EXPECT_THAT(listed(), IsEmpty());
-  EXPECT_TRUE(f.node(1).draining()) << "it gets no new VMs";
+  EXPECT_TRUE(f.node(1).draining()) << "the node still gets no new VMs";
   EXPECT_THAT(told(), ElementsAre("drain node 1 has begun", "drain node 1 is done"));
 }
 
-TEST_F(tasks, a_drain_that_is_cancelled_half_way_leaves_no_vm_in_between) {
+TEST_F(tasks, cancelling_a_drain_leaves_no_vm_half_migrated) {
   for (const auto* name : {"gone", "going", "here"}) runs(name);
   const auto id = drain();
   send_away("gone");
@@ -280,7 +283,7 @@ TEST_F(tasks, a_drain_that_is_cancelled_half_way_leaves_no_vm_in_between) {
 
 TEST_F(tasks, the_drain_of_a_dead_node_names_the_vms_that_wait_for_its_disks) {
   create_vm("db", GiB, 'a', 1);
-  run_well("db");
+  run_in_sync("db");
   const auto node = f.vm("db").node();
   ASSERT_EQ(f.create("web", node).vm().node(), node);
   const auto id = drain(node);
@@ -295,7 +298,7 @@ TEST_F(tasks, the_drain_of_a_dead_node_names_the_vms_that_wait_for_its_disks) {
   EXPECT_THAT(last_told(), HasSubstr("is done"));
 }
 
-TEST_F(tasks, a_drain_names_first_what_is_stuck_and_counts_what_it_does_not_name) {
+TEST_F(tasks, a_drain_lists_stuck_vms_first_and_counts_those_it_omits) {
   auto node = fixture::node_of(1, 64, 64 * GiB);
   node.set_incarnation(100);
   node.set_disk(100);
@@ -311,15 +314,16 @@ TEST_F(tasks, a_drain_names_first_what_is_stuck_and_counts_what_it_does_not_name
   EXPECT_EQ(t.more_waits(), 4U);
 }
 
-TEST_F(tasks, a_move_has_the_percent_of_its_copy_and_can_be_cancelled) {
+TEST_F(tasks, a_migration_shows_the_progress_of_its_replica_and_can_be_cancelled) {
   create_vm("db", GiB, 'a', 1);
-  run_well("db");
+  run_in_sync("db");
   const auto from = f.vm("db").node();
   const auto to = std::to_string(from % 3 + 1);
   const auto id = give("vm_move { name: 'db' to: " + to + " }", "alice").index();
   give("copies_change { vm: 1 node: " + std::to_string(from) + " copy: " + to +
        " percent: 80 generation: " + std::to_string(f.vm("db").copies_generation()) + " }");
-  EXPECT_THAT(listed(), ElementsAre("move db to node " + to)) << "its copy is no task beside it";
+  EXPECT_THAT(listed(), ElementsAre("move db to node " + to))
+      << "the new replica is not listed as a separate task";
   EXPECT_EQ(shown(id).percent(), 80U);
   EXPECT_EQ(shown(id).by(), "alice");
   EXPECT_EQ(code_of(cancel(id)), errc::ok);
@@ -328,25 +332,25 @@ TEST_F(tasks, a_move_has_the_percent_of_its_copy_and_can_be_cancelled) {
   EXPECT_EQ(code_of(cancel(id)), errc::not_found);
 }
 
-TEST_F(tasks, a_copy_is_listed_until_it_is_in_sync_with_the_node_that_it_waits_for) {
+TEST_F(tasks, an_out_of_date_replica_is_listed_with_the_node_it_waits_for) {
   create_vm("db", GiB);
-  run_well("db");
+  run_in_sync("db");
   EXPECT_THAT(listed(), IsEmpty());
   const auto other = f.vm("db").disks(0).copies(1).node();
   const auto node = "node " + std::to_string(other);
   f.node_down(other, other * 100);
-  ASSERT_EQ(say("db", change::OUT, other), errc::ok);
+  ASSERT_EQ(change_replicas("db", change::OUT, other), errc::ok);
   const auto t = look("task_list {}").tasks().items(0);
   EXPECT_EQ(t.what(), "copy of db for " + node);
   EXPECT_EQ(t.id(), 0U);
   EXPECT_THAT(t.waiting(), ElementsAre(node + " is down"));
-  ASSERT_EQ(say("db", change::IN_SYNC, other), errc::ok);
+  ASSERT_EQ(change_replicas("db", change::IN_SYNC, other), errc::ok);
   EXPECT_THAT(listed(), IsEmpty());
 }
 
-TEST_F(tasks, a_comparison_of_copies_is_one) {
+TEST_F(tasks, disk_verify_is_a_task) {
   create_vm("db", GiB);
-  run_well("db");
+  run_in_sync("db");
   const auto id = give("disk_verify { name: 'db' }", "alice").index();
   EXPECT_EQ(shown(id).what(), "disk verify db");
   EXPECT_EQ(shown(id).by(), "alice");
@@ -355,10 +359,10 @@ TEST_F(tasks, a_comparison_of_copies_is_one) {
   EXPECT_THAT(listed(), IsEmpty());
 }
 
-// ---------------------------------------------------------------- lists, rights
+// ---------------------------------------------------------------- lists, permissions
 
-TEST_F(tasks, pages_leave_out_none_and_filters_keep_theirs) {
-  constexpr int many = 250;  // several steps of a listing
+TEST_F(tasks, lists_are_paginated_without_gaps_and_can_be_filtered) {
+  constexpr int many = 250;  // enough for the listing to take several steps
   for (int i = 0; i < many; ++i)
     begin("kind: BACKUP tenant: 'shop' vm: 'v" + std::to_string(i) + "'");
   create_vm("db", GiB);
@@ -377,7 +381,7 @@ TEST_F(tasks, pages_leave_out_none_and_filters_keep_theirs) {
   EXPECT_THAT(listed("tenant: 'shop' node: 2"), IsEmpty());
 }
 
-TEST_F(tasks, viewers_see_their_tenants_and_cancelling_takes_what_starting_took) {
+TEST_F(tasks, viewers_see_their_tenants_tasks_and_cancelling_needs_the_same_role_as_starting) {
   runs("web");
   const auto own = begin("kind: SNAPSHOT name: 's' vm: 'db' tenant: 'shop'");
   const auto others = begin("kind: BACKUP vm: 'db' tenant: 'crm'");
@@ -402,12 +406,13 @@ TEST_F(tasks, viewers_see_their_tenants_and_cancelling_takes_what_starting_took)
   for (const auto id : {url, others, drained}) EXPECT_EQ(code_of(cancel(id, "all")), errc::ok);
   for (const auto id : {path, backup}) {
     EXPECT_EQ(code_of(cancel(id, "all")), errc::permission_denied);
-    EXPECT_EQ(code_of(cancel(id, "admin")), errc::ok) << "without a row of '*'";
+    EXPECT_EQ(code_of(cancel(id, "admin")), errc::ok)
+        << "unlisted users are admins while '*' has no entry";
   }
   EXPECT_EQ(code_of(give(job("kind: BACKUP tenant: 'crm'"), "shop")), errc::permission_denied);
 }
 
-TEST(tasks_of_level_1, a_drain_is_listed_without_an_id_and_leaves_the_state_as_it_was) {
+TEST(tasks_of_level_1, a_drain_is_listed_without_an_id_and_stores_no_task) {
   fixture f;
   auto node = fixture::node_of(1);
   node.set_level(limits::level);

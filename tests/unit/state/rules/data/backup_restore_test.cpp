@@ -1,5 +1,5 @@
-// Claims about backups that come back from their target: all or nothing, and that the VM of a test
-// reaches nobody and outlives nothing.
+// Tests restoring a VM from a backup target, and restore tests. A restore is atomic. The temporary
+// VM of a restore test is isolated and does not outlive its task.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -23,10 +23,11 @@ using testing::code_of;
 using testing::from_text;
 using ::testing::HasSubstr;
 
-struct backup_return : testing::named_disks {
+struct backup_restore : testing::named_disks {
   void SetUp() override {
     named_disks::SetUp();
-    if (testing::tested_level() < restores_level) GTEST_SKIP() << "there is none at this level";
+    if (testing::tested_level() < restores_level)
+      GTEST_SKIP() << "restoring from a backup target requires a higher feature level";
   }
 
   pb::Answer give(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
@@ -37,7 +38,7 @@ struct backup_return : testing::named_disks {
     task = a.index();
     name = kind == "RESTORE" ? "web" : vm_of_test(task);
   }
-  /// With a second disk.
+  /// Proposes the restored VM, which has two disks, and its image.
   pb::Answer comes_back(const std::string& spec = {}, const std::string& more = {}) {
     const auto file = [](char content, const std::string& disk) {
       return " files { hash: '" + std::string(32, content) +
@@ -51,15 +52,16 @@ struct backup_return : testing::named_disks {
                 file('b', is_test ? "data-" + name : "data") + " } }");
   }
   pb::Answer ask_for(const std::string& text) { return f.ask(from_text<pb::Query>(text)); }
-  /// "1 VMs, 1 images, 0 loose disks, 0 in the trash, 1 tasks"
+  /// Counts the objects in the state, as in "1 VMs, 1 images, 0 detached disks, 0 in the trash, 1
+  /// tasks".
   std::string what_there_is() {
     return std::to_string(ask_for("vm_list {}").vms().vms_size()) + " VMs, " +
            std::to_string(ask_for("image_list {}").images().items_size()) + " images, " +
-           std::to_string(ask_for("disk_list {}").disks().items_size()) + " loose disks, " +
+           std::to_string(ask_for("disk_list {}").disks().items_size()) + " detached disks, " +
            std::to_string(ask_for("trash_list {}").trash().items_size()) + " in the trash, " +
            std::to_string(ask_for("task_list { only_jobs: true }").tasks().items_size()) + " tasks";
   }
-  /// With the data directory that it had.
+  /// Registers a new incarnation of the node with the same data directory.
   void restart(std::uint64_t id, std::uint64_t incarnation) {
     auto node = testing::fixture::node_of(id);
     node.set_level(limits::level);
@@ -76,12 +78,12 @@ struct backup_return : testing::named_disks {
   }
 
   std::uint64_t task = 0;
-  std::string name;  // of the VM that comes of it
-  const std::string nothing = "0 VMs, 0 images, 0 loose disks, 0 in the trash, 0 tasks";
-  const std::string only_task = "0 VMs, 0 images, 0 loose disks, 0 in the trash, 1 tasks";
+  std::string name;  // name of the restored VM
+  const std::string nothing = "0 VMs, 0 images, 0 detached disks, 0 in the trash, 0 tasks";
+  const std::string only_task = "0 VMs, 0 images, 0 detached disks, 0 in the trash, 1 tasks";
 };
 
-TEST_F(backup_return, makes_image_and_vm_and_ends_its_task_by_one_entry_however_often_it_comes) {
+TEST_F(backup_restore, one_idempotent_entry_creates_the_image_and_the_vm_and_ends_the_task) {
   begin("RESTORE");
   EXPECT_EQ(comes_back("", "only_check: true").vm().nics(0).address(), "10.77.0.9");
   EXPECT_EQ(what_there_is(), only_task);
@@ -91,10 +93,10 @@ TEST_F(backup_return, makes_image_and_vm_and_ends_its_task_by_one_entry_however_
   EXPECT_EQ(made.events().rbegin()->text(),
             "restored from the backup of 1970-01-01 00:00:01Z of VM 'web'");
   EXPECT_EQ(comes_back().vm().id(), made.id());
-  EXPECT_EQ(what_there_is(), "1 VMs, 1 images, 0 loose disks, 0 in the trash, 0 tasks");
+  EXPECT_EQ(what_there_is(), "1 VMs, 1 images, 0 detached disks, 0 in the trash, 0 tasks");
 }
 
-TEST_F(backup_return, leaves_no_image_where_the_vm_cannot_be_or_the_task_was_cancelled) {
+TEST_F(backup_restore, leaves_no_image_if_the_vm_is_rejected_or_the_task_was_cancelled) {
   begin("RESTORE");
   EXPECT_EQ(code_of(comes_back("memory_bytes: 99999999999")), errc::unplaceable);
   EXPECT_EQ(code_of(comes_back("tenant: 'shop'")), errc::invalid_argument);
@@ -103,7 +105,7 @@ TEST_F(backup_return, leaves_no_image_where_the_vm_cannot_be_or_the_task_was_can
   EXPECT_EQ(what_there_is(), only_task);
 }
 
-TEST_F(backup_return, gives_a_test_nothing_that_reaches_the_host_or_other_vms) {
+TEST_F(backup_restore, a_test_vm_has_no_access_to_the_host_or_to_other_vms) {
   begin("BACKUP_TEST");
   const auto a = comes_back(
       "vcpus: 2 copies: 3 labels { key: 'env' value: 'prod' } ports { host: 22 guest: 22 } "
@@ -127,7 +129,7 @@ TEST_F(backup_return, gives_a_test_nothing_that_reaches_the_host_or_other_vms) {
             "no test of a backup needs this VM");
 }
 
-TEST_F(backup_return, lets_a_test_boot_the_kernel_of_the_living_vm_and_no_other) {
+TEST_F(backup_restore, a_test_vm_can_boot_only_the_kernel_of_the_existing_vm) {
   begin("BACKUP_TEST");
   EXPECT_THAT(comes_back("qemu { kernel: '/key' }").message(), HasSubstr("a kernel of the host"));
   give("vm_create { spec { name: 'web' qemu { kernel: '/boot/k' } } }");
@@ -135,7 +137,7 @@ TEST_F(backup_return, lets_a_test_boot_the_kernel_of_the_living_vm_and_no_other)
             "kernel: \"/boot/k\"\n");
 }
 
-TEST_F(backup_return, puts_a_test_elsewhere_if_its_node_has_no_room_and_says_so_if_none_has) {
+TEST_F(backup_restore, a_test_vm_falls_back_to_another_node_and_fails_if_none_fits) {
   begin("BACKUP_TEST");
   for (const std::uint64_t node : {1, 2, 3}) f.cordon(node);
   EXPECT_EQ(code_of(comes_back()), errc::unplaceable);
@@ -144,7 +146,7 @@ TEST_F(backup_return, puts_a_test_elsewhere_if_its_node_has_no_room_and_says_so_
   EXPECT_EQ(comes_back().vm().spec().placement().node(), 3U);
 }
 
-TEST_F(backup_return, leaves_nothing_of_a_test_however_it_ends) {
+TEST_F(backup_restore, a_test_leaves_nothing_behind_however_it_ends) {
   const auto id = [this] { return std::to_string(task); };
   const auto node_gives_up = [&] { give("task_say { id: " + id() + " ended: true error: 1 }"); };
   const std::vector<std::pair<std::string, std::function<void()>>> ends{
@@ -164,15 +166,16 @@ TEST_F(backup_return, leaves_nothing_of_a_test_however_it_ends) {
     end();
     node_deletes_it();
     EXPECT_EQ(what_there_is(), nothing);
-    EXPECT_NE(code_of(comes_back()), errc::ok) << "a late word of its node";
+    EXPECT_NE(code_of(comes_back()), errc::ok) << "a late proposal from the node is rejected";
   }
 }
 
-/// Leaders that change and nodes that die only lose, repeat and delay these entries.
-TEST_F(backup_return, has_no_test_without_its_task_in_whatever_order_things_happen) {
+/// Leader changes and node failures can only lose, repeat or delay these entries, so a random order
+/// covers them.
+TEST_F(backup_restore, a_test_vm_never_outlives_its_task_in_any_order_of_events) {
   std::mt19937 dice{37};
   std::vector<std::uint64_t> tasks;
-  std::uint64_t incarnation = 200;  // of node 2, which tests
+  std::uint64_t incarnation = 200;  // the incarnation of node 2, which runs the tests
   std::uint64_t other = 100;
   const auto begins = [&] {
     const auto a = give("task_begin { task { node: 2 tenant: 'default' kind: BACKUP_TEST " +
@@ -216,7 +219,7 @@ TEST_F(backup_return, has_no_test_without_its_task_in_whatever_order_things_happ
   EXPECT_EQ(what_there_is(), nothing);
 }
 
-TEST_F(backup_return, is_started_by_operators_of_the_tenant_and_from_elsewhere_by_admins) {
+TEST_F(backup_restore, requires_a_tenant_operator_or_an_admin_for_another_target) {
   give("access_set { name: 'olga' tenant: 'shop' role: ROLE_OPERATOR }");
   const auto for_olga = [this](const std::string& fetch) {
     const auto q = "who { name: 'olga' } job_start { restore { vm: 'web' " + fetch + " } }";

@@ -1,5 +1,5 @@
-// Claims about disks that come to a VM, and leave it, while it runs; and about copies of those that
-// no VM has.
+// Tests hot-plugging disks into and out of a running VM, and the replicas of disks that are not
+// attached to any VM.
 #include "runtime/state/rules/data/disk_attachment.hpp"
 
 #include <gmock/gmock.h>
@@ -33,12 +33,13 @@ struct fitting : testing::named_disks {
   void SetUp() override {
     named_disks::SetUp();
     ASSERT_EQ(code_of(create_vm("db", GiB)), errc::ok);
-    run_well("db");
+    run_in_sync("db");
   }
-  /// As its node says it, between two relays.
+  /// Closes the VM's disks and applies the pending attachments and detachments, as the VM's node
+  /// does between stopping one relay and starting the next.
   errc refit(const std::string& name) {
-    const auto closed = say(name, change::CLOSE);
-    const auto done = say(name, change::REFIT);
+    const auto closed = change_replicas(name, change::CLOSE);
+    const auto done = change_replicas(name, change::REFIT);
     return closed == errc::ok ? done : closed;
   }
   std::vector<std::string> disks_of(const std::string& vm) const {
@@ -47,7 +48,8 @@ struct fitting : testing::named_disks {
     for (const auto& d : now.disks()) out.push_back(d.name());
     return out;
   }
-  /// What the leader asks for now, some time later; carried out.
+  /// Advances time, then applies and returns the commands that the leader's disk controller
+  /// proposes.
   std::vector<pb::Command> lead(std::uint64_t later_ns = 3 * second_ns) {
     now_ns += later_ns;
     std::vector<pb::Command> out;
@@ -77,7 +79,8 @@ struct fitting : testing::named_disks {
     said.set_copy(copy);
     return code_of(f.run(c));
   }
-  /// The leader asks, and the nodes copy, until the VM's node hears of the disk.
+  /// Runs the leader and completes the replicas it requests, until the disk is ready to be plugged
+  /// into the VM.
   void bring(const std::string& name, const std::string& vm) {
     for (int turn = 0; turn < 20 && f.vm(vm).joining().empty(); ++turn) {
       (void)lead();
@@ -97,31 +100,32 @@ struct fitting : testing::named_disks {
     c.mutable_copy_place()->set_drop(drop);
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
-  /// A disk that a VM has left, on two nodes.
+  /// Creates an unattached disk that has data and replicas on two nodes.
   void leave_disk(const std::string& name) {
     ASSERT_EQ(code_of(create_vm(name, GiB, 'e')), errc::ok);
-    run_well(name);
+    run_in_sync(name);
     stop(name);
     ASSERT_EQ(code_of(detach(name)), errc::ok);
     ASSERT_EQ(code_of(act(name, pb::VM_DELETE)), errc::ok);
   }
 };
 
-TEST_F(fitting, a_new_disk_comes_when_the_others_are_closed_and_is_where_they_are) {
+TEST_F(fitting, a_new_disk_is_attached_once_the_others_are_closed_and_uses_their_nodes) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   EXPECT_THAT(f.vm("db").joining(), ElementsAre("data"));
-  EXPECT_EQ(f.vm("db").disks_size(), 1) << "it runs without it";
-  EXPECT_EQ(say("db", change::REFIT), errc::invalid_state) << "its disks are open";
+  EXPECT_EQ(f.vm("db").disks_size(), 1) << "the VM does not have the disk yet";
+  EXPECT_EQ(change_replicas("db", change::REFIT), errc::invalid_state)
+      << "the VM's disks are still open";
   ASSERT_EQ(refit("db"), errc::ok);
   EXPECT_THAT(disks_of("db"), ElementsAre("", "data"));
   EXPECT_THAT(f.vm("db").joining(), IsEmpty());
-  EXPECT_EQ(good_on(f.vm("db").disks(0)), good_on(f.vm("db").disks(1)));
+  EXPECT_EQ(in_sync_nodes(f.vm("db").disks(0)), in_sync_nodes(f.vm("db").disks(1)));
   EXPECT_EQ(f.vm("db").spec().attached_bytes(), GiB);
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(fitting, what_is_said_of_other_disks_than_the_vm_has_is_refused) {
+TEST_F(fitting, a_change_with_the_wrong_number_of_disks_is_rejected) {
   auto vm = f.vm("db");
   pb::Command c;
   auto& said = *c.mutable_copies_change();
@@ -135,15 +139,16 @@ TEST_F(fitting, what_is_said_of_other_disks_than_the_vm_has_is_refused) {
   EXPECT_EQ(code_of(f.run(c)), errc::ok);
 }
 
-TEST_F(fitting, one_leaves_once_the_guest_has_let_go_and_may_stay_until_then) {
+TEST_F(fitting, a_disk_is_detached_once_the_guest_releases_it_and_can_be_reattached_until_then) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   ASSERT_EQ(refit("db"), errc::ok);
-  ASSERT_EQ(say("db", change::OPEN), errc::ok);
+  ASSERT_EQ(change_replicas("db", change::OPEN), errc::ok);
   const auto before = f.vm("db").copies_generation();
   ASSERT_EQ(code_of(detach("data")), errc::ok);
   EXPECT_TRUE(f.vm("db").disks(1).leaving());
-  EXPECT_GT(f.vm("db").copies_generation(), before) << "its node may have asked for less";
+  EXPECT_GT(f.vm("db").copies_generation(), before)
+      << "requests that the node sent before the detach become stale";
   if (testing::tested_level() >= describe::codes_level) {
     EXPECT_THAT(attach("data", "other").hint(), ::testing::HasSubstr("it is being detached"));
   }
@@ -152,26 +157,27 @@ TEST_F(fitting, one_leaves_once_the_guest_has_let_go_and_may_stay_until_then) {
   ASSERT_EQ(code_of(detach("data")), errc::ok);
   ASSERT_EQ(refit("db"), errc::ok);
   EXPECT_THAT(disks_of("db"), ElementsAre(""));
-  EXPECT_EQ(good_on(disk("data")), good_on(f.vm("db").disks(0)));
-  EXPECT_EQ(code_of(detach("db")), errc::invalid_state) << "that one is not in a port";
+  EXPECT_EQ(in_sync_nodes(disk("data")), in_sync_nodes(f.vm("db").disks(0)));
+  EXPECT_EQ(code_of(detach("db")), errc::invalid_state) << "the VM's own disk is not hot-pluggable";
 }
 
-TEST_F(fitting, a_disk_that_is_to_leave_does_not_go_with_its_vm) {
+TEST_F(fitting, a_disk_being_detached_is_not_deleted_with_its_vm) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   ASSERT_EQ(refit("db"), errc::ok);
   ASSERT_EQ(code_of(detach("data")), errc::ok);
   if (testing::tested_level() < attached_stay_level) {
-    EXPECT_EQ(code_of(act("db", pb::VM_DELETE)), errc::invalid_state) << "its guest still has it";
+    EXPECT_EQ(code_of(act("db", pb::VM_DELETE)), errc::invalid_state)
+        << "the guest still uses the disk";
     stop("db");
     EXPECT_THAT(disks_of("db"), ElementsAre(""));
   }
   ASSERT_EQ(code_of(act("db", pb::VM_DELETE)), errc::ok);
-  ASSERT_EQ(code_of(say_gone("db")), errc::ok);
+  ASSERT_EQ(code_of(report_gone("db")), errc::ok);
   EXPECT_EQ(code_of(show("data")), errc::ok);
 }
 
-TEST_F(fitting, a_disk_that_begins_as_an_image_comes_when_its_vm_starts) {
+TEST_F(fitting, a_disk_not_yet_created_from_its_image_can_be_attached_only_to_a_stopped_vm) {
   pb::Command add;
   add.mutable_image_add()->set_node(1);
   auto& image = *add.mutable_image_add()->mutable_image();
@@ -194,7 +200,7 @@ TEST_F(fitting, a_disk_that_begins_as_an_image_comes_when_its_vm_starts) {
   EXPECT_EQ(code_of(attach("copy", "db")), errc::ok);
 }
 
-TEST_F(fitting, nothing_leaves_a_vm_that_is_being_deleted) {
+TEST_F(fitting, a_disk_cannot_be_detached_from_a_vm_that_is_being_deleted) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   ASSERT_EQ(refit("db"), errc::ok);
@@ -202,7 +208,7 @@ TEST_F(fitting, nothing_leaves_a_vm_that_is_being_deleted) {
   EXPECT_EQ(code_of(detach("data")), errc::invalid_state);
 }
 
-TEST_F(fitting, what_waits_for_a_vm_comes_when_that_is_stopped_and_is_nobody_elses) {
+TEST_F(fitting, a_pending_attachment_reserves_the_disk_and_completes_when_the_vm_stops) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   ASSERT_EQ(code_of(create_vm("web", GiB, 'e')), errc::ok);
@@ -212,22 +218,22 @@ TEST_F(fitting, what_waits_for_a_vm_comes_when_that_is_stopped_and_is_nobody_els
   EXPECT_THAT(disks_of("db"), ElementsAre("", "data"));
 }
 
-TEST_F(fitting, whoever_waits_for_a_vm_that_is_deleted_waits_no_more) {
+TEST_F(fitting, deleting_a_vm_cancels_its_pending_attachments) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   ASSERT_EQ(code_of(act("db", pb::VM_DELETE)), errc::ok);
-  ASSERT_EQ(code_of(say_gone("db")), errc::ok);
+  ASSERT_EQ(code_of(report_gone("db")), errc::ok);
   EXPECT_EQ(f.sm.disk("default/data")->waits_for(), "");
 }
 
-TEST_F(fitting, an_old_disk_is_copied_to_where_the_vm_is_before_it_comes) {
-  const auto locations = good_on(f.vm("db").disks(0));
+TEST_F(fitting, an_existing_disk_is_replicated_to_the_vms_nodes_before_it_is_attached) {
+  const auto locations = in_sync_nodes(f.vm("db").disks(0));
   leave_disk("old");
-  // Its copies are to be on one of these nodes alone.
-  const auto there = good_on(disk("old"));
+  // Ensure that at least one of the VM's nodes has no replica of the disk.
+  const auto there = in_sync_nodes(disk("old"));
   const auto lacks = [&] {
     std::vector<std::uint64_t> out;
-    std::ranges::set_difference(locations, good_on(disk("old")), std::back_inserter(out));
+    std::ranges::set_difference(locations, in_sync_nodes(disk("old")), std::back_inserter(out));
     return out;
   };
   if (lacks().empty()) {
@@ -238,7 +244,8 @@ TEST_F(fitting, an_old_disk_is_copied_to_where_the_vm_is_before_it_comes) {
     ASSERT_EQ(code_of(f.run(drop)), errc::ok);
   }
   ASSERT_EQ(code_of(attach("old", "db")), errc::ok);
-  EXPECT_THAT(f.vm("db").joining(), IsEmpty()) << "another node would lose its copy of all disks";
+  EXPECT_THAT(f.vm("db").joining(), IsEmpty())
+      << "attaching now would put another node's replicas of all disks out of sync";
   while (!lacks().empty()) {
     const auto node = lacks()[0];
     const auto asked = lead();
@@ -251,35 +258,36 @@ TEST_F(fitting, an_old_disk_is_copied_to_where_the_vm_is_before_it_comes) {
   ASSERT_EQ(lead().size(), 1u);
   ASSERT_THAT(f.vm("db").joining(), ElementsAre("old"));
   ASSERT_EQ(refit("db"), errc::ok);
-  EXPECT_EQ(good_on(f.vm("db").disks(0)), locations) << "none was lost for a moment";
+  EXPECT_EQ(in_sync_nodes(f.vm("db").disks(0)), locations) << "all replicas stayed in sync";
   EXPECT_THAT(lead(), IsEmpty());
 }
 
-TEST_F(fitting, a_disk_without_a_vm_gets_another_copy_when_a_node_stays_away) {
+TEST_F(fitting, an_unattached_disk_gets_a_new_replica_if_a_node_stays_down) {
   leave_disk("old");
-  const auto there = good_on(disk("old"));
+  const auto there = in_sync_nodes(disk("old"));
   ASSERT_EQ(there.size(), 2u);
   EXPECT_THAT(lead(), IsEmpty());
   f.node_down(there[1], there[1] * 100);
-  EXPECT_THAT(lead(), IsEmpty()) << "it may come back";
+  EXPECT_THAT(lead(), IsEmpty()) << "the node may still come back";
   const auto asked = lead(timeout_ms * 1'000'000);
   ASSERT_EQ(asked.size(), 1u);
   const auto fresh = asked[0].copy_place().add();
   EXPECT_EQ(fresh, 6 - there[0] - there[1]);
-  EXPECT_EQ(good_on(disk("old")), there) << "that one still has everything";
-  EXPECT_THAT(lead(), IsEmpty()) << "it is being copied";
+  EXPECT_EQ(in_sync_nodes(disk("old")), there)
+      << "the replica on the node that is down is still in sync";
+  EXPECT_THAT(lead(), IsEmpty()) << "the new replica is being synchronised";
   ASSERT_EQ(copied("old", fresh), errc::ok);
   const auto dropped = lead();
   ASSERT_EQ(dropped.size(), 1u);
   EXPECT_EQ(dropped[0].copy_place().drop(), there[1]);
-  EXPECT_EQ(good_on(disk("old")).size(), 2u);
+  EXPECT_EQ(in_sync_nodes(disk("old")).size(), 2u);
   EXPECT_THAT(lead(), IsEmpty());
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(fitting, a_copy_that_was_made_of_a_former_state_does_not_count) {
+TEST_F(fitting, an_in_sync_report_with_a_stale_generation_is_rejected) {
   leave_disk("old");
-  const auto there = good_on(disk("old"));
+  const auto there = in_sync_nodes(disk("old"));
   const auto fresh = 6 - there[0] - there[1];
   place("old", fresh, 0);
   const auto late = *f.sm.disk("default/old");
@@ -287,50 +295,52 @@ TEST_F(fitting, a_copy_that_was_made_of_a_former_state_does_not_count) {
   EXPECT_EQ(say_of_detached(late, change::IN_SYNC, fresh), errc::conflict);
 }
 
-TEST_F(fitting, a_copy_that_is_older_than_it_was_taken_for_is_made_anew_of_another_one) {
+TEST_F(fitting, a_source_replica_found_to_be_out_of_date_is_rebuilt_from_another) {
   leave_disk("old");
-  const auto there = good_on(disk("old"));
+  const auto there = in_sync_nodes(disk("old"));
   const auto fresh = 6 - there[0] - there[1];
   place("old", fresh, 0);
   const auto source = f.sm.disk("default/old")->node();
   const auto other = there[0] + there[1] - source;
-  EXPECT_EQ(say_of_detached("old", change::OUT, other), errc::conflict) << "each speaks for itself";
+  EXPECT_EQ(say_of_detached("old", change::OUT, other), errc::conflict)
+      << "a node may mark only its own replica as out of date";
   ASSERT_EQ(say_of_detached("old", change::OUT, source), errc::ok);
   EXPECT_EQ(f.sm.disk("default/old")->node(), other);
-  EXPECT_THAT(good_on(disk("old")), ElementsAre(other));
+  EXPECT_THAT(in_sync_nodes(disk("old")), ElementsAre(other));
   EXPECT_EQ(say_of_detached("old", change::OUT, other), errc::invalid_state)
-      << "there is no better";
+      << "no other replica is in sync";
   ASSERT_EQ(copied("old", source), errc::ok);
   ASSERT_EQ(copied("old", fresh), errc::ok);
-  EXPECT_EQ(good_on(disk("old")).size(), 3u);
+  EXPECT_EQ(in_sync_nodes(disk("old")).size(), 3u);
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(fitting, a_disk_of_a_vm_that_was_killed_comes_to_one_that_runs) {
-  const auto locations = good_on(f.vm("db").disks(0));
+TEST_F(fitting, the_disk_of_a_killed_vm_can_be_attached_to_a_running_vm) {
+  const auto locations = in_sync_nodes(f.vm("db").disks(0));
   ASSERT_EQ(code_of(create_vm("old", GiB, 'e')), errc::ok);
-  run_well("old");
+  run_in_sync("old");
   ASSERT_EQ(code_of(act("old", pb::VM_DELETE, true)), errc::ok);
-  ASSERT_EQ(code_of(say_gone("old")), errc::ok);
-  ASSERT_TRUE(f.sm.disk("default/old")->open()) << "its copies may differ";
-  ASSERT_EQ(good_on(disk("old")).size(), 2u);
-  EXPECT_THAT(lead(), IsEmpty()) << "nobody wants to know which one counts";
+  ASSERT_EQ(code_of(report_gone("old")), errc::ok);
+  ASSERT_TRUE(f.sm.disk("default/old")->open()) << "the replicas may differ";
+  ASSERT_EQ(in_sync_nodes(disk("old")).size(), 2u);
+  EXPECT_THAT(lead(), IsEmpty()) << "no replica is chosen until the disk is needed";
   ASSERT_EQ(code_of(attach("old", "db")), errc::ok);
   ASSERT_EQ(lead().size(), 1u);
-  EXPECT_EQ(good_on(disk("old")).size(), 1u) << "the others are made like that one";
+  EXPECT_EQ(in_sync_nodes(disk("old")).size(), 1u)
+      << "the other replicas are rebuilt from the chosen one";
   bring("old", "db");
   ASSERT_EQ(refit("db"), errc::ok);
   EXPECT_THAT(disks_of("db"), ElementsAre("", "old"));
-  EXPECT_EQ(good_on(f.vm("db").disks(0)), locations);
+  EXPECT_EQ(in_sync_nodes(f.vm("db").disks(0)), locations);
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(fitting, a_disk_with_all_its_copies_elsewhere_comes_too) {
-  for (const std::uint64_t id : {4, 5}) come(id, id * 100);
-  const auto locations = good_on(f.vm("db").disks(0));
+TEST_F(fitting, a_disk_with_all_replicas_on_other_nodes_can_be_attached) {
+  for (const std::uint64_t id : {4, 5}) join_node(id, id * 100);
+  const auto locations = in_sync_nodes(f.vm("db").disks(0));
   leave_disk("old");
   for (const std::uint64_t id : {1, 2, 3, 4, 5}) {
-    const auto there = good_on(disk("old"));
+    const auto there = in_sync_nodes(disk("old"));
     if (std::ranges::find(locations, id) != locations.end() ||
         std::ranges::find(there, id) != there.end())
       continue;
@@ -338,11 +348,11 @@ TEST_F(fitting, a_disk_with_all_its_copies_elsewhere_comes_too) {
     ASSERT_EQ(copied("old", id), errc::ok);
   }
   for (const auto id : locations) place("old", 0, id);
-  ASSERT_EQ(good_on(disk("old")).size(), copies_max);
+  ASSERT_EQ(in_sync_nodes(disk("old")).size(), copies_max);
   ASSERT_EQ(code_of(attach("old", "db")), errc::ok);
   bring("old", "db");
   ASSERT_EQ(refit("db"), errc::ok);
-  EXPECT_EQ(good_on(f.vm("db").disks(0)), locations);
+  EXPECT_EQ(in_sync_nodes(f.vm("db").disks(0)), locations);
 }
 
 }  // namespace

@@ -1,4 +1,5 @@
-// Claims about images: what disks begin as, who has the files, when an image can go.
+// Tests images: creating disks from them, tracking which nodes have their files, and when an image
+// can be deleted.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -69,16 +70,16 @@ struct images : ::testing::Test {
   }
 };
 
-TEST_F(images, give_a_vm_a_disk_that_begins_as_them) {
+TEST_F(images, a_vm_gets_a_disk_based_on_its_image) {
   const auto made = create("debian").vm();
-  EXPECT_EQ(made.spec().disk_bytes(), 2 * GiB) << "without a size it has the image's";
+  EXPECT_EQ(made.spec().disk_bytes(), 2 * GiB) << "the disk size defaults to the image's";
   EXPECT_EQ(made.spec().backend(), pb::BACKEND_QEMU);
   ASSERT_EQ(made.disks_size(), 1);
   EXPECT_EQ(made.disks(0).base(), std::string(32, 'a'));
   EXPECT_EQ(made.disks(0).base_format(), "qcow2");
 }
 
-TEST_F(images, taken_of_a_vm_may_be_named_with_it_and_with_no_other) {
+TEST_F(images, a_snapshot_name_may_refer_only_to_its_source_vm) {
   ASSERT_EQ(code_of(create("debian")), errc::ok);
   const auto add_of = [&](const std::string& name, const std::string& vm, char hash) {
     pb::Command c;
@@ -99,19 +100,22 @@ TEST_F(images, taken_of_a_vm_may_be_named_with_it_and_with_no_other) {
             testing::tested_level() >= named_with_vm_level ? errc::ok : errc::invalid_argument);
   EXPECT_EQ(code_of(restore("web", "before")),
             testing::tested_level() >= named_with_vm_level ? errc::ok : errc::not_found);
-  EXPECT_EQ(add_of("db@before", "web", 'y'), errc::invalid_argument) << "that is of db";
-  EXPECT_EQ(add_of("web@before", "", 'z'), errc::invalid_argument) << "no snapshot at all";
-  EXPECT_EQ(add_of("acme/web@before", "web", 'z'), errc::invalid_argument) << "another tenant's";
+  EXPECT_EQ(add_of("db@before", "web", 'y'), errc::invalid_argument)
+      << "the name refers to another VM";
+  EXPECT_EQ(add_of("web@before", "", 'z'), errc::invalid_argument) << "the image is not a snapshot";
+  EXPECT_EQ(add_of("acme/web@before", "web", 'z'), errc::invalid_argument)
+      << "the name refers to another tenant";
 }
 
-TEST_F(images, are_booted_with_a_seed_also_where_nothing_is_asked_for) {
+TEST_F(images, a_vm_from_an_image_gets_a_first_boot_seed_by_default) {
   EXPECT_EQ(create("debian").vm().spec().has_first_boot(), testing::tested_level() >= seed_level);
   auto spec = fixture::spec_of("plain");
-  EXPECT_FALSE(f.create(spec).vm().spec().has_first_boot()) << "it begins as no image";
+  EXPECT_FALSE(f.create(spec).vm().spec().has_first_boot()) << "this VM has no image";
 }
 
-TEST_F(images, with_a_system_boot_it_and_no_other_one_instead) {
-  if (testing::tested_level() < own_system_level) GTEST_SKIP() << "there the default guest boots";
+TEST_F(images, a_vm_boots_its_own_disk_unless_the_image_has_no_operating_system) {
+  if (testing::tested_level() < own_system_level)
+    GTEST_SKIP() << "at this feature level the default guest boots instead";
   const auto add_with = [&](const std::string& name, char hash, pb::Firmware firmware) {
     pb::Command c;
     c.mutable_image_add()->set_node(1);
@@ -126,7 +130,7 @@ TEST_F(images, with_a_system_boot_it_and_no_other_one_instead) {
   };
   ASSERT_EQ(code_of(add_with("windows", 'w', pb::FIRMWARE_UEFI)), errc::ok);
   ASSERT_EQ(code_of(add_with("data", 'd', pb::FIRMWARE_NONE)), errc::ok);
-  ASSERT_EQ(code_of(create("data")), errc::ok) << "it is a disk of data";
+  ASSERT_EQ(code_of(create("data")), errc::ok) << "the image is a data disk";
   EXPECT_FALSE(f.vm("web").spec().boots_own_disk());
   f.act("web", pb::VM_DELETE);
   auto with_kernel = fixture::spec_of("own");
@@ -134,12 +138,14 @@ TEST_F(images, with_a_system_boot_it_and_no_other_one_instead) {
   with_kernel.mutable_qemu()->set_kernel("/boot/vmlinuz");
   EXPECT_EQ(code_of(f.create(with_kernel)), errc::ok);
   EXPECT_TRUE(f.vm("own").spec().boots_own_disk()) << "never the default guest";
-  ASSERT_EQ(code_of(create("debian")), errc::ok) << "nobody has looked: its node does";
+  ASSERT_EQ(code_of(create("debian")), errc::ok)
+      << "the image was not inspected, so the VM's node decides";
   EXPECT_TRUE(f.vm("web").spec().boots_own_disk());
 }
 
-TEST_F(images, of_a_vm_that_boots_a_kernel_make_clones_that_boot_it) {
-  if (testing::tested_level() < own_system_level) GTEST_SKIP() << "there the default guest boots";
+TEST_F(images, a_clone_inherits_the_kernel_of_the_source_vm) {
+  if (testing::tested_level() < own_system_level)
+    GTEST_SKIP() << "at this feature level the default guest boots instead";
   auto spec = fixture::spec_of("first");
   spec.set_disk_bytes(GiB);
   spec.mutable_qemu()->set_kernel("/boot/vmlinuz");
@@ -161,8 +167,9 @@ TEST_F(images, of_a_vm_that_boots_a_kernel_make_clones_that_boot_it) {
   EXPECT_TRUE(clone.boots_own_disk());
 }
 
-TEST_F(images, can_go_once_the_disks_that_begin_as_them_are_made) {
-  if (testing::tested_level() < own_copies_level) GTEST_SKIP() << "there the VM has to go first";
+TEST_F(images, can_be_deleted_once_the_disks_based_on_them_have_been_created) {
+  if (testing::tested_level() < own_copies_level)
+    GTEST_SKIP() << "at this feature level the VM must be deleted first";
   ASSERT_EQ(code_of(create("debian")), errc::ok);
   const auto refused = remove("debian");
   EXPECT_EQ(code_of(refused), errc::invalid_state);
@@ -172,15 +179,15 @@ TEST_F(images, can_go_once_the_disks_that_begin_as_them_are_made) {
   auto one = f.one_of("web", pb::PHASE_RUNNING);
   one.set_disks(1);
   f.report(f.vm("web").node(), one);
-  ASSERT_FALSE(f.vm("web").disks(0).format().empty()) << "it has been written to";
+  ASSERT_FALSE(f.vm("web").disks(0).format().empty()) << "the disk has been written to";
   pb::Query q;
   q.set_image_show("debian");
   EXPECT_EQ(f.ask(q).images().items(0).used_by_size(), 1);
   EXPECT_EQ(code_of(remove("debian")), errc::ok);
-  EXPECT_EQ(code_of(f.act("web", pb::VM_STOP)), errc::ok) << "the VM goes on without it";
+  EXPECT_EQ(code_of(f.act("web", pb::VM_STOP)), errc::ok) << "the VM works without the image";
 }
 
-TEST_F(images, can_go_while_another_one_has_the_same_file) {
+TEST_F(images, can_be_deleted_if_another_image_has_the_same_file) {
   ASSERT_EQ(code_of(add("same", 'a')), errc::ok);
   ASSERT_EQ(code_of(create("same")), errc::ok);
   EXPECT_EQ(code_of(remove("debian")),
@@ -190,7 +197,7 @@ TEST_F(images, can_go_while_another_one_has_the_same_file) {
   EXPECT_EQ(f.vm("web").disks(0).base(), std::string(32, 'a'));
 }
 
-TEST_F(images, of_a_vm_with_more_disks_begin_a_clone_with_as_many) {
+TEST_F(images, a_clone_gets_one_disk_per_disk_in_the_image) {
   pb::Command c;
   auto& both = *c.mutable_image_add();
   both.set_node(1);
@@ -204,14 +211,16 @@ TEST_F(images, of_a_vm_with_more_disks_begin_a_clone_with_as_many) {
   }
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
   const auto made = create("both").vm();
-  EXPECT_EQ(made.spec().attached_bytes(), 2 * GiB) << "it counts for quotas and nodes";
+  EXPECT_EQ(made.spec().attached_bytes(), 2 * GiB)
+      << "the second disk counts for quotas and node capacity";
   ASSERT_EQ(made.disks_size(), 2);
   EXPECT_EQ(made.disks(1).name(), "data-web");
   EXPECT_EQ(made.disks(1).base(), std::string(32, 'd'));
   EXPECT_EQ(made.disks(1).bytes(), 2 * GiB);
   EXPECT_EQ(made.disks(1).id().size(), 16U);
   EXPECT_NE(made.disks(1).id(), made.disks(0).id());
-  ASSERT_EQ(code_of(restore("web", "both")), errc::ok) << "its disks have other names";
+  ASSERT_EQ(code_of(restore("web", "both")), errc::ok)
+      << "although the clone's disks have different names";
   EXPECT_EQ(f.sm.vm("default", "web")->disks(1).base(), std::string(32, 'd'));
 
   auto spec = fixture::spec_of(std::string(59, 'x'));
@@ -225,7 +234,7 @@ TEST_F(images, of_a_vm_with_more_disks_begin_a_clone_with_as_many) {
   EXPECT_EQ(code_of(create("both")), errc::already_exists);
 }
 
-/// What a backup is put back by.
+/// Adds a temporary image, as used to restore a backup.
 struct passing_image : images {
   void SetUp() override {
     images::SetUp();
@@ -243,7 +252,8 @@ struct passing_image : images {
     c.mutable_image_add()->set_node(1);
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
-  /// After its node has asked whether it may go.
+  /// Asks for the temporary images to be cleaned up, as a node does. Returns true if "backup-1"
+  /// still exists afterwards.
   bool is_there() {
     pb::Command c;
     c.mutable_image_files()->set_node(1);
@@ -251,42 +261,42 @@ struct passing_image : images {
     for (const char* name : {"backup-1", "debian", "none"})
       c.mutable_image_files()->add_passing(name);
     EXPECT_EQ(code_of(f.run(c)), errc::ok);
-    EXPECT_EQ(nodes_of("debian"), std::vector<std::uint64_t>{1}) << "that stays";
+    EXPECT_EQ(nodes_of("debian"), std::vector<std::uint64_t>{1}) << "an ordinary image is kept";
     pb::Query q;
     q.set_image_show("backup-1");
     return code_of(f.ask(q)) == errc::ok;
   }
 };
 
-TEST_F(passing_image, goes_when_its_disk_was_written_to) {
+TEST_F(passing_image, is_deleted_once_its_disk_has_been_written_to) {
   ASSERT_EQ(code_of(create("backup-1")), errc::ok);
-  EXPECT_TRUE(is_there()) << "the disk is still to be made";
+  EXPECT_TRUE(is_there()) << "the disk has not been created yet";
   ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
   f.observe("web", pb::PHASE_STARTING);
   EXPECT_TRUE(is_there());
   f.observe("web", pb::PHASE_RUNNING);
-  EXPECT_FALSE(is_there()) << "though the VM names it";
+  EXPECT_FALSE(is_there()) << "although the VM's spec still names the image";
   f.act("web", pb::VM_RESTART);
   f.observe("web", pb::PHASE_RUNNING);
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(passing_image, of_a_second_restore_waits_for_its_own_vm) {
+TEST_F(passing_image, is_kept_for_a_second_restore_of_the_same_file) {
   ASSERT_EQ(code_of(create("backup-1")), errc::ok);
   ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
   f.observe("web", pb::PHASE_RUNNING);
   ASSERT_FALSE(is_there());
   add_passing();
-  EXPECT_TRUE(is_there()) << "though a VM began as the same file";
+  EXPECT_TRUE(is_there()) << "although another VM was created from the same file";
 }
 
-TEST_F(passing_image, of_which_nothing_was_made_waits_for_a_day) {
-  EXPECT_TRUE(is_there()) << "others of the backup are still on their way";
+TEST_F(passing_image, is_deleted_after_a_day_if_unused) {
+  EXPECT_TRUE(is_there()) << "other files of the backup may still be downloading";
   f.clock_ms += 25 * 3'600'000;
   EXPECT_FALSE(is_there());
 }
 
-TEST_F(images, are_refused_where_they_do_not_fit) {
+TEST_F(images, are_rejected_if_missing_too_large_or_used_for_a_process) {
   EXPECT_THAT(create("debian", GiB).message(), HasSubstr("needs a disk of 2 GiB"));
   EXPECT_EQ(code_of(create("none")), errc::not_found);
   auto process = fixture::spec_of("p");
@@ -295,13 +305,13 @@ TEST_F(images, are_refused_where_they_do_not_fit) {
   EXPECT_EQ(code_of(f.create(process)), errc::invalid_argument);
 }
 
-TEST_F(images, are_added_once_under_a_name) {
-  EXPECT_EQ(code_of(add("debian", 'a')), errc::ok) << "the same again: its answer was lost";
+TEST_F(images, names_must_be_unique_and_valid) {
+  EXPECT_EQ(code_of(add("debian", 'a')), errc::ok) << "a retry after a lost response succeeds";
   EXPECT_EQ(code_of(add("debian", 'b')), errc::already_exists);
   EXPECT_EQ(code_of(add("No Name", 'b')), errc::invalid_argument);
 }
 
-TEST_F(images, stay_while_a_vm_uses_them) {
+TEST_F(images, cannot_be_deleted_while_a_vm_needs_them) {
   ASSERT_EQ(code_of(create("debian")), errc::ok);
   const auto refused = remove("debian");
   EXPECT_EQ(code_of(refused), errc::invalid_state);
@@ -311,7 +321,7 @@ TEST_F(images, stay_while_a_vm_uses_them) {
   EXPECT_EQ(code_of(remove("debian")), errc::not_found);
 }
 
-TEST_F(images, know_which_nodes_have_their_files) {
+TEST_F(images, track_which_nodes_have_their_files) {
   ASSERT_EQ(code_of(add("same", 'a')), errc::ok);
   pb::Command c;
   c.mutable_image_files()->set_node(2);
@@ -319,16 +329,16 @@ TEST_F(images, know_which_nodes_have_their_files) {
   c.mutable_image_files()->add_here(std::string(32, 'a'));
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
   EXPECT_THAT(nodes_of("debian"), ElementsAre(1, 2));
-  EXPECT_THAT(nodes_of("same"), ElementsAre(1, 2)) << "it is the same file";
+  EXPECT_THAT(nodes_of("same"), ElementsAre(1, 2)) << "both images have the same file";
   c.mutable_image_files()->clear_here();
   c.mutable_image_files()->add_gone(std::string(32, 'a'));
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
   EXPECT_THAT(nodes_of("debian"), ElementsAre(1));
   c.mutable_image_files()->set_incarnation(7);
-  EXPECT_EQ(code_of(f.run(c)), errc::conflict) << "of another life of the node";
+  EXPECT_EQ(code_of(f.run(c)), errc::conflict) << "a report from another incarnation is rejected";
 }
 
-TEST_F(images, take_the_place_of_a_stopped_vms_disk) {
+TEST_F(images, restoring_a_snapshot_replaces_the_disk_of_a_stopped_vm) {
   ASSERT_EQ(code_of(create("debian", 4 * GiB)), errc::ok);
   ASSERT_EQ(code_of(add("good", 'c', 4 * GiB)), errc::ok);
   ASSERT_EQ(code_of(add("large", 'd', 5 * GiB)), errc::ok);
@@ -336,15 +346,16 @@ TEST_F(images, take_the_place_of_a_stopped_vms_disk) {
   const auto before = f.sm.vm("default", "web")->disks(0);
   ASSERT_EQ(code_of(restore("web", "good")), errc::ok);
   const auto after = f.sm.vm("default", "web")->disks(0);
-  EXPECT_NE(after.id(), before.id()) << "it is another disk";
+  EXPECT_NE(after.id(), before.id()) << "the restore creates a new disk";
   EXPECT_EQ(after.base(), std::string(32, 'c'));
   EXPECT_THAT(after.copies(), IsEmpty());
-  EXPECT_EQ(code_of(remove("good")), errc::invalid_state) << "the disk is still to be made of it";
+  EXPECT_EQ(code_of(remove("good")), errc::invalid_state)
+      << "the disk has not been created from the image yet";
   f.act("web", pb::VM_START);
-  EXPECT_EQ(code_of(restore("web", "good")), errc::invalid_state) << "it is not stopped";
+  EXPECT_EQ(code_of(restore("web", "good")), errc::invalid_state) << "the VM is not stopped";
 }
 
-TEST_F(images, draw_vms_to_the_nodes_that_have_them) {
+TEST_F(images, placement_prefers_nodes_that_have_the_image) {
   pb::Command c;
   auto& made = *c.mutable_image_add();
   made.set_node(2);
@@ -356,7 +367,7 @@ TEST_F(images, draw_vms_to_the_nodes_that_have_them) {
   file.set_format("raw");
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
   auto spec = fixture::spec_of("web");
-  EXPECT_EQ(f.create(spec).vm().node(), 1U) << "the first of two that are equal";
+  EXPECT_EQ(f.create(spec).vm().node(), 1U) << "a tie goes to the lower node ID";
   spec.set_name("db");
   spec.set_image("near");
   EXPECT_EQ(f.create(spec).vm().node(), 2U);
@@ -365,16 +376,16 @@ TEST_F(images, draw_vms_to_the_nodes_that_have_them) {
     spec.set_vcpus(1);
     f.create(spec);
   }
-  EXPECT_EQ(f.vm("more4").node(), 1U) << "not where the other one is much emptier";
+  EXPECT_EQ(f.vm("more4").node(), 1U) << "unless another node is much emptier";
 }
 
-TEST_F(images, that_are_gone_are_what_no_new_disk_begins_as) {
+TEST_F(images, a_replacement_disk_is_not_based_on_a_deleted_image) {
   ASSERT_EQ(code_of(create("debian", 4 * GiB)), errc::ok);
   ASSERT_EQ(code_of(add("good", 'c', 4 * GiB)), errc::ok);
   ASSERT_EQ(code_of(restore("web", "good")), errc::ok);
   f.act("web", pb::VM_START);
   f.observe("web", pb::PHASE_RUNNING);
-  ASSERT_EQ(code_of(remove("good")), errc::ok) << "its disk is made";
+  ASSERT_EQ(code_of(remove("good")), errc::ok) << "the disk has been created";
   f.node_down(f.vm("web").node());
   pb::Command c;
   auto& start = *c.mutable_vm_action();
@@ -383,8 +394,8 @@ TEST_F(images, that_are_gone_are_what_no_new_disk_begins_as) {
   start.set_accept_loss(true);
   f.run(c);
   const auto disk = f.sm.vm("default", "web")->disks(0);
-  EXPECT_EQ(disk.format(), "") << "it is a new one";
-  EXPECT_EQ(disk.base(), std::string(32, 'a')) << "the image that it was created with";
+  EXPECT_EQ(disk.format(), "") << "the VM has a new disk";
+  EXPECT_EQ(disk.base(), std::string(32, 'a')) << "the VM's original image";
 }
 
 }  // namespace

@@ -1,4 +1,5 @@
-// Claims about VMs of backups: what they had is theirs again, where no other VM has it now.
+// Tests VMs restored from backups. A restored VM gets its UUID, addresses and ports back, unless
+// another VM is using them.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -20,7 +21,8 @@ struct restored_vm : ::testing::Test {
   fixture f;
 
   void SetUp() override {
-    if (testing::tested_level() < restored_level) GTEST_SKIP() << "there each VM is a new one";
+    if (testing::tested_level() < restored_level)
+      GTEST_SKIP() << "at this feature level a restored VM is always a new VM";
     auto n = fixture::node_of(1);
     n.set_level(limits::level);
     ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
@@ -28,10 +30,11 @@ struct restored_vm : ::testing::Test {
     c.mutable_cluster_level()->set_level(testing::tested_level());
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
     ASSERT_EQ(code_of(f.run(add_image())), errc::ok);
-    ASSERT_EQ(code_of(f.create("first")), errc::ok);  // so that "web" has no first address
+    // so that "web" does not get the first address
+    ASSERT_EQ(code_of(f.create("first")), errc::ok);
   }
 
-  /// Of a backup with one more disk.
+  /// Returns the image of a backup that has a second disk.
   static pb::Image image_of_backup(const std::string& disk = "data") {
     pb::Image image;
     image.set_name("backup-1");
@@ -62,7 +65,7 @@ struct restored_vm : ::testing::Test {
     s.mutable_first_boot()->set_user_data("#!/bin/sh\nmkfs.ext4 /dev/vdb");
     return s;
   }
-  /// As the leader makes it: ids of 16 bytes, another one for each VM.
+  /// Builds a create command as the leader does, with unique 16-byte IDs for each VM.
   pb::VmCreate create(const std::string& name, const pb::Restored& had) {
     pb::VmCreate out;
     *out.mutable_spec() = spec();
@@ -77,7 +80,7 @@ struct restored_vm : ::testing::Test {
     *c.mutable_vm_create() = create(name, had);
     return f.run(c);
   }
-  /// It is deleted, and its node says that nothing of it is left.
+  /// Deletes the VM and reports from its node that the deletion is complete.
   void lose(const std::string& name) {
     f.act(name, pb::VM_DELETE, true);
     auto one = f.one_of(name, pb::PHASE_STOPPED);
@@ -96,7 +99,7 @@ struct restored_vm : ::testing::Test {
   int drawn_ = 0;
 };
 
-TEST_F(restored_vm, that_was_lost_is_the_same_machine_at_the_same_address) {
+TEST_F(restored_vm, a_lost_vm_gets_its_uuid_address_and_ports_back) {
   const auto before = restore("web", {}).vm();
   ASSERT_EQ(before.uuid().size(), uuid_bytes);
   lose("web");
@@ -105,23 +108,23 @@ TEST_F(restored_vm, that_was_lost_is_the_same_machine_at_the_same_address) {
     c.mutable_disk_delete()->set_name("data");
     return c;
   }());
-  ASSERT_EQ(code_of(f.create("next")), errc::ok);  // the next address is given to another one
+  ASSERT_EQ(code_of(f.create("next")), errc::ok);  // another VM takes the next address
   const auto again = restore("web", had_by(before));
   ASSERT_EQ(code_of(again), errc::ok) << again.message();
   EXPECT_EQ(again.vm().uuid(), before.uuid());
-  EXPECT_TRUE(again.vm().booted()) << "its guest reads nothing of a first boot again";
+  EXPECT_TRUE(again.vm().booted()) << "the guest does not repeat its first boot";
   EXPECT_EQ(again.vm().nics(0).address(), before.nics(0).address());
   EXPECT_EQ(again.vm().nics(0).mac(), before.nics(0).mac());
   EXPECT_EQ(again.vm().spec().publish_size(), 1);
   EXPECT_EQ(again.vm().spec().ports_size(), 1);
   EXPECT_THAT(again.vm().spec().first_boot().user_data(), HasSubstr("mkfs"))
-      << "its guest knows that it has done that";
+      << "the guest has recorded that the script already ran";
   ASSERT_EQ(again.vm().disks_size(), 2);
   EXPECT_EQ(again.vm().disks(1).name(), "data");
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(restored_vm, beside_the_living_one_does_without_what_that_has) {
+TEST_F(restored_vm, gets_a_new_identity_if_the_original_still_exists) {
   const auto living = restore("web", {}).vm();
   const auto copy = restore("web2", had_by(living));
   ASSERT_EQ(code_of(copy), errc::ok) << copy.message();
@@ -131,11 +134,11 @@ TEST_F(restored_vm, beside_the_living_one_does_without_what_that_has) {
   EXPECT_EQ(copy.vm().spec().publish_size(), 0);
   EXPECT_EQ(copy.vm().spec().ports_size(), 0);
   EXPECT_EQ(copy.vm().spec().first_boot().user_data(), "")
-      << "a new machine to its guest, which would make file systems anew";
-  EXPECT_EQ(copy.vm().disks(1).name(), "data-web2") << "web has data";
+      << "the guest sees a new machine and would format its file systems again";
+  EXPECT_EQ(copy.vm().disks(1).name(), "data-web2") << "the original VM has the disk 'data'";
 }
 
-TEST_F(restored_vm, of_an_earlier_release_keeps_the_address_that_was_asked_for) {
+TEST_F(restored_vm, a_backup_from_an_earlier_release_keeps_its_requested_address) {
   pb::Command c;
   *c.mutable_vm_create() = create("web", {});
   c.mutable_vm_create()->mutable_spec()->add_nics()->set_address("10.77.0.50");
@@ -146,7 +149,7 @@ TEST_F(restored_vm, of_an_earlier_release_keeps_the_address_that_was_asked_for) 
   EXPECT_NE(beside.vm().nics(0).address(), "10.77.0.50");
 }
 
-TEST_F(restored_vm, is_refused_what_somebody_insists_on) {
+TEST_F(restored_vm, is_rejected_if_an_explicitly_requested_port_or_address_is_taken) {
   const auto living = restore("web", {}).vm();
   auto had = had_by(living);
   had.add_insists(pb::VmSpec::kPublishFieldNumber);
@@ -162,7 +165,7 @@ TEST_F(restored_vm, is_refused_what_somebody_insists_on) {
   EXPECT_THAT(f.run(c).message(), HasSubstr("'web' has " + living.nics(0).address()));
 }
 
-TEST_F(restored_vm, on_a_lan_is_known_there_by_its_hardware_address) {
+TEST_F(restored_vm, gets_its_mac_address_back_on_a_bridge_unless_it_is_taken) {
   auto c = pb::Command{};
   *c.mutable_vm_create() = create("web", {});
   c.mutable_vm_create()->mutable_spec()->clear_publish();
@@ -172,13 +175,14 @@ TEST_F(restored_vm, on_a_lan_is_known_there_by_its_hardware_address) {
   ASSERT_EQ(before.nics(0).mac().size(), 6U);
   *c.mutable_vm_create()->mutable_restored() = had_by(before);
   c.mutable_vm_create()->mutable_spec()->set_name("web2");
-  EXPECT_NE(f.run(c).vm().nics(0).mac(), before.nics(0).mac()) << "web has it";
+  EXPECT_NE(f.run(c).vm().nics(0).mac(), before.nics(0).mac())
+      << "the original VM has this MAC address";
   for (const char* name : {"web", "web2"}) lose(name);
   c.mutable_vm_create()->mutable_spec()->set_name("again");
   EXPECT_EQ(f.run(c).vm().nics(0).mac(), before.nics(0).mac());
 }
 
-TEST_F(restored_vm, is_checked_before_its_image_is_there) {
+TEST_F(restored_vm, can_be_validated_before_its_image_exists) {
   pb::Command c;
   *c.mutable_vm_check()->mutable_create() = create("web", {});
   auto& image = *c.mutable_vm_check()->mutable_image();
@@ -189,19 +193,20 @@ TEST_F(restored_vm, is_checked_before_its_image_is_there) {
   ASSERT_EQ(code_of(good), errc::ok) << good.message();
   EXPECT_EQ(good.vm().disks_size(), 2);
   EXPECT_EQ(good.vm().spec().attached_bytes(), GiB);
-  EXPECT_EQ(f.vm("web").id(), 0U) << "nothing was made";
+  EXPECT_EQ(f.vm("web").id(), 0U) << "the check creates nothing";
   auto& spec = *c.mutable_vm_check()->mutable_create()->mutable_spec();
   spec.set_memory_bytes(1000 * GiB);
   EXPECT_EQ(code_of(f.run(c)), errc::unplaceable);
   spec.set_desired(pb::DESIRED_STOPPED);
-  EXPECT_EQ(code_of(f.run(c)), errc::ok) << "it needs a node when it starts";
+  EXPECT_EQ(code_of(f.run(c)), errc::ok) << "a stopped VM needs no node until it starts";
   spec.add_nics()->set_network("lab");
   EXPECT_EQ(code_of(f.run(c)), errc::not_found);
   image.clear_files();
-  EXPECT_EQ(code_of(f.run(c)), errc::invalid_argument) << "any client may send it";
+  EXPECT_EQ(code_of(f.run(c)), errc::invalid_argument)
+      << "the image comes from a client and must be validated";
 }
 
-TEST_F(restored_vm, keeps_no_uuid_that_a_vm_without_disks_has) {
+TEST_F(restored_vm, does_not_reuse_the_uuid_of_an_existing_vm_without_disks) {
   const auto bare = [&](const std::string& name, const pb::Restored& had) {
     pb::Command c;
     *c.mutable_vm_create() = create(name, had);

@@ -1,4 +1,5 @@
-// The trash: what `vm delete` keeps, what `vm undelete` gives back, and when it refuses.
+// Tests the trash: what `vm delete` keeps, what `vm undelete` restores, and when an undelete is
+// rejected.
 #include "runtime/state/rules/data/trash.hpp"
 
 #include <gmock/gmock.h>
@@ -24,22 +25,23 @@ struct trash : testing::named_disks {
   std::uint64_t now_ns = 0;
 
   void SetUp() override {
-    if (testing::tested_level() < trash_level) GTEST_SKIP() << "there is no trash";
+    if (testing::tested_level() < trash_level)
+      GTEST_SKIP() << "the trash requires a higher feature level";
     named_disks::SetUp();
   }
   pb::Answer does(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
   pb::Answer undelete(const std::string& more = {}) {
     return does("vm_undelete { which { name: 'db' } " + more + " }");
   }
-  /// It has written to a disk on nodes 1 and 2.
+  /// Creates and runs the VM "db", so that its disk has data and in-sync replicas.
   pb::Vm use_db(std::uint32_t copies = 2, char ids = 'a', std::uint64_t bytes = GiB) {
     EXPECT_EQ(code_of(create_vm("db", bytes, ids, copies)), errc::ok);
-    run_well("db");
+    run_in_sync("db");
     return f.vm("db");
   }
   void delete_db(const std::string& more = {}) {
     ASSERT_EQ(code_of(does("vm_action { name: 'db' action: VM_DELETE " + more + " }")), errc::ok);
-    if (f.sm.vm("default", "db")) say_gone("db");
+    if (f.sm.vm("default", "db")) report_gone("db");
   }
   [[nodiscard]] pb::TrashItems listed() const {
     pb::Query q;
@@ -52,7 +54,7 @@ struct trash : testing::named_disks {
       if (std::ranges::count(f.sm.node(node_id{n})->removals(), id) != 0) out.push_back(n);
     return out;
   }
-  /// Of all that it keeps in the trash.
+  /// Reports the status `seen` from `node` for all files in that node's trash.
   void finds(std::uint64_t node, pb::TrashedFiles::Seen seen, std::uint64_t bytes = 0) {
     pb::Command c;
     const auto known = f.sm.node(node_id{node});
@@ -79,7 +81,7 @@ struct trash : testing::named_disks {
   }
 };
 
-TEST_F(trash, a_vm_that_comes_back_under_another_name_does_not_wait_for_itself) {
+TEST_F(trash, a_vm_undeleted_under_another_name_does_not_depend_on_itself) {
   use_db();
   for (const std::string name : {"cache", "web"})
     ASSERT_EQ(does("vm_create { spec { name: '" + name + "' } }").message(), "");
@@ -87,16 +89,16 @@ TEST_F(trash, a_vm_that_comes_back_under_another_name_does_not_wait_for_itself) 
             "");
   delete_db();
   ASSERT_EQ(does("vm_action { name: 'web' action: VM_DELETE }").message(), "");
-  say_gone("web");
+  report_gone("web");
   ASSERT_EQ(undelete("name: 'web'").message(), "");
   EXPECT_THAT(f.vm("web").spec().after(), ElementsAre("cache"));
 }
 
-TEST_F(trash, a_vm_comes_back_stopped_with_its_disk_and_its_address) {
+TEST_F(trash, an_undeleted_vm_is_stopped_and_has_its_disk_and_address) {
   const auto was = use_db();
   delete_db();
   EXPECT_THAT(to_remove(was.disks(0).id()), IsEmpty());
-  EXPECT_EQ(allocated(), 0U) << "it has no share of any node";
+  EXPECT_EQ(allocated(), 0U) << "a VM in the trash has no resources allocated";
   ASSERT_EQ(listed().items_size(), 1);
   EXPECT_EQ(listed().items(0).ready_size(), 2);
   const auto bytes = f.sm.view().encode({});
@@ -118,16 +120,17 @@ TEST_F(trash, a_vm_comes_back_stopped_with_its_disk_and_its_address) {
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(trash, now_deletes_for_good_also_while_the_vm_shuts_down) {
+TEST_F(trash, delete_now_is_permanent_even_while_the_vm_is_shutting_down) {
   const auto was = use_db();
   act("db", pb::VM_DELETE);
   EXPECT_THAT(undelete().message(), HasSubstr("still shutting down"));
   const auto told_before = f.one_of("db", pb::PHASE_DELETING);
   does("vm_action { name: 'db' action: VM_DELETE now: true }");
-  EXPECT_GT(f.vm("db").generation(), told_before.generation()) << "its node has to hear of it";
-  delete_db();  // that takes nothing back
+  EXPECT_GT(f.vm("db").generation(), told_before.generation()) << "the VM's node must be notified";
+  delete_db();  // an ordinary delete does not undo the permanent one
   EXPECT_THAT(listed().items(), IsEmpty());
-  EXPECT_EQ(to_remove(was.disks(0).id()).size(), 1U) << "its own node has deleted it";
+  EXPECT_EQ(to_remove(was.disks(0).id()).size(), 1U)
+      << "the VM's node has already deleted its replica";
 }
 
 TEST_F(trash, keeps_nothing_with_keep_disk_or_when_it_is_switched_off) {
@@ -141,7 +144,7 @@ TEST_F(trash, keeps_nothing_with_keep_disk_or_when_it_is_switched_off) {
   EXPECT_THAT(listed().items(), IsEmpty());
 }
 
-TEST_F(trash, has_no_secret_and_says_so) {
+TEST_F(trash, stores_no_secrets_and_undelete_reports_their_loss) {
   does(R"(vm_create { spec { name: 'db' desired: DESIRED_STOPPED
             first_boot { user_data: '#cloud-config\npassword: hunter2' } } })");
   ASSERT_EQ(f.vm("db").spec().name(), "db");
@@ -151,7 +154,7 @@ TEST_F(trash, has_no_secret_and_says_so) {
   EXPECT_THAT(last_event(), HasSubstr("without what it had from --user-data"));
 }
 
-TEST_F(trash, name_and_quota_are_free_at_once_and_asked_for_anew) {
+TEST_F(trash, name_and_quota_are_released_on_delete_and_checked_again_on_undelete) {
   does("quota_set { quota { tenant: 'default' vms: 1 } }");
   const auto was = use_db();
   delete_db();
@@ -165,7 +168,7 @@ TEST_F(trash, name_and_quota_are_free_at_once_and_asked_for_anew) {
   EXPECT_EQ(disk("db-old").id(), was.disks(0).id());
 }
 
-TEST_F(trash, an_earlier_vm_of_that_name_is_never_taken_for_the_last_one) {
+TEST_F(trash, an_earlier_vm_with_the_same_name_is_never_mistaken_for_the_latest) {
   const auto first = use_db();
   delete_db();
   use_db(2, 'c');
@@ -179,7 +182,7 @@ TEST_F(trash, an_earlier_vm_of_that_name_is_never_taken_for_the_last_one) {
   EXPECT_EQ(does(by_id + " } }").vm().disks(0).id(), first.disks(0).id());
 }
 
-TEST_F(trash, an_earlier_vm_without_a_disk_is_not_taken_for_one_that_had_data) {
+TEST_F(trash, an_earlier_vm_without_a_disk_is_not_mistaken_for_one_that_had_data) {
   create_vm("db", 0);
   delete_db();
   use_db(2, 'c');
@@ -187,7 +190,7 @@ TEST_F(trash, an_earlier_vm_without_a_disk_is_not_taken_for_one_that_had_data) {
   EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM of that name"));
 }
 
-TEST_F(trash, refuses_until_a_node_that_was_away_has_found_the_disk) {
+TEST_F(trash, undelete_is_rejected_until_a_node_that_was_down_has_found_the_disk) {
   const auto was = use_db(1);
   f.node_down(was.node(), was.node() * 100);
   delete_db();
@@ -199,43 +202,43 @@ TEST_F(trash, refuses_until_a_node_that_was_away_has_found_the_disk) {
   finds(was.node(), pb::TrashedFiles::THERE);
   ASSERT_EQ(undelete().message(), "");
   EXPECT_EQ(f.vm("db").node(), was.node());
-  EXPECT_EQ(f.vm("db").disks(0).format(), "raw") << "no node makes a new one";
+  EXPECT_EQ(f.vm("db").disks(0).format(), "raw") << "no node may create an empty disk instead";
 }
 
-TEST_F(trash, by_force_it_comes_back_and_waits_for_its_disk) {
+TEST_F(trash, a_forced_undelete_succeeds_and_the_vm_waits_for_its_disk) {
   const auto was = use_db(1);
   act("db", pb::VM_DELETE);
-  f.node_down(was.node(), was.node() * 100);  // before it has said that the VM is gone
+  f.node_down(was.node(), was.node() * 100);  // before the node has confirmed the deletion
   ASSERT_EQ(undelete("force: true").message(), "");
   EXPECT_THAT(last_event(), HasSubstr("has not been found there"));
   EXPECT_EQ(code_of(act("db", pb::VM_START)), errc::unplaceable);
 }
 
-TEST_F(trash, an_older_copy_never_stands_in) {
+TEST_F(trash, an_out_of_date_replica_is_never_used_for_undelete) {
   const auto was = use_db();
   const auto other = was.disks(0).copies(1).node();
-  ASSERT_EQ(say("db", change::OUT, other), errc::ok);
+  ASSERT_EQ(change_replicas("db", change::OUT, other), errc::ok);
   delete_db();
   f.node_down(was.node(), was.node() * 100);
   EXPECT_THAT(listed().items(0).ready(), IsEmpty());
   EXPECT_EQ(code_of(undelete()), errc::invalid_state);
 }
 
-TEST_F(trash, a_copy_whose_files_are_gone_is_out) {
+TEST_F(trash, a_replica_whose_files_are_missing_is_marked_out_of_date) {
   const auto was = use_db();
   const auto other = was.disks(0).copies(1).node();
   delete_db();
   finds(was.node(), pb::TrashedFiles::MISSING);
   ASSERT_EQ(undelete().message(), "");
-  EXPECT_THAT(good_on(disk("db")), ElementsAre(other));
+  EXPECT_THAT(in_sync_nodes(disk("db")), ElementsAre(other));
   EXPECT_EQ(f.vm("db").node(), other);
 }
 
-TEST_F(trash, attached_disks_are_attached_again_or_it_refuses) {
+TEST_F(trash, undelete_reattaches_disks_and_is_rejected_if_one_was_deleted) {
   create_vm("db", GiB);
   create_disk("data");
   attach("data", "db");
-  run_well("db");
+  run_in_sync("db");
   delete_db();
   EXPECT_EQ(show("data").disks().items(0).vm(), "");
   ASSERT_EQ(undelete().message(), "");
@@ -243,39 +246,39 @@ TEST_F(trash, attached_disks_are_attached_again_or_it_refuses) {
   EXPECT_EQ(allocated(), 4 * GiB);
   delete_db();
   delete_disk("data");
-  create_disk("data");  // another one
+  create_disk("data");  // a different disk with the same name
   EXPECT_THAT(undelete().message(), HasSubstr("had disk 'data', which has been deleted"));
   ASSERT_EQ(undelete("force: true").message(), "");
   EXPECT_EQ(last_event(), "it is back without disk 'data'");
   EXPECT_EQ(f.vm("db").disks_size(), 1);
 }
 
-TEST_F(trash, an_attached_disk_never_takes_out_the_only_copy_that_was_found) {
+TEST_F(trash, reattaching_a_disk_never_invalidates_the_only_replica_that_was_found) {
   create_vm("db", GiB);
   create_disk("data");
   attach("data", "db");
-  run_well("db");
-  const auto both = good_on(disk("db"));
+  run_in_sync("db");
+  const auto both = in_sync_nodes(disk("db"));
   ASSERT_EQ(both.size(), 2U);
   delete_db();
-  // Another VM uses the disk meanwhile, and one of its copies falls behind.
+  // Meanwhile another VM uses the disk, and one of its replicas becomes out of date.
   create_vm("web", 0, 'c');
   attach("data", "web");
-  run_well("web");
+  run_in_sync("web");
   const auto newer = f.vm("web").node();
   const auto older = both[0] == newer ? both[1] : both[0];
-  ASSERT_EQ(say("web", change::OUT, older), errc::ok);
+  ASSERT_EQ(change_replicas("web", change::OUT, older), errc::ok);
   stop("web");
   ASSERT_EQ(code_of(detach("data")), errc::ok);
-  come_back(newer);  // whether it still has the disk of db is not known
+  come_back(newer);  // the node has not confirmed that it has db's disk
 
   EXPECT_THAT(undelete().message(), HasSubstr("not on a node where its own disk was found"));
   ASSERT_EQ(undelete("force: true").message(), "");
   EXPECT_EQ(f.vm("db").node(), older);
-  EXPECT_EQ(good_on(disk("db")), both);
+  EXPECT_EQ(in_sync_nodes(disk("db")), both);
 }
 
-TEST_F(trash, a_vm_stays_there_if_its_node_has_no_room_for_it) {
+TEST_F(trash, a_vm_stays_in_the_trash_if_its_node_has_no_capacity_for_it) {
   const auto was = use_db(1);
   delete_db();
   does("vm_create { spec { name: 'big' vcpus: 8 placement { node: " + std::to_string(was.node()) +
@@ -284,7 +287,7 @@ TEST_F(trash, a_vm_stays_there_if_its_node_has_no_room_for_it) {
   EXPECT_EQ(listed().items_size(), 1);
 }
 
-TEST_F(trash, after_a_day_its_files_go_and_a_late_entry_takes_no_later_deletion) {
+TEST_F(trash, files_expire_after_a_day_and_a_stale_expiry_does_not_affect_a_later_deletion) {
   const auto was = use_db();
   delete_db();
   const auto late = "trash_expire { room: 1 key: '" + listed().items(0).key() + "' }";
@@ -297,11 +300,11 @@ TEST_F(trash, after_a_day_its_files_go_and_a_late_entry_takes_no_later_deletion)
             errc::invalid_state);
   ++f.clock_ms;
   lead();
-  EXPECT_EQ(to_remove(was.disks(0).id()), good_on(was.disks(0)));
+  EXPECT_EQ(to_remove(was.disks(0).id()), in_sync_nodes(was.disks(0)));
   EXPECT_EQ(code_of(undelete("force: true")), errc::not_found);
 }
 
-TEST_F(trash, the_oldest_goes_when_its_space_is_promised_to_another_vm) {
+TEST_F(trash, the_oldest_item_is_deleted_when_its_space_is_allocated_to_another_vm) {
   for (const std::uint64_t other : {2, 3}) f.cordon(other);
   const auto oldest = use_db(1, 'a', 40 * GiB);
   delete_db();
@@ -310,7 +313,7 @@ TEST_F(trash, the_oldest_goes_when_its_space_is_promised_to_another_vm) {
   finds(1, pb::TrashedFiles::THERE, 30 * GiB);
   use_db(1, 'e', 40 * GiB);
   lead();
-  EXPECT_EQ(listed().items_size(), 2) << "40 and twice 30 fit";
+  EXPECT_EQ(listed().items_size(), 2) << "40 + 2 * 30 GiB fit on the node";
   grow("db", 41 * GiB);
   lead();
   lead();
@@ -319,17 +322,17 @@ TEST_F(trash, the_oldest_goes_when_its_space_is_promised_to_another_vm) {
   EXPECT_EQ(listed().items(0).vm().id(), newer.id());
 }
 
-TEST_F(trash, its_files_are_deleted_by_its_name_and_not_by_their_id) {
+TEST_F(trash, files_are_deleted_by_vm_name_and_not_by_disk_id) {
   const auto was = use_db();
   delete_db();
   pb::Command c;
   c.mutable_disk_remove()->set_id(was.disks(0).id());
   EXPECT_THAT(f.run(c).hint(), HasSubstr("`trash delete db --id "));
   ASSERT_EQ(code_of(does("trash_delete { name: 'db' }")), errc::ok);
-  EXPECT_EQ(to_remove(was.disks(0).id()), good_on(was.disks(0)));
+  EXPECT_EQ(to_remove(was.disks(0).id()), in_sync_nodes(was.disks(0)));
 }
 
-TEST_F(trash, after_recover_nothing_leaves_it_by_itself) {
+TEST_F(trash, nothing_expires_automatically_after_cluster_recover) {
   const auto was = use_db(1);
   delete_db();
   f.sm.begin_cluster(
@@ -338,7 +341,7 @@ TEST_F(trash, after_recover_nothing_leaves_it_by_itself) {
   EXPECT_THAT(leader.due(f.sm, 9 * day_ms, 1), IsEmpty());
 }
 
-TEST_F(trash, of_one_node_has_a_bound_beyond_which_the_oldest_goes_with_its_files) {
+TEST_F(trash, exceeding_the_per_node_limit_deletes_the_oldest_item_and_its_files) {
   pb::Vm oldest;
   for (int i = 0; i <= node_trash_max; ++i) {
     auto ids = std::to_string(i);
@@ -359,11 +362,11 @@ TEST_F(trash, of_one_node_has_a_bound_beyond_which_the_oldest_goes_with_its_file
   EXPECT_EQ(f.sm.trash_after({}, trash_max).size(), std::size_t{node_trash_max});
   EXPECT_THAT(to_remove(oldest.disks(0).id()), ElementsAre(1));
   EXPECT_LT(f.sm.node(node_id{1})->ByteSizeLong(), 128U * 1024)
-      << "its node's record is sent and hashed whole";
+      << "the node record must stay small, because it is sent and hashed as a whole";
   EXPECT_EQ(undelete().message(), "");
 }
 
-TEST_F(trash, when_it_is_full_vms_without_a_disk_go_first) {
+TEST_F(trash, a_full_trash_drops_vms_without_a_disk_first) {
   use_db();
   delete_db();
   for (std::size_t i = 0; i < trash_max; ++i) {

@@ -1,4 +1,5 @@
-// Comparisons of copies: who gets one, what the schedule does, what is kept of the result.
+// Tests `disk verify`, which compares a disk's replicas: which disks can be verified, the schedule,
+// repairs, and the stored result.
 #include "runtime/state/rules/data/verify.hpp"
 
 #include <gmock/gmock.h>
@@ -20,10 +21,11 @@ struct verifying : testing::named_disks {
   std::uint64_t now_ns = 0;
 
   void SetUp() override {
-    if (testing::tested_level() < verify_level) GTEST_SKIP() << "nothing is compared";
+    if (testing::tested_level() < verify_level)
+      GTEST_SKIP() << "`disk verify` requires a higher feature level";
     named_disks::SetUp();
     create_vm("db", GiB);
-    run_well("db");
+    run_in_sync("db");
   }
   pb::Answer verify(const std::string& name, bool repair = false, bool abort = false) {
     pb::Command c;
@@ -56,14 +58,15 @@ struct verifying : testing::named_disks {
   }
 };
 
-TEST_F(verifying, the_result_is_kept_with_the_disk_and_changes_no_copy) {
+TEST_F(verifying, the_result_is_stored_with_the_disk_and_changes_no_replica) {
   const auto before = f.vm("db");
   const auto asked = verify("db").disks().items(0).verifying();
   EXPECT_EQ(asked.by(), "alice");
-  EXPECT_EQ(verify("db").disks().items(0).verifying().id(), asked.id()) << "it is under way";
+  EXPECT_EQ(verify("db").disks().items(0).verifying().id(), asked.id())
+      << "the verification is already running";
   EXPECT_EQ(report("db", asked.id() - 1, 0), errc::conflict);
   ASSERT_EQ(report("db", asked.id(), 3), errc::ok);
-  EXPECT_NE(report("db", asked.id(), 0), errc::ok) << "it has ended";
+  EXPECT_NE(report("db", asked.id(), 0), errc::ok) << "the verification has ended";
   const auto shown = show("db").disks().items(0);
   EXPECT_FALSE(shown.has_verifying());
   EXPECT_EQ(shown.verified().copies(0).differing(), 3U);
@@ -75,7 +78,7 @@ TEST_F(verifying, the_result_is_kept_with_the_disk_and_changes_no_copy) {
   EXPECT_EQ(after.copies_generation(), before.copies_generation());
 }
 
-TEST_F(verifying, a_difference_needs_nobody_once_one_of_the_copies_or_the_disk_is_gone) {
+TEST_F(verifying, a_difference_needs_no_attention_once_a_replica_or_the_disk_is_gone) {
   ASSERT_EQ(report("db", verify("db").disks().items(0).verifying().id(), 3), errc::ok);
   EXPECT_TRUE(needs_attention(f.vm("db")));
   for (const int gone : {0, 1}) {
@@ -83,14 +86,14 @@ TEST_F(verifying, a_difference_needs_nobody_once_one_of_the_copies_or_the_disk_i
     vm.mutable_disks(0)->mutable_copies()->DeleteSubrange(gone, 1);
     EXPECT_FALSE(needs_attention(vm)) << gone;
     vm.mutable_verified()->set_unreadable(1);
-    EXPECT_EQ(needs_attention(vm), gone == 1) << "only where it cannot be read";
+    EXPECT_EQ(needs_attention(vm), gone == 1) << "only if the unreadable replica still exists";
   }
   auto restored = f.vm("db");
   restored.mutable_disks(0)->set_id("another");
   EXPECT_FALSE(needs_attention(restored));
 }
 
-TEST(verified, two_copies_that_differ_alike_outvote_the_one_of_the_vm) {
+TEST(verified, two_replicas_that_differ_identically_outvote_the_vms_local_replica) {
   pb::Verified found;
   found.add_copies()->set_differing(3);
   EXPECT_FALSE(is_outvoted(found));
@@ -102,9 +105,9 @@ TEST(verified, two_copies_that_differ_alike_outvote_the_one_of_the_vm) {
   EXPECT_FALSE(is_outvoted(found));
 }
 
-TEST_F(verifying, nothing_is_repaired_from_a_copy_that_two_others_outvote) {
+TEST_F(verifying, a_repair_from_an_outvoted_replica_is_rejected) {
   create_vm("three", GiB, 'k', 3);
-  run_well("three");
+  run_in_sync("three");
   ASSERT_EQ(report("three", verify("three").disks().items(0).verifying().id(), 3), errc::ok);
   ASSERT_EQ(f.vm("three").verified().copies_size(), 2);
   const auto refused = verify("three", true);
@@ -112,12 +115,13 @@ TEST_F(verifying, nothing_is_repaired_from_a_copy_that_two_others_outvote) {
   EXPECT_THAT(refused.hint(), HasSubstr("vm move three --to "));
   EXPECT_FALSE(f.vm("three").has_verifying());
   ASSERT_EQ(report("db", verify("db").disks().items(0).verifying().id(), 3), errc::ok);
-  EXPECT_EQ(code_of(verify("db", true)), errc::ok) << "of two copies either may be right";
+  EXPECT_EQ(code_of(verify("db", true)), errc::ok)
+      << "with two replicas, either may be the correct one";
 }
 
-TEST_F(verifying, a_difference_stays_known_while_its_copy_is_left_out) {
+TEST_F(verifying, a_difference_is_remembered_while_its_replica_is_not_compared) {
   create_vm("three", GiB, 'k', 3);
-  run_well("three");
+  run_in_sync("three");
   const auto own = f.vm("three").node();
   const auto good = own % 3 + 1;
   const auto bad = good % 3 + 1;
@@ -143,7 +147,7 @@ TEST_F(verifying, a_difference_stays_known_while_its_copy_is_left_out) {
   EXPECT_FALSE(needs_attention(f.vm("three")));
 }
 
-TEST_F(verifying, a_repair_names_the_node_whose_data_counts) {
+TEST_F(verifying, a_repair_names_its_source_node) {
   const auto plain = verify("db").disks().items(0).verifying();
   const auto repair = verify("db", true).disks().items(0).verifying();
   EXPECT_EQ(plain.repair_from(), 0U);
@@ -151,20 +155,20 @@ TEST_F(verifying, a_repair_names_the_node_whose_data_counts) {
   EXPECT_GT(repair.id(), plain.id());
 }
 
-TEST_F(verifying, says_why_there_is_nothing_to_compare) {
+TEST_F(verifying, explains_why_a_disk_cannot_be_verified) {
   create_disk("data");
   EXPECT_THAT(verify("data").message(), HasSubstr("no VM has disk 'data'"));
   create_vm("one", GiB, 'c', 1);
-  run_well("one");
+  run_in_sync("one");
   EXPECT_THAT(verify("one").hint(), HasSubstr("`vm set one --copies 2`"));
   stop("db");
   EXPECT_EQ(verify("db").hint(), "`vm start db` first");
   EXPECT_EQ(code_of(verify("none")), errc::not_found);
 }
 
-TEST_F(verifying, begins_by_itself_once_a_month_one_at_a_time_on_a_node) {
+TEST_F(verifying, starts_automatically_every_30_days_one_at_a_time_per_node) {
   create_vm("web", GiB, 'c', 3);
-  run_well("web");
+  run_in_sync("web");
   f.clock_ms += 30 * day_ms - 1;
   lead();
   EXPECT_FALSE(f.vm("db").has_verifying());
@@ -172,14 +176,14 @@ TEST_F(verifying, begins_by_itself_once_a_month_one_at_a_time_on_a_node) {
   lead();
   EXPECT_TRUE(f.vm("db").verifying().scheduled());
   EXPECT_EQ(f.vm("db").verifying().repair_from(), 0U);
-  EXPECT_FALSE(f.vm("web").has_verifying()) << "it shares a node with the other one";
+  EXPECT_FALSE(f.vm("web").has_verifying()) << "web shares a node with db";
   ASSERT_EQ(report("db", f.vm("db").verifying().id(), 0), errc::ok);
   lead();
   EXPECT_FALSE(f.vm("db").has_verifying());
   EXPECT_TRUE(f.vm("web").has_verifying());
 }
 
-TEST_F(verifying, after_an_abort_the_schedule_waits_a_day_and_a_stop_ends_it) {
+TEST_F(verifying, the_schedule_waits_a_day_after_an_abort_and_stopping_the_vm_ends_a_verification) {
   f.clock_ms += 30 * day_ms;
   lead();
   ASSERT_EQ(code_of(verify("db", false, true)), errc::ok);

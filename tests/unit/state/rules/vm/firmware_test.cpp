@@ -1,5 +1,5 @@
-// Claims about the firmware of VMs: which one they get, where they may run, and that their
-// firmware disk is nobody's business.
+// Tests VM firmware: which firmware a VM gets, on which nodes the VM can run, and the hidden disk
+// that stores its UEFI variables.
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "messages/domain/vm_replicas.hpp"
 
@@ -17,12 +17,13 @@ namespace {
 using testing::code_of;
 using ::testing::HasSubstr;
 
-/// Nodes 1 and 2 have OVMF, 3 has none.
+/// Nodes 1 and 2 have OVMF; node 3 does not.
 struct firmware : ::testing::Test {
   testing::fixture f;
 
   void SetUp() override {
-    if (testing::tested_level() < firmware_level) GTEST_SKIP() << "there all VMs have a BIOS";
+    if (testing::tested_level() < firmware_level)
+      GTEST_SKIP() << "at this feature level all VMs have a BIOS";
     for (const std::uint64_t id : {1U, 2U, 3U}) {
       auto n = testing::fixture::node_of(id);
       n.set_level(limits::level);
@@ -59,7 +60,7 @@ struct firmware : ::testing::Test {
   }
 };
 
-TEST_F(firmware, is_what_the_image_needs_and_what_cannot_boot_is_refused) {
+TEST_F(firmware, defaults_to_what_the_image_needs_and_unbootable_combinations_are_rejected) {
   const struct {
     const char* spec;
     const char* gets;
@@ -85,20 +86,21 @@ TEST_F(firmware, is_what_the_image_needs_and_what_cannot_boot_is_refused) {
   }
 }
 
-TEST_F(firmware, keeps_a_vm_and_its_copies_off_nodes_without_ovmf) {
+TEST_F(firmware, a_uefi_vm_and_its_replicas_avoid_nodes_without_ovmf) {
   const auto refused = create("web", "firmware: FIRMWARE_SECURE placement { node: 3 }");
   EXPECT_EQ(code_of(refused), errc::unplaceable);
   EXPECT_THAT(refused.DebugString(), HasSubstr("LACKS_FIRMWARE"));
   const auto made = create("web", "firmware: FIRMWARE_UEFI copies: 3").vm();
-  ASSERT_EQ(made.disks_size(), 1) << "also a VM without a disk has copies of its variables";
+  ASSERT_EQ(made.disks_size(), 1) << "even a VM without a disk has replicas of its UEFI variables";
   EXPECT_EQ(made.disks(0).copies_size(), 2);
   EXPECT_EQ(copy_on(made, node_id{3}), nullptr);
   has_run_and_stopped();
   f.node_down(made.node());
-  EXPECT_EQ(f.vm("web").node(), made.node()) << "it stays with them, as with any disk";
+  EXPECT_EQ(f.vm("web").node(), made.node())
+      << "the firmware disk binds the VM to its node, like any disk";
 }
 
-TEST_F(firmware, disk_is_no_users_and_counts_against_no_quota) {
+TEST_F(firmware, the_firmware_disk_is_hidden_from_users_and_counts_against_no_quota) {
   ASSERT_EQ(code_of(does("disk_create { name: 'firmware' bytes: 512 }")), errc::ok);
   for (const char* name : {"web", "db"})
     EXPECT_EQ(disk_bytes_of(create(name, "image: 'uefi'").vm().spec()), testing::MiB);
@@ -114,7 +116,7 @@ TEST_F(firmware, disk_is_no_users_and_counts_against_no_quota) {
   EXPECT_EQ(left.items(0).key() + " " + left.items(1).key(), "default/firmware default/web");
 }
 
-TEST_F(firmware, disk_comes_back_from_the_trash) {
+TEST_F(firmware, the_firmware_disk_is_restored_from_the_trash) {
   const auto id = firmware_disk_of(create("web", "image: 'uefi'").vm())->id();
   has_run_and_stopped();
   f.act("web", pb::VM_DELETE);
@@ -126,9 +128,9 @@ TEST_F(firmware, disk_comes_back_from_the_trash) {
   EXPECT_EQ(firmware_disk_of(back)->id(), id);
 }
 
-TEST_F(firmware, changes_while_the_vm_is_stopped_and_has_its_copies_compared) {
+TEST_F(firmware, can_be_changed_only_while_the_vm_is_stopped_and_forces_a_replica_comparison) {
   ASSERT_EQ(code_of(create("web", "image: 'both' placement { node: 1 }")), errc::ok);
-  EXPECT_EQ(code_of(set_firmware("BIOS")), errc::ok) << "that is no change";
+  EXPECT_EQ(code_of(set_firmware("BIOS")), errc::ok) << "the VM already has a BIOS";
   EXPECT_EQ(set_firmware("UEFI").hint(), "`vm stop web` first");
   has_run_and_stopped();
   EXPECT_THAT(set("renew_keys: true").message(), HasSubstr("has no secure boot"));
@@ -141,10 +143,11 @@ TEST_F(firmware, changes_while_the_vm_is_stopped_and_has_its_copies_compared) {
   EXPECT_NE(set("renew_keys: true").vm().keys_index(), 0U);
   EXPECT_EQ(f.vm("web").events().rbegin()->text(),
             "gets Microsoft's keys of 2023 at its next start");
-  EXPECT_EQ(set_firmware("BIOS").vm().disks(1).id(), secure.disks(1).id()) << "for the way back";
+  EXPECT_EQ(set_firmware("BIOS").vm().disks(1).id(), secure.disks(1).id())
+      << "the firmware disk is kept for switching back";
 }
 
-TEST_F(firmware, of_a_snapshot_is_that_of_its_vm_with_the_variables_of_then) {
+TEST_F(firmware, a_snapshot_keeps_the_firmware_and_the_uefi_variables_of_its_vm) {
   const auto web = create("web", "image: 'both' firmware: FIRMWARE_SECURE").vm();
   add("good", "firmware: FIRMWARE_BOTH source { vm: 'web' vm_id: " + std::to_string(web.id()) +
                   " }" + file('a') + file('b', "_firmware"));
@@ -162,9 +165,10 @@ TEST_F(firmware, of_a_snapshot_is_that_of_its_vm_with_the_variables_of_then) {
   };
   const auto back = restore("good").vm();
   EXPECT_EQ(back.disks(1).base(), std::string(32, 'b'));
-  EXPECT_EQ(back.keys_index(), 0U) << "nobody has asked for new keys in those";
+  EXPECT_EQ(back.keys_index(), 0U) << "the key renewal does not apply to the restored variables";
   EXPECT_EQ(restore("bios").hint(), "`vm set web --firmware bios` first");
-  EXPECT_EQ(restore("uefi").vm().disks(1).base(), "") << "another system, with new variables";
+  EXPECT_EQ(restore("uefi").vm().disks(1).base(), "")
+      << "a different system starts with new variables";
 }
 
 }  // namespace

@@ -1,5 +1,5 @@
-// Claims about live moves: which kind a move is, tries and the hand-over, and the room that is
-// kept.
+// Tests live migration: the choice between live and cold, attempts, the handover, and the capacity
+// reserved on the target node.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -24,12 +24,13 @@ using testing::from_text;
 using testing::GiB;
 using ::testing::HasSubstr;
 
-/// Three equal nodes of 8 GiB. VM web has 3 GiB, and runs on node 1.
+/// Three identical nodes with 8 GiB of memory each. The VM "web" has 3 GiB and runs on node 1.
 struct live_move : ::testing::Test {
   fixture f;
 
   void SetUp() override {
-    if (testing::tested_level() < live_moves_level) GTEST_SKIP() << "they move cold";
+    if (testing::tested_level() < live_moves_level)
+      GTEST_SKIP() << "at this feature level all migrations are cold";
     set_up(limits::level);
   }
   void set_up(std::uint32_t level) {
@@ -54,12 +55,12 @@ struct live_move : ::testing::Test {
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
     runs(name);
   }
-  /// `move`: of pb::MoveProgress.
-  void runs(const std::string& name, const std::string& move = {}) {
+  /// Reports the VM as running. `progress` is a pb::MoveProgress in text format.
+  void runs(const std::string& name, const std::string& progress = {}) {
     auto one = f.one_of(name, pb::PHASE_RUNNING);
     one.set_live(true);
     *one.mutable_started_as() = from_text<pb::Machine>("cpu: 'Nehalem-v1' type: 'pc-q35-7.2'");
-    if (!move.empty()) *one.mutable_move() = from_text<pb::MoveProgress>(move);
+    if (!progress.empty()) *one.mutable_move() = from_text<pb::MoveProgress>(progress);
     ASSERT_THAT(f.report(f.vm(name).node(), one).lines().lines(), ::testing::IsEmpty());
   }
   pb::Answer move(const std::string& more = "to: 2", const std::string& name = "web") {
@@ -69,18 +70,18 @@ struct live_move : ::testing::Test {
     runs("web", "generation: " + std::to_string(web().generation()) +
                     " failed { code: SAID said: 'broken pipe' }");
   }
-  /// What its node would say of the VM as it is now.
+  /// Builds the replica change that the VM's node would propose for the VM's current state.
   pb::Command change(pb::CopiesChange::What what, const std::string& name = "web") const {
     const auto vm = f.vm(name);
     pb::Command c;
-    auto& said = *c.mutable_copies_change();
-    said.set_vm(vm.id());
-    said.set_node(vm.node());
-    said.set_what(what);
-    said.set_copy(vm.move_to());
-    said.set_generation(vm.copies_generation());
-    said.set_vm_generation(vm.generation());
-    said.set_still_ms(30);
+    auto& update = *c.mutable_copies_change();
+    update.set_vm(vm.id());
+    update.set_node(vm.node());
+    update.set_what(what);
+    update.set_copy(vm.move_to());
+    update.set_generation(vm.copies_generation());
+    update.set_vm_generation(vm.generation());
+    update.set_still_ms(30);
     return c;
   }
   pb::Command hand_over() const { return change(pb::CopiesChange::HAND_OVER); }
@@ -91,7 +92,7 @@ struct live_move : ::testing::Test {
   }
 };
 
-TEST_F(live_move, gives_the_vm_to_the_target_which_says_how_long_the_guest_stood_still) {
+TEST_F(live_move, hands_the_vm_over_to_the_target_which_reports_the_downtime) {
   const auto before = web();
   const auto id = move().vm().move().index();
   EXPECT_TRUE(moves_live(web()));
@@ -109,14 +110,14 @@ TEST_F(live_move, gives_the_vm_to_the_target_which_says_how_long_the_guest_stood
   EXPECT_EQ(web().restarts(), before.restarts());
 }
 
-TEST_F(live_move, says_so_where_the_memory_was_lost_at_the_target) {
+TEST_F(live_move, records_a_fresh_boot_if_the_memory_was_lost_on_the_target) {
   move();
   f.run(hand_over());
   f.observe("web", pb::PHASE_STARTING);
   EXPECT_EQ(web().moved().outcome(), pb::Moved::STARTED_ANEW);
 }
 
-TEST_F(live_move, has_no_memory_that_may_go_on_once_the_target_was_down) {
+TEST_F(live_move, discards_the_transferred_memory_if_the_target_goes_down) {
   move();
   f.run(hand_over());
   f.node_down(2);
@@ -124,7 +125,7 @@ TEST_F(live_move, has_no_memory_that_may_go_on_once_the_target_was_down) {
   EXPECT_EQ(web().moved().outcome(), pb::Moved::STARTED_ANEW);
 }
 
-TEST_F(live_move, refuses_a_hand_over_after_anything_that_has_ended_its_try) {
+TEST_F(live_move, rejects_a_handover_after_the_attempt_ended) {
   const std::vector<std::function<void()>> ends{[&] { move("to: 0"); },
                                                 [&] { move("to: 3"); },
                                                 [&] { move("to: 2 verify: true"); },
@@ -144,7 +145,7 @@ TEST_F(live_move, refuses_a_hand_over_after_anything_that_has_ended_its_try) {
   EXPECT_EQ(web().node(), 1U);
 }
 
-TEST_F(live_move, of_a_guest_that_has_crashed_goes_on_cold) {
+TEST_F(live_move, falls_back_to_cold_migration_if_the_guest_crashes) {
   move();
   f.observe("web", pb::PHASE_FAILED);
   EXPECT_FALSE(may_be_handed_over(web()));
@@ -154,7 +155,7 @@ TEST_F(live_move, of_a_guest_that_has_crashed_goes_on_cold) {
   EXPECT_EQ(web().phase(), pb::PHASE_SCHEDULED);
 }
 
-TEST_F(live_move, is_tried_three_times_and_then_the_vm_stays) {
+TEST_F(live_move, fails_after_three_attempts_and_the_vm_stays_on_its_node) {
   move();
   for (std::uint32_t n = 1; n < move_tries_max; ++n) try_fails();
   EXPECT_TRUE(moves_live(web()));
@@ -162,19 +163,20 @@ TEST_F(live_move, is_tried_three_times_and_then_the_vm_stays) {
   try_fails();
   EXPECT_EQ(web().move_to(), 0U);
   EXPECT_EQ(web().moved().outcome(), pb::Moved::FAILED);
-  EXPECT_THAT(web().traces(), ::testing::ElementsAre(2)) << "its folder there goes with it";
+  EXPECT_THAT(web().traces(), ::testing::ElementsAre(2))
+      << "the VM's directory on node 2 is removed when the VM is deleted";
   EXPECT_EQ(last_event(), "stays on node 1 after 3 tries to move it live to node 2: broken pipe");
   EXPECT_EQ(taken_on(2), 0U);
 }
 
-TEST_F(live_move, of_a_client_that_has_no_name_does_not_go_on_cold) {
+TEST_F(live_move, does_not_fall_back_to_cold_for_an_anonymous_client) {
   give("vm_move { name: 'web' to: 2 only_live: true }");  // as in a cluster without TLS
   for (std::uint32_t n = 0; n < move_tries_max; ++n) try_fails();
   EXPECT_EQ(web().move_to(), 0U);
   EXPECT_EQ(web().moved().outcome(), pb::Moved::FAILED);
 }
 
-TEST_F(live_move, of_the_cluster_itself_goes_on_cold_after_the_last_try) {
+TEST_F(live_move, falls_back_to_cold_after_the_last_attempt_if_the_cluster_started_it) {
   give("vm_move { name: 'web' to: 2 else_cold: true }");
   for (std::uint32_t n = 0; n < move_tries_max; ++n) try_fails();
   EXPECT_TRUE(is_leaving(web()));
@@ -182,7 +184,7 @@ TEST_F(live_move, of_the_cluster_itself_goes_on_cold_after_the_last_try) {
             "moves cold to node 2: moving it live has failed in 3 tries: broken pipe");
 }
 
-TEST_F(live_move, waits_for_a_good_copy_there_and_for_closed_disks) {
+TEST_F(live_move, the_handover_requires_an_in_sync_replica_on_the_target_and_closed_disks) {
   create("db", GiB);
   const auto to = f.vm("db").disks(0).copies(1).node();
   f.run(change(pb::CopiesChange::OPEN, "db"));
@@ -201,7 +203,7 @@ TEST_F(live_move, waits_for_a_good_copy_there_and_for_closed_disks) {
   EXPECT_EQ(f.vm("db").node(), to);
 }
 
-TEST_F(live_move, gets_a_copy_there_again_if_the_one_that_it_has_found_was_about_to_go) {
+TEST_F(live_move, recreates_the_targets_replica_if_it_was_about_to_be_dropped) {
   create("db", GiB);
   const auto to = f.vm("db").disks(0).copies(1).node();
   pb::CopyPlace drop;
@@ -210,7 +212,7 @@ TEST_F(live_move, gets_a_copy_there_again_if_the_one_that_it_has_found_was_about
   ASSERT_EQ(code_of(move("to: " + std::to_string(to), "db")), errc::ok);
   auto late = f.vm("db");
   ASSERT_TRUE(place_copy(late, drop, 0));
-  late.mutable_spec()->set_copies(1);  // it was one too many
+  late.mutable_spec()->set_copies(1);  // the dropped replica was surplus
   const auto wanted = copies_wanted(*f.sm.inventory(), late, 0, 1000);
   ASSERT_TRUE(wanted);
   EXPECT_EQ(wanted->add(), to);
@@ -218,7 +220,7 @@ TEST_F(live_move, gets_a_copy_there_again_if_the_one_that_it_has_found_was_about
   EXPECT_FALSE(copies_wanted(*f.sm.inventory(), late, 0, 1000));
 }
 
-TEST_F(live_move, ends_where_the_target_is_down_at_the_hand_over) {
+TEST_F(live_move, fails_if_the_target_is_down_at_the_handover) {
   move();
   f.node_down(2);
   f.run(hand_over());
@@ -226,7 +228,7 @@ TEST_F(live_move, ends_where_the_target_is_down_at_the_hand_over) {
   EXPECT_EQ(web().moved().reason(), "node 2 is down");
 }
 
-TEST_F(live_move, has_its_room_kept_on_the_target_as_a_cold_one_has) {
+TEST_F(live_move, reserves_capacity_on_the_target_like_a_cold_migration) {
   auto spec = fixture::spec_of("big");
   spec.set_memory_bytes(4 * GiB);
   ASSERT_EQ(f.create(spec, 2).vm().node(), 2U);
@@ -236,14 +238,14 @@ TEST_F(live_move, has_its_room_kept_on_the_target_as_a_cold_one_has) {
   EXPECT_EQ(taken_on(2), 7 * GiB);
   EXPECT_EQ(move("to: 2", "other").message(),
             "node 2 cannot take VM 'other': needs 3 GiB memory, 1 GiB of 8 GiB free");
-  ASSERT_EQ(code_of(move("to: 2 cold: true")), errc::ok) << "the room is its own";
+  ASSERT_EQ(code_of(move("to: 2 cold: true")), errc::ok) << "the VM can reuse its own reservation";
   f.observe("web", pb::PHASE_STOPPED);
   EXPECT_EQ(web().node(), 2U);
   EXPECT_EQ(taken_on(1), 3 * GiB);
   EXPECT_EQ(taken_on(2), 7 * GiB);
 }
 
-TEST_F(live_move, keeps_no_room_for_a_vm_that_its_node_has_given_up) {
+TEST_F(live_move, releases_the_reservation_if_the_source_node_gives_up_on_the_vm) {
   move();
   ASSERT_EQ(taken_on(2), 3 * GiB);
   auto one = f.one_of("web", pb::PHASE_FAILED);
@@ -251,10 +253,10 @@ TEST_F(live_move, keeps_no_room_for_a_vm_that_its_node_has_given_up) {
   f.report(1, one);
   ASSERT_EQ(web().node(), 0U);
   EXPECT_EQ(web().move_to(), 0U);
-  EXPECT_EQ(taken_on(2), 0U) << "the VM could not be placed there beside itself";
+  EXPECT_EQ(taken_on(2), 0U) << "the reservation would block placing the VM on node 2";
 }
 
-TEST_F(live_move, is_planned_without_a_change_and_refused_where_it_would_be_cold) {
+TEST_F(live_move, can_be_planned_without_side_effects_and_only_live_rejects_a_cold_migration) {
   const auto plan = [&] {
     return f.ask(from_text<pb::Query>("move_plan { name: 'web' to: 3 }")).move_plan();
   };
@@ -271,7 +273,7 @@ TEST_F(live_move, is_planned_without_a_change_and_refused_where_it_would_be_cold
   EXPECT_EQ(last_event(), "moves cold to node 3: it is old");
 }
 
-TEST_F(live_move, is_a_task_that_says_how_much_memory_is_there) {
+TEST_F(live_move, is_a_task_that_shows_the_progress_of_the_memory_transfer) {
   move();
   runs("web",
        "generation: " + std::to_string(web().generation()) + " left_bytes: 25 total_bytes: 100");
@@ -284,7 +286,7 @@ struct move_below_level_2 : live_move {
   void SetUp() override { set_up(1); }
 };
 
-TEST_F(move_below_level_2, is_cold_and_keeps_no_room) {
+TEST_F(move_below_level_2, is_cold_and_reserves_no_capacity) {
   ASSERT_EQ(code_of(give("vm_move { name: 'web' to: 2 verify: true }")), errc::ok);
   EXPECT_TRUE(is_leaving(web()));
   EXPECT_FALSE(web().has_moving());

@@ -1,4 +1,5 @@
-// A node that was cut off: who has its VMs when it is back.
+// Tests what happens to a node's VMs when the node returns after it was partitioned and marked
+// down.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -15,7 +16,7 @@ struct outage : ::testing::Test {
   fixture f;
 
   void SetUp() override {
-    if (testing::tested_level() < 2) GTEST_SKIP() << "of level 2";
+    if (testing::tested_level() < 2) GTEST_SKIP() << "requires feature level 2";
     for (const std::uint64_t id : {1, 2}) ASSERT_EQ(code_of(come(id)), errc::ok);
     pb::Command c;
     c.mutable_cluster_level()->set_level(testing::tested_level());
@@ -28,7 +29,7 @@ struct outage : ::testing::Test {
     n.set_disk(disk);
     return f.register_node(n);
   }
-  /// Runs on node 1, with a disk where `bytes` is not 0.
+  /// Runs a VM on node 1, with a disk unless `bytes` is 0.
   void run(const std::string& name, std::uint64_t bytes = 0) {
     auto spec = fixture::spec_of(name);
     spec.set_disk_bytes(bytes);
@@ -37,7 +38,7 @@ struct outage : ::testing::Test {
   }
 };
 
-TEST_F(outage, a_node_that_is_back_has_the_vms_that_nobody_has_taken_and_the_same_runs_of_them) {
+TEST_F(outage, a_returning_node_resumes_the_vms_that_were_not_placed_elsewhere) {
   run("web");
   run("db", GiB);
   const auto placed = f.vm("web").placed_index();
@@ -50,15 +51,16 @@ TEST_F(outage, a_node_that_is_back_has_the_vms_that_nobody_has_taken_and_the_sam
   ASSERT_EQ(code_of(come(1, 2)), errc::ok);
   const auto vm = f.vm("web");
   EXPECT_EQ(vm.node(), 1U);
-  EXPECT_EQ(vm.placed_index(), placed) << "its guard knows it by that";
+  EXPECT_EQ(vm.placed_index(), placed) << "the guard identifies the run by this index";
   EXPECT_EQ(vm.generation(), generation + 1);
   EXPECT_FALSE(vm.has_left_behind());
   EXPECT_EQ(vm.events(vm.events_size() - 1).text(), "resumes where it was: node 1 is back");
   EXPECT_EQ(f.vm("db").node(), 1U);
-  EXPECT_EQ(code_of(f.place(vm.id(), generation, 2)), errc::conflict) << "a plan of before";
+  EXPECT_EQ(code_of(f.place(vm.id(), generation, 2)), errc::conflict)
+      << "a placement planned before the node returned is stale";
 }
 
-TEST_F(outage, a_vm_that_has_run_since_before_an_update_is_given_back_too) {
+TEST_F(outage, a_vm_started_before_the_level_was_raised_is_resumed_too) {
   f = fixture{};
   come(1);
   pb::Command raise;
@@ -66,7 +68,8 @@ TEST_F(outage, a_vm_that_has_run_since_before_an_update_is_given_back_too) {
   f.run(raise);
   run("web");
   raise.mutable_cluster_level()->set_level(2);
-  EXPECT_THAT(f.apply(raise).changed.vms, ::testing::SizeIs(1)) << "its node hears the number";
+  EXPECT_THAT(f.apply(raise).changed.vms, ::testing::SizeIs(1))
+      << "the VM's node is notified of the placement index";
   const auto placed = f.vm("web").placed_index();
   EXPECT_NE(placed, 0U);
   f.node_down(1);
@@ -74,7 +77,7 @@ TEST_F(outage, a_vm_that_has_run_since_before_an_update_is_given_back_too) {
   EXPECT_EQ(f.vm("web").placed_index(), placed);
 }
 
-TEST_F(outage, a_vm_that_is_changed_meanwhile_goes_on_with_what_it_had) {
+TEST_F(outage, a_vm_changed_during_the_outage_resumes_with_its_old_spec) {
   run("web");
   const auto address = f.vm("web").nics(0).address();
   f.node_down(1);
@@ -90,7 +93,7 @@ TEST_F(outage, a_vm_that_is_changed_meanwhile_goes_on_with_what_it_had) {
   EXPECT_EQ(vm.next().nics(0).address(), "10.77.0.50");
 }
 
-TEST_F(outage, whichever_entry_comes_first_wins) {
+TEST_F(outage, if_placement_and_the_nodes_return_race_the_first_in_the_log_wins) {
   run("web");
   const auto placed = f.vm("web").placed_index();
   f.node_down(1);
@@ -100,31 +103,32 @@ TEST_F(outage, whichever_entry_comes_first_wins) {
   f.node_down(2);
   ASSERT_EQ(code_of(f.place(f.vm("web").id(), f.vm("web").generation(), 1)), errc::ok);
   EXPECT_EQ(f.vm("web").node(), 1U);
-  EXPECT_NE(f.vm("web").placed_index(), placed) << "what stands still there is of another stay";
+  EXPECT_NE(f.vm("web").placed_index(), placed)
+      << "the guest that is paused on node 1 belongs to an earlier placement";
 }
 
-TEST_F(outage, what_has_happened_to_a_vm_since_counts) {
+TEST_F(outage, a_vm_stopped_or_restarted_during_the_outage_is_not_resumed) {
   for (const char* name : {"stopped", "restarted", "as-it-was"}) run(name);
   f.node_down(1);
   f.act("stopped", pb::VM_STOP);
   f.act("restarted", pb::VM_RESTART);
   ASSERT_EQ(code_of(come(1, 2)), errc::ok);
   EXPECT_EQ(f.vm("stopped").node(), 0U);
-  EXPECT_EQ(f.vm("restarted").node(), 0U) << "it is to begin anew, and gets a node for that";
+  EXPECT_EQ(f.vm("restarted").node(), 0U) << "the VM must boot again, so it is placed again";
   EXPECT_EQ(f.vm("as-it-was").node(), 1U);
 }
 
-TEST_F(outage, another_data_directory_gets_nothing_back) {
+TEST_F(outage, a_node_returning_with_another_data_directory_resumes_nothing) {
   run("web");
   f.node_down(1);
   ASSERT_EQ(code_of(come(1, 2, 8)), errc::ok);
   EXPECT_EQ(f.vm("web").node(), 0U);
 }
 
-TEST_F(outage, a_start_elsewhere_waits_until_the_node_has_told_the_end) {
+TEST_F(outage, a_start_elsewhere_waits_until_the_old_node_reports_the_vm_stopped) {
   run("db", GiB);
   auto failed = f.one_of("db", pb::PHASE_FAILED);
-  ASSERT_EQ(code_of(f.report(1, failed)), errc::ok);  // its node will try again
+  ASSERT_EQ(code_of(f.report(1, failed)), errc::ok);  // the node will restart the VM
   f.cordon(1);
   pb::Command start;
   start.mutable_vm_action()->set_name("db");
@@ -132,7 +136,7 @@ TEST_F(outage, a_start_elsewhere_waits_until_the_node_has_told_the_end) {
   ASSERT_EQ(code_of(f.run(start)), errc::ok);
   const auto told = f.vm("db");
   ASSERT_EQ(told.move_to(), 2U);
-  EXPECT_EQ(told.node(), 1U) << "it may be cut off, and start the VM again";
+  EXPECT_EQ(told.node(), 1U) << "node 1 may be partitioned and could restart the VM";
   ASSERT_EQ(code_of(f.observe("db", pb::PHASE_STOPPED)), errc::ok);
   EXPECT_EQ(f.vm("db").node(), 2U);
   EXPECT_EQ(f.vm("db").move_to(), 0U);

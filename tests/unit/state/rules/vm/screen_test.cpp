@@ -1,4 +1,5 @@
-// Which VMs get a screen, when a change holds, and who may look or type.
+// Tests VM screens: which VMs get one, when a change takes effect, and who may view a screen or
+// send input.
 #include <gmock/gmock.h>
 
 #include <string>
@@ -14,7 +15,7 @@ namespace {
 struct screens : testing::named_disks {
   static constexpr const char* from_disk = "qemu { disk_image: '/a.raw' } ";
 
-  /// The refusal; empty: there was none.
+  /// Runs a command given in text format. Returns its error message, or "" on success.
   std::string does(const std::string& text) {
     return f.run(testing::from_text<pb::Command>(text)).message();
   }
@@ -25,7 +26,7 @@ struct screens : testing::named_disks {
   static bool are_known() { return testing::tested_level() >= screens_level; }
 };
 
-TEST_F(screens, are_for_new_vms_that_boot_from_a_disk) {
+TEST_F(screens, are_the_default_for_new_vms_that_boot_from_a_disk) {
   ASSERT_EQ(create("pc", from_disk), "");
   EXPECT_EQ(shows("pc"), are_known());
   ASSERT_EQ(create("blind", "qemu { disk_image: '/b.raw' } screen: false"), "");
@@ -34,11 +35,11 @@ TEST_F(screens, are_for_new_vms_that_boot_from_a_disk) {
   for (const char* name : {"blind", "usual", "linux"}) EXPECT_FALSE(f.vm(name).spec().screen());
   ASSERT_EQ(does("vm_create { spec { name: 'old' qemu { disk_image: '/d.raw' } } restored {} }"),
             "");
-  EXPECT_FALSE(shows("old")) << "it had none when its backup was taken";
+  EXPECT_FALSE(shows("old")) << "the VM had no screen when its backup was taken";
 }
 
-TEST_F(screens, are_refused_to_kernels_and_processes) {
-  if (!are_known()) GTEST_SKIP() << "there are none";
+TEST_F(screens, are_rejected_for_direct_kernel_boot_and_for_processes) {
+  if (!are_known()) GTEST_SKIP() << "screens require a higher feature level";
   EXPECT_EQ(create("p", "process { argv: 'true' } screen: true"),
             "VM 'p' cannot have a screen: it is a process");
   ASSERT_EQ(create("usual", ""), "");
@@ -49,19 +50,19 @@ TEST_F(screens, are_refused_to_kernels_and_processes) {
   EXPECT_FALSE(shows("pc"));
 }
 
-TEST_F(screens, come_with_the_next_start) {
-  if (!are_known()) GTEST_SKIP() << "there are none";
+TEST_F(screens, a_change_takes_effect_at_the_next_start) {
+  if (!are_known()) GTEST_SKIP() << "screens require a higher feature level";
   ASSERT_EQ(create("pc", std::string{from_disk} + "screen: false"), "");
   ASSERT_NE(f.vm("pc").node(), 0U);
   ASSERT_EQ(does("vm_set { name: 'pc' spec { screen: true } }"), "");
   EXPECT_FALSE(shows("pc"));
   EXPECT_TRUE(f.vm("pc").next().screen());
   ASSERT_EQ(does("vm_set { name: 'pc' spec { screen: false } }"), "");
-  EXPECT_FALSE(f.vm("pc").has_next()) << "the change was taken back";
+  EXPECT_FALSE(f.vm("pc").has_next()) << "the change was reverted";
 }
 
-TEST_F(screens, are_pictures_to_viewers_and_live_to_operators) {
-  if (!are_known()) GTEST_SKIP() << "there are none";
+TEST_F(screens, viewers_can_take_screenshots_and_operators_have_full_access) {
+  if (!are_known()) GTEST_SKIP() << "screens require a higher feature level";
   for (const char* grant : {"name: 'olga' tenant: 'default' role: ROLE_OPERATOR",
                             "name: 'vic' tenant: 'default' role: ROLE_VIEWER",
                             "name: 'sam' tenant: 'shop' role: ROLE_ADMIN", "name: '*'"})

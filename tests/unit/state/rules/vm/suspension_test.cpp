@@ -1,4 +1,5 @@
-// Suspended VMs: what commands and reports make of them, and what keeps them with their memory.
+// Tests suspended VMs: how commands and node reports change their state, and the rules that keep a
+// VM and its disks consistent with its saved memory.
 #include "runtime/state/rules/vm/suspension.hpp"
 
 #include <gmock/gmock.h>
@@ -23,10 +24,11 @@ struct suspension : testing::named_disks {
   saved_run run;
 
   void SetUp() override {
-    if (testing::tested_level() < suspension_level) GTEST_SKIP() << "nothing is suspended";
+    if (testing::tested_level() < suspension_level)
+      GTEST_SKIP() << "suspending VMs requires a higher feature level";
     named_disks::SetUp();
     ASSERT_EQ(code_of(create_vm("db", GiB)), errc::ok);
-    run_well("db");
+    run_in_sync("db");
     home = db().node();
     run = {db().placed_index(), db().restarts()};
   }
@@ -60,7 +62,7 @@ struct suspension : testing::named_disks {
   }
 };
 
-TEST_F(suspension, a_vm_keeps_its_share_and_goes_on_as_the_run_that_it_was) {
+TEST_F(suspension, a_suspended_vm_keeps_its_allocation_and_resumes_the_same_run) {
   const auto taken = f.node(home).allocated().memory_bytes();
   suspend();
   EXPECT_EQ(history().back(), "suspended: its memory takes 90 MiB on node " + std::to_string(home));
@@ -77,7 +79,7 @@ TEST_F(suspension, a_vm_keeps_its_share_and_goes_on_as_the_run_that_it_was) {
   EXPECT_THAT(history(), Contains("resumed with its saved memory"));
 }
 
-TEST_F(suspension, only_a_guest_that_runs_and_stays_can_be_suspended) {
+TEST_F(suspension, only_a_running_qemu_vm_can_be_suspended) {
   auto one = f.one_of("db", pb::PHASE_RUNNING);
   one.set_backend(pb::BACKEND_PROCESS);
   f.report(home, one);
@@ -86,7 +88,7 @@ TEST_F(suspension, only_a_guest_that_runs_and_stays_can_be_suspended) {
   EXPECT_EQ(f.act("db", pb::VM_SUSPEND).message(), "VM 'db' is stopping, not running");
 }
 
-TEST_F(suspension, a_guest_whose_memory_cannot_be_saved_is_as_it_was) {
+TEST_F(suspension, a_vm_keeps_its_previous_state_if_its_memory_cannot_be_saved) {
   f.act("db", pb::VM_PAUSE);
   f.observe("db", pb::PHASE_PAUSED);
   f.act("db", pb::VM_SUSPEND);
@@ -97,7 +99,7 @@ TEST_F(suspension, a_guest_whose_memory_cannot_be_saved_is_as_it_was) {
   EXPECT_EQ(history().back(), "its memory could not be saved: no room");
 }
 
-TEST_F(suspension, cancelling_its_task_lets_the_guest_go_on) {
+TEST_F(suspension, cancelling_the_suspend_task_keeps_the_vm_running) {
   f.act("db", pb::VM_SUSPEND);
   ASSERT_EQ(tasks().items_size(), 1);
   EXPECT_EQ(tasks().items(0).what(), "suspend db");
@@ -108,11 +110,11 @@ TEST_F(suspension, cancelling_its_task_lets_the_guest_go_on) {
   EXPECT_THAT(history(), Not(Contains(HasSubstr("lost"))));
 }
 
-TEST_F(suspension, what_a_person_has_suspended_never_boots_instead_of_going_on) {
+TEST_F(suspension, a_vm_suspended_by_a_user_stays_suspended_if_resuming_fails) {
   suspend();
   f.act("db", pb::VM_RESUME);
   says(pb::PHASE_STARTING, memory::NOT_LOADED, "it is damaged");
-  says(pb::PHASE_STARTING, memory::SAVED);  // until its guard has ended
+  says(pb::PHASE_STARTING, memory::SAVED);  // reported until the VM's guard has exited
   EXPECT_TRUE(is_suspended(db()));
   says(pb::PHASE_STOPPED, memory::SAVED);
   EXPECT_TRUE(is_suspended(db()) && is_to_be_suspended(db()));
@@ -127,7 +129,7 @@ TEST_F(suspension, what_a_person_has_suspended_never_boots_instead_of_going_on) 
   EXPECT_EQ(db().node(), home);
 }
 
-TEST_F(suspension, nothing_changes_its_disks_or_takes_it_from_its_memory) {
+TEST_F(suspension, commands_that_would_invalidate_the_saved_memory_are_rejected) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   suspend();
   for (const auto& refused :
@@ -141,7 +143,7 @@ TEST_F(suspension, nothing_changes_its_disks_or_takes_it_from_its_memory) {
   EXPECT_TRUE(goes_on_from(db(), run));
 }
 
-TEST_F(suspension, what_is_set_meanwhile_waits_as_for_a_vm_that_runs) {
+TEST_F(suspension, changes_made_while_suspended_wait_for_the_next_boot) {
   suspend();
   ASSERT_EQ(code_of(does("vm_set { name: 'db' spec { vcpus: 2 qemu { append: 'quiet' } } }")),
             errc::ok);
@@ -157,7 +159,7 @@ TEST_F(suspension, what_is_set_meanwhile_waits_as_for_a_vm_that_runs) {
   EXPECT_EQ(db().spec().qemu().append(), "quiet");
 }
 
-TEST_F(suspension, a_memory_that_was_discarded_is_never_used_again) {
+TEST_F(suspension, discarded_memory_is_never_used_again) {
   for (const char* how : {"VM_STOP force: true", "VM_START discard_memory: true", "VM_DELETE"}) {
     f.act("db", pb::VM_START);
     f.observe("db", pb::PHASE_RUNNING);
@@ -170,7 +172,7 @@ TEST_F(suspension, a_memory_that_was_discarded_is_never_used_again) {
   }
 }
 
-TEST_F(suspension, a_vm_that_its_host_has_suspended_waits_for_that_host) {
+TEST_F(suspension, a_vm_suspended_by_a_host_shutdown_waits_for_that_node) {
   says(pb::PHASE_STOPPING, memory::SAVING);
   host_goes_down();
   EXPECT_EQ(db().node(), home);
@@ -187,15 +189,15 @@ TEST_F(suspension, a_vm_that_its_host_has_suspended_waits_for_that_host) {
   EXPECT_EQ(db().reason(), "");
 }
 
-TEST_F(suspension, a_memory_that_nobody_has_heard_of_is_of_no_use_in_another_stay) {
+TEST_F(suspension, unreported_saved_memory_is_invalid_once_the_vm_has_left_the_node) {
   ASSERT_TRUE(goes_on_from(db(), run));
   host_goes_down();
   ASSERT_NE(db().node(), home);
-  ASSERT_EQ(db().restarts(), run.restarts) << "only the stay tells";
+  ASSERT_EQ(db().restarts(), run.restarts) << "only the placement index distinguishes the two runs";
   EXPECT_FALSE(goes_on_from(db(), run));
 }
 
-TEST_F(suspension, its_owner_can_boot_it_elsewhere_while_its_node_is_down) {
+TEST_F(suspension, discard_memory_boots_the_vm_elsewhere_while_its_node_is_down) {
   suspend();
   host_goes_down();
   ASSERT_EQ(code_of(does("vm_action { name: 'db' discard_memory: true }")), errc::ok);
@@ -203,14 +205,14 @@ TEST_F(suspension, its_owner_can_boot_it_elsewhere_while_its_node_is_down) {
   EXPECT_NE(db().placed_index(), run.placed);
 }
 
-TEST_F(suspension, a_start_that_no_node_can_take_discards_nothing) {
+TEST_F(suspension, an_unplaceable_start_does_not_discard_the_memory) {
   suspend();
   for (const std::uint64_t node : {1, 2, 3}) f.node_down(node, node * 100);
   EXPECT_EQ(code_of(does("vm_action { name: 'db' discard_memory: true }")), errc::unplaceable);
   EXPECT_TRUE(is_suspended(db()) && goes_on_from(db(), run));
 }
 
-TEST_F(suspension, a_process_cannot_be_suspended_with_its_host) {
+TEST_F(suspension, on_host_stop_suspend_is_rejected_for_a_process) {
   EXPECT_EQ(
       code_of(does("vm_set { name: 'db' fields: 31 spec { on_host_stop: HOST_STOP_SUSPEND } }")),
       errc::ok);

@@ -1,4 +1,4 @@
-// Claims about what the cluster knows of a VM's TPM, and of a guest that is Windows.
+// Tests the replicated state of a VM's TPM and of Windows guests.
 #include <gmock/gmock.h>
 
 #include <string>
@@ -40,7 +40,7 @@ struct tpm_cluster : live_cluster {
   }
 };
 
-TEST_F(tpm_cluster, a_vm_with_a_tpm_and_its_copies_go_only_where_swtpm_is) {
+TEST_F(tpm_cluster, a_vm_with_a_tpm_and_its_replicas_are_placed_only_on_nodes_with_swtpm) {
   const auto refused = create("tpm: true placement { node: 1 }");
   EXPECT_THAT(refused.DebugString(), HasSubstr("lacks swtpm, which a TPM needs"));
   EXPECT_THAT(refused.hint(), HasSubstr("install the package swtpm on node 1"));
@@ -60,7 +60,7 @@ TEST_F(tpm_cluster, a_vm_gets_no_tpm_on_a_node_without_swtpm) {
   EXPECT_FALSE(f.vm("pc").spec().tpm());
 }
 
-TEST_F(tpm_cluster, a_new_tpm_is_asked_for_while_it_is_stopped_and_made_once) {
+TEST_F(tpm_cluster, a_new_tpm_can_be_requested_only_while_stopped_and_is_created_once) {
   create("tpm: true");
   says("");
   EXPECT_EQ(f.vm("pc").tpm_disk(), "");
@@ -74,23 +74,25 @@ TEST_F(tpm_cluster, a_new_tpm_is_asked_for_while_it_is_stopped_and_made_once) {
   ASSERT_EQ(set("spec { new_tpm: true }").message(), "");
   f.act("pc", pb::VM_START);
   says("");
-  EXPECT_TRUE(f.vm("pc").spec().new_tpm()) << "until it is on the disk";
+  EXPECT_TRUE(f.vm("pc").spec().new_tpm())
+      << "the flag stays set until the TPM state is stored on the disk";
   says("tpm_kept: true");
   EXPECT_FALSE(f.vm("pc").spec().new_tpm());
   EXPECT_THAT(history(), HasSubstr("got a new TPM"));
 }
 
-TEST_F(tpm_cluster, what_a_run_of_windows_has_shown_outlasts_it) {
+TEST_F(tpm_cluster, drivers_and_clock_offset_reported_for_windows_persist_after_a_stop) {
   EXPECT_EQ(create("os: OS_WINDOWS disk_bytes: 1048576").vm().spec().stop_timeout_seconds(), 600U);
   says("windows { emulated_disk: true has_virtio_driver: true clock_offset_seconds: -3600 }");
-  says("windows { emulated_disk: true }");  // its node was restarted, and has not looked yet
+  // The node has restarted and has not inspected the guest yet.
+  says("windows { emulated_disk: true }");
   stop();
   EXPECT_FALSE(starts_with_emulated_disk(f.vm("pc")));
   EXPECT_EQ(f.vm("pc").windows().last().clock_offset_seconds(), -3600);
   EXPECT_THAT(history(), HasSubstr("its disk is virtio from the next start on"));
 }
 
-TEST_F(tpm_cluster, what_cannot_be_is_refused) {
+TEST_F(tpm_cluster, invalid_tpm_and_windows_specs_are_rejected) {
   const auto refusal = [this](const std::string& spec) { return create(spec).message(); };
   const std::string windows = "os: OS_WINDOWS disk_bytes: 1048576 ";
   EXPECT_THAT(refusal("tpm: true process { argv: 'true' }"), HasSubstr("a process has no"));

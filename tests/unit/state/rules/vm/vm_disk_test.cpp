@@ -1,4 +1,6 @@
-// Claims about what VMs keep on nodes: a disk binds its VM, and nothing but a delete removes it.
+// Tests the files that VMs keep on nodes. A disk binds its VM to the disk's node, and only an
+// explicit delete removes the disk. Also tests VMs that finish or crash repeatedly, and spec
+// validation.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -21,9 +23,9 @@ using testing::GiB;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using testing::MiB;
-using testing::say;
+using testing::set_report_reason;
 
-/// Three nodes of 8 vcpus and 8 GiB, whose programs know the rules of level 1.
+/// Three nodes with 8 vCPUs and 8 GiB each, at the tested feature level.
 struct disks : ::testing::Test {
   fixture f;
   void SetUp() override {
@@ -55,7 +57,7 @@ struct disks : ::testing::Test {
     EXPECT_EQ(code_of(a), errc::ok) << a.message();
     return a.vm();
   }
-  /// One that has written to its disk on node 1, which is down by now.
+  /// Creates the VM "db", which writes to its disk on node 1, and then marks node 1 as down.
   void lose_db() {
     create(with_disk("db"), 1);
     f.observe("db", pb::PHASE_RUNNING);
@@ -80,11 +82,11 @@ struct disks : ::testing::Test {
   pb::Answer files(std::uint64_t node, const std::vector<pb::KeptFiles>& kept,
                    const std::vector<std::string>& removed = {}, std::uint64_t incarnation = 1) {
     pb::Command c;
-    auto& told = *c.mutable_node_files();
-    told.set_node(node);
-    told.set_incarnation(incarnation);
-    for (const auto& k : kept) *told.add_kept() = k;
-    for (const auto& r : removed) told.add_removed(r);
+    auto& update = *c.mutable_node_files();
+    update.set_node(node);
+    update.set_incarnation(incarnation);
+    for (const auto& k : kept) *update.add_kept() = k;
+    for (const auto& r : removed) update.add_removed(r);
     return f.run(c);
   }
   static pb::KeptFiles kept(const std::string& file, const std::string& vm) {
@@ -106,9 +108,9 @@ struct disks : ::testing::Test {
   }
 };
 
-// ---------------------------------------------------------------- a disk binds
+// ---------------------------------------------------------------- a disk binds its VM to a node
 
-TEST_F(disks, a_vm_waits_for_the_node_with_its_disk_and_goes_back_there) {
+TEST_F(disks, a_vm_waits_for_the_node_with_its_disk_and_returns_there) {
   lose_db();
   const auto vm = f.vm("db");
   EXPECT_EQ(vm.phase(), pb::PHASE_PENDING);
@@ -119,15 +121,15 @@ TEST_F(disks, a_vm_waits_for_the_node_with_its_disk_and_goes_back_there) {
   EXPECT_EQ(refused.hint(),
             "bring node 1 back, or start it elsewhere without what is there: "
             "`vm start db --accept-loss`");
-  ASSERT_EQ(refused.decision().rejected_size(), 1) << "the others matter to nobody";
+  ASSERT_EQ(refused.decision().rejected_size(), 1) << "nodes without the disk are not listed";
   EXPECT_EQ(refused.decision().rejected(0).reasons(0), "is down: its lease expired");
-  EXPECT_EQ(code_of(start("db", false)), errc::unplaceable) << "nobody has accepted a loss";
+  EXPECT_EQ(code_of(start("db", false)), errc::unplaceable) << "--accept-loss was not given";
   come(1, 2);
-  if (testing::tested_level() < 2) place("db", 2);  // else its node has it back with that
-  EXPECT_EQ(f.vm("db").node(), 1U) << "whatever the planner thought";
+  if (testing::tested_level() < 2) place("db", 2);  // from level 2, the registration does this
+  EXPECT_EQ(f.vm("db").node(), 1U) << "regardless of the planner's choice";
 }
 
-TEST_F(disks, planner_explain_and_cache_see_where_the_disk_is) {
+TEST_F(disks, planner_explain_and_cache_respect_the_disks_location) {
   create(with_disk("db"), 2);
   const auto in = f.sm.inventory();
   const auto vm = f.vm("db");
@@ -139,13 +141,13 @@ TEST_F(disks, planner_explain_and_cache_see_where_the_disk_is) {
   EXPECT_NE(shape_of(vm.spec(), {.locations = locations}), shape_of(vm.spec(), {}));
   pb::Query q;
   q.mutable_vm_explain()->set_name("db");
-  const auto told = f.ask(q).decision();
-  EXPECT_EQ(told.candidates_size(), 1);
-  ASSERT_EQ(told.rejected_size(), 2);
-  EXPECT_EQ(told.rejected(0).reasons(0), "the VM's disk is on node 2");
+  const auto decision = f.ask(q).decision();
+  EXPECT_EQ(decision.candidates_size(), 1);
+  ASSERT_EQ(decision.rejected_size(), 2);
+  EXPECT_EQ(decision.rejected(0).reasons(0), "the VM's disk is on node 2");
 }
 
-TEST_F(disks, its_owner_may_start_a_vm_without_the_disk_that_is_away) {
+TEST_F(disks, accept_loss_starts_a_vm_with_a_new_disk_if_the_old_one_is_unreachable) {
   lose_db();
   const auto started = start("db", true);
   ASSERT_EQ(code_of(started), errc::ok) << started.message();
@@ -157,18 +159,19 @@ TEST_F(disks, its_owner_may_start_a_vm_without_the_disk_that_is_away) {
   EXPECT_EQ(vm.disks(0).format(), "");
   EXPECT_THAT(locations_of(vm, 1), ElementsAre(vm.node()));
   EXPECT_THAT(vm.traces(), ::testing::Contains(1));
-  const auto said = std::ranges::any_of(vm.events(), [](const pb::VmEvent& e) {
+  const auto has_event = std::ranges::any_of(vm.events(), [](const pb::VmEvent& e) {
     return e.text() == "its owner gave up its disk, which stays on node 1";
   });
-  EXPECT_TRUE(said);
+  EXPECT_TRUE(has_event);
   ASSERT_EQ(f.node(1).kept_size(), 1);
   EXPECT_EQ(f.node(1).kept(0).id(), id('d'));
   EXPECT_EQ(f.node(1).kept(0).vm(), "db");
   f.act("db", pb::VM_DELETE);
-  EXPECT_THAT(removals(1), ::testing::Not(::testing::Contains(id('d')))) << "it is to be looked at";
+  EXPECT_THAT(removals(1), ::testing::Not(::testing::Contains(id('d'))))
+      << "the abandoned disk is kept for inspection";
 }
 
-TEST_F(disks, a_process_that_starts_without_its_folder_gets_another_one) {
+TEST_F(disks, accept_loss_gives_a_process_a_new_directory) {
   create(with_disk("job"), 1);
   auto one = f.one_of("job", pb::PHASE_RUNNING);
   one.set_backend(pb::BACKEND_PROCESS);
@@ -177,11 +180,11 @@ TEST_F(disks, a_process_that_starts_without_its_folder_gets_another_one) {
   const auto vm = start("job", true).vm();
   EXPECT_EQ(vm.uuid().size(), uuid_bytes);
   EXPECT_NE(vm.uuid(), id('u'))
-      << "should it ever be on node 1 again, it must not find the old one";
+      << "the process must not find its old directory if it returns to node 1";
   EXPECT_EQ(f.node(1).kept(0).id(), id('u'));
 }
 
-TEST_F(disks, no_loss_is_taken_where_the_disk_is_there) {
+TEST_F(disks, accept_loss_keeps_a_disk_that_is_available) {
   create(with_disk("db"), 1);
   f.observe("db", pb::PHASE_RUNNING);
   f.act("db", pb::VM_STOP);
@@ -189,11 +192,12 @@ TEST_F(disks, no_loss_is_taken_where_the_disk_is_there) {
   EXPECT_EQ(start("db", true).vm().disks(0).id(), id('d'));
 }
 
-TEST_F(disks, a_vm_that_its_node_gave_up_is_tried_again_there_after_the_back_off) {
+TEST_F(disks, a_vm_that_its_node_gave_up_on_is_retried_there_after_the_back_off) {
   create(with_disk("db"), 1);
   f.observe("db", pb::PHASE_RUNNING);
   f.clock_ms = 10'000;
-  give_up("db", true);  // a node that lost its memory says so, and the disk was in use
+  // The node has lost its records and reports the disk as untouched, although it was in use.
+  give_up("db", true);
   const auto vm = f.vm("db");
   ASSERT_EQ(vm.phase(), pb::PHASE_PENDING);
   EXPECT_FALSE(may_place(vm, node_id{1}, 10'000));
@@ -201,7 +205,7 @@ TEST_F(disks, a_vm_that_its_node_gave_up_is_tried_again_there_after_the_back_off
   EXPECT_EQ(place("db", 2).vm().node(), 1U);
 }
 
-TEST_F(disks, that_were_never_opened_bind_nobody) {
+TEST_F(disks, a_disk_that_was_never_opened_does_not_bind_its_vm) {
   auto spec = fixture::spec_of("imported");
   spec.mutable_qemu()->set_disk_image("/images/only-on-node-2");
   create(spec, 1);
@@ -211,19 +215,19 @@ TEST_F(disks, that_were_never_opened_bind_nobody) {
   EXPECT_THAT(locations_of(f.vm("imported"), 1), ElementsAre(2));
 }
 
-TEST_F(disks, of_processes_are_their_folders_and_always_bind) {
+TEST_F(disks, the_directory_of_a_process_always_binds_it) {
   auto spec = with_disk("job");
   spec.mutable_process()->add_argv("/bin/job");
   create(spec, 1);
   auto one = f.one_of("job", pb::PHASE_FAILED);
   one.set_backend(pb::BACKEND_PROCESS);
   one.set_gave_up(true);
-  one.set_untouched(true);  // it ended before anybody saw it run
+  one.set_untouched(true);  // it exited before it was reported as running
   f.report(1, one);
   EXPECT_THAT(locations_of(f.vm("job"), 1), ElementsAre(1));
 }
 
-TEST_F(disks, a_pinned_vm_with_a_disk_is_tried_again_one_without_stays_failed) {
+TEST_F(disks, a_pinned_vm_is_retried_only_if_it_has_a_disk) {
   for (const bool disk : {true, false}) {
     auto spec = disk ? with_disk("with") : fixture::spec_of("without");
     spec.mutable_placement()->set_node(1);
@@ -235,14 +239,15 @@ TEST_F(disks, a_pinned_vm_with_a_disk_is_tried_again_one_without_stays_failed) {
   EXPECT_EQ(f.vm("without").phase(), pb::PHASE_FAILED);
 }
 
-TEST_F(disks, a_stopped_vm_keeps_its_share_of_the_node_that_has_its_disk) {
+TEST_F(disks, a_stopped_vm_keeps_its_allocation_on_the_node_with_its_disk) {
   create(with_disk("db"), 1);
   f.observe("db", pb::PHASE_RUNNING);
   f.act("db", pb::VM_STOP);
   f.observe("db", pb::PHASE_STOPPED);
   f.node_down(1);
   EXPECT_EQ(f.vm("db").node(), 1U);
-  EXPECT_EQ(f.sm.inventory()->sums.allocated.vcpus, 0U) << "of what is there nothing is used";
+  EXPECT_EQ(f.sm.inventory()->sums.allocated.vcpus, 0U)
+      << "allocations on a node that is down do not count in the totals";
   const auto refused = start("db", false);
   EXPECT_EQ(code_of(refused), errc::unplaceable);
   EXPECT_THAT(refused.hint(), HasSubstr("--accept-loss"));
@@ -252,7 +257,7 @@ TEST_F(disks, a_stopped_vm_keeps_its_share_of_the_node_that_has_its_disk) {
   EXPECT_EQ(start("db", false).vm().node(), 1U);
 }
 
-TEST_F(disks, one_that_waits_for_its_node_finds_its_place_there) {
+TEST_F(disks, a_vm_that_waits_for_its_node_keeps_its_capacity_there) {
   auto spec = with_disk("db");
   spec.set_memory_bytes(5 * GiB);
   create(spec, 1);
@@ -265,13 +270,14 @@ TEST_F(disks, one_that_waits_for_its_node_finds_its_place_there) {
   EXPECT_EQ(code_of(f.run(fixture::create_command(other, 1))), errc::unplaceable);
   f.cordon(1, true);
   if (testing::tested_level() < 2) place("db", 1);
-  EXPECT_EQ(f.vm("db").node(), 1U) << "it is not new there";
+  EXPECT_EQ(f.vm("db").node(), 1U)
+      << "a cordon does not exclude a VM whose disk is already on the node";
   give_up("db", false);
   f.cordon(1, false);
   EXPECT_EQ(code_of(f.run(fixture::create_command(other, 1))), errc::unplaceable);
 }
 
-TEST_F(disks, a_waiting_vm_says_what_its_node_has_against_it) {
+TEST_F(disks, a_waiting_vm_reports_why_its_node_cannot_run_it) {
   lose_db();
   auto full = fixture::node_of(1);
   full.set_incarnation(2);
@@ -284,7 +290,7 @@ TEST_F(disks, a_waiting_vm_says_what_its_node_has_against_it) {
   EXPECT_THAT(f.vm("db").fix(), ::testing::Not(HasSubstr("add a node")));
 }
 
-TEST_F(disks, its_owner_may_do_without_one_that_is_gone_from_a_node_that_is_there) {
+TEST_F(disks, accept_loss_replaces_the_disk_of_a_failed_vm_on_a_live_node) {
   auto spec = with_disk("db");
   spec.mutable_restart()->set_when(pb::RESTART_NEVER);
   create(spec, 1);
@@ -297,7 +303,7 @@ TEST_F(disks, its_owner_may_do_without_one_that_is_gone_from_a_node_that_is_ther
   EXPECT_EQ(vm.disks(0).format(), "");
 }
 
-TEST_F(disks, files_that_were_given_up_are_the_vms_again_when_it_comes_back_first) {
+TEST_F(disks, a_pending_removal_is_cancelled_if_the_vm_returns_to_the_node) {
   create(fixture::spec_of("web"), 1);
   f.observe("web", pb::PHASE_RUNNING);
   f.node_down(1);
@@ -311,7 +317,7 @@ TEST_F(disks, files_that_were_given_up_are_the_vms_again_when_it_comes_back_firs
   EXPECT_THAT(removals(1), IsEmpty());
 }
 
-TEST_F(disks, a_vm_without_one_moves_and_is_remembered_where_it_was) {
+TEST_F(disks, a_vm_without_a_disk_fails_over_and_records_its_former_node) {
   create(fixture::spec_of("web"), 1);
   f.observe("web", pb::PHASE_RUNNING);
   f.node_down(1);
@@ -320,7 +326,7 @@ TEST_F(disks, a_vm_without_one_moves_and_is_remembered_where_it_was) {
   EXPECT_THAT(f.vm("web").traces(), ElementsAre(1));
 }
 
-TEST_F(disks, traces_are_bounded) {
+TEST_F(disks, the_list_of_former_nodes_is_bounded) {
   pb::Vm vm;
   for (std::uint64_t node = 1; node <= 2 * traces_max; ++node) {
     vm.set_node(node);
@@ -332,14 +338,14 @@ TEST_F(disks, traces_are_bounded) {
 
 // ---------------------------------------------------------------- VMs of the first release
 
-/// The same nodes, where the released program's rules still hold.
+/// Two nodes in a cluster at feature level 0, that of the first release.
 struct old_disks : disks {
   void SetUp() override {
     for (const std::uint64_t id : {1, 2}) come(id, 1);
   }
 };
 
-TEST_F(old_disks, move_as_they_did_and_bind_once_the_level_is_raised) {
+TEST_F(old_disks, bind_their_vm_only_after_the_level_is_raised) {
   create(with_disk("moved"), 1);
   EXPECT_EQ(f.vm("moved").disks_size(), 0);
   f.node_down(1);
@@ -349,7 +355,7 @@ TEST_F(old_disks, move_as_they_did_and_bind_once_the_level_is_raised) {
   raise();
   f.node_down(1, 2);
   EXPECT_THAT(locations_of(f.vm("stays"), 1), ElementsAre(1));
-  EXPECT_EQ(f.vm("stays").disks(0).format(), "") << "it never came up";
+  EXPECT_EQ(f.vm("stays").disks(0).format(), "") << "the VM never ran";
   EXPECT_EQ(code_of(place("stays", 2)), errc::unplaceable);
   f.delete_now("stays");
   const auto asked = removals(1);
@@ -363,7 +369,7 @@ TEST_F(old_disks, move_as_they_did_and_bind_once_the_level_is_raised) {
   EXPECT_EQ(id_of_removal("what?", cluster_id{7}), "");
 }
 
-TEST_F(old_disks, that_were_written_are_never_made_anew) {
+TEST_F(old_disks, are_never_recreated_once_written_to) {
   create(with_disk("db"), 1);
   f.observe("db", pb::PHASE_RUNNING);
   create(with_disk("rests"), 1, 'r', 's');
@@ -376,31 +382,32 @@ TEST_F(old_disks, that_were_written_are_never_made_anew) {
   EXPECT_EQ(f.vm("db").disks(0).format(), "raw");
 }
 
-TEST_F(old_disks, cannot_be_removed_while_a_vm_has_them) {
+TEST_F(old_disks, cannot_be_removed_while_a_vm_uses_them) {
   create(with_disk("db"), 1);
   raise();
   f.node_down(1);
   come(1, 2);
-  files(1, {kept(id('?'), "db")}, {}, 2);  // by an id that only the nodes can make
+  files(1, {kept(id('?'), "db")}, {}, 2);  // only nodes can derive the real ID
   EXPECT_EQ(code_of(remove(id('?'))), errc::invalid_state);
 }
 
 // ---------------------------------------------------------------- deleting
 
-TEST_F(disks, a_vm_whose_node_is_away_is_deleted_at_once_and_its_files_when_it_is_back) {
+TEST_F(disks, a_vm_on_a_down_node_is_deleted_immediately_and_its_files_when_the_node_returns) {
   lose_db();
-  EXPECT_EQ(f.delete_now("db").vm().reason(), "") << "what kept it waiting is over";
+  EXPECT_EQ(f.delete_now("db").vm().reason(), "") << "deleting clears the reason for waiting";
   EXPECT_EQ(f.sm.size().vms, 0U);
   EXPECT_THAT(removals(1), ElementsAre(id('u'), id('d')));
-  EXPECT_EQ(code_of(files(1, {}, {id('u')})), errc::conflict) << "a former life's word";
+  EXPECT_EQ(code_of(files(1, {}, {id('u')})), errc::conflict)
+      << "a report from an earlier incarnation is rejected";
   come(1, 2);
-  EXPECT_EQ(removals(1).size(), 2U) << "a restart forgets none";
+  EXPECT_EQ(removals(1).size(), 2U) << "pending removals survive a node restart";
   EXPECT_EQ(code_of(files(1, {kept(id('k'), "old")}, {id('u')}, 2)), errc::ok);
   EXPECT_THAT(removals(1), ElementsAre(id('d')));
   EXPECT_EQ(f.node(1).kept(0).vm(), "old");
 }
 
-TEST_F(disks, a_vm_that_is_being_deleted_on_a_lost_node_leaves_a_removal) {
+TEST_F(disks, a_removal_is_queued_if_the_node_goes_down_during_a_deletion) {
   create(with_disk("db"), 1);
   f.delete_now("db");
   EXPECT_EQ(f.vm("db").phase(), pb::PHASE_DELETING);
@@ -412,7 +419,7 @@ TEST_F(disks, a_vm_that_is_being_deleted_on_a_lost_node_leaves_a_removal) {
   EXPECT_THAT(removals(1), ElementsAre(id('u'), id('d')));
 }
 
-TEST_F(disks, a_vm_that_is_being_deleted_says_what_it_waits_for_and_nothing_older) {
+TEST_F(disks, a_vm_being_deleted_shows_only_what_delays_the_deletion) {
   create(fixture::spec_of("web"), 1);
   auto one = f.one_of("web", pb::PHASE_FAILED);
   one.set_reason("exited with code 1");
@@ -427,17 +434,17 @@ TEST_F(disks, a_vm_that_is_being_deleted_says_what_it_waits_for_and_nothing_olde
   EXPECT_EQ(f.vm("web").reason(), "does not die");
 }
 
-TEST_F(disks, deleting_a_vm_that_moved_removes_what_it_left_behind) {
+TEST_F(disks, deleting_a_vm_removes_its_files_from_former_nodes) {
   create(fixture::spec_of("web"), 1);
   f.node_down(1);
   place("web", 2);
   f.act("web", pb::VM_DELETE);
-  EXPECT_THAT(removals(1), IsEmpty()) << "not before it has ended";
+  EXPECT_THAT(removals(1), IsEmpty()) << "nothing is removed until the VM has stopped";
   auto gone = f.one_of("web", pb::PHASE_STOPPED);
   gone.set_gone(true);
   f.report(2, gone);
   EXPECT_THAT(removals(1), ElementsAre(id('u')));
-  EXPECT_THAT(removals(2), IsEmpty()) << "it has done so already";
+  EXPECT_THAT(removals(2), IsEmpty()) << "node 2 has already removed its files";
 }
 
 TEST_F(disks, removals_and_kept_files_are_bounded) {
@@ -463,11 +470,12 @@ TEST_F(disks, removals_and_kept_files_are_bounded) {
   EXPECT_EQ(removals(1).size(), limits::removals_max);
 }
 
-TEST_F(disks, what_a_full_list_leaves_out_is_removed_by_the_node_that_is_named) {
+TEST_F(disks, files_omitted_from_a_full_list_can_be_removed_by_naming_the_node) {
   std::vector<pb::KeptFiles> many;
   for (std::size_t i = 0; i + 1 < limits::kept_files_max; ++i) many.push_back(kept(id('k'), "vm"));
   files(1, many);
-  EXPECT_EQ(code_of(remove(id('o'), 1)), errc::not_found) << "all that it keeps is listed";
+  EXPECT_EQ(code_of(remove(id('o'), 1)), errc::not_found)
+      << "the node's list of kept files is complete";
   many.push_back(kept(id('k'), "vm"));
   files(1, many);
   const auto refused = remove(id('o'));
@@ -479,7 +487,7 @@ TEST_F(disks, what_a_full_list_leaves_out_is_removed_by_the_node_that_is_named) 
   EXPECT_EQ(code_of(remove(id('d'), 1)), errc::invalid_state) << "a VM has its disk there";
 }
 
-TEST_F(disks, are_removed_by_command_but_not_from_under_a_vm) {
+TEST_F(disks, leftover_files_can_be_removed_unless_a_vm_uses_them) {
   lose_db();
   create(fixture::spec_of("web"), 2, 'w', 'x');
   f.node_down(2);
@@ -493,46 +501,46 @@ TEST_F(disks, are_removed_by_command_but_not_from_under_a_vm) {
   EXPECT_THAT(refused.message(), HasSubstr(testing::tested_level() < left_directories_level
                                                ? "belongs to VM 'db', which has its disk there"
                                                : "is in use: VM 'db' has it"));
-  EXPECT_EQ(code_of(remove(id('u'))), errc::invalid_state) << "the work folder of the same VM";
-  EXPECT_EQ(code_of(remove(id('o'), 2)), errc::not_found) << "another node has it";
+  EXPECT_EQ(code_of(remove(id('u'))), errc::invalid_state) << "the work directory of the same VM";
+  EXPECT_EQ(code_of(remove(id('o'), 2)), errc::not_found) << "the files are on another node";
   EXPECT_EQ(code_of(remove(id('n'))), errc::not_found);
   EXPECT_EQ(code_of(remove("n")), errc::invalid_argument);
   EXPECT_EQ(code_of(remove(id('o'))), errc::ok);
-  EXPECT_EQ(code_of(remove(id('o'))), errc::ok) << "asked twice";
+  EXPECT_EQ(code_of(remove(id('o'))), errc::ok) << "the command is idempotent";
   EXPECT_THAT(removals(1), ElementsAre(id('o')));
   EXPECT_EQ(code_of(remove(id('w'))), errc::ok)
-      << "what a VM has left behind, which runs elsewhere";
+      << "leftover files of a VM that runs on another node";
   EXPECT_THAT(removals(2), ElementsAre(id('w')));
 }
 
-TEST_F(disks, the_folder_that_a_vm_has_left_can_go_also_where_its_disk_is) {
+TEST_F(disks, an_unused_work_directory_can_be_removed_from_the_node_with_the_vms_disk) {
   create(with_disk("db"), 1);
   f.observe("db", pb::PHASE_RUNNING);
   files(1, {kept(id('u'), "db")});
-  EXPECT_EQ(code_of(remove(id('u'))), errc::invalid_state) << "it runs there";
+  EXPECT_EQ(code_of(remove(id('u'))), errc::invalid_state) << "the VM runs on that node";
   f.node_down(1);
   ASSERT_EQ(f.vm("db").node(), 0U);
   const bool can_go = testing::tested_level() >= left_directories_level;
   EXPECT_EQ(code_of(remove(id('u'))), can_go ? errc::ok : errc::invalid_state);
   EXPECT_EQ(removals(1).size(), can_go ? 1U : 0U);
-  EXPECT_EQ(code_of(remove(id('d'))), errc::invalid_state) << "the disk itself is the VM's";
+  EXPECT_EQ(code_of(remove(id('d'))), errc::invalid_state) << "the disk still belongs to the VM";
 }
 
-// ---------------------------------------------------------------- finished is not failed
+// ---------------------------------------------------------------- VMs that finish or fail
 
-TEST_F(disks, a_vm_that_finished_is_stopped_and_stays_so) {
+TEST_F(disks, a_vm_that_finished_stays_stopped) {
   create(fixture::spec_of("job"), 1);
   f.observe("job", pb::PHASE_RUNNING);
   auto one = f.one_of("job", pb::PHASE_STOPPED);
   one.set_finished(true);
-  say(one, because(make_reason(reason::FINISHED), said("exited with code 0")));
+  set_report_reason(one, because(make_reason(reason::FINISHED), said("exited with code 0")));
   f.report(1, one);
   auto vm = f.vm("job");
   EXPECT_EQ(vm.desired(), pb::DESIRED_STOPPED);
   EXPECT_EQ(vm.phase(), pb::PHASE_STOPPED);
   EXPECT_EQ(vm.crashes(), 0U);
   EXPECT_EQ(vm.events(vm.events_size() - 1).text(), "finished: exited with code 0");
-  f.report(1, f.one_of("job", pb::PHASE_STOPPED));  // told to stop what has stopped
+  f.report(1, f.one_of("job", pb::PHASE_STOPPED));  // the node confirms the new desired state
   EXPECT_EQ(f.vm("job").reason(), "finished: exited with code 0");
   f.node_down(1);
   EXPECT_EQ(f.vm("job").phase(), pb::PHASE_STOPPED);
@@ -548,7 +556,7 @@ TEST_F(disks, a_vm_that_is_never_to_be_restarted_stays_where_it_failed) {
   EXPECT_EQ(f.vm("once").node(), 1U);
 }
 
-TEST_F(disks, a_waiting_vm_says_why_in_one_whole_line) {
+TEST_F(disks, a_waiting_vm_shows_the_complete_first_line_of_its_failure) {
   create(fixture::spec_of("web"), 1);
   auto one = f.one_of("web", pb::PHASE_FAILED);
   one.set_gave_up(true);
@@ -561,7 +569,7 @@ TEST_F(disks, a_waiting_vm_says_why_in_one_whole_line) {
   EXPECT_THAT(vm.rejected(0).reasons(0), HasSubstr(std::string(3000, 'x')));
 }
 
-TEST_F(disks, a_crash_loop_leaves_the_rest_of_the_history_alone) {
+TEST_F(disks, a_crash_loop_does_not_push_other_events_out_of_the_history) {
   create(fixture::spec_of("web"), 1);
   for (int i = 1; i <= 20; ++i) {
     auto up = f.one_of("web", pb::PHASE_RUNNING);
@@ -570,7 +578,7 @@ TEST_F(disks, a_crash_loop_leaves_the_rest_of_the_history_alone) {
     auto down = f.one_of("web", pb::PHASE_FAILED);
     auto why = said("exited with code 3");
     *why.mutable_then() = make_reason(reason::RESTARTS, {static_cast<std::uint64_t>(i), 20, 5000});
-    say(down, std::move(why));
+    set_report_reason(down, std::move(why));
     f.report(1, down);
   }
   std::vector<std::string> all;
@@ -581,7 +589,7 @@ TEST_F(disks, a_crash_loop_leaves_the_rest_of_the_history_alone) {
                                "failed: exited with code 3 (restart 20 of 20 in 5 s) [20 times]"));
 }
 
-// ---------------------------------------------------------------- rules
+// ---------------------------------------------------------------- spec validation
 
 TEST_F(disks, specs_that_no_node_could_start_are_refused) {
   struct {
@@ -623,7 +631,7 @@ TEST_F(disks, specs_that_no_node_could_start_are_refused) {
   EXPECT_EQ(create(fixture::spec_of("web"), 1).spec().stop_timeout_seconds(), 90U);
 }
 
-TEST_F(old_disks, rules_that_the_released_program_does_not_know_wait_for_the_level) {
+TEST_F(old_disks, newer_validation_and_defaults_do_not_apply_at_level_0) {
   auto spec = fixture::spec_of("web");
   spec.mutable_qemu()->set_disk_image("disk.img");
   EXPECT_EQ(create(spec, 1).spec().stop_timeout_seconds(), 0U);

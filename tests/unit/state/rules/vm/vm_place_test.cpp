@@ -1,4 +1,4 @@
-// Claims about where VMs go that wait for a node, and about what two of them cannot share.
+// Tests starting a VM that is waiting for a node, and how forwarded host ports constrain placement.
 #include <gtest/gtest.h>
 
 #include "tests/unit/state/helpers.hpp"
@@ -9,7 +9,7 @@ namespace {
 using testing::code_of;
 using testing::fixture;
 
-/// Two nodes with 8 vcpus and 8 GiB each.
+/// Two nodes with 8 vCPUs and 8 GiB each.
 struct places : ::testing::Test {
   fixture f;
   void SetUp() override {
@@ -18,11 +18,11 @@ struct places : ::testing::Test {
   }
 };
 
-TEST_F(places, starting_one_that_waits_for_a_node_places_it_now_or_says_why_not) {
+TEST_F(places, starting_a_pending_vm_places_it_immediately_or_explains_why_not) {
   auto spec = fixture::spec_of("web");
   spec.mutable_restart()->set_backoff_seconds(300);
   f.create(spec, 1);
-  for (const std::uint64_t node : {1, 2}) {  // each gives it up: it is to wait for 5 minutes
+  for (const std::uint64_t node : {1, 2}) {  // both give up, causing a 5-minute back-off
     if (node == 2) f.place(f.vm("web").id(), f.vm("web").generation(), node);
     auto one = f.one_of("web", pb::PHASE_FAILED);
     one.set_gave_up(true);
@@ -33,13 +33,13 @@ TEST_F(places, starting_one_that_waits_for_a_node_places_it_now_or_says_why_not)
   EXPECT_EQ(code_of(started), errc::ok);
   EXPECT_NE(started.vm().node(), 0);
   EXPECT_EQ(started.vm().phase(), pb::PHASE_SCHEDULED);
-  EXPECT_EQ(started.vm().gave_up_size(), 0) << "forgiven";
+  EXPECT_EQ(started.vm().gave_up_size(), 0) << "a start clears the list of nodes that gave up";
   for (const std::uint64_t node : {1, 2}) f.node_down(node);
   const auto before = f.vm("web").SerializeAsString();
   const auto refused = f.act("web", pb::VM_START);
   EXPECT_EQ(code_of(refused), errc::unplaceable);
   EXPECT_FALSE(refused.hint().empty());
-  EXPECT_EQ(f.vm("web").SerializeAsString(), before) << "it waits on";
+  EXPECT_EQ(f.vm("web").SerializeAsString(), before) << "the VM keeps waiting";
 }
 
 TEST_F(places, a_vm_forwards_a_bounded_number_of_ports) {
@@ -54,7 +54,7 @@ TEST_F(places, a_vm_forwards_a_bounded_number_of_ports) {
   EXPECT_EQ(code_of(f.create(spec, 1)), errc::ok);
 }
 
-TEST_F(places, two_that_forward_one_port_of_the_host_never_share_a_node) {
+TEST_F(places, vms_that_forward_the_same_host_port_never_share_a_node) {
   const auto web = [](const std::string& name, std::uint32_t host) {
     auto spec = fixture::spec_of(name);
     auto& port = *spec.add_ports();
@@ -63,14 +63,16 @@ TEST_F(places, two_that_forward_one_port_of_the_host_never_share_a_node) {
     return spec;
   };
   EXPECT_EQ(f.create(web("a", 8080), 1).vm().node(), 1);
-  EXPECT_EQ(f.create(web("b", 8080), 1).vm().node(), 2) << "the decision is from before";
+  EXPECT_EQ(f.create(web("b", 8080), 1).vm().node(), 2)
+      << "the stale decision for node 1 is overridden";
   EXPECT_EQ(f.create(web("c", 8081), 1).vm().node(), 1);
   const auto none = f.create(web("d", 8080), 1);
   EXPECT_EQ(code_of(none), errc::unplaceable);
   EXPECT_EQ(none.decision().rejected(0).reasons(0), "another VM has port 8080 of the node");
   EXPECT_EQ(none.hint(), "forward another port of the host than 8080 or add a node");
   f.act("a", pb::VM_STOP);
-  EXPECT_EQ(code_of(f.create(web("d", 8080), 1)), errc::unplaceable) << "it may start again";
+  EXPECT_EQ(code_of(f.create(web("d", 8080), 1)), errc::unplaceable)
+      << "a stopped VM keeps its port";
   f.act("a", pb::VM_DELETE);
   auto gone = f.one_of("a", pb::PHASE_STOPPED);
   gone.set_gone(true);

@@ -1,4 +1,5 @@
-// `vm set`: what changes at once, what waits for the next start, and whether there is room for it.
+// Tests `vm set`: which changes apply immediately, which wait for the next start, and what happens
+// if the changed VM does not fit on its node.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -51,7 +52,7 @@ struct vm_set : ::testing::Test {
   pb::Answer set_memory(std::uint64_t bytes) {
     return set([&](auto& s) { s.mutable_spec()->set_memory_bytes(bytes); });
   }
-  /// Its node says so.
+  /// Reports `phase` from the VM's node.
   void becomes(pb::Phase phase, std::uint64_t set_index = 0, const pb::VmSpec& runs_as = {}) {
     pb::Command c;
     c.mutable_vm_report()->set_node(vm().node());
@@ -66,7 +67,7 @@ struct vm_set : ::testing::Test {
   }
 };
 
-TEST_F(vm_set, what_can_be_changed_at_once_is) {
+TEST_F(vm_set, changes_that_need_no_restart_apply_immediately) {
   becomes(pb::PHASE_RUNNING);
   const auto generation = vm().generation();
   const auto answer = set([](auto& s) {
@@ -82,37 +83,37 @@ TEST_F(vm_set, what_can_be_changed_at_once_is) {
   EXPECT_EQ(vm().spec().priority(), 0u);
   EXPECT_EQ(vm().spec().stop_timeout_seconds(), 7u);
   EXPECT_EQ(vm().spec().restart().max_restarts(), 9u);
-  EXPECT_EQ(vm().spec().restart().backoff_seconds(), 5u) << "what is not given stays";
+  EXPECT_EQ(vm().spec().restart().backoff_seconds(), 5u) << "unspecified fields are unchanged";
   EXPECT_EQ(vm().spec().labels_size(), 2);
   EXPECT_FALSE(vm().has_runs_as());
-  EXPECT_EQ(vm().generation(), generation) << "reports about it still count";
+  EXPECT_EQ(vm().generation(), generation) << "reports for the current generation stay valid";
   set([](auto& s) { s.add_fields(pb::VmSpec::kLabelsFieldNumber); });
   EXPECT_EQ(vm().spec().labels_size(), 0);
 }
 
-TEST_F(vm_set, a_running_vm_has_what_it_was_started_with_until_its_next_start) {
+TEST_F(vm_set, a_running_vm_keeps_its_resources_until_its_next_start) {
   becomes(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(set_memory(2 * GiB)), errc::ok);
   EXPECT_EQ(vm().runs_as().memory_bytes(), GiB);
-  EXPECT_EQ(memory_on(1), 2 * GiB) << "its place is kept";
+  EXPECT_EQ(memory_on(1), 2 * GiB) << "the larger size is reserved";
   ASSERT_EQ(code_of(set_memory(GiB / 2)), errc::ok);
-  EXPECT_EQ(memory_on(1), GiB) << "it still has that";
+  EXPECT_EQ(memory_on(1), GiB) << "the running VM still uses its old size";
   becomes(pb::PHASE_RUNNING);
-  EXPECT_TRUE(vm().has_runs_as()) << "its node has not taken it over";
+  EXPECT_TRUE(vm().has_runs_as()) << "the node has not applied the change";
   becomes(pb::PHASE_STARTING, vm().set_index());
   EXPECT_FALSE(vm().has_runs_as());
   EXPECT_EQ(memory_on(1), GiB / 2);
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(vm_set, a_change_that_is_taken_back_waits_for_nothing) {
+TEST_F(vm_set, a_reverted_change_leaves_nothing_pending) {
   becomes(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(set_memory(2 * GiB)), errc::ok);
   ASSERT_EQ(code_of(set_memory(GiB)), errc::ok);
   EXPECT_FALSE(vm().has_runs_as());
 }
 
-TEST_F(vm_set, a_node_takes_over_what_it_can_while_the_vm_runs) {
+TEST_F(vm_set, a_node_applies_the_changes_it_can_while_the_vm_runs) {
   becomes(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(set([](auto& s) {
               s.mutable_spec()->set_vcpus(4);
@@ -127,13 +128,13 @@ TEST_F(vm_set, a_node_takes_over_what_it_can_while_the_vm_runs) {
   becomes(pb::PHASE_RUNNING, vm().set_index(), left);
   EXPECT_EQ(vm().taken_index(), vm().set_index());
   EXPECT_EQ(vm().runs_as().vcpus(), 4u);
-  EXPECT_EQ(vm().runs_as().memory_bytes(), GiB) << "which waits for its next start";
+  EXPECT_EQ(vm().runs_as().memory_bytes(), GiB) << "the memory change waits for the next start";
   EXPECT_EQ(vm().runs_as().name(), "");
   becomes(pb::PHASE_RUNNING, vm().set_index());
   EXPECT_FALSE(vm().has_runs_as());
 }
 
-TEST_F(vm_set, what_no_node_has_room_for_is_refused_while_it_runs) {
+TEST_F(vm_set, growing_a_running_vm_beyond_every_nodes_capacity_is_rejected) {
   becomes(pb::PHASE_RUNNING);
   const auto refused = set_memory(32 * GiB);
   EXPECT_EQ(code_of(refused), errc::unplaceable);
@@ -150,8 +151,8 @@ struct vm_outgrows_its_node : vm_set {
     ASSERT_EQ(code_of(set_memory(8 * GiB)), errc::ok);
     ASSERT_TRUE(vm().outgrown());
     becomes(pb::PHASE_RUNNING, vm().set_index());
-    ASSERT_EQ(vm().runs_as().memory_bytes(), GiB) << "whatever its node says";
-    ASSERT_EQ(memory_on(1), GiB) << "it goes on as it was";
+    ASSERT_EQ(vm().runs_as().memory_bytes(), GiB) << "regardless of the node's report";
+    ASSERT_EQ(memory_on(1), GiB) << "the VM keeps running with its old size";
   }
   void TearDown() override {
     EXPECT_FALSE(vm().outgrown());
@@ -160,7 +161,7 @@ struct vm_outgrows_its_node : vm_set {
   }
 };
 
-TEST_F(vm_outgrows_its_node, and_is_placed_anew_when_it_was_stopped) {
+TEST_F(vm_outgrows_its_node, is_placed_again_after_a_stop) {
   f.act("db", pb::VM_STOP);
   becomes(pb::PHASE_STOPPED);
   EXPECT_EQ(vm().node(), 0u);
@@ -170,9 +171,9 @@ TEST_F(vm_outgrows_its_node, and_is_placed_anew_when_it_was_stopped) {
   EXPECT_EQ(memory_on(2), 8 * GiB);
 }
 
-TEST_F(vm_outgrows_its_node, and_goes_elsewhere_when_it_is_restarted) {
+TEST_F(vm_outgrows_its_node, migrates_to_another_node_on_restart) {
   becomes(pb::PHASE_FAILED);
-  EXPECT_EQ(vm().runs_as().memory_bytes(), GiB) << "its node starts it again as it was";
+  EXPECT_EQ(vm().runs_as().memory_bytes(), GiB) << "the node restarts the VM with its old size";
   becomes(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(f.act("db", pb::VM_RESTART)), errc::ok);
   EXPECT_EQ(vm().move_to(), 2u);
@@ -180,7 +181,7 @@ TEST_F(vm_outgrows_its_node, and_goes_elsewhere_when_it_is_restarted) {
   EXPECT_EQ(vm().node(), 2u);
 }
 
-TEST_F(vm_outgrows_its_node, and_boots_elsewhere_only_when_its_node_cannot_have_resumed_it) {
+TEST_F(vm_outgrows_its_node, boots_elsewhere_only_after_its_node_reports_it_stopped) {
   const bool can_suspend = testing::tested_level() >= suspension_level;
   auto saved = f.one_of("db", pb::PHASE_STOPPED);
   saved.mutable_memory()->set_step(pb::MemoryReport::SAVED);
@@ -196,7 +197,7 @@ TEST_F(vm_outgrows_its_node, and_boots_elsewhere_only_when_its_node_cannot_have_
   EXPECT_EQ(vm().node(), 2u);
 }
 
-TEST_F(vm_outgrows_its_node, and_comes_back_as_it_was_where_no_node_has_room_any_more) {
+TEST_F(vm_outgrows_its_node, starts_with_its_old_size_if_no_node_has_the_capacity) {
   f.act("db", pb::VM_STOP);
   becomes(pb::PHASE_STOPPED);
   auto large = fixture::spec_of("large");
@@ -208,25 +209,26 @@ TEST_F(vm_outgrows_its_node, and_comes_back_as_it_was_where_no_node_has_room_any
   EXPECT_TRUE(vm().outgrown());
   EXPECT_EQ(memory_on(on), GiB + (on == 2 ? 12 * GiB : 0));
   becomes(pb::PHASE_RUNNING, vm().set_index());
-  ASSERT_EQ(code_of(f.act("db", pb::VM_RESTART)), errc::ok) << "where it is";
+  ASSERT_EQ(code_of(f.act("db", pb::VM_RESTART)), errc::ok)
+      << "the VM restarts on its current node";
   EXPECT_EQ(vm().move_to(), 0u);
   EXPECT_EQ(vm().runs_as().memory_bytes(), GiB);
   f.node_down(on);
   const auto waiting = vm();
   ASSERT_EQ(code_of(f.place(waiting.id(), waiting.generation(), 0)), errc::ok);
-  EXPECT_TRUE(vm().outgrown()) << "nor after the loss of its node";
+  EXPECT_TRUE(vm().outgrown()) << "the VM keeps its old size after a failover too";
   becomes(pb::PHASE_RUNNING, vm().set_index());
   ASSERT_EQ(code_of(set_memory(GiB)), errc::ok);
 }
 
-TEST_F(vm_outgrows_its_node, and_fits_again) {
+TEST_F(vm_outgrows_its_node, fits_again_after_being_shrunk) {
   ASSERT_EQ(code_of(set_memory(2 * GiB)), errc::ok);
   EXPECT_FALSE(vm().outgrown());
   EXPECT_EQ(memory_on(1), 2 * GiB);
   becomes(pb::PHASE_RUNNING, vm().set_index());
 }
 
-TEST_F(vm_set, ports_are_kept_until_they_are_given_back) {
+TEST_F(vm_set, a_removed_port_stays_reserved_until_the_node_releases_it) {
   becomes(pb::PHASE_RUNNING);
   set([](auto& s) { s.add_fields(pb::VmSpec::kPortsFieldNumber); });
   EXPECT_EQ(vm().spec().ports_size(), 0);
@@ -234,21 +236,21 @@ TEST_F(vm_set, ports_are_kept_until_they_are_given_back) {
   other.mutable_placement()->set_node(1);
   other.add_ports()->set_host(8080);
   other.mutable_ports(0)->set_guest(80);
-  EXPECT_EQ(code_of(f.create(other)), errc::unplaceable) << "it still listens there";
+  EXPECT_EQ(code_of(f.create(other)), errc::unplaceable) << "the VM still listens on the port";
   becomes(pb::PHASE_STARTING, vm().set_index());
   EXPECT_EQ(code_of(f.create(other)), errc::ok);
   set([](auto& s) {
     s.mutable_spec()->add_ports()->set_host(8080);
     s.mutable_spec()->mutable_ports(0)->set_guest(80);
   });
-  EXPECT_TRUE(vm().outgrown()) << "another VM has it there by now";
+  EXPECT_TRUE(vm().outgrown()) << "another VM has taken the port on this node";
   ASSERT_GT(vm().events_size(), 1);
   EXPECT_THAT(vm().events(vm().events_size() - 2).text(),
               HasSubstr(testing::worded("port 8080 on node 1, which another VM uses",
                                         "port 8080, which another VM has there")));
 }
 
-TEST_F(vm_set, rules_and_quotas_hold) {
+TEST_F(vm_set, validation_and_quotas_apply) {
   EXPECT_EQ(code_of(set_memory(1)), errc::invalid_argument);
   EXPECT_EQ(code_of(set([](auto& s) { s.add_fields(pb::VmSpec::kNameFieldNumber); })),
             errc::invalid_argument);
@@ -262,16 +264,16 @@ TEST_F(vm_set, rules_and_quotas_hold) {
   EXPECT_EQ(code_of(set_memory(2 * GiB)), errc::ok);
 }
 
-// ---------------------------------------------------------------- whatever `vm create` takes
+// ---------------------------------------------------------------- the other options of `vm create`
 
 struct vm_set_all : vm_set {
   void SetUp() override {
-    if (testing::tested_level() < 2) GTEST_SKIP() << "from level 2 on";
+    if (testing::tested_level() < 2) GTEST_SKIP() << "requires feature level 2";
     vm_set::SetUp();
   }
   void TearDown() override { EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch()); }
 
-  /// Its node has started it anew, with all that it had been told by then.
+  /// Reports that the node has restarted the VM with all changes made so far.
   void begins_again() {
     auto one = f.one_of("db", pb::PHASE_RUNNING);
     one.set_set_index(vm().set_index());
@@ -306,7 +308,7 @@ struct vm_set_all : vm_set {
   }
 };
 
-TEST_F(vm_set_all, labels_ports_and_requirements_go_one_by_one) {
+TEST_F(vm_set_all, labels_ports_and_constraints_can_be_added_and_removed_individually) {
   const auto answer = set([](auto& s) {
     s.mutable_without()->add_labels()->set_key("tier");
     s.mutable_without()->add_ports()->set_host(8080);
@@ -324,12 +326,12 @@ TEST_F(vm_set_all, labels_ports_and_requirements_go_one_by_one) {
   EXPECT_EQ(vm().spec().placement().constraints_size(), 0);
 }
 
-TEST_F(vm_set_all, a_port_is_published_at_once_and_one_vm_has_it) {
+TEST_F(vm_set_all, a_port_is_published_immediately_and_belongs_to_one_vm) {
   becomes(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(publish(443, 8443)), errc::ok);
   EXPECT_EQ(vm().spec().publish(0).guest(), 8443u);
   EXPECT_FALSE(vm().has_next());
-  ASSERT_EQ(code_of(publish(443, 9443)), errc::ok) << "it is its own";
+  ASSERT_EQ(code_of(publish(443, 9443)), errc::ok) << "a VM does not conflict with its own port";
   EXPECT_EQ(vm().spec().publish_size(), 1);
   auto other = fixture::spec_of("other");
   other.add_publish()->set_host(443);
@@ -339,27 +341,27 @@ TEST_F(vm_set_all, a_port_is_published_at_once_and_one_vm_has_it) {
   EXPECT_EQ(code_of(f.create(other)), errc::ok);
 }
 
-TEST_F(vm_set_all, another_address_waits_for_the_next_start_and_is_kept_for_it) {
+TEST_F(vm_set_all, a_new_address_is_reserved_and_applies_at_the_next_start) {
   becomes(pb::PHASE_RUNNING);
   const auto before = vm().nics(0);
   ASSERT_EQ(code_of(connect({}, "10.77.3.3")), errc::ok);
-  EXPECT_EQ(vm().nics(0).address(), before.address()) << "its guest has that";
+  EXPECT_EQ(vm().nics(0).address(), before.address()) << "the guest still uses the old address";
   EXPECT_EQ(vm().next().nics(0).address(), "10.77.3.3");
   auto other = fixture::spec_of("other");
   other.add_nics()->set_address("10.77.3.3");
   EXPECT_EQ(code_of(f.create(other)), errc::already_exists);
   becomes(pb::PHASE_RUNNING, vm().set_index());
-  EXPECT_TRUE(vm().has_next()) << "its node has seen it, and cannot change it while it runs";
+  EXPECT_TRUE(vm().has_next())
+      << "the node has seen the change but cannot apply it to a running VM";
   begins_again();
   EXPECT_FALSE(vm().has_next());
   EXPECT_EQ(vm().nics(0).address(), "10.77.3.3");
   EXPECT_NE(vm().nics(0).mac(), before.mac());
   other.mutable_nics(0)->set_address(before.address());
-  EXPECT_EQ(code_of(f.create(other)), errc::ok) << "that one is free again";
+  EXPECT_EQ(code_of(f.create(other)), errc::ok) << "the old address is free again";
 }
 
-TEST_F(vm_set_all,
-       a_vm_at_rest_changes_its_networks_at_once_and_keeps_what_it_has_on_those_that_stay) {
+TEST_F(vm_set_all, a_stopped_vm_changes_networks_immediately_and_keeps_its_unchanged_nics) {
   make_network("lab", "10.88.0.0/24");
   f.act("db", pb::VM_STOP);
   becomes(pb::PHASE_STOPPED);
@@ -380,22 +382,22 @@ TEST_F(vm_set_all,
   ASSERT_EQ(code_of(connect("lab")), errc::ok);
   pb::Command gone;
   gone.set_network_delete("lab");
-  EXPECT_EQ(code_of(f.run(gone)), errc::invalid_state) << "it is in use";
+  EXPECT_EQ(code_of(f.run(gone)), errc::invalid_state) << "the network is in use";
 }
 
-TEST_F(vm_set_all, a_network_that_a_vm_is_to_be_on_cannot_go) {
+TEST_F(vm_set_all, a_network_used_by_a_pending_change_cannot_be_deleted) {
   make_network("lab", "10.88.0.0/24");
   becomes(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(connect("lab")), errc::ok);
   pb::Command gone;
   gone.set_network_delete("lab");
   EXPECT_EQ(code_of(f.run(gone)), errc::invalid_state);
-  ASSERT_EQ(code_of(connect("default")), errc::ok) << "taken back";
+  ASSERT_EQ(code_of(connect("default")), errc::ok) << "the change is reverted";
   EXPECT_FALSE(vm().has_next());
   EXPECT_EQ(code_of(f.run(gone)), errc::ok);
 }
 
-TEST_F(vm_set_all, a_pinned_vm_goes_where_it_is_wanted_when_it_is_restarted) {
+TEST_F(vm_set_all, a_vm_pinned_to_another_node_migrates_there_on_restart) {
   becomes(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(pin(2)), errc::ok);
   EXPECT_TRUE(vm().outgrown());
@@ -411,7 +413,7 @@ TEST_F(vm_set_all, a_pinned_vm_goes_where_it_is_wanted_when_it_is_restarted) {
   EXPECT_FALSE(vm().has_runs_as());
 }
 
-TEST_F(vm_set_all, a_wish_for_another_node_can_be_taken_back) {
+TEST_F(vm_set_all, a_pin_to_another_node_can_be_reverted) {
   becomes(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(pin(2)), errc::ok);
   ASSERT_EQ(code_of(pin(1)), errc::ok);
@@ -423,14 +425,14 @@ TEST_F(vm_set_all, a_wish_for_another_node_can_be_taken_back) {
   EXPECT_EQ(vm().spec().placement().node(), 0u);
 }
 
-TEST_F(vm_set_all, vms_of_a_group_go_apart) {
+TEST_F(vm_set_all, joining_an_anti_affinity_group_keeps_vms_apart) {
   becomes(pb::PHASE_RUNNING);
   const auto join = [](auto& s) {
     s.mutable_spec()->mutable_placement()->set_anti_affinity_group("web");
     s.add_placement(pb::Placement::kAntiAffinityGroupFieldNumber);
   };
   ASSERT_EQ(code_of(set(join)), errc::ok);
-  EXPECT_FALSE(vm().outgrown()) << "it is the first one";
+  EXPECT_FALSE(vm().outgrown()) << "the VM is the first in its group";
   auto other = fixture::spec_of("other");
   other.mutable_placement()->set_anti_affinity_group("web");
   ASSERT_EQ(code_of(f.create(other)), errc::ok);
@@ -438,14 +440,14 @@ TEST_F(vm_set_all, vms_of_a_group_go_apart) {
   set([](auto& s) { s.add_placement(pb::Placement::kAntiAffinityGroupFieldNumber); });
   auto third = fixture::spec_of("third");
   third.mutable_placement()->set_anti_affinity_group("web");
-  ASSERT_EQ(code_of(f.create(third)), errc::ok) << "it has left the group";
+  ASSERT_EQ(code_of(f.create(third)), errc::ok) << "db has left the group";
   EXPECT_EQ(f.vm("third").node(), 1u);
-  EXPECT_EQ(code_of(set(join)), errc::unplaceable) << "there is one on each node";
+  EXPECT_EQ(code_of(set(join)), errc::unplaceable) << "each node already has a VM of the group";
 }
 
 struct vm_with_disk_is_set : vm_set_all {
   void SetUp() override {
-    if (testing::tested_level() < 2) GTEST_SKIP() << "from level 2 on";
+    if (testing::tested_level() < 2) GTEST_SKIP() << "requires feature level 2";
     vm_set::SetUp();
     auto spec = fixture::spec_of("one");
     spec.set_disk_bytes(GiB);
@@ -476,10 +478,11 @@ struct vm_with_disk_is_set : vm_set_all {
   }
 };
 
-TEST_F(vm_with_disk_is_set, copies_begin_with_a_start_and_more_or_fewer_of_them_do_not_wait) {
+TEST_F(vm_with_disk_is_set,
+       enabling_replication_needs_a_restart_but_changing_the_replica_count_does_not) {
   ASSERT_EQ(code_of(f.observe("one", pb::PHASE_RUNNING)), errc::ok);
   ASSERT_EQ(code_of(set_copies(2)), errc::ok);
-  EXPECT_EQ(one().spec().copies(), 1u) << "nobody remembers what it writes";
+  EXPECT_EQ(one().spec().copies(), 1u) << "the running VM's writes are not tracked";
   EXPECT_EQ(one().next().copies(), 2u);
   auto begun = f.one_of("one", pb::PHASE_RUNNING);
   begun.set_started_index(one().set_index());
@@ -498,8 +501,8 @@ TEST_F(vm_with_disk_is_set, copies_begin_with_a_start_and_more_or_fewer_of_them_
       << "that VM has no disk";
 }
 
-TEST_F(vm_with_disk_is_set, the_first_boot_is_prepared_before_it_and_not_behind_it) {
-  EXPECT_EQ(code_of(set_hostname("beta")), errc::invalid_state) << "it is about to start";
+TEST_F(vm_with_disk_is_set, first_boot_settings_can_be_changed_only_before_the_first_boot) {
+  EXPECT_EQ(code_of(set_hostname("beta")), errc::invalid_state) << "the VM is about to start";
   f.act("one", pb::VM_STOP);
   f.observe("one", pb::PHASE_STOPPED);
   ASSERT_EQ(code_of(set_hostname("beta")), errc::ok);
@@ -529,7 +532,7 @@ TEST_F(vm_with_disk_is_set, a_vm_that_has_run_without_a_seed_can_get_one) {
               name_it(s);
             })),
             errc::ok);
-  // Its disk goes to a VM that has never started.
+  // Attach the used disk to a VM that has never started.
   pb::Command c;
   c.mutable_vm_action()->set_name("old");
   c.mutable_vm_action()->set_action(pb::VM_DELETE);
@@ -548,7 +551,7 @@ TEST_F(vm_with_disk_is_set, a_vm_that_has_run_without_a_seed_can_get_one) {
   EXPECT_EQ(code_of(set_one(name_it)), errc::ok);
 }
 
-TEST_F(vm_with_disk_is_set, a_kernel_and_its_arguments_go_one_by_one) {
+TEST_F(vm_with_disk_is_set, the_kernel_and_its_arguments_can_be_removed_individually) {
   set_one([](auto& s) {
     s.mutable_spec()->mutable_qemu()->set_kernel("/k");
     s.mutable_spec()->mutable_qemu()->set_append("quiet");
@@ -559,7 +562,7 @@ TEST_F(vm_with_disk_is_set, a_kernel_and_its_arguments_go_one_by_one) {
   EXPECT_EQ(one().next().qemu().kernel(), "");
 }
 
-TEST_F(vm_with_disk_is_set, a_stopped_vm_is_not_wanted_where_its_disk_is_not) {
+TEST_F(vm_with_disk_is_set, a_stopped_vm_cannot_be_pinned_to_a_node_without_its_disk) {
   f.observe("one", pb::PHASE_RUNNING);
   const auto pin_to_2 = [](auto& s) {
     s.mutable_spec()->mutable_placement()->set_node(2);
@@ -575,10 +578,10 @@ TEST_F(vm_with_disk_is_set, a_stopped_vm_is_not_wanted_where_its_disk_is_not) {
   f.observe("one", pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(set_one(pin_to_2)), errc::ok);
   ASSERT_EQ(code_of(f.act("one", pb::VM_RESTART)), errc::ok);
-  EXPECT_EQ(one().move_to(), 2u) << "once its disk is there";
+  EXPECT_EQ(one().move_to(), 2u) << "the VM migrates once its disk has been replicated";
 }
 
-TEST_F(vm_set_all, a_process_boots_no_kernel_and_gets_other_arguments_with_its_next_start) {
+TEST_F(vm_set_all, a_process_gets_new_arguments_at_its_next_start_and_cannot_have_a_kernel) {
   auto spec = fixture::spec_of("job");
   spec.mutable_process()->add_argv("/bin/true");
   ASSERT_EQ(code_of(f.create(spec, 1)), errc::ok);
@@ -593,8 +596,8 @@ TEST_F(vm_set_all, a_process_boots_no_kernel_and_gets_other_arguments_with_its_n
   EXPECT_EQ(code_of(f.run(c)), errc::invalid_argument);
 }
 
-TEST_F(vm_set, a_cluster_of_level_1_changes_no_more_than_before) {
-  if (testing::tested_level() >= 2) GTEST_SKIP() << "of level 1";
+TEST_F(vm_set, level_1_does_not_apply_the_fields_added_in_level_2) {
+  if (testing::tested_level() >= 2) GTEST_SKIP() << "applies only to feature level 1";
   const auto before = vm().spec().SerializeAsString();
   EXPECT_EQ(code_of(set([](auto& s) {
               s.mutable_spec()->set_copies(3);

@@ -1,4 +1,5 @@
-// Claims about commands and queries on VMs.
+// Tests the basic VM commands and queries: create, lifecycle actions, node reports, placement, list
+// and show.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -14,14 +15,14 @@ using testing::GiB;
 using ::testing::HasSubstr;
 using testing::MiB;
 
-/// Two nodes with 8 vcpus and 8 GiB each.
+/// Two nodes with 8 vCPUs and 8 GiB each.
 struct vms : ::testing::Test {
   fixture f;
   void SetUp() override {
     f.register_node(1);
     f.register_node(2);
   }
-  /// A VM on node 1 in that desired state, its node having reported the phase.
+  /// Creates a VM on node 1 and brings it to the given desired state and phase.
   void vm_in(const std::string& name, pb::Desired desired, pb::Phase phase) {
     ASSERT_EQ(code_of(f.create(name, 1)), errc::ok);
     f.observe(name, pb::PHASE_RUNNING);
@@ -36,7 +37,7 @@ struct vms : ::testing::Test {
 
 // ---------------------------------------------------------------- create
 
-TEST_F(vms, create_fills_in_defaults_and_places_where_the_decision_says) {
+TEST_F(vms, create_fills_in_defaults_and_uses_the_node_from_the_decision) {
   const auto a = f.create("web", 2);
   ASSERT_EQ(code_of(a), errc::ok);
   const auto& vm = a.vm();
@@ -57,7 +58,7 @@ TEST_F(vms, create_fills_in_defaults_and_places_where_the_decision_says) {
   EXPECT_EQ(f.node(2).allocated().memory_bytes(), 256 * MiB);
 }
 
-TEST_F(vms, zero_is_a_priority_and_a_number_of_restarts) {
+TEST_F(vms, zero_is_a_valid_priority_and_restart_limit) {
   auto spec = f.spec_of("web");
   spec.set_priority(0);
   spec.mutable_restart()->set_max_restarts(0);
@@ -67,7 +68,7 @@ TEST_F(vms, zero_is_a_priority_and_a_number_of_restarts) {
   EXPECT_EQ(f.vm("web").spec().restart().backoff_seconds(), 5);
 }
 
-TEST_F(vms, create_refuses_what_is_not_valid) {
+TEST_F(vms, create_rejects_invalid_specs) {
   struct {
     const char* what;
     void (*change)(pb::VmSpec&);
@@ -121,7 +122,7 @@ TEST_F(vms, create_accepts_a_name_of_63_bytes_and_digits) {
   EXPECT_EQ(code_of(f.create("0-9")), errc::ok);
 }
 
-TEST_F(vms, a_command_means_the_process_backend_and_a_kernel_means_qemu) {
+TEST_F(vms, a_command_implies_the_process_backend_and_a_kernel_implies_qemu) {
   auto spec = fixture::spec_of("p");
   spec.mutable_process()->add_argv("/bin/sleep");
   EXPECT_EQ(f.create(spec).vm().spec().backend(), pb::BACKEND_PROCESS);
@@ -130,7 +131,7 @@ TEST_F(vms, a_command_means_the_process_backend_and_a_kernel_means_qemu) {
   EXPECT_EQ(f.create(spec).vm().spec().backend(), pb::BACKEND_QEMU);
 }
 
-TEST_F(vms, a_name_is_taken_within_its_tenant_only) {
+TEST_F(vms, names_are_unique_per_tenant) {
   f.create("web");
   const auto again = f.create("web");
   EXPECT_EQ(code_of(again), errc::already_exists);
@@ -140,7 +141,7 @@ TEST_F(vms, a_name_is_taken_within_its_tenant_only) {
   EXPECT_EQ(f.sm.size().vms, 2);
 }
 
-TEST_F(vms, decisions_of_one_moment_do_not_all_fill_one_node) {
+TEST_F(vms, concurrent_creates_do_not_all_land_on_one_node) {
   f.register_node(3);
   const auto decision = plan(*f.sm.inventory(), f.create("first").vm().spec());
   for (int i = 0; i < 9; ++i) {
@@ -152,7 +153,7 @@ TEST_F(vms, decisions_of_one_moment_do_not_all_fill_one_node) {
     EXPECT_GE(f.sm.vms_on(node_id{id}).size(), 3U) << "node " << id;
 }
 
-TEST_F(vms, a_decision_is_taken_as_it_is_until_the_inventory_changes) {
+TEST_F(vms, a_decision_is_used_unchanged_only_while_the_inventory_is_unchanged) {
   f.create("other", 2);
   auto c = fixture::create_command(fixture::spec_of("web"), 2);
   auto& decision = *c.mutable_vm_create()->mutable_decision();
@@ -165,7 +166,7 @@ TEST_F(vms, a_decision_is_taken_as_it_is_until_the_inventory_changes) {
   EXPECT_EQ(late.events(late.events_size() - 1).text().find("placed on node 1"), 0U);
 }
 
-TEST_F(vms, where_no_candidate_of_a_late_decision_fits_all_nodes_are_looked_at) {
+TEST_F(vms, all_nodes_are_considered_if_no_candidate_of_a_stale_decision_fits) {
   auto big = fixture::spec_of("big");
   big.set_memory_bytes(6 * GiB);
   f.create(big, 1);
@@ -181,7 +182,7 @@ TEST_F(vms, a_decision_that_no_longer_fits_is_planned_again) {
   big.set_memory_bytes(6 * GiB);
   ASSERT_EQ(f.create(big, 1).vm().node(), 1);
   big.set_name("big2");
-  EXPECT_EQ(f.create(big, 1).vm().node(), 2) << "node 1 is full by now";
+  EXPECT_EQ(f.create(big, 1).vm().node(), 2) << "node 1 is full";
   big.set_name("big3");
   const auto none = f.create(big, 1);
   EXPECT_EQ(code_of(none), errc::unplaceable);
@@ -299,7 +300,7 @@ TEST_F(vms, an_action_on_an_unknown_vm_is_not_found) {
     EXPECT_EQ(code_of(f.act("ghost", what)), errc::not_found);
 }
 
-TEST_F(vms, force_makes_a_stop_and_a_delete_harder_once) {
+TEST_F(vms, force_escalates_a_stop_or_delete_only_once) {
   vm_in("web", pb::DESIRED_STOPPED, pb::PHASE_STOPPING);
   const auto generation = f.vm("web").generation();
   EXPECT_TRUE(f.act("web", pb::VM_STOP, true).vm().force_stop());
@@ -310,7 +311,7 @@ TEST_F(vms, force_makes_a_stop_and_a_delete_harder_once) {
   EXPECT_TRUE(f.act("web", pb::VM_DELETE, true).vm().force_stop());
 }
 
-TEST_F(vms, deleting_a_vm_without_a_node_removes_it_at_once) {
+TEST_F(vms, deleting_a_vm_without_a_node_removes_it_immediately) {
   auto spec = fixture::spec_of("web");
   spec.set_desired(pb::DESIRED_STOPPED);
   f.create(spec);
@@ -333,7 +334,7 @@ TEST_F(vms, a_name_is_taken_until_the_deleted_vm_is_gone) {
 
 // ---------------------------------------------------------------- reports
 
-TEST_F(vms, a_report_sets_what_the_node_saw) {
+TEST_F(vms, a_report_updates_the_observed_state) {
   f.create("web", 1);
   auto one = f.one_of("web", pb::PHASE_RUNNING);
   one.set_accelerator("tcg");
@@ -346,7 +347,7 @@ TEST_F(vms, a_report_sets_what_the_node_saw) {
   EXPECT_EQ(f.vm("web").accelerator(), "tcg");
 }
 
-TEST_F(vms, a_long_reason_is_cut_between_characters) {
+TEST_F(vms, a_long_reason_is_truncated_at_a_character_boundary) {
   f.create("web", 1);
   auto one = f.one_of("web", pb::PHASE_FAILED);
   std::string text = "x";
@@ -367,7 +368,7 @@ TEST_F(vms, the_same_report_again_changes_nothing) {
   EXPECT_FALSE(again.changed.summary);
 }
 
-TEST_F(vms, stale_reports_are_refused_one_by_one) {
+TEST_F(vms, stale_reports_in_a_batch_are_rejected_individually) {
   f.create("web", 1);
   f.create("db", 1);
   pb::Command c;
@@ -397,7 +398,7 @@ TEST_F(vms, only_the_assigned_node_may_report) {
   EXPECT_EQ(code_of(f.report(77, f.one_of("web", pb::PHASE_RUNNING))), errc::not_found);
 }
 
-TEST_F(vms, a_vm_that_is_given_up_waits_for_another_node) {
+TEST_F(vms, a_vm_waits_for_another_node_after_its_node_gives_up) {
   f.create("web", 1);
   auto one = f.one_of("web", pb::PHASE_FAILED);
   one.set_gave_up(true);
@@ -411,16 +412,16 @@ TEST_F(vms, a_vm_that_is_given_up_waits_for_another_node) {
   EXPECT_THAT(vm.reason(), HasSubstr("no kernel"));
   EXPECT_EQ(f.node(1).allocated().vcpus(), 0);
   ASSERT_EQ(f.sm.pending_vms(nullptr, 10).size(), 1);
-  EXPECT_EQ(f.place(vm.id(), 2, 0).vm().node(), 2) << "not the one that failed";
+  EXPECT_EQ(f.place(vm.id(), 2, 0).vm().node(), 2) << "not the node that gave up";
   EXPECT_TRUE(f.sm.pending_vms(nullptr, 10).empty());
 }
 
-/// What a back-off of 5 s up to 300 s says when node after node gives a VM up.
-TEST_F(vms, nodes_that_gave_a_vm_up_get_it_again_in_turn_and_later_each_time) {
+/// Nodes repeatedly give up on a VM. The back-off starts at 5 s and doubles up to 300 s.
+TEST_F(vms, nodes_that_gave_up_are_retried_in_turn_with_exponential_back_off) {
   f.create("web", 1);
   struct {
-    std::uint64_t next;        // where it goes then
-    std::int64_t wait_second;  // how long that node has to wait for it
+    std::uint64_t next;        // the node that gets the VM next
+    std::int64_t wait_second;  // the back-off, in seconds
     bool at_once;
   } const turns[] = {{2, 5, true},    {1, 5, false},   {2, 10, false},
                      {1, 20, false},  {2, 40, false},  {1, 80, false},
@@ -439,11 +440,11 @@ TEST_F(vms, nodes_that_gave_a_vm_up_get_it_again_in_turn_and_later_each_time) {
     f.place(vm.id(), vm.generation(), 0);
     ASSERT_EQ(f.vm("web").node(), t.next);
   }
-  EXPECT_EQ(f.vm("web").gave_up_size(), 2) << "each once";
+  EXPECT_EQ(f.vm("web").gave_up_size(), 2) << "each node is listed once";
   EXPECT_EQ(f.vm("web").give_ups(), 9);
 }
 
-TEST_F(vms, a_back_off_ends_though_the_clock_of_the_leader_is_behind) {
+TEST_F(vms, a_back_off_ends_even_if_the_leaders_clock_is_behind) {
   f.create("web", 1);
   for (int twice = 0; twice < 2; ++twice) {
     auto one = f.one_of("web", pb::PHASE_FAILED);
@@ -456,12 +457,12 @@ TEST_F(vms, a_back_off_ends_though_the_clock_of_the_leader_is_behind) {
     return may_place(vm, node_id{1}, time_of_back_off(vm, f.clock_ms - behind_ms, waited_ms));
   };
   EXPECT_FALSE(may_go_on(0, 0));
-  EXPECT_TRUE(may_go_on(-5000, 0)) << "another leader saw it wait";
+  EXPECT_TRUE(may_go_on(-5000, 0)) << "the back-off elapsed under an earlier leader";
   EXPECT_FALSE(may_go_on(1000, 4999));
   EXPECT_TRUE(may_go_on(1000, 5000));
 }
 
-TEST_F(vms, a_run_during_which_the_clock_went_back_is_not_held_against_it) {
+TEST_F(vms, a_run_during_which_the_clock_went_back_counts_as_successful) {
   f.create("web", 1);
   auto one = f.one_of("web", pb::PHASE_FAILED);
   one.set_gave_up(true);
@@ -473,7 +474,7 @@ TEST_F(vms, a_run_during_which_the_clock_went_back_is_not_held_against_it) {
   EXPECT_EQ(f.vm("web").gave_up_size(), 0);
 }
 
-TEST_F(vms, a_vm_that_many_nodes_gave_up_waits_for_every_node) {
+TEST_F(vms, after_many_nodes_gave_up_the_back_off_applies_to_every_node) {
   for (std::uint64_t n = 1; n <= limits::gave_up_max_nodes + 4; ++n) f.register_node(n);
   f.create("web", 1);
   for (std::uint64_t n = 0; n < limits::gave_up_max_nodes + 2; ++n) {
@@ -488,7 +489,7 @@ TEST_F(vms, a_vm_that_many_nodes_gave_up_waits_for_every_node) {
   EXPECT_EQ(f.vm("web").gave_up_size(), limits::gave_up_max_nodes);
 }
 
-TEST_F(vms, a_good_run_a_start_and_a_restart_forgive_the_nodes_that_gave_a_vm_up) {
+TEST_F(vms, a_long_run_a_start_or_a_restart_clears_the_nodes_that_gave_up) {
   const auto give_up = [&] {
     auto one = f.one_of("web", pb::PHASE_FAILED);
     one.set_gave_up(true);
@@ -510,14 +511,14 @@ TEST_F(vms, a_good_run_a_start_and_a_restart_forgive_the_nodes_that_gave_a_vm_up
   f.observe("web", pb::PHASE_RUNNING);
   f.clock_ms += 300'000;
   f.observe("web", pb::PHASE_FAILED);
-  EXPECT_EQ(f.vm("web").gave_up_size(), 0) << "it ran for the longest back-off";
+  EXPECT_EQ(f.vm("web").gave_up_size(), 0) << "the VM ran for as long as the maximum back-off";
   give_up();
   f.act("web", pb::VM_STOP);
   f.act("web", pb::VM_START);
   EXPECT_EQ(f.vm("web").gave_up_size(), 0);
 }
 
-TEST_F(vms, a_pinned_vm_that_is_given_up_has_failed_where_it_is) {
+TEST_F(vms, a_pinned_vm_stays_failed_on_its_node_after_the_node_gives_up) {
   auto spec = fixture::spec_of("web");
   spec.mutable_placement()->set_node(1);
   f.create(spec);
@@ -528,7 +529,7 @@ TEST_F(vms, a_pinned_vm_that_is_given_up_has_failed_where_it_is) {
   EXPECT_EQ(f.vm("web").phase(), pb::PHASE_FAILED);
 }
 
-TEST_F(vms, a_stopped_vm_that_is_given_up_stays) {
+TEST_F(vms, a_stopping_vm_stays_on_a_node_that_gives_up) {
   vm_in("web", pb::DESIRED_STOPPED, pb::PHASE_STOPPING);
   auto one = f.one_of("web", pb::PHASE_FAILED);
   one.set_gave_up(true);
@@ -544,12 +545,12 @@ TEST_F(vms, a_deleting_vm_keeps_its_phase_until_it_is_gone) {
 
 // ---------------------------------------------------------------- place
 
-TEST_F(vms, place_checks_the_generation_and_that_the_vm_waits) {
+TEST_F(vms, place_requires_a_pending_vm_and_its_current_generation) {
   f.create("web", 1);
   EXPECT_EQ(code_of(f.place(1, 1, 2)), errc::invalid_state);
   EXPECT_EQ(code_of(f.place(99, 1, 2)), errc::not_found);
   f.node_down(1);
-  EXPECT_EQ(code_of(f.place(1, 1, 2)), errc::conflict) << "the generation has moved on";
+  EXPECT_EQ(code_of(f.place(1, 1, 2)), errc::conflict) << "the generation is stale";
   const auto a = f.place(1, 2, 2);
   EXPECT_EQ(code_of(a), errc::ok);
   EXPECT_EQ(a.vm().node(), 2);
@@ -567,7 +568,7 @@ TEST_F(vms, a_pending_vm_carries_the_reasons_and_the_fix) {
   const auto a = f.place(1, 2, 0);
   EXPECT_EQ(code_of(a), errc::unplaceable);
   const auto vm = f.vm("web");
-  EXPECT_EQ(vm.generation(), 2) << "a reason is no new generation";
+  EXPECT_EQ(vm.generation(), 2) << "recording a reason does not change the generation";
   ASSERT_EQ(vm.rejected_size(), 2);
   EXPECT_EQ(vm.rejected(0).node(), 1);
   EXPECT_THAT(vm.rejected(0).reasons(0), HasSubstr("down"));
@@ -581,7 +582,7 @@ TEST_F(vms, a_pending_vm_carries_the_reasons_and_the_fix) {
 
 // ---------------------------------------------------------------- queries and changes
 
-TEST_F(vms, list_is_by_tenant_and_name_and_show_finds_one) {
+TEST_F(vms, list_is_sorted_by_tenant_and_name_and_show_finds_one_vm) {
   f.create("b");
   f.create("a");
   auto spec = fixture::spec_of("c");
@@ -602,7 +603,7 @@ TEST_F(vms, list_is_by_tenant_and_name_and_show_finds_one) {
   EXPECT_EQ(code_of(f.ask(show)), errc::not_found);
 }
 
-TEST_F(vms, explain_does_not_hold_a_vms_own_needs_against_its_node) {
+TEST_F(vms, explain_does_not_count_a_vms_own_allocation_against_its_node) {
   auto spec = fixture::spec_of("web");
   spec.set_memory_bytes(6 * GiB);
   f.create(spec, 1);
@@ -635,19 +636,20 @@ TEST_F(vms, completion_offers_names_by_prefix) {
   EXPECT_THAT(f.ask(q).lines().lines(), ElementsAre("1", "2"));
 }
 
-TEST_F(vms, changes_name_the_vms_and_say_what_moved) {
+TEST_F(vms, apply_reports_which_vms_and_nodes_changed) {
   const auto created = f.apply(fixture::create_command(fixture::spec_of("web"), 1));
   EXPECT_THAT(created.changed.vms, ElementsAre(vm_id{1}));
   EXPECT_TRUE(created.changed.inventory);
   EXPECT_TRUE(created.changed.summary);
-  EXPECT_TRUE(created.changed.nodes.empty()) << "allocation alone is no change of a node";
+  EXPECT_TRUE(created.changed.nodes.empty())
+      << "an allocation change alone does not mark the node as changed";
   f.create("db", 1);
   const auto down = f.node_down(1);
   EXPECT_THAT(down.changed.vms, ElementsAre(vm_id{1}, vm_id{2}));
   EXPECT_THAT(down.changed.nodes, ElementsAre(node_id{1}));
 }
 
-TEST_F(vms, what_a_node_runs_is_found_without_a_scan) {
+TEST_F(vms, vms_can_be_looked_up_by_node) {
   f.create("a", 1);
   f.create("b", 2);
   f.create("c", 1);
@@ -658,7 +660,7 @@ TEST_F(vms, what_a_node_runs_is_found_without_a_scan) {
   EXPECT_TRUE(f.sm.vms_on(node_id{9}).empty());
 }
 
-TEST_F(vms, a_handed_out_vm_never_changes) {
+TEST_F(vms, a_returned_vm_is_immutable) {
   f.create("web", 1);
   const auto before = f.sm.vm(vm_id{1});
   f.act("web", pb::VM_STOP);

@@ -1,4 +1,4 @@
-// Claims about snapshots with a memory, and about the VMs that begin from one.
+// Tests snapshots that include memory, and warm starts of VMs from such snapshots.
 #include <gmock/gmock.h>
 
 #include <map>
@@ -20,7 +20,7 @@ const std::string disk_hash(32, 'd');
 const std::string ram_hash(32, 'r');
 const std::string devices_hash(32, 's');
 
-/// Nodes 1 to 3, and on the first one the VM `base`, with 2 vcpus and 128 MiB.
+/// Three nodes. The VM `base`, with 2 vCPUs and 128 MiB, runs on node 1.
 struct templates : live_cluster {
   templates() {
     for (const std::uint64_t id : {1, 2, 3}) come(id);
@@ -61,14 +61,15 @@ struct templates : live_cluster {
     f.act(name, pb::VM_STOP);
     f.observe(name, pb::PHASE_STOPPED);
   }
-  /// Its guest runs, and its node says that of the memory.
+  /// Reports the VM as running, with the result of its warm start. `what` is a pb::WarmReport in
+  /// text format.
   void reports(const std::string& name, const std::string& what) {
     auto one = running(name);
     *one.mutable_warm() = from_text<pb::WarmReport>(what);
     one.mutable_warm()->set_planned_index(f.vm(name).warm().planned_index());
     f.report(f.vm(name).node(), one);
   }
-  /// "planned", "warm", or why it is cold.
+  /// Returns "none", "planned", "warm", or the reason why the start is cold.
   std::string start_of(const std::string& name) const {
     const auto vm = f.vm(name);
     if (!vm.has_warm()) return "none";
@@ -83,16 +84,16 @@ struct templates : live_cluster {
   }
 };
 
-TEST_F(templates, a_copy_has_the_sizes_and_devices_of_its_template_and_starts_warm_once) {
+TEST_F(templates, a_clone_inherits_the_sizes_and_devices_of_its_template_and_starts_warm_once) {
   take();
   const auto job = copy("job").vm();
   EXPECT_EQ(job.spec().vcpus(), 2U);
   EXPECT_EQ(job.spec().memory_bytes(), 128 * MiB);
   EXPECT_TRUE(job.spec().watchdog());
-  EXPECT_FALSE(job.spec().has_first_boot()) << "its template has no drive for one";
-  EXPECT_EQ(job.machine().cpu(), "Haswell") << "though the nodes have a better one";
+  EXPECT_FALSE(job.spec().has_first_boot()) << "the template has no drive for a first-boot seed";
+  EXPECT_EQ(job.machine().cpu(), "Haswell") << "although the nodes have a better CPU model";
   EXPECT_EQ(job.machine().type(), "pc-q35-7.2");
-  EXPECT_EQ(job.disks_size(), 1) << "a memory is no disk";
+  EXPECT_EQ(job.disks_size(), 1) << "memory files do not become disks";
   EXPECT_EQ(job.warm().ram(), ram_hash);
   EXPECT_EQ(job.warm().devices(), devices_hash);
   EXPECT_FALSE(job.warm().itself());
@@ -106,7 +107,7 @@ TEST_F(templates, a_copy_has_the_sizes_and_devices_of_its_template_and_starts_wa
   EXPECT_EQ(f.vm("job").warm().ram(), "");
 }
 
-TEST_F(templates, flags_that_do_not_fit_the_memory_make_the_start_cold_and_are_named) {
+TEST_F(templates, flags_that_conflict_with_the_saved_memory_force_a_cold_start_and_are_named) {
   take();
   int number = 0;
   for (const auto& [spec, flags] : std::map<std::string, std::string>{
@@ -129,7 +130,7 @@ TEST_F(templates, flags_that_do_not_fit_the_memory_make_the_start_cold_and_are_n
   EXPECT_EQ(start_of("asked"), "--cold was given");
 }
 
-TEST_F(templates, a_copy_is_on_the_networks_of_its_template_unless_it_names_others) {
+TEST_F(templates, a_clone_uses_the_networks_of_its_template_unless_it_names_others) {
   give("network_create { name: 'lab' subnet: '10.88.0.0/24' }");
   give("network_create { name: 'lan' bridge: 'br0' }");
   runs("lab", 1,
@@ -157,7 +158,7 @@ TEST_F(templates, a_copy_is_on_the_networks_of_its_template_unless_it_names_othe
             "lan lab the VM differs from the saved one in --network");
 }
 
-TEST_F(templates, what_changes_before_the_first_start_makes_it_cold) {
+TEST_F(templates, changes_before_the_first_start_force_a_cold_start) {
   take();
   for (const char* name : {"grown", "more"}) copy(name, "desired: DESIRED_STOPPED");
   ASSERT_EQ(give("vm_set { name: 'grown' spec { vcpus: 3 } }").message(), "");
@@ -168,7 +169,7 @@ TEST_F(templates, what_changes_before_the_first_start_makes_it_cold) {
   EXPECT_THAT(start_of("more"), HasSubstr("in its disks"));
 }
 
-TEST_F(templates, the_node_has_the_last_word_and_silence_counts_as_cold) {
+TEST_F(templates, the_nodes_report_decides_and_a_missing_report_counts_as_cold) {
   take();
   for (const char* name : {"told", "silent", "stale"}) copy(name);
   reports("told", "why { code: WARM_FILE_DAMAGED n: 1 }");
@@ -181,7 +182,7 @@ TEST_F(templates, the_node_has_the_last_word_and_silence_counts_as_cold) {
   EXPECT_EQ(start_of("stale"), "its node did not try it");
 }
 
-TEST_F(templates, a_memory_without_an_agent_is_resumed_and_never_copied) {
+TEST_F(templates, memory_saved_without_a_guest_agent_can_be_resumed_but_not_cloned) {
   take("");
   const auto refused = copy("job");
   EXPECT_THAT(refused.message(), HasSubstr("can be resumed, but not copied"));
@@ -198,7 +199,7 @@ TEST_F(templates, a_memory_without_an_agent_is_resumed_and_never_copied) {
   EXPECT_THAT(history("base"), HasSubstr("continued from the memory of snapshot base@warm"));
 }
 
-TEST_F(templates, a_restore_plans_anew_and_one_without_a_memory_ends_the_plan) {
+TEST_F(templates, each_restore_replaces_the_warm_start_plan) {
   take();
   stop("base");
   restore("base", "cold: true");
@@ -215,7 +216,7 @@ TEST_F(templates, a_restore_plans_anew_and_one_without_a_memory_ends_the_plan) {
   EXPECT_EQ(start_of("base"), "none");
 }
 
-TEST_F(templates, a_memory_is_only_for_its_tenant) {
+TEST_F(templates, saved_memory_is_used_only_within_its_tenant) {
   take();
   const auto theirs = copy("job", "tenant: 'acme'").vm();
   EXPECT_EQ(theirs.warm().step(), pb::WarmStart::COLD);
@@ -223,24 +224,25 @@ TEST_F(templates, a_memory_is_only_for_its_tenant) {
   EXPECT_EQ(theirs.warm().ram(), "");
 }
 
-TEST_F(templates, copies_go_where_the_files_are_then_to_others_that_can_run_them) {
+TEST_F(templates, clones_prefer_nodes_with_the_files_then_other_compatible_nodes) {
   come(2, old_host);
   take();
   std::map<std::uint64_t, int> on;
   for (int i = 0; i < 7; ++i) {
     const auto name = "job-" + std::to_string(i);
     const auto node = copy(name).vm().node();
-    EXPECT_TRUE(i != 0 || node == 1) << "it is fuller than the others, and has the files";
+    EXPECT_TRUE(i != 0 || node == 1)
+        << "node 1 is preferred because it has the files, although it is fuller";
     EXPECT_EQ(start_of(name), "planned");
     ++on[node];
   }
   EXPECT_THAT(on, ElementsAre(std::pair{1, 3}, std::pair{3, 4}));
-  EXPECT_EQ(copy("last").vm().node(), 2U) << "nobody else has room";
+  EXPECT_EQ(copy("last").vm().node(), 2U) << "no other node has free capacity";
   EXPECT_EQ(start_of("last"), "it was saved with QEMU 9.2.0, and node 2 has 7.2.0");
   EXPECT_EQ(code_of(copy("none", "placement { node: 1 }")), errc::unplaceable);
 }
 
-TEST_F(templates, nodes_say_which_files_of_a_memory_they_have) {
+TEST_F(templates, nodes_report_which_memory_files_they_have) {
   take();
   give("image_files { node: 2 incarnation: 1 here: '" + ram_hash + "' }");
   give("image_files { node: 1 incarnation: 1 gone: '" + ram_hash + "' }");
@@ -250,7 +252,7 @@ TEST_F(templates, nodes_say_which_files_of_a_memory_they_have) {
   EXPECT_THAT(image.files(0).nodes(), ElementsAre(1));
 }
 
-TEST_F(templates, a_template_can_go_once_its_copies_have_started) {
+TEST_F(templates, a_template_can_be_deleted_once_its_clones_have_started) {
   take();
   copy("job");
   EXPECT_THAT(give("image_delete: 'base@warm'").message(), HasSubstr("has yet to start from it"));
@@ -259,7 +261,7 @@ TEST_F(templates, a_template_can_go_once_its_copies_have_started) {
   EXPECT_EQ(f.vm("job").phase(), pb::PHASE_RUNNING);
 }
 
-TEST_F(templates, a_memory_without_its_files_or_its_vm_is_refused) {
+TEST_F(templates, a_memory_snapshot_without_its_files_or_its_vm_is_rejected) {
   auto lacking = snapshot_command();
   lacking.mutable_image_add()->mutable_image()->mutable_memory_files()->RemoveLast();
   EXPECT_THAT(f.run(lacking).message(), HasSubstr("has no files, or unusable ones"));
@@ -272,12 +274,12 @@ TEST_F(templates, a_memory_without_its_files_or_its_vm_is_refused) {
   EXPECT_EQ(code_of(f.run(other)), errc::already_exists);
 }
 
-/// A guest may run, and write, before the cluster hears of it, or without that. Its own node knows
-/// that, and no other one does.
-TEST_F(templates, under_random_commands_no_memory_is_planned_for_disks_written_elsewhere) {
+/// A guest can run and write to its disks before the cluster receives a report, or without any
+/// report. Only the VM's own node knows whether that happened.
+TEST_F(templates, random_commands_never_plan_a_warm_start_for_disks_written_elsewhere) {
   take();
-  std::mt19937_64 dice{38};  // NOLINT(cert-msc32-c,cert-msc51-cpp): the same each time
-  std::map<std::string, std::uint64_t> written_on;  // by the id of a disk
+  std::mt19937_64 dice{38};  // NOLINT(cert-msc32-c,cert-msc51-cpp): a fixed seed
+  std::map<std::string, std::uint64_t> written_on;  // maps a disk ID to the node that wrote to it
   std::set<std::string> seen;
   for (int turn = 0; turn < 1500; ++turn) {
     const auto name = "job-" + std::to_string(dice() % 3);
