@@ -1,5 +1,5 @@
-// What came of a command, for programs: one object per line. Fields may be added, none goes. What
-// each kind of answer looks like is its noun's (resource.hpp).
+// Renders a command's result as JSON, one object per line. Fields may be added but never removed.
+// Each resource defines the format of its own answers (resource.hpp).
 #include "runtime/cli/commands/cluster/event.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/core/format.hpp"
@@ -28,7 +28,8 @@ json error_json(const error& e, const invocation* inv) {
   return out;
 }
 
-/// Of a command for several VMs: for each its name and what a command for it alone would answer.
+/// Renders a command on several VMs: for each VM, its name and the answer that a command on that VM
+/// alone would give.
 json each_json(const std::vector<command_result>& each, const invocation* inv) {
   json out = json::array();
   for (const auto& r : each) {
@@ -60,7 +61,7 @@ std::string render_json(const command_result& r, const invocation* inv, std::str
   if (r.index || r.ok()) out["index"] = r.index.value();
   if (r.term || r.ok()) out["term"] = r.term.value();
   if (r.node) out["node"] = r.node.value();
-  // A refused create still says why, per node; every other failure has no result.
+  // A rejected `vm create` still returns the per-node reasons. Other failures have no result.
   const bool has_result =
       r.each || (r.answer && r.answer->result_case() != pb::Answer::RESULT_NOT_SET);
   if (r.ok() || has_result) out["result"] = result_json(r, inv);

@@ -1,5 +1,5 @@
-// What came of a command, for people: short, aligned, in units; what is wrong stands where it is
-// seen. What each kind of answer looks like is its noun's (resource.hpp).
+// Renders a command's result as text: short, aligned, with units, and with problems easy to spot.
+// Each resource defines the format of its own answers (resource.hpp).
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/core/build.hpp"
@@ -9,7 +9,7 @@
 namespace blixard::cli {
 namespace {
 
-/// What became of each of several VMs, as far as it went well.
+/// Lists the VMs for which a command on several VMs succeeded.
 std::string each_text(const std::vector<command_result>& each, const node_names& names) {
   std::string out;
   for (const auto& r : each)
@@ -19,7 +19,7 @@ std::string each_text(const std::vector<command_result>& each, const node_names&
 }
 
 std::string done_text(const command_result& r) {
-  if (!r.text.empty()) return r.text + "\n";  // what was done, of a snapshot
+  if (!r.text.empty()) return r.text + "\n";  // the node's message, as for `cluster snapshot`
   return r.index ? "ok (index " + to_string(r.index) + ")\n" : "ok\n";
 }
 
@@ -34,7 +34,7 @@ std::string render_failure(const command_result& r, const invocation* inv) {
       if (!one.ok()) all += render_failure(one, inv);
     return all;
   }
-  // A key may be called like a node.
+  // Do not replace node IDs with names in `kv` errors: a key may look like "node 3".
   const bool has_nodes = inv != nullptr && inv->spec->group != "kv";
   std::string out = "error: ";
   if (!r.about.empty()) out += r.about + ": ";
@@ -49,7 +49,7 @@ std::string render_failure(const command_result& r, const invocation* inv) {
   if (r.answer && r.answer->has_vm()) out += rejected_text(r.answer->vm().rejected(), names);
   const bool may_have_happened = inv != nullptr && build::changes_state(*inv);
   if (may_have_happened && outcome_of(e.code) == outcome::info)
-    out += "note: the outcome is unknown, it may have happened\n";
+    out += "note: the outcome is unknown; the command may have been applied\n";
   if (!e.hint.empty()) out += "hint: " + hint_of(e, inv) + "\n";
   return for_terminal(out);
 }

@@ -1,4 +1,4 @@
-// The list of all nouns of the command line.
+// The list of all resources of the command line.
 #include <algorithm>
 
 #include "runtime/cli/core/resource.hpp"

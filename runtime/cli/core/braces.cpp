@@ -21,7 +21,7 @@ std::optional<std::uint32_t> end_of_range(std::string_view digits) {
   return read.ec == std::errc{} && read.ptr == end ? std::optional{out} : std::nullopt;
 }
 
-/// One more than braces_names_max at most. Empty: it is no range.
+/// Expands a range to at most braces_names_max + 1 items. Returns nothing if the range is invalid.
 name_parts parts_of_range(std::string_view first, std::string_view last) {
   name_parts out;
   const auto is_letter = [](std::string_view s) {
@@ -41,7 +41,7 @@ name_parts parts_of_range(std::string_view first, std::string_view last) {
   return out;
 }
 
-/// What stands between two braces. Empty: it is neither a list nor a range.
+/// Expands the text between two braces. Returns nothing if it is neither a list nor a range.
 name_parts parts_in(std::string_view inside) {
   if (inside.find('{') != std::string_view::npos) return {};
   if (inside.find(',') == std::string_view::npos) {
@@ -62,7 +62,8 @@ name_parts parts_in(std::string_view inside) {
 }  // namespace
 
 tl::expected<std::vector<std::string>, error> expand_braces(const std::string& word) {
-  constexpr std::size_t word_bytes_max = 1000;  // longer ones are no names, and are told so
+  // a longer word is rejected later as an invalid name
+  constexpr std::size_t word_bytes_max = 1000;
   constexpr std::size_t shown_max = 60;
   if (word.size() > word_bytes_max) return name_parts{word};
   const auto no = [&](errc code, const std::string& what, std::string hint) {
@@ -79,12 +80,12 @@ tl::expected<std::vector<std::string>, error> expand_braces(const std::string& w
                            ? name_parts{}
                            : parts_in(rest.substr(open + 1, close - open - 1));
     if (parts.empty())
-      return no(errc::invalid_argument, "has braces without a range or a list in them",
+      return no(errc::invalid_argument, "has braces that contain neither a range nor a list",
                 "such as job-{1..50}, or web-{a,b}");
     if (out.size() * parts.size() > braces_names_max)
       return no(errc::too_large,
-                "stands for more than " + std::to_string(braces_names_max) + " names",
-                "give several commands");
+                "expands to more than " + std::to_string(braces_names_max) + " names",
+                "split the names over several commands");
     name_parts longer;
     for (const auto& name : out)
       for (const auto& part : parts) longer.push_back(name + part);

@@ -1,5 +1,5 @@
-// Names with braces, as bash expands them: `job-{1..50}`, `job-{01..50}`, `web-{a,b}`. So a line
-// means the same in this program's shell, in a script for it, and in a request of the API.
+// Brace expansion for names, as in bash: `job-{1..50}`, `job-{01..50}`, `web-{a,b}`. A command line
+// therefore means the same in bash, in Blixard's shell, in a script and in an API request.
 #pragma once
 
 #include <cstddef>
@@ -11,11 +11,12 @@
 
 namespace blixard::cli {
 
-/// Names that one word may stand for.
+/// The maximum number of names that one word can expand to.
 inline constexpr std::size_t braces_names_max = 10'000;
 
-/// In bash's order; the word itself where it has no braces. Errors: invalid_argument (braces that
-/// are not closed, inside each other, or with neither a range nor a list), too_large.
+/// Expands `word` in the same order as bash. A word without braces expands to itself. Errors:
+/// invalid_argument (braces that are unclosed, nested, or contain neither a range nor a list),
+/// too_large.
 [[nodiscard]] tl::expected<std::vector<std::string>, error> expand_braces(const std::string& word);
 
 }  // namespace blixard::cli

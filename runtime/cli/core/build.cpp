@@ -19,7 +19,7 @@ request_context waiting(std::uint32_t timeout_ms) {
 }  // namespace
 
 bool changes_state(const invocation& i) {
-  if (i.spec->act == action::several) return true;  // with --label there is no name to build with
+  if (i.spec->act == action::several) return true;  // --label gives no name to build a request from
   if (i.spec->build == nullptr) return false;
   const auto r = i.spec->build(i, {});
   return r && r->kind != frame_kind::query && r->kind != frame_kind::local;
@@ -38,10 +38,11 @@ request live_names(const completion& wanted, std::uint32_t timeout_ms) {
 }
 
 invocation list_of(const completion& wanted) {
-  // Behind all names that sort before the word. What is no plain text begins no name.
+  // Start the list after all names that sort before the word. No name begins with anything other
+  // than printable ASCII.
   const bool is_plain =
       std::ranges::all_of(wanted.word, [](char c) { return c > ' ' && c < 0x7f; });
-  const bool is_by_name = wanted.group != "task";  // those are in the order of their numbers
+  const bool is_by_name = wanted.group != "task";  // tasks are ordered by ID
   std::string before = is_plain && is_by_name ? wanted.word : std::string{};
   if (!before.empty()) {
     --before.back();
@@ -51,7 +52,8 @@ invocation list_of(const completion& wanted) {
       std::string{wanted.group}, "list",   "--limit", "1000", "--after",
       std::move(before),         "--stale"};
   auto out = parse_command(words);
-  if (!out) out = parse_command(std::array{words[0], words[1], words.back()});  // it has no pages
+  // this list has no paging
+  if (!out) out = parse_command(std::array{words[0], words[1], words.back()});
   CHECK(out.has_value());
   return *std::move(out);
 }

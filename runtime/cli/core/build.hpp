@@ -1,5 +1,5 @@
-// From a parsed command to the bytes that travel (INTERNAL to the command table). Values of flags
-// are checked here, so that a wrong one never reaches a node.
+// Builds encoded requests from parsed commands (INTERNAL to the command table). Flag values are
+// validated here, so that an invalid value never reaches a node.
 #pragma once
 
 #include "runtime/cli/core/commands.hpp"
@@ -13,28 +13,30 @@ namespace blixard::cli::build {
 
 using result = tl::expected<request, error>;
 
-/// `vm show`, which `wait vm` asks again and again.
+/// Builds the `vm show` request, which `wait vm` polls.
 result vm_show(const invocation& i, const request_context& c);
 
-/// The disks that no VM has, from behind `after` on: the third part of `disk list`.
+/// Requests the page of unattached disks that follows `after`. This is the third phase of `disk
+/// list`.
 result list_detached_disks(const invocation& list, std::string_view after,
                            const request_context& c);
 
-/// True where the command asks for a change, so that an unknown outcome matters; false for reads
-/// and for commands of the shell itself.
+/// Returns true if the command changes state, so that an unknown outcome matters. Returns false for
+/// reads and for the shell's built-in commands.
 [[nodiscard]] bool changes_state(const invocation& i);
 
-/// Takes out of an answer to `list` (`vm list`) what its flags leave out: a leader of the first
-/// release does not look at them.
+/// Applies the filter flags of `list` (a `vm list` command) to its answer. A leader that runs the
+/// first release ignores these filters.
 void drop_unlisted(const invocation& list, pb::VmItems& items);
 
-/// The names that the node knows of what is to be completed: vm, node or key.
+/// Requests completion candidates from a node: VM names, node names or keys.
 request live_names(const completion& wanted, std::uint32_t timeout_ms);
-/// With completes::listed: `GROUP list` from the first name on that begins with the word.
+/// Returns the `GROUP list` command for completes::listed. The list starts at the first name that
+/// begins with the typed word.
 invocation list_of(const completion& wanted);
-/// `cluster status` as the node that is asked sees it, for the prompt.
+/// Requests `cluster status` from the connected node's local state, for the prompt.
 request local_status(std::uint32_t timeout_ms);
-/// The same of `whoami`.
+/// Requests `whoami` from the connected node's local state, for the prompt.
 request local_whoami(std::uint32_t timeout_ms);
 
 }  // namespace blixard::cli::build

@@ -10,7 +10,7 @@
 namespace blixard::cli::build {
 namespace {
 
-/// The one encoding of a request: nobody encodes it again on its way.
+/// Encodes a request. This happens only once: the same bytes are forwarded from here on.
 slice encode(const google::protobuf::MessageLite& message) {
   const auto size = message.ByteSizeLong();
   auto bytes = buffer::make(size);
@@ -21,10 +21,10 @@ slice encode(const google::protobuf::MessageLite& message) {
 
 checked check_name(std::string_view what, std::string_view name) {
   if (is_dns_label(name)) return {};
-  return refuse(std::string(what) + ": " + quoted(name) + " is not a name", label_hint(name));
+  return refuse(std::string(what) + ": " + quoted(name) + " is not a valid name", label_hint(name));
 }
 
-/// "K=V", "K", "!K" or "K!=V".
+/// Parses "K=V", "K", "!K" or "K!=V".
 checked add_constraint(std::string_view flag, std::string_view text, constraints& to) {
   auto& c = *to.Add();
   const auto whole = text;
@@ -39,7 +39,7 @@ checked add_constraint(std::string_view flag, std::string_view text, constraints
     key.remove_suffix(1);
   }
   if (key.empty())
-    return refuse(std::string(flag) + ": " + quoted(whole) + " names no label",
+    return refuse(std::string(flag) + ": " + quoted(whole) + " has no label key",
                   "write K=V, K, !K or K!=V");
   c.set_key(std::string(key));
   if (equals == std::string_view::npos)
@@ -81,7 +81,7 @@ checked check_vm(const invocation& i) {
 tl::expected<std::uint64_t, error> node_number(std::string_view text) {
   const auto n = parse_unsigned(text);
   if (!n || *n == 0)
-    return refuse(quoted(text) + " is not a node", "nodes are numbers from 1; see `node list`");
+    return refuse(quoted(text) + " is not a valid node", "node IDs start at 1; see `node list`");
   return *n;
 }
 
@@ -115,14 +115,12 @@ checked add_constraints(const invocation& i, std::string_view flag, constraints&
   return {};
 }
 
-/// Linearizable, or from the asked node's own state with --stale.
 request ask(pb::Query& query, const invocation& i, const request_context& c) {
   const bool stale = i.has("--stale");
   query.set_stale(stale);
   return make_request(stale ? frame_kind::local : frame_kind::query, query, c);
 }
 
-/// Of a list; 0: as many as the node gives.
 tl::expected<std::uint32_t, error> limit_flag(const invocation& i) {
   return number_flag(i, "--limit", {1, limits::list_max_items}, 0).map([](std::uint64_t n) {
     return static_cast<std::uint32_t>(n);

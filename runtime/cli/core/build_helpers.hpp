@@ -1,5 +1,5 @@
-// What the builders of requests share: flags as values, errors that name the flag, the one encoding
-// (INTERNAL to the nouns).
+// Helpers for building requests: parsing flag values, errors that name the flag, and encoding
+// (INTERNAL to the resources).
 #pragma once
 
 #include <cstdint>
@@ -17,21 +17,21 @@ using checked = tl::expected<void, error>;
 
 [[nodiscard]] tl::unexpected<error> refuse(std::string message, std::string_view hint = {},
                                            errc code = errc::invalid_argument);
-/// Adds "FLAG: " in front of what a value's parser says.
+/// Prefixes the message of a value parser's error with "FLAG: ".
 [[nodiscard]] tl::unexpected<error> at_flag(std::string_view flag, error e);
 /// Returns excerpt(text) in quotes.
 [[nodiscard]] std::string quoted(std::string_view text);
 
 [[nodiscard]] request make_request(frame_kind kind, const google::protobuf::MessageLite& body,
                                    const request_context& c);
-/// A command for the log, with its operation id and the proposer's time.
+/// Builds a command for the Raft log, with its operation ID and the proposer's time.
 [[nodiscard]] request propose(frame_kind kind, pb::Command& command, const request_context& c);
 
-/// Linearizable, or from the asked node's own state with --stale.
+/// Builds a linearizable read or, with --stale, a read of the connected node's local state.
 [[nodiscard]] request ask(pb::Query& query, const invocation& i, const request_context& c);
 
 [[nodiscard]] std::string tenant_of(const invocation& i);
-/// The name in front and --tenant are names.
+/// Checks that the first argument and --tenant are valid names.
 [[nodiscard]] checked check_vm(const invocation& i);
 [[nodiscard]] tl::expected<std::uint64_t, error> node_number(std::string_view text);
 
@@ -39,19 +39,19 @@ struct bounds {
   std::uint64_t min = 0;
   std::uint64_t max = UINT64_MAX;
 };
-/// The number of a flag in its bounds, or `absent`.
+/// Parses a numeric flag within `b`. Returns `absent` if the flag is not given.
 [[nodiscard]] tl::expected<std::uint64_t, error> number_flag(const invocation& i,
                                                              std::string_view flag, bounds b,
                                                              std::uint64_t absent);
-/// Bytes; 0: not given.
+/// Parses a size flag into bytes. Returns 0 if the flag is not given.
 [[nodiscard]] tl::expected<std::uint64_t, error> size_flag(const invocation& i,
                                                            std::string_view flag);
 
-/// Of a list; 0: as many as the node gives.
+/// Parses --limit; 0 means the node's default.
 [[nodiscard]] tl::expected<std::uint32_t, error> limit_flag(const invocation& i);
 
 using constraints = google::protobuf::RepeatedPtrField<pb::Constraint>;
-/// Adds what each value of `flag` asks of labels: "K=V", "K", "!K" or "K!=V".
+/// Adds a label constraint for each value of `flag`: "K=V", "K", "!K" or "K!=V".
 [[nodiscard]] checked add_constraints(const invocation& i, std::string_view flag, constraints& to);
 
 }  // namespace blixard::cli::build

@@ -1,10 +1,11 @@
-// The command grammar: one table that feeds the parser, help, completion and suggestions. What it
-// says is all that there is to know: no document repeats it.
+// The command grammar. One table drives the parser, help, completion, suggestions and the generated
+// command reference.
 //
-//     line ──words()──► words ──parse()──► invocation ──build()──► request (encoded once)
-//                                                     └──format── answer ──► table text | JSON
+//    line ─split_words()─► words ─parse_command()─► invocation ─build()─► request (encoded once)
+//                                                       └─► answer ─► table text | JSON
 //
-// Pure: no I/O, no clock. The proposer's time that commands carry comes in as an argument.
+// Pure: no I/O and no clock. The proposer's time, which commands carry, is passed in as an
+// argument.
 #pragma once
 
 #include <cstdint>
@@ -28,9 +29,9 @@ using client::reply;
 using client::reply_fn;
 using client::request;
 
-/// What completes a word; live names are asked from the node. `listed`: what `GROUP list` shows,
-/// where `choices` names the group. `name`: nothing, it is a new one. Names of VMs, of what is
-/// listed and new ones are taken in capitals, too: is_label().
+/// How a word is completed. Existing names are fetched from a node. `listed` offers the items of
+/// `GROUP list`, where `choices` names the group. `name` is a new name, so nothing is offered. The
+/// kinds for which is_label() is true are converted to lower case by the parser.
 enum class completes : std::uint8_t { nothing, vm, node, key, command, file, choice, listed, name };
 [[nodiscard]] constexpr bool is_label(completes kind) noexcept {
   return kind == completes::vm || kind == completes::listed || kind == completes::name;
@@ -40,28 +41,28 @@ struct arg_spec {
   std::string_view name;  // "NAME", shown in help
   completes kind = completes::nothing;
   bool optional = false;
-  bool rest = false;              // takes all words that are left
-  bool several = false;           // takes every word that is no flag, with braces (braces.hpp)
-  std::string_view choices = {};  // "on|off" with completes::choice, "image" with listed
+  bool rest = false;              // takes all remaining words
+  bool several = false;           // takes every non-flag word and expands braces (braces.hpp)
+  std::string_view choices = {};  // "on|off" for completes::choice, "image" for listed
 };
 
 struct flag_spec {
   std::string_view name;   // "--memory" or "-n"
-  std::string_view value;  // "SIZE"; empty: a switch
+  std::string_view value;  // "SIZE"; empty for a switch
   std::string_view help;
   completes kind = completes::nothing;
   bool repeated = false;
   std::string_view choices = {};  // as in arg_spec
-  bool bytes = false;             // a key, which need not be text
+  bool bytes = false;             // the value is a key, which may be any bytes
 };
 
-/// What runs a command: most are one request, a few need several or none.
+/// How a command is run. Most commands are a single request; a few need several requests or none.
 enum class action : std::uint8_t {
-  request,  // build() makes it
-  several,  // the same, for one VM or for several
+  request,  // build() creates the request
+  several,  // like `request`, but for one or more VMs
   wait_vm,  // polls `vm show` until the phase is reached
-  follow,   // `vm logs`: one request, with --follow one after the other
-  console,  // `vm console`: until somebody leaves it (console.hpp)
+  follow,   // `vm logs`: one request, or repeated requests with --follow
+  console,  // `vm console`: runs until the user detaches (console.hpp)
   help,
   watch,
   timing,
@@ -73,30 +74,33 @@ struct command_spec;
 class file_stream;
 class node_names;
 
-/// A parsed command line: flags and arguments are checked against the table, values not yet.
+/// A parsed command line. Its flags and arguments match the table, but their values are not
+/// validated yet.
 struct invocation {
   const command_spec* spec = nullptr;
   std::vector<std::string> args;
-  std::map<std::string, std::vector<std::string>, std::less<>> flags;  // by name with dashes
-  std::shared_ptr<const node_names> nodes;  // for who reads the answer; null: by their numbers
-  /// What files of this side contain, by the names that flags give them: these are not opened.
+  std::map<std::string, std::vector<std::string>, std::less<>> flags;  // by name, with dashes
+  std::shared_ptr<const node_names> nodes;  // for text output; null shows node IDs
+  /// Contents of client-side files, keyed by the file name given in a flag. A file listed here is
+  /// not opened.
   std::map<std::string, std::string, std::less<>> texts;
-  /// In the place of the file of this side that an argument names (file_stream.hpp). Null: none.
+  /// Replaces the client-side file that an argument names (file_stream.hpp). Null if there is no
+  /// stream.
   file_stream* stream = nullptr;
 
   [[nodiscard]] bool has(std::string_view flag) const;
-  /// The last value of a flag, or nothing.
+  /// Returns the last value of a flag, or nullopt if the flag is not given.
   [[nodiscard]] std::optional<std::string> value(std::string_view flag) const;
   [[nodiscard]] std::span<const std::string> values(std::string_view flag) const;
   [[nodiscard]] const node_names& names() const;
-  /// The i-th argument, or an empty text where an optional one is missing.
+  /// Returns the i-th argument, or an empty string if an optional argument is missing.
   [[nodiscard]] std::string_view arg(std::size_t i) const;
 };
 
-/// What a request carries besides the invocation.
+/// The data that a request needs besides the invocation.
 struct request_context {
-  std::int64_t now_ms = 0;  // the proposer's clock, unix milliseconds
-  std::string client;       // operation id (empty: none), see task.hpp
+  std::int64_t now_ms = 0;  // the proposer's clock, in Unix milliseconds
+  std::string client;       // operation ID (task.hpp); empty if there is none
   std::uint64_t seq = 0;
   std::uint32_t timeout_ms = 10000;
 };
@@ -107,18 +111,19 @@ struct procedure_plan;
 using build_fn = tl::expected<request, error> (*)(const invocation&, const request_context&);
 
 struct command_spec {
-  std::string_view group;  // "vm"; empty for tools of one word
+  std::string_view group;  // "vm"; empty for single-word commands
   std::string_view verb;
   std::span<const arg_spec> args;
   std::span<const flag_spec> flags;
   std::string_view summary;  // one line
-  std::string_view example;  // a command line that parses
+  std::string_view example;  // must be a valid command line
   action act = action::request;
   build_fn build = nullptr;
-  /// What takes more than that request (procedure.hpp). Null, or null from it: nothing does.
+  /// Creates the procedure for a command that needs more than one request (procedure.hpp). If this
+  /// is null or returns null, the request from build() is the whole command.
   std::unique_ptr<procedure> (*steps)(const procedure_plan&) = nullptr;
 
-  /// "vm create", "help".
+  /// Returns the full name, such as "vm create" or "help".
   [[nodiscard]] std::string name() const;
 };
 
@@ -127,38 +132,40 @@ struct command_spec {
   return c.group.empty() || c.group == "wait" || c.group == "cache";
 }
 
-/// All commands, in the order of the documentation.
+/// Returns all commands, in the order in which help lists them.
 [[nodiscard]] std::span<const command_spec> command_table();
 
-/// Flags that every command takes besides its own: -o table|json, --timeout S.
+/// Returns the flags that every command accepts: -o table|json and --timeout S.
 [[nodiscard]] std::span<const flag_spec> common_flags();
 
-/// Splits a line like a shell: blanks separate, '…' and "…" quote, \ escapes (inside "…" only " and
-/// \), # at the start of a word begins a comment. Errors: errc::invalid_argument (a quote that is
-/// not closed, a trailing backslash).
+/// Splits a line like a Unix shell. Whitespace separates words, '…' and "…" quote, \ escapes the
+/// next character (inside "…" only " and \), and # at the start of a word begins a comment. Errors:
+/// errc::invalid_argument (an unclosed quote or a trailing backslash).
 [[nodiscard]] tl::expected<std::vector<std::string>, error> split_words(std::string_view line);
-/// `word` such that split_words() gives it back as one word.
+/// Quotes `word` so that split_words() returns it as a single word.
 [[nodiscard]] std::string quote_word(std::string_view word);
-/// The same by backslashes alone: what may be appended to the beginning of a word.
+/// Like quote_word(), but uses only backslashes, so the result can be appended to a partly typed
+/// word.
 [[nodiscard]] std::string escape_word(std::string_view word);
 
-/// Finds the command and checks flags and the number of arguments. Errors: errc::invalid_argument,
-/// with the nearest right spelling as hint. `words` must not be empty.
+/// Finds the command and checks its flags and the number of arguments. Errors:
+/// errc::invalid_argument, with the closest valid spelling as the hint. `words` must not be empty.
 [[nodiscard]] tl::expected<invocation, error> parse_command(std::span<const std::string> words);
 
-/// Help for one command ("vm create"), one group ("vm"), or all (empty). Errors: unknown topic.
+/// Returns the help for one command ("vm create"), one resource ("vm"), or the overview if `topic`
+/// is empty. Fails for an unknown topic.
 [[nodiscard]] tl::expected<std::string, error> help_text(std::span<const std::string> topic);
 
-/// The words of `choices` ("on|off").
+/// Splits `choices` ("on|off") into its words.
 [[nodiscard]] std::vector<std::string> split_choices(std::string_view choices);
 
 /// Returns the description of a flag, with its alias and whether it may be repeated.
 [[nodiscard]] std::string help_of(const flag_spec& f);
 
-/// "vm stop NAME [--force] [--tenant T]".
+/// Returns the usage line, such as "vm stop NAME [--force] [--tenant T]".
 [[nodiscard]] std::string usage_of(const command_spec& c);
 
-/// Whether it is `event follow`, which has no end of its own.
+/// Returns true for `event follow`, which runs until it is interrupted.
 [[nodiscard]] bool follows_events(const invocation& inv);
 
 }  // namespace blixard::cli

@@ -14,7 +14,7 @@ void keep_matching(completion& c) {
   all.erase(std::unique(all.begin(), all.end()), all.end());
 }
 
-/// First or second word of a command.
+/// Completes the first or second word of a command.
 completion complete_name(std::span<const std::string> before, std::string word) {
   completion out{std::move(word), {}, completes::nothing};
   for (const auto& c : command_table()) {
@@ -56,7 +56,7 @@ completion complete_value(completes kind, std::string_view choices, std::string 
 }
 
 completion complete_flag(const command_spec& c, std::string word) {
-  // "--backend=q": the value behind the sign.
+  // For "--backend=q", complete the value after the equals sign.
   if (const auto equals = word.find('='); equals != std::string::npos) {
     const auto* f = flag_of(c, word.substr(0, equals));
     if (f == nullptr) return {std::move(word), {}, completes::nothing};
@@ -73,7 +73,7 @@ completion complete_words(std::span<const std::string> before, std::string word)
 
 completion complete_argument(const command_spec& c, std::span<const std::string> behind,
                              std::string word) {
-  std::size_t position = 0;  // of the argument that `word` is
+  std::size_t position = 0;  // index of the argument being completed
   for (std::size_t i = 0; i < behind.size(); ++i) {
     if (!behind[i].starts_with("-") || behind[i] == "-") {
       const bool rest = !c.args.empty() && c.args.back().rest;
@@ -88,7 +88,7 @@ completion complete_argument(const command_spec& c, std::span<const std::string>
     const auto* f = flag_of(c, behind[i]);
     if (f == nullptr || f->value.empty()) continue;
     if (i + 1 == behind.size()) return complete_value(f->kind, f->choices, std::move(word));
-    ++i;  // the flag's value
+    ++i;  // skip the flag's value
   }
   if (word.starts_with("-")) return complete_flag(c, std::move(word));
   const bool more = !c.args.empty() && c.args.back().several;
@@ -108,9 +108,9 @@ completion complete_words(std::span<const std::string> before, std::string word)
 
 completion complete_line(std::string_view line) {
   auto words = split_words(line);
-  const auto longer = split_words(std::string(line) + "x");  // where would the next letter go?
-  if (!words || !longer) return {};                          // inside quotes, behind a backslash
-  if (*longer == *words) return {};                          // into a comment
+  const auto longer = split_words(std::string(line) + "x");  // shows where a new letter would go
+  if (!words || !longer) return {};                          // inside quotes or after a backslash
+  if (*longer == *words) return {};                          // inside a comment
   if (longer->size() > words->size()) return complete_words(*words, {});
   auto word = std::move(words->back());
   words->pop_back();

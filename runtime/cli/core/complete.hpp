@@ -1,5 +1,5 @@
-// Completion of a command line: what the word under the cursor may become. Pure; live names are
-// asked by whoever has a node to ask.
+// Command-line completion: finds the candidates for the word under the cursor. Pure: the caller
+// fetches names that only a node or the file system knows.
 #pragma once
 
 #include <string>
@@ -11,16 +11,17 @@
 namespace blixard::cli {
 
 struct completion {
-  std::string word;                     // that is being completed: what was typed of it means this
-  std::vector<std::string> candidates;  // that begin with it, sorted; known without asking a node
-  completes live = completes::nothing;  // vm, node, key, listed: more are on a node; file: here
-  std::string_view group = {};          // with listed: whose list has them
+  std::string word;                     // the typed prefix, without quotes and escapes
+  std::vector<std::string> candidates;  // sorted matches that are known without a node
+  /// Where to get more candidates: from a node (vm, node, key, listed) or from local files (file).
+  completes live = completes::nothing;
+  std::string_view group = {};  // for `listed`: the resource to list
 };
 
-/// What may follow at the end of `line` (the text before the cursor).
+/// Completes the end of `line`, which is the text before the cursor.
 [[nodiscard]] completion complete_line(std::string_view line);
 
-/// The longest text that all begin with; empty for none.
+/// Returns the longest common prefix, or an empty string if there are no candidates.
 [[nodiscard]] std::string common_prefix(const std::vector<std::string>& candidates);
 
 }  // namespace blixard::cli

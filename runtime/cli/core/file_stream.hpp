@@ -1,6 +1,6 @@
-// The file of a command whose caller is on another machine: the body of an HTTP request, or of its
-// answer (invocation::stream). It goes by once, at the caller's pace, and nothing here waits for
-// it.
+// Stands in for a command's local file when the caller is on another machine. The data is the body
+// of an HTTP request or response (invocation::stream). It can be read or written only once, at the
+// caller's pace, and no method blocks.
 #pragma once
 
 #include <cstddef>
@@ -15,16 +15,17 @@ namespace blixard::cli {
 
 class file_stream {
  public:
-  // From the caller.
-  /// What has not been taken yet, whether it has come or not.
+  // Reading from the caller.
+  /// Returns the number of bytes not yet consumed, including bytes that have not arrived yet.
   [[nodiscard]] virtual std::uint64_t unread() const = 0;
-  /// The next so many. Nothing: they have not all come, see wait_for_stream(). @pre <= unread()
+  /// Consumes the next `bytes` bytes. Returns nullopt if they have not all arrived yet; see
+  /// wait_for_stream(). @pre bytes <= unread()
   [[nodiscard]] virtual std::optional<std::string> take(std::size_t bytes) = 0;
 
-  // To the caller. The file is whole if the command ends well.
-  /// From here on the caller hears of a failure only that the file breaks off.
+  // Writing to the caller. The file is complete if the command succeeds.
+  /// Starts the response. After this call, the caller sees a failure only as a truncated file.
   virtual void open(std::string_view name, std::optional<std::uint64_t> bytes) = 0;
-  /// False: the caller has not taken what was written, see wait_for_stream().
+  /// Returns false while the caller has not consumed the earlier writes; see wait_for_stream().
   [[nodiscard]] virtual bool has_room() = 0;
   virtual void write(std::string_view bytes) = 0;
 
@@ -32,7 +33,8 @@ class file_stream {
   ~file_stream() = default;
 };
 
-/// The step after such a "not yet". Its timer comes early when the stream has moved.
+/// Returns the step to take when the stream is not ready. Its timer fires early if the stream makes
+/// progress.
 [[nodiscard]] inline task::step wait_for_stream() {
   return {.what = task::step::kind::wait, .wait_ms = 1000};
 }

@@ -15,7 +15,7 @@
 namespace blixard::cli {
 namespace {
 
-/// "PHASE_RUNNING" without its prefix, in lower case; numbers of a newer version stay numbers.
+/// Turns "PHASE_RUNNING" into "running". An enum value from a newer release is shown as a number.
 std::string short_name(const std::string& full, std::string_view prefix, int number) {
   if (full.empty()) return std::to_string(number);
   std::string out = full.substr(full.starts_with(prefix) ? prefix.size() : 0);
@@ -26,18 +26,19 @@ std::string short_name(const std::string& full, std::string_view prefix, int num
 }
 
 errc code_of(std::uint32_t number) {
-  // A code of a newer node is one that this client cannot judge.
+  // This client cannot interpret an error code from a newer release.
   return number < static_cast<std::uint32_t>(errc_count) ? static_cast<errc>(number)
                                                          : errc::internal;
 }
 
-/// Its --tenant says whose something is, and gives nobody a right.
+/// Returns true if the command's --tenant selects an object's owner. For `network` and `access`, it
+/// grants access instead.
 bool is_about_a_tenant(const command_spec& c) {
   return c.group != "network" && c.group != "access" &&
          std::ranges::find(c.flags, "--tenant", &flag_spec::name) != c.flags.end();
 }
 
-/// A command that could say whose the VM is.
+/// Returns true if `text` is a command that accepts --tenant but does not have it.
 bool lacks_tenant(std::string_view text) {
   const auto words = split_words(text);
   if (!words || words->empty()) return false;
@@ -135,8 +136,8 @@ std::string copy_text(const disk_row::copy& c, const node_names& names) {
   const auto node = names.of(c.node);
   if (c.state == "sync") return node;
   if (c.state == "out" && c.percent == 0)
-    return node + " (out since " + format_utc(c.since_ms) + ")";
-  return node + " (catching up, " + std::to_string(c.percent) + " %)";
+    return node + " (out of date since " + format_utc(c.since_ms) + ")";
+  return node + " (resyncing, " + std::to_string(c.percent) + " %)";
 }
 
 std::string constraint_text(const pb::Constraint& c) {
@@ -162,8 +163,9 @@ pb::Phase phase_of_name(const std::string& name) {
   return out;
 }
 
-/// What an error quotes, 'so' or "so", in one line: it may have been a mebibyte, and who reads it
-/// knows it by its ends. The rest of a message says what happened, at some length where QEMU does.
+/// Shortens an error message. Text in 'single' or "double" quotes is cut to fit one line: it may be
+/// a mebibyte of user input, which the user recognises by its start and end. The rest of the
+/// message has a higher limit, because QEMU's errors can be long.
 std::string short_message(const std::string& text) {
   constexpr std::size_t quoted_columns = 60;
   constexpr std::size_t columns = 400;
@@ -171,7 +173,7 @@ std::string short_message(const std::string& text) {
     return at < text.size() && (std::isalnum(static_cast<unsigned char>(text[at])) != 0);
   };
   std::string out;
-  std::size_t from = 0;  // of what is not in `out` yet
+  std::size_t from = 0;  // start of the text not yet copied to `out`
   for (std::size_t at = 0; at < text.size(); ++at) {
     if ((text[at] != '\'' && text[at] != '"') || (at != 0 && is_word(at - 1))) continue;
     auto end = text.find(text[at], at + 1);
@@ -189,7 +191,7 @@ command_result result_of(const reply& r) {
   if (!r) return result_of(r.error());
   auto answer = std::make_shared<pb::Answer>();
   if (!answer->ParseFromArray(r->data(), static_cast<int>(r->size())))
-    return result_of(make_error(errc::internal, "the node's answer cannot be read"));
+    return result_of(make_error(errc::internal, "cannot decode the node's answer"));
   command_result out;
   out.failure.code = code_of(answer->error());
   (out.ok() ? out.text : out.failure.message) = short_message(answer->message());
@@ -225,7 +227,7 @@ std::string reason_of(const command_result& r) {
   if (!r.answer || !r.answer->has_vm()) return {};
   const std::string_view reason = r.answer->vm().reason();
   if (!reason.ends_with("...")) return std::string{reason};
-  // Abridged for lists; whole it stands with the node that said so.
+  // The reason was shortened for lists. The full text is among the per-node rejection reasons.
   const auto begin = reason.substr(0, reason.size() - 3);
   for (const auto& node : r.answer->vm().rejected())
     for (const auto& whole : node.reasons())
@@ -241,7 +243,7 @@ std::vector<std::string> lines_of(const command_result& r) {
 
 bool lacks_older_lines(const command_result& r, const invocation& inv) {
   if (!r.ok() || inv.has("--after") || !r.answer->has_lines()) return false;
-  // The node counts 32 bytes beside those of a line, which has at most 4 KiB.
+  // The node counts 32 bytes of overhead per line, and a line has at most 4 KiB.
   constexpr std::size_t beside = 32;
   constexpr std::size_t longest = 4 * limits::KiB + beside;
   std::size_t bytes = 0;

@@ -35,15 +35,14 @@ std::string rejected_text(const google::protobuf::RepeatedPtrField<pb::NodeReaso
   return out;
 }
 
-/// How to see what a list has left out.
 std::string more_text(bool truncated, const std::string& next) {
   if (!truncated) return {};
-  if (next.empty()) return "there are more\n";
-  if (!is_utf8(next)) return "there are more: give --after the key in `next_base64` of -o json\n";
-  return "there are more: --after " + quote_word(next) + "\n";
+  if (next.empty()) return "the list is truncated\n";
+  if (!is_utf8(next))
+    return "the list is truncated; continue with --after and the key in `next_base64` of -o json\n";
+  return "the list is truncated; continue with --after " + quote_word(next) + "\n";
 }
 
-/// Keys and values are bytes: what is not UTF-8 is sent a second time, exactly, as base64.
 void put_bytes(json& to, const std::string& name, const std::string& bytes) {
   to[name] = bytes;
   if (!is_utf8(bytes)) to[name + "_base64"] = base64_of(bytes);
@@ -55,7 +54,8 @@ json resources_json(const pb::Resources& r) {
 
 json labels_json(const google::protobuf::RepeatedPtrField<pb::Label>& labels) {
   json out = json::object();
-  // By the key, each would be looked for among all before it; they are unique in a VM.
+  // Append directly, because inserting by key would search all earlier keys. A VM's label keys are
+  // unique.
   auto& members = out.get_ref<json::object_t&>();
   for (const auto& l : labels) members.emplace_back(l.key(), l.value());
   return out;

@@ -1,4 +1,4 @@
-// Small texts and pieces of JSON that several nouns show (INTERNAL to the nouns).
+// Text and JSON fragments that several resources share (INTERNAL to the resources).
 #pragma once
 
 #include <cstdint>
@@ -18,10 +18,11 @@ namespace blixard::cli {
 [[nodiscard]] std::string labels_text(const google::protobuf::RepeatedPtrField<pb::Label>& labels);
 [[nodiscard]] std::string rejected_text(
     const google::protobuf::RepeatedPtrField<pb::NodeReason>& rejected, const node_names& names);
-/// How to see what a list has left out.
+/// Returns the note that explains how to continue a truncated list, or an empty string.
 [[nodiscard]] std::string more_text(bool truncated, const std::string& next);
 
-/// Keys and values are bytes: what is not UTF-8 is sent a second time, exactly, as base64.
+/// Sets a field to a key or value, which may be any bytes. If the bytes are not valid UTF-8, also
+/// sets NAME_base64 to their exact value.
 void put_bytes(json& to, const std::string& name, const std::string& bytes);
 [[nodiscard]] json resources_json(const pb::Resources& r);
 [[nodiscard]] json labels_json(const google::protobuf::RepeatedPtrField<pb::Label>& labels);
@@ -35,7 +36,7 @@ json list_json(const char* name, const Items& items, One one) {
   return {{name, std::move(list)}};
 }
 
-/// A list that may go on: `next` is what --after takes.
+/// Renders one page of a list. `next` is the value to pass to --after.
 template <class Items, class One>
 json page_json(const char* name, const Items& items, One one, bool truncated, json next) {
   auto out = list_json(name, items, one);

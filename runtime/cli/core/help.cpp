@@ -1,4 +1,4 @@
-// Help: made from the command table alone.
+// Generates the help pages from the command table.
 #include <algorithm>
 #include <array>
 
@@ -12,7 +12,7 @@ namespace {
 constexpr std::size_t columns = 80;
 constexpr std::size_t choice_width = 12;
 
-/// Two columns; what does not fit into the second goes on below it.
+/// Formats a two-column row. The second column wraps onto further lines.
 std::string help_row(const std::string& left, std::string_view right, std::size_t width) {
   std::string out = "  " + left + std::string(left.size() < width ? width - left.size() : 1, ' ');
   std::size_t at = out.size();
@@ -44,7 +44,7 @@ std::string flag_rows(std::span<const flag_spec> flags) {
   return out;
 }
 
-/// Breaks in front of flags so that no line is longer than 80 columns.
+/// Wraps a usage line at 80 columns, breaking only before flags.
 std::string wrapped(const std::string& text) {
   std::string out;
   std::size_t line = 0;
@@ -81,44 +81,45 @@ std::string command_help(const command_spec& c) {
   return out + "\nExample\n  " + std::string(c.example) + "\n";
 }
 
-/// What tables say in a word, by the noun whose tables they are.
+/// Explains a term that appears in the tables of one resource.
 struct meaning {
   std::string_view group;
   std::string_view word;
   std::string_view text;
 };
 constexpr std::array meanings{
-    meaning{"node", "ready", "takes VMs"},
-    meaning{"node", "cordoned", "takes no new VMs; those that it has stay"},
-    meaning{"node", "draining", "takes no new VMs; those that it has move away"},
-    meaning{"node", "stopping", "stops for a moment; its VMs keep running"},
-    meaning{"node", "joining", "was admitted, and has not registered yet"},
-    meaning{"node", "leaving", "was removed; its last VMs may still run"},
-    meaning{"node", "recovering", "its log is being repaired by the others"},
-    meaning{"node", "disk_full", "its disk is full: it takes no new VMs; its VMs keep running"},
-    meaning{"node", "read_only", "its data directory cannot be written; it takes no new VMs"},
-    meaning{"node", "unreachable", "does not answer; its VMs may still run"},
-    meaning{"node", "cut_off", "cannot reach the other members: its VMs are frozen"},
-    meaning{"node", "down", "does not answer, and its VMs may start on other nodes"},
-    meaning{"disk", "in use", "belongs to a VM, and is on the nodes that are named"},
-    meaning{"disk", "not used yet", "belongs to a VM, and is on no node yet"},
-    meaning{"disk", "no VM's", "belongs to no VM; it can be attached or deleted"},
-    meaning{"disk", "comes to VM", "was attached to that VM, which does not have it yet"},
-    meaning{"disk", "leaves VM", "was detached from that VM, which still has it"},
-    meaning{"disk", "work folder", "a VM's console and its other files on a node, without disks"},
-    meaning{"disk", "set aside", "left behind on a node by a VM that has moved; nothing uses it"},
-    meaning{"disk", "catching up", "a copy that is being brought up to date"},
-    meaning{"disk", "out since", "a copy that lacks what was written since then"},
-    meaning{"policy", "good", "the VM's last backup or snapshot is good"},
-    meaning{"policy", "never", "its first one is still to come; also \"not yet\""},
-    meaning{"policy", "failing", "its last attempt has failed"},
-    meaning{"policy", "late", "a whole date has gone by without a good one"},
-    meaning{"access", "viewer", "sees what a tenant has"},
-    meaning{"access", "operator", "also creates, changes and deletes it"},
-    meaning{"access", "admin", "also gives roles in the tenant"},
-    meaning{"cluster", "MATCH", "the last entry of the log that a member has (--wide)"},
-    meaning{"cluster", "WINDOW",
-            "messages on their way to it, and how many there may be (--wide)"}};
+    meaning{"node", "ready", "accepts new VMs"},
+    meaning{"node", "cordoned", "accepts no new VMs; existing VMs stay"},
+    meaning{"node", "draining", "accepts no new VMs; existing VMs migrate to other nodes"},
+    meaning{"node", "stopping", "is restarting, for example for an update; its VMs keep running"},
+    meaning{"node", "joining", "was admitted to the cluster but has not registered yet"},
+    meaning{"node", "leaving", "was removed from the cluster; some VMs may still run on it"},
+    meaning{"node", "recovering", "other nodes are repairing its Raft log"},
+    meaning{"node", "disk_full",
+            "is out of disk space and accepts no new VMs; existing VMs keep running"},
+    meaning{"node", "read_only", "cannot write to its data directory and accepts no new VMs"},
+    meaning{"node", "unreachable", "does not respond; its VMs may still be running"},
+    meaning{"node", "cut_off", "cannot reach a majority of the nodes; its VMs are frozen"},
+    meaning{"node", "down",
+            "does not respond and has lost its lease; its VMs can fail over to other nodes"},
+    meaning{"disk", "in use", "attached to a VM and stored on the listed nodes"},
+    meaning{"disk", "not used yet", "attached to a VM but not stored on any node yet"},
+    meaning{"disk", "detached", "not attached to any VM; you can attach or delete it"},
+    meaning{"disk", "attaching to VM", "attached, but the VM does not have the disk open yet"},
+    meaning{"disk", "detaching from VM", "detached, but the VM still has the disk open"},
+    meaning{"disk", "work directory", "a VM's console log and other non-disk files on a node"},
+    meaning{"disk", "leftover", "unused files of a VM that now runs on another node"},
+    meaning{"disk", "resyncing", "a replica that is being brought up to date"},
+    meaning{"disk", "out of date since", "a replica that has missed the writes since that time"},
+    meaning{"policy", "good", "the VM's last backup or snapshot succeeded"},
+    meaning{"policy", "never", "the VM has no backup or snapshot yet; also \"not yet\""},
+    meaning{"policy", "failing", "the last attempt failed"},
+    meaning{"policy", "late", "a whole scheduled period has passed without a success"},
+    meaning{"access", "viewer", "can view a tenant's VMs, disks and other resources"},
+    meaning{"access", "operator", "can also create, change and delete those resources"},
+    meaning{"access", "admin", "can also grant roles in the tenant"},
+    meaning{"cluster", "MATCH", "index of the last Raft log entry on the node (--wide)"},
+    meaning{"cluster", "WINDOW", "Raft messages in flight to the node, and the limit (--wide)"}};
 
 std::string group_help(std::string_view group) {
   std::string out;
@@ -127,10 +128,10 @@ std::string group_help(std::string_view group) {
   std::string words;
   for (const auto& m : meanings)
     if (m.group == group) words += help_row(std::string(m.word), m.text, 18);
-  return words.empty() ? out : out + "\nWords in the tables\n" + words;
+  return words.empty() ? out : out + "\nTerms used in tables\n" + words;
 }
 
-/// Everything on one screen: a line per noun with its verbs.
+/// Returns the overview, which must fit on a 24-line screen: one row of verbs per resource.
 std::string overview() {
   std::vector<std::pair<std::string, std::string>> rows;
   std::string tools;
@@ -140,7 +141,7 @@ std::string overview() {
       tools += (tools.empty() ? "" : ", ") + c.name();
       continue;
     }
-    // Tokens are a matter of access, and the screen has no line to spare.
+    // Token commands share the access row, because the screen has no line to spare.
     const std::string_view row_of = c.group == "token" ? "access" : c.group;
     if (rows.empty() || rows.back().first != row_of) rows.emplace_back(row_of, "");
     auto& verbs = rows.back().second;
@@ -150,9 +151,9 @@ std::string overview() {
   }
   rows.emplace_back("tools", tools);
   std::string out =
-      "A command is a noun, a verb, a name and flags. More: help vm, help vm create\n";
+      "usage: RESOURCE VERB [NAME] [FLAG...]    For details: help vm, help vm create\n";
   for (const auto& [resource, verbs] : rows) out += help_row(resource, verbs, 10);
-  return out + "To begin: vm create web, wait vm web, vm logs web. All take -o json, --timeout S\n";
+  return out + "Try: vm create web, wait vm web, vm logs web. Common flags: -o json, --timeout S\n";
 }
 
 }  // namespace
@@ -173,7 +174,7 @@ std::string usage_of(const command_spec& c) {
   }
   std::string flags;
   for (const auto& f : c.flags) flags += " [" + flag_usage(f) + "]" + (f.repeated ? "..." : "");
-  // Behind a rest every word belongs to it, flags, too.
+  // A `rest` argument consumes all following words, including flags, so the flags come first.
   const bool rest = !c.args.empty() && c.args.back().rest;
   return c.name() + (rest ? flags + args : args + flags);
 }
@@ -191,7 +192,7 @@ tl::expected<std::string, error> help_text(std::span<const std::string> topic) {
   if (topic.size() == 1)
     if (auto rows = group_help(topic[0]); !rows.empty()) return rows;
   auto hint = did_you_mean(wanted, names);
-  return tl::unexpected(make_error(errc::invalid_argument, "there is no command " + wanted,
+  return tl::unexpected(make_error(errc::invalid_argument, "unknown command " + wanted,
                                    hint.empty() ? "try help" : std::move(hint)));
 }
 

@@ -13,7 +13,8 @@ constexpr std::uint32_t ask_again_ms = 200;
 constexpr int lost_max = 30;
 constexpr std::uint32_t last_word_ms = 1000;
 
-/// It ends only when all that was asked has been answered, the last words last.
+/// Enforces a time limit on a procedure. After the limit, it waits for all outstanding replies,
+/// sends the cleanup requests, and finishes when those are answered too.
 class limited final : public procedure {
  public:
   limited(const procedure_plan& plan, std::unique_ptr<procedure> work)
@@ -46,10 +47,10 @@ class limited final : public procedure {
     if (under_way_ == 0 && !std::exchange(has_told_, true)) out.send = work_->last_words();
     under_way_ += out.send.size();
     if (under_way_ != 0) return out;
-    return finish_with(make_error(
-        errc::timeout,
-        what_ + " is not done after " + format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000),
-        "give it a longer --timeout, or none"));
+    return finish_with(make_error(errc::timeout,
+                                  what_ + " did not finish within " +
+                                      format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000),
+                                  "use a longer --timeout, or omit it"));
   }
 
   const std::string what_;
@@ -155,7 +156,7 @@ std::optional<task::step> node_job::on_reply(const reply& r) {
   lost_ = 0;
   on_ = got.node;
   const auto& job = got.answer->job();
-  if (job.id() != 0) id_ = job.id();  // the same work may have been under way
+  if (job.id() != 0) id_ = job.id();  // the node may already be running the same job
   task_ = job.task();
   if (!job.ended()) {
     wait.progress = progress_text(job.doing(), subject_, job.done_bytes(), job.total_bytes());
@@ -178,8 +179,8 @@ std::optional<task::step> node_job::on_reply(const reply& r) {
 
 std::string goes_on_as_task(const std::string& subject, std::uint64_t id) {
   const auto number = std::to_string(id);
-  return subject + " continues: `task show " + number + "` says how far it is, `task cancel " +
-         number + "` ends it";
+  return subject + " continues: `task show " + number + "` shows its progress, `task cancel " +
+         number + "` cancels it";
 }
 
 }  // namespace blixard::cli

@@ -1,5 +1,5 @@
-// Work that a node does for a command and that takes its time (pb::Job): started, asked for until
-// it has ended, its progress told (INTERNAL to the procedures).
+// The client side of a long-running job on a node (pb::Job): starts the job, polls it until it
+// ends, and reports its progress (INTERNAL to the procedures).
 #pragma once
 
 #include <cstdint>
@@ -14,39 +14,42 @@
 
 namespace blixard::cli {
 
-/// Of the commands that have such work done.
+/// The --timeout flag of commands that run such a job.
 inline constexpr flag_spec time_limit{
-    .name = "--timeout", .value = "S", .help = "give up after S seconds [never]"};
+    .name = "--timeout", .value = "S", .help = "cancel after S seconds [no limit]"};
 
-/// Stands among the flags of a command that has a --timeout in its own table, and in its own words.
-/// Otherwise that flag comes from `ctl --timeout` or from a JSON line, and is for each answer.
+/// A pseudo-flag that the parser sets if a command declares its own --timeout and the user passes
+/// it after the command name. Without this marker, --timeout came from `ctl --timeout` or a JSON
+/// line and limits only the wait for each answer.
 inline constexpr std::string_view has_time_limit = "own --timeout";
 
-/// `work`, which gives up with errc::timeout and its last words if the command has a time limit.
+/// Applies the command's time limit, if it has one, to `work`. When the limit expires, the result
+/// sends the cleanup requests of `work` and fails with errc::timeout.
 [[nodiscard]] std::unique_ptr<procedure> within_time_limit(const procedure_plan& plan,
                                                            std::unique_ptr<procedure> work);
 
 class node_job {
  public:
-  /// `subject`: what the progress is about, as in "image web".
+  /// `subject` labels the progress text, as in "image web".
   node_job(std::string subject, std::uint32_t timeout_ms);
 
-  /// pb::Upload.purpose, for the files that it is to be started with.
+  /// Returns the pb::Upload.purpose for the job's input files.
   [[nodiscard]] pb::Upload::Purpose purpose_of(const pb::ImageImport& image) const;
-  /// `on`: which node; 0: the one that is asked.
+  /// Starts the job on node `on`; 0 means the connected node.
   [[nodiscard]] task::step start(pb::JobStart what, node_id on);
-  /// Takes an answer. Nothing: it has ended, see end().
+  /// Handles a reply. Returns nullopt once the job has ended; see end().
   [[nodiscard]] std::optional<task::step> on_reply(const reply& r);
   [[nodiscard]] task::step on_timer();
-  /// What tells the node that nobody waits for it any more.
+  /// Returns the requests that tell the node that the client has stopped waiting.
   [[nodiscard]] std::vector<request> last_words() const;
-  /// The same while its files are on their way to that node.
+  /// Returns the same request for a job whose files are still being uploaded to node `on`.
   [[nodiscard]] request end_before_start(node_id on) const;
-  /// As task::what_goes_on, of one that was started with pb::JobStart.lasts.
+  /// Like task::background_hint(), for a job that was started with pb::JobStart.lasts.
   [[nodiscard]] std::string what_goes_on() const;
-  /// The image that came of it, as `image show` has it; of a restore the job; or why it failed.
+  /// Returns the outcome: the new image in the form of `image show`, the job itself for a restore,
+  /// or the error.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
-  /// pb::Job.notes, of one that has ended.
+  /// Returns pb::Job.notes once the job has ended.
   [[nodiscard]] const std::vector<std::string>& notes() const noexcept { return notes_; }
 
  private:
@@ -56,24 +59,25 @@ class node_job {
   const std::uint32_t timeout_ms_;
   std::uint64_t id_;
   bool is_started_ = false;
-  std::uint64_t task_ = 0;  // 0: it is none, or not yet
+  std::uint64_t task_ = 0;  // 0 if the job has no task ID (yet)
   node_id on_;
-  int lost_ = 0;  // answers in a row
+  int lost_ = 0;  // consecutive failed requests
   command_result end_;
   std::vector<std::string> notes_;
 };
 
-/// "uploads image web: 43 % of 2.1G".
+/// Returns a progress line such as "image web: uploading, 43 % of 2.1G".
 [[nodiscard]] std::string progress_text(const std::string& doing, const std::string& subject,
                                         std::uint64_t done, std::uint64_t total);
-/// A question to one node.
+/// Builds a query for one specific node.
 [[nodiscard]] request ask_node(const pb::Query& q, node_id on, std::uint32_t timeout_ms);
-/// The same, of a job or an upload (pb::Query.job_end).
+/// Builds the request that ends a job or an upload on a node (pb::Query.job_end).
 [[nodiscard]] request end_on_node(std::uint64_t id, node_id on);
-/// Whether the same question may be answered in a moment.
+/// Returns true if the request failed for a temporary reason and is worth retrying.
 [[nodiscard]] bool is_passing(const command_result& r);
 
-/// For who has stopped waiting. `subject`: "the drain", "image web".
+/// Returns the hint for a user who stops waiting for a task. `subject` is, for example, "the drain"
+/// or "image web".
 [[nodiscard]] std::string goes_on_as_task(const std::string& subject, std::uint64_t id);
 
 }  // namespace blixard::cli

@@ -15,7 +15,8 @@ constexpr std::string_view before_id = "node ";
 
 bool is_number(std::string_view text) { return parse_unsigned(text).has_value(); }
 
-/// The name that a word for a node stands for; empty: it is a number, or the command's to refuse.
+/// Returns the node name in `word`, in lower case. Returns an empty string if the word is an ID, or
+/// anything else that the command must validate itself.
 std::string name_in(const invocation& inv, std::string word) {
   for (auto& c : word)
     if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
@@ -23,7 +24,7 @@ std::string name_in(const invocation& inv, std::string word) {
   return is_number(word) || !is_dns_label(word) || is_any_node ? std::string{} : word;
 }
 
-/// Calls `f(text)` for each word that stands for a node, while it returns true.
+/// Calls `f(word)` for each word that refers to a node, until `f` returns false.
 template <class Invocation, class F>
 bool for_each_node(Invocation& inv, F&& f) {
   const auto& specs = inv.spec->args;
@@ -81,8 +82,8 @@ tl::expected<std::uint64_t, error> node_names::id_of(std::string_view name) cons
   if (ids.size() == 1) return ids[0];
   if (ids.size() > 1)
     return build::refuse("nodes " + std::to_string(ids[0]) + " and " + std::to_string(ids[1]) +
-                             " are both called " + excerpt(name),
-                         "name it by its number", errc::conflict);
+                             " are both named " + excerpt(name),
+                         "use the node's ID instead", errc::conflict);
   constexpr std::string_view usual = "node-";
   if (name.starts_with(usual))
     if (const auto id = parse_unsigned(name.substr(usual.size()))) return *id;

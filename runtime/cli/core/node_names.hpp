@@ -1,8 +1,8 @@
-// Nodes by their names: in what a person types, and in what a person reads.
+// Translates between node names and node IDs, in commands and in text output.
 //
-// On the wire nodes are numbers. Whoever runs a command asks the node that it talks to which ones
-// have names; the numbers in an answer are then shown by these, and a name that stands where a node
-// is wanted becomes its number before the command begins.
+// The protocol uses only IDs. The client fetches the names from the node it is connected to. It
+// replaces node names in a command with IDs before running it, and shows the IDs in the answer as
+// names.
 #pragma once
 
 #include <cstdint>
@@ -20,19 +20,19 @@ namespace blixard::cli {
 class node_names {
  public:
   node_names() = default;
-  /// Of a list of nodes; anything else tells of none.
+  /// Reads the names from a node list. Any other answer gives no names.
   explicit node_names(const command_result& answer);
 
-  /// One that says no more than the number, or reads as another number, is none.
+  /// Records a name. Ignores a default name, and a name that looks like a node ID.
   void add(std::uint64_t id, const std::string& name);
 
-  /// "3", or "alpha".
+  /// Returns the node's name ("alpha"), or its ID ("3") if it has no name.
   [[nodiscard]] std::string of(std::uint64_t id) const;
-  /// "1, alpha".
+  /// Returns a list such as "1, alpha".
   [[nodiscard]] std::string of(const google::protobuf::RepeatedField<std::uint64_t>& ids) const;
-  /// A sentence that has them by their numbers: "node 3 is full".
+  /// Replaces the node IDs in a sentence such as "node 3 is full" with names.
   [[nodiscard]] std::string in(std::string_view sentence) const;
-  /// Errors: not_found; conflict where several nodes have that name.
+  /// Looks up a name. Errors: not_found; conflict if several nodes have that name.
   [[nodiscard]] tl::expected<std::uint64_t, error> id_of(std::string_view name) const;
 
  private:
@@ -40,21 +40,22 @@ class node_names {
 };
 
 enum class names_from : std::uint8_t {
-  this_node,  // at once, also without a majority
+  this_node,  // answers immediately, even without a majority
   leader,
 };
 [[nodiscard]] request ask_for_names(std::uint32_t timeout_ms, names_from whom);
-/// Of the answer of this node: it knows no names, and passes a question to the leader on.
+/// Returns true if the answer to names_from::this_node came from a witness. A witness stores no
+/// names, but it forwards a names_from::leader query.
 [[nodiscard]] bool is_from_a_witness(const command_result& answer);
 
-/// Whether something stands for a node that is no number.
+/// Returns true if the command refers to a node by name.
 [[nodiscard]] bool names_a_node(const invocation& inv);
-/// Puts numbers in their places. Errors: as id_of.
+/// Replaces the command's node names with IDs. Errors: see id_of().
 [[nodiscard]] tl::expected<void, error> put_numbers(const node_names& names, invocation& inv);
 
-/// Whether a command may speak of nodes before it ends.
+/// Returns true if the command may print node IDs while it is still running.
 [[nodiscard]] bool tells_of_nodes_meanwhile(const invocation& inv);
-/// Whether numbers of nodes are in what a person is to read.
+/// Returns true if the text output of the result may contain node IDs.
 [[nodiscard]] bool tells_of_nodes(const command_result& r);
 
 }  // namespace blixard::cli

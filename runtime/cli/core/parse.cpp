@@ -1,4 +1,5 @@
-// From words to an invocation: which command, which flags, how many arguments.
+// Parses words into an invocation: finds the command, reads its flags and checks the number of
+// arguments.
 #include <algorithm>
 #include <iterator>
 
@@ -17,20 +18,19 @@ namespace {
 constexpr std::array common{
     flag_spec{.name = "-o",
               .value = "FORM",
-              .help = "table or json",
+              .help = "output format: table or json",
               .kind = completes::choice,
               .choices = "table|json"},
-    flag_spec{
-        .name = "--timeout", .value = "S", .help = "how many seconds to wait for the answer [10]"},
+    flag_spec{.name = "--timeout", .value = "S", .help = "seconds to wait for the answer [10]"},
 };
 
-constexpr std::size_t word_max = 60;  // of a word that somebody may have mistyped
+constexpr std::size_t word_max = 60;  // longest mistyped word that an error quotes in full
 
 tl::unexpected<error> parse_error(std::string message, std::string hint) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
-/// The words that may stand first, or behind `group`.
+/// Returns the valid first words of a command, or the verbs of `group` if it is not empty.
 std::vector<std::string> words_after(std::string_view group) {
   std::vector<std::string> out;
   for (const auto& c : command_table()) {
@@ -56,10 +56,11 @@ std::string lower_case(std::string word) {
   return word;
 }
 
-/// As much of a word as has room in a line.
+/// Shortens a word so that it fits in an error message.
 std::string shortened(const std::string& word) { return abridged(word, word_max); }
 
-/// `virsh destroy` cuts the power, others delete by that name: whoever types it is told both.
+/// `destroy` means "power off" in virsh but "delete" in other tools, so the hint offers both
+/// commands.
 bool is_ambiguous(std::span<const std::string> words) {
   return words[0] == "destroy" || (words[0] == "vm" && words.size() > 1 && words[1] == "destroy");
 }
@@ -68,10 +69,10 @@ tl::unexpected<error> unknown_command(std::span<const std::string> words) {
   if (is_ambiguous(words))
     return parse_error(
         "unknown command " + words[0] + (words[0] == "vm" ? " destroy" : ""),
-        "`vm stop NAME --force` cuts the power, `vm delete NAME` deletes a VM with its disk");
+        "`vm stop NAME --force` powers a VM off; `vm delete NAME` deletes a VM and its disk");
   const auto first = words_after({});
   if (std::ranges::find(first, words[0]) == first.end()) {
-    // Somebody who types the verb alone ("create web") is told the whole command.
+    // If the user typed only the verb ("create web"), suggest the full command.
     for (const auto& c : command_table())
       if (!c.group.empty() && c.name() == current_name(std::string(c.group) + " " + words[0]))
         return parse_error("unknown command " + words[0], "did you mean " + c.name() + "?");
@@ -92,7 +93,8 @@ tl::unexpected<error> unknown_command(std::span<const std::string> words) {
                                   : "did you mean " + words[0] + " " + near + "?");
 }
 
-/// What word processors and chats put in the place of quotes, dashes and blanks; empty: none of it.
+/// Returns a hint if a word contains a typographic quote, dash or space, as pasted from a word
+/// processor or chat. Otherwise returns an empty string.
 std::string typographic_hint(std::span<const std::string> words) {
   for (const std::string_view word : words) {
     for (const std::string_view quote : {"“", "”", "„", "‘", "’"})
@@ -101,14 +103,14 @@ std::string typographic_hint(std::span<const std::string> words) {
     for (const std::string_view dash : {"–", "—"})
       if (word.starts_with(dash)) return std::string{dash} + " is a typographic dash: type --";
     if (word.find("\u00a0") != std::string_view::npos)
-      return "it contains a no-break space: type a normal space";
+      return "the command contains a no-break space: type a normal space";
   }
   return {};
 }
 
 const command_spec* find_command(std::span<const std::string> words) {
   std::string_view first = words[0];
-  if (first == "exit") first = "quit";  // what fingers type
+  if (first == "exit") first = "quit";  // commonly typed out of habit
   const auto typed = words.size() > 1 ? words[0] + " " + words[1] : std::string{};
   const auto name = current_name(typed);
   for (const auto& c : command_table())
@@ -116,7 +118,8 @@ const command_spec* find_command(std::span<const std::string> words) {
   return nullptr;
 }
 
-/// The command's own flag of that name, else a common one, else nullptr.
+/// Looks up a flag among the command's own flags, then the common ones. Returns null if there is
+/// none.
 const flag_spec* find_flag(const command_spec& c, std::string_view name) {
   for (const auto flags : {c.flags, common_flags()})
     for (const auto& f : flags)
@@ -130,7 +133,7 @@ tl::unexpected<error> unknown_flag(const command_spec& c, const std::string& fla
     for (const auto& f : flags) names.emplace_back(f.name);
   auto hint = flag.size() > word_max ? std::string{} : did_you_mean(flag, names);
   if (hint.empty()) hint = "see help " + c.name() + "; -- ends the flags";
-  return parse_error("unknown flag " + shortened(flag) + " of " + c.name(), std::move(hint));
+  return parse_error("unknown flag " + shortened(flag) + " for " + c.name(), std::move(hint));
 }
 
 bool looks_like_flag(std::string_view word) {
@@ -139,7 +142,7 @@ bool looks_like_flag(std::string_view word) {
   return second == '-' || (second >= 'a' && second <= 'z') || (second >= 'A' && second <= 'Z');
 }
 
-/// Reads the words behind a command's name into an invocation.
+/// Reads the words after a command's name into an invocation.
 class reader {
  public:
   reader(const command_spec& spec, std::span<const std::string> words) : words_(words) {
@@ -159,7 +162,7 @@ class reader {
         if (auto ok = take_several(word); !ok) return tl::unexpected(ok.error());
       } else {
         out_.args.push_back(word);
-        // The rest is another command, with flags of its own.
+        // The remaining words are another command with its own flags.
         flags_end = flags_end || (takes_rest && out_.args.size() >= spec().args.size());
       }
     }
@@ -201,7 +204,8 @@ class reader {
     return {};
   }
 
-  /// New names stand together: in `vm create web --stopped yes` the last word is none.
+  /// Adds a word to a list of names. New names must be adjacent, so `vm create web --stopped yes`
+  /// is an error instead of creating a VM named "yes".
   tl::expected<void, error> take_several(const std::string& word) {
     const bool is_apart = !out_.args.empty() && at_ != behind_names_;
     const bool is_odd = !out_.args.empty() && word.find('{') == std::string::npos &&
@@ -213,23 +217,23 @@ class reader {
     if (!names) return tl::unexpected(names.error());
     if (names->size() > 1 && out_.args.size() + names->size() > braces_names_max)
       return parse_error(
-          "the braces stand for more than " + std::to_string(braces_names_max) + " names",
-          "give several commands");
+          "the braces expand to more than " + std::to_string(braces_names_max) + " names",
+          "split the names over several commands");
     std::ranges::move(*names, std::back_inserter(out_.args));
     return {};
   }
 
   [[nodiscard]] tl::unexpected<error> unexpected_word(const std::string& word) const {
-    return parse_error("unexpected word \"" + shortened(word) + "\"",
-                       short_usage() + "; quote words that contain spaces");
+    return parse_error("unexpected argument \"" + shortened(word) + "\"",
+                       short_usage() + "; quote arguments that contain spaces");
   }
 
-  /// Arguments may be any bytes (keys and values are), what a flag says is text.
+  /// Checks that a flag's value is text. Arguments may be any bytes, because keys and values are.
   static tl::expected<void, error> check_text(const flag_spec& flag, const std::string& value) {
     const std::string name(flag.name);
     if (flag.bytes) return {};
     if (!is_utf8(value)) return parse_error(name + " is not UTF-8", "write it in UTF-8");
-    if (value.find('\0') != std::string::npos)  // a program would see what stands before it
+    if (value.find('\0') != std::string::npos)  // a program would see a truncated value
       return parse_error(name + " contains a NUL character", "remove it: text cannot contain one");
     return {};
   }
@@ -240,11 +244,13 @@ class reader {
     if (std::ranges::find(choices, value) != choices.end()) return {};
     auto hint = value.size() > word_max ? std::string{} : did_you_mean(value, choices);
     if (hint.empty()) hint = "one of " + join(choices, ", ");
-    return parse_error(std::string(flag.name) + ": \"" + shortened(value) + "\" is not known",
-                       std::move(hint));
+    return parse_error(
+        std::string(flag.name) + ": \"" + shortened(value) + "\" is not a valid choice",
+        std::move(hint));
   }
 
-  /// Names are DNS labels, which are the same in capitals. "bridge:LINK" is none.
+  /// Converts a name to lower case, since DNS labels are case-insensitive. "bridge:LINK" is not a
+  /// DNS label and is left unchanged.
   static void take_name(std::string& word) {
     if (word.find(':') == std::string::npos) word = lower_case(std::move(word));
   }
@@ -257,7 +263,7 @@ class reader {
         std::ranges::for_each(values, take_name);
   }
 
-  /// As much as a person reads in a hint.
+  /// Returns the usage line, shortened to fit in a hint.
   [[nodiscard]] std::string short_usage() const {
     constexpr std::size_t readable = 150;
     auto usage = usage_of(spec());
@@ -328,7 +334,7 @@ std::vector<std::string> split_choices(std::string_view choices) {
 }
 
 tl::expected<invocation, error> parse_command(std::span<const std::string> words) {
-  if (words.empty()) return parse_error("there is no command", "try help");
+  if (words.empty()) return parse_error("no command given", "try help");
   const auto* spec = find_command(words);
   auto out = spec == nullptr ? unknown_command(words)
                              : reader(*spec, words.subspan(spec->group.empty() ? 1 : 2)).run();

@@ -39,11 +39,12 @@ class repeated final : public procedure {
   }
 
  private:
-  /// What the task wants; its end is a partial result.
+  /// Forwards the inner task's step. When the task finishes, its result becomes a partial result of
+  /// the watch.
   task::step pass(task::step s) {
     sent_ += s.send.size();
     if (s.what != kind::finish) return s;
-    work_.reset();  // all that it asked is answered
+    work_.reset();  // all its requests have been answered
     s.what = kind::wait;
     s.wait_ms = pause_ms_;
     return s;
@@ -53,12 +54,12 @@ class repeated final : public procedure {
   const std::uint32_t timeout_ms_;
   const caller who_;
   const std::uint32_t pause_ms_;
-  std::optional<task> work_;  // nothing between two runs
+  std::optional<task> work_;  // empty between two runs
   std::size_t sent_ = 0;
-  std::size_t before_ = 0;  // requests of the runs before this one
+  std::size_t before_ = 0;  // requests sent by earlier runs
 };
 
-// ---------------------------------------------------------------- what older members would misread
+// ---------------------------------------------------------------- feature level check
 
 class from_level final : public procedure {
  public:
@@ -130,8 +131,8 @@ std::unique_ptr<procedure> make_from_level(const procedure_plan& plan, std::uint
 
 error members_are_older() {
   return make_error(errc::unsupported,
-                    "members of the cluster run an earlier release, which cannot change that",
-                    "update them: `cluster status` says which");
+                    "some nodes run an earlier release that does not support this command",
+                    "update those nodes; `cluster status` shows the versions");
 }
 
 command_result listed_only(command_result r, const invocation& list) {

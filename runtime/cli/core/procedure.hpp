@@ -1,15 +1,16 @@
-// Commands that are more than one request at a time: the inside of a task (INTERNAL).
+// Procedures: state machines for commands that need more than one request. A task delegates to its
+// procedure (INTERNAL). Examples:
 //
-//   vm create --like VM  first what that one was asked for
-//   vm stop a b c        one command each, up to 32 under way; each answer is told
-//   vm stop --label K=V  first the list, page by page, then the same
-//   vm list --sort F     all pages, of which the first in that order are kept
-//   disk list            all nodes and all VMs
-//   cluster remove N     first who runs there, or has a disk there
-//   node drain N         first what cannot leave, then until nothing runs there
-//   cluster backup FILE  one piece after the other
-//   image add NAME FILE  the same to a node, then what that makes of it
-//   watch COMMAND        a fresh task each time
+//  vm create --like VM  reads the other VM's spec first
+//  vm stop a b c        sends one command per VM, up to 32 in parallel, and reports each result
+//  vm stop --label K=V  lists the VMs page by page, then does the same
+//  vm list --sort F     reads all pages and keeps the first items in that order
+//  disk list            reads all nodes and all VMs
+//  cluster remove N     first finds the VMs and disks on the node
+//  node drain N         checks what cannot leave, then waits until the node is empty
+//  cluster backup FILE  downloads the state chunk by chunk
+//  image add NAME FILE  uploads the file chunk by chunk, then polls the node's job
+//  watch COMMAND        runs a new task for each repetition
 #pragma once
 
 #include <cstdint>
@@ -28,7 +29,7 @@ class procedure {
   procedure(const procedure&) = delete;
   procedure& operator=(const procedure&) = delete;
 
-  /// As task's.
+  /// These methods behave like those of `task`.
   [[nodiscard]] virtual task::step start(task_clock now) = 0;
   [[nodiscard]] virtual task::step on_reply(const reply& r, task_clock now, std::size_t which) = 0;
   [[nodiscard]] virtual task::step on_timer(task_clock now);
@@ -37,37 +38,38 @@ class procedure {
   [[nodiscard]] virtual std::string what_goes_on() const { return {}; }
 };
 
-// Steps that most procedures take.
+// Steps that most procedures need.
 [[nodiscard]] task::step finish_with(command_result r);
 [[nodiscard]] task::step finish_with(const error& e);
-/// The end, where it could not be made.
+/// Sends the request, or finishes with the error if the request could not be built.
 [[nodiscard]] task::step send_one(tl::expected<request, error> r);
 
-/// What a procedure is made of: a command, how long it may take, and who waits for it.
+/// The input of a procedure: the command, its timeout, and the kind of caller.
 struct procedure_plan {
   const invocation& inv;
   std::uint32_t timeout_ms = 0;
   caller who = caller::person;
-  operation_id op = {};  // of the command that the log gets
+  operation_id op = {};  // for the command that goes into the Raft log
 };
 
-/// Null where the command is one request, or one after the other.
+/// Returns null if the command needs no procedure: it sends one request, or polls with one.
 [[nodiscard]] std::unique_ptr<procedure> make_procedure(const procedure_plan& plan);
 
-/// A person is asked before that is done.
+/// Returns true if the user must confirm the command before it runs.
 [[nodiscard]] bool asks_first(const invocation& inv, caller who);
-/// Of `vm start` and its like: with more than one name, or --label. Errors: neither, or both.
+/// For `vm start` and similar commands: returns true if the command has several names or --label.
+/// Fails if it has neither names nor --label, or both.
 [[nodiscard]] tl::expected<bool, error> names_several(const invocation& inv);
-/// `vm create` with more than one name.
+/// Returns true for `vm create` with more than one name.
 [[nodiscard]] bool creates_several(const invocation& inv);
 [[nodiscard]] std::unique_ptr<procedure> make_several(const procedure_plan& plan);
 
-/// When a task must be done.
+/// The time by which a task must finish.
 class deadline {
  public:
   deadline() = default;
   deadline(task_clock now, std::uint32_t timeout_ms) : at_ms_(now.mono_ms + timeout_ms) {}
-  /// At least 1: what is late still gets an answer.
+  /// Returns at least 1, so that a late request is still sent and answered.
   [[nodiscard]] std::uint32_t left_ms(task_clock now) const {
     return now.mono_ms < at_ms_ ? static_cast<std::uint32_t>(at_ms_ - now.mono_ms) : 1;
   }
@@ -77,20 +79,21 @@ class deadline {
   std::uint64_t at_ms_ = 0;
 };
 
-/// A `vm list` or `node list` of all there is, page by page. A page is looked at when it comes: all
-/// of them together may be a million VMs.
+/// Iterates over all pages of `vm list` or `node list`. Only the current page is kept, because a
+/// cluster may have a million VMs.
 class pages {
  public:
-  /// `list`: the words of one of the two; see build.hpp for its flags.
+  /// `list` holds the words of either command, including its flags.
   explicit pages(const std::vector<std::string>& list) : list_(parse_command(list)) {}
 
-  /// The next question; or the end, where `list` is none.
+  /// Requests the next page, or finishes with the error if `list` is not a valid command.
   [[nodiscard]] task::step ask(task_clock now, std::uint32_t timeout_ms) const;
-  /// Takes its answer. True: that was the last one, or it failed.
+  /// Handles the reply. Returns true if it was the last page or the request failed.
   [[nodiscard]] bool take(const reply& r);
-  /// The last answer, without what was not asked for.
+  /// Returns the current page, with the list's filters applied.
   [[nodiscard]] const command_result& page() const noexcept { return page_; }
-  /// After the last page: the node has more, and does not say how to go on (the first release).
+  /// After the last page: returns true if the node has more items but gave no cursor, as nodes of
+  /// the first release do.
   [[nodiscard]] bool truncated() const noexcept { return truncated_; }
 
  private:
@@ -99,17 +102,18 @@ class pages {
   bool truncated_ = false;
 };
 
-/// The disks that no VM has, page by page. A node of the first release knows of none.
+/// Iterates over the disks that are not attached to any VM, page by page. A node of the first
+/// release reports no such disks.
 class detached_disks {
  public:
   [[nodiscard]] task::step ask(const invocation& inv, task_clock now,
                                std::uint32_t timeout_ms) const;
-  /// Takes the answer. True: that was the last one, or it failed.
+  /// Handles the reply. Returns true if it was the last page or the request failed.
   [[nodiscard]] bool take(const reply& r);
-  /// The last answer.
+  /// Returns the current page.
   [[nodiscard]] const command_result& page() const noexcept { return page_; }
-  /// Adds the names of those on the last page that only that node has: to `copied` where another
-  /// one is about to have a copy.
+  /// Collects the disks on the current page whose only in-sync replica is on `node`. A disk goes
+  /// into `copied` if another replica exists but is not in sync yet, and into `alone` otherwise.
   void add_bound(std::uint64_t node, name_list& alone, name_list& copied) const;
 
  private:
@@ -117,38 +121,43 @@ class detached_disks {
   std::string after_;
 };
 
-/// The answer to `list` (`vm list`) without what its flags leave out.
+/// Applies the filter flags of `list` (a `vm list` command) to its answer.
 [[nodiscard]] command_result listed_only(command_result r, const invocation& list);
 
-// The `steps` of commands (commands.hpp).
-/// Lists that are made of all pages (lists.cpp); `vm list` only with --sort.
+// Factories for command_spec::steps (commands.hpp).
+/// Lists that are assembled from all pages (lists.cpp). `vm list` needs this only with --sort.
 [[nodiscard]] std::unique_ptr<procedure> make_sorted_list(const procedure_plan& plan);
 [[nodiscard]] std::unique_ptr<procedure> make_disk_list(const procedure_plan& plan);
 
-/// Drains the node first; a person hears what is on it, and is asked (cluster_remove.cpp).
+/// Drains a node and removes it. An interactive user first sees what is on the node and must
+/// confirm (cluster_remove.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_removal(const procedure_plan& plan);
 
-/// Empties a node, and says when that is done; for a script one request (drain.cpp).
+/// Drains a node and waits until it is empty (drain.cpp). Returns null for caller::program, which
+/// sends a single request.
 [[nodiscard]] std::unique_ptr<procedure> make_drain(const procedure_plan& plan);
 
-/// The state of the cluster, in a file (backup.cpp).
+/// Saves the cluster state to a file (backup.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_backup(const procedure_plan& plan);
 
-/// Sends the command only if the cluster has that level: a member with an earlier program would
-/// carry it out without the part that it does not know. Levels never fall, so asking first is safe.
+/// Sends the command only if the cluster has reached feature level `level`. Otherwise, a node with
+/// an older release would apply the command and ignore the fields that it does not know. The level
+/// never decreases, so checking it first is safe.
 [[nodiscard]] std::unique_ptr<procedure> make_from_level(const procedure_plan& plan,
                                                          std::uint32_t level);
-/// The refusal of such a command.
+/// Returns the error for a command that needs a higher feature level.
 [[nodiscard]] error members_are_older();
 
-/// Runs `plan.inv` again and again, `pause_ms` after its end. Each run has the whole timeout.
+/// Runs `plan.inv` repeatedly, with a pause of `pause_ms` between runs. Each run gets the full
+/// timeout.
 [[nodiscard]] std::unique_ptr<procedure> make_watch(const procedure_plan& plan,
                                                     std::uint32_t pause_ms);
 
-/// Items that such a list keeps at most: what somebody can look at or act on.
+/// The maximum length of an assembled list. A user could not read or act on more items.
 inline constexpr std::size_t items_max = 100'000;
 
-/// The rest of a `wait vm` that has found no such VM, as `missing` says: it may have been a job.
+/// Continues a `wait vm` whose VM was not found (`missing` is that result): the VM may have been a
+/// job that has already deleted itself.
 [[nodiscard]] std::unique_ptr<procedure> make_job_search(const procedure_plan& plan,
                                                          command_result missing);
 

@@ -1,7 +1,8 @@
-// What a noun brings to the command line: its rows of the grammar, and how its answers are shown.
+// A resource of the command line, such as `vm` or `quota`: its commands and the views of their
+// answers (INTERNAL).
 //
-// All of it stands in the noun's own file: the rows, the requests that they make, answers as text
-// and as JSON. Parser, help, completion and suggestions read the rows. (INTERNAL)
+// Each resource defines its commands, their requests, and their text and JSON output in its own
+// file. The parser, help, completion and suggestions all read these definitions.
 #pragma once
 
 #include <cstddef>
@@ -17,15 +18,16 @@ namespace blixard::cli {
 
 using json = nlohmann::ordered_json;
 
-/// How one kind of answer is shown. `columns`: see render_text. Without an invocation nobody knows
-/// what was asked for.
+/// Renders one kind of answer. For `columns`, see render_text(). The invocation of `as_json` is
+/// null if the command is unknown.
 struct view {
-  int result;  // field of pb::Answer
+  int result;  // field number in pb::Answer
   std::string (*text)(const command_result&, const invocation&, std::size_t columns);
   json (*as_json)(const command_result&, const invocation*);
 };
 
-/// Of an answer that says all by itself: `Part` is its result, as pb::Answer::status.
+/// Creates a view that needs only the answer. `Part` is the accessor of its result field, such as
+/// pb::Answer::status.
 template <auto Part, auto Text, auto AsJson>
 view plain_view(int result) {
   return {result,
@@ -42,10 +44,10 @@ struct resource {
   std::vector<view> views;
 };
 
-/// All nouns, in the order of `help`.
+/// Returns all resources, in the order in which `help` lists them.
 [[nodiscard]] const std::vector<const resource*>& resources();
 
-/// The view of an answer of that kind: of the command's own noun, if that has one.
+/// Returns the view for that kind of answer, preferring the view of the command's own resource.
 [[nodiscard]] const view* view_of(int result, const invocation* inv);
 
 }  // namespace blixard::cli

@@ -1,4 +1,4 @@
-// Words and small shapes that text and JSON share (INTERNAL to formatting).
+// Names and small data types that the text and JSON output share (INTERNAL to formatting).
 #pragma once
 
 #include <string>
@@ -16,72 +16,72 @@ namespace blixard::cli {
 [[nodiscard]] std::string desired_name(pb::Desired d);  // "stopped"
 [[nodiscard]] std::string backend_name(pb::Backend b);  // "qemu", "process", "auto"
 [[nodiscard]] std::string state_name(pb::NodeState s);  // "ready"
-/// Whether a node that is said to be so takes part in everything.
+/// Returns true if a node in this state is a fully working member of the cluster.
 [[nodiscard]] bool is_healthy_state(std::string_view state);
-/// What a node is, in the words that programs know from the first releases.
+/// Maps a node state to its JSON value, which keeps the state names of the first releases.
 [[nodiscard]] std::string state_for_programs(const std::string& state);
 [[nodiscard]] std::string strategy_name(pb::Strategy s);
 [[nodiscard]] std::string restart_name(pb::RestartWhen w);  // "on-failure"
 
-/// "web", or "acme/web" of another tenant than `default`.
+/// Returns "web", or "acme/web" if the tenant is not `default`.
 [[nodiscard]] std::string shown_name(std::string_view tenant, std::string_view name);
 [[nodiscard]] std::string shown_name(const pb::VmSpec& spec);
-/// What to type about that VM: "vm show web", or "vm show web --tenant acme".
+/// Returns a command line for that VM: "vm show web", or "vm show web --tenant acme".
 [[nodiscard]] std::string command_about(std::string_view command, std::string_view tenant,
                                         std::string_view name);
 
-/// What an error advises. Who asked about a tenant is told commands that are about it, too: nodes
-/// name VMs and disks alone. `inv` may be null.
+/// Returns the error's hint. Nodes omit the tenant from the commands that they suggest, so this
+/// adds the user's --tenant to each of them. `inv` may be null.
 [[nodiscard]] std::string hint_of(const error& e, const invocation* inv);
 
-/// A disk, or a work folder that was set aside, and where it is: what `disk list` has.
+/// One row of `disk list`: a disk or a leftover work directory, and the nodes that store it.
 struct disk_row {
   struct copy {
     std::uint64_t node = 0;
     std::string state;          // sync | out | resync | set aside
-    std::uint32_t percent = 0;  // of what it had missed, while it is brought up to date
-    std::int64_t since_ms = 0;  // that it is in this state; 0: from the beginning
+    std::uint32_t percent = 0;  // resynchronisation progress
+    std::int64_t since_ms = 0;  // when the replica entered this state; 0: at creation
     [[nodiscard]] bool set_aside() const { return state == "set aside"; }
   };
   std::string id;
-  std::string name;  // by which commands know it; empty: by its id alone
-  std::string vm;    // that has it, or had it when it was set aside; empty: no VM
+  std::string name;  // the name for commands; empty if the disk has only an ID
+  std::string vm;    // the VM that has (or, for a leftover, had) the disk; may be empty
   std::string tenant;
   std::uint64_t bytes = 0;
   std::string format;
   std::string image;
   bool disk = true;
-  bool kept = false;  // set aside by a node
+  bool kept = false;  // true for a leftover
   std::vector<copy> copies;
-  std::string waits_for;  // a VM that is to get it while it runs
-  bool leaving = false;   // its VM is to give it away while it runs
+  std::string waits_for;  // the running VM to which the disk is being attached
+  bool leaving = false;   // the disk is being detached from its running VM
 };
 struct disk_items {
   std::vector<disk_row> rows;
   bool truncated = false;
-  std::string next;  // goes into --after; empty: that was all
+  std::string next;  // the value for --after; empty on the last page
 };
 
-/// Whether the node may have set aside more than it lists.
+/// Returns true if the node may have more leftovers than it reports.
 [[nodiscard]] bool lists_some_kept(const pb::Node& n);
 
 [[nodiscard]] disk_row::copy shown_copy(const pb::Disk::Copy& c);
-/// `vm`: that has it.
+/// `vm` is the VM to which the disk is attached.
 [[nodiscard]] disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view vm);
-/// As the answers about disks have it.
+/// Converts a disk from the answer to a `disk` command.
 [[nodiscard]] disk_row shown_disk(const pb::NamedDisk& d);
-/// "2", "2 (out since 2026-12-21 10:05:11Z)" or "2 (catching up, 43 %)".
+/// Returns "2", "2 (out of date since 2026-12-21 10:05:11Z)" or "2 (resyncing, 43 %)".
 [[nodiscard]] std::string copy_text(const disk_row::copy& c, const node_names& names);
 
-/// "zone=a", "gpu", "!gpu" or "disk!=hdd": what --require took.
+/// Formats a constraint as --require accepts it: "zone=a", "gpu", "!gpu" or "disk!=hdd".
 [[nodiscard]] std::string constraint_text(const pb::Constraint& c);
-/// Of its anti-affinity group, on one node; 0: it is in none.
+/// Returns how many VMs of the anti-affinity group may share a node, or 0 if there is no group.
 [[nodiscard]] std::uint32_t max_per_node_of(const pb::Placement& p);
 
-/// Seconds from "shut down" to the power cord.
+/// Returns the seconds between the shutdown request and a forced power-off.
 [[nodiscard]] std::uint32_t stop_timeout_of(const pb::VmSpec& spec);
 
-/// The phase of that name. @pre there is one.
+/// Returns the phase with that name. @pre the name is valid.
 [[nodiscard]] pb::Phase phase_of_name(const std::string& name);
 
 }  // namespace blixard::cli

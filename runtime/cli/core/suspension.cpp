@@ -10,7 +10,7 @@
 namespace blixard::cli {
 namespace {
 
-/// Null: its history has none of that kind behind that entry.
+/// Returns the VM's newest event of kind `what` after log index `since`, or null.
 const pb::VmEvent* event_since(const pb::Vm& vm, log_index since, pb::Why::Code what) {
   const auto found = std::find_if(vm.events().rbegin(), vm.events().rend(), [&](const auto& e) {
     return e.index() > since.value() && e.why().code() == what;
@@ -51,8 +51,8 @@ std::string suspension_text(const pb::Vm& vm) {
   const auto size = format_size(s.bytes() / limits::MiB * limits::MiB);
   if (s.step() == pb::Suspension::SAVING)
     return s.bytes() < limits::MiB ? "being saved" : "being saved, " + size + " so far";
-  if (s.saved_ms() == 0) return "was being saved when its node was last heard";
-  return size + ", of " + format_utc(s.saved_ms());
+  if (s.saved_ms() == 0) return "was being saved when its node last reported";
+  return size + ", saved " + format_utc(s.saved_ms());
 }
 
 json suspension_json(const pb::Vm& vm) {
@@ -73,13 +73,14 @@ std::optional<error> suspension_failure(const pb::Vm& vm, log_index since) {
     return make_error(errc::invalid_state, shown_name(spec) + ": " + e.text(), std::move(hint));
   };
   if (const auto* e = event_since(vm, since, pb::Why::NOT_SUSPENDED))
-    return failure(*e, "its guest goes on as before");
-  const auto boots = typed("vm start", " --discard-memory") + " boots it without its memory";
+    return failure(*e, "the guest continues as before");
+  const auto boots =
+      typed("vm start", " --discard-memory") + " boots the VM without its saved memory";
   for (const auto what : {pb::Why::NOT_RESUMED, pb::Why::WAITS_WITH_MEMORY})
     if (const auto* e = event_since(vm, since, what)) return failure(*e, boots);
   const auto* lost = event_since(vm, since, pb::Why::MEMORY_LOST);
   if (lost != nullptr && vm.desired() == pb::DESIRED_STOPPED)
-    return failure(*lost, typed("vm start") + " boots it");
+    return failure(*lost, typed("vm start") + " boots the VM");
   return std::nullopt;
 }
 

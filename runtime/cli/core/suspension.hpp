@@ -1,4 +1,4 @@
-// Suspended VMs as people and programs see them, and what comes of `vm suspend` and `vm resume`.
+// Text and JSON output for suspended VMs, and the outcome of `vm suspend` and `vm resume`.
 #pragma once
 
 #include <optional>
@@ -11,25 +11,28 @@
 
 namespace blixard::cli {
 
-/// A phase for people. To the cluster such a VM is stopped.
+/// A phase that exists only in the output. In the cluster state, a suspended VM is stopped.
 inline constexpr const char* suspended_phase = "suspended";
 
-/// phase_name() and desired_name(), or "suspended".
+/// Like phase_name() and desired_name(), but these return "suspended" for a suspended VM.
 [[nodiscard]] std::string shown_phase(const pb::Vm& vm);
 [[nodiscard]] std::string shown_desired(const pb::Vm& vm);
 
-/// "move", "suspend", "shutdown", and back; other names are the first.
+/// Converts between pb::OnHostStop and its JSON values "move", "suspend" and "shutdown". Any other
+/// name means pb::HOST_STOP_MOVE.
 [[nodiscard]] std::string host_stop_name(pb::OnHostStop what);
 [[nodiscard]] pb::OnHostStop host_stop_of_name(const std::string& name);
 
-/// Its saved memory, or how far that is; empty and null: it has none.
+/// Describes the VM's saved memory, or the progress of saving or loading it. The result is empty or
+/// null if the VM has no saved memory.
 [[nodiscard]] std::string suspension_text(const pb::Vm& vm);
 [[nodiscard]] json suspension_json(const pb::Vm& vm);
 
-/// Why `vm suspend` or `vm resume`, which was the entry `since`, has come to nothing. Nothing: it
-/// has not, so far.
+/// Returns why the `vm suspend` or `vm resume` at log index `since` failed, or nullopt if it has
+/// not failed so far.
 [[nodiscard]] std::optional<error> suspension_failure(const pb::Vm& vm, log_index since);
-/// What to tell a person whose VM has booted instead of going on; empty: it has not.
+/// Returns a note for the user if the VM booted instead of resuming. Otherwise returns an empty
+/// string.
 [[nodiscard]] std::string lost_memory_note(const pb::Vm& vm, log_index since);
 
 }  // namespace blixard::cli

@@ -15,20 +15,20 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::uint32_t wait_poll_ms = 100;    // between two looks of `wait vm`
-constexpr std::uint32_t settle_poll_ms = 30;   // of `vm pause` and `vm resume`
-constexpr std::uint32_t follow_poll_ms = 300;  // between two of `vm logs --follow`
+constexpr std::uint32_t wait_poll_ms = 100;    // for `wait vm`
+constexpr std::uint32_t settle_poll_ms = 30;   // for `vm pause`, `vm suspend` and `vm resume`
+constexpr std::uint32_t follow_poll_ms = 300;  // for `vm logs --follow`
 constexpr std::uint32_t default_wait_ms = 60'000;
-constexpr std::uint32_t one_look_ms = 5'000;  // of a task that looks again
+constexpr std::uint32_t one_look_ms = 5'000;  // timeout of a single poll
 
-/// A look that failed this way changes nothing and may simply be repeated.
+/// Returns true if a poll that failed with `code` can simply be repeated.
 bool may_look_again(errc code) {
   return code == errc::no_leader || code == errc::not_leader || code == errc::unavailable ||
          code == errc::overloaded || code == errc::leadership_lost ||
          code == errc::connection_lost || code == errc::timeout;
 }
 
-/// A node would close the connection over a larger one, or refuse it.
+/// Rejects an oversized request, for which a node would return an error or close the connection.
 tl::expected<void, error> check_size(const request& r) {
   const bool logged = r.kind == frame_kind::command || r.kind == frame_kind::planned;
   const auto most = logged ? limits::command_max_bytes : limits::frame_max_bytes;
@@ -38,7 +38,8 @@ tl::expected<void, error> check_size(const request& r) {
                  "a command can have at most " + std::to_string(most) + " bytes in total"));
 }
 
-/// What a VM is when the command is done, for those that a person waits for; empty: at once.
+/// Returns the phase that a user waits for after this command, or an empty string if the command
+/// does not wait.
 std::string_view settled_phase(const invocation& inv) {
   if (inv.spec->verb == "pause") return "paused";
   if (inv.spec->verb == "suspend") return suspended_phase;
@@ -46,12 +47,12 @@ std::string_view settled_phase(const invocation& inv) {
   return {};
 }
 
-/// It has ended, and only a command starts it again.
+/// Returns true if the VM has exited and will not restart without a command.
 bool has_ended(const command_result& r) {
   if (!r.ok() || !r.answer || !r.answer->has_vm()) return false;
   const auto& vm = r.answer->vm();
   if (vm.phase() == pb::PHASE_FAILED) return vm.spec().restart().when() == pb::RESTART_NEVER;
-  // Nodes of levels 0 and 1 say it in words only.
+  // At feature levels 0 and 1, nodes report the reason only as text.
   const bool is_finished =
       vm.has_why() ? vm.why().code() == pb::Why::FINISHED : vm.reason().starts_with("finished");
   return vm.phase() == pb::PHASE_STOPPED && vm.desired() == pb::DESIRED_STOPPED && is_finished;
@@ -59,7 +60,7 @@ bool has_ended(const command_result& r) {
 
 std::string says_more(const invocation& inv) {
   return "`" + command_about("vm show", inv.value("--tenant").value_or(""), inv.arg(0)) +
-         "` says more";
+         "` shows details";
 }
 
 tl::expected<std::uint32_t, error> duration_flag(const invocation& i, std::string_view flag,
@@ -70,7 +71,7 @@ tl::expected<std::uint32_t, error> duration_flag(const invocation& i, std::strin
   if (!ms || *ms == 0)
     return tl::unexpected(make_error(errc::invalid_argument,
                                      std::string(flag) + ": \"" + *text + "\" is not a duration",
-                                     "seconds, such as 2 or 0.5"));
+                                     "use seconds, such as 2 or 0.5"));
   return static_cast<std::uint32_t>(std::min<std::uint64_t>(*ms, UINT32_MAX));
 }
 
@@ -107,7 +108,7 @@ task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, caller who
            inner->has("--follow") || follows_events(*inner))
     broken_ =
         make_error(errc::invalid_argument, inner->spec->name() + " cannot be watched",
-                   inner->has("--follow") ? "--follow already keeps running: leave out watch" : "");
+                   inner->has("--follow") ? "--follow already runs continuously; omit watch" : "");
   if (broken_) return;
   inner_ = std::move(*inner);
   if (!inner_.has("-o") && outer_.has("-o")) inner_.flags["-o"] = outer_.flags["-o"];
@@ -128,11 +129,11 @@ void task::make_procedure_of(const invocation& inv) {
     procedure_ = make_procedure({.inv = inv, .timeout_ms = timeout_ms_, .who = who_, .op = op_});
   if (op_.client.empty() || !procedure_) return;
   const auto whole = inv.spec->build(inv, {});
-  if (whole && whole->kind == frame_kind::admin) procedure_.reset();  // ask() refuses it
+  if (whole && whole->kind == frame_kind::admin) procedure_.reset();  // ask() rejects the command
   if (act_ == action::several || creates_several(inv))
-    broken_ =
-        make_error(errc::unsupported, inv.spec->name() + " of several VMs takes no client and seq",
-                   "give each VM a command, and a seq, of its own");
+    broken_ = make_error(errc::unsupported,
+                         inv.spec->name() + " for several VMs does not accept client and seq",
+                         "send a separate command with its own seq for each VM");
 }
 
 task::step task::start(task_clock now) {
@@ -156,13 +157,13 @@ task::step task::ask(task_clock now) {
   auto r = applied_ ? build::vm_show(inner_, c) : inner_.spec->build(inner_, c);
   if (!r) return finish(result_of(r.error()));
   if (auto ok = check_size(*r); !ok) return finish(result_of(ok.error()));
-  // Not a command of the log, so there is no first answer to repeat; doing it twice unasked is
-  // worse.
+  // An admin request does not go through the log, so there is no stored result for a retry.
+  // Rejecting the operation ID is safer than running the request twice.
   if (!op_.client.empty() && r->kind == frame_kind::admin)
-    return finish(result_of(
-        make_error(errc::unsupported,
-                   outer_.spec->name() + " takes no client and seq: a retry would run it twice",
-                   "leave them out, and look at `cluster status` before you repeat it")));
+    return finish(result_of(make_error(
+        errc::unsupported,
+        outer_.spec->name() + " does not accept client and seq: a retry would run it twice",
+        "omit both, and check `cluster status` before you retry")));
   step out{.what = step::kind::send};
   out.send.push_back(std::move(*r));
   return out;
@@ -212,7 +213,7 @@ std::vector<request> task::last_words() {
 task::step task::on_wait_reply(command_result r, task_clock now) {
   const auto wanted = outer_.value("--for").value_or("running");
   const auto phase = phase_of(r);
-  // A VM with a health check is up when it is well.
+  // A VM with a health check counts as running only when it is healthy.
   const bool is_not_well = phase == "running" && wanted == phase && !runs_well(r.answer->vm());
   if (!phase.empty() && phase == wanted && !is_not_well) {
     r.failure = {errc::ok, {}, {}, 0};
@@ -227,7 +228,7 @@ task::step task::on_wait_reply(command_result r, task_clock now) {
     return finish(result_of(make_error(errc::invalid_state,
                                        outer_.args[0] + " is " + phase + ": " + reason_of(r),
                                        says_more(inner_))));
-  // The last look may get no answer in the time that is left: then the one before it tells.
+  // The final poll may time out. The error then reports what the previous poll saw.
   if (!phase.empty()) {
     seen_phase_ = phase;
     seen_reason_ = is_not_well ? r.answer->vm().health_reason() : reason_of(r);
@@ -235,8 +236,8 @@ task::step task::on_wait_reply(command_result r, task_clock now) {
   }
   const auto left = left_ms(now);
   if (left > 1) return again_after(std::min(wait_poll_ms, left - 1));
-  auto text = outer_.args[0] + " is not " + (seen_phase_ == wanted ? "well" : wanted) + " after " +
-              format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000);
+  auto text = outer_.args[0] + " is not " + (seen_phase_ == wanted ? "healthy" : wanted) +
+              " after " + format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000);
   if (!seen_phase_.empty()) text += ", it is " + seen_phase_;
   if (!seen_reason_.empty()) text += ": " + seen_reason_;
   if (seen_phase_.empty()) text += ": " + r.failure.message;
@@ -248,7 +249,7 @@ task::step task::on_settling_reply(command_result r, task_clock now) {
   const auto wanted = settled_phase(inner_);
   const auto phase = phase_of(r);
   if (!applied_ && wanted == suspended_phase && r.failure.code == errc::internal)
-    r.failure.hint = "members may run an earlier release: `cluster status` says which";
+    r.failure.hint = "some nodes may run an earlier release; `cluster status` shows the versions";
   if (!applied_ && (!r.ok() || wanted.empty() || who_ == caller::program))
     return finish(std::move(r));
   if (!applied_) index_ = r.index;
@@ -261,7 +262,7 @@ task::step task::on_settling_reply(command_result r, task_clock now) {
     end.note = std::move(note);
     return end;
   }
-  // Memory takes its time: the wait lasts for as long as it gets on.
+  // Saving or loading memory can take long, so extend the deadline whenever there is progress.
   if (auto how_far = suspension_text(vm); how_far != seen_reason_ && !outer_.has("--timeout")) {
     seen_reason_ = std::move(how_far);
     timeout_ms_ = std::max(timeout_ms_, default_wait_ms);
@@ -293,26 +294,27 @@ task::step task::finish_logs(command_result r) {
   return end;
 }
 
-/// Whoever follows a console goes on whatever happens to nodes and connections, and hears of it.
+/// Handles a reply for --follow. Following survives node and connection failures, and reports them
+/// in notes.
 task::step task::on_follow_reply(command_result r) {
-  // A VM whose node is down is on none for a while.
+  // After its node fails, a VM is briefly not assigned to any node.
   const bool moves = r.failure.code == errc::invalid_state && told_by_;
   if (!r.ok() && !moves && !may_look_again(r.failure.code)) return finish(std::move(r));
   const bool was_lost = std::exchange(lost_, !r.ok());
   if (!r.ok()) {
     auto next = again_after(follow_poll_ms);
     if (!was_lost)
-      next.note = "no answer about " + inner_.args[0] + " (" + r.failure.message +
+      next.note = "lost contact with " + inner_.args[0] + " (" + r.failure.message +
                   "); output resumes when a node answers";
     return next;
   }
   auto next = r.answer->lines().next().empty() ? compare_last_lines(r) : go_on_following(r);
   if (was_lost && next.note.empty())
-    next.note = inner_.args[0] + " can be reached again, through node " + to_string(r.node);
+    next.note = inner_.args[0] + " is reachable again through node " + to_string(r.node);
   return next;
 }
 
-/// The answer has what came since the one before.
+/// Handles an answer that contains only the lines since the previous one.
 task::step task::go_on_following(command_result r) {
   auto next = again_after(follow_poll_ms);
   const auto& got = r.answer->lines();
@@ -320,19 +322,20 @@ task::step task::go_on_following(command_result r) {
   inner_.flags["--after"] = {got.next()};
   if (got.skipped() && before != r.node)
     next.note = inner_.args[0] + " moved from node " + to_string(before) + " to node " +
-                to_string(r.node) + "; its console there:";
+                to_string(r.node) + "; output from the new node follows:";
   else if (got.skipped())
-    next.note = "lines are missing here: they are not kept any more";
+    next.note = "some lines were skipped because the node has already discarded them";
   if (got.lines().empty()) return next;
   auto lines = lines_of(r);
-  // What is not the rest of the line that was begun stands on one of its own.
+  // After a gap, end the unfinished line so that unrelated output starts on a new line.
   if (got.skipped() && open_line_) lines.insert(lines.begin(), std::string{});
   open_line_ = got.partial();
   next.result = result_of_lines(r, lines);
   return next;
 }
 
-/// A node of the first release tells the last lines again and again.
+/// Handles an answer from a node of the first release, which has no cursor and repeats the last
+/// lines every time.
 task::step task::compare_last_lines(const command_result& r) {
   auto next = again_after(follow_poll_ms);
   auto lines = lines_of(r);

@@ -1,14 +1,15 @@
-// One command in progress, as a pure machine: it says what to do next and is told what came of it.
+// One running command, as a pure state machine. Each call returns the next step; the driver
+// performs that step and reports the outcome.
 //
-//            ┌────────── send(request) ──────────┐
-//   start() ─┤                                   ├─► on_reply() ─► ... ─► finish(result)
-//            ├─ wait(ms) ─► on_timer() ─► ...    ┤
-//            └─ ask(question) ─► on_choice() ─►  ┘
+//           ┌────────── send(request) ───────────────┐
+//  start() ─┤                                        ├─► on_reply() ─► ... ─► finish(result)
+//           ├─ wait(ms) ─► on_timer() ─► ...         ┤
+//           └─ ask(question) ─► on_confirmation() ─► ┘
 //
-// Most commands are one request. `wait vm` asks until a phase is reached, `vm logs --follow` asks
-// for ever and gives partial results; what takes several requests at once, or runs again and again,
-// is a procedure (procedure.hpp). The same machine is driven by ctl, by JSON lines (many at a time)
-// and by the shell. Times are milliseconds of any monotonic clock of the caller.
+// Most commands are a single request. `wait vm` polls until a phase is reached, and `vm logs
+// --follow` polls forever and produces partial results. Anything more complex is delegated to a
+// procedure (procedure.hpp). ctl, JSON lines (many tasks in parallel) and the shell all drive this
+// same state machine. Times are milliseconds on any monotonic clock that the driver chooses.
 #pragma once
 
 #include <cstdint>
@@ -24,23 +25,23 @@
 
 namespace blixard::cli {
 
-/// Times at which a task is told something.
+/// The current time, which the driver passes to every call.
 struct task_clock {
   std::uint64_t mono_ms = 0;  // monotonic
-  std::int64_t wall_ms = 0;   // unix, goes into commands as the proposer's time
+  std::int64_t wall_ms = 0;   // Unix time; stored in commands as the proposer's time
 };
 
-/// Operation id of a command (pb::Command.client, seq): a repeated one is answered with the first
-/// result.
+/// The operation ID of a command (pb::Command.client and seq). A command that is repeated with the
+/// same ID gets the first result again.
 struct operation_id {
-  std::string client;  // empty: none
+  std::string client;  // empty if there is no ID
   std::uint64_t seq = 0;
 };
 
-/// Who waits for a command.
+/// The kind of client that runs a command.
 enum class caller : std::uint8_t {
-  person,   // or a script of one: wants to be asked, and to hear when it is done
-  program,  // JSON lines: wants the first answer, and never a question
+  person,   // a user or a shell script: may be asked to confirm, and waits for completion
+  program,  // JSON lines: gets the first answer and is never asked to confirm
 };
 
 class procedure;
@@ -50,35 +51,37 @@ class task {
   struct step {
     enum class kind : std::uint8_t { send, wait, ask, finish };
     kind what = kind::finish;
-    std::vector<request> send;  // with send; none: answers are still to come
-    std::uint32_t wait_ms = 0;  // with wait, and with send where it is not 0: on_timer() after it
-    std::optional<command_result> result;  // with finish; with others: a partial one, to show
-    std::string note;                      // to tell a person at once
-    std::string progress;                  // the same, in the place of the one before
-    std::string question;                  // with ask: yes or no?
+    std::vector<request> send;  // for `send`; empty means wait for outstanding replies
+    // Calls on_timer() after this delay. Applies to `wait`, and to `send` if it is not 0.
+    std::uint32_t wait_ms = 0;
+    std::optional<command_result> result;  // final for `finish`, otherwise a partial result
+    std::string note;                      // a message to show to the user immediately
+    std::string progress;                  // like `note`, but replaces the previous progress line
+    std::string question;                  // for `ask`: a yes/no question
   };
 
-  /// `timeout_ms` of the whole, unless the command has a --timeout of its own.
-  /// @pre inv.spec->act is no matter of the shell's: timing, source, quit.
+  /// `timeout_ms` limits the whole command, unless the command has its own --timeout. @pre the
+  /// command is not a shell built-in (timing, source, quit).
   task(invocation inv, operation_id op, std::uint32_t timeout_ms, caller who = caller::person);
   ~task();
   task(task&&) noexcept;
   task& operator=(task&&) noexcept;
 
   [[nodiscard]] step start(task_clock now);
-  /// `which`: of the requests that this task gave out, counted from 0.
+  /// `which` is the index of the answered request among all requests of this task, starting at 0.
   [[nodiscard]] step on_reply(const reply& r, task_clock now, std::size_t which = 0);
   [[nodiscard]] step on_timer(task_clock now);
   [[nodiscard]] step on_choice(bool yes, task_clock now);
-  /// Somebody has ended it half way: what is still to be sent, so that nothing of it stays with
-  /// nodes. Nobody has to wait for the answers.
+  /// After an interruption, returns the requests that release the command's resources on the nodes.
+  /// The caller does not have to wait for the replies.
   [[nodiscard]] std::vector<request> last_words();
-  /// Instead of these: a hint that leads to what the cluster goes on with. Empty: nothing does.
+  /// After an interruption, returns a hint about work that continues in the cluster, or an empty
+  /// string. If there is a hint, the driver shows it instead of sending cleanup_requests().
   [[nodiscard]] std::string what_goes_on() const;
 
-  /// What is run; of `watch`, the command that is watched.
+  /// Returns the command whose output is shown. For `watch`, that is the watched command.
   [[nodiscard]] const invocation& shown() const noexcept { return inner_; }
-  /// True for a task that has no end of its own (`vm logs --follow`, `watch`).
+  /// Returns true if the task runs until it is interrupted (`vm logs --follow`, `watch`).
   [[nodiscard]] bool endless() const noexcept { return endless_; }
 
  private:
@@ -100,24 +103,24 @@ class task {
   operation_id op_;
   std::uint32_t timeout_ms_;
   caller who_;
-  std::unique_ptr<procedure> procedure_;  // does it all, where there is one
+  std::unique_ptr<procedure> procedure_;  // if set, handles all steps
   std::uint64_t deadline_ms_ = 0;
   bool endless_ = false;
-  std::optional<error> broken_;    // flags that do not make sense; told at start
-  std::vector<std::string> seen_;  // the console lines of the last follow answer
-  std::string seen_phase_;         // of the last look of `wait vm` that was answered
+  std::optional<error> broken_;    // invalid flags; reported by start()
+  std::vector<std::string> seen_;  // the console lines of the previous --follow answer
+  std::string seen_phase_;         // from the last successful poll of `wait vm`
   std::string seen_reason_;
   std::string seen_fix_;
   bool first_answer_ = true;
-  bool lost_ = false;       // nobody could tell of the console the last time
-  bool open_line_ = false;  // what was shown of it ended within a line
-  node_id told_by_;         // that has it
-  bool applied_ = false;    // the command was; what is asked for now is what came of it
-  log_index index_;         // of the command
+  bool lost_ = false;       // the last console request failed
+  bool open_line_ = false;  // the output shown so far ends in the middle of a line
+  node_id told_by_;         // the node that sent the last console output
+  bool applied_ = false;    // the command was applied; the task is polling for its effect
+  log_index index_;         // the command's log index
 };
 
-/// The lines of `now` that are new after `before`, where both are the tail of the same growing
-/// text: what follows the longest end of `before` that `now` begins with.
+/// Returns the lines that `now` adds to `before`, where both are tails of the same growing text.
+/// These are the lines after the longest suffix of `before` that is also a prefix of `now`.
 [[nodiscard]] std::vector<std::string> new_lines(const std::vector<std::string>& before,
                                                  const std::vector<std::string>& now);
 

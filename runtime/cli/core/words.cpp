@@ -1,4 +1,4 @@
-// How a line becomes words, and a word becomes text that reads back. Shell rules without expansion.
+// Splits a line into words and quotes words, using Unix shell rules without expansion.
 #include <algorithm>
 
 #include "runtime/cli/core/commands.hpp"
@@ -14,7 +14,7 @@ tl::unexpected<error> syntax_error(std::string message, std::string hint) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
-/// One pass over a line: where it is, and the word that is being read.
+/// Splits one line in a single pass.
 class splitter {
  public:
   explicit splitter(std::string_view line) : line_(line) {}
@@ -26,7 +26,7 @@ class splitter {
         finish_word();
         ++at_;
       } else if (c == '#' && !in_word_) {
-        // Of a file with the line ends of old Macs all would be one comment.
+        // In a file with CR-only line endings, the rest of the file would become one comment.
         const auto end = line_.find('\r', at_);
         if (end != std::string_view::npos && !std::ranges::all_of(line_.substr(end), is_blank))
           return syntax_error("a comment contains a carriage return",
@@ -60,7 +60,7 @@ class splitter {
     word_.clear();
     in_word_ = false;
   }
-  /// Reads up to the closing quote; false where there is none.
+  /// Reads up to the closing quote. Returns false if there is none.
   bool quoted(char quote) {
     in_word_ = true;
     for (++at_; at_ < line_.size(); ++at_) {

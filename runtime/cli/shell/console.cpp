@@ -28,7 +28,7 @@ using cli::result_of;
 using cli::result_of_text;
 using client::port;
 
-constexpr std::uint64_t silence_ms = 1000;  // then a script's console is done
+constexpr std::uint64_t silence_ms = 1000;  // ends a scripted session
 
 class session final : console_link::listener {
  public:
@@ -46,7 +46,7 @@ class session final : console_link::listener {
       const auto ms = parse_duration_ms(*text);
       if (!ms || *ms == 0)
         return result_of(
-            make_error(errc::invalid_argument, "--timeout must be a duration of more than 0"));
+            make_error(errc::invalid_argument, "--timeout must be a duration greater than 0"));
       c.timeout_ms = static_cast<std::uint32_t>(std::min<std::uint64_t>(*ms, UINT32_MAX));
     }
     const auto question = build::vm_show(inv_, c);
@@ -56,8 +56,8 @@ class session final : console_link::listener {
     has_terminal_ = vm.answer->vm().backend() != pb::BACKEND_PROCESS;
     std::optional<raw_terminal> terminal;
     if (on_terminal_) {
-      say("the console of " + inv_.args[0] + ": Ctrl-] leaves it" +
-          (reads_only_ ? "; nothing that you type is sent" : ""));
+      say("connected to the console of " + inv_.args[0] + "; press Ctrl-] to detach" +
+          (reads_only_ ? " (read-only: your input is not sent)" : ""));
       terminal.emplace(ends_.in,
                        has_terminal_ ? raw_terminal::mode::keys : raw_terminal::mode::lines,
                        ends_.in_own_process);
@@ -89,7 +89,7 @@ class session final : console_link::listener {
         pollfd room{ends_.out, POLLOUT, 0};
         ::poll(&room, 1, -1);
       } else if (errno != EINTR) {
-        is_closed_ = true;  // nobody looks any more
+        is_closed_ = true;  // the reader has closed the output
         finish();
       }
     }
@@ -103,7 +103,7 @@ class session final : console_link::listener {
     if (!on_terminal_)
       end_ = why;
     else
-      say("what was typed last may be lost: " + why.failure.message);
+      say("your last input may have been lost: " + why.failure.message);
   }
   void on_end(const command_result& why) override { end_ = why; }
 
@@ -128,9 +128,9 @@ class session final : console_link::listener {
     if (!reads_only_) link_.add_keys(got);
   }
 
-  // ---------------------------------------------------------------- in between
+  // ---------------------------------------------------------------- event loop
 
-  /// Somebody has left, or a script is done; what was typed until then still goes there.
+  /// Ends the session if the user has detached or a script is done. Pending input is sent first.
   void look_for_end(std::uint64_t now) {
     if (std::exchange(bytes_seen_, link_.bytes_moved()) != link_.bytes_moved()) heard_ms_ = now;
     const bool all_typed = link_.is_all_typed();
@@ -163,16 +163,16 @@ class session final : console_link::listener {
   const console_ends& ends_;
   const bool on_terminal_;
   const bool reads_only_;
-  bool has_terminal_ = true;  // the VM: it echoes and edits what is typed itself
+  bool has_terminal_ = true;  // the VM echoes and edits input itself
   bool is_raw_ = false;
 
   std::optional<command_result> end_;
   console_link link_;
   bool is_closed_ = false;
   bool input_ended_ = false;
-  std::uint64_t bytes_seen_ = 0;  // of the link, at heard_ms_
+  std::uint64_t bytes_seen_ = 0;  // the link's byte count at last_activity_ms_
   std::uint64_t heard_ms_ = system_clock().mono_ms;
-  std::uint64_t left_ms_ = 0;  // 0: nobody has left
+  std::uint64_t left_ms_ = 0;  // when the user detached; 0 if still attached
 };
 
 }  // namespace

@@ -1,4 +1,4 @@
-// `vm console`: a VM's console (console_link.hpp) on a terminal, or between standard input and
+// `vm console`: connects a VM's console (console_link.hpp) to a terminal, or to standard input and
 // output.
 #pragma once
 
@@ -15,18 +15,18 @@ struct console_ends {
   int in = 0;
   int out = 1;
   std::FILE* err = stderr;     // for notes
-  int stop_fd = -1;            // readable: leave; -1: none
-  bool in_own_process = true;  // signals may be caught, to put the terminal back
+  int stop_fd = -1;            // detach when it becomes readable; -1 for none
+  bool in_own_process = true;  // allows catching signals to restore the terminal
 };
 
-/// Blocks until somebody leaves (Ctrl-]), the VM is gone, or, without a terminal, until the input
-/// has ended and the VM has been silent for a second. The result has nothing to be shown but why it
-/// failed.
+/// Blocks until the user detaches (Ctrl-]) or the VM is deleted. Without a terminal, it also
+/// returns once the input has ended and the VM has printed nothing for a second. The result is
+/// empty unless there was an error.
 [[nodiscard]] cli::command_result run_console(client::port& p, const cli::invocation& inv,
                                               const console_ends& ends);
 
-/// Without what asks a terminal a question: it would answer now, and type that into a guest that
-/// has long gone on. Pure.
+/// Removes terminal queries from replayed output. The terminal would answer them now, and the
+/// answers would be typed into a guest that is no longer waiting for them. Pure.
 [[nodiscard]] std::string without_questions(std::string_view printed);
 
 }  // namespace blixard::shell

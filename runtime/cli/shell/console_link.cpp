@@ -10,12 +10,12 @@
 namespace blixard::shell {
 namespace {
 
-constexpr std::uint32_t shown_before = 64 * limits::KiB;  // of what was printed before
-constexpr std::uint32_t updates_ms = 3000;                // that one question waits for news
-constexpr std::uint32_t answer_ms = 7000;                 // that it may take beyond that
-constexpr std::uint64_t again_ms = 300;                   // after a failure
-constexpr std::uint64_t typing_ms = 3000;    // that a VM may take to read, where it is on its way
-constexpr std::size_t typed_at_once = 4096;  // as a node takes it
+constexpr std::uint32_t shown_before = 64 * limits::KiB;  // earlier output to replay
+constexpr std::uint32_t updates_ms = 3000;                // how long a read waits for new output
+constexpr std::uint32_t answer_ms = 7000;                 // extra time allowed for the reply
+constexpr std::uint64_t again_ms = 300;                   // delay after a failure
+constexpr std::uint64_t typing_ms = 3000;    // how long to retry input for a VM in transit
+constexpr std::size_t typed_at_once = 4096;  // the most that a node accepts per request
 constexpr std::size_t typed_max = 64 * limits::KiB;
 
 bool says_nowhere(errc code) { return code == errc::not_found || code == errc::invalid_state; }
@@ -42,14 +42,15 @@ std::uint64_t console_link::due_ms(std::uint64_t now_ms) const noexcept {
   return out;
 }
 
-/// To the node that is asked, which knows the VM's; or by way of the leader, where it does not.
+/// Builds a request for the connected node, which forwards it to the VM's node. If that node does
+/// not know where the VM is, `by_leader` routes the request through the leader.
 client::request console_link::make(pb::Query& q, bool by_leader, std::uint32_t timeout_ms) {
   q.set_stale(!by_leader);
   return cli::build::make_request(by_leader ? frame_kind::query : frame_kind::local, q,
                                   {.timeout_ms = timeout_ms});
 }
 
-// ---------------------------------------------------------------- what it prints
+// ---------------------------------------------------------------- output
 
 void console_link::ask(std::uint64_t now_ms) {
   if (reading_ || !before_read_.is_over(now_ms)) return;
@@ -73,30 +74,32 @@ void console_link::ask(std::uint64_t now_ms) {
 void console_link::take(const cli::command_result& r) {
   if (!r.ok()) return take_failure(r);
   read_by_leader_ = false;
-  if (std::exchange(is_lost_, false)) to_.on_note(name_ + " can be reached again", 0);
+  if (std::exchange(is_lost_, false)) to_.on_note(name_ + " is reachable again", 0);
   if (!r.answer->has_console())
     return to_.on_end(
         cli::result_of(make_error(errc::unsupported, "the VM's node does not support consoles yet",
-                                  "update that node, or use vm logs")));
+                                  "update that node, or use `vm logs`")));
   const auto& piece = r.answer->console();
   const auto before = std::exchange(told_by_, r.node);
   if (before && before != r.node && next_) {
     to_.on_note(name_ + " moved from node " + to_string(before) + " to node " + to_string(r.node) +
-                    "; its console there:",
+                    "; output from the new node follows:",
                 0);
     next_.reset();
     return;
   }
-  const bool is_new = next_ && piece.offset() < *next_;  // another VM of that name
+  const bool is_new = next_ && piece.offset() < *next_;  // a new VM with the same name
   if (is_new) {
     next_ = 0;
     return;
   }
   if (const auto skipped = next_ ? piece.offset() - *next_ : 0; skipped != 0)
-    to_.on_note(std::to_string(skipped) + " bytes are missing here: they are not kept", skipped);
+    to_.on_note(
+        std::to_string(skipped) + " bytes were skipped because the node has already discarded them",
+        skipped);
   std::string_view data = piece.data();
   const bool is_earlier = !next_;
-  if (is_earlier && piece.offset() > 0)  // it begins within a line
+  if (is_earlier && piece.offset() > 0)  // skip the partial first line
     data.remove_prefix(std::min(data.size(), data.find('\n') + 1));
   next_ = piece.offset() + piece.data().size();
   bytes_moved_ += data.size();
@@ -105,20 +108,20 @@ void console_link::take(const cli::command_result& r) {
 
 void console_link::take_failure(const cli::command_result& r) {
   const auto code = r.failure.code;
-  if (says_nowhere(code) && !std::exchange(read_by_leader_, true)) return;  // asks it at once
+  if (says_nowhere(code) && !std::exchange(read_by_leader_, true)) return;  // retry via the leader
   read_by_leader_ = false;
   const bool passes = code == errc::overloaded || code == errc::timeout ||
                       (told_by_ && code != errc::not_found && code != errc::unsupported &&
                        code != errc::unauthenticated && code != errc::permission_denied);
   if (!passes) return to_.on_end(r);
   if (code != errc::overloaded && !std::exchange(is_lost_, true))
-    to_.on_note("no answer about " + name_ + " (" + r.failure.message +
+    to_.on_note("lost contact with " + name_ + " (" + r.failure.message +
                     "); output resumes when a node answers",
                 0);
   before_read_.wanted_ms = std::max<std::uint64_t>(again_ms, r.failure.retry_after_ms);
 }
 
-// ---------------------------------------------------------------- what is typed
+// ---------------------------------------------------------------- input
 
 bool console_link::takes_keys() const noexcept { return typed_.size() < typed_max; }
 
@@ -140,7 +143,7 @@ void console_link::type(std::uint64_t now_ms) {
 
 void console_link::typed(const cli::command_result& r, std::size_t bytes, bool has_time) {
   const auto code = r.failure.code;
-  if (code == errc::overloaded || (says_nowhere(code) && has_time)) {  // surely not typed
+  if (code == errc::overloaded || (says_nowhere(code) && has_time)) {  // definitely not delivered
     if (says_nowhere(code)) write_by_leader_ = !write_by_leader_;
     before_write_.wanted_ms = std::max<std::uint64_t>(50, r.failure.retry_after_ms);
     return;

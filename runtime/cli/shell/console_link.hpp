@@ -1,11 +1,12 @@
-// The way to a VM's console, for a terminal and for a WebSocket.
+// The client side of a VM's console, shared by the terminal and the WebSocket API.
 //
-//     keys ─► ConsoleWrite ─► the VM's node ─► the VM
-//   output ◄─ ConsolePiece ◄─ its console log ◄──┘
+//    keys ─► ConsoleWrite ─► the VM's node ─► the VM
+//  output ◄─ ConsolePiece ◄─ its console log ◄──┘
 //
-// Its owner asks for the next piece when it has shown the one before, by offset: one that does not
-// keep up holds up nobody, and what is printed while a connection is lost comes later. Keys go out
-// in order, one request at a time, and are never sent twice. No clock: times are the owner's.
+// The owner requests the next chunk of output, by offset, after it has shown the previous one. A
+// slow reader therefore blocks no one else, and output printed while the connection is down arrives
+// later. Input is sent in order, one request at a time, and is never delivered twice. The link has
+// no clock; the owner passes in the time.
 #pragma once
 
 #include <cstddef>
@@ -26,44 +27,45 @@ namespace blixard::shell {
 
 class console_link {
  public:
-  /// Called when the port delivers an answer.
+  /// The callbacks run when the port delivers a reply.
   class listener {
    public:
-    /// `is_earlier`: it was printed before this link was made.
+    /// `is_earlier` is true for output that was printed before this link was created.
     virtual void on_output(std::string_view bytes, bool is_earlier) = 0;
-    /// For a person.
+    /// Reports a message for the user.
     virtual void on_note(const std::string& text, std::uint64_t skipped_bytes) = 0;
-    /// All keys that were waiting are dropped.
+    /// Reports that a write failed and all pending input was dropped.
     virtual void on_keys_lost(const cli::command_result& why) = 0;
-    /// There will be no more output.
+    /// Reports that there will be no more output.
     virtual void on_end(const cli::command_result& why) = 0;
 
    protected:
     ~listener() = default;
   };
 
-  /// `console`: the command, which names the VM.
+  /// `console` is the command that names the VM.
   console_link(client::port& p, const cli::invocation& console, listener& to);
   ~console_link();
   console_link(const console_link&) = delete;
   console_link& operator=(const console_link&) = delete;
 
-  /// These send a request if one is due. Call them after each answer, and at due_ms().
+  /// These send a read or write request if one is due. Call them after each reply and at due_ms().
   void ask(std::uint64_t now_ms);
   void type(std::uint64_t now_ms);
-  /// Later than `now_ms`; UINT64_MAX: nothing waits for a time.
+  /// Returns the next time after `now_ms` at which a retry is due, or UINT64_MAX if there is none.
   [[nodiscard]] std::uint64_t due_ms(std::uint64_t now_ms) const noexcept;
 
-  /// False: enough of them wait.
+  /// Returns false while the input buffer is full.
   [[nodiscard]] bool takes_keys() const noexcept;
   void add_keys(std::string_view keys) { typed_ += keys; }
   [[nodiscard]] bool is_all_typed() const noexcept { return typed_.empty() && !writing_; }
   [[nodiscard]] bool has_answered() const noexcept { return static_cast<bool>(told_by_); }
-  /// Shown and typed.
+  /// Returns the total number of bytes received and sent.
   [[nodiscard]] std::uint64_t bytes_moved() const noexcept { return bytes_moved_; }
 
  private:
-  /// A pause that an answer has asked for begins when the owner next says what time it is.
+  /// A retry delay. Reply handlers have no clock, so the delay starts when the owner next passes in
+  /// the time.
   struct pause {
     std::uint64_t wanted_ms = 0;
     std::uint64_t until_ms = 0;
@@ -81,15 +83,15 @@ class console_link {
   listener& to_;
   std::optional<client::call_id> reading_;
   std::optional<client::call_id> writing_;
-  std::optional<std::uint64_t> next_;  // offset of the next piece; none: begin with the last ones
-  node_id told_by_;                    // 0: nobody has answered yet
+  std::optional<std::uint64_t> next_;  // next offset; if unset, start with recent output
+  node_id told_by_;                    // the node that last answered; 0 if none has
   bool read_by_leader_ = false;
   bool write_by_leader_ = false;
   bool is_lost_ = false;
-  std::string typed_;  // and not taken yet
+  std::string typed_;  // input that the node has not accepted yet
   pause before_read_;
   pause before_write_;
-  std::optional<std::uint64_t> write_since_ms_;  // of the piece that is being typed
+  std::optional<std::uint64_t> write_since_ms_;  // first attempt to send the current chunk
   std::uint64_t bytes_moved_ = 0;
 };
 

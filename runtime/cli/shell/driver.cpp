@@ -35,7 +35,7 @@ using client::request;
 
 constexpr std::uint64_t last_words_ms = 1000;
 
-/// Keeps what a port delivers until the driver looks at it.
+/// The event loop for one task: performs its steps and passes replies and timers back to it.
 class driver {
  public:
   driver(port& p, task t, const driver_hooks& hooks)
@@ -72,10 +72,11 @@ class driver {
     calls_.insert(*id);
   }
 
-  /// A node that says when to come again has done nothing: as after commands that were refused for
-  /// lack of rights. False: that is the answer, or the command has no time to wait for another.
+  /// Schedules a retry if the node answered `overloaded` with a delay, as it does after commands
+  /// were refused for lack of permissions. Such a command was not applied. Returns false if the
+  /// reply is final or there is no time left to retry.
   bool put_off(errand e, const reply& answer) {
-    constexpr std::uint64_t answer_ms = 500;  // with less the outcome might be unknown
+    constexpr std::uint64_t answer_ms = 500;  // with less, the retry could time out
     if (e.what.kind != frame_kind::command && e.what.kind != frame_kind::planned) return false;
     const auto why = result_of(answer).failure;
     const auto due_ms = system_clock().mono_ms + why.retry_after_ms;
@@ -100,7 +101,7 @@ class driver {
         return;
       case task::step::kind::ask: {
         const bool yes = !hooks_.confirm || hooks_.confirm(s.question);
-        return take(task_.on_choice(yes, system_clock()));  // the clock behind the answer
+        return take(task_.on_choice(yes, system_clock()));  // read the clock after the prompt
       }
       case task::step::kind::wait:
         if (s.result && hooks_.partial) hooks_.partial(*s.result);
@@ -112,18 +113,19 @@ class driver {
     }
   }
 
-  /// Nodes hear that nobody waits any more, if they can be reached at once. A task goes on.
+  /// Handles an interruption. Cluster tasks keep running; for other work, the cleanup requests are
+  /// sent with a short timeout.
   command_result give_up() {
-    const auto goes_on = task_.what_goes_on();
-    const bool is_in_doubt = !calls_.empty() && goes_on.empty();
+    const auto hint = task_.what_goes_on();
+    const bool is_in_doubt = !calls_.empty() && hint.empty();
     auto end =
         result_of(make_error(errc::cancelled, "interrupted",
                              is_in_doubt ? "requests already sent may still take effect" : ""));
     if (shows_progress_) hooks_.progress({});
     for (const auto id : calls_) port_.cancel(id);
     calls_.clear();
-    if (!goes_on.empty()) {
-      if (hooks_.note) hooks_.note(goes_on);  // at once: a signal may end the process next
+    if (!hint.empty()) {
+      if (hooks_.note) hooks_.note(hint);  // now, because a signal may kill the process
       return end;
     }
     for (const auto& last : task_.last_words()) {
@@ -144,7 +146,7 @@ class driver {
     return end;
   }
 
-  /// Until something is to be done; false: the person wants out.
+  /// Waits until there is work to do. Returns false if the user has interrupted the command.
   bool wait() {
     int timeout = port_.wait_ms();
     const auto until = [&timeout](std::uint64_t at_ms) {
@@ -166,9 +168,9 @@ class driver {
   task task_;
   const driver_hooks& hooks_;
   bool shows_progress_ = false;
-  std::size_t sent_ = 0;                          // requests so far
-  std::set<call_id> calls_;                       // that are not answered
-  std::multimap<std::uint64_t, errand> put_off_;  // by when they are sent again
+  std::size_t sent_ = 0;                          // requests sent so far
+  std::set<call_id> calls_;                       // outstanding requests
+  std::multimap<std::uint64_t, errand> put_off_;  // by retry time
   std::optional<std::uint64_t> timer_ms_;
   std::optional<command_result> end_;
 };
@@ -216,7 +218,7 @@ command_result ask_for_node_names(port& p, std::uint32_t timeout_ms) {
   return ask_once(p, cli::ask_for_names(timeout_ms, cli::names_from::leader));
 }
 
-/// For what is shown: numbers do, too.
+/// Fetches node names for the output. A failure is ignored, and the output then shows IDs.
 void learn_node_names(port& p, cli::invocation& inv) {
   constexpr std::uint32_t timeout_ms = 300;
   if (const auto known = ask_for_node_names(p, timeout_ms); known.ok())

@@ -1,4 +1,4 @@
-// Runs one task to its end on a port, from a plain thread that may block (ctl and the shell).
+// Runs one task to completion on a port. For plain threads that may block (ctl and the shell).
 #pragma once
 
 #include <cstdint>
@@ -13,47 +13,50 @@
 
 namespace blixard::shell {
 
-/// The clocks of this machine.
+/// Reads this machine's clocks.
 [[nodiscard]] cli::task_clock system_clock();
 
-/// What may end a command early, besides its own end. All are called on the driver's thread.
+/// Callbacks for output, confirmation and interruption. All are called on the driver's thread.
 struct driver_hooks {
   /// Shows a partial result (follow, watch).
   std::function<void(const cli::command_result&)> partial;
-  /// Tells a person something besides the result; may be empty.
+  /// Shows a note to the user. Optional.
   std::function<void(const std::string&)> note;
-  /// Shows how far it is, on a terminal; an empty text when something else comes. May be empty.
+  /// Shows a progress line on a terminal. An empty text clears it before other output. Optional.
   std::function<void(const std::string&)> progress;
-  /// Asks a person; empty: there is none, and what was asked for is done.
+  /// Asks the user to confirm. If this is not set, the answer is always yes.
   std::function<bool(const std::string& question)> confirm;
-  /// A descriptor to watch besides the port's, -1 for none...
+  /// A descriptor to poll in addition to the port's; -1 for none.
   int interrupt_fd = -1;
-  /// ...and what to do when it is readable: true cancels the command.
+  /// Called when `interrupt_fd` is readable. Returning true cancels the command.
   std::function<bool()> interrupted;
-  /// Readable: the command is cancelled; -1 for none. It is not read.
+  /// The command is cancelled when this becomes readable; -1 for none. The driver never reads from
+  /// it.
   int stop_fd = -1;
 };
 
-/// For driver_hooks::progress where standard error is a terminal.
+/// An implementation of driver_hooks::progress for when standard error is a terminal.
 void show_progress(const std::string& text);
 
-/// What a person types who agrees: y or yes.
+/// Returns true if the user typed y or yes.
 [[nodiscard]] bool is_yes(std::string_view answer);
 
-/// Blocks until the task is finished or interrupted; then the result is errc::cancelled (and the
-/// outcome of a request that was sent is unknown: the message says so).
+/// Blocks until the task finishes or is interrupted. An interrupted task returns errc::cancelled,
+/// with a hint if requests that were already sent may still take effect.
 [[nodiscard]] cli::command_result run_task(client::port& p, cli::task t, const driver_hooks& hooks);
 
-/// Asks once and waits, for completion and the prompt; errors as in `reply`.
+/// Sends one request and waits for the reply, as completion and the prompt need. Errors are those
+/// of `reply`.
 [[nodiscard]] cli::command_result ask_once(client::port& p, const client::request& r);
 
-/// Lets a command speak of nodes as people do. Numbers take the place of names that stand in it:
-/// errors as cli::node_names::id_of, or that nobody could be asked.
+/// Replaces the node names in a command with IDs. Errors: those of cli::node_names::id_of, or the
+/// failure to fetch the names.
 [[nodiscard]] tl::expected<void, error> number_nodes(client::port& p, cli::invocation& inv);
-/// What is told of nodes is told by their names, where `p` knows them.
+/// Fetches the node names into `inv` if the result mentions nodes, so that the output can show
+/// names.
 void name_nodes(client::port& p, const cli::command_result& r, cli::invocation& inv);
 
-/// The names on a node that may stand where the word is: of VMs, nodes, keys, or what a noun lists.
+/// Fetches completion candidates from a node: names of VMs, nodes, keys or other listed items.
 [[nodiscard]] std::vector<std::string> ask_names(client::port& p, const cli::completion& wanted,
                                                  std::uint32_t timeout_ms);
 

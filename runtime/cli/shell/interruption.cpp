@@ -14,8 +14,8 @@ namespace {
 
 constexpr std::array signals{SIGINT, SIGTERM, SIGHUP};
 
-// A handler knows nothing but these. Writers: the constructor and the destructor (event), the
-// handler (came).
+// The signal handler's only state. The constructor and the destructor write `event`; the handler
+// writes `caught_signal`.
 std::atomic<int> event{-1};
 std::atomic<int> came{0};
 
@@ -32,7 +32,7 @@ void set(int signal, void (*handler)(int), int flags) {
   if (::sigaction(signal, nullptr, &now) != 0 || now.sa_handler == SIG_IGN) return;
   struct sigaction next {};
   next.sa_handler = handler;
-  next.sa_flags = flags;  // what waits for a key is woken
+  next.sa_flags = flags;  // no SA_RESTART, so a blocking read is interrupted
   ::sigaction(signal, &next, nullptr);
 }
 

@@ -1,6 +1,6 @@
-// Ctrl-C, and what else ends a client from outside (SIGTERM, SIGHUP): the first one is told, so
-// that a command puts in order what it has begun, here and on nodes. The next one ends the process
-// at once.
+// Catches Ctrl-C, SIGTERM and SIGHUP in a client. The first signal is only reported, so that the
+// command can clean up locally and on the nodes. If the same signal arrives again, it terminates
+// the process immediately.
 #pragma once
 
 #include "messages/unique_fd.hpp"
@@ -9,15 +9,16 @@ namespace blixard::shell {
 
 class interruption {
  public:
-  /// One at a time in a process. What the process ignores, as under nohup, stays ignored.
+  /// Only one instance may exist at a time. Signals that the process ignores, as under nohup, stay
+  /// ignored.
   interruption();
   ~interruption();
   interruption(const interruption&) = delete;
   interruption& operator=(const interruption&) = delete;
 
-  /// Readable once one came; never read it. For driver_hooks::stop_fd.
+  /// Becomes readable when a signal has arrived; do not read from it. For driver_hooks::stop_fd.
   [[nodiscard]] int fd() const noexcept { return event_.get(); }
-  /// Ends the process as the signal would have; returns where none came.
+  /// Terminates the process with the caught signal. Returns if no signal has arrived.
   void pass_on() const;
 
  private:

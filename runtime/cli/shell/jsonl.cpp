@@ -29,21 +29,21 @@ using cli::task_clock;
 using client::port;
 using client::reply;
 
-/// What one line asks for.
+/// A parsed input line.
 struct jsonl_session::line_spec {
-  std::string id;  // JSON text; empty: a plain line
+  std::string id;  // JSON text; empty for a plain line
   std::vector<std::string> words;
   operation_id op;
   std::optional<std::uint32_t> timeout_ms;
 };
 
 struct jsonl_session::running {
-  std::string id;  // empty: of a plain line
+  std::string id;  // empty for a plain line
   invocation inv;
   task work;
   std::optional<std::uint64_t> timer_ms;
-  std::size_t sent = 0;               // requests so far
-  std::optional<std::string> answer;  // of a plain line that waits for those before it
+  std::size_t sent = 0;               // requests sent so far
+  std::optional<std::string> answer;  // held until earlier plain lines are answered
 };
 
 namespace {
@@ -57,13 +57,13 @@ tl::unexpected<error> refuse_line(std::string message, std::string hint = {}) {
 constexpr std::string_view members_hint =
     R"(such as {"id":1,"cmd":"kv get k","timeout_ms":1000,"client":"c","seq":1})";
 
-/// The words of "cmd": a line, or an array of words.
+/// Returns the words of "cmd", which is a command line or an array of words.
 tl::expected<std::vector<std::string>, error> words_of(const json& cmd) {
   if (cmd.is_string()) return split_words(cmd.get_ref<const std::string&>());
   std::vector<std::string> out;
-  if (!cmd.is_array()) return refuse_line("cmd is neither text nor an array of words");
+  if (!cmd.is_array()) return refuse_line("cmd must be a string or an array of strings");
   for (const auto& word : cmd) {
-    if (!word.is_string()) return refuse_line("cmd contains something that is not text");
+    if (!word.is_string()) return refuse_line("cmd contains an element that is not a string");
     out.push_back(word.get<std::string>());
   }
   return out;
@@ -81,7 +81,7 @@ tl::expected<std::uint64_t, error> number_member(const json& line, const char* n
 tl::expected<void, error> check_members(const json& line) {
   for (const auto& [key, value] : line.items())
     if (key != "id" && key != "cmd" && key != "timeout_ms" && key != "client" && key != "seq")
-      return refuse_line("unknown member \"" + key + "\"", std::string(members_hint));
+      return refuse_line("unknown field \"" + key + "\"", std::string(members_hint));
   if (!line.contains("cmd")) return refuse_line("cmd is missing", std::string(members_hint));
   if (line.contains("client") != line.contains("seq"))
     return refuse_line("client and seq must be given together");
@@ -96,8 +96,8 @@ bool starts_json(std::string_view line) {
   return first != std::string_view::npos && line[first] == '{';
 }
 
-/// What stands in a line, which is a valid JSON object, behind the name of its member "id": the
-/// text of a number as it came, 1.10 or one beyond 64 bits, which reading would change.
+/// Returns the source text of the member "id" in `line`, which must be a valid JSON object. Parsing
+/// would alter numbers such as 1.10 or those beyond 64 bits.
 std::string_view written_id(std::string_view line) {
   constexpr const char* blanks = " \t\r";
   std::string_view out;
@@ -117,7 +117,8 @@ std::string_view written_id(std::string_view line) {
   return out;
 }
 
-/// The id of a line, "null" where it has none: a JSON line's answer always has one.
+/// Returns a JSON line's ID, or "null" if it has none: the answer to a JSON line always includes an
+/// ID.
 std::string id_of(const json& parsed, std::string_view line) {
   const auto at = parsed.find("id");
   if (at == parsed.end()) return "null";
@@ -176,7 +177,7 @@ void jsonl_session::end_of_input(task_clock now) {
   now_ = now;
   ended_ = true;
   take_lines(now);
-  if (!wants_input()) return;  // what is left waits for room; see turn()
+  if (!wants_input()) return;  // turn() retries when a slot is free
   if (!skipping_ && !is_rest_of_line_end(input_)) take_line(std::exchange(input_, {}), now);
   input_.clear();
 }
@@ -214,7 +215,8 @@ void jsonl_session::take_line(std::string_view raw, task_clock now) {
   start(std::move(spec), now);
 }
 
-/// One line after the other, except that writes of keys do not wait for such writes.
+/// Returns true if the next plain line can start. Plain lines run one at a time, except that a key
+/// write does not wait for other key writes.
 bool jsonl_session::is_next_due() const {
   if (plain_.empty()) return false;
   if (plain_running_ == 0) return true;
@@ -249,14 +251,14 @@ void jsonl_session::start(line_spec spec, task_clock now) {
   if (endless || act == action::console || act == action::timing || act == action::source ||
       act == action::quit)
     return refuse(
-        make_error(errc::unsupported, inv->spec->name() +
-                                          (endless ? " gives more than one answer and is" : " is") +
-                                          " for the shell only"),
+        make_error(errc::unsupported,
+                   inv->spec->name() + (endless ? " gives more than one answer, so it is" : " is") +
+                       " not available with --jsonl"),
         spec.id);
   if (spec.timeout_ms && inv->has("--timeout"))
     return refuse(make_error(errc::invalid_argument, "give timeout_ms or --timeout, not both"),
                   spec.id);
-  // A line's own timeout also bounds commands that would wait longer by default.
+  // A line's own timeout also limits commands that would wait longer by default.
   if (spec.timeout_ms) inv->flags["--timeout"] = {std::to_string(*spec.timeout_ms) + "ms"};
   if (spec.id.empty()) ++plain_running_;
   running_.push_back({spec.id, *inv, task(*inv, spec.op, options_.timeout_ms, caller::program)});
@@ -266,7 +268,7 @@ void jsonl_session::start(line_spec spec, task_clock now) {
   step(at, at->work.start(now));
 }
 
-/// The command begins when numbers have taken the place of the names of its nodes.
+/// Replaces the command's node names with IDs, then starts the command.
 void jsonl_session::number_nodes(std::list<running>::iterator at, operation_id op,
                                  cli::names_from whom) {
   const auto own_ms = parse_duration_ms(at->inv.value("--timeout").value_or(""));
@@ -296,7 +298,7 @@ void jsonl_session::step(std::list<running>::iterator at, task::step s) {
         });
       }
       return;
-    case task::step::kind::ask:  // a program means what it says
+    case task::step::kind::ask:  // programs are never asked to confirm
       return step(at, at->work.on_choice(true, now_));
     case task::step::kind::wait:
       at->timer_ms = now_.mono_ms + s.wait_ms;
@@ -349,7 +351,7 @@ void jsonl_session::refuse(const error& e, std::string_view id) {
   emit_(render_json(result_of(e), nullptr, id));
 }
 
-/// A plain line that cannot be run keeps its place in the order of answers, too.
+/// Queues a plain line. Invalid lines are queued too, so that their errors are answered in order.
 void jsonl_session::add_plain(tl::expected<std::vector<std::string>, error> words, task_clock now) {
   const bool writes = words && writes_key(*words);
   plain_.push_back({std::move(words), writes});

@@ -1,17 +1,18 @@
-// `ctl --jsonl`: one command per input line, exactly one JSON answer per line
-// (runtime/cli/README.md, "Answers").
+// `ctl --jsonl`: reads one command per line and writes exactly one JSON answer for each
+// (apps/manual/reference/cli.md, "JSON lines").
 //
-//   plain lines   as if one ran after the other; answers in order. Writes of keys that follow each
-//                 other are sent ahead, in order on one connection: nobody can tell the difference,
-//                 and they share the log's syncs
-//   JSON lines    {"id":7,"cmd":"kv get k","timeout_ms":1000,"client":"c1","seq":12}: run at
-//                 once, up to 256 at a time, answered as they end; "cmd" may be an array of words
+//  plain lines   Behave as if they ran one after another, and are answered in order. Consecutive
+//                key writes are pipelined in order on one connection. The results are the same,
+//                but the writes share the log's disk syncs.
+//  JSON lines    {"id":7,"cmd":"kv get k","timeout_ms":1000,"client":"c1","seq":12}. Up to 256 run
+//                in parallel, and each is answered when it finishes. "cmd" may be an array.
 //
-// `id` is any JSON value and is echoed. A line that cannot be run is answered like one that failed.
-// Input is not read while 256 lines are open (running, or plain ones waiting for their turn). The
-// last line needs no line end. Lines are text as editors save it (script_lines.hpp).
+// `id` can be any JSON value and is echoed. An invalid line is answered like a failed command. No
+// input is read while 256 lines are running or queued. The last line needs no newline. See
+// script_lines.hpp for the accepted encodings.
 //
-// No I/O and no clock of its own: bytes and times come in, lines go out through `emit`.
+// The session does no I/O and has no clock: the owner passes in bytes and times, and receives the
+// answers through `emit`.
 #pragma once
 
 #include <cstdint>
@@ -29,42 +30,43 @@
 namespace blixard::shell {
 
 struct jsonl_options {
-  std::uint32_t timeout_ms = 10'000;  // of lines that say none
-  std::size_t open_max = 256;         // running or waiting
-  std::size_t ahead_max = 128;        // of these, plain ones that are sent ahead
+  std::uint32_t timeout_ms = 10'000;  // for lines that specify none
+  std::size_t open_max = 256;         // lines that are running or queued
+  std::size_t ahead_max = 128;        // pipelined plain lines among them
   std::size_t line_max_bytes = 8 * 1024 * 1024;
 };
 
 class jsonl_session {
  public:
-  using emit_fn = std::function<void(const std::string& line)>;  // without the line end
+  using emit_fn = std::function<void(const std::string& line)>;  // without the newline
 
-  /// `p` and `emit` must outlive the session; `emit` is called from all members.
+  /// `p` must outlive the session. Any member function may call `emit`.
   jsonl_session(client::port& p, jsonl_options options, emit_fn emit);
   ~jsonl_session();
   jsonl_session(const jsonl_session&) = delete;
   jsonl_session& operator=(const jsonl_session&) = delete;
 
-  /// Bytes of input, cut anywhere. May be called only while wants_input().
+  /// Adds input, which may be split anywhere. Call this only while wants_input() is true.
   void feed(std::string_view bytes, cli::task_clock now);
   void end_of_input(cli::task_clock now);
-  /// Runs timers that are due. Call it after port::process, too: it continues what that finished.
+  /// Runs the timers that are due. Also call it after port::process(), to start the lines that were
+  /// waiting for those replies.
   void turn(cli::task_clock now);
 
   [[nodiscard]] bool wants_input() const noexcept;
-  /// True when input has ended and every line is answered.
+  /// Returns true if the input has ended and every line is answered.
   [[nodiscard]] bool finished() const noexcept;
-  /// Exit code of the first command that failed; 0: none did.
+  /// Returns the exit code of the first failed command, or 0 if none has failed.
   [[nodiscard]] int first_failure() const noexcept { return first_failure_; }
-  /// Milliseconds until turn() is due, -1: not by time.
+  /// Returns the milliseconds until turn() is due, or -1 if no timer is set.
   [[nodiscard]] int wait_ms(std::uint64_t now_ms) const;
 
  private:
   struct line_spec;
   struct running;
-  /// A plain line until its turn comes.
+  /// A queued plain line.
   struct waiting {
-    tl::expected<std::vector<std::string>, error> words;  // answered with the error instead
+    tl::expected<std::vector<std::string>, error> words;  // an error becomes the line's answer
     bool writes_key = false;
   };
 
@@ -85,15 +87,16 @@ class jsonl_session {
   jsonl_options options_;
   emit_fn emit_;
   std::string input_;
-  bool skipping_ = false;  // the rest of a line that was too long
+  bool skipping_ = false;  // discarding the rest of an overlong line
   bool ended_ = false;
   std::size_t plain_running_ = 0;
-  bool all_write_keys_ = true;  // of the plain ones that run
-  bool careful_ = false;  // an outcome is unknown: nothing goes ahead until the rest is answered
+  bool all_write_keys_ = true;  // all running plain lines are key writes
+  /// An outcome is unknown, so pipelining is paused until all running plain lines are answered.
+  bool careful_ = false;
   int first_failure_ = 0;
-  std::deque<waiting> plain_;  // waiting for their turn
+  std::deque<waiting> plain_;  // queued plain lines
   std::list<running> running_;
-  cli::task_clock now_;  // of the current turn
+  cli::task_clock now_;  // the time of the current turn
 };
 
 }  // namespace blixard::shell

@@ -19,12 +19,12 @@ using client::call_id;
 using client::reply_fn;
 using client::request;
 
-/// Time the node gets beyond a request's timeout to answer it itself.
+/// Extra time after a request's timeout, so that the node can report the timeout itself.
 constexpr std::uint64_t grace_ms = 50;
 
 }  // namespace
 
-/// What the node's side reaches: lives as long as any answer may still come.
+/// The state shared with the node's threads, which hold weak pointers to it.
 struct mailbox_port::shared {
   struct answer {
     call_id id = 0;
@@ -42,7 +42,7 @@ struct mailbox_port::shared {
       answers.push_back(std::move(a));
     }
     const std::uint64_t one = 1;
-    // Full only at 2^64 - 2 answers; then the shell wakes up anyway.
+    // The write fails only at 2^64 - 2 pending replies, and then the shell wakes up anyway.
     [[maybe_unused]] const auto n = ::write(event, &one, sizeof one);
   }
 
@@ -58,7 +58,7 @@ struct mailbox_port::shared {
   std::vector<answer> answers;
 };
 
-/// What the shell's thread alone uses.
+/// The state that only the shell's thread uses.
 struct mailbox_port::state {
   struct call {
     reply_fn done;
@@ -99,7 +99,7 @@ int mailbox_port::wait_ms() const {
 void mailbox_port::process() {
   for (auto& a : shared_->take()) {
     const auto at = state_->calls.find(a.id);
-    if (at == state_->calls.end()) continue;  // cancelled, or too late
+    if (at == state_->calls.end()) continue;  // cancelled or timed out
     const auto done = std::move(at->second.done);
     state_->calls.erase(at);
     if (a.what)

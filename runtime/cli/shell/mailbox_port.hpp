@@ -1,9 +1,9 @@
-// A port for a shell that lives inside the node: requests go out through a function, answers come
+// The port of a shell that runs inside a node. Requests go out through a function, and replies come
 // back from any thread through a queue and an eventfd.
 //
-// The shell's thread never touches the actor system and the actor never touches the terminal: the
-// function given at construction posts to the REPL actor, and the actor calls the `done` that came
-// with the request.
+// The shell's thread never touches the actor system, and the actor never touches the terminal: the
+// function passed to the constructor posts the request to the REPL actor, which calls the request's
+// answer_fn.
 #pragma once
 
 #include <functional>
@@ -17,10 +17,10 @@ namespace blixard::shell {
 
 class mailbox_port final : public client::port {
  public:
-  /// An owned reply: the encoded pb::Answer, or an error. May be called on any thread, once, also
-  /// after the port is gone (then it does nothing).
+  /// Delivers a reply: the encoded pb::Answer, or an error. Call it at most once, from any thread.
+  /// It does nothing if the port has been destroyed.
   using answer_fn = std::function<void(tl::expected<slice, error>)>;
-  /// Hands a request to the node. Called on the shell's thread; must not block.
+  /// Passes a request to the node. Called on the shell's thread; must not block.
   using send_fn = std::function<void(const client::request&, answer_fn)>;
 
   explicit mailbox_port(send_fn send);

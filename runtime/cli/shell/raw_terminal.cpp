@@ -11,7 +11,8 @@ namespace {
 constexpr std::array ending{SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGPIPE,
                             SIGABRT, SIGSEGV, SIGBUS,  SIGFPE};
 
-// For the handler, which is set after them and taken away before they change.
+// State for the signal handler, which is installed after these are set and removed before they
+// change.
 int caught_fd = -1;
 termios caught_before{};
 

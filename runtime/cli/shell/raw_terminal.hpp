@@ -1,23 +1,23 @@
-// A terminal that hands on what is typed as it is typed, until it is put back as it was: at the end
-// of the object, or by a signal that ends the process.
+// Switches a terminal to a mode for console input. The original mode is restored by the destructor,
+// or when a signal terminates the process.
 #pragma once
 
 #include <termios.h>
 
 namespace blixard::shell {
 
-/// Keys that leave a console.
+/// The keys that detach from a console.
 inline constexpr char ctrl_bracket = 0x1D;
 inline constexpr char ctrl_c = 0x03;
 
 class raw_terminal {
  public:
   enum class mode {
-    keys,   // each key as it is, for a guest that has a terminal of its own
-    lines,  // edited and shown here, for a program that reads lines; both keys above end one, too
+    keys,   // pass each key through, for a guest with its own terminal
+    lines,  // edit and echo lines locally; the two keys above also end a line
   };
-  /// `catches_signals`: the process is this terminal's alone, and a signal that would end it first
-  /// has the terminal put back. One at a time does that.
+  /// If `catches_signals` is true, signal handlers restore the terminal before the process dies.
+  /// Use that only if the console owns the process, and in only one instance at a time.
   raw_terminal(int fd, mode how, bool catches_signals);
   ~raw_terminal();
   raw_terminal(const raw_terminal&) = delete;

@@ -13,10 +13,11 @@
 namespace blixard::shell {
 namespace {
 
-constexpr std::uint32_t screen_updates_ms = 3000;  // that one question waits for news
-constexpr std::uint32_t screen_answer_ms = 8000;   // that it may take in all
-constexpr std::uint64_t screen_again_ms = 200;     // after a setback
-/// In one request: hundreds of keys. All viewers of a node together stay below one whole piece.
+constexpr std::uint32_t screen_updates_ms = 3000;  // how long a read waits for new output
+constexpr std::uint32_t screen_answer_ms = 8000;   // total timeout of a request
+constexpr std::uint64_t screen_again_ms = 200;     // delay after a transient error
+/// Input per request, enough for hundreds of keys. With this limit, the input of all viewers on a
+/// node stays below one full chunk.
 constexpr std::size_t screen_input_bytes = 2 * limits::KiB;
 
 bool may_pass(errc code) {
@@ -98,8 +99,8 @@ void screen_link::ask(lane& l, const pb::ScreenCall& call) {
 void screen_link::take(lane& l, const cli::command_result& r) {
   if (auto why = cli::screen_failure_of(r); why.code != errc::ok) {
     const bool is_nowhere = why.code == errc::not_found || why.code == errc::invalid_state;
-    if (is_nowhere && !std::exchange(l.by_leader, true)) return;  // asks it at once
-    // Who opens a viewer hears at once what is in the way.
+    if (is_nowhere && !std::exchange(l.by_leader, true)) return;  // retry via the leader
+    // While the link is still opening, report any error immediately.
     (was_opened_ && may_pass(why.code) ? l.setback : end_) = std::move(why);
     return;
   }
@@ -112,7 +113,7 @@ void screen_link::take(lane& l, const cli::command_result& r) {
     input_.erase(0, piece.bytes() - l.offset);
     l.offset = piece.bytes();
   } else {
-    l.setback = make_error(errc::timeout, "the VM's QEMU takes no input");
+    l.setback = make_error(errc::timeout, "the VM's QEMU is not accepting input");
     return;
   }
   l.failing_since_ms.reset();

@@ -1,10 +1,10 @@
-// The way to a VM's screen, for a viewer on this machine and for a WebSocket: VNC's bytes in both
-// directions (runtime/vm/guest/screen_viewers.hpp is the other end).
+// The client side of a VM's live screen, shared by local viewers and the WebSocket API. It carries
+// the VNC byte stream in both directions; the other end is runtime/vm/guest/screen_viewers.hpp.
 //
-// One request is under way in each direction, and its owner asks for the next piece when it has
-// passed on the one before. What gets no answer is asked again, so a link outlasts a lost
-// connection. It ends with the VM's QEMU: VNC cannot go on with another one. No clock: times are
-// the owner's.
+// One request is outstanding in each direction. The owner requests the next chunk after it has
+// forwarded the previous one. Unanswered requests are retried, so a link survives a lost
+// connection. A link ends when the VM's QEMU process exits, because a VNC session cannot continue
+// with another process. The link has no clock; the owner passes in the time.
 #pragma once
 
 #include <cstdint>
@@ -20,40 +20,42 @@ namespace blixard::shell {
 
 class screen_link {
  public:
-  /// For so long requests may fail for reasons that pass.
+  /// How long requests may keep failing with transient errors before the link ends.
   static constexpr std::uint64_t timeout_ms = 15'000;
 
-  /// `vm`: names the VM.
+  /// `vm` identifies the VM.
   screen_link(client::port& p, pb::ScreenCall vm);
   ~screen_link();
   screen_link(const screen_link&) = delete;
   screen_link& operator=(const screen_link&) = delete;
 
-  /// Sends what is due. Call it after each answer, and at due_ms(). `has_room`: for more output.
+  /// Sends the requests that are due. Call it after each reply and at due_ms(). The second argument
+  /// is true if the owner can accept more output.
   void go_on(std::uint64_t now_ms, bool has_room);
-  /// Later than `now_ms`; UINT64_MAX: nothing waits for a time.
+  /// Returns the next time after `now_ms` at which a retry is due, or UINT64_MAX if there is none.
   [[nodiscard]] std::uint64_t due_ms(std::uint64_t now_ms) const noexcept;
 
-  /// The VM's node has taken this viewer.
+  /// Returns true once the VM's node has accepted this viewer.
   [[nodiscard]] bool was_opened() const noexcept { return was_opened_; }
-  /// Why nothing more will come.
+  /// Returns why the link has ended, or nullopt while it is open.
   [[nodiscard]] const std::optional<error>& end() const noexcept { return end_; }
-  /// What QEMU has said since the last call.
+  /// Returns the bytes that QEMU has sent since the last call.
   [[nodiscard]] std::string take_output();
-  /// False: enough of it waits.
+  /// Returns false while the input buffer is full.
   [[nodiscard]] bool takes_input() const noexcept;
   void add_input(std::string_view bytes) { input_ += bytes; }
   [[nodiscard]] bool has_input() const noexcept { return !input_.empty(); }
-  /// Frees its place among the VM's viewers, which otherwise happens after some time.
+  /// Returns the request that frees this viewer's slot on the node. Without it, the slot is freed
+  /// after a timeout.
   [[nodiscard]] client::request last_words() const;
 
  private:
-  /// The requests of one direction.
+  /// The request state of one direction.
   struct lane {
     std::optional<client::call_id> asked;
     std::uint64_t offset = 0;
-    bool by_leader = false;        // the node that is asked does not know where the VM is
-    std::optional<error> setback;  // of the last request, until go_on() has seen it
+    bool by_leader = false;        // the connected node cannot locate the VM
+    std::optional<error> setback;  // the last request's error, until is_due() handles it
     std::optional<std::uint64_t> failing_since_ms;
     std::uint64_t not_before_ms = 0;
   };
@@ -64,13 +66,13 @@ class screen_link {
   void take(lane& l, const cli::command_result& r);
 
   client::port& port_;
-  pb::ScreenCall vm_;  // with this viewer's id
-  lane reading_;       // which also opens
+  pb::ScreenCall vm_;  // includes this viewer's ID
+  lane reading_;       // also sends the OPEN request
   lane writing_;
   bool was_opened_ = false;
   std::optional<error> end_;
   std::string output_;
-  std::string input_;  // from writing_.offset on
+  std::string input_;  // starts at writing_.offset
 };
 
 }  // namespace blixard::shell

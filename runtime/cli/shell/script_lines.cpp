@@ -5,7 +5,7 @@ namespace blixard::shell {
 tl::expected<std::string_view, error> typed_line(std::string_view line) {
   constexpr std::string_view mark = "\xEF\xBB\xBF";
   const bool marked = line.starts_with("\xFF\xFE") || line.starts_with("\xFE\xFF");
-  // No command, and no JSON, has a NUL as one of its first two characters.
+  // No valid command or JSON line has a NUL in its first two bytes.
   if (marked || line.substr(0, 2).find('\0') != std::string_view::npos)
     return tl::unexpected(
         make_error(errc::invalid_argument, "the text is UTF-16, not UTF-8", "save it as UTF-8"));

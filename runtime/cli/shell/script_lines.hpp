@@ -1,8 +1,9 @@
-// Lines of commands as people save them: with whatever editor they have.
+// Accepts script lines in the encodings that common editors produce.
 //
-// A byte-order mark in front says nothing in UTF-8 and is left out, wherever files were joined; a
-// carriage return before the line end is a blank to the grammar. UTF-16 cannot be run: it is told
-// apart from other nonsense, since such a line looks right in an error message.
+// A UTF-8 byte-order mark is removed from the start of any line, because files may have been
+// concatenated. The grammar treats a carriage return before the newline as whitespace. UTF-16 is
+// rejected with its own error, because such a line would look correct when quoted in a syntax
+// error.
 #pragma once
 
 #include <string_view>
@@ -12,11 +13,12 @@
 
 namespace blixard::shell {
 
-/// What a person typed of a line without its end. Errors: errc::invalid_argument (it is UTF-16).
+/// Removes byte-order marks from a line that has no newline. Errors: errc::invalid_argument for
+/// UTF-16.
 [[nodiscard]] tl::expected<std::string_view, error> typed_line(std::string_view line);
 
-/// True for what may stand behind the last line end without being a line: nothing, or the second
-/// byte of a line end in UTF-16.
+/// Returns true if the bytes after the last newline are not a line: they are empty, or the second
+/// byte of a UTF-16 newline.
 [[nodiscard]] bool is_rest_of_line_end(std::string_view rest) noexcept;
 
 }  // namespace blixard::shell

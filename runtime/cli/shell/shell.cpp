@@ -60,20 +60,20 @@ using cli::split_words;
 using cli::task;
 using client::port;
 
-constexpr std::uint32_t prompt_ms = 300;    // a prompt never waits longer for the node
-constexpr std::uint32_t complete_ms = 500;  // nor does Tab
+constexpr std::uint32_t prompt_ms = 300;    // timeout of the prompt's status query
+constexpr std::uint32_t complete_ms = 500;  // timeout of a completion query
 constexpr int source_depth_max = 8;
 
-/// What a line did to the session.
+/// The outcome of one input line.
 struct line_end {
-  int code = 0;        // exit code that a script would stop with
-  bool leave = false;  // quit
+  int code = 0;        // the exit code if a script stops here
+  bool leave = false;  // set by `quit`
 };
 
-/// More is no command: somebody has given a disk for a file of commands.
+/// A longer line is not a command. The user has probably passed a disk image as a script.
 constexpr std::size_t line_max_bytes = 16 * limits::MiB;
 
-/// As std::getline, but of a line that is too long only a little more than it may have.
+/// Like std::getline, but stops reading an overlong line just after line_max_bytes.
 bool next_line(std::istream& in, std::string& line) {
   line.clear();
   char c = 0;
@@ -81,9 +81,9 @@ bool next_line(std::istream& in, std::string& line) {
   return in.good() || !line.empty();
 }
 
-/// Somebody has pasted a secret (runtime/net/tls/token.hpp), or a good part of one.
+/// Returns true if the line contains a token (runtime/net/tls/token.hpp) or a large part of one.
 bool has_a_word(std::string_view line) {
-  constexpr std::size_t long_run = 20;  // no name begins like that and goes on for so long
+  constexpr std::size_t long_run = 20;  // too long for a name that starts with "blx1"
   const auto is_digit = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0; };
   for (; line.size() >= long_run; line.remove_prefix(1))
     if (::strncasecmp(line.data(), "blx1", 4) == 0 &&
@@ -92,12 +92,13 @@ bool has_a_word(std::string_view line) {
   return false;
 }
 
-/// Lines of a descriptor that is not a terminal.
+/// Reads lines from a descriptor that is not a terminal.
 class script_reader {
  public:
   script_reader(int fd, int stop_fd) : fd_(fd), stop_fd_(stop_fd) {}
 
-  /// The next line without its end; the last one needs none. Nothing where it was told to stop.
+  /// Returns the next line without its newline, which the last line may lack. Returns nullopt at
+  /// the end of input, or once `stop_fd` is readable.
   std::optional<std::string> next() {
     while (true) {
       if (const auto end = text_.find('\n'); end != std::string::npos) {
@@ -133,7 +134,7 @@ class script_reader {
   std::string text_;
 };
 
-/// Files and folders whose path begins with `typed`, folders with a slash at the end, sorted.
+/// Returns the sorted paths that start with `typed`. Directories end with a slash.
 std::vector<std::string> files_like(const std::string& typed) {
   namespace fs = std::filesystem;
   const auto home = typed.starts_with("~/") ? home_directory() : std::string{};
@@ -198,7 +199,7 @@ class shell {
   std::string prompt() {
     const auto status = ask_once(port_, build::local_status(prompt_ms));
     if (ctl_exit_code(status.failure.code) == ctl_exit_code(errc::permission_denied))
-      return name_.value_or("") + "blixard (no rights)> ";
+      return name_.value_or("") + "blixard (no access)> ";
     if (!status.ok()) return "blixard (no node)> ";
     if (!name_) {
       const auto who = ask_once(port_, build::local_whoami(prompt_ms));
@@ -207,7 +208,7 @@ class shell {
     return name_.value_or("") + prompt_of(status);
   }
 
-  /// The names that live elsewhere and begin with what was typed.
+  /// Returns the matching names from the node or the file system.
   std::vector<std::string> live_names(const completion& wanted) {
     if (wanted.live == completes::nothing) return {};
     if (wanted.live == completes::file) return files_like(wanted.word);
@@ -226,7 +227,7 @@ class shell {
     if (common.size() > found.word.size())
       out.insert = escape_word(common.substr(found.word.size()));
     if (found.candidates.size() == 1 && !common.ends_with('/'))
-      out.insert += " ";  // the word is whole; a folder's name or the key of a group may go on
+      out.insert += " ";  // a name ending in '/' may continue, so gets no space
     else if (out.insert.empty())
       out.list = std::move(found.candidates);
     return out;
@@ -245,7 +246,7 @@ class shell {
   }
 
   line_end run_line(const std::string& line) {
-    // Keys and values may be any bytes; a text in another encoding is sooner a mistake.
+    // Keys and values may be any bytes, but non-UTF-8 input is more likely an encoding mistake.
     if (terminal_ == nullptr && !is_utf8(line) && !std::exchange(told_of_bytes_, true))
       tell("input that is not UTF-8 is read as raw bytes; save text as UTF-8");
     const auto words =
@@ -280,7 +281,7 @@ class shell {
       return report_error(make_error(errc::invalid_argument, path + " is sourced too deeply",
                                      "does a file source itself?"));
     std::ifstream in(path);
-    in.peek();  // a folder can be opened, but not read
+    in.peek();  // a directory can be opened, but not read
     if (!in) return report_error(make_error(errc::not_found, path + ": " + system_text()));
     ++depth_;
     line_end end;
@@ -288,7 +289,7 @@ class shell {
     for (int number = 1; end.code == 0 && !end.leave && next_line(in, line); ++number) {
       end = line.size() > line_max_bytes
                 ? report_error(make_error(errc::too_large, path + " has a line of more than 16 MiB",
-                                          "is it a file of commands?"))
+                                          "is this really a script?"))
                 : run_line(line);
       if (end.code != 0) std::fprintf(options_.err, "note: in %s, line %d\n", path.c_str(), number);
     }
@@ -309,9 +310,9 @@ class shell {
   }
 
   line_end run_console_here(const invocation& inv) {
-    if (terminal_ == nullptr)  // its lines are commands, not what is typed there
-      return report_error(make_error(errc::unsupported, "vm console needs a terminal here",
-                                     "blixard ctl vm console takes a script's input"));
+    if (terminal_ == nullptr)  // a script's lines are commands, not console input
+      return report_error(make_error(errc::unsupported, "in the shell, vm console needs a terminal",
+                                     "to send input from a script, use `blixard vm console`"));
     const auto end = run_console(port_, inv,
                                  {.in = terminal_->input_fd(),
                                   .out = fileno(options_.out),
@@ -328,7 +329,7 @@ class shell {
     const bool watch = inv.spec->act == action::watch;
     task t(std::move(inv), {}, options_.timeout_ms);
     const bool endless = t.endless();
-    auto shown = t.shown();  // the task moves into the driver
+    auto shown = t.shown();  // copied, because the task is moved into the driver
     const bool json = json_only_ || shown.value("-o") == "json";
     driver_hooks hooks;
     hooks.stop_fd = options_.stop_fd;
@@ -367,7 +368,7 @@ class shell {
 
   void print(const std::string& text) {
     auto shown = out_is_terminal_ ? for_terminal(text) : text;
-    const auto screen = screen_size();  // what is watched begins at the top, and stays on it
+    const auto screen = screen_size();  // watched output must fit on the screen
     if (fit_screen_ && screen.ws_row > 2 && screen.ws_col > 0)
       shown = first_rows(shown, screen.ws_row, screen.ws_col);
     std::fwrite(shown.data(), 1, shown.size(), options_.out);
@@ -396,10 +397,10 @@ class shell {
   bool fit_screen_ = false;
   bool timing_ = false;
   bool told_of_bytes_ = false;
-  int line_ = 0;  // of a script
+  int line_ = 0;  // the current line of the script
   int depth_ = 0;
-  std::optional<std::string> name_;  // before the prompt; nothing: no node has said it yet
-  terminal* terminal_ = nullptr;     // with a terminal
+  std::optional<std::string> name_;  // the prompt's prefix; unset until whoami answers
+  terminal* terminal_ = nullptr;     // null in a script
 };
 
 }  // namespace

@@ -24,8 +24,8 @@ namespace {
 
 constexpr int history_size = 1000;
 
-/// The encoding that a person's terminal speaks: what their locale says, and UTF-8 where it says
-/// nothing (C, POSIX) or is not installed. Null: the C library has neither.
+/// Returns the locale for line editing: the user's locale, or C.UTF-8 if that is C, POSIX or not
+/// installed. Returns null if the C library has neither.
 locale_t editing_locale() {
   const locale_t own = ::newlocale(LC_CTYPE_MASK, "", nullptr);
   if (own != nullptr && std::string_view(::nl_langinfo_l(CODESET, own)) != "ANSI_X3.4-1968")
@@ -42,8 +42,8 @@ class terminal::impl {
  public:
   impl(terminal_options options, complete_fn complete)
       : options_(std::move(options)), complete_(std::move(complete)), fd_(fileno(options_.in)) {
-    // Lines are edited in characters of the person's encoding; of this thread only, since a locale
-    // of the process must not change under the other threads of a node.
+    // Edit lines in the user's encoding. Set the locale for this thread only, because changing the
+    // process's locale would affect the other threads of a node.
     locale_ = editing_locale();
     if (locale_ != nullptr) locale_before_ = ::uselocale(locale_);
     ::tcgetattr(fd_, &original_);
@@ -52,7 +52,7 @@ class terminal::impl {
     el_set(edit_, EL_PROMPT, &prompt_callback);
     el_set(edit_, EL_EDITOR, "emacs");
     el_set(edit_, EL_SIGNAL, 0);
-    el_source(edit_, nullptr);  // the person's own ~/.editrc
+    el_source(edit_, nullptr);  // the user's ~/.editrc
     el_set(edit_, EL_SETTY, "-d", "-isig", nullptr);
     el_set(edit_, EL_SETTY, "-x", "-isig", nullptr);
     el_set(edit_, EL_GETCFN, &getc_callback);
@@ -84,9 +84,9 @@ class terminal::impl {
     prompt_ = prompt;
     dropped_ = false;
     int count = 0;
-    el_resize(edit_);  // the window may have another size by now
+    el_resize(edit_);  // the window may have been resized
     const char* text = el_gets(edit_, &count);
-    be_quiet();  // libedit gives back one that echoes: what is typed ahead would be shown twice
+    be_quiet();  // libedit turns echo back on, which would show type-ahead twice
     if (dropped_) {
       std::fputs("\n", options_.out);
       return std::string{};
@@ -103,7 +103,7 @@ class terminal::impl {
     history(history_, &event, H_ENTER, line.c_str());
   }
 
-  /// Between two lines: bytes as they are typed, not shown, no signals; output as usual.
+  /// Sets the mode used between lines: unbuffered input, no echo, no signals, normal output.
   void be_quiet() {
     termios quiet = original_;
     quiet.c_lflag &= ~static_cast<tcflag_t>(ICANON | ECHO | ISIG);
@@ -159,7 +159,7 @@ class terminal::impl {
     return CC_REDISPLAY;
   }
 
-  /// One byte of input, or nothing at the end (or when the shell is to stop).
+  /// Returns the next input byte, or nullopt at the end of input or when the shell must stop.
   std::optional<char> next_byte() {
     if (!typed_ahead_.empty()) {
       const char c = typed_ahead_.front();
@@ -189,7 +189,7 @@ class terminal::impl {
       if (n == static_cast<std::size_t>(-2)) continue;  // more bytes are needed
       if (n == static_cast<std::size_t>(-1)) {
         state = {};
-        continue;  // not a character of this locale
+        continue;  // invalid in this locale
       }
       if (n == 0) *out = L'\0';
       return 1;
@@ -204,11 +204,12 @@ class terminal::impl {
     el_set(edit_, EL_HIST, history, history_);
     auto& file = options_.history_file;
     if (file.empty()) return;
-    // Made here with its mode, so that it is never readable by others, not even for a moment.
+    // Create the file with mode 0600, so that other users can never read it, even briefly.
     const int fd = ::open(file.c_str(), O_CREAT | O_RDWR | O_NONBLOCK | O_CLOEXEC, 0600);
     if (fd < 0) return;
     struct stat info {};
-    // /dev/null means "none", and belongs to all: the library, too, would close it to others.
+    // Skip special files. /dev/null means "no history", and libedit would chmod it for all users
+    // too.
     const bool is_ours = ::fstat(fd, &info) == 0 && S_ISREG(info.st_mode);
     if (is_ours) ::fchmod(fd, 0600);
     ::close(fd);

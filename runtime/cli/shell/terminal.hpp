@@ -1,9 +1,9 @@
-// The terminal of the shell: line editing with history and completion (libedit), and the keyboard
+// The shell's terminal: line editing with history and completion (libedit), and keyboard input
 // while a command runs.
 //
-// Signals are never used: ISIG stays off from construction to destruction, so that Ctrl-C is a
-// byte. While a line is edited it drops the line; while a command runs it cancels the command.
-// Everything else that is typed while a command runs is kept for the next line.
+// ISIG stays off for the object's lifetime, so Ctrl-C arrives as a byte instead of a signal. It
+// discards the line being edited, or cancels the running command. Anything else typed while a
+// command runs is kept for the next line.
 #pragma once
 
 #include <cstdio>
@@ -19,13 +19,13 @@ struct terminal_options {
   std::FILE* in = nullptr;
   std::FILE* out = nullptr;
   std::FILE* err = nullptr;
-  std::string history_file;  // empty: none is kept
-  int stop_fd = -1;          // readable: read_line() ends
+  std::string history_file;  // empty means that the history is not saved
+  int stop_fd = -1;          // read_line() returns when it becomes readable
 };
 
 class terminal {
  public:
-  /// What to do for Tab: text to insert at the cursor, and candidates to list.
+  /// The response to Tab: text to insert at the cursor, and candidates to list.
   struct suggestion {
     std::string insert;
     std::vector<std::string> list;
@@ -37,16 +37,16 @@ class terminal {
   terminal(const terminal&) = delete;
   terminal& operator=(const terminal&) = delete;
 
-  /// The next line without its end; an empty one after Ctrl-C; nothing at the end of input
-  /// (Ctrl-D on an empty line, a closed terminal, or stop_fd).
+  /// Returns the next line without its newline, or an empty line after Ctrl-C. Returns nullopt at
+  /// the end of input (Ctrl-D on an empty line, a closed terminal, or stop_fd).
   [[nodiscard]] std::optional<std::string> read_line(const std::string& prompt);
-  /// Keeps a line for later sessions. Lines that begin with a blank are not kept.
+  /// Adds a line to the history, unless it starts with a space.
   void remember(const std::string& line);
 
-  /// While a command runs the keyboard is watched: poll input_fd() for reading, then call
+  /// To watch the keyboard while a command runs, poll input_fd() for reading and then call
   /// interrupted().
   [[nodiscard]] int input_fd() const;
-  /// True when Ctrl-C was typed (or the terminal is gone).
+  /// Returns true if the user pressed Ctrl-C or the terminal was closed.
   [[nodiscard]] bool interrupted();
 
  private:

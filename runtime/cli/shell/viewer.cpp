@@ -32,7 +32,7 @@ namespace {
 constexpr std::size_t connections_max = 8;
 constexpr std::uint64_t look_at_viewer_ms = 200;
 
-/// A socket that only this user reaches; it goes with this.
+/// A listening socket that only this user can reach. The destructor removes it.
 class private_socket {
  public:
   private_socket() = default;
@@ -44,11 +44,11 @@ class private_socket {
   private_socket(const private_socket&) = delete;
   private_socket& operator=(const private_socket&) = delete;
 
-  /// Not in $TMPDIR: the address of a socket has 107 bytes at most.
+  /// Uses /tmp instead of $TMPDIR, because a socket path has at most 107 bytes.
   [[nodiscard]] tl::expected<void, error> listen() {
     std::string pattern = "/tmp/blixard-screen-XXXXXX";
     if (::mkdtemp(pattern.data()) == nullptr)
-      return tl::unexpected(system_error("cannot make a folder in /tmp"));
+      return tl::unexpected(system_error("cannot create a directory in /tmp"));
     directory_ = pattern;
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
@@ -56,7 +56,7 @@ class private_socket {
     fd_ = unique_fd{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
     if (!fd_ || ::bind(fd_.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) != 0 ||
         ::listen(fd_.get(), connections_max) != 0)
-      return tl::unexpected(system_error("cannot listen at " + path()));
+      return tl::unexpected(system_error("cannot listen on " + path()));
     return {};
   }
   [[nodiscard]] std::string path() const { return directory_ + "/vnc"; }
@@ -67,13 +67,14 @@ class private_socket {
   unique_fd fd_;
 };
 
-/// One connection of a viewer, joined to a link of its own.
+/// One connection from a viewer, with its own screen_link.
 class viewer_connection {
  public:
   viewer_connection(client::port& p, const pb::ScreenCall& vm, unique_fd socket)
       : socket_(std::move(socket)), link_(p, vm) {}
 
-  /// Moves what can be moved. False: it is over; what the viewer said last has gone to the VM.
+  /// Transfers the available data in both directions. Returns false when the link has ended, or
+  /// when the viewer has disconnected and its last input has been delivered.
   [[nodiscard]] bool turn(std::uint64_t now_ms) {
     unsent_ += link_.take_output();
     pass_output();
@@ -91,7 +92,8 @@ class viewer_connection {
   [[nodiscard]] static bool is_lost(ssize_t n) {
     return n < 0 && errno != EAGAIN && errno != EINTR;
   }
-  /// That the viewer has gone is seen behind what it has sent.
+  /// A write error only discards the output. pass_input() detects the disconnect after it has read
+  /// the viewer's remaining input.
   void pass_output() {
     if (unsent_.empty()) return;
     const auto n = ::send(socket_.get(), unsent_.data(), unsent_.size(), MSG_NOSIGNAL);
@@ -106,12 +108,13 @@ class viewer_connection {
     if (n > 0) link_.add_input({bytes.data(), static_cast<std::size_t>(n)});
   }
 
-  unique_fd socket_;  // none: the viewer has gone
+  unique_fd socket_;  // empty once the viewer has disconnected
   screen_link link_;
   std::string unsent_;
 };
 
-/// It takes the path of a socket as its argument. Empty: there is none, or no desktop for it.
+/// Returns the viewer program, which takes a socket path as its argument. Returns an empty string
+/// if there is no viewer or no desktop.
 std::string viewer_program() {
   if (auto chosen = path_variable("BLIXARD_VIEWER"); !chosen.empty()) return chosen;
   if (path_variable("DISPLAY").empty()) return {};
@@ -128,8 +131,8 @@ class viewing {
     if (auto ok = try_screen().and_then([this] { return socket_.listen(); }); !ok) return ok;
     const auto program = viewer_program();
     if (program.empty()) {
-      say("no VNC viewer can be started here (it takes a desktop, and Debian's tigervnc-viewer)");
-      say("the screen of " + vm_.name() + " is at " + socket_.path() + " until Ctrl-C");
+      say("cannot start a VNC viewer (it needs a desktop and a viewer such as tigervnc-viewer)");
+      say("the screen of " + vm_.name() + " is available at " + socket_.path() + " until Ctrl-C");
     } else {
       viewer_ = std::async(std::launch::async, [this, program] {
         program_options how;
@@ -143,8 +146,8 @@ class viewing {
     if (!viewer_.valid()) return {};
     const auto end = viewer_.get();
     if (is_stopped_ || end.exit_code == 0) return {};
-    return tl::unexpected(make_error(errc::invalid_state, program + " has failed: " + end.reason(),
-                                     "BLIXARD_VIEWER names another viewer; the page needs none"));
+    return tl::unexpected(make_error(errc::invalid_state, program + " failed: " + end.reason(),
+                                     "set BLIXARD_VIEWER to another viewer, or use the web UI"));
   }
 
  private:
@@ -153,7 +156,8 @@ class viewing {
     std::fflush(err_);
   }
 
-  /// A viewer could not tell why it is refused.
+  /// Opens and closes the screen once, because a VNC viewer could not show why the connection was
+  /// refused.
   [[nodiscard]] tl::expected<void, error> try_screen() {
     screen_link link{port_, vm_};
     while (!link.was_opened() && !is_stopped_) {
@@ -188,7 +192,7 @@ class viewing {
       const auto last = one->link().last_words();
       one = connections_.erase(one);
       (void)ask_once(port_, last);
-      wait_ms = 0;  // others may have been answered meanwhile
+      wait_ms = 0;  // replies for other connections may have arrived
     }
     wait(std::move(awaited), wait_ms);
   }
@@ -209,8 +213,9 @@ class viewing {
   std::FILE* const err_;
   private_socket socket_;
   std::list<viewer_connection> connections_;
-  std::atomic<bool> is_stopped_{false};  // written by this thread, read by the viewer's
-  std::future<program_result> viewer_;   // none: there is no viewer of ours
+  // written by this thread, read by the thread that waits for the viewer
+  std::atomic<bool> is_stopped_{false};
+  std::future<program_result> viewer_;  // invalid if no viewer was started
 };
 
 }  // namespace

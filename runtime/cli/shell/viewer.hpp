@@ -1,8 +1,8 @@
-// `vm screen --open`: a VM's screen (screen_link.hpp) in a VNC viewer on this machine.
+// `vm screen --open`: shows a VM's screen (screen_link.hpp) in a VNC viewer on this machine.
 //
-// The viewer connects to a unix socket in a folder of its own that only this user may enter: a port
-// would be open to all users of the machine. Where no viewer can be started, as on a host without a
-// desktop, the socket is there all the same, for `ssh -L`.
+// The viewer connects to a Unix socket in a private directory, because a TCP port would be open to
+// all local users. If no viewer can be started, as on a host without a desktop, the socket is still
+// created, for use with `ssh -L`.
 #pragma once
 
 #include <cstdio>
@@ -15,8 +15,8 @@ namespace blixard::shell {
 
 [[nodiscard]] bool wants_viewer(const cli::invocation& inv);
 
-/// Blocks until the viewer has ended, or `stop_fd` is readable. The result has nothing to be shown
-/// but why it failed; notes go to `err`.
+/// Blocks until the viewer exits or `stop_fd` is readable. The result is empty unless there was an
+/// error. Notes are written to `err`.
 [[nodiscard]] cli::command_result run_viewer(client::port& p, const cli::invocation& inv,
                                              int stop_fd, std::FILE* err);
 

@@ -1,4 +1,4 @@
-// Names and their roles, and `whoami`: grammar, requests, answers.
+// The `access` commands, which manage users and their roles, and `whoami`.
 #include "runtime/cli/commands/cluster/access.hpp"
 
 #include <algorithm>
@@ -25,15 +25,16 @@ constexpr std::array holder_arg{holder};
 constexpr std::array grant_args{
     holder,
     arg_spec{.name = "ROLE", .kind = completes::choice, .choices = "viewer|operator|admin"}};
-constexpr std::array grant_flags{
+constexpr std::array grant_flags{flag_spec{
+    .name = "--tenant",
+    .value = "T",
+    .help = "tenant in which the role applies; '*' means all tenants and cluster-wide resources",
+    .kind = completes::name}};
+constexpr std::array revoke_flags{
     flag_spec{.name = "--tenant",
               .value = "T",
-              .help = "where the role holds; '*': in all tenants, and for what belongs to none",
+              .help = "revoke only the role in this tenant [all roles]",
               .kind = completes::name}};
-constexpr std::array revoke_flags{flag_spec{.name = "--tenant",
-                                            .value = "T",
-                                            .help = "only the role in this tenant [all its roles]",
-                                            .kind = completes::name}};
 constexpr std::array access_list_flags{limit, after, stale};
 
 result set_access(const invocation& i, const request_context& c) {
@@ -73,8 +74,9 @@ std::unique_ptr<procedure> make_access_change(const procedure_plan& plan) {
   return std::make_unique<permissions_procedure>(plan);
 }
 
-/// Without a row "*" is admin. Only an admin of all tenants can tell that from a row that he does
-/// not see; he gets it listed as if it had one.
+/// Runs `access list`. If the user "*" has no entry, it is an admin. Only an admin of all tenants
+/// can distinguish a missing entry from a hidden one, so only that caller's list gets a synthetic
+/// row for "*".
 class access_listing final : public permissions_procedure {
  public:
   using permissions_procedure::permissions_procedure;
@@ -117,7 +119,7 @@ std::string role_name(pb::Role role) {
   return number < role_names.size() ? std::string{role_names[number]} : std::to_string(number);
 }
 
-/// "operator in shop, viewer in crm"
+/// Returns, for example, "operator in shop, viewer in crm".
 std::string grants_text(const grant_list& grants) {
   std::string out;
   for (const auto& g : grants)
@@ -145,28 +147,28 @@ std::string access_text(const command_result& r, const invocation& inv, std::siz
   const auto& rows = r.answer->access();
   if (is_of_one_name(rows, &inv))
     return rows.items(0).name() + ": " + grants_text(rows.items(0).grants()) + "\n";
-  if (rows.items().empty()) return "no names\n";
+  if (rows.items().empty()) return "no users\n";
   text_table table({"NAME", "ROLES"});
   for (const auto& row : rows.items()) table.add({row.name(), grants_text(row.grants())});
   auto out = table.str();
   if (const auto& first = rows.items(0); first.name() == star)
-    out += std::string{"* is every name that is not listed"} +
-           (first.grants().empty() ? "\n" : "; `access revoke '*'` shuts them out\n");
+    out += std::string{"* stands for all users who are not listed"} +
+           (first.grants().empty() ? "\n" : "; `access revoke '*'` denies them access\n");
   return out + more_text(rows.truncated(), rows.next());
 }
 
 std::string caller_text(const pb::Caller& caller) {
   const auto& who = caller.who();
   std::string out = who.node() != 0      ? "node " + std::to_string(who.node())
-                    : who.name().empty() ? "anybody"
+                    : who.name().empty() ? "anonymous"
                                          : who.name();
   if (!who.token().empty())
-    out += " (token " + who.token() + ", ends " + format_utc(caller.ends_ms()) + ")";
+    out += " (token " + who.token() + ", expires " + format_utc(caller.ends_ms()) + ")";
   else if (!who.name().empty())
     out += " (certificate)";
   const bool borrows = caller.as_anybody() && !who.name().empty() && !caller.grants().empty();
   return out + ": " + grants_text(caller.grants()) +
-         (borrows ? ", as every name without roles of its own\n" : "\n");
+         (borrows ? " (default roles of unlisted users)\n" : "\n");
 }
 
 json caller_json(const pb::Caller& caller) {
@@ -179,7 +181,7 @@ json caller_json(const pb::Caller& caller) {
 
 checked check_name_or_star(std::string_view what, std::string_view text) {
   if (text == star || is_dns_label(text)) return {};
-  return refuse(std::string{what} + build::quoted(text) + " is not a name", label_hint(text));
+  return refuse(std::string{what} + build::quoted(text) + " is not a valid name", label_hint(text));
 }
 
 task::step permissions_procedure::start(task_clock now) {
@@ -215,19 +217,19 @@ task::step permissions_procedure::ask_who(task_clock now) const {
 
 const resource& access_resource() {
   static const resource all{
-      .commands = {{"access", "grant", grant_args, grant_flags, "give a name a role in a tenant",
+      .commands = {{"access", "grant", grant_args, grant_flags, "grant a user a role in a tenant",
                     "access grant alice operator --tenant shop", action::request, set_access,
                     make_access_change},
                    {"access", "revoke", holder_arg, revoke_flags,
-                    "take roles from a name; '*' is every name that is not listed",
+                    "revoke a user's roles; '*' means all unlisted users",
                     "access revoke alice --tenant shop", action::request, set_access,
                     make_access_change},
-                   {"access", "list", no_args, access_list_flags, "list the names and their roles",
+                   {"access", "list", no_args, access_list_flags, "list users and their roles",
                     "access list", action::request, list_access, make_access_list},
                    {"access", "delete", holder_arg, no_flags,
-                    "forget a name: it has what '*' has from then on", "access delete alice",
+                    "delete a user's entry, so the roles of '*' apply again", "access delete alice",
                     action::request, set_access, make_access_change},
-                   {"", "whoami", no_args, stale_flag, "show who you are, and your roles", "whoami",
+                   {"", "whoami", no_args, stale_flag, "show your identity and roles", "whoami",
                     action::request, whoami}},
       .views = {{pb::Answer::kAccessFieldNumber, access_text,
                  [](const command_result& r, const invocation* inv) {

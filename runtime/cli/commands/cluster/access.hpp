@@ -1,4 +1,4 @@
-// What the commands about rights share (INTERNAL to the nouns).
+// Code shared by the commands that manage permissions (INTERNAL to the resources).
 #pragma once
 
 #include <cstdint>
@@ -10,16 +10,18 @@
 
 namespace blixard::cli {
 
-/// The cluster's level from which on it knows names, and tenants of images and networks.
+/// The feature level that introduces users, and tenants for images and networks.
 inline constexpr std::uint32_t permissions_level = 2;
-/// As a name: whoever has no row. As a tenant: all of them.
+/// As a user, means every user without an entry. As a tenant, means all tenants.
 inline constexpr std::string_view star = "*";
 
-/// A name, or `star`. `what`: "--tenant: ", or nothing.
+/// Checks that `text` is a valid name or `star`. `what` is the error's prefix: "--tenant: " or
+/// empty.
 [[nodiscard]] build::checked check_name_or_star(std::string_view what, std::string_view text);
 
-/// A new cluster knows rights a moment after its start. So what ends as `unsupported` begins again,
-/// for a second. As it is, it sends the command's one request.
+/// Base class for commands that need permissions_level. A new cluster reaches that level shortly
+/// after it starts, so a command that fails with `unsupported` is retried for up to a second. By
+/// default, the procedure sends the command's single request.
 class permissions_procedure : public procedure {
  public:
   explicit permissions_procedure(const procedure_plan& plan)
@@ -44,7 +46,8 @@ class permissions_procedure : public procedure {
   deadline timeout_;
 };
 
-/// `node invite` and `cluster rekey`, for the nouns that they stand with (token.cpp).
+/// `node invite` and `cluster rekey` are implemented in token.cpp but listed under their own
+/// resources.
 [[nodiscard]] command_spec node_invite_command();
 [[nodiscard]] command_spec cluster_rekey_command();
 

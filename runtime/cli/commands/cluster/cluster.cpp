@@ -1,4 +1,4 @@
-// The cluster: grammar, requests, answers.
+// The `cluster` commands: status, settings, membership and backups of the cluster state.
 #include <algorithm>
 #include <utility>
 
@@ -24,30 +24,35 @@ using namespace build;
 
 constexpr std::array join_args{arg_spec{.name = "NODE"}, arg_spec{.name = "HOST:PORT"}};
 constexpr std::array remove_flags{
-    yes, flag_spec{.name = "--no-drain", .help = "do not move its VMs and disks away first"}};
+    yes, flag_spec{.name = "--no-drain", .help = "do not migrate the node's VMs and disks first"}};
 constexpr std::array status_flags{stale, wide};
 constexpr std::array cluster_set_flags{
     flag_spec{.name = "--voters",
               .value = "N",
-              .help = "how many members vote at most: odd, up to 9 [5]"},
-    flag_spec{.name = "--failover-after",
-              .value = "TIME",
-              .help = "when VMs of an unreachable host start elsewhere: 8s to 10m [8s]"},
+              .help = "maximum number of voting nodes: odd, up to 9 [5]"},
+    flag_spec{
+        .name = "--failover-after",
+        .value = "TIME",
+        .help =
+            "delay before the VMs of an unreachable node restart on other nodes: 8s to 10m [8s]"},
     flag_spec{.name = "--keep-deleted",
               .value = "TIME",
-              .help = "how long a deleted VM can be taken back; 0: not at all [1d]"},
+              .help = "how long deleted VMs stay in the trash; 0 disables the trash [1d]"},
     flag_spec{.name = "--verify-every",
               .value = "TIME",
-              .help = "how often the copies of disks are compared; 0: never [30d]"},
+              .help = "interval for verifying disk replicas; 0 disables it [30d]"},
     flag_spec{.name = "--max-migrations",
               .value = "N",
-              .help = "how many VMs a drain moves at a time: 1 to 32 [2]"},
+              .help = "parallel migrations per drain: 1 to 32 [2]"},
     flag_spec{.name = "--shutdown-drain",
               .value = "TIME",
-              .help = "how long VMs may move off a host that shuts down; 0: never [2m]"}};
+              .help = "time allowed for migrating VMs when a host shuts down; 0 disables these "
+                      "migrations [2m]"}};
 constexpr std::array backup_args{arg_spec{.name = "FILE", .kind = completes::file}};
 constexpr std::array digest_flags{
-    flag_spec{.name = "--at", .value = "INDEX", .help = "wait until this index is applied"}};
+    flag_spec{.name = "--at",
+              .value = "INDEX",
+              .help = "first wait until the node has applied this log index"}};
 
 result cluster_status(const invocation& i, const request_context& c) {
   pb::Query query;
@@ -55,7 +60,7 @@ result cluster_status(const invocation& i, const request_context& c) {
   return ask(query, i, c);
 }
 
-/// 0: not given.
+/// Parses --failover-after into seconds. Returns 0 if the flag is not given.
 tl::expected<std::uint32_t, error> failover_after(const invocation& i) {
   const auto text = i.value("--failover-after");
   if (!text) return 0;
@@ -71,7 +76,7 @@ tl::expected<std::uint32_t, error> failover_after(const invocation& i) {
   return static_cast<std::uint32_t>(seconds);
 }
 
-/// The periods that are given, in whole seconds.
+/// Copies the duration flags that are given into `to`, rounded up to whole seconds.
 checked put_periods(const invocation& i, pb::ClusterSettings& to) {
   using settings = pb::ClusterSettings;
   for (const auto& [flag, put] :
@@ -101,7 +106,7 @@ result cluster_set(const invocation& i, const request_context& c) {
   if (*at_once != 0) settings.set_moves_at_once(static_cast<std::uint32_t>(*at_once));
   if (auto ok = put_periods(i, settings); !ok) return tl::unexpected(ok.error());
   if (settings.ByteSizeLong() == 0)
-    return refuse("no setting is given", "such as `cluster set --voters 5`");
+    return refuse("no setting given", "such as `cluster set --voters 5`");
   return propose(frame_kind::command, command, c);
 }
 
@@ -119,7 +124,7 @@ result cluster_join(const invocation& i, const request_context& c) {
   if (!node) return tl::unexpected(node.error());
   const auto address = parse_endpoint(i.arg(1));
   if (!address) return tl::unexpected(address.error());
-  if (address->port == 0) return refuse("port 0 cannot be dialled");
+  if (address->port == 0) return refuse("cannot connect to port 0");
   pb::AdminRequest admin;
   admin.mutable_join()->set_node(*node);
   admin.mutable_join()->set_address(to_string(*address));
@@ -146,7 +151,7 @@ result cluster_digest(const invocation& i, const request_context& c) {
   const auto index = number_flag(i, "--at", {1, UINT64_MAX}, 0);
   if (!index) return tl::unexpected(index.error());
   pb::Query query;
-  query.set_stale(true);  // of the node that is asked: that is what the command is for
+  query.set_stale(true);  // the command exists to inspect the connected node's own state
   query.mutable_digest()->set_index(*index);
   return make_request(frame_kind::local, query, c);
 }
@@ -180,8 +185,8 @@ void add_summary(const pb::Summary& s, text_fields& f) {
   f.add("vms", vms.empty() ? "none" : vms);
 }
 
-/// Who is waited for until the level rises. The released program says nothing of it: then it is
-/// whoever has answered.
+/// Returns the nodes that must be updated before the feature level can rise. The first release does
+/// not report this list; in that case, the node that answered is itself out of date.
 std::vector<std::uint64_t> behind_of(const command_result& r) {
   const auto& s = r.answer->status();
   if (s.level() == 0 && s.voters() == 0 && s.behind().empty() && r.node) return {r.node.value()};
@@ -194,9 +199,10 @@ std::ptrdiff_t voters_in(const pb::ClusterStatus& s) {
   return std::ranges::count_if(s.members(), votes);
 }
 
-/// As far as the answer tells. Which learner takes a place that is free, zones and hosts decide.
+/// Returns why a learner has no vote, as far as the answer shows. Zones and hosts determine which
+/// learner fills a vacancy. The results are JSON values and must not change.
 std::string why_no_vote(const pb::ClusterStatus& s, const pb::MemberStatus& m) {
-  constexpr std::uint64_t lag_max = 100;  // as consensus::membership
+  constexpr std::uint64_t lag_max = 100;  // same as in consensus::membership
   if (m.role() != "learner") return {};
   if (!is_healthy_state(m.state())) return m.state();
   if (!m.progress().empty() && m.match_index() + lag_max < s.commit_index()) return "not caught up";
@@ -204,7 +210,14 @@ std::string why_no_vote(const pb::ClusterStatus& s, const pb::MemberStatus& m) {
   return are_enough ? "enough others do" : "soon";
 }
 
-/// How far a member's log is, and what is on its way to it, is for who looks for a fault.
+/// Translates a result of why_no_vote() for the text output.
+std::string no_vote_text(const std::string& why) {
+  if (why == "enough others do") return "enough voters";
+  return why == "soon" ? "promotion pending" : why;
+}
+
+/// Renders the member table. `all` adds the log position and in-flight messages, for
+/// troubleshooting.
 std::string members_text(const pb::ClusterStatus& s, bool all) {
   const bool named = std::ranges::any_of(
       s.members(), [](const auto& m) { return is_own_node_name(m.id(), m.name()); });
@@ -220,7 +233,7 @@ std::string members_text(const pb::ClusterStatus& s, bool all) {
     std::vector<std::string> row{std::to_string(m.id())};
     if (named) row.push_back(m.name());
     row.insert(row.end(), {m.address(), m.role(), m.state(), m.version()});
-    if (!all_vote) row.push_back(dash_if(votes(m), why_no_vote(s, m)));
+    if (!all_vote) row.push_back(dash_if(votes(m), no_vote_text(why_no_vote(s, m))));
     if (all)
       row.insert(
           row.end(),
@@ -259,24 +272,24 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
   if (s.reads() == "lease") head.add("reads", "by lease");
   constexpr auto usual = limits::failover_after.count();
   if (s.failover_after_seconds() != 0 && s.failover_after_seconds() != usual)
-    head.add("failover", "after " + std::to_string(s.failover_after_seconds()) + " s");
+    head.add("failover delay", std::to_string(s.failover_after_seconds()) + " s");
   if (!behind.empty())
     head.add("level", std::to_string(s.level()) + ", until node " +
                           names.of({behind.begin(), behind.end()}) + " is updated");
   if (s.has_summary()) add_summary(s.summary(), head);
-  head.add("one host", reserve_text(s, names));
+  head.add("failover", reserve_text(s, names));
   for (const auto& m : s.members())
     if (m.certificate_ends() != 0)
-      head.add("certificate", "of node " + names.of(m.id()) + " expires " +
-                                  format_utc(m.certificate_ends() * 1000) + ": replace it");
+      head.add("certificate", "node " + names.of(m.id()) + ": expires " +
+                                  format_utc(m.certificate_ends() * 1000) + "; replace it");
   return head.str() + "\n" + members_text(s, shows_all_columns(inv, columns));
 }
 
 std::string joined_text(const command_result& r, const invocation& inv) {
   if (inv.spec->verb == "remove") return "removed node " + printable(inv.arg(0)) + "\n";
-  return "node " + printable(inv.arg(0)) + " is admitted to cluster " +
-         hex_digits(r.answer->joined().cluster_id()) + "; it is expected at " +
-         printable(inv.arg(1)) + "\n";
+  return "node " + printable(inv.arg(0)) + " was admitted to cluster " +
+         hex_digits(r.answer->joined().cluster_id()) + " with address " + printable(inv.arg(1)) +
+         "\n";
 }
 
 json summary_json(const pb::Summary& s) {
@@ -340,30 +353,31 @@ json joined_json(const pb::JoinResult& joined) {
 const resource& cluster_resource() {
   static const resource all{
       .commands = {command_spec{"cluster", "status", no_args, status_flags,
-                                "show the leader, the members and the log", "cluster status",
-                                action::request, cluster_status},
+                                "show the cluster's leader, nodes and resource usage",
+                                "cluster status", action::request, cluster_status},
                    cluster_plan_command(),
                    command_spec{"cluster", "set", no_args, cluster_set_flags,
-                                "set how many members vote, and how soon VMs fail over",
-                                "cluster set --voters 5", action::request, cluster_set,
-                                make_cluster_set},
+                                "change cluster-wide settings", "cluster set --voters 5",
+                                action::request, cluster_set, make_cluster_set},
                    command_spec{"cluster", "join", join_args, no_flags,
-                                "admit a node, which starts as a learner",
+                                "admit a node to the cluster, initially without a vote",
                                 "cluster join 4 127.0.0.1:7004", action::request, cluster_join},
                    command_spec{"cluster", "remove", node_arg, remove_flags,
-                                "drain a node, then remove it for good", "cluster remove 3",
-                                action::request, cluster_remove, make_removal},
-                   command_spec{"cluster", "transfer", node_arg, no_flags, "make a node the leader",
-                                "cluster transfer 2", action::request, cluster_transfer},
+                                "drain a node and remove it from the cluster permanently",
+                                "cluster remove 3", action::request, cluster_remove, make_removal},
+                   command_spec{"cluster", "transfer", node_arg, no_flags,
+                                "transfer leadership to another node", "cluster transfer 2",
+                                action::request, cluster_transfer},
                    command_spec{"cluster", "digest", no_args, digest_flags,
-                                "show a hash of this node's replicated state",
+                                "show a hash of the connected node's cluster state",
                                 "cluster digest --at 42", action::request, cluster_digest},
-                   command_spec{"cluster", "snapshot", no_args, no_flags, "write a snapshot now",
+                   command_spec{"cluster", "snapshot", no_args, no_flags,
+                                "write a Raft snapshot of the cluster state now",
                                 "cluster snapshot", action::request, cluster_snapshot},
-                   command_spec{
-                       "cluster", "backup", backup_args, no_flags,
-                       "save the state of the cluster, without VMs' disks, in a local file",
-                       "cluster backup today.blx", action::request, cluster_backup, make_backup},
+                   command_spec{"cluster", "backup", backup_args, no_flags,
+                                "save the cluster state (not VM disks) to a local file",
+                                "cluster backup today.blx", action::request, cluster_backup,
+                                make_backup},
                    cluster_rekey_command()},
       .views = {{pb::Answer::kStatusFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
@@ -382,7 +396,7 @@ const resource& cluster_resource() {
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    return printable(inv.arg(0)) + ": " +
                           std::to_string(r.answer->backup().offset()) +
-                          " bytes, the state at index " + to_string(r.index) + "\n";
+                          " bytes, cluster state at index " + to_string(r.index) + "\n";
                  },
                  [](const command_result& r, const invocation*) -> json {
                    return {{"bytes", r.answer->backup().offset()}};

@@ -22,27 +22,29 @@ namespace {
 using namespace build;
 
 constexpr std::array what_if_flags{
-    flag_spec{.name = "--fail",
-              .value = "NODE",
-              .help = "this node fails; several fail at once, after drains",
-              .kind = completes::node,
-              .repeated = true},
+    flag_spec{
+        .name = "--fail",
+        .value = "NODE",
+        .help = "simulate a failure of this node; all failures occur together, after any drains",
+        .kind = completes::node,
+        .repeated = true},
     flag_spec{.name = "--drain",
               .value = "NODE",
-              .help = "this node is drained, then switched off",
+              .help = "simulate draining this node and powering it off",
               .kind = completes::node,
               .repeated = true},
     flag_spec{.name = "--add",
               .value = "SIZES",
-              .help = "a node joins first: vcpus=N,memory=SIZE; also disk=SIZE, zone=Z, label=K=V",
+              .help = "simulate adding a node first: vcpus=N,memory=SIZE, and optionally "
+                      "disk=SIZE, zone=Z, label=K=V",
               .repeated = true},
     flag_spec{.name = "--back",
               .value = "NODE",
-              .help = "instead: this node gets back its VMs, as by `node undrain NODE --back`",
+              .help = "simulate `node undrain NODE --back`; use without --fail, --drain and --add",
               .kind = completes::node},
     stale};
 
-// ---------------------------------------------------------------- the question
+// ---------------------------------------------------------------- requests
 
 constexpr std::string_view add_example = "such as --add vcpus=16,memory=64G";
 
@@ -66,7 +68,8 @@ checked put_part(std::string_view key, std::string_view value, pb::WhatIf::NewNo
                   add_example);
   const auto amount = key == "vcpus" ? parse_unsigned(value) : parse_size(value);
   if (!amount) return at_flag("--add " + std::string{key}, amount.error());
-  if (*amount == 0) return refuse("--add: " + std::string{key} + " is 0", add_example);
+  if (*amount == 0)
+    return refuse("--add: " + std::string{key} + " must be more than 0", add_example);
   if (key == "vcpus") node.set_vcpus(*amount);
   if (key == "memory") node.set_memory_bytes(*amount);
   if (key == "disk") node.set_disk_bytes(*amount);
@@ -118,11 +121,11 @@ result cluster_plan(const invocation& i, const request_context& c) {
   if (what.ByteSizeLong() == 0)
     return refuse(
         "cluster plan needs --fail, --drain, --add or --back",
-        "such as `cluster plan --fail 2`; `cluster status` says whether one host may fail");
+        "such as `cluster plan --fail 2`; `cluster status` shows whether one node can fail");
   return ask(query, i, c);
 }
 
-/// Members of earlier releases do not know the question.
+/// Nodes with an earlier release do not support this query.
 std::unique_ptr<procedure> make_cluster_plan(const procedure_plan& plan) {
   constexpr std::uint32_t plan_level = 2;
   return make_from_level(plan, plan_level);
@@ -130,23 +133,23 @@ std::unique_ptr<procedure> make_cluster_plan(const procedure_plan& plan) {
 
 // ---------------------------------------------------------------- answers
 
-/// By pb::Fate::What.
+/// The labels of one outcome. The table below is indexed by pb::Fate::What.
 struct outcome_words {
-  const char* key;  // for programs
+  const char* key;  // the JSON value
   const char* of_one;
   const char* of_many;
 };
 constexpr std::array<outcome_words, pb::Fate::What_ARRAYSIZE> outcomes{
     {{"starts", "starts on another node", "start on other nodes"},
-     {"moves", "moves", "move"},
-     {"no_room", "finds no room", "find no room"},
+     {"moves", "migrates", "migrate"},
+     {"no_room", "does not fit on any node", "do not fit on any node"},
      {"waits_for_disk", "waits for its disk", "wait for their disks"},
      {"pinned", "is pinned", "are pinned"},
-     {"stays", "cannot leave", "cannot leave"},
-     {"copy_stays", "leaves a copy of its disk behind", "leave copies of their disks behind"}}};
+     {"stays", "cannot leave its node", "cannot leave their nodes"},
+     {"copy_stays", "leaves a disk replica behind", "leave disk replicas behind"}}};
 constexpr int first_without_node = pb::Fate::NO_ROOM;
 
-/// Of a newer program: one of those that get no node.
+/// An unknown outcome from a newer release counts as a VM that gets no node.
 const outcome_words& outcome_labels(int what) {
   static constexpr outcome_words unknown{"unknown", "gets no node", "get no node"};
   return pb::Fate::What_IsValid(what) ? outcomes[static_cast<std::size_t>(what)] : unknown;
@@ -164,7 +167,8 @@ bool has_majority(const pb::Forecast& f) {
 
 bool is_all_right(const pb::Forecast& f) { return has_majority(f) && without_node(f) == 0; }
 
-/// "3 VMs find no room and 1 waits for its disk", of the fates from `first` on.
+/// Summarises the outcomes from `first` onwards: "3 VMs do not fit on any node and 1 waits for its
+/// disk".
 std::string forecast_counts_text(const pb::Forecast& f, int first) {
   std::vector<std::string> parts;
   for (int what = first; what < f.counts_size(); ++what) {
@@ -180,7 +184,8 @@ std::string forecast_counts_text(const pb::Forecast& f, int first) {
   return out;
 }
 
-/// "(web, db, ...)": some of those that would wait, as far as who asks may see them.
+/// Returns " (web, db, ...)": up to three of the VMs that would wait, limited to those that the
+/// caller may see.
 std::string some_named(const pb::Forecast& f) {
   constexpr int most = 3;
   std::string out;
@@ -195,9 +200,9 @@ std::string outcome_text(const pb::Fate& outcome, const pb::Forecast& f, const n
   const bool is_new = std::ranges::find(f.added(), outcome.to()) != f.added().end();
   const auto to = (is_new ? "new node " : "node ") + names.of(outcome.to());
   if (outcome.what() == pb::Fate::STARTS) return "starts on " + to;
-  if (outcome.what() == pb::Fate::MOVES && outcome.live()) return "moves live to " + to;
+  if (outcome.what() == pb::Fate::MOVES && outcome.live()) return "migrates live to " + to;
   if (outcome.what() == pb::Fate::MOVES)
-    return "moves to " + to +
+    return "migrates to " + to +
            (outcome.note().empty() ? "" : ", cold: " + printable(outcome.note()));
   if (outcome.note().empty()) return outcome_labels(outcome.what()).of_one;
   const std::string before_note = outcome.fixes().empty() ? ": " : "; fix: ";
@@ -209,17 +214,18 @@ std::string majority_text(const pb::Forecast& f) {
   const auto left = std::to_string(f.voters_left()) + " of " + std::to_string(f.voters()) +
                     (f.voters_left() == 1 ? " voters is left" : " voters are left");
   if (has_majority(f)) return "yes: " + left;
-  return "no: " + left + "; all VMs freeze, and none is placed until a majority is back";
+  return "no: " + left + "; all VMs freeze and none can be placed until a majority is restored";
 }
 
-/// "2 of no VM would be out of reach: data on node 2, shop/old on node 2"
+/// Returns, for example, "1 detached disk would be unavailable: data on node 2".
 std::string lost_disks_text(const pb::Forecast& f, const node_names& names) {
   if (f.disk_count() == 0) return {};
   name_list some;
   for (const auto& disk : f.disks())
     some.add(printable(shown_name(disk.tenant(), disk.name())) + " on node " +
              names.of(disk.from()));
-  return std::to_string(f.disk_count()) + " of no VM would be out of reach" +
+  return std::to_string(f.disk_count()) +
+         (f.disk_count() == 1 ? " detached disk" : " detached disks") + " would be unavailable" +
          (some.empty() ? "" : ": " + some.text());
 }
 
@@ -238,7 +244,8 @@ std::string forecast_text(const command_result& r, const invocation& inv, std::s
                dash_if(outcome.from() == 0, inv.names().of(outcome.from())),
                outcome_text(outcome, f, inv.names())});
   return head.str() + "\n" + table.str() +
-         (f.truncated() ? "... and more: those that get no node come first\n" : "");
+         (f.truncated() ? "the list is truncated; VMs that would get no node are listed first\n"
+                        : "");
 }
 
 json forecast_json(const pb::Forecast& f) {
@@ -267,7 +274,7 @@ command_spec cluster_plan_command() {
           "plan",
           no_args,
           what_if_flags,
-          "show what would become of VMs if nodes failed, were drained or were added",
+          "simulate failing, draining or adding nodes",
           "cluster plan --fail 2",
           action::request,
           cluster_plan,
@@ -298,16 +305,17 @@ std::string reserve_text(const pb::ClusterStatus& status, const node_names& name
   const auto age =
       reserve.current() ? "" : " (as of index " + std::to_string(reserve.index()) + ")";
   const auto troubled = nodes.size() - std::count_if(nodes.begin(), nodes.end(), is_all_right);
-  if (troubled == 0) return "may fail" + age;
+  if (troubled == 0) return "one node can fail" + age;
   const auto& worst = *std::ranges::max_element(nodes, {}, [](const pb::Forecast& f) {
     return std::pair{!has_majority(f), without_node(f)};
   });
   auto out =
-      "may not fail: without node " + names.of(worst.node()) + ", " +
+      "at risk: if node " + names.of(worst.node()) + " fails, " +
       (has_majority(worst) ? forecast_counts_text(worst, first_without_node) + some_named(worst)
                            : "no majority is left");
   if (troubled > 1)
-    out += "; nor may " + std::to_string(troubled - 1) + (troubled == 2 ? " other" : " others");
+    out += "; " + std::to_string(troubled - 1) +
+           (troubled == 2 ? " other node is" : " other nodes are") + " also critical";
   return out + age;
 }
 

@@ -1,5 +1,5 @@
-// `cluster plan`, and what `cluster status` says of the same: may one host fail (INTERNAL to the
-// cluster's noun).
+// `cluster plan`, and the related line of `cluster status` that shows whether one node can fail
+// (INTERNAL to the `cluster` resource).
 #pragma once
 
 #include <string>
@@ -12,9 +12,10 @@ namespace blixard::cli {
 [[nodiscard]] command_spec cluster_plan_command();
 [[nodiscard]] view forecast_view();
 
-/// Behind "one host": "may fail", or what speaks against it. Empty: there is nothing to say.
+/// Returns the "failover" line: "one node can fail", or what a failure would break. Returns an
+/// empty string for a single node, or if there is no forecast.
 [[nodiscard]] std::string reserve_text(const pb::ClusterStatus& status, const node_names& names);
-/// Null: it is not known.
+/// Returns the JSON key "one_host", which is null if there is no forecast yet.
 [[nodiscard]] json reserve_json(const pb::ClusterStatus& status);
 
 }  // namespace blixard::cli

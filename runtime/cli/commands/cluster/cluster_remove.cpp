@@ -1,9 +1,9 @@
-// `cluster remove`: says who runs on the node, or has a disk there, and drains it before it goes.
+// `cluster remove`: reports the VMs and disks on a node, drains the node, and removes it.
 //
-//   look ─► [ask] ─► drain ─► look again ─► [ask about what is left] ─► remove
+//  scan ─► [confirm] ─► drain ─► scan again ─► [confirm what is left] ─► remove
 //
-// A node is drained only where it is up, and another one could take something. Nor is it in a
-// cluster with members of the first releases. A program is not asked.
+// The node is drained only if it is up, another node is ready, and the cluster has reached
+// drains_level. A caller::program is never asked to confirm.
 #include <algorithm>
 #include <optional>
 #include <utility>
@@ -22,27 +22,27 @@ namespace {
 
 using kind = task::step::kind;
 
-/// What is on a node.
+/// The VMs and disks on the node.
 struct node_contents {
   pages vms{std::vector<std::string>{"vm", "list"}};
   detached_disks detached;
   name_list running;
   name_list suspended;
   name_list disks;
-  name_list deleted;  // in the trash, with their only good copy there
+  name_list deleted;  // VMs in the trash whose only in-sync replica is on the node
 
   [[nodiscard]] bool has_none_to_move() const { return running.empty() && disks.empty(); }
-  /// To follow "node 2".
+  /// Returns the rest of a sentence that starts with "node 2", or an empty string.
   [[nodiscard]] std::string text() const {
     std::string out;
     const auto add = [&out](const std::string& what, const name_list& names, const char* end) {
       if (!names.empty()) out += (out.empty() ? " " : ", and ") + what + names.text() + end;
     };
     add("still runs ", running, "");
-    add("has the saved memory of ", suspended, ", which is lost with it");
+    add("has the saved memory of ", suspended, ", which will be lost");
     add("has disks of ", disks, "");
-    add("has the only copy of the deleted ", deleted,
-        ", which `vm undelete NAME` then cannot bring back");
+    add("has the only replica of the deleted ", deleted,
+        ", which `vm undelete NAME` will be unable to restore");
     return out;
   }
 };
@@ -82,16 +82,16 @@ class removal final : public procedure {
   task::step on_choice(bool yes, task_clock now) override {
     if (!yes)
       return finish_with(
-          drain_ ? make_error(errc::cancelled, "the node was drained, and not removed",
+          drain_ ? make_error(errc::cancelled, "the node was drained but not removed",
                               "`node undrain " + inv_.args[0] + " --back` brings its VMs back")
                  : make_error(errc::cancelled, "nothing was done"));
-    until_ = deadline(now, timeout_ms_);  // however long the answer took
+    until_ = deadline(now, timeout_ms_);  // time spent at the prompt does not count
     return go_on(now);
   }
 
   [[nodiscard]] std::string what_goes_on() const override {
-    const auto goes_on = at_ == stage::drain ? drain_->what_goes_on() : std::string{};
-    return goes_on.empty() ? goes_on : "the node is not removed; " + goes_on;
+    const auto hint = at_ == stage::drain ? drain_->what_goes_on() : std::string{};
+    return hint.empty() ? hint : "the node was not removed; " + hint;
   }
 
  private:
@@ -99,7 +99,7 @@ class removal final : public procedure {
 
   task::step look(task_clock now) {
     until_ = deadline(now, timeout_ms_);
-    looks_until_ = deadline(now, timeout_ms_ / 2);  // the removal wants some time, too
+    looks_until_ = deadline(now, timeout_ms_ / 2);  // leave time for the removal
     at_ = stage::vms;
     return there_.emplace().vms.ask(now, looks_until_.left_ms(now));
   }
@@ -157,11 +157,11 @@ class removal final : public procedure {
 
   task::step decide(task_clock now) {
     const auto contents = there_->text();
-    if (contents.empty()) return remove(now);  // also where nobody could tell
+    if (contents.empty()) return remove(now);  // also if the scan failed
     const auto node = "node " + inv_.args[0];
     task::step out{.what = kind::ask};
-    out.question = drains_first() ? "Drain " + node + ", then remove it for good?"
-                                  : "Remove " + node + " for good?";
+    out.question = drains_first() ? "Drain " + node + " and remove it permanently?"
+                                  : "Remove " + node + " permanently?";
     if (inv_.has("--yes") || who_ == caller::program) out = go_on(now);
     out.note = node + contents;
     return out;
@@ -172,7 +172,7 @@ class removal final : public procedure {
     const auto words = parse_command(
         std::vector<std::string>{"node", "drain", inv_.args[0], "--leave", "--force"});
     if (!words) return finish_with(words.error());
-    // Without a time of its own a program waits as long as a person does.
+    // Without its own --timeout, a program waits as long as an interactive user.
     const auto who = inv_.has("--timeout") ? who_ : caller::person;
     drain_ = make_drain_before_removal({.inv = *words, .timeout_ms = timeout_ms_, .who = who});
     at_ = stage::drain;
@@ -183,9 +183,9 @@ class removal final : public procedure {
     if (step.what != kind::finish) return step;
     if (!step.result->ok()) {
       const auto& why = step.result->failure;
-      return finish_with(
-          make_error(why.code, "the node is not removed: " + why.message,
-                     why.hint + (why.hint.empty() ? "" : "; ") + "--no-drain removes it as it is"));
+      return finish_with(make_error(why.code, "the node was not removed: " + why.message,
+                                    why.hint + (why.hint.empty() ? "" : "; ") +
+                                        "--no-drain removes the node without draining it"));
     }
     auto out = look(now);
     out.note = std::move(step.note);
@@ -227,7 +227,7 @@ class removal final : public procedure {
   deadline looks_until_;
   std::optional<node_contents> there_;
   bool can_drain_ = false;
-  std::unique_ptr<procedure> drain_;  // once it has begun
+  std::unique_ptr<procedure> drain_;  // set once the drain has started
 };
 
 }  // namespace

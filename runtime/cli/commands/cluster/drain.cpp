@@ -1,15 +1,18 @@
-// `node drain`: says what cannot leave the node, then tells the cluster, then waits until nothing
-// is there any more and what has left runs elsewhere. Who drains the next node then takes no second
-// VM of a service down. A VM that boots its own system is `running` before its guest is up, so
-// after a cold move it has to run for a while (--settle). One that ran here and fails there ends
-// the wait with an error.
+// `node drain`: reports what cannot leave the node, starts the drain, and waits until the node is
+// empty and its VMs run on other nodes. Waiting ensures that draining the next node does not take
+// down a second VM of the same service.
 //
-//   cluster status ─► vm list ─► room elsewhere? ─► [refuse] ─► drain it ─► vm list, ... ─► done
-//                                      ▲                                      │
-//                                      └──────── nothing has moved for a while ┘
+// A VM with its own operating system is `running` before its guest has booted, so after a cold
+// migration it must keep running for a while (--settle). If a VM was healthy before the drain and
+// keeps failing on its new node, the wait ends with an error.
 //
-// Disks that no VM has leave, too: a node that has the only good copy is not empty before another
-// one has it. The cluster does the work: whoever stops waiting stops nothing (`node undrain` does).
+//  cluster status ─► vm list ─► capacity check ─► [refuse] ─► drain ─► vm list, ... ─► done
+//                                     ▲                                    │
+//                                     └────── no progress for a while ─────┘
+//
+// Unattached disks also leave: a node that has a disk's only in-sync replica is not empty until
+// another node has one too. The cluster performs the drain, so interrupting this command does not
+// stop it; `node undrain` does.
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -31,11 +34,11 @@ namespace {
 
 using kind = task::step::kind;
 
-constexpr std::uint32_t timeout_ms = 3'600'000;  // VMs have their time to shut down
+constexpr std::uint32_t timeout_ms = 3'600'000;  // VMs may take long to shut down
 constexpr std::uint32_t drain_poll_ms = 1'000;
-constexpr int looks_in_vain = 10;  // before it is asked why nothing leaves
+constexpr int looks_in_vain = 10;  // polls without progress before looking for the cause
 constexpr std::uint64_t usual_settle_ms = 10'000;
-constexpr std::uint64_t failing_ms = 30'000;  // in which a restart may help
+constexpr std::uint64_t failing_ms = 30'000;  // time for a restart to fix a failing VM
 
 bool boots_its_own_system(const pb::VmSpec& spec) {
   return !spec.image().empty() || !spec.qemu().kernel().empty() ||
@@ -51,7 +54,8 @@ bool is_failing(const pb::Vm& vm) {
   return vm.phase() == pb::PHASE_FAILED || vm.health() == pb::HEALTH_UNWELL;
 }
 
-/// A stopped VM has room only where its disk is not, and nothing else is on its way.
+/// Returns true if the drain is blocked: a stopped VM fits only on nodes that lack its disk, and
+/// nothing else can make progress.
 bool is_stuck_by_copies(const pb::Task& task) {
   const auto has_no_room = [](const pb::Why& w) {
     return w.because().code() == pb::Why::NO_ROOM_BY_COPY;
@@ -66,10 +70,10 @@ bool is_stuck_by_copies(const pb::Task& task) {
          std::ranges::all_of(task.waits(), stays);
 }
 
-/// What has been seen of a VM that leaves the node. Times are this side's.
+/// Tracks one VM that is leaving the node. Times are on the client's clock.
 class departure {
  public:
-  /// `was_well`: it had not failed before the drain.
+  /// `was_healthy` is true if the VM was not failing before the drain.
   departure(const pb::Vm& vm, bool was_well)
       : was_well_(was_well), crashes_(vm.crashes()), last_move_(vm.moved().index()) {}
 
@@ -77,17 +81,18 @@ class departure {
     crashes_ = vm.crashes();
     last_move_ = vm.moved().index();
   }
-  /// Its guest has not booted there.
+  /// Returns true if the VM migrated live, so its guest did not boot on the new node.
   [[nodiscard]] bool has_moved_live(const pb::Vm& vm) const {
     return vm.moved().index() != last_move_ && vm.moved().outcome() == pb::Moved::ARRIVED;
   }
 
-  /// One look at it, elsewhere. True: nobody waits for it any more.
+  /// Handles one poll of the VM after it has left. Returns true if the drain can stop waiting for
+  /// it.
   bool has_arrived(const pb::Vm& vm, std::uint64_t now_ms, std::uint64_t settle_ms) {
     if (!was_well_) return !is_starting(vm);
-    if (vm.has_arrival()) return false;  // its memory is on its way
+    if (vm.has_arrival()) return false;  // its memory is still being transferred
     const bool runs = runs_well(vm);
-    const bool has_crashed = vm.crashes() > crashes_;  // maybe between two looks
+    const bool has_crashed = vm.crashes() > crashes_;  // possibly between two polls
     crashes_ = vm.crashes();
     const bool stays_unhealthy =
         vm.health() == pb::HEALTH_UNWELL && vm.spec().restart().when() == pb::RESTART_NEVER;
@@ -101,9 +106,9 @@ class departure {
     return true;
   }
 
-  /// It has failed for good, or again and again.
+  /// Returns true if the VM has failed permanently or keeps failing.
   [[nodiscard]] bool is_lost() const noexcept { return is_lost_; }
-  /// " on node 2: exited with 1".
+  /// Returns, for example, " on node 2: exited with 1".
   [[nodiscard]] std::string where_and_why() const {
     return (node_ == 0 ? "" : " on node " + std::to_string(node_)) + ": " + why_;
   }
@@ -120,11 +125,11 @@ class departure {
 
   bool was_well_;
   std::uint32_t crashes_;
-  std::uint64_t last_move_;  // pb::Moved.index, before it left
+  std::uint64_t last_move_;  // pb::Moved.index before the VM left
   bool is_lost_ = false;
   std::optional<std::uint64_t> runs_since_ms_;
   std::optional<std::uint64_t> fails_since_ms_;
-  std::uint64_t node_ = 0;  // where it failed last
+  std::uint64_t node_ = 0;  // the node on which the VM last failed
   std::string why_ = "it keeps exiting";
 };
 
@@ -183,7 +188,7 @@ class drain final : public procedure {
     if (!told_.answer) return {};
     const auto id = task_id();
     return id != 0 ? goes_on_as_task("the drain", id)
-                   : "the drain continues: `node undrain " + inv_.args[0] + "` ends it";
+                   : "the drain continues: `node undrain " + inv_.args[0] + "` cancels it";
   }
 
  private:
@@ -201,7 +206,7 @@ class drain final : public procedure {
     done
   };
 
-  /// 0: the cluster knows no tasks, or was not told yet.
+  /// Returns 0 if the drain has not started yet, or if the cluster does not support tasks.
   [[nodiscard]] std::uint64_t task_id() const {
     if (!told_.answer || told_.answer->nodes().nodes().empty()) return 0;
     return told_.answer->nodes().nodes(0).drain().index();
@@ -215,7 +220,8 @@ class drain final : public procedure {
     return send_one(std::move(r));
   }
 
-  /// A node that is emptied is switched off next, as a rule.
+  /// Checks that the other nodes form a majority, because a drained node is usually powered off
+  /// next.
   task::step judge_votes(const command_result& r, task_clock now) {
     if (!r.ok()) return finish_with(r);
     has_forecasts_ = r.answer->status().level() >= drains_level;
@@ -233,20 +239,20 @@ class drain final : public procedure {
     }
     if (voters > 1 && left <= voters / 2)
       return finish_with(make_error(errc::invalid_state,
-                                    "without node " + inv_.args[0] + " only " +
+                                    "without node " + inv_.args[0] + ", only " +
                                         std::to_string(left) + " of " + std::to_string(voters) +
-                                        " voting members are available, which is not a majority",
-                                    "bring the others back first, or add --force"));
+                                        " voting nodes are available, which is not a majority",
+                                    "bring the other nodes back first, or add --force"));
     return look(now);
   }
 
   task::step look(task_clock now) {
     if (at_ == stage::votes) at_ = stage::before;
     if (until_.passed(now))
-      return finish_with(result_of(
-          make_error(errc::timeout, "timed out: " + said_,
-                     task_id() != 0 ? what_goes_on()
-                                    : "the drain continues: `node show " + inv_.args[0] + "`")));
+      return finish_with(result_of(make_error(
+          errc::timeout, "timed out: " + said_,
+          task_id() != 0 ? what_goes_on()
+                         : "the drain continues; see `node show " + inv_.args[0] + "`")));
     vms_.emplace(std::vector<std::string>{"vm", "list"});
     here_ = stay_ = suspended_ = copies_ = stay_copies_ = alone_ = copied_ = starting_ =
         name_list{};
@@ -259,7 +265,7 @@ class drain final : public procedure {
     const bool done = vms_->take(r);
     if (!vms_->page().ok()) {
       if (at_ == stage::before) return finish_with(vms_->page());
-      return {.what = kind::wait, .wait_ms = drain_poll_ms};  // a leader may be on its way
+      return {.what = kind::wait, .wait_ms = drain_poll_ms};  // there may be an election
     }
     for (const auto& vm : vms_->page().answer->vms().vms()) take(vm, now);
     if (!done) return vms_->ask(now, until_.left_ms(now));
@@ -297,7 +303,7 @@ class drain final : public procedure {
     return !room_.is_stuck() || !copied_.empty() ? ask_why() : give_up(room_.text());
   }
 
-  /// Nothing has changed for a while.
+  /// Fetches the drain's task to find out why there has been no progress.
   task::step ask_why() {
     in_vain_ = 0;
     if (task_id() == 0) return {.what = kind::wait, .wait_ms = drain_poll_ms};
@@ -317,17 +323,18 @@ class drain final : public procedure {
     return out;
   }
 
-  /// What is left there has no room elsewhere.
+  /// Ends the wait because the remaining VMs and disks fit on no other node.
   [[nodiscard]] task::step give_up(const std::string& why) {
     if (!inv_.has("--leave"))
-      return finish_with(
-          result_of(make_error(errc::unplaceable, why,
-                               "the drain continues: make room, or `node undrain " + inv_.args[0] +
-                                   "`; --leave skips what fits nowhere else")));
+      return finish_with(result_of(make_error(
+          errc::unplaceable, why,
+          "the drain continues: free up capacity, or cancel it with `node undrain " + inv_.args[0] +
+              "`; --leave skips VMs and disks that fit on no other node")));
     return end_well(why);
   }
 
-  /// The answer to the command shows the node with all that it had.
+  /// Fetches the node again for the final output, because the drain command's answer shows the node
+  /// before it was emptied.
   [[nodiscard]] task::step end_well(std::string note = {}) {
     at_ = stage::done;
     last_note_ = std::move(note);
@@ -353,7 +360,7 @@ class drain final : public procedure {
       if (copy_on(vm, node_id{node_}) == nullptr) return;
       const bool can_go = copy_can_go(vm);
       (can_go ? copies_ : stay_copies_).add(name);
-      if (can_go && !has_copies_to_spare(vm)) room_.add_copy(vm.spec());
+      if (can_go && !has_copies_to_spare(vm)) room_.add_replica(vm.spec());
       return;
     }
     const bool ends_here = vm.desired() == pb::DESIRED_DELETED || vm.has_test();
@@ -364,12 +371,12 @@ class drain final : public procedure {
     if (leaves && !ends_here) room_.add_vm(vm.spec());
   }
 
-  /// It was on the node, and is on its way up elsewhere.
+  /// Returns true if the VM has left the node and is still starting on another node.
   bool has_to_start(const pb::Vm& vm, const std::string& name, task_clock now) {
     if (vm.desired() != pb::DESIRED_RUNNING) return false;
     auto known = left_.find(name);
     if (known == left_.end()) {
-      // It left before this command began: with an earlier one, where the node was draining.
+      // The VM left before this command started. Track it only if an earlier drain was under way.
       if (vm.traces().empty() || *vm.traces().rbegin() != node_) return false;
       if (!was_draining_ || left_.size() >= items_max) return is_starting(vm);
       known = left_.try_emplace(name, vm, true).first;
@@ -381,10 +388,10 @@ class drain final : public procedure {
     const auto usual_ms = may_fail_soon ? usual_settle_ms : 0;
     if (seen.has_arrived(vm, now.mono_ms, settle_ms_.value_or(usual_ms))) return false;
     if (seen.is_lost() && !lost_)
-      lost_ = make_error(errc::invalid_state, name + " does not run" + seen.where_and_why(),
+      lost_ = make_error(errc::invalid_state, name + " is not running" + seen.where_and_why(),
                          "the drain continues; `" +
                              command_about("vm show", vm.spec().tenant(), vm.spec().name()) +
-                             "` says more");
+                             "` shows details");
     return true;
   }
 
@@ -392,8 +399,8 @@ class drain final : public procedure {
     return static_cast<std::uint32_t>(vm.disks(0).copies_size()) > vm.spec().copies();
   }
 
-  /// Copies are made and dropped while their VM runs or is paused. Without another node that could
-  /// have one the others have to be enough.
+  /// Replicas are added and dropped only while their VM is running or paused. If no other node can
+  /// take a new replica, the remaining replicas must be enough.
   [[nodiscard]] bool copy_can_go(const pb::Vm& vm) const {
     const bool stays_down =
         vm.phase() == pb::PHASE_FAILED && vm.spec().restart().when() == pb::RESTART_NEVER;
@@ -402,21 +409,22 @@ class drain final : public procedure {
     return has_copies_to_spare(vm) || std::ranges::any_of(others_, has_none);
   }
 
-  /// What is there for good, and why; empty: all of it can leave.
+  /// Describes what cannot leave the node, and why. Returns an empty string if everything can
+  /// leave.
   [[nodiscard]] std::string what_stays() const {
     const std::string from = " cannot leave node " + inv_.args[0];
     std::string out;
     if (!stay_.empty())
       out = stay_.text() + from +
-            (others_.empty()
-                 ? ": no other node is available"
-                 : ": pinned to it, or a disk has its only copy there and cannot be copied now");
+            (others_.empty() ? ": no other node is available"
+                             : ": pinned to that node, or the only replica of a disk is there and "
+                               "cannot be replicated now");
     if (!suspended_.empty())
       out += (out.empty() ? "" : "; ") + suspended_.text() + from +
-             " while suspended: `vm resume NAME` first";
+             " while suspended: run `vm resume NAME` first";
     if (!stay_copies_.empty())
-      out += (out.empty() ? "copies of disks of " : "; copies of disks of ") + stay_copies_.text() +
-             from + ": the VM is stopped, or no other node can have one";
+      out += (out.empty() ? "disk replicas of " : "; disk replicas of ") + stay_copies_.text() +
+             from + ": the VM is stopped, or no other node can store a replica";
     if (const auto full = room_.text(); !full.empty()) out += (out.empty() ? "" : "; ") + full;
     return out;
   }
@@ -424,8 +432,9 @@ class drain final : public procedure {
   task::step begin(task_clock now) {
     const auto stays = what_stays();
     if (!stays.empty() && !inv_.has("--leave"))
-      return finish_with(make_error(errc::invalid_state, stays,
-                                    "`vm explain NAME` says more; --leave drains the rest"));
+      return finish_with(
+          make_error(errc::invalid_state, stays,
+                     "`vm explain NAME` shows details; --leave drains everything else"));
     if (!has_forecasts_ || here_.empty()) return tell({}, now);
     at_ = stage::forecast;
     pb::Query q;
@@ -449,10 +458,10 @@ class drain final : public procedure {
     add("", here_);
     add("", alone_);
     add("", copied_);
-    add("copies of disks of ", copies_);
+    add("disk replicas of ", copies_);
     if (!out.empty()) out = "still on node " + inv_.args[0] + ": " + out;
     if (starting_.empty()) return out;
-    return out + (out.empty() ? "" : "; ") + "starting elsewhere: " + starting_.text();
+    return out + (out.empty() ? "" : "; ") + "starting on other nodes: " + starting_.text();
   }
 
   task::step go_on(task_clock now) {
@@ -463,9 +472,9 @@ class drain final : public procedure {
     task::step out{.what = kind::wait, .wait_ms = drain_poll_ms};
     const auto text = what_is_left();
     if (task_has_ended_ && (has_all_of_some || !copies_.empty()))
-      return finish_with(
-          make_error(errc::cancelled, "the drain was ended; " + text,
-                     "`event list --from " + std::to_string(task_id()) + "` says by whom"));
+      return finish_with(make_error(
+          errc::cancelled, "the drain was cancelled; " + text,
+          "`event list --from " + std::to_string(task_id()) + "` shows who cancelled it"));
     if (text != said_) {
       out.note = said_ = text;
       in_vain_ = 0;
@@ -478,38 +487,38 @@ class drain final : public procedure {
       return room_.ask(until_.left_ms(now));
     }
     if (!alone_.empty() && here_.empty() && copied_.empty())
-      return give_up("no other node can have a copy of " + alone_.text());
+      return give_up("no other node can store a replica of " + alone_.text());
     return ask_why();
   }
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  const bool is_impatient_;  // it waits for `timeout_ms_` only
+  const bool is_impatient_;  // waits only for `timeout_ms_`
   const bool waits_for_copies_;
-  bool has_forecasts_ = false;  // and tasks
+  bool has_forecasts_ = false;  // the cluster supports forecasts and tasks
   std::uint64_t node_ = 0;
   deadline until_;
   stage at_ = stage::votes;
   std::optional<pages> vms_;
   detached_disks detached_;
-  name_list here_;  // those that are to leave
+  name_list here_;  // VMs on the node that can leave
   name_list stay_;
-  name_list suspended_;  // they stay, too
-  name_list copies_;     // of disks of VMs that run elsewhere
+  name_list suspended_;  // suspended VMs, which cannot leave
+  name_list copies_;     // VMs on other nodes that have a replica on this node
   name_list stay_copies_;
-  std::optional<std::uint64_t> settle_ms_;  // as it was given
+  std::optional<std::uint64_t> settle_ms_;  // the value of --settle
   bool was_draining_ = false;
-  bool task_has_ended_ = false;            // before the last look
-  std::map<std::string, departure> left_;  // VMs that were there, and could leave
-  std::optional<error> lost_;              // of the first of these that has failed elsewhere
-  name_list starting_;                     // of these, that do not run yet
-  name_list alone_;                        // disks that no VM has, and no other node
-  name_list copied_;                       // of which another one is about to have a copy
-  elsewhere room_;                         // for those that are to leave
-  int in_vain_ = 0;                        // looks at which nobody had left
-  std::set<std::uint64_t> others_;         // that could take something
+  bool task_has_ended_ = false;            // before the latest poll
+  std::map<std::string, departure> left_;  // VMs that were on the node and could leave
+  std::optional<error> lost_;              // for the first VM that failed after leaving
+  name_list starting_;                     // VMs that have left but are not running yet
+  name_list alone_;                        // unattached disks with no other replica
+  name_list copied_;                       // unattached disks that are being replicated
+  elsewhere room_;                         // for the VMs and replicas that must leave
+  int in_vain_ = 0;                        // consecutive polls without progress
+  std::set<std::uint64_t> others_;         // the other nodes that are ready
   std::string said_;
-  std::string why_said_;  // what the task waits for
+  std::string why_said_;  // the last reported reason why the task is waiting
   std::string last_note_;
   command_result told_;
 };
@@ -524,7 +533,8 @@ std::string cold_moves_in(const command_result& forecast) {
       by_reason[printable(outcome.note())].add(shown_name(outcome.tenant(), outcome.name()));
   std::string out;
   for (const auto& [why, names] : by_reason)
-    out += (out.empty() ? "will be restarted elsewhere: " : "; ") + names.text() + " (" + why + ")";
+    out +=
+        (out.empty() ? "will restart on another node: " : "; ") + names.text() + " (" + why + ")";
   return out;
 }
 

@@ -9,7 +9,7 @@
 namespace blixard::cli {
 namespace {
 
-constexpr int listed_max = 4;  // nodes, for one VM
+constexpr int listed_max = 4;  // rejected nodes shown per VM
 
 std::string reasons_of(const pb::Decision& d) {
   std::string out;
@@ -42,7 +42,7 @@ task::step elsewhere::ask(std::uint32_t timeout_ms) const {
 
 bool elsewhere::take(const reply& r) {
   const auto& asked = asked_.at(answered_++);
-  const auto answer = result_of(r);  // of a VM that is gone: an error, and it is not stuck
+  const auto answer = result_of(r);  // a deleted VM gives an error and does not count as stuck
   if (answer.ok() && answer.answer->has_decision()) {
     const auto& d = answer.answer->decision();
     const bool can_go = asked.copy ? d.copy() != 0 : d.candidates_size() != 0;
@@ -60,7 +60,7 @@ std::string elsewhere::text() const {
   if (!vms_.empty())
     out = "no other node can take " + vms_.text() + (why_.empty() ? "" : " (" + why_ + ")");
   if (!copies_.empty())
-    out += std::string{out.empty() ? "" : "; "} + "no other node can have a copy of the disks of " +
+    out += std::string{out.empty() ? "" : "; "} + "no other node can store the disk replicas of " +
            copies_.text();
   return out;
 }

@@ -1,5 +1,5 @@
-// Whether other nodes could take VMs that are to leave theirs, and copies of disks (INTERNAL to the
-// procedures).
+// Checks whether other nodes have capacity for the VMs and replicas that must leave a node
+// (INTERNAL to the procedures).
 #pragma once
 
 #include <cstdint>
@@ -13,22 +13,23 @@ namespace blixard::cli {
 
 class elsewhere {
  public:
-  /// Of more than that the first are asked about.
+  /// Only the first this many VMs and replicas are checked.
   static constexpr std::size_t asked_max = 100;
 
   void add_vm(const pb::VmSpec& vm) { add(vm, false); }
-  /// A copy of its disks, while it runs on another node.
-  void add_copy(const pb::VmSpec& vm) { add(vm, true); }
+  /// Adds the replica of a VM that runs on another node.
+  void add_replica(const pb::VmSpec& vm) { add(vm, true); }
   [[nodiscard]] bool empty() const noexcept { return asked_.empty(); }
 
-  /// The next question. @pre there is one: not empty(), and take() said so.
+  /// Sends the next query. @pre !empty(), and take() has not returned true yet.
   [[nodiscard]] task::step ask(std::uint32_t timeout_ms) const;
-  /// Takes its answer. True: that was the last one.
+  /// Handles the reply. Returns true if that was the last query.
   [[nodiscard]] bool take(const reply& r);
 
-  /// Which of them no node can take, and why the first of them; empty: there is none.
+  /// Lists the VMs and replicas that no node can take, with the reasons for the first VM. Returns
+  /// an empty string if there are none.
   [[nodiscard]] std::string text() const;
-  /// Nothing that was added can go.
+  /// Returns true if none of the added VMs and replicas can leave.
   [[nodiscard]] bool is_stuck() const noexcept {
     return !asked_.empty() && stuck_ == asked_.size();
   }

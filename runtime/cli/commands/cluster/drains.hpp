@@ -1,4 +1,4 @@
-// What the procedures around drains share (INTERNAL).
+// Code shared by `node drain`, `node undrain` and `cluster remove` (INTERNAL).
 #pragma once
 
 #include <cstdint>
@@ -10,21 +10,22 @@
 
 namespace blixard::cli {
 
-/// Of a cluster that has forecasts and tasks, and whose drains remember their VMs.
+/// The feature level that introduces forecasts, tasks, and drains that record their VMs.
 inline constexpr std::uint32_t drains_level = 2;
 
-/// A question of a procedure that asks again and again.
+/// Sends a query with a short timeout, for procedures that poll.
 [[nodiscard]] task::step ask_briefly(const pb::Query& query);
 [[nodiscard]] task::step ask_for_task(std::uint64_t id);
-/// What a task waits for, in one line.
+/// Returns what a task is waiting for, as one line.
 [[nodiscard]] std::string waits_text(const pb::Task& task);
-/// The VMs of a forecast that cannot move live, by the reason; empty: none, or nobody knows.
+/// Lists the VMs of a forecast that need a cold migration, grouped by reason. Returns an empty
+/// string if there are none or the forecast failed.
 [[nodiscard]] std::string cold_moves_in(const command_result& forecast);
 
-/// `node drain N --leave --force`, which also waits for the copies of disks that can leave. For
-/// asker::program it waits no longer than `plan.timeout_ms`.
+/// Like `node drain N --leave --force`, but also waits for the replicas that can leave. For
+/// caller::program, it waits at most `plan.timeout_ms`.
 [[nodiscard]] std::unique_ptr<procedure> make_drain_before_removal(const procedure_plan& plan);
-/// `node undrain`: with --back a person waits until the VMs are back (undrain.cpp).
+/// `node undrain`. With --back, a caller::person waits until the VMs have returned (undrain.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_undrain(const procedure_plan& plan);
 
 }  // namespace blixard::cli

@@ -1,7 +1,8 @@
-// Events: grammar, requests, answers.
+// The `event` commands, which list and follow the cluster's events.
 //
-// `event follow` and `event list --wait` ask again and again, each time behind the `next` of the
-// answer before. That is an index of the log, so any node can go on where another one has ended.
+// `event follow` and `event list --wait` use long polling: each request continues from the previous
+// answer's `next`. That cursor is a Raft log index, so any node can continue where another one
+// stopped.
 #include "runtime/cli/commands/cluster/event.hpp"
 
 #include <algorithm>
@@ -24,29 +25,33 @@ using namespace build;
 
 constexpr std::uint32_t usual_listed = 50;
 constexpr std::uint32_t usual_followed = 10;
-constexpr std::uint32_t one_wait_ms = 5000;  // as long as a node lets a question wait
+constexpr std::uint32_t one_wait_ms = 5000;  // the longest time that a node holds a request
 constexpr std::uint32_t one_answer_ms = 3000;
-constexpr std::uint32_t again_ms = 300;  // after a question that got no answer
+constexpr std::uint32_t again_ms = 300;  // delay after a failed request
 
 constexpr std::array filter_flags{
-    flag_spec{.name = "--vm", .value = "NAME", .help = "only of this VM", .kind = completes::vm},
-    flag_spec{.name = "--name", .value = "NAME", .help = "only of the disk, image, ... so called"},
+    flag_spec{.name = "--vm", .value = "NAME", .help = "filter by VM", .kind = completes::vm},
+    flag_spec{.name = "--name",
+              .value = "NAME",
+              .help = "filter by the name of a disk, image or other resource"},
     flag_spec{
-        .name = "--tenant", .value = "T", .help = "only of this tenant", .kind = completes::name},
+        .name = "--tenant", .value = "T", .help = "filter by tenant", .kind = completes::name},
     flag_spec{.name = "--node",
               .value = "NODE",
-              .help = "only of this node and of what is on it",
+              .help = "filter by node, including the VMs and disks on it",
               .kind = completes::node},
-    flag_spec{.name = "--by",
-              .value = "WHO",
-              .help = "only what this name did, as the WHO column has it"},
+    flag_spec{.name = "--by", .value = "WHO", .help = "filter by user, as shown in the WHO column"},
     flag_spec{.name = "--kind",
               .value = "KIND",
-              .help = "only of this kind, such as vm.delete; vm: all that begin so",
+              .help = "filter by kind, such as vm.delete, or by a prefix such as vm",
               .repeated = true},
-    flag_spec{.name = "--failed", .help = "only commands that were refused or failed"},
-    flag_spec{.name = "--since", .value = "TIME", .help = "only of the last 30m, 12h, ..."},
-    flag_spec{.name = "--from", .value = "INDEX", .help = "begin at this index; 0: the oldest"},
+    flag_spec{.name = "--failed", .help = "show only commands that were refused or failed"},
+    flag_spec{.name = "--since",
+              .value = "TIME",
+              .help = "show only events newer than TIME, such as 30m or 12h"},
+    flag_spec{.name = "--from",
+              .value = "INDEX",
+              .help = "start at this index; 0 means the oldest event"},
     after};
 
 template <std::size_t N>
@@ -57,11 +62,13 @@ constexpr auto with_filters(const std::array<flag_spec, N>& more) {
 }
 
 constexpr auto event_list_flags = with_filters(std::array{
-    flag_spec{.name = "-n", .value = "N", .help = "the newest N [50]; with --from: the first N"},
-    flag_spec{.name = "--wait", .value = "TIME", .help = "if there is nothing new, wait so long"},
-    wide, stale});
+    flag_spec{.name = "-n",
+              .value = "N",
+              .help = "show the newest N events, or the first N with --from [50]"},
+    flag_spec{.name = "--wait", .value = "TIME", .help = "wait up to TIME for new events"}, wide,
+    stale});
 constexpr auto follow_flags = with_filters(std::array{
-    flag_spec{.name = "-n", .value = "N", .help = "begin with the newest N [10]"}, wide});
+    flag_spec{.name = "-n", .value = "N", .help = "start with the newest N events [10]"}, wide});
 
 // ---------------------------------------------------------------- requests
 
@@ -128,11 +135,11 @@ bool may_ask_again(errc code) {
 }
 
 std::string gone_text(std::uint64_t kept_from) {
-  return "events before index " + std::to_string(kept_from) + " are not kept any more";
+  return "events before index " + std::to_string(kept_from) + " have been discarded";
 }
 
-/// Asks the node that it is connected to, which needs no leader for that. A witness has no events:
-/// then it asks the leader.
+/// Follows events on the connected node, which works without a leader. A witness stores no events,
+/// so requests through a witness go to the leader.
 class follower final : public procedure {
  public:
   explicit follower(const procedure_plan& plan)
@@ -144,7 +151,7 @@ class follower final : public procedure {
     wanted_ = std::move(*wanted);
     limit_ = is_endless_ ? 0 : wanted_.limit();
     begins_now_ = !wanted_.has_after() && (!is_endless_ || wanted_.limit() == 0);
-    // Where it begins is the leader's to say, or something old might be taken for new.
+    // Get the starting index from the leader; a lagging node could report old events as new.
     asks_leader_ = begins_now_ && !is_endless_ && !inv_.has("--stale");
     until_ms_ = now.mono_ms + time_flag(inv_, "--wait").value_or(0);
     return on_timer(now);
@@ -172,7 +179,7 @@ class follower final : public procedure {
     if (!got.ok()) return on_failure(std::move(got), is_over);
     task::step next{.what = task::step::kind::wait};
     if (std::exchange(is_lost_, false))
-      next.note = "events go on, through node " + to_string(got.node);
+      next.note = "reconnected through node " + to_string(got.node);
     was_answered_ = true;
     asks_leader_ = false;
     const bool had_place = wanted_.has_after();
@@ -195,7 +202,7 @@ class follower final : public procedure {
     task::step next{.what = task::step::kind::wait,
                     .wait_ms = std::max(again_ms, got.failure.retry_after_ms)};
     if (!std::exchange(is_lost_, true))
-      next.note = "no answer (" + got.failure.message + "); events go on when a node answers";
+      next.note = "no answer (" + got.failure.message + "); output resumes when a node answers";
     return next;
   }
 
@@ -203,9 +210,9 @@ class follower final : public procedure {
   const std::uint32_t timeout_ms_;
   const bool is_endless_;
   pb::EventList wanted_;
-  std::uint32_t limit_ = 0;  // of all questions but the first
+  std::uint32_t limit_ = 0;  // for all requests but the first
   std::uint64_t until_ms_ = 0;
-  bool begins_now_ = false;  // the first answer only says where that is
+  bool begins_now_ = false;  // the first answer only provides the starting index
   bool asks_leader_ = false;
   bool is_at_witness_ = false;
   bool was_answered_ = false;
@@ -223,18 +230,19 @@ std::string who_text(const pb::Who& who) {
   return who.node() != 0 ? "node " + std::to_string(who.node()) : who.name();
 }
 
-/// "192.0.2.7:51234, token 7f3a9c"
+/// Returns, for example, "192.0.2.7:51234, token 7f3a9c".
 std::string from_text(const pb::Who& who) {
   return who.from() + (who.token().empty() ? "" : ", token " + who.token());
 }
 
-/// The last output of a job; of other events nothing.
+/// Returns the last output lines if the event is the end of a job, and nothing otherwise.
 std::vector<std::string> output_in(const pb::Event& e) {
   if (e.why().code() != pb::Why::JOB_ENDED) return {};
   return {e.why().names().begin(), e.why().names().end()};
 }
 
-/// Lines that come one by one cannot wait for the widest one.
+/// Formats an event for `event follow`. The columns have fixed widths, because events are printed
+/// as they arrive.
 std::string line_of(const pb::Event& e, bool is_wide) {
   const auto padded = [](const std::string& text, std::size_t width) {
     return text + std::string(width - std::min(width, display_width(text)) + 2, ' ');
@@ -324,10 +332,10 @@ std::string event_lines(const command_result& r) {
 const resource& event_resource() {
   static const resource all{
       .commands = {{"event", "list", no_args, event_list_flags,
-                    "show who did what, and what happened", "event list --vm web -n 20",
+                    "list recent commands and state changes", "event list --vm web -n 20",
                     action::request, list_events, make_follower},
                    {"event", "follow", no_args, follow_flags,
-                    "print events as they come, until Ctrl-C", "event follow --kind node",
+                    "print events as they occur, until Ctrl-C", "event follow --kind node",
                     action::follow, list_events, make_follower}},
       .views = {{pb::Answer::kEventsFieldNumber, events_text, list_of_events}}};
   return all;

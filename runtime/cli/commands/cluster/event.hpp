@@ -1,4 +1,5 @@
-// What others need of the command line's events (INTERNAL to the command line and its shells).
+// The part of the `event` commands that the JSON output needs (INTERNAL to the command line and the
+// shells).
 #pragma once
 
 #include <string>
@@ -8,7 +9,7 @@
 
 namespace blixard::cli {
 
-/// What it prints with `-o json`: each event on a line of its own, without the last line end.
+/// Renders `event follow -o json`: one event per line, without the final newline.
 [[nodiscard]] std::string event_lines(const command_result& r);
 
 }  // namespace blixard::cli

@@ -66,10 +66,12 @@ constexpr std::array evicted = {name{"blixard_cache_evictions_total"}};
 constexpr std::array cache_invalidations = {name{"blixard_cache_invalidations_total"}};
 
 constexpr std::array measured_paths = {
-    hotpath_row{"metrics", "handles resolved (events add none)", handles, {}},
+    hotpath_row{
+        "metrics", "handles resolved (events add none)", handles, {}, "metric handles resolved"},
     hotpath_row{"metrics", "threads that count without a lock", counting, {}},
     hotpath_row{"state", "writes of the status page", page_writes, {}},
-    hotpath_row{"state", "reads of it made again per write", page_rereads, page_writes},
+    hotpath_row{"state", "reads of it made again per write", page_rereads, page_writes,
+                "status page read retries per write"},
     hotpath_row{"routing", "frames received", received, {}},
     hotpath_row{"routing", "frames sent", sent, {}},
     hotpath_row{"routing", "frames forwarded by header alone", forwarded, {}},
@@ -83,23 +85,30 @@ constexpr std::array measured_paths = {
     hotpath_row{"routing", "frames dropped", dropped, {}},
     hotpath_row{"routing", "frames sent compressed", packed, {}},
     hotpath_row{"routing", "frames received compressed", unpacked, {}},
-    hotpath_row{"routing", "bytes not sent because of that", saved, {}},
+    hotpath_row{
+        "routing", "bytes not sent because of that", saved, {}, "bytes saved by compression"},
     hotpath_row{"raft", "entries applied", applied, {}},
-    hotpath_row{"raft", "encodes here per entry (a client's: 0)", encodes, applied},
+    hotpath_row{"raft", "encodes here per entry (a client's: 0)", encodes, applied,
+                "encodings per entry (0 for client commands)"},
     hotpath_row{"raft", "entries put into appends per entry (1 for any number of followers)",
-                assembled, written},
-    hotpath_row{"raft", "payloads moved out of sparse reads per entry", compactions, written},
+                assembled, written, "times each entry is serialised for followers (ideally 1)"},
+    hotpath_row{"raft", "payloads moved out of sparse reads per entry", compactions, written,
+                "payloads copied out of receive buffers per entry"},
     hotpath_row{"raft", "entries per sync", written, syncs},
     hotpath_row{"raft", "syncs waited for per entry", sync_waits, written},
-    hotpath_row{"raft", "outputs held for the disk", waits, {}},
+    hotpath_row{"raft", "outputs held for the disk", waits, {}, "outputs that waited for the disk"},
     hotpath_row{"raft", "reads per quorum round", index_reads, rounds},
     hotpath_row{"caches", "lookups", lookups, {}},
     hotpath_row{"caches", "placement: hit rate", placement_hits, placement_lookups},
-    hotpath_row{"caches", "placement: hits by what had changed", placement_renewals,
-                placement_hits},
+    hotpath_row{"caches", "placement: hits by what had changed", placement_renewals, placement_hits,
+                "placement: share of hits updated incrementally"},
     hotpath_row{"caches", "summary: hit rate", summary_hits, summary_lookups},
     hotpath_row{"caches", "peer: hit rate", peer_hits, peer_lookups},
-    hotpath_row{"caches", "waited for a computation under way", cache_waits, {}},
+    hotpath_row{"caches",
+                "waited for a computation under way",
+                cache_waits,
+                {},
+                "lookups that waited for a running computation"},
     hotpath_row{"caches", "evictions", evicted, {}},
     hotpath_row{"caches", "invalidations", cache_invalidations, {}},
 };
@@ -144,10 +153,11 @@ std::vector<hotpath_stat> hotpath_stats(const samples& values) {
 }
 
 std::string hotpaths_text(const samples& values) {
-  text_table table({"AREA", "WHAT", ">SINCE THE START"});
+  text_table table({"AREA", "WHAT", ">SINCE START"});
   for (const auto& f : hotpath_stats(values))
-    table.add(
-        {std::string(f.row->area), std::string(f.row->what), f.value ? number(*f.value) : "-"});
+    table.add({std::string(f.row->area),
+               std::string(f.row->label.empty() ? f.row->what : f.row->label),
+               f.value ? number(*f.value) : "-"});
   return table.str();
 }
 

@@ -1,7 +1,7 @@
-// `hotpaths`: a node's metrics, read as the costs of its five hot paths.
+// `hotpaths`: derives the cost of a node's five hot paths from its metrics.
 //
-// One table of rows, each a number or a ratio of sums of metrics since the process started. The
-// node counts, this side divides: a new row needs no change of the protocol or of the node.
+// Each row is a sum of metrics since the process started, or a ratio of two such sums. The client
+// computes the rows, so a new row needs no change to the protocol or the node.
 #pragma once
 
 #include <map>
@@ -13,16 +13,18 @@
 
 namespace blixard::cli {
 
-/// Metrics by series, as Prometheus writes them: `name` or `name{label="value"}`.
+/// Metric values by series, in Prometheus notation: `name` or `name{label="value"}`.
 using samples = std::map<std::string, double, std::less<>>;
 
-/// One line of the view. `above` and `below` are series; a name without labels stands for all its
-/// series. With `below` the value is a ratio, and there is none while `below` is zero.
+/// One row of the table. `numerator` and `denominator` list series; a name without labels means all
+/// series of that metric. If there is a denominator, the value is a ratio, which is undefined while
+/// the denominator is zero.
 struct hotpath_row {
   std::string_view area;
-  std::string_view what;
+  std::string_view what;  // identifies the row in JSON, and must not change
   std::span<const std::string_view> above;
   std::span<const std::string_view> below;
+  std::string_view label = {};  // replaces `what` in the text output, unless it is empty
 };
 
 [[nodiscard]] std::span<const hotpath_row> hotpath_rows();
@@ -32,11 +34,11 @@ struct hotpath_stat {
   std::optional<double> value;
 };
 
-/// A figure per row, in the order of the table.
+/// Returns one value per row, in table order.
 [[nodiscard]] std::vector<hotpath_stat> hotpath_stats(const samples& values);
 [[nodiscard]] std::string hotpaths_text(const samples& values);
 
-/// Reads the lines of an exposition; comments and what is no sample are skipped.
+/// Parses one line of the Prometheus text format. Comments and invalid lines are skipped.
 void read_sample(std::string_view line, samples& into);
 [[nodiscard]] samples read_samples(const auto& lines) {
   samples out;

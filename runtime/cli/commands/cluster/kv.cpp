@@ -1,4 +1,4 @@
-// Keys: grammar, requests, answers.
+// The `kv` commands, which read and write the cluster's key-value store.
 #include <algorithm>
 
 #include "messages/limits.hpp"
@@ -21,12 +21,12 @@ constexpr std::array cas_args{arg_spec{.name = "KEY", .kind = completes::key},
                               arg_spec{.name = "OLD"}, arg_spec{.name = "NEW"}};
 constexpr std::array prefix_arg{
     arg_spec{.name = "PREFIX", .kind = completes::key, .optional = true}};
-constexpr std::array put_flags{
-    flag_spec{.name = "--if-version",
-              .value = "N",
-              .help = "only if the key has this version; 0: only if it is new"}};
+constexpr std::array put_flags{flag_spec{
+    .name = "--if-version",
+    .value = "N",
+    .help = "write only if the key has this version; 0 means that the key must not exist"}};
 constexpr std::array kv_list_flags{
-    flag_spec{.name = "--limit", .value = "N", .help = "at most N items [10000]"},
+    flag_spec{.name = "--limit", .value = "N", .help = "maximum number of items [10000]"},
     flag_spec{.name = after.name, .value = after.value, .help = after.help, .bytes = true}, stale};
 
 checked check_key(std::string_view key) {
@@ -96,7 +96,7 @@ result kv_list(const invocation& i, const request_context& c) {
 
 // ---------------------------------------------------------------- answers
 
-/// The beginning of a value that has no room, and how much there is.
+/// Truncates a value that is wider than `width`, and appends its full size.
 std::string begun(const std::string& value, std::size_t width) {
   if (value.size() <= width) return value;
   auto size = format_size(value.size());
@@ -108,7 +108,7 @@ std::string begun(const std::string& value, std::size_t width) {
 std::string kv_items_text(const pb::KvItems& items, std::size_t columns) {
   if (items.items().empty()) return "no keys\n";
   text_table table({"KEY", ">VERSION", "VALUE"});
-  constexpr std::size_t at_least = 30;  // columns to know a value by
+  constexpr std::size_t at_least = 30;  // enough columns to recognise a value
   std::size_t before = 0;
   for (const auto& item : items.items())
     before =
@@ -123,7 +123,7 @@ std::string kv_items_text(const pb::KvItems& items, std::size_t columns) {
 
 std::string kv_text(const command_result& r, const invocation& inv) {
   const auto& item = r.answer->kv();
-  if (inv.spec->verb == "get") return item.value() + "\n";  // the value alone: made for pipes
+  if (inv.spec->verb == "get") return item.value() + "\n";  // only the value, for use in pipes
   return "ok, version " + std::to_string(item.version()) + " (index " + to_string(r.index) + ")\n";
 }
 
@@ -143,7 +143,7 @@ json kv_items_json(const pb::KvItems& items) {
   return out;
 }
 
-/// `kv put` and `kv cas` answer with the version alone.
+/// The answers to `kv put` and `kv cas` contain only the version.
 bool is_write(const invocation* inv) {
   return inv != nullptr && inv->spec->group == "kv" && inv->spec->verb != "get" &&
          inv->spec->verb != "list";
@@ -155,9 +155,10 @@ const resource& kv_resource() {
   static const resource all{
       .commands = {command_spec{"kv", "get", key_arg, stale_flag, "print the value of a key",
                                 "kv get color", action::request, kv_get},
-                   command_spec{"kv", "put", key_value_args, put_flags, "set a key",
+                   command_spec{"kv", "put", key_value_args, put_flags, "set the value of a key",
                                 "kv put color 'dark red'", action::request, kv_put},
-                   command_spec{"kv", "cas", cas_args, no_flags, "set a key if its value is OLD",
+                   command_spec{"kv", "cas", cas_args, no_flags,
+                                "set a key to NEW if its current value is OLD",
                                 "kv cas color red blue", action::request, kv_cas},
                    command_spec{"kv", "delete", key_arg, no_flags, "delete a key",
                                 "kv delete color", action::request, kv_delete},

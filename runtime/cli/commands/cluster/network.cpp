@@ -1,4 +1,4 @@
-// Networks of VMs: grammar, requests, answers.
+// The `network` commands, which manage the networks of VMs.
 #include <algorithm>
 
 #include "runtime/base/text/names.hpp"
@@ -17,25 +17,27 @@ constexpr std::array new_network_arg{arg_spec{.name = "NAME", .kind = completes:
 constexpr std::array network_arg{
     arg_spec{.name = "NAME", .kind = completes::listed, .choices = "network"}};
 constexpr flag_spec subnet{
-    .name = "--subnet", .value = "RANGE", .help = "its addresses, such as 10.88.0.0/24"};
+    .name = "--subnet", .value = "RANGE", .help = "address range, such as 10.88.0.0/24"};
 constexpr flag_spec dns{.name = "--dns",
                         .value = "ADDRESS",
-                        .help = "DNS server for other names, or none [the host's]",
+                        .help = "upstream DNS server, or none to reset [the host's servers]",
                         .repeated = true};
 constexpr flag_spec nat{.name = "--nat",
                         .value = "on|off",
-                        .help = "let its VMs reach the outside [on]",
+                        .help = "let VMs reach outside networks through NAT [on]",
                         .kind = completes::choice,
                         .choices = "on|off"};
-constexpr flag_spec reserved{.name = "--reserve",
-                             .value = "RANGE",
-                             .help = "addresses to give out only with --ip, as A or A-B; or none",
-                             .repeated = true};
-constexpr flag_spec open_to{.name = "--tenant",
-                            .value = "T",
-                            .help = "all the tenants whose operators may use it; '*', or none",
-                            .kind = completes::name,
-                            .repeated = true};
+constexpr flag_spec reserved{
+    .name = "--reserve",
+    .value = "RANGE",
+    .help = "address (A) or range (A-B) that VMs get only with --ip, or none",
+    .repeated = true};
+constexpr flag_spec open_to{
+    .name = "--tenant",
+    .value = "T",
+    .help = "tenant that may use the network, '*' for all, or none; replaces the current list",
+    .kind = completes::name,
+    .repeated = true};
 constexpr std::array new_network_flags{
     subnet,
     dns,
@@ -44,10 +46,8 @@ constexpr std::array new_network_flags{
     open_to,
     flag_spec{.name = "--bridge",
               .value = "LINK",
-              .help = "put its VMs on this bridge of every host, which is your own LAN"},
-    flag_spec{.name = "--vlan",
-              .value = "N",
-              .help = "put its VMs on this VLAN of the bridge, 1 to 4094"}};
+              .help = "connect VMs to your LAN through this bridge on every host"},
+    flag_spec{.name = "--vlan", .value = "N", .help = "VLAN ID on the bridge: 1 to 4094"}};
 constexpr std::array network_set_flags{subnet, dns, nat, reserved, open_to};
 constexpr std::array network_list_flags{limit, after, stale};
 
@@ -55,10 +55,11 @@ checked check_network_name(const invocation& i) {
   for (const auto& one : i.values("--tenant"))
     if (auto ok = check_name_or_star("--tenant: ", one); !ok) return ok;
   if (is_dns_label(i.arg(0))) return {};
-  return refuse(build::quoted(i.arg(0)) + " is not a name", label_hint(i.arg(0)));
+  return refuse(build::quoted(i.arg(0)) + " is not a valid name", label_hint(i.arg(0)));
 }
 
-/// "none" alone clears a list.
+/// Copies a flag's values into a list. The value "none" adds nothing, so on its own it clears the
+/// list.
 template <class List>
 void fill(const invocation& i, std::string_view flag, List& to) {
   for (const auto& value : i.values(flag))
@@ -78,12 +79,12 @@ void fill(const invocation& i, pb::Network& n) {
 result create_network(const invocation& i, const request_context& c) {
   if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
   if (i.has("--subnet") == i.has("--bridge"))
-    return refuse("a network needs --subnet, or --bridge instead", "such as --subnet 10.88.0.0/24");
+    return refuse("a network needs either --subnet or --bridge", "such as --subnet 10.88.0.0/24");
   if (i.has("--vlan") && !i.has("--bridge"))
     return refuse("--vlan works only on a bridge", "give --bridge as well");
   pb::Command command;
   fill(i, *command.mutable_network_create());
-  // The state takes them apart (runtime/state/rules/cluster/networks.cpp).
+  // The state machine splits "BRIDGE/VLAN" again (runtime/state/rules/cluster/networks.cpp).
   if (const auto vlan = i.value("--vlan"))
     *command.mutable_network_create()->mutable_bridge() += "/" + std::string{*vlan};
   return propose(frame_kind::command, command, c);
@@ -100,7 +101,7 @@ result set_network(const invocation& i, const request_context& c) {
         std::pair{"--nat", n::kNatFieldNumber}, std::pair{"--reserve", n::kReservedFieldNumber},
         std::pair{"--tenant", n::kTenantsFieldNumber}})
     if (i.has(flag)) change.add_fields(static_cast<std::uint32_t>(field));
-  if (change.fields().empty()) return refuse("no setting is given", "such as --dns 9.9.9.9");
+  if (change.fields().empty()) return refuse("no setting given", "such as --dns 9.9.9.9");
   return propose(frame_kind::command, command, c);
 }
 
@@ -166,7 +167,7 @@ std::string networks_text(const pb::NetworkItems& networks) {
   const auto has_bridge = [](const pb::Network& n) { return !n.bridge().empty(); };
   const char* note =
       std::ranges::any_of(networks.items(), has_bridge)
-          ? "on a bridge: addresses of that LAN; no rules, names or published ports\n"
+          ? "bridged networks use LAN addresses; no rules, DNS names or published ports\n"
           : "";
   return table.str() + note + more_text(networks.truncated(), networks.next());
 }
@@ -192,17 +193,17 @@ json network_json(const pb::Network& n) {
 const resource& network_resource() {
   static const resource all{
       .commands = {{"network", "create", new_network_arg, new_network_flags,
-                    "make a network for VMs", "network create shop --subnet 10.88.0.0/24",
+                    "create a network for VMs", "network create shop --subnet 10.88.0.0/24",
                     action::request, create_network, make_network_change},
-                   {"network", "set", network_arg, network_set_flags,
-                    "change settings of a network", "network set default --dns 9.9.9.9",
-                    action::request, set_network, make_network_change},
+                   {"network", "set", network_arg, network_set_flags, "change a network's settings",
+                    "network set default --dns 9.9.9.9", action::request, set_network,
+                    make_network_change},
                    {"network", "show", network_arg, stale_flag,
-                    "show a network, and how many addresses are free", "network show default",
+                    "show a network and its number of free addresses", "network show default",
                     action::request, show_network},
-                   {"network", "list", no_args, network_list_flags, "list all networks of VMs",
-                    "network list", action::request, list_networks},
-                   {"network", "delete", network_arg, no_flags, "delete a network without VMs",
+                   {"network", "list", no_args, network_list_flags, "list networks", "network list",
+                    action::request, list_networks},
+                   {"network", "delete", network_arg, no_flags, "delete a network that no VM uses",
                     "network delete shop", action::request, delete_network}},
       .views = {{pb::Answer::kNetworksFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {

@@ -1,4 +1,4 @@
-// Nodes: grammar, requests, answers.
+// The `node` commands, which list, cordon and drain nodes.
 #include <algorithm>
 
 #include "messages/domain/node_name.hpp"
@@ -26,14 +26,15 @@ constexpr std::array node_list_flags{with_label, limit, after, stale};
 
 constexpr std::array drain_flags{
     flag_spec{.name = "--leave",
-              .help = "leave behind what cannot move, and do not wait for copies of disks"},
-    flag_spec{.name = "--force", .help = "drain even if the other nodes are not a majority"},
+              .help = "skip VMs and disks that cannot leave, and do not wait for replicas"},
+    flag_spec{.name = "--force", .help = "drain even if the remaining nodes have no majority"},
     flag_spec{.name = "--settle",
               .value = "DURATION",
-              .help = "moved VMs must run this long [10s if they have their own OS, else 0]"}};
+              .help = "how long migrated VMs must run before the drain succeeds [10s after a cold "
+                      "migration of a VM with its own OS, else 0]"}};
 
 constexpr std::array undrain_flags{
-    flag_spec{.name = "--back", .help = "bring back the VMs that it had before its last drain"}};
+    flag_spec{.name = "--back", .help = "bring back the VMs that left in the node's last drain"}};
 
 template <bool On>
 result cordon(const invocation& i, const request_context& c) {
@@ -82,7 +83,7 @@ result node_show(const invocation& i, const request_context& c) {
 
 // ---------------------------------------------------------------- answers
 
-/// "qemu/tcg,process".
+/// Returns, for example, "qemu/tcg,process".
 std::string backends_text(const pb::Node& n) {
   std::string out;
   for (const auto b : n.backends()) {
@@ -92,7 +93,7 @@ std::string backends_text(const pb::Node& n) {
   return out;
 }
 
-/// "1.5/8G", or "512M/8G": a unit that both have is written once.
+/// Returns "1.5/8G" or "512M/8G": a unit that both sizes share is written once.
 std::string short_size_used_of(std::uint64_t used, std::uint64_t total) {
   auto first = format_size(used);
   const auto second = format_size(total);
@@ -103,22 +104,23 @@ std::string short_size_used_of(std::uint64_t used, std::uint64_t total) {
 
 bool has_own_name(const pb::Node& n) { return is_own_node_name(n.id(), n.name()); }
 
-/// What it has of VMs that run elsewhere.
+/// Renders the leftover files of VMs that now run on other nodes.
 std::string kept_text(const pb::Node& n) {
   if (n.kept().empty()) return {};
-  text_table table({"ID", "SET ASIDE", ">SIZE", "VM"});
+  text_table table({"ID", "LEFTOVER", ">SIZE", "VM"});
   for (const auto& k : n.kept())
-    table.add({uuid_text(k.id()), k.disk() ? "disk" : "work folder", format_size(k.bytes()),
+    table.add({uuid_text(k.id()), k.disk() ? "disk" : "work directory", format_size(k.bytes()),
                shown_name(k.tenant(), k.vm())});
   return "\n" + table.str() +
-         (lists_some_kept(n) ? "there may be more: the largest are listed\n" : "") +
-         "'disk delete ID --node " + std::to_string(n.id()) + "' deletes one, and no other copy\n";
+         (lists_some_kept(n) ? "only the largest leftovers are listed; there may be more\n" : "") +
+         "`disk delete ID --node " + std::to_string(n.id()) +
+         "` deletes a leftover from this node only\n";
 }
 
-/// What the host has, where that is not what VMs are given.
+/// Returns the host's resources if they differ from the capacity offered to VMs.
 std::string host_text(const pb::Node& n) {
   if (!n.has_host()) return {};
-  return std::to_string(n.host().vcpus()) + " processors, " + format_size(n.host().memory_bytes()) +
+  return std::to_string(n.host().vcpus()) + " CPUs, " + format_size(n.host().memory_bytes()) +
          " memory, " + format_size(n.host().disk_bytes()) + " disk";
 }
 
@@ -128,13 +130,13 @@ std::string cpus_text(const pb::QemuOffer& qemu) {
   return out;
 }
 
-/// Nodes of the first releases do not say what they are by now.
+/// Nodes of the first releases do not report a condition, so fall back to the stored state.
 std::string shown_state(const pb::Node& n) {
   if (!n.condition().empty()) return n.condition();
   return n.state() == pb::NODE_CORDONED && n.draining() ? "draining" : state_name(n.state());
 }
 
-/// A disk that cannot be written has no free space for VMs.
+/// A disk that is full or read-only has no free space for VMs.
 std::uint64_t usable_disk_bytes(const pb::Node& n) {
   const auto state = shown_state(n);
   const auto all = n.capacity().disk_bytes();
@@ -167,7 +169,7 @@ std::string node_text(const pb::Node& n) {
   return f.str() + kept_text(n);
 }
 
-/// Columns that would say nothing are left out, so that a row fits into 80 columns.
+/// Renders `node list`. Empty columns are omitted so that a row fits in 80 columns.
 std::string nodes_text(const pb::NodeItems& items) {
   const bool named = std::ranges::any_of(items.nodes(), has_own_name);
   const bool labelled =
@@ -196,7 +198,7 @@ std::string nodes_text(const pb::NodeItems& items) {
          more_text(items.truncated(), items.next() == 0 ? "" : std::to_string(items.next()));
 }
 
-/// What a node has of VMs that run elsewhere.
+/// Renders the leftover files of VMs that now run on other nodes.
 json kept_json(const google::protobuf::RepeatedPtrField<pb::KeptFiles>& kept) {
   json out = json::array();
   for (const auto& k : kept)
@@ -237,7 +239,7 @@ json node_json(const pb::Node& node) {
           {"network_reason", node.network_reason()}};
 }
 
-/// `node show` asks for one and gets that one.
+/// Returns true for `node show`, whose output is a single node instead of a list.
 bool is_one(const command_result& r, const invocation* inv) {
   return inv != nullptr && inv->spec->verb == "show" && r.answer->nodes().nodes_size() == 1;
 }
@@ -247,23 +249,23 @@ bool is_one(const command_result& r, const invocation* inv) {
 const resource& node_resource() {
   static const resource all{
       .commands = {command_spec{"node", "list", no_args, node_list_flags,
-                                "list the nodes, their capacity and use", "node list",
+                                "list nodes with their state and resource usage", "node list",
                                 action::request, node_list},
-                   command_spec{"node", "show", node_arg, stale_flag,
-                                "show everything about a node", "node show 2", action::request,
-                                node_show},
+                   command_spec{"node", "show", node_arg, stale_flag, "show the details of a node",
+                                "node show 2", action::request, node_show},
                    node_top_command(),
-                   command_spec{"node", "cordon", node_arg, no_flags, "place no new VMs on a node",
-                                "node cordon 2", action::request, cordon<true>},
+                   command_spec{"node", "cordon", node_arg, no_flags,
+                                "stop placing new VMs on a node", "node cordon 2", action::request,
+                                cordon<true>},
                    command_spec{"node", "uncordon", node_arg, no_flags,
-                                "place new VMs on a node again", "node uncordon 2", action::request,
-                                cordon<false>},
+                                "allow new VMs on a cordoned node again", "node uncordon 2",
+                                action::request, cordon<false>},
                    command_spec{"node", "drain", node_arg, drain_flags,
-                                "move all VMs, and copies of disks, to other nodes", "node drain 2",
+                                "migrate all VMs and disk replicas off a node", "node drain 2",
                                 action::request, node_drain<true>, make_drain},
                    command_spec{"node", "undrain", node_arg, undrain_flags,
-                                "stop draining a node, and place new VMs on it again",
-                                "node undrain 2", action::request, node_drain<false>, make_undrain},
+                                "end a drain and allow new VMs on the node again", "node undrain 2",
+                                action::request, node_drain<false>, make_undrain},
                    node_invite_command()},
       .views = {{pb::Answer::kNodesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {

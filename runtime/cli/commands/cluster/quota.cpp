@@ -1,4 +1,4 @@
-// Quotas of tenants: grammar, requests, answers.
+// The `quota` commands, which limit the resources of tenants.
 #include <array>
 #include <utility>
 
@@ -17,21 +17,21 @@ using namespace build;
 constexpr std::array tenant_arg{
     arg_spec{.name = "TENANT", .kind = completes::listed, .choices = "quota"}};
 constexpr std::array quota_set_flags{
-    flag_spec{.name = "--vms", .value = "N", .help = "how many VMs it may have; none: no limit"},
+    flag_spec{.name = "--vms", .value = "N", .help = "maximum number of VMs, or none for no limit"},
+    flag_spec{.name = "--vcpus", .value = "N", .help = "maximum total vCPUs, or none for no limit"},
     flag_spec{
-        .name = "--vcpus", .value = "N", .help = "virtual CPUs of all its VMs together, or none"},
-    flag_spec{
-        .name = "--memory", .value = "SIZE", .help = "memory of all its VMs together, or none"},
-    flag_spec{
-        .name = "--disk", .value = "SIZE", .help = "disk space of all its VMs together, or none"}};
+        .name = "--memory", .value = "SIZE", .help = "maximum total memory, or none for no limit"},
+    flag_spec{.name = "--disk",
+              .value = "SIZE",
+              .help = "maximum total disk space, or none for no limit"}};
 constexpr std::array quota_list_flags{limit, after, stale};
 
 checked check_tenant(const invocation& i) {
   if (is_dns_label(i.arg(0))) return {};
-  return refuse(build::quoted(i.arg(0)) + " is not a name", label_hint(i.arg(0)));
+  return refuse(build::quoted(i.arg(0)) + " is not a valid name", label_hint(i.arg(0)));
 }
 
-/// What is not given stays as it is; "none" lifts a limit.
+/// Limits that are not given stay unchanged; "none" removes a limit.
 result set_quota(const invocation& i, const request_context& c) {
   using q = pb::Quota;
   if (auto ok = check_tenant(i); !ok) return tl::unexpected(ok.error());
@@ -57,7 +57,7 @@ result set_quota(const invocation& i, const request_context& c) {
     if (!n) return at_flag(flag, n.error());
     (wanted.mutable_quota()->*put)(*n);
   }
-  if (!any) return refuse("no limit is given", "such as --vms 50 or --memory 200G");
+  if (!any) return refuse("no limit given", "such as --vms 50 or --memory 200G");
   return propose(frame_kind::command, command, c);
 }
 
@@ -86,7 +86,7 @@ result list_quotas(const invocation& i, const request_context& c) {
 
 // ---------------------------------------------------------------- answers
 
-/// "3/50", or "3" where there is no limit.
+/// Returns "3/50", or "3" if there is no limit.
 std::string use_text(std::uint64_t used, bool limited, std::uint64_t most) {
   return std::to_string(used) + (limited ? "/" + std::to_string(most) : "");
 }
@@ -107,7 +107,7 @@ std::string quotas_text(const pb::QuotaItems& quotas) {
   return table.str() + more_text(quotas.truncated(), quotas.next());
 }
 
-/// A limit that there is not is null.
+/// A limit that is not set is null.
 json quota_json(const pb::Quota& q) {
   const auto most = [](bool limited, std::uint64_t n) { return limited ? json(n) : json(nullptr); };
   auto used = resources_json(q.used().takes());
@@ -124,15 +124,13 @@ json quota_json(const pb::Quota& q) {
 
 const resource& quota_resource() {
   static const resource all{
-      .commands = {{"quota", "set", tenant_arg, quota_set_flags,
-                    "limit what a tenant's VMs may have", "quota set acme --vms 50 --memory 200G",
-                    action::request, set_quota},
-                   {"quota", "show", tenant_arg, stale_flag,
-                    "show the limits of a tenant and what it uses", "quota show acme",
-                    action::request, show_quota},
-                   {"quota", "list", no_args, quota_list_flags, "list all tenants that have limits",
+      .commands = {{"quota", "set", tenant_arg, quota_set_flags, "set a tenant's resource limits",
+                    "quota set acme --vms 50 --memory 200G", action::request, set_quota},
+                   {"quota", "show", tenant_arg, stale_flag, "show a tenant's limits and usage",
+                    "quota show acme", action::request, show_quota},
+                   {"quota", "list", no_args, quota_list_flags, "list the tenants that have limits",
                     "quota list", action::request, list_quotas},
-                   {"quota", "delete", tenant_arg, no_flags, "remove the limits of a tenant",
+                   {"quota", "delete", tenant_arg, no_flags, "remove all limits of a tenant",
                     "quota delete acme", action::request, delete_quota}},
       .views = {{pb::Answer::kQuotasFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {

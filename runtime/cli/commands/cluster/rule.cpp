@@ -1,4 +1,4 @@
-// Rules between VMs: grammar, requests, answers.
+// The `rule` commands, which manage the firewall rules for VMs.
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -17,38 +17,41 @@ constexpr std::array rule_arg{
 constexpr std::array rule_flags{
     flag_spec{.name = "--to",
               .value = "K=V",
-              .help = "who is reached: VMs with this label [all of the tenant]",
+              .help = "destination: VMs with this label [all VMs of the tenant]",
               .repeated = true},
     flag_spec{.name = "--from",
               .value = "K=V",
-              .help = "who may connect: VMs with this label [all of the tenant]",
+              .help = "source: VMs with this label [all VMs of the source tenant]",
               .repeated = true},
     flag_spec{.name = "--from-tenant",
               .value = "T",
-              .help = "the tenant of the VMs that connect [the same]"},
+              .help = "tenant of the source VMs [same as --tenant]"},
     flag_spec{.name = "--from-address",
               .value = "RANGE",
-              .help = "who may connect: these addresses instead, such as 192.168.0.0/16"},
-    flag_spec{
-        .name = "--port", .value = "N", .help = "only this port, or N-M [all]", .repeated = true},
+              .help = "source: an address range instead of VMs, such as 192.168.0.0/16"},
+    flag_spec{.name = "--port",
+              .value = "N",
+              .help = "destination port, or a range N-M [all]",
+              .repeated = true},
     flag_spec{.name = "--protocol",
               .value = "P",
-              .help = "only this protocol [any; tcp with --port]",
+              .help = "protocol to match [any; tcp with --port]",
               .kind = completes::choice,
               .choices = "tcp|udp|icmp|any"},
     flag_spec{.name = "--network",
               .value = "NET",
-              .help = "only on this network [all]",
+              .help = "apply the rule only on this network [all]",
               .kind = completes::listed,
               .choices = "network"},
-    flag_spec{.name = "--deny",
-              .help = "forbid it, whatever other rules allow; open connections stay"},
+    flag_spec{
+        .name = "--deny",
+        .help = "deny the traffic, even if other rules allow it; existing connections stay open"},
     tenant};
 constexpr std::array rule_list_flags{limit, after, stale};
 
 checked check_rule_name(const invocation& i) {
   if (is_dns_label(i.arg(0))) return {};
-  return refuse(build::quoted(i.arg(0)) + " is not a name", label_hint(i.arg(0)));
+  return refuse(build::quoted(i.arg(0)) + " is not a valid name", label_hint(i.arg(0)));
 }
 
 checked add_labels(const invocation& i, std::string_view flag,
@@ -72,7 +75,7 @@ checked add_port_ranges(const invocation& i, pb::Rule& rule) {
     const auto last =
         dash == std::string_view::npos ? first : parse_unsigned(text.substr(dash + 1), 65535);
     if (!first || !last || *first == 0 || *last < *first)
-      return refuse("--port: " + build::quoted(text) + " is not a port",
+      return refuse("--port: " + build::quoted(text) + " is not a valid port or port range",
                     "such as 443 or 8000-8100");
     auto& range = *rule.add_ports();
     range.set_first(static_cast<std::uint32_t>(*first));
@@ -117,7 +120,7 @@ result list_rules(const invocation& i, const request_context& c) {
 
 // ---------------------------------------------------------------- answers
 
-/// "team=shop tier=web", with the tenant where that is not the usual one.
+/// Returns "team=shop tier=web", prefixed with the tenant unless that is the default tenant.
 std::string selector_text(const std::string& tenant_name,
                           const google::protobuf::RepeatedPtrField<pb::LabelMatch>& labels) {
   std::string out = tenant_name == default_tenant ? "" : tenant_name + ": ";
@@ -131,13 +134,14 @@ std::string port_text(const pb::PortRange& p) {
 }
 
 std::string rules_text(const pb::RuleItems& rules) {
-  if (rules.items().empty()) return "no rules: VMs of one tenant on one network reach each other\n";
-  text_table table({"RULE", "DOES", "FROM", "TO", "WHAT", "NETWORK"});
+  if (rules.items().empty())
+    return "no rules: only VMs of the same tenant and network can reach each other\n";
+  text_table table({"RULE", "ACTION", "FROM", "TO", "TRAFFIC", "NETWORK"});
   for (const auto& r : rules.items()) {
     std::string what = r.protocol();
     for (const auto& p : r.ports()) what += " " + port_text(p);
     table.add(
-        {r.name(), r.deny() ? "shuts" : "opens",
+        {r.name(), r.deny() ? "deny" : "allow",
          r.from_addresses().empty() ? selector_text(r.from_tenant(), r.from()) : r.from_addresses(),
          selector_text(r.to_tenant(), r.to()), what, dash_if(r.network().empty(), r.network())});
   }
@@ -171,12 +175,12 @@ json rule_json(const pb::Rule& r) {
 const resource& rule_resource() {
   static const resource all{
       .commands = {{"rule", "create", new_rule_arg, rule_flags,
-                    "allow connections between VMs, or forbid them",
+                    "create a firewall rule that allows or denies traffic",
                     "rule create web-in --to team=shop --port 443", action::request, create_rule},
-                   {"rule", "list", no_args, rule_list_flags, "list all rules between VMs",
-                    "rule list", action::request, list_rules},
-                   {"rule", "delete", rule_arg, no_flags, "delete a rule", "rule delete web-in",
-                    action::request, delete_rule}},
+                   {"rule", "list", no_args, rule_list_flags, "list firewall rules", "rule list",
+                    action::request, list_rules},
+                   {"rule", "delete", rule_arg, no_flags, "delete a firewall rule",
+                    "rule delete web-in", action::request, delete_rule}},
       .views = {{pb::Answer::kRulesFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {
                    return rules_text(r.answer->rules());

@@ -1,4 +1,5 @@
-// What is not known is a dash in a table, a dot in a curve, null in a series, and no key elsewhere.
+// An unknown value is shown as a dash in a table, a dot in a graph and null in a JSON series.
+// Elsewhere in JSON, its key is omitted.
 #include "runtime/cli/commands/cluster/stats.hpp"
 
 #include <algorithm>
@@ -26,7 +27,7 @@ struct stat_name {
   std::string_view title;
   const char* key;
 };
-/// By pb::Figure::Kind.
+/// Indexed by pb::Figure::Kind.
 constexpr std::array<stat_name, stats::kind_count> stat_names{
     {{"cpu", "cpu"},
      {"host memory", "host_memory_bytes"},
@@ -38,7 +39,7 @@ constexpr std::array<stat_name, stats::kind_count> stat_names{
      {"network in/s", "network_in_bytes_per_second"},
      {"network out/s", "network_out_bytes_per_second"}}};
 
-/// A later version may measure more.
+/// A newer release may report kinds that this client does not know.
 bool has_name(const statistic& f) { return statistic::Kind_IsValid(f.kind()); }
 
 // ---------------------------------------------------------------- numbers
@@ -50,7 +51,7 @@ std::string with_decimals(double value, int decimals) {
   return failed == std::errc{} ? std::string{text.data(), end} : "-";
 }
 
-/// "512", "1.4K", "212M": no more digits than a measurement has.
+/// Returns "512", "1.4K" or "212M", with no more digits than a measurement justifies.
 std::string rough_size(double bytes) {
   constexpr std::array<const char*, 6> units{"", "K", "M", "G", "T", "P"};
   std::size_t unit = 0;
@@ -72,7 +73,7 @@ json stat_json(stats::kind k, double value) {
 
 // ---------------------------------------------------------------- top
 
-/// "212M/512M"; without the whole where that is not known.
+/// Returns "212M/512M", or only "212M" if the total is unknown.
 std::string part_text(double used, std::uint64_t whole) {
   if (!is_known(used)) return "-";
   if (whole == 0) return rough_size(used);
@@ -95,8 +96,8 @@ std::vector<std::string> top_row(std::vector<std::string> cells, const Subject& 
   return cells;
 }
 
-/// Of rows with two cells of their own, and then those of top_row(). On a screen that is too
-/// narrow, columns give way: first those of which nothing is known. Scripts find all of them.
+/// Renders rows that consist of two leading cells and the cells of top_row(). On a narrow terminal,
+/// columns are dropped, starting with those that have no values. Scripts get all columns.
 std::string top_table(const std::string& first, const std::string& second,
                       const std::vector<std::vector<std::string>>& rows, std::size_t columns) {
   const std::vector<std::string> titles{first,   second,    ">CPU",     ">MEMORY", ">DISK",
@@ -115,7 +116,7 @@ std::string top_table(const std::string& first, const std::string& second,
   };
   auto out = text();
   const auto give_way = [&](std::size_t column) {
-    if (out.find('\n') <= columns) return;  // the titles end where every row does
+    if (out.find('\n') <= columns) return;  // the header is as wide as the widest row
     std::erase(kept, column);
     out = text();
   };
@@ -137,14 +138,15 @@ errc why_missing(const pb::TopItems::Missing& node) {
   return is_code ? static_cast<errc>(node.error()) : errc::internal;
 }
 
-/// Above the table, which may be longer than the screen.
+/// Lists the nodes that sent no statistics. This goes above the table, which may not fit on the
+/// screen.
 std::string missing_nodes_text(const pb::TopItems& items, const node_names& names,
                                std::string_view lacking) {
   std::string out;
   for (const auto& node : items.missing()) {
     const bool is_older = why_missing(node) == errc::unsupported;
     out += "node " + names.of(node.node()) +
-           (is_older ? " runs an older version: " : " does not answer: ") + std::string{lacking} +
+           (is_older ? " runs an older release: " : " does not respond: ") + std::string{lacking} +
            "\n";
   }
   return out;
@@ -210,11 +212,11 @@ json with_missing(json out, const pb::TopItems& items) {
   return out;
 }
 
-// ---------------------------------------------------------------- the past
+// ---------------------------------------------------------------- history
 
 using period = const statistic::Series& (statistic::*)() const;
 
-/// Of the known ones.
+/// Returns the average of the known values.
 double average_of(std::span<const float> steps) {
   double sum = 0;
   double count = 0;
@@ -226,7 +228,7 @@ double average_of(std::span<const float> steps) {
   return count == 0 ? stats::unknown : sum / count;
 }
 
-/// From nothing at the bottom to the highest bar at the top.
+/// Draws a sparkline, scaled from zero to the highest bar.
 std::string curve_of(std::span<const float> steps) {
   constexpr std::size_t bars_max = 24;
   constexpr std::array<const char*, 8> heights{"▁", "▂", "▃", "▄", "▅", "▆", "▇", "█"};
@@ -246,17 +248,17 @@ std::string curve_of(std::span<const float> steps) {
   return out;
 }
 
-/// Of a level: by how much it has grown since its first step.
+/// For a gauge, returns its change since the first known step. Returns an empty string for a rate.
 std::string change_text(stats::kind k, double now, std::span<const float> steps) {
   const auto first = std::ranges::find_if(steps, is_known);
   if (stats::is_rate(k) || first == steps.end() || !is_known(now)) return {};
-  // As exact as the steps are: what has not changed shows no change.
+  // Round to the precision of the steps, so that a constant value shows no change.
   const double change = static_cast<float>(now) - *first;
   return (change < 0 ? "-" : "+") + stat_text(k, std::abs(change));
 }
 
 std::string period_text(const pb::VmFigures& vm, period of, const std::string& title) {
-  text_table table({title, ">NOW", ">AVERAGE", ">PEAK", ">CHANGE", "CURVE"});
+  text_table table({title, ">NOW", ">AVERAGE", ">PEAK", ">CHANGE", "GRAPH"});
   for (const auto& f : vm.figures()) {
     const auto& series = (f.*of)().values();
     if (!has_name(f) || series.empty()) continue;
@@ -286,11 +288,10 @@ std::string vm_stats_text(const command_result& r, const invocation& inv, std::s
   const auto& vm = r.answer->figures();
   const auto out = period_text(vm, &statistic::hour, "last hour:") + last_day_text(vm);
   if (!out.empty()) return out;
-  return "nothing was measured yet: " + std::string{inv.arg(0)} +
-         " does not run, or has just started\n";
+  return "no statistics yet: " + std::string{inv.arg(0)} + " is not running or has just started\n";
 }
 
-/// Null: nothing is known of it.
+/// Returns null if there is no data for the period.
 json period_json(const pb::VmFigures& vm, period of) {
   json out;
   for (const auto& f : vm.figures()) {

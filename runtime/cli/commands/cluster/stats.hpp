@@ -1,4 +1,4 @@
-// Figures as people and programs see them (INTERNAL to the nouns).
+// Text and JSON output for the statistics of VMs and nodes (INTERNAL to the resources).
 #pragma once
 
 #include <string>
@@ -11,7 +11,7 @@ namespace blixard::cli {
 [[nodiscard]] view vm_stats_view();
 [[nodiscard]] view node_top_view();
 
-/// The last day, for `vm show`; empty: nothing is known of it.
+/// Renders the last day's statistics for `vm show`. Returns an empty string if there are none.
 [[nodiscard]] std::string last_day_text(const pb::VmFigures& vm);
 
 }  // namespace blixard::cli

@@ -1,4 +1,5 @@
-// Tasks of the cluster, such as drains and snapshots: grammar, requests, answers.
+// The `task` commands, which show and cancel the cluster's long-running operations, such as drains
+// and snapshots.
 
 #include <algorithm>
 #include <array>
@@ -14,7 +15,7 @@
 namespace blixard::cli {
 namespace {
 
-/// By pb::Task::Kind, and by pb::Task::Step.
+/// Indexed by pb::Task::Kind and pb::Task::Step. These names are JSON values.
 constexpr std::array<std::string_view, pb::Task::Kind_ARRAYSIZE> task_kinds{
     "unknown", "drain",   "move",           "copy",        "verify",  "image",  "snapshot",
     "backup",  "restore", "cluster-backup", "backup-test", "suspend", "resume", "import"};
@@ -23,24 +24,23 @@ constexpr std::array<std::string_view, pb::Task::Step_ARRAYSIZE> task_steps{
 
 constexpr std::array task_arg{arg_spec{.name = "ID", .kind = completes::listed, .choices = "task"}};
 constexpr std::array task_list_flags{
-    flag_spec{.name = "--tenant",
-              .value = "T",
-              .help = "only those of this tenant",
-              .kind = completes::name},
     flag_spec{
-        .name = "--vm", .value = "VM", .help = "only those of this VM", .kind = completes::vm},
+        .name = "--tenant", .value = "T", .help = "filter by tenant", .kind = completes::name},
+    flag_spec{.name = "--vm", .value = "VM", .help = "filter by VM", .kind = completes::vm},
     flag_spec{.name = "--node",
               .value = "NODE",
-              .help = "only those that this node takes part in",
+              .help = "show only tasks that involve this node",
               .kind = completes::node},
-    flag_spec{.name = "--kind",
-              .value = "KIND",
-              .help = "only those of this kind",
-              .kind = completes::choice,
-              .repeated = true,
-              .choices =
-                  "drain|move|copy|verify|image|snapshot|backup|restore|cluster-backup|backup-test|"
-                  "suspend|resume|import"},
+    flag_spec{
+        .name = "--kind",
+        .value = "KIND",
+        .help =
+            "filter by kind; `move` is a migration, and `copy` is a replica being resynchronised",
+        .kind = completes::choice,
+        .repeated = true,
+        .choices =
+            "drain|move|copy|verify|image|snapshot|backup|restore|cluster-backup|backup-test|"
+            "suspend|resume|import"},
     limit,
     after,
     stale};
@@ -48,15 +48,15 @@ constexpr std::array task_list_flags{
 tl::expected<std::uint64_t, error> id_of_task(const invocation& i) {
   if (const auto id = parse_unsigned(i.arg(0)); id && *id != 0) return *id;
   return build::refuse(
-      build::quoted(i.arg(0)) + " is not the id of a task",
-      i.arg(0) == "-" ? "copies of disks have none, and cannot be cancelled" : "see `task list`");
+      build::quoted(i.arg(0)) + " is not a task ID",
+      i.arg(0) == "-" ? "replication tasks have no ID and cannot be cancelled" : "see `task list`");
 }
 
 build::checked add_task_filters(const invocation& i, pb::TaskList& to) {
   for (const std::string_view flag : {"--tenant", "--vm"})
     if (const auto name = i.value(flag); name && !is_dns_label(*name))
       return build::at_flag(
-          flag, make_error(errc::invalid_argument, build::quoted(*name) + " is not a name",
+          flag, make_error(errc::invalid_argument, build::quoted(*name) + " is not a valid name",
                            label_hint(*name)));
   to.set_vm(i.value("--vm").value_or(""));
   if (i.has("--tenant") || i.has("--vm"))
@@ -69,7 +69,7 @@ build::checked add_task_filters(const invocation& i, pb::TaskList& to) {
   for (const auto& kind : i.values("--kind")) {
     const auto* const found = std::find(task_kinds.begin() + 1, task_kinds.end(), kind);
     if (found == task_kinds.end())
-      return build::refuse("--kind: " + build::quoted(kind) + " is no kind of task",
+      return build::refuse("--kind: " + build::quoted(kind) + " is not a task kind",
                            "see `help task list`");
     to.add_kinds(static_cast<pb::Task::Kind>(found - task_kinds.begin()));
   }
@@ -105,14 +105,14 @@ build::result cancel_task(const invocation& i, const request_context& c) {
 
 // ---------------------------------------------------------------- answers
 
-/// A newer node may know more of them.
+/// Returns "unknown" for an enum value from a newer release.
 template <class Names>
 std::string name_among(const Names& names, int number) {
   const auto place = static_cast<std::size_t>(number);
   return std::string{place < names.size() ? names[place] : "unknown"};
 }
 
-/// "40s", "6m", "3h", "2d".
+/// Returns "40s", "6m", "3h" or "2d".
 std::string task_age(const pb::Task& t) {
   if (!t.has_age_ms()) return "-";
   const auto s = t.age_ms() / 1000;
@@ -121,7 +121,7 @@ std::string task_age(const pb::Task& t) {
   return s < 172'800 ? std::to_string(s / 3600) + "h" : std::to_string(s / 86'400) + "d";
 }
 
-/// "12 of 17 VMs", "80 %", "downloading, 43 % of 2.1G".
+/// Returns "12 of 17 VMs", "80 %" or "downloading, 43 % of 2.1G".
 std::string how_far(const pb::Task& t) {
   if (t.cancelled()) return "cancelled";
   if (t.kind() == pb::Task::DRAIN && t.vms() != 0)
@@ -145,13 +145,13 @@ std::size_t widest_line(std::string_view text) {
   return widest;
 }
 
-/// The first thing that each waits for has the rest of the screen.
+/// Renders `task list`. Each task's first wait reason fills the remaining width of the terminal.
 std::string tasks_text(const pb::TaskItems& tasks, const invocation& inv, std::size_t columns) {
   if (tasks.items().empty()) return "no tasks\n";
   constexpr std::size_t narrowest = 24;
   std::vector<std::vector<std::string>> rows;
   rows.reserve(static_cast<std::size_t>(tasks.items_size()));
-  text_table narrow({">ID", "WHAT", "BY", "NODE", ">SINCE", "DONE"});
+  text_table narrow({">ID", "WHAT", "BY", "NODE", ">AGE", "PROGRESS"});
   for (const auto& t : tasks.items()) {
     rows.push_back({dash_if(t.id() == 0, std::to_string(t.id())), printable(t.what()),
                     dash_if(t.by().empty(), printable(t.by())),
@@ -162,7 +162,7 @@ std::string tasks_text(const pb::TaskItems& tasks, const invocation& inv, std::s
   const auto more = more_text(tasks.truncated(), tasks.next());
   if (std::ranges::none_of(tasks.items(), waits)) return narrow.str() + more;
   const auto room = std::max(columns - std::min(columns, widest_line(narrow.str()) + 2), narrowest);
-  text_table table({">ID", "WHAT", "BY", "NODE", ">SINCE", "DONE", "WAITS"});
+  text_table table({">ID", "WHAT", "BY", "NODE", ">AGE", "PROGRESS", "WAITING"});
   for (std::size_t i = 0; i < rows.size(); ++i) {
     const auto& t = tasks.items(static_cast<int>(i));
     if (waits(t)) rows[i].push_back(abridged(printable(t.waiting(0)), room));
@@ -180,10 +180,11 @@ std::string task_text(const pb::Task& t, const invocation& inv) {
   out.add("by", printable(t.by()));
   if (t.node() != 0) out.add("node", inv.names().of(t.node()));
   if (t.since_ms() != 0)
-    out.add("since", format_utc(t.since_ms()) + (t.has_age_ms() ? " (" + task_age(t) + ")" : ""));
-  out.add("done", t.cancelled() ? "cancelled; it ends when its node has heard of it" : how_far(t));
+    out.add("started", format_utc(t.since_ms()) + (t.has_age_ms() ? " (" + task_age(t) + ")" : ""));
+  out.add("progress",
+          t.cancelled() ? "cancelled; waiting for its node to stop the task" : how_far(t));
   for (int i = 0; i < t.waiting_size(); ++i)
-    out.add(i == 0 ? "waits" : "", printable(t.waiting(i)));
+    out.add(i == 0 ? "waiting" : "", printable(t.waiting(i)));
   if (t.more_waits() != 0) out.add("", "and " + std::to_string(t.more_waits()) + " more");
   return out.str();
 }
@@ -204,7 +205,7 @@ json task_wait_json(const pb::Why& why, const std::string& text) {
           {"text", text}};
 }
 
-/// What is not known, or not there, is null.
+/// Values that are unknown or do not apply are null.
 json task_json(const pb::Task& t) {
   const auto known = [](bool is, auto value) { return is ? json(value) : json(nullptr); };
   const auto& p = t.progress();
@@ -247,12 +248,12 @@ bool is_one_task(const pb::TaskItems& tasks, const invocation* inv) {
 const resource& task_resource() {
   static const resource all{
       .commands = {{"task", "list", no_args, task_list_flags,
-                    "list what is under way: drains, moves, copies, images, backups",
+                    "list running tasks, such as drains, migrations and backups",
                     "task list --node 2", action::request, list_tasks},
                    {"task", "show", task_arg, stale_flag,
-                    "show how far a task is and what it waits for", "task show 1431",
+                    "show a task's progress and what it is waiting for", "task show 1431",
                     action::request, show_task},
-                   {"task", "cancel", task_arg, no_flags, "end a task before it is done",
+                   {"task", "cancel", task_arg, no_flags, "cancel a running task",
                     "task cancel 1431", action::request, cancel_task}},
       .views = {{pb::Answer::kTasksFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {

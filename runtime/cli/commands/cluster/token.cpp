@@ -1,9 +1,10 @@
-// Tokens and invitations: grammar, requests, answers.
+// The `token` commands for access tokens, `node invite` for join tokens, and `cluster rekey`.
 //
-//   whoami ─► the cluster's authority and addresses ─► a secret is drawn here ─► its hash is sent
+//  whoami ─► the cluster's CA and addresses ─► the client generates a secret ─► its hash is sent
 //
-// So the word (runtime/net/tls/token.hpp) exists on this side only, and is shown once. A result
-// carries the words as its text, one a line, beside the rows of its answer.
+// The full token (runtime/net/tls/token.hpp) therefore exists only on the client, and is shown
+// once. A result holds the new tokens in its `text`, one per line, and their records in its
+// `answer`.
 #include <array>
 #include <utility>
 
@@ -30,19 +31,21 @@ constexpr std::array owner_arg{
     arg_spec{.name = "NAME", .kind = completes::listed, .choices = "access"}};
 constexpr std::array token_arg{
     arg_spec{.name = "ID", .kind = completes::listed, .choices = "token"}};
-constexpr std::array token_flags{
-    flag_spec{.name = "--days", .value = "N", .help = "how long it lasts, such as 7 or 0.5 [90]"}};
+constexpr std::array token_flags{flag_spec{
+    .name = "--days", .value = "N", .help = "days until the token expires, such as 7 or 0.5 [90]"}};
 constexpr std::array token_list_flags{limit, after, stale};
 constexpr std::array invite_flags{
-    flag_spec{.name = "--count", .value = "N", .help = "for how many hosts: each needs a word [1]"},
-    flag_spec{.name = "--hours", .value = "N", .help = "how long a word can be used [1]"},
+    flag_spec{.name = "--count",
+              .value = "N",
+              .help = "number of join tokens to create, one per host [1]"},
+    flag_spec{.name = "--hours", .value = "N", .help = "hours until the join tokens expire [1]"},
     flag_spec{.name = "--id",
               .value = "N",
-              .help = "as this node, which has lost its disk or was removed [a new one]"}};
+              .help = "reuse the ID of a node that lost its disk or was removed [a new ID]"}};
 
 bool invites(const invocation& i) { return i.spec->verb == "invite"; }
 
-/// Without the hash.
+/// Builds the TokenCreate command from the flags, except for the hash.
 tl::expected<pb::TokenCreate, error> token_wanted(const invocation& i) {
   const std::string flag = invites(i) ? "--hours" : "--days";
   const auto unit_s = static_cast<double>(invites(i) ? hour_s : day_s);
@@ -54,7 +57,7 @@ tl::expected<pb::TokenCreate, error> token_wanted(const invocation& i) {
   if (out.lasts_seconds() == 0) return refuse(flag + " must be at least a second");
   if (!invites(i)) {
     if (!is_dns_label(i.arg(0)))
-      return refuse(build::quoted(i.arg(0)) + " is not a name", label_hint(i.arg(0)));
+      return refuse(build::quoted(i.arg(0)) + " is not a valid name", label_hint(i.arg(0)));
     out.set_name(i.args[0]);
     return out;
   }
@@ -62,7 +65,8 @@ tl::expected<pb::TokenCreate, error> token_wanted(const invocation& i) {
   if (!id) return tl::unexpected(id.error());
   const auto count = number_flag(i, "--count", invitations, 1);
   if (!count) return tl::unexpected(count.error());
-  if (*id != 0 && *count > 1) return refuse("--id is for one host", "leave out --count or --id");
+  if (*id != 0 && *count > 1)
+    return refuse("--id allows only one join token", "omit --count or --id");
   out.set_host(*id);
   return out;
 }
@@ -73,15 +77,15 @@ result propose_token(const pb::TokenCreate& wanted, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-/// The procedure does it; this checks what was typed.
+/// Only validates the command line. The procedure sends the actual request.
 result create_token(const invocation& i, const request_context& c) {
   return token_wanted(i).and_then([&](const auto& wanted) { return propose_token(wanted, c); });
 }
 
 result revoke_token(const invocation& i, const request_context& c) {
-  // A word must not get into the log.
+  // Reject a full token pasted by mistake: the secret must not reach the Raft log.
   if (i.arg(0).empty() || i.arg(0).find_first_not_of("0123456789abcdef") != std::string_view::npos)
-    return refuse("that is not the id of a token", "`token list` has the ids, such as 7f3a9c");
+    return refuse("that is not a token ID", "`token list` shows the IDs, such as 7f3a9c");
   pb::Command command;
   command.set_token_revoke(i.args[0]);
   return propose(frame_kind::command, command, c);
@@ -104,10 +108,11 @@ class word_making final : public permissions_procedure {
     const auto wanted = token_wanted(inv_);
     if (!wanted) return finish_with(wanted.error());
     if (!op_.client.empty())
-      return finish_with(make_error(
-          errc::unsupported,
-          inv_.spec->name() + " takes no client and seq: its word cannot be shown a second time",
-          "leave them out; `token list` shows what was made"));
+      return finish_with(
+          make_error(errc::unsupported,
+                     inv_.spec->name() +
+                         " does not accept client and seq: a retry could not show the token again",
+                     "omit both; `token list` shows which tokens were created"));
     wanted_ = *wanted;
     count_ = static_cast<int>(number_flag(inv_, "--count", invitations, 1).value_or(1));
     return permissions_procedure::start(now);
@@ -120,8 +125,9 @@ class word_making final : public permissions_procedure {
     if (!got.ok()) return finish_with(std::move(got));
     if (got.answer->has_caller()) return take_cluster(got.answer->caller(), now);
     if (word_.authority.size() != net::word::part_bytes || got.answer->tokens().items().empty())
-      return finish_with(
-          make_error(errc::conflict, "your roles have changed meanwhile", "run the command again"));
+      return finish_with(make_error(errc::conflict,
+                                    "your roles changed while the command was running",
+                                    "run the command again"));
     *made_.add_items() = got.answer->tokens().items(0);
     if (has_word_) words_ += word_.text() + "\n";
     if (made_.items_size() < count_) return make_one(now);
@@ -134,15 +140,15 @@ class word_making final : public permissions_procedure {
     return end;
   }
 
-  /// Who is told of no authority has no TLS or no role: the cluster's refusal says which.
+  /// An answer without a CA means that the cluster has no TLS or the caller has no role. The
+  /// command is sent anyway, because the cluster's error explains which applies.
   task::step take_cluster(const pb::Caller& caller, task_clock now) {
     has_word_ = !invites(inv_) || caller.own_authority();
     if (!has_word_ && wanted_.host() == 0 && !caller.authority().empty())
       return finish_with(make_error(
           errc::unsupported,
-          "the nodes of this cluster have certificates of your own authority, so it has no words "
-          "for hosts",
-          "give the host a certificate, and start its node with --join; `node invite --id N` lets "
+          "this cluster uses certificates from your own CA, so it does not issue join tokens",
+          "give the host a certificate and start its node with --join; `node invite --id N` lets "
           "a removed node join again"));
     word_.is = invites(inv_) ? net::word::kind::invitation : net::word::kind::token;
     word_.authority = caller.authority();
@@ -163,15 +169,18 @@ class word_making final : public permissions_procedure {
     const auto ends = format_utc(first.ends_ms());
     if (!has_word_) return {};
     if (invites(inv_))
-      return std::string{count_ == 1 ? "run this on the new host" : "run one on each new host"} +
-             " before " + ends + "; a word works once";
-    return "token " + first.id() + " of " + first.name() + " ends " + ends +
-           "; its word is shown only now, for `blixard login` or BLIXARD_TOKEN";
+      return std::string{count_ == 1 ? "run this on the new host"
+                                     : "run one line on each new host"} +
+             " before " + ends + "; each join token works once";
+    return "token " + first.id() + " for " + first.name() + " expires " + ends +
+           "; it is shown only once, so save it with `blixard login` or in BLIXARD_TOKEN";
   }
 
   pb::TokenCreate wanted_;
   int count_ = 1;
-  bool has_word_ = true;  // else the row alone lets a node in, with the users' certificate
+  // If false, no token is printed: the record alone admits a node that has a certificate from the
+  // user's CA.
+  bool has_word_ = true;
   net::word word_;
   pb::TokenItems made_;
   std::string words_;
@@ -186,8 +195,8 @@ class rekeying final : public permissions_procedure {
     auto end = finish_with(std::move(got));
     if (end.result->ok())
       end.note =
-          "words go on working, and a login trusts only the new authority from its next use on; "
-          "a word in BLIXARD_TOKEN trusts the old one, too, until you replace it by a new token";
+          "existing tokens remain valid; a saved login switches to the new CA at its next use, but "
+          "a token in BLIXARD_TOKEN also trusts the old CA until you replace it with a new token";
     return end;
   }
 };
@@ -219,14 +228,14 @@ std::string tokens_text(const command_result& r, const invocation& inv, std::siz
   if (tokens.items().empty()) return "no tokens\n";
   if (inv.spec->verb != "list") {
     std::string out;
-    for (const auto& word : words_in(r))
-      out += (invites(inv) ? "sudo blixard join " : "") + word + "\n";
+    for (const auto& token : words_in(r))
+      out += (invites(inv) ? "sudo blixard join " : "") + token + "\n";
     if (!out.empty()) return out;
     return "node " + std::to_string(tokens.items(0).host()) + " may join again before " +
            format_utc(tokens.items(0).ends_ms()) +
-           ": start it with --join and a certificate of your own authority\n";
+           ": start it with --join and a certificate from your own CA\n";
   }
-  text_table table({"ID", "FOR", "ENDS", "MADE BY", "USED FROM"});
+  text_table table({"ID", "FOR", "EXPIRES", "CREATED BY", "USED FROM"});
   for (const auto& t : tokens.items())
     table.add({t.id(), bearer_text(t), format_utc(t.ends_ms()),
                t.by() + (t.parent().empty() ? "" : " with token " + t.parent()),
@@ -262,7 +271,7 @@ command_spec node_invite_command() {
           "invite",
           no_args,
           invite_flags,
-          "make a word with which a host joins",
+          "create a join token for adding a host to the cluster",
           "node invite --count 2",
           action::request,
           create_token,
@@ -274,7 +283,7 @@ command_spec cluster_rekey_command() {
           "rekey",
           no_args,
           no_flags,
-          "give the cluster a new authority, as after a stolen disk",
+          "replace the cluster's CA, for example after a disk theft",
           "cluster rekey",
           action::request,
           rekey,
@@ -283,13 +292,13 @@ command_spec cluster_rekey_command() {
 
 const resource& token_resource() {
   static const resource all{
-      .commands = {{"token", "create", owner_arg, token_flags,
-                    "make a word with which a name logs in", "token create alice --days 30",
-                    action::request, create_token, make_steps<word_making>},
-                   {"token", "list", no_args, token_list_flags, "list tokens and invitations",
-                    "token list", action::request, list_tokens},
-                   {"token", "revoke", token_arg, no_flags, "end a token or an invitation now",
-                    "token revoke 7f3a9c", action::request, revoke_token}},
+      .commands =
+          {{"token", "create", owner_arg, token_flags, "create an access token for a user",
+            "token create alice --days 30", action::request, create_token, make_steps<word_making>},
+           {"token", "list", no_args, token_list_flags, "list access tokens and join tokens",
+            "token list", action::request, list_tokens},
+           {"token", "revoke", token_arg, no_flags, "revoke an access token or a join token",
+            "token revoke 7f3a9c", action::request, revoke_token}},
       .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
   return all;
 }

@@ -1,4 +1,5 @@
-// The shell's own words, and what the node that is asked says of itself.
+// The commands that help lists as "tools": shell built-ins, `wait`, and the connected node's
+// diagnostics.
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/base/text/utf8.hpp"
@@ -28,7 +29,7 @@ constexpr std::array target_vm_arg{arg_spec{.name = "NAME", .kind = completes::v
 constexpr std::string_view phases =
     "pending|scheduled|starting|running|paused|stopping|stopped|suspended|failed|deleted";
 constexpr std::array watch_flags{
-    flag_spec{.name = "-n", .value = "S", .help = "seconds between two runs [2]"}};
+    flag_spec{.name = "-n", .value = "S", .help = "seconds between runs [2]"}};
 constexpr std::array wait_flags{
     flag_spec{.name = "--for",
               .value = "PHASE",
@@ -39,14 +40,14 @@ constexpr std::array wait_flags{
 constexpr std::array wait_job_flags{time_limit, tenant};
 
 result metrics(const invocation& i, const request_context& c) {
-  if (!is_utf8(i.arg(0))) return refuse("no metric's name contains " + quoted(i.arg(0)));
+  if (!is_utf8(i.arg(0))) return refuse("no metric name contains " + quoted(i.arg(0)));
   pb::Query query;
   query.set_stale(true);
   query.mutable_metrics()->set_filter(std::string(i.arg(0)));
   return make_request(frame_kind::local, query, c);
 }
 
-/// All metrics: what is made of them is this side's business (hotpaths.hpp).
+/// Fetches all metrics. The client computes the table from them (hotpaths.hpp).
 result hotpaths(const invocation& /*i*/, const request_context& c) {
   pb::Query query;
   query.set_stale(true);
@@ -92,7 +93,7 @@ json caches_json(const pb::CacheStats& stats) {
   return {{"caches", std::move(caches)}};
 }
 
-/// A ratio of nothing is null.
+/// A ratio with a zero denominator is null.
 json hotpaths_json(const samples& values) {
   json out = json::array();
   for (const auto& f : hotpath_stats(values))
@@ -105,7 +106,7 @@ json hotpaths_json(const samples& values) {
 std::string metrics_text(const command_result& r, const invocation& inv) {
   const auto& lines = r.answer->lines().lines();
   if (inv.spec->verb == "hotpaths") return hotpaths_text(read_samples(lines));
-  if (lines.empty()) return "no metric's name contains " + printable(inv.arg(0)) + "\n";
+  if (lines.empty()) return "no metric name contains " + printable(inv.arg(0)) + "\n";
   std::string out;
   for (const auto& line : lines) out += line + "\n";
   return out;
@@ -124,27 +125,28 @@ const resource& tool_resource() {
       .commands =
           {command_spec{"", "help", topic_arg, no_flags, "list all commands, or explain one",
                         "help vm create", action::help, nullptr},
-           command_spec{"", "watch", command_arg, watch_flags, "run a command again and again",
+           command_spec{"", "watch", command_arg, watch_flags, "run a command repeatedly",
                         "watch -n 1 vm list", action::watch, nullptr},
            command_spec{"", "timing", on_off_arg, no_flags, "show how long each command takes",
                         "timing on", action::timing, nullptr},
            command_spec{"", "source", file_arg, no_flags, "run the commands in a file",
                         "source setup.blx", action::source, nullptr},
-           command_spec{"wait", "vm", target_vm_arg, wait_flags, "wait until a VM is in a phase",
+           command_spec{"wait", "vm", target_vm_arg, wait_flags,
+                        "wait until a VM reaches a phase, such as running",
                         "wait vm web --for=running", action::wait_vm, vm_show},
            command_spec{"wait", "job", target_vm_arg, wait_job_flags,
-                        "wait until a job has ended; gives its last output and exit code",
+                        "wait for a job, then return its last output and exit code",
                         "wait job test-1", action::request, vm_show, make_job_wait},
-           command_spec{"", "metrics", filter_arg, no_flags, "print the metrics of this node",
+           command_spec{"", "metrics", filter_arg, no_flags, "print the connected node's metrics",
                         "metrics raft", action::request, metrics},
            command_spec{"", "hotpaths", no_args, no_flags,
-                        "show what frequent operations cost on this node", "hotpaths",
+                        "show what frequent operations cost on the connected node", "hotpaths",
                         action::request, hotpaths},
            command_spec{"cache", "stats", no_args, no_flags,
-                        "show hits and misses of this node's caches", "cache stats",
+                        "show the connected node's cache statistics", "cache stats",
                         action::request, cache_stats},
            command_spec{"", "quit", no_args, no_flags,
-                        "leave the shell, as exit does; a remote node keeps running", "quit",
+                        "exit the shell; a remote node keeps running (also: exit)", "quit",
                         action::quit, nullptr}},
       .views = {
           {pb::Answer::kLinesFieldNumber,

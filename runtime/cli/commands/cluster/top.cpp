@@ -1,6 +1,7 @@
-// Figures are in no state: each node has those of its own VMs. So `vm top` and `node top` ask for
-// the list of nodes, then every node, by way of the one that the client is connected to, and put
-// the answers together. A node that does not answer costs two seconds, and is named.
+// Statistics are not part of the replicated state: each node keeps those of its own VMs. `vm top`
+// and `node top` therefore list the nodes, query each one through the connected node, and merge the
+// answers. A node that does not respond delays the command by two seconds and is reported as
+// missing.
 #include "runtime/cli/commands/cluster/top.hpp"
 
 #include <algorithm>
@@ -21,23 +22,24 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::uint32_t node_answers_ms = 2000;  // unless the command has a --timeout of its own
+constexpr std::uint32_t node_answers_ms = 2000;  // unless the command has its own --timeout
 constexpr std::uint32_t history_comes_ms = 1000;
-constexpr std::size_t nodes_at_once = 128;  // a connection may have 256 requests
+constexpr std::size_t nodes_at_once = 128;  // a connection allows 256 outstanding requests
 
 constexpr flag_spec sort_by{.name = "--sort",
                             .value = "BY",
-                            .help = "what to sort by, the largest first [cpu]",
+                            .help = "sort key; the highest values come first [cpu]",
                             .kind = completes::choice,
-                            .choices = "cpu|memory|disk|full|io|network|name"};  // pb::Top::Order
-constexpr flag_spec once{.name = "--once", .help = "print it once, also on a terminal"};
+                            // ordered as pb::Top::Order
+                            .choices = "cpu|memory|disk|full|io|network|name"};
+constexpr flag_spec once{.name = "--once",
+                         .help = "print once instead of refreshing on a terminal"};
 constexpr std::array vm_top_flags{
     sort_by,
-    flag_spec{
-        .name = "--node", .value = "NODE", .help = "only on this node", .kind = completes::node},
+    flag_spec{.name = "--node", .value = "NODE", .help = "filter by node", .kind = completes::node},
     flag_spec{.name = "--tenant",
               .value = "T",
-              .help = "only of this tenant [all]",
+              .help = "filter by tenant [all]",
               .kind = completes::name},
     limit,
     once,
@@ -54,7 +56,7 @@ tl::expected<pb::Top, error> top_wanted(const invocation& i) {
   if (i.spec->group != "vm") return out;
   out.set_tenant(i.value("--tenant").value_or(""));
   if (i.has("--tenant") && !is_dns_label(out.tenant()))
-    return build::refuse("--tenant: " + build::quoted(out.tenant()) + " is not a name",
+    return build::refuse("--tenant: " + build::quoted(out.tenant()) + " is not a valid name",
                          label_hint(out.tenant()));
   if (const auto text = i.value("--node"))
     if (const auto node = build::node_number(*text); !node)
@@ -65,7 +67,7 @@ tl::expected<pb::Top, error> top_wanted(const invocation& i) {
   return out;
 }
 
-/// The node answers by itself, also without a leader.
+/// Builds a query that `node` answers locally, even without a leader.
 request question_to(node_id node, pb::Query query, std::uint32_t timeout_ms) {
   query.set_stale(true);
   request_context c;
@@ -145,7 +147,8 @@ class top_of_all final : public procedure {
     return go_on(now);
   }
 
-  /// A witness never registers, and has no incarnation.
+  /// Adds a node to the nodes to query. A witness never registers, so it has no incarnation and is
+  /// skipped.
   void meet(const pb::Node& node) {
     if (node.state() == pb::NODE_LEFT || node.incarnation() == 0) return;
     if (only_ != 0 && node.id() != only_) return;
@@ -169,7 +172,7 @@ class top_of_all final : public procedure {
     host.set_name(node.name);
     found_.mutable_vms()->MergeFrom(got.vms());
     found_.set_truncated(found_.truncated() || got.truncated());
-    // Not after each answer: sorting is what costs.
+    // Sorting is expensive, so trim only when the list has doubled.
     if (static_cast<std::size_t>(found_.vms_size()) > 2 * std::size_t{wanted_.limit()})
       stats::keep_top(found_, wanted_.order(), wanted_.limit());
   }
@@ -209,8 +212,8 @@ class top_of_all final : public procedure {
   pb::Top wanted_;
   deadline until_;
   pages list_;
-  std::size_t pages_ = 0;      // of that list: the requests before those to nodes
-  std::vector<member> nodes_;  // that are asked, in this order
+  std::size_t pages_ = 0;      // node list requests, which precede the per-node requests
+  std::vector<member> nodes_;  // in the order in which they are queried
   std::size_t asked_ = 0;
   std::size_t answered_ = 0;
   pb::TopItems found_;
@@ -220,7 +223,8 @@ std::unique_ptr<procedure> make_top(const procedure_plan& plan) {
   return std::make_unique<top_of_all>(plan);
 }
 
-/// An earlier release does not know the question, and cannot pass it on to the VM's node.
+/// Runs `vm stats`. A node with an earlier release neither supports the query nor forwards it, so
+/// the fallback looks up the VM's node and queries it directly.
 class vm_measuring final : public procedure {
  public:
   explicit vm_measuring(const procedure_plan& plan)
@@ -237,18 +241,19 @@ class vm_measuring final : public procedure {
     if (got.failure.code != errc::unsupported) return finish_with(std::move(got));
     if (which == 0) return send_one(build::vm_show(inv_, {.timeout_ms = until_.left_ms(now)}));
     return finish_with(make_error(errc::unsupported,
-                                  "node " + inv_.names().of(node_) + ", which has VM '" +
+                                  "node " + inv_.names().of(node_) + ", which runs VM '" +
                                       inv_.args[0] +
-                                      "', runs an earlier release that measures nothing",
-                                  "update it: `node list` shows the versions"));
+                                      "', has an earlier release that collects no statistics",
+                                  "update that node; `cluster status` shows the versions"));
   }
 
  private:
   task::step ask_node_of(const pb::Vm& vm, task_clock now) {
     node_ = vm.node();
     if (node_ == 0)
-      return finish_with(make_error(
-          errc::invalid_state, "VM '" + inv_.args[0] + "' is on no node, so it has no figures"));
+      return finish_with(
+          make_error(errc::invalid_state,
+                     "VM '" + inv_.args[0] + "' is not on any node, so it has no statistics"));
     return send_one(question_to(node_id{node_}, stats_of(vm), until_.left_ms(now)));
   }
 
@@ -262,7 +267,7 @@ std::unique_ptr<procedure> make_vm_measuring(const procedure_plan& plan) {
   return std::make_unique<vm_measuring>(plan);
 }
 
-/// The VM is shown whatever comes of the second question.
+/// Shows the VM even if the query for its statistics fails.
 class vm_showing final : public procedure {
  public:
   explicit vm_showing(const procedure_plan& plan) : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
@@ -305,7 +310,7 @@ command_spec vm_top_command() {
           "top",
           no_args,
           vm_top_flags,
-          "show what the running VMs use, the busiest first",
+          "show the resource usage of running VMs, busiest first",
           "vm top --sort memory",
           action::request,
           top_request,
@@ -317,7 +322,7 @@ command_spec vm_stats_command() {
           "stats",
           stats_arg,
           stats_flags,
-          "show what a VM has used in the last hour and day",
+          "show a VM's resource usage over the last hour and day",
           "vm stats web",
           action::request,
           stats_request,
@@ -329,7 +334,7 @@ command_spec node_top_command() {
           "top",
           no_args,
           node_top_flags,
-          "show what the hosts use, the busiest first",
+          "show the resource usage of the nodes, busiest first",
           "node top",
           action::request,
           top_request,

@@ -1,4 +1,4 @@
-// What VMs and hosts use: the commands, for the nouns `vm` and `node`, and how they are run.
+// The commands that show resource usage: `vm top`, `vm stats` and `node top`.
 #pragma once
 
 #include <memory>
@@ -11,15 +11,15 @@ namespace blixard::cli {
 [[nodiscard]] command_spec vm_stats_command();
 [[nodiscard]] command_spec node_top_command();
 
-/// `vm show` for a person: the VM, then what its node has measured of the last day.
+/// `vm show` with text output: fetches the VM, then its statistics for the last day from its node.
 [[nodiscard]] std::unique_ptr<procedure> make_vm_showing(const procedure_plan& plan);
 
 struct output {
-  bool json = false;  // where the command does not say
+  bool json = false;  // the default for commands without -o
   bool terminal = false;
 };
-/// What is run where the answer goes there: on a terminal `vm top` is `watch vm top`, and `vm
-/// migrate` has --until-done.
+/// Adapts a command to its output. On a terminal, `vm top` becomes `watch vm top`, and `vm migrate`
+/// gets --until-done.
 [[nodiscard]] invocation as_run_for(output to, invocation inv);
 
 }  // namespace blixard::cli

@@ -1,8 +1,8 @@
-// `node undrain N --back`: tells the cluster, and follows the task that brings the VMs back.
+// `node undrain N --back`: sends the command, then follows the task that brings the VMs back.
 //
-//   who is restarted? ─► undrain ─► task show, ... ─► node show ─► [vm list: who is not back]
+//  forecast restarts ─► undrain ─► task show, ... ─► node show ─► [vm list: VMs that stayed away]
 //
-// The cluster does the work: whoever stops waiting stops nothing.
+// The cluster performs the migrations, so interrupting this command does not stop them.
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -61,7 +61,7 @@ class vms_return final : public procedure {
  private:
   enum class stage : std::uint8_t { forecast, told, task, node, names };
   static constexpr std::uint32_t timeout_ms = 3'600'000;
-  static constexpr std::uint32_t failing_ms = 30'000;  // in which a restart may help
+  static constexpr std::uint32_t failing_ms = 30'000;  // time for a restart to fix a failing VM
 
   static task::step look_again() { return {.what = task::step::kind::wait, .wait_ms = 1'000}; }
 
@@ -79,7 +79,7 @@ class vms_return final : public procedure {
     task_ = told_.answer->nodes().nodes(0).drain().index();
     at_ = stage::task;
     if (task_ != 0) return ask_for_task(task_);
-    step.note = "no VM that node " + node_ + " had before its last drain is elsewhere";
+    step.note = "there are no VMs to bring back from the last drain of node " + node_;
     return step;
   }
 
@@ -90,7 +90,7 @@ class vms_return final : public procedure {
       q.mutable_node_show()->set_id(told_.answer->nodes().nodes(0).id());
       return ask_briefly(q);
     }
-    if (!r.ok() || r.answer->tasks().items().empty()) return look_again();  // no leader, as a rule
+    if (!r.ok() || r.answer->tasks().items().empty()) return look_again();  // usually no leader
     const auto& seen = r.answer->tasks().items(0);
     if (const auto lost = has_lost_a_vm(seen, now); !lost.empty())
       return finish_with(make_error(errc::invalid_state, lost, what_goes_on()));
@@ -99,8 +99,9 @@ class vms_return final : public procedure {
     return out;
   }
 
-  /// The sentence about one that has come back, and fails again and again. Between two failures it
-  /// is starting, so it counts until it is not waited for any more.
+  /// Returns the wait reason of a VM that has returned and keeps failing, or an empty string.
+  /// Between two failures the VM is starting, so it counts as failing until the task stops waiting
+  /// for it.
   std::string has_lost_a_vm(const pb::Task& seen, task_clock now) {
     const auto& waits = seen.waits();
     const auto name_in = [](const pb::Why& why) {
@@ -136,9 +137,9 @@ class vms_return final : public procedure {
     for (const auto& vm : vms_.page().answer->vms().vms())
       if (std::binary_search(ids.begin(), ids.end(), vm.id())) away_.add(shown_name(vm.spec()));
     if (!done) return vms_.ask(now, timeout_ms_);
-    return finish_with(
-        make_error(errc::invalid_state, "not back on node " + node_ + ": " + away_.text(),
-                   "`vm migrate NAME --to " + node_ + "` moves one, or says why it cannot"));
+    return finish_with(make_error(
+        errc::invalid_state, "not returned to node " + node_ + ": " + away_.text(),
+        "`vm migrate NAME --to " + node_ + "` migrates a VM back, or shows why it cannot"));
   }
 
   const std::string node_;
@@ -149,7 +150,7 @@ class vms_return final : public procedure {
   std::uint64_t task_ = 0;
   command_result told_;
   std::string said_;
-  std::string failing_;  // the first VM that has failed there
+  std::string failing_;  // the first VM that failed after returning
   deadline fails_for_good_;
   pages vms_{std::vector<std::string>{"vm", "list"}};
   name_list away_;
