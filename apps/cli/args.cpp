@@ -22,7 +22,7 @@ tl::expected<std::vector<endpoint>, error> connect_addresses(
   for (const auto& e : *out)
     if (e.port == 0)
       return tl::unexpected(
-          make_error(errc::invalid_argument, "\"" + text + "\": port 0 cannot be dialled"));
+          make_error(errc::invalid_argument, "\"" + text + "\": cannot connect to port 0"));
   return out;
 }
 
@@ -54,17 +54,17 @@ int report_error(int code, const std::string& message, const std::string& hint) 
 }
 
 std::string start_of_vms(bool others_are_off) {
-  if (others_are_off) return "Its VMs start at once.";
+  if (others_are_off) return "The VMs start immediately.";
   constexpr auto minutes =
       std::chrono::duration_cast<std::chrono::minutes>(limits::failover_after_max).count();
-  return "Its VMs start " + std::to_string(minutes) +
+  return "The VMs start " + std::to_string(minutes) +
          " minutes later, when the VMs on other hosts are certain to have stopped. With "
-         "--others-are-off they start at once.";
+         "--others-are-off they start immediately.";
 }
 
 int unknown_flag(const std::string& flag, const strings& known, const std::string& help) {
   if (!flag.starts_with("-"))
-    return report_error(ctl_exit::usage, "unexpected word \"" + flag + "\"", "see " + help);
+    return report_error(ctl_exit::usage, "unexpected argument \"" + flag + "\"", "see " + help);
   const auto name = flag.substr(0, flag.find('='));
   const auto hint = did_you_mean(name, known);
   return report_error(ctl_exit::usage, "unknown flag " + name, hint.empty() ? "see " + help : hint);

@@ -1,5 +1,4 @@
-// What the client programs (ctl, repl, bench) share: --connect, --tls-*, and how a usage error
-// looks.
+// Code shared by the client subcommands (ctl, repl, bench): --connect, --tls-*, and usage errors.
 #pragma once
 
 #include <memory>
@@ -22,8 +21,9 @@ using strings = std::vector<std::string>;
 
 inline constexpr const char* default_connect = "127.0.0.1:7001";
 
-/// The addresses of --connect, else of BLIXARD_CONNECT, else the default. A flag that is given but
-/// empty is an error: nobody who writes --connect "$NODES" means another cluster.
+/// Returns the addresses from --connect, else from BLIXARD_CONNECT, else the default. An empty
+/// --connect is an error, so that --connect "$NODES" with an unset variable cannot reach a
+/// different cluster.
 [[nodiscard]] tl::expected<std::vector<endpoint>, error> connect_addresses(
     const std::optional<std::string>& flag);
 
@@ -36,26 +36,27 @@ struct tls_flags {
 
 inline constexpr const char* tls_usage =
     "  --tls-ca F --tls-cert F --tls-key F\n"
-    "                             mutual TLS: the authority, a certificate, its key; all three or\n"
-    "                             none [BLIXARD_TLS_CA, BLIXARD_TLS_CERT, BLIXARD_TLS_KEY]\n"
+    "                             CA, client certificate and key for mutual TLS; give all three\n"
+    "                             [BLIXARD_TLS_CA, BLIXARD_TLS_CERT, BLIXARD_TLS_KEY]\n"
     "\n"
-    "Without these three the first that is there counts: the word in BLIXARD_TOKEN, that of\n"
-    "`blixard login`, the files of this host's node (sudo). Each also says where the nodes are.\n";
+    "Without these flags, the client uses the first available of: the token in BLIXARD_TOKEN,\n"
+    "the token saved by `blixard login`, and the local node's certificate (with sudo). Each of\n"
+    "these also provides the addresses to connect to.\n";
 
 void add_tls_flags(flag_parser& parser, tls_flags& to);
 
-/// What the flags, else BLIXARD_TLS_*, name, loaded and checked; null where none is given. Errors:
-/// invalid_argument or unauthenticated (tls_credentials::load).
+/// Loads and checks the TLS files from the flags, or else from BLIXARD_TLS_*. Returns null if none
+/// are given. Errors: invalid_argument or unauthenticated (tls_credentials::load).
 [[nodiscard]] tl::expected<std::shared_ptr<net::tls_credentials>, error> client_tls(
     const tls_flags& flags);
 
 /// Prints an error and its hint to stderr. @returns `code`.
 int report_error(int code, const std::string& message, const std::string& hint = {});
 
-/// Of a cluster that was made of another one, for a person: when its VMs start.
+/// Returns a sentence that tells the user when the VMs of a recovered or restored cluster start.
 [[nodiscard]] std::string start_of_vms(bool others_are_off);
 
-/// Prints "unknown flag ..." with the nearest of `known`, or that a word is one too many.
+/// Reports an unknown flag with the closest match in `known`, or an unexpected argument.
 /// @returns ctl_exit::usage.
 int unknown_flag(const std::string& flag, const strings& known, const std::string& help);
 

@@ -1,4 +1,4 @@
-// `blixard bench kv`: how many operations a second a cluster does, and how long each takes.
+// `blixard bench kv`: measures the throughput and latency of a cluster's key-value store.
 #include <unistd.h>
 
 #include <algorithm>
@@ -19,24 +19,24 @@ namespace blixard::apps {
 namespace {
 
 constexpr const char* bench_usage =
-    "usage: blixard bench kv [--connect HOST:PORT[,...]] [--clients N] [--value-bytes B] [--keys "
-    "N]\n"
-    "                        [--reads 0..1] [--stale] [--seconds S] [--rate R] [-o table|json]\n"
+    "usage: blixard bench kv [--connect HOST:PORT[,...]] [--clients N] [--value-bytes B]\n"
+    "                        [--keys N] [--reads 0..1] [--stale] [--seconds S] [--rate R]\n"
+    "                        [-o table|json]\n"
     "\n"
-    "  --connect HOST:PORT[,...]  nodes; the connections are spread over them\n"
-    "  --clients N                closed loops with one request outstanding each [64]\n"
-    "  --connections N            that the clients share [one to each node; more for more than "
-    "200 clients]\n"
-    "  --value-bytes B            size of a value [256]\n"
-    "  --keys N                   different keys, bench/0 and up [10000]\n"
-    "  --reads SHARE              of gets, from 0 to 1 [0]\n"
-    "  --stale                    gets are answered by the node that is asked\n"
-    "  --seconds S                how long [10]\n"
-    "  --rate R                   open loop: R operations a second, latency from the intended "
-    "start\n"
-    "  --timeout S                of one operation [5]\n"
-    "  --seed N                   of keys and of the choice between get and put [1]\n"
-    "  -o table|json              for people or for programs [table]\n";
+    "  --connect HOST:PORT[,...]  nodes to spread the connections over\n"
+    "  --clients N                concurrent clients, each with one outstanding request [64]\n"
+    "  --connections N            connections shared by the clients [one per node, and at\n"
+    "                             least one per 200 clients]\n"
+    "  --value-bytes B            size of each value [256]\n"
+    "  --keys N                   number of keys, named bench/0 and up [10000]\n"
+    "  --reads SHARE              fraction of operations that are reads, from 0 to 1 [0]\n"
+    "  --stale                    read from the connected node's state instead of the leader's\n"
+    "  --seconds S                duration of the benchmark [10]\n"
+    "  --rate R                   start R operations per second (open loop); latency counts\n"
+    "                             from each operation's scheduled start\n"
+    "  --timeout S                timeout of each operation [5]\n"
+    "  --seed N                   random seed for choosing keys and operations [1]\n"
+    "  -o table|json              output format [table]\n";
 
 struct bench_flags {
   std::optional<std::string> connect;
@@ -55,7 +55,7 @@ struct bench_flags {
   bool help = false;
 };
 
-/// Reads one flag into `to`, or remembers the first complaint.
+/// Stores parsed flag values, and keeps the first error.
 class flag_reader {
  public:
   template <class To, class From>
@@ -96,7 +96,7 @@ tl::expected<load_options, std::string> options_of(const bench_flags& f,
     return tl::unexpected(std::string("--value-bytes: values have at most 1 MiB"));
   o.addresses = way.addresses;
   o.way_in = way;
-  // A node takes 256 requests at a time on each.
+  // A node accepts 256 outstanding requests per connection.
   constexpr std::size_t clients_per_connection = 200;
   if (f.connections.empty())
     o.connections = std::max(o.addresses.size(),
@@ -147,7 +147,7 @@ void print_table(const load_options& o, const load_result& r) {
   std::printf("%zu clients on %zu connections, %zu byte values, %zu keys, %.0f %% reads%s%s\n",
               o.clients, o.connections, o.value_bytes, o.keys, o.reads * 100,
               o.stale ? " (stale)" : "", o.rate > 0 ? ", open loop" : "");
-  std::printf("%.0f operations a second (%llu in %.1f s), %llu errors\n",
+  std::printf("%.0f operations per second (%llu in %.1f s), %llu errors\n",
               static_cast<double>(r.operations()) / r.seconds,
               static_cast<unsigned long long>(r.operations()), r.seconds,
               static_cast<unsigned long long>(r.errors));
@@ -165,14 +165,14 @@ void print_table(const load_options& o, const load_result& r) {
     std::printf("  %llu x %s\n", static_cast<unsigned long long>(n),
                 std::string(to_string(code)).c_str());
   if (r.unfinished != 0)
-    std::printf("%llu had no answer when time was up\n",
+    std::printf("%llu operations were still unanswered at the end\n",
                 static_cast<unsigned long long>(r.unfinished));
   if (r.late_starts != 0)
-    std::printf("%llu could not start: too many were outstanding\n",
+    std::printf("%llu operations could not start: too many were outstanding\n",
                 static_cast<unsigned long long>(r.late_starts));
 }
 
-/// A bar on a terminal, nothing elsewhere.
+/// Returns a progress bar if stderr is a terminal, and an empty function otherwise.
 load_progress progress_bar(std::uint64_t duration_ms) {
   if (::isatty(STDERR_FILENO) != 1) return {};
   return [duration_ms, last = std::uint64_t{0}, last_ms = std::uint64_t{0}](
@@ -221,7 +221,7 @@ int parse_bench_flags(const strings& args, bench_flags& f) {
 int run_bench(const strings& args) {
   if (args.empty() || (args[0] != "kv" && args[0] != "--help" && args[0] != "-h"))
     return report_error(ctl_exit::usage,
-                        args.empty() ? "bench what?" : "unknown benchmark " + args[0],
+                        args.empty() ? "no benchmark given" : "unknown benchmark " + args[0],
                         "blixard bench kv");
   bench_flags flags;
   const strings rest(args.begin() + (args[0] == "kv" ? 1 : 0), args.end());

@@ -1,5 +1,5 @@
-// The programs inside the one binary. Each takes the words behind its name and returns the exit
-// code of the process.
+// The subcommands of the `blixard` binary. Each takes the arguments after its name and returns the
+// process's exit code.
 #pragma once
 
 #include "apps/cli/args.hpp"
@@ -15,11 +15,12 @@ int run_init(const strings& args);
 int run_join(const strings& args);
 int run_recover(const strings& args);
 int run_restore(const strings& args);
-/// `blixard guest`, `blixard certs`: a script that lies beside the program. Returns on errors only.
+/// `blixard guest` and `blixard certs`: executes a script installed with the program. Returns only
+/// on failure.
 int run_script(const std::string& name, const strings& args);
-/// What may stand next on a line that begins with `blixard`, for the completion of shells.
+/// `blixard complete`: prints completions of a `blixard` command line for the user's shell.
 int run_complete(const strings& args);
-/// Texts that a package has, made from the tables of commands and settings.
+/// `blixard texts`: prints documentation generated from the tables of commands and settings.
 int run_texts(const strings& args);
 
 }  // namespace blixard::apps

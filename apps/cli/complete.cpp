@@ -1,6 +1,6 @@
-// Completion for the shells of people, by the tables that the program itself reads: `blixard
-// complete 'vm st'` prints what may stand there, a word a line, names of VMs and nodes included
-// where a node answers soon. Names of files are the shell's own business.
+// Shell completion, driven by the program's own command tables. `blixard complete 'vm st'` prints
+// one candidate per line, including the names of VMs and nodes if a node answers quickly. File
+// names are left to the user's shell.
 #include <algorithm>
 #include <cstdio>
 #include <string_view>
@@ -30,7 +30,7 @@ strings flags_of_node() {
   return out;
 }
 
-/// `blixard ctl vm list` is `blixard vm list`.
+/// `blixard ctl vm list` completes like `blixard vm list`.
 std::string_view without_ctl(std::string_view line) {
   return line.starts_with("ctl ") ? line.substr(4) : line;
 }

@@ -18,8 +18,7 @@
 namespace blixard::apps {
 namespace {
 
-constexpr const char* how_to_get_in =
-    "on a host of the cluster use sudo; elsewhere run `blixard login`";
+constexpr const char* how_to_get_in = "on a cluster host, use sudo; elsewhere, run `blixard login`";
 
 std::string text_of_variable(const char* name) {
   const char* value = std::getenv(name);
@@ -31,47 +30,50 @@ std::vector<endpoint> default_addresses() { return *parse_endpoints(default_conn
 std::string text_of_login(const login& kept) {
   std::string where;
   for (const auto& a : kept.addresses) where += (where.empty() ? "" : ",") + to_string(a);
-  return kept.word.text() + "\n" + (where.empty() ? "" : where + "\n");
+  return kept.token.text() + "\n" + (where.empty() ? "" : where + "\n");
 }
 
-/// A node's chain that leads up to the login's authority through a newer one: the cluster has got a
-/// new key. From then on who has only the old one cannot pose as a node. Where the file cannot be
-/// written the next command tries again.
+/// Returns the options for a saved login. If a node's certificate chain reaches the login's CA
+/// through a newer CA, the cluster was rekeyed. The login then saves the new CA, so that the old
+/// key alone can no longer impersonate a node. If the file cannot be written, the next command
+/// tries again.
 client::options by_login(const login& kept) {
   auto out = kept.options();
   out.on_greeting = [kept](const client::greeting& node) {
-    if (node.authority.empty() || node.authority == kept.word.authority) return;
+    if (node.authority.empty() || node.authority == kept.token.authority) return;
     auto newer = kept;
-    newer.word.authority = node.authority;
-    (void)newer.keep(&kept);
+    newer.token.authority = node.authority;
+    (void)newer.save(&kept);
   };
-  out.hint_if_unreached = "these are the nodes of your login; --connect HOST:PORT names others";
+  out.hint_if_unreached =
+      "these addresses come from your login; use --connect HOST:PORT for other nodes";
   return out;
 }
 
-/// Without TLS and addresses where there are no such files, or not for this user.
+/// Returns options without TLS or addresses if the node's files are missing or unreadable.
 tl::expected<client::options, error> by_files_of_this_host() {
   client::options out;
   const auto may_read = [&out](const std::string& path) {
     if (::access(path.c_str(), R_OK) == 0) return true;
     if (errno == EACCES)
-      out.hint_if_unreached = std::string{"--connect HOST:PORT names a node; "} + how_to_get_in;
+      out.hint_if_unreached =
+          std::string{"use --connect HOST:PORT to choose a node; "} + how_to_get_in;
     return false;
   };
   auto file = path_variable("BLIXARD_CONFIG");
   if (file.empty()) file = "/etc/blixard/node.toml";
   if (!may_read(file)) return out;
   auto sources = system_sources();
-  sources.variables["STATE_DIRECTORY"] = "/var/lib/blixard";  // as the service has it
+  sources.variables["STATE_DIRECTORY"] = "/var/lib/blixard";  // as systemd sets it
   const auto node = parse_node_config(strings{"--config", file}, sources);
   if (!node) {
-    out.hint_if_unreached = "the settings of this host's node cannot be used (" +
-                            node.error().message + "); " + how_to_get_in;
+    out.hint_if_unreached =
+        "cannot use the local node's settings (" + node.error().message + "); " + how_to_get_in;
     return out;
   }
   const auto& config = node->config;
   const auto own = config.data_dir + "/tls/";
-  // Not the former authorities: a stolen disk may have one of their keys.
+  // Trust only the newest CA: a stolen disk may hold the key of an earlier one.
   const auto newest = own + "newest-ca.pem";
   const auto ca = ::access(newest.c_str(), F_OK) == 0 ? newest : own + "ca.pem";
   const auto files = config.tls.cert.empty() || config.tls.of_cluster
@@ -84,7 +86,7 @@ tl::expected<client::options, error> by_files_of_this_host() {
   out.addresses = {config.bind};
   if (config.bind.host == "0.0.0.0") out.addresses[0].host = "127.0.0.1";
   if (config.bind.host == "::") out.addresses[0].host = "::1";
-  out.hint_if_unreached = "is this host's node running? --connect HOST:PORT names others";
+  out.hint_if_unreached = "is the local node running? Use --connect HOST:PORT for other nodes";
   return out;
 }
 
@@ -102,10 +104,10 @@ tl::expected<client::options, error> by_what_is_given(const tls_flags& flags) {
   out.tls = std::move(*tls);
   const auto text = text_of_variable("BLIXARD_TOKEN");
   if (out.tls || text.empty()) return out;
-  auto word = word_of_a_person(text);
-  if (word) return login{std::move(*word), {}}.options();
-  word.error().message = "BLIXARD_TOKEN: " + word.error().message;
-  return tl::unexpected(word.error());
+  auto token = word_of_a_person(text);
+  if (token) return login{std::move(*token), {}}.options();
+  token.error().message = "BLIXARD_TOKEN: " + token.error().message;
+  return tl::unexpected(token.error());
 }
 
 }  // namespace
@@ -141,11 +143,11 @@ tl::expected<client::options, error> way_in(const std::optional<std::string>& co
 }
 
 tl::expected<net::word, error> word_of_a_person(std::string_view text) {
-  auto word = net::word::parse(text);
-  if (!word || word->is == net::word::kind::token) return word;
+  auto token = net::word::parse(text);
+  if (!token || token->is == net::word::kind::token) return token;
   return tl::unexpected(make_error(
-      errc::invalid_argument, "this word is an invitation for a host",
-      "`sudo blixard join WORD` uses it; `token create NAME` makes a word for a person"));
+      errc::invalid_argument, "this is a join token, not an access token",
+      "use it with `sudo blixard join TOKEN`; `token create NAME` creates an access token"));
 }
 
 std::string login::path() {
@@ -156,7 +158,7 @@ std::string login::path() {
 
 tl::expected<login, error> login::read() {
   const auto file = path();
-  // Also behind a folder that is another user's, as after `sudo -u`.
+  // This also covers a directory that belongs to another user, as after `sudo -u`.
   if (::access(file.c_str(), F_OK) != 0) return tl::unexpected(make_error(errc::not_found, file));
   const auto unusable = [&](const error& why) {
     return tl::unexpected(make_error(errc::invalid_argument,
@@ -166,15 +168,15 @@ tl::expected<login, error> login::read() {
   const auto text = read_named_file(file, 64 * limits::KiB);
   if (!text) return unusable(text.error());
   const auto line_end = std::min(text->find('\n'), text->size());
-  auto word = word_of_a_person(text->substr(0, line_end));
-  if (!word) return unusable(word.error());
+  auto token = word_of_a_person(text->substr(0, line_end));
+  if (!token) return unusable(token.error());
   const std::string rest{bare(text->substr(line_end))};
   auto addresses = rest.empty() ? std::vector<endpoint>{} : parse_endpoints(rest);
   if (!addresses) return unusable(make_error(errc::invalid_argument, "line 2 has no addresses"));
-  return login{std::move(*word), std::move(*addresses)};
+  return login{std::move(*token), std::move(*addresses)};
 }
 
-tl::expected<void, error> login::keep(const login* instead_of) const {
+tl::expected<void, error> login::save(const login* instead_of) const {
   const std::filesystem::path file{path()};
   std::error_code told_below;
   std::filesystem::create_directories(file.parent_path().parent_path(), told_below);
@@ -193,11 +195,11 @@ tl::expected<void, error> login::keep(const login* instead_of) const {
 
 client::options login::options() const {
   client::options out;
-  out.addresses = !addresses.empty()        ? addresses
-                  : !word.addresses.empty() ? word.addresses
-                                            : default_addresses();
-  out.tls = net::tls_credentials::trusting(word.authority);
-  out.token = word.secret;
+  out.addresses = !addresses.empty()         ? addresses
+                  : !token.addresses.empty() ? token.addresses
+                                             : default_addresses();
+  out.tls = net::tls_credentials::trusting(token.authority);
+  out.token = token.secret;
   return out;
 }
 

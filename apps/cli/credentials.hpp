@@ -1,13 +1,14 @@
-// How a client program gets into a cluster. The first of these that is there counts:
+// Selects a client's credentials and the nodes to connect to. The first available source is used,
+// and --connect overrides its addresses:
 //
-//   --tls-ca, --tls-cert, --tls-key, or their variables    at --connect, or the default address
-//   the word in BLIXARD_TOKEN                              at --connect, or the word's addresses
-//   the word that `blixard login` has kept                 the same
-//   the files of this host's node, where they can be read  at --connect, or that node
-//   nothing, and no TLS                                    at --connect, or the default address
+//  1. --tls-ca, --tls-cert, --tls-key, or their variables   the default address
+//  2. the token in BLIXARD_TOKEN                            the token's addresses
+//  3. the token saved by `blixard login`                    the login's or the token's addresses
+//  4. the local node's files, if they are readable          the local node
+//  5. no credentials and no TLS                             the default address
 //
-// Nobody has asked for the third and the fourth in this command. So they never stand between
-// --connect and a node of this machine that has no TLS.
+// The user has not chosen sources 3 and 4 for this command, so they never prevent --connect from
+// reaching a loopback node without TLS.
 #pragma once
 
 #include <optional>
@@ -21,29 +22,30 @@
 
 namespace blixard::apps {
 
-/// Errors: as connect_addresses and client_tls; invalid_argument for a word that is none.
+/// Errors: those of connect_addresses() and client_tls(); invalid_argument for a malformed token.
 [[nodiscard]] tl::expected<client::options, error> way_in(const std::optional<std::string>& connect,
                                                           const tls_flags& tls);
 
-/// What --connect or BLIXARD_CONNECT names; empty: neither is given.
+/// Returns the addresses from --connect or BLIXARD_CONNECT, or none if neither is set.
 [[nodiscard]] tl::expected<std::vector<endpoint>, error> named_addresses(
     const std::optional<std::string>& connect);
 
-/// What the login file has, one a line.
+/// The contents of the login file, one member per line.
 struct login {
-  net::word word;
-  std::vector<endpoint> addresses;  // that count instead of the word's; may be none
+  net::word token;
+  std::vector<endpoint> addresses;  // if not empty, these override the token's
 
-  /// $XDG_CONFIG_HOME/blixard/login, or the same in ~/.config.
+  /// Returns $XDG_CONFIG_HOME/blixard/login, or ~/.config/blixard/login.
   [[nodiscard]] static std::string path();
-  /// Errors: not_found where there is no file; invalid_argument.
+  /// Errors: not_found if there is no file; invalid_argument.
   [[nodiscard]] static tl::expected<login, error> read();
-  /// Whole or not at all, for this user's eyes only. `instead_of`: only while the file has that.
-  [[nodiscard]] tl::expected<void, error> keep(const login* instead_of = nullptr) const;
+  /// Writes the file atomically with mode 0600. If `instead_of` is set, writes only if the file
+  /// still contains that login.
+  [[nodiscard]] tl::expected<void, error> save(const login* instead_of = nullptr) const;
   [[nodiscard]] client::options options() const;
 };
 
-/// As word::parse, and an invitation is refused.
+/// Parses a token, and rejects join tokens.
 [[nodiscard]] tl::expected<net::word, error> word_of_a_person(std::string_view text);
 
 }  // namespace blixard::apps

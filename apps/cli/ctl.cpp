@@ -1,5 +1,6 @@
-// `blixard ctl`: one command, or one per line of input (--jsonl). Results on stdout, everything
-// else on stderr; the exit code says what came of it (runtime/cli/README.md).
+// `blixard ctl`: runs one command, or one per line of input (--jsonl). Results go to stdout and
+// everything else to stderr. The exit code reports the outcome (apps/manual/reference/cli.md, "Exit
+// codes").
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/ioctl.h>
@@ -35,19 +36,18 @@ constexpr const char* ctl_usage =
     "[ARG...]\n"
     "       blixard ctl [--connect HOST:PORT[,...]] [--timeout S] --jsonl [--strict]\n"
     "\n"
-    "  --connect HOST:PORT[,...]  nodes to ask; if one is gone, the next [BLIXARD_CONNECT,\n"
+    "  --connect HOST:PORT[,...]  nodes to connect to, tried in order [BLIXARD_CONNECT or\n"
     "                             127.0.0.1:7001]\n"
-    "  -o table|json              table for people, json for programs [table]\n"
-    "  --timeout S                how long to wait for an answer, in seconds [10]\n"
-    "  --jsonl                    one command per input line, one JSON answer per output line\n"
-    "  --strict                   with --jsonl: exit with the code of the first failure\n";
+    "  -o table|json              output format; use json in scripts [table]\n"
+    "  --timeout S                seconds to wait for each answer [10]\n"
+    "  --jsonl                    read one command per line, and print one JSON answer for each\n"
+    "  --strict                   with --jsonl, exit with the code of the first failure\n";
 
 constexpr const char* exit_codes =
     "\n"
-    "Exit codes: 0 done, 1 failed and nothing changed, 2 wrong usage, 3 not found, 4 not allowed,\n"
-    "5 no leader or no node reached, 6 conflict, 7 unknown whether it happened, 8 no node can "
-    "take\n"
-    "the VM.\n"
+    "Exit codes: 0 success, 1 failure (nothing changed), 2 invalid usage, 3 not found,\n"
+    "4 not permitted, 5 no leader or no reachable node, 6 conflict, 7 outcome unknown,\n"
+    "8 no node can run the VM.\n"
     "\n";
 
 constexpr std::size_t lines_connections_max = 8;
@@ -62,7 +62,7 @@ struct ctl_flags {
   bool help = false;
 };
 
-/// Takes a flag of ctl's own out of a command's words, where people often put it.
+/// Extracts one of ctl's own flags from the command's words, where users often put it.
 void hoist(const std::string& flag, strings& words, std::optional<std::string>& to) {
   for (std::size_t i = 0; i < words.size() && words[i] != "--"; ++i) {
     const bool separate = words[i] == flag && i + 1 < words.size();
@@ -79,7 +79,7 @@ bool write_out(std::string_view text) {
          std::fflush(stdout) == 0;
 }
 
-/// The text of a result: as it is for a pipe, harmless for a terminal.
+/// Renders a result: unchanged for a pipe, and with control characters escaped for a terminal.
 std::string result_text(const cli::command_result& r, const cli::invocation& inv) {
   winsize screen{};
   if (::isatty(STDOUT_FILENO) != 1 || ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &screen) != 0)
@@ -87,7 +87,7 @@ std::string result_text(const cli::command_result& r, const cli::invocation& inv
   return for_terminal(cli::render_text(r, inv, std::max<std::size_t>(80, screen.ws_col)));
 }
 
-/// In the place of what the terminal shows, and no more than it has room for.
+/// Replaces the terminal's contents with the result, cut to the screen size.
 void fill_screen(const cli::command_result& r, const cli::invocation& inv) {
   auto text = r.ok() ? result_text(r, inv) : cli::render_failure(r, &inv);
   if (winsize screen{};
@@ -96,9 +96,9 @@ void fill_screen(const cli::command_result& r, const cli::invocation& inv) {
   (void)write_out("\x1b[H\x1b[2J" + text);
 }
 
-/// Shows a result and turns it into the exit code.
+/// Prints a result and returns its exit code.
 int show(const cli::command_result& r, const cli::invocation* inv, bool json) {
-  // Output that cannot be written is noticed at the end of the program.
+  // Write errors are detected when the program exits.
   if (json)
     (void)write_out(cli::render_json(r, inv) + "\n");
   else if (inv != nullptr)
@@ -111,7 +111,7 @@ int show(const cli::command_result& r, const cli::invocation* inv, bool json) {
   return cli::exit_code_of(r);
 }
 
-/// Asks on the terminal; what is not answered is no.
+/// Asks for confirmation on the terminal. The default answer is no.
 bool confirm(const std::string& question) {
   std::fputs(for_terminal(question + " [y/N] ").c_str(), stderr);
   std::string answer;
@@ -120,15 +120,15 @@ bool confirm(const std::string& question) {
   return shell::is_yes(answer);
 }
 
-/// `output`: the form of the answer where the command does not say it.
+/// Runs one command. `output` is the format to use if the command has no -o.
 int run_one(client::client& client, cli::invocation inv, const std::string& output) {
   using cli::action;
   const auto act = inv.spec->act;
   if (act == action::timing || act == action::source || act == action::quit)
-    return show(
-        cli::result_of(make_error(errc::invalid_argument, inv.spec->name() + " has no meaning here",
-                                  "this command is for the shell")),
-        &inv, inv.value("-o").value_or(output) == "json");
+    return show(cli::result_of(make_error(errc::invalid_argument,
+                                          inv.spec->name() + " works only in the shell",
+                                          "start the shell with `blixard repl`")),
+                &inv, inv.value("-o").value_or(output) == "json");
   if (act == action::console) {
     const auto end = shell::run_console(client, inv, {});
     return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
@@ -145,7 +145,7 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
   if (const auto ok = shell::number_nodes(client, inv); !ok)
     return show(cli::result_of(ok.error()), &inv, inv.value("-o").value_or(output) == "json");
   cli::task task(inv, {}, 10'000);
-  auto shown = task.shown();  // the task moves into the driver
+  auto shown = task.shown();  // copied, because the task is moved into the driver
   const bool json = shown.value("-o").value_or(output) == "json";
   shell::driver_hooks hooks;
   hooks.stop_fd = interrupted.fd();
@@ -163,7 +163,8 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
   return show(end, &shown, json);
 }
 
-/// The exit code is 0 when all lines are answered, or with `strict` that of the first that failed.
+/// Runs --jsonl. Returns 0 once all lines are answered or, with `strict`, the exit code of the
+/// first failure.
 int run_lines(client::client& client, std::uint32_t timeout_ms, bool strict) {
   std::string out;
   shell::jsonl_options options;
@@ -223,7 +224,7 @@ int parse_ctl_flags(const strings& args, ctl_flags& flags, strings& words) {
   return 0;
 }
 
-/// Parses the command's words and hands ctl's own flags on to it.
+/// Parses the command and passes ctl's --timeout on to it.
 tl::expected<cli::invocation, error> parse_words(const strings& words, const ctl_flags& flags) {
   auto inv = cli::parse_command(words);
   if (inv && !flags.timeout.empty() && !inv->has("--timeout"))
@@ -231,7 +232,7 @@ tl::expected<cli::invocation, error> parse_words(const strings& words, const ctl
   return inv;
 }
 
-/// The form of the answer to words that are no command: a program that asked for JSON gets JSON.
+/// Returns the output format for a command that does not parse, so that `-o json` still gives JSON.
 std::string output_of(const strings& words, const ctl_flags& flags) {
   const auto at = std::ranges::find(words, "-o");
   return at != words.end() && std::next(at) != words.end() ? *std::next(at) : flags.output;
@@ -268,9 +269,9 @@ int run_ctl(const strings& args) {
   if (way) options = *way;
   if (flags.jsonl) {
     if (!words.empty())
-      return report_error(ctl_exit::usage, "--jsonl takes its commands from standard input");
+      return report_error(ctl_exit::usage, "--jsonl reads its commands from standard input");
     if (!way) return show(cli::result_of(way.error()), nullptr, false);
-    // Many commands are worth a connection to whoever leads.
+    // Connect to several nodes, so that commands can go directly to the leader.
     options.lanes = std::min(options.addresses.size(), lines_connections_max);
     client::client client(std::move(options));
     return run_lines(client,
@@ -279,7 +280,7 @@ int run_ctl(const strings& args) {
   }
   if (flags.strict) return report_error(ctl_exit::usage, "--strict needs --jsonl");
   if (words.empty())
-    return report_error(ctl_exit::usage, "there is no command", "see blixard ctl --help");
+    return report_error(ctl_exit::usage, "no command given", "see blixard ctl --help");
   auto inv = parse_words(words, flags);
   const bool json =
       (inv ? inv->value("-o").value_or(flags.output) : output_of(words, flags)) == "json";

@@ -6,8 +6,9 @@
 
 namespace blixard::apps {
 
-// Bucket numbers: `shift` low bits of the value are dropped so that sub_bits + 1 bits remain; those
-// bits (from 128 to 255 when shifted) continue where the smaller power of two ended.
+// Drops the `shift` low bits of the value so that sub_bits + 1 bits remain. After a shift, the
+// remaining bits are from 128 to 255, so the bucket numbers continue where the previous power of
+// two ended.
 std::size_t histogram::bucket_of(std::uint64_t value) noexcept {
   const auto bits = static_cast<unsigned>(std::bit_width(value));
   const unsigned shift = bits > sub_bits + 1 ? bits - (sub_bits + 1) : 0;

@@ -1,9 +1,9 @@
-// Latencies in log-linear buckets (the idea of HdrHistogram): constant memory, constant time per
-// value, a bounded relative error.
+// A latency histogram with log-linear buckets, like HdrHistogram: constant memory, constant time
+// per value, and a bounded relative error.
 //
-// Below 256 every value has its own bucket. Above, each power of two is cut into 128 equal buckets,
-// so that a bucket's width is at most 1/128 of its values; a quantile is the middle of its bucket
-// and is therefore wrong by at most 1/256 = 0.4 %. The largest value is kept exactly.
+// Each value below 256 has its own bucket. Above that, each power of two is split into 128 equal
+// buckets, so a bucket's width is at most 1/128 of its values. A quantile is reported as the middle
+// of its bucket, so its error is at most 1/256 = 0.4 %. The maximum is stored exactly.
 #pragma once
 
 #include <array>
@@ -13,14 +13,14 @@ namespace blixard::apps {
 
 class histogram {
  public:
-  /// Any unit; values up to 2^40 - 1 (18 minutes in nanoseconds), larger ones count as that.
+  /// Adds a value in any unit. Values are clamped to 2^40 - 1 (18 minutes in nanoseconds).
   void add(std::uint64_t value) noexcept;
   void merge(const histogram& o) noexcept;
 
   [[nodiscard]] std::uint64_t count() const noexcept { return count_; }
   [[nodiscard]] std::uint64_t max() const noexcept { return max_; }
   [[nodiscard]] double mean() const noexcept;
-  /// The value that a share `q` of all values does not exceed; 0 while empty. q from 0 to 1.
+  /// Returns the `q` quantile, for `q` from 0 to 1, or 0 if the histogram is empty.
   [[nodiscard]] std::uint64_t quantile(double q) const noexcept;
 
   static constexpr std::uint64_t value_max = (std::uint64_t{1} << 40) - 1;

@@ -19,12 +19,12 @@ namespace {
 
 constexpr std::uint64_t progress_every_ns = 200 * ns_per_ms;
 constexpr std::uint64_t pause_after_error_ns = 10 * ns_per_ms;
-constexpr std::uint64_t drain_ns = 1'000 * ns_per_ms;  // for answers after the time is up
+constexpr std::uint64_t drain_ns = 1'000 * ns_per_ms;  // to wait for the last replies
 constexpr std::size_t open_outstanding_max = 4096;
 
 std::string key_name(std::size_t i) { return "bench/" + std::to_string(i); }
 
-/// The code of an answer, without reading the rest of it where it is good.
+/// Returns the error code of a reply. `scratch` is reused for decoding.
 errc code_of(const client::reply& r, pb::Answer& scratch) {
   if (!r) return r.error().code;
   if (!scratch.ParseFromArray(r->data(), static_cast<int>(r->size()))) return errc::internal;
@@ -63,7 +63,8 @@ class load {
     return out;
   }
 
-  /// What all requests have in common; the value gets a number of its own with every put.
+  /// Prepares the fields that all requests share. Each put later writes a unique counter into the
+  /// value.
   void prepare() {
     std::mt19937_64 bytes(options_.seed ^ 0x9E3779B97F4A7C15ULL);
     put_.set_time_ms(unix_time_ms());
@@ -73,8 +74,8 @@ class load {
     get_.set_stale(options_.stale);
   }
 
-  /// Made when it is due: ten thousand requests made in advance would have to come out of memory
-  /// that is cold by then, which takes longer.
+  /// Builds each request when it is due. Building ten thousand in advance is slower, because they
+  /// would no longer be in the CPU cache when they are sent.
   client::request make_request(bool read) {
     const auto key = key_name(random_() % options_.keys);
     if (read) {
@@ -137,7 +138,7 @@ class load {
     return begin_ + static_cast<std::uint64_t>(static_cast<double>(n) * interval);
   }
 
-  /// Waits for what is outstanding; answers that come now still count, new requests do not start.
+  /// Waits for the outstanding requests without starting new ones. Their replies still count.
   void drain() {
     draining_ = true;
     const auto until = monotonic_ns() + drain_ns;
@@ -148,7 +149,7 @@ class load {
     const bool read = options_.reads > 0 && coin_(random_) < options_.reads;
     const auto slot = take_slot();
     flights_[slot] = {intended_ns, who, read};
-    // Two words of capture: std::function keeps them without an allocation.
+    // The capture is two machine words, so std::function stores it without allocating.
     client_.submit(make_request(read), who,
                    [this, slot](const client::reply& r) { finish(slot, r); });
   }
@@ -174,7 +175,7 @@ class load {
     const auto s = flights_[slot];
     free_.push_back(slot);
     auto code = code_of(r, scratch_);
-    if (s.read && code == errc::not_found) code = errc::ok;  // the key was never put
+    if (s.read && code == errc::not_found) code = errc::ok;  // the key has not been written yet
     const auto now = monotonic_ns();
     last_answer_ = now;
     if (code == errc::ok) {
@@ -214,7 +215,7 @@ class load {
   pb::Command put_;
   pb::Query get_;
   std::uint64_t puts_ = 0;
-  std::vector<std::pair<std::uint64_t, std::uint32_t>> paused_;  // until when, which client
+  std::vector<std::pair<std::uint64_t, std::uint32_t>> paused_;  // resume time and client
   std::vector<flight> flights_;
   std::vector<std::uint32_t> free_;
   pb::Answer scratch_;

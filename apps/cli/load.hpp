@@ -1,10 +1,10 @@
-// The load generator behind `blixard bench kv`: one thread, a few connections, many clients.
+// The load generator of `blixard bench kv`: one thread, a few connections, and many clients.
 //
-//   closed loop   every client has one request outstanding; the next follows its answer
-//   open loop     --rate: requests start at their intended times whatever the answers do, and
-//                 latency counts from the intended time (no coordinated omission)
+//  closed loop   Each client has one outstanding request, and sends the next after the reply.
+//  open loop     With --rate, requests start on schedule regardless of the replies. Latency counts
+//                from the scheduled time, which avoids coordinated omission.
 //
-// A request that fails is counted by its code; a closed client goes on after a short pause.
+// Failed requests are counted by error code. A closed-loop client continues after a short pause.
 #pragma once
 
 #include <cstdint>
@@ -21,17 +21,17 @@ namespace blixard::apps {
 
 struct load_options {
   std::vector<endpoint> addresses;
-  client::options way_in;  // but for addresses and lanes
+  client::options way_in;  // its addresses and lanes are overridden
   std::size_t clients = 64;
   std::size_t connections = 1;  // shared by the clients, spread over the addresses
   std::size_t value_bytes = 256;
   std::size_t keys = 10'000;
-  double reads = 0;  // share of gets
+  double reads = 0;  // fraction of operations that are gets
   bool stale = false;
   std::uint64_t duration_ms = 10'000;
-  double rate = 0;  // operations per second; 0: closed loop
+  double rate = 0;  // operations per second; 0 means a closed loop
   std::uint32_t timeout_ms = 5'000;
-  std::uint64_t seed = 1;  // of keys and of the choice between get and put
+  std::uint64_t seed = 1;  // for choosing keys and operations
 };
 
 struct load_result {
@@ -40,17 +40,17 @@ struct load_result {
   histogram gets;
   std::uint64_t errors = 0;
   std::map<errc, std::uint64_t> errors_by_code;
-  std::uint64_t unfinished = 0;      // still without an answer when time was up
-  std::uint64_t late_starts = 0;     // open loop: could not start, too many outstanding
-  std::uint64_t longest_gap_ns = 0;  // between two good answers: what an outage looked like
+  std::uint64_t unfinished = 0;      // still unanswered at the end
+  std::uint64_t late_starts = 0;     // open loop: skipped, too many were outstanding
+  std::uint64_t longest_gap_ns = 0;  // between two successes; shows the length of an outage
 
   [[nodiscard]] std::uint64_t operations() const noexcept { return puts.count() + gets.count(); }
 };
 
-/// Called a few times a second while the load runs: elapsed milliseconds, operations so far.
+/// Called a few times per second with the elapsed milliseconds and the operations so far.
 using load_progress = std::function<void(std::uint64_t elapsed_ms, std::uint64_t operations)>;
 
-/// Runs the load to its end on the calling thread.
+/// Runs the load to completion on the calling thread.
 [[nodiscard]] load_result run_load(const load_options& options, const load_progress& progress);
 
 }  // namespace blixard::apps

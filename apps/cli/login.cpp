@@ -1,5 +1,5 @@
-// `blixard login` keeps a word for later commands, once the cluster has said whose it is; `blixard
-// logout` forgets it.
+// `blixard login` verifies an access token with the cluster and saves it for later commands.
+// `blixard logout` deletes the saved token.
 #include <unistd.h>
 
 #include <cerrno>
@@ -19,23 +19,24 @@ namespace blixard::apps {
 namespace {
 
 constexpr const char* login_usage =
-    "usage: blixard login [WORD] [--connect HOST:PORT[,...]]\n"
+    "usage: blixard login [TOKEN] [--connect HOST:PORT[,...]]\n"
     "       blixard logout\n"
     "\n"
-    "login keeps the word of `token create NAME` for your later commands, in\n"
-    "~/.config/blixard/login. Without WORD it asks for it, or reads standard input: other users\n"
-    "can see the arguments of a command. logout forgets the word; `token revoke ID` ends it.\n"
+    "login saves an access token from `token create NAME` in ~/.config/blixard/login, for\n"
+    "use by later commands. Without TOKEN, it prompts for the token or reads standard input.\n"
+    "That is safer, because other users can see a command's arguments.\n"
+    "logout deletes the saved token, but only `token revoke ID` invalidates it.\n"
     "\n"
-    "  --connect HOST:PORT[,...]  nodes to ask, now and later [those that the word names]\n";
+    "  --connect HOST:PORT[,...]  nodes to use now and later [the addresses in the token]\n";
 
 constexpr std::size_t pasted_max_bytes = 4096;
 
-/// One line, which is not shown. Nothing: Ctrl-C.
+/// Reads one line without echo. Returns nullopt after Ctrl-C.
 std::optional<std::string> ask_for_word() {
   constexpr char ctrl_d = 0x04;
   constexpr char erase = 0x7f;
   const shell::raw_terminal quiet{STDIN_FILENO, shell::raw_terminal::mode::keys, true};
-  std::fputs("word (it is not shown): ", stderr);
+  std::fputs("token (input is hidden): ", stderr);
   std::string out;
   char c = 0;
   while (out.size() < pasted_max_bytes && ::read(STDIN_FILENO, &c, 1) == 1 && c != '\r' &&
@@ -45,7 +46,7 @@ std::optional<std::string> ask_for_word() {
     else if (!out.empty())
       out.pop_back();
   }
-  ::tcflush(STDIN_FILENO, TCIFLUSH);  // the rest of a paste is not for the shell and its history
+  ::tcflush(STDIN_FILENO, TCIFLUSH);  // keep the rest of a paste out of the shell and its history
   std::fputs("\r\n", stderr);
   return c == shell::ctrl_c ? std::nullopt : std::optional{out};
 }
@@ -71,12 +72,12 @@ int log_in(login wanted) {
   const auto who = shell::run_task(nodes, cli::task(whoami, {}, 10'000), {});
   if (!who.ok()) return not_logged_in(who.failure);
   if (auto newest = nodes.last_greeting().authority; !newest.empty())
-    wanted.word.authority = std::move(newest);
-  if (const auto kept = wanted.keep(); !kept) return not_logged_in(kept.error());
+    wanted.token.authority = std::move(newest);
+  if (const auto kept = wanted.save(); !kept) return not_logged_in(kept.error());
   std::printf("logged in as %s", cli::render_text(who, whoami).c_str());
   for (const char* variable : {"BLIXARD_TLS_CERT", "BLIXARD_TOKEN"})
     if (!path_variable(variable).empty())
-      std::fprintf(stderr, "note: %s is set, and counts instead of the login\n", variable);
+      std::fprintf(stderr, "note: %s is set and overrides the saved login\n", variable);
   return 0;
 }
 
@@ -101,9 +102,9 @@ int run_login(const strings& args) {
   if (!addresses) return not_logged_in(addresses.error());
   const auto text = word_given(words);
   if (!text) return ctl_exit::failed;
-  auto word = word_of_a_person(*text);
-  if (!word) return not_logged_in(word.error());
-  return log_in({std::move(*word), std::move(*addresses)});
+  auto token = word_of_a_person(*text);
+  if (!token) return not_logged_in(token.error());
+  return log_in({std::move(*token), std::move(*addresses)});
 }
 
 int run_logout(const strings& args) {
@@ -111,7 +112,7 @@ int run_logout(const strings& args) {
   if (!args.empty()) return unknown_flag(args[0], {"--help"}, "blixard logout --help");
   const auto file = login::path();
   if (::unlink(file.c_str()) == 0)
-    std::puts("logged out; the word stays valid until it ends or is revoked");
+    std::puts("logged out; the token remains valid until it expires or is revoked");
   else if (errno == ENOENT)
     std::puts("you were not logged in");
   else

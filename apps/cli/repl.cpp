@@ -1,4 +1,4 @@
-// `blixard repl`: the shell on a running node, over the network.
+// `blixard repl`: opens the shell on a running node, over the network.
 #include <unistd.h>
 
 #include <cstdio>
@@ -20,11 +20,10 @@ namespace {
 constexpr const char* repl_usage =
     "usage: blixard repl [--connect HOST:PORT[,...]] [--tls-ca F --tls-cert F --tls-key F]\n"
     "\n"
-    "A shell on a running node. Standard input that is not a terminal is a script: it stops at "
-    "the\n"
-    "first error, with that error's exit code (see blixard ctl --help).\n";
+    "Opens a shell on a running node. If standard input is not a terminal, runs it as a script\n"
+    "and stops at the first error, with that error's exit code (see blixard ctl --help).\n";
 
-/// Of a script: whoever ends it ends what it has begun.
+/// Runs a script. If a signal interrupts it, the current command is cleaned up first.
 int run_piped_lines(client::client& client) {
   const shell::interruption interrupted;
   shell::shell_options options;
@@ -64,7 +63,7 @@ int run_repl(const strings& args) {
     std::fputs(cli::render_failure(status, nullptr).c_str(), stderr);
     return cli::ctl_exit_code(status.failure.code);
   }
-  std::printf("blixard %s, connected to node %s. help lists the commands, Ctrl-D leaves.\n",
+  std::printf("blixard %s, connected to node %s. Type help for commands, Ctrl-D to exit.\n",
               version, to_string(client.connected_node()).c_str());
   return shell::run_shell(client, {});
 }

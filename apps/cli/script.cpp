@@ -1,6 +1,5 @@
-// Programs of a few lines of shell that belong to Blixard: `blixard guest`, `blixard certs`. They
-// lie in PREFIX/libexec/blixard where it is installed, in scripts/ of the checkout that it was
-// built in.
+// Runs the subcommands that are shell scripts: `blixard guest` and `blixard certs`. The scripts are
+// in PREFIX/libexec/blixard of an installation, or in scripts/ of the source checkout.
 #include <unistd.h>
 
 #include <filesystem>
@@ -15,7 +14,7 @@ int run_script(const std::string& name, const strings& args) {
   std::error_code failed;
   const auto here = std::filesystem::read_symlink("/proc/self/exe", failed).parent_path();
   auto script = (here / "../libexec/blixard" / name).lexically_normal().string();
-  // PROGRAM is build/KIND/apps/blixard there.
+  // In a checkout, the program is build/KIND/apps/blixard.
   if (::access(script.c_str(), X_OK) != 0)
     if (auto other = (here / "../../../scripts" / name).lexically_normal().string();
         ::access(other.c_str(), X_OK) == 0)

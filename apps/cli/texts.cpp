@@ -1,6 +1,6 @@
-// What a package has to read: the manual pages blixard(1) and blixard-node(8), and a configuration
-// to begin with. All of it is made from the tables of commands and settings, at build time. So is
-// the page on settings, which is kept in the tree.
+// `blixard texts`: generates documentation from the tables of commands and settings. The build uses
+// it for the man pages blixard(1) and blixard-node(8) and for the example configuration. It also
+// prints the OpenAPI description and the manual's reference pages (reference.hpp).
 #include <cstdio>
 #include <string_view>
 
@@ -14,7 +14,7 @@
 namespace blixard::apps {
 namespace {
 
-/// Text for a manual page: no character of it is a request to the formatter.
+/// Escapes text for a man page, so that roff interprets none of its characters.
 std::string plain(std::string_view text) {
   std::string out;
   for (const char c : text) {
@@ -51,23 +51,24 @@ std::string command_entry(const cli::command_spec& c) {
 std::string commands_page() {
   std::string out =
       title("BLIXARD", "1") +
-      ".SH NAME\nblixard \\- virtual machines on a group of hosts\n"
-      ".SH SYNOPSIS\n.B blixard\nNOUN VERB [ARG...] [\\-\\-connect HOST:PORT]\n.br\n"
+      ".SH NAME\nblixard \\- run virtual machines on a cluster of hosts\n"
+      ".SH SYNOPSIS\n.B blixard\nRESOURCE VERB [ARG...] [\\-\\-connect HOST:PORT]\n.br\n"
       ".B blixard\ninit | join | node | repl | ctl | login | logout | recover | restore | guest | "
       "certs ...\n"
-      ".SH DESCRIPTION\nSends commands to the nodes of a cluster, by default to the one on "
-      "this host (127.0.0.1:7001, or BLIXARD_CONNECT).\n.B blixard repl\nopens a "
-      "shell for the same commands.\n.B blixard COMMAND \\-\\-help\nexplains "
-      "one.\n.SH COMMANDS\n";
+      ".SH DESCRIPTION\nSends commands to the nodes of a cluster, by default to the node on this "
+      "host (127.0.0.1:7001, or BLIXARD_CONNECT).\n.B blixard repl\nopens a "
+      "shell for the same commands.\n.B blixard COMMAND \\-\\-help\nexplains a command.\n.SH "
+      "COMMANDS\n";
   for (const auto& c : cli::command_table()) out += command_entry(c);
-  return out + ".SH WHO YOU ARE\nThe first of these that is there counts.\n" +
-         item("--tls-ca, --tls-cert, --tls-key", "a certificate of your own authority") +
-         item("BLIXARD_TOKEN", "a word that token create has printed") +
-         item("~/.config/blixard/login", "such a word, as blixard login keeps it") +
-         item("/etc/blixard/node.toml", "names the files of this host's node, for root") +
-         ".SH EXIT STATUS\n0 done, 1 failed and nothing changed, 2 wrong usage, 3 not found, 4 not "
-         "allowed, 5 no leader or no node reached, 6 conflict, 7 unknown whether it happened, 8 no "
-         "node can take the VM.\n.SH SEE ALSO\n.BR blixard\\-node (8)\n";
+  return out + ".SH AUTHENTICATION\nThe client uses the first of these that is available.\n" +
+         item("--tls-ca, --tls-cert, --tls-key", "a client certificate from your own CA") +
+         item("BLIXARD_TOKEN", "an access token from token create") +
+         item("~/.config/blixard/login", "the access token saved by blixard login") +
+         item("/etc/blixard/node.toml",
+              "for root: the certificate of the node that this file configures") +
+         ".SH EXIT STATUS\n0 success, 1 failure (nothing changed), 2 invalid usage, 3 not found, 4 "
+         "not permitted, 5 no leader or no reachable node, 6 conflict, 7 outcome unknown, 8 no "
+         "node can run the VM.\n.SH SEE ALSO\n.BR blixard\\-node (8)\n";
 }
 
 std::string node_page() {
@@ -83,11 +84,11 @@ std::string node_page() {
       ".B blixard\n"
       "starts it with /etc/blixard/node.toml and keeps its data in /var/lib/blixard.\n"
       ".B systemctl reload blixard\n"
-      "applies a changed file; if the file is wrong, the node keeps its current settings. VMs keep "
-      "running while the node is restarted.\n"
+      "applies a changed file; if the file is invalid, the node keeps its current settings. "
+      "VMs keep running while the node is restarted.\n"
       ".SH SETTINGS\n"
-      "Each setting is a flag, a variable (BLIXARD_DATA_DIR) and a key of the file (data_dir). "
-      "Flags win over variables, and variables win over the file.\n";
+      "You can give each setting as a flag, an environment variable (BLIXARD_DATA_DIR) or a key in "
+      "the file (data_dir). Flags override variables, and variables override the file.\n";
   for (const auto& s : setting_table())
     out += item("--" + std::string(s.name) + (s.value.empty() ? "" : " ") + std::string(s.value),
                 help_of(s));
@@ -95,17 +96,16 @@ std::string node_page() {
          item("/etc/blixard/node.toml",
               "the settings of this host's node; without it the "
               "service does not start") +
-         item("/var/lib/blixard", "its log, and the disks of VMs") +
+         item("/var/lib/blixard", "the node's Raft log and the disks of its VMs") +
          ".SH SEE ALSO\n.BR blixard (1)\n";
 }
 
-/// A file that works as it is: the first node of a new cluster.
+/// Returns an example configuration that works unchanged for the first node of a new cluster.
 std::string example() {
   std::string out =
       "# The settings of this host's node: /etc/blixard/node.toml.\n"
-      "# The first node of a cluster needs these two lines. Every other node has an id of its own, "
-      "and\n"
-      "# join = [\"HOST:PORT\"] instead of bootstrap. The data is in /var/lib/blixard.\n"
+      "# The first node of a cluster needs these two lines. Every other node needs a unique\n"
+      "# id, and join = [\"HOST:PORT\"] instead of bootstrap. The data is in /var/lib/blixard.\n"
       "id = 1\n"
       "bootstrap = true\n";
   for (const auto& s : setting_table()) {
