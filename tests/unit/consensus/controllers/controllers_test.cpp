@@ -1,5 +1,5 @@
-// Claims about what a leader asks for by itself: places for VMs that have none, and VMs that leave
-// a node that drains.
+// Tests the commands that the leader proposes automatically: placing VMs that have no node, and
+// migrating VMs off a draining node.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -46,20 +46,20 @@ struct places : leader {
   }
 };
 
-TEST_F(places, are_asked_for_once_until_something_changes) {
+TEST_F(places, is_requested_once_until_something_changes) {
   come(1);
   create("web", 1);
   f.node_down(1);
   EXPECT_THAT(due(), ElementsAre("web"));
   EXPECT_THAT(due(), IsEmpty());
-  come(2);  // it may fit now
+  come(2);  // the VM may fit on the new node
   EXPECT_THAT(due(), ElementsAre("web"));
   EXPECT_THAT(due(), IsEmpty());
-  asked.ask_again();  // the plan was lost on its way
+  asked.ask_again();  // as if the placement proposal had been lost
   EXPECT_THAT(due(), ElementsAre("web"));
 }
 
-TEST_F(places, of_many_vms_are_asked_for_in_turns) {
+TEST_F(places, of_many_vms_is_spread_over_several_ticks) {
   auto big = fixture::node_of(1, 10'000, 10'000 * state::testing::GiB);
   ASSERT_EQ(code_of(f.register_node(big)), errc::ok);
   const auto many = placement_controller::per_tick + 10;
@@ -103,24 +103,24 @@ struct drain : leader {
   }
 };
 
-TEST_F(drain, takes_the_most_important_vms_first_and_few_at_a_time) {
+TEST_F(drain, migrates_the_highest_priority_vms_first_and_a_few_at_a_time) {
   const auto first = due();
   EXPECT_THAT(names(first), ElementsAre("high", "usual"));
   EXPECT_THAT(due(), IsEmpty());
   for (const auto& move : first) EXPECT_EQ(code_of(f.run(move)), errc::ok);
   now_ns += 1000 * ms;
-  EXPECT_THAT(due(), IsEmpty()) << "both are on their way";
+  EXPECT_THAT(due(), IsEmpty()) << "both VMs are still migrating";
   for (const auto* name : {"high", "usual"}) {
     f.observe(name, pb::PHASE_STOPPED);
     ASSERT_NE(f.vm(name).node(), 1U) << name;
   }
   now_ns += 3000 * ms;
-  EXPECT_THAT(due(), IsEmpty()) << "both still start there";
+  EXPECT_THAT(due(), IsEmpty()) << "both VMs are still starting on their new node";
   f.observe("high", pb::PHASE_RUNNING);
   EXPECT_THAT(names(due()), ElementsAre("low"));
 }
 
-TEST_F(drain, two_of_one_service_are_never_down_at_once) {
+TEST_F(drain, never_stops_two_vms_of_an_anti_affinity_group_together) {
   drain_first(false);
   come(3);
   for (const std::uint64_t node : {1, 2}) {
@@ -142,17 +142,19 @@ TEST_F(drain, two_of_one_service_are_never_down_at_once) {
   f.observe("replica1", pb::PHASE_STOPPED);
   ASSERT_EQ(f.vm("replica1").node(), 3U);
   now_ns += 3000 * ms;
-  EXPECT_THAT(names(due()), ::testing::Not(::testing::Contains("replica2"))) << "the other starts";
+  EXPECT_THAT(names(due()), ::testing::Not(::testing::Contains("replica2")))
+      << "replica1 is still starting";
   come(4);
   f.observe("replica1", pb::PHASE_FAILED);
   now_ns += 3000 * ms;
-  EXPECT_THAT(names(due()), ::testing::Not(::testing::Contains("replica2"))) << "the other failed";
+  EXPECT_THAT(names(due()), ::testing::Not(::testing::Contains("replica2")))
+      << "replica1 has failed";
   f.observe("replica1", pb::PHASE_RUNNING);
   now_ns += 3000 * ms;
   EXPECT_THAT(names(due()), ::testing::Contains("replica2"));
 }
 
-TEST_F(drain, vms_that_no_other_node_has_room_for_hold_up_nobody) {
+TEST_F(drain, vms_that_fit_on_no_other_node_do_not_block_the_rest) {
   drain_first(false);
   auto large = fixture::node_of(1, 100);
   large.set_level(1);

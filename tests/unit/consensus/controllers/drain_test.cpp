@@ -1,4 +1,5 @@
-// Claims about drains as a whole: the leader's requests, and what the state makes of them.
+// Tests drains from start to finish: the commands that the leader proposes, and their effect on the
+// state machine.
 #include <gmock/gmock.h>
 
 #include <map>
@@ -23,7 +24,7 @@ struct a_drained_node : live_cluster {
   void SetUp() override {
     for (const std::uint64_t id : {1, 2, 3}) come(id);
   }
-  /// The VMs that the leader moves in its next tick.
+  /// Runs the leader's next tick and returns the names of the VMs that it migrates.
   std::vector<std::string> tick() {
     std::vector<std::string> out;
     for (const auto& bytes : leader.due(f.sm, f.clock_ms, now_ns += 3'000'000'000)) {
@@ -49,7 +50,7 @@ struct a_drained_node : live_cluster {
                   .message(),
               "");
   }
-  /// Empty: it is over.
+  /// Returns the task, or an empty message if the task has ended.
   pb::Task task(std::uint64_t id) const {
     const auto a = f.ask(from_text<pb::Query>("task_show: " + std::to_string(id)));
     return a.tasks().items().empty() ? pb::Task{} : a.tasks().items(0);
@@ -63,7 +64,7 @@ struct a_drained_node : live_cluster {
   }
 };
 
-TEST_F(a_drained_node, is_done_when_what_left_it_runs) {
+TEST_F(a_drained_node, is_done_when_the_migrated_vms_are_running) {
   runs("live", 1, "priority: 900");
   runs("cold", 1, "cpu: 'host'");
   const auto id = drain();
@@ -92,7 +93,7 @@ TEST_F(a_drained_node, does_not_wait_for_a_vm_that_had_failed_before) {
   EXPECT_EQ(end_of(id), "drain node 1 is done");
 }
 
-TEST_F(a_drained_node, has_so_many_vms_on_their_way_also_under_another_leader) {
+TEST_F(a_drained_node, keeps_the_migration_limit_across_a_leader_change) {
   for (const auto* name : {"a", "b", "c", "d", "e"}) runs(name, 1);
   EXPECT_EQ(code_of(give("cluster_set { moves_at_once: 33 }")), errc::invalid_argument);
   EXPECT_EQ(code_of(give("cluster_set { moves_at_once: 0 }")), errc::invalid_argument);
@@ -106,7 +107,7 @@ TEST_F(a_drained_node, has_so_many_vms_on_their_way_also_under_another_leader) {
   EXPECT_THAT(tick(), ElementsAre("d"));
 }
 
-TEST_F(a_drained_node, keeps_its_bound_where_the_log_is_slow) {
+TEST_F(a_drained_node, keeps_the_migration_limit_when_commits_are_slow) {
   for (const auto* name : {"a", "b", "c", "d"}) runs(name, 1);
   drain();
   std::vector<pb::Command> asked;
@@ -122,7 +123,7 @@ TEST_F(a_drained_node, keeps_its_bound_where_the_log_is_slow) {
   EXPECT_EQ(f.vm("d").move_to(), 0U);
 }
 
-TEST_F(a_drained_node, says_beforehand_how_its_vms_would_come_back) {
+TEST_F(a_drained_node, reports_a_plan_of_how_its_vms_would_return) {
   runs("live", 1, "priority: 900");
   runs("cold", 1, "priority: 800 cpu: 'host'");
   runs("wide", 1, "vcpus: 5");
@@ -143,7 +144,7 @@ TEST_F(a_drained_node, says_beforehand_how_its_vms_would_come_back) {
             errc::invalid_argument);
 }
 
-TEST_F(a_drained_node, holds_the_room_that_is_kept_for_a_vm_not_against_that_vm) {
+TEST_F(a_drained_node, does_not_count_a_vms_own_reservation_against_it) {
   runs("web", 1, "vcpus: 5");
   runs("neighbour", 1, "vcpus: 3");
   give("node_cordon { node: 3 cordon: true }");
@@ -159,7 +160,7 @@ TEST_F(a_drained_node, holds_the_room_that_is_kept_for_a_vm_not_against_that_vm)
   EXPECT_EQ(f.vm("web").spec().vcpus(), 6U);
 }
 
-TEST_F(a_drained_node, sends_its_vms_where_and_how_the_plan_said) {
+TEST_F(a_drained_node, migrates_its_vms_as_planned) {
   for (int i = 0; i < 7; ++i)
     runs("vm" + std::to_string(i), 1,
          "priority: " + std::to_string(i * 370 % 1000) + " memory_bytes: " +
@@ -177,7 +178,7 @@ TEST_F(a_drained_node, sends_its_vms_where_and_how_the_plan_said) {
   }
 }
 
-TEST_F(a_drained_node, gets_back_what_it_had_also_after_a_reboot) {
+TEST_F(a_drained_node, gets_its_vms_back_even_after_a_reboot) {
   runs("low", 1, "priority: 1");
   runs("high", 1, "priority: 900");
   runs("deleted", 1);
@@ -202,7 +203,7 @@ TEST_F(a_drained_node, gets_back_what_it_had_also_after_a_reboot) {
   EXPECT_THAT(f.node(1).drained(), IsEmpty());
 }
 
-TEST_F(a_drained_node, names_what_cannot_come_back_and_does_not_fetch_it_later) {
+TEST_F(a_drained_node, reports_vms_that_cannot_return_and_does_not_retry_them) {
   runs("wide", 1, "vcpus: 5");
   runs("narrow", 1);
   drain();
@@ -223,7 +224,7 @@ TEST_F(a_drained_node, names_what_cannot_come_back_and_does_not_fetch_it_later) 
   EXPECT_THAT(tick(), ElementsAre("wide"));
 }
 
-TEST_F(a_drained_node, fetches_no_more_vms_once_it_has_given_one_up) {
+TEST_F(a_drained_node, stops_returning_vms_after_one_has_failed_for_good) {
   runs("web", 1, "cpu: 'host' priority: 900");
   runs("db", 1);
   drain();
@@ -238,7 +239,7 @@ TEST_F(a_drained_node, fetches_no_more_vms_once_it_has_given_one_up) {
   EXPECT_EQ(f.vm("db").move_to(), 0U);
   EXPECT_THAT(tick(), IsEmpty());
   bring_back();
-  EXPECT_TRUE(f.node(1).returning()) << "who asks again has mended the node";
+  EXPECT_TRUE(f.node(1).returning()) << "a repeated request implies that the node was repaired";
 }
 
 TEST_F(a_drained_node, leaves_vms_where_they_are_when_their_return_is_cancelled) {
@@ -253,7 +254,7 @@ TEST_F(a_drained_node, leaves_vms_where_they_are_when_their_return_is_cancelled)
   EXPECT_THAT(tick(), IsEmpty());
 }
 
-TEST_F(a_drained_node, whose_host_shuts_down_moves_only_what_can_go_live) {
+TEST_F(a_drained_node, migrates_only_live_when_its_host_shuts_down) {
   runs("web", 1);
   runs("bare", 1, "cpu: 'host'");
   runs("sleeper", 1, "on_host_stop: HOST_STOP_SUSPEND");
@@ -261,7 +262,7 @@ TEST_F(a_drained_node, whose_host_shuts_down_moves_only_what_can_go_live) {
   host_stops(true);
   ASSERT_THAT(tick(), ElementsAre("web"));
   leaves("web");
-  EXPECT_TRUE(can_evacuate(f.sm, node_id{1})) << "its guest does not go on there yet";
+  EXPECT_TRUE(can_evacuate(f.sm, node_id{1})) << "the guest has not resumed on the target node yet";
   arrives("web");
   EXPECT_FALSE(can_evacuate(f.sm, node_id{1}));
   EXPECT_THAT(tick(), IsEmpty());
@@ -272,7 +273,7 @@ TEST_F(a_drained_node, whose_host_shuts_down_moves_only_what_can_go_live) {
   EXPECT_THAT(tick(), ElementsAre("web"));
 }
 
-TEST_F(a_drained_node, whose_time_is_up_keeps_the_rest) {
+TEST_F(a_drained_node, keeps_the_remaining_vms_when_evacuation_times_out) {
   for (const auto* name : {"a", "b", "c"}) runs(name, 1);
   host_stops(true);
   ASSERT_THAT(tick(), ElementsAre("a", "b"));
@@ -281,7 +282,7 @@ TEST_F(a_drained_node, whose_time_is_up_keeps_the_rest) {
   EXPECT_THAT(tick(), IsEmpty());
 }
 
-TEST_F(a_drained_node, sends_nothing_to_a_host_that_shuts_down_too) {
+TEST_F(a_drained_node, does_not_migrate_to_a_host_that_is_also_shutting_down) {
   runs("web", 1);
   for (const auto* id : {"2", "3"})
     give(std::string{"node_lease { incarnation: 1 lease_seconds: 100 node: "} + id + " }");

@@ -1,4 +1,4 @@
-// Claims about policies: the state's rules, driven by the leader's own requests and clock.
+// Tests policies: the state machine's rules, driven by the leader's policy controller and clock.
 #include "runtime/state/rules/data/policies.hpp"
 
 #include <gmock/gmock.h>
@@ -34,7 +34,7 @@ constexpr std::int64_t hour = 60 * minute;
 constexpr std::int64_t day = 24 * hour;
 constexpr std::int64_t new_year = 1'798'761'600'000;  // Friday, 2027-01-01 00:00 UTC
 
-TEST(backup_view, is_the_page_that_the_alerts_are_tested_with) {
+TEST(backup_view, matches_the_metrics_page_used_by_the_alert_tests) {
   state::policy_table rules;
   state::coverage_table covers;
   rules.put(from_text<pb::Policy>("name: 'nightly'"));
@@ -46,7 +46,7 @@ TEST(backup_view, is_the_page_that_the_alerts_are_tested_with) {
             std::string(std::istreambuf_iterator<char>{file}, {}));
 }
 
-// ---------------------------------------------------------------- the state and its leader
+// ---------------------------------------------------------------- state machine and leader
 
 struct policies : ::testing::Test {
   fixture f;
@@ -56,14 +56,15 @@ struct policies : ::testing::Test {
   void SetUp() override {
     f.clock_ms = new_year + 12 * hour;
     come(1);
-    ASSERT_EQ(does("cluster_level { level: 2 }").message(), "");
+    ASSERT_EQ(execute("cluster_level { level: 2 }").message(), "");
     come(2);
   }
   void TearDown() override {
     EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
     const auto before = listed().SerializeAsString();
     ASSERT_TRUE(f.sm.load(f.sm.view().encode({}).bytes()));
-    EXPECT_EQ(listed().SerializeAsString(), before) << "what is derived is made anew";
+    EXPECT_EQ(listed().SerializeAsString(), before)
+        << "loading a snapshot rebuilds the derived data";
   }
 
   void come(std::uint64_t id, std::uint64_t incarnation = 1) {
@@ -72,31 +73,31 @@ struct policies : ::testing::Test {
     n.set_incarnation(incarnation);
     ASSERT_EQ(f.register_node(n).message(), "");
   }
-  pb::Answer does(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
-  pb::Answer asks(const std::string& text) { return f.ask(from_text<pb::Query>(text)); }
+  pb::Answer execute(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
+  pb::Answer query(const std::string& text) { return f.ask(from_text<pb::Query>(text)); }
   void vm(const std::string& name, std::uint64_t node, const std::string& more = "") {
-    ASSERT_EQ(does("vm_create { spec { name: '" + name + "' disk_bytes: 1048576 " + more +
-                   " labels { key: 'env' value: 'prod' } } decision { node: " +
-                   std::to_string(node) + " } }")
+    ASSERT_EQ(execute("vm_create { spec { name: '" + name + "' disk_bytes: 1048576 " + more +
+                      " labels { key: 'env' value: 'prod' } } decision { node: " +
+                      std::to_string(node) + " } }")
                   .message(),
               "");
   }
-  /// It runs on node 1, and node 2 has a good copy of its disk.
+  /// Creates a VM that runs on node 1 and has an in-sync replica on node 2.
   void copied_vm(const std::string& name) {
     vm(name, 1, "copies: 2");
     for (const std::string what : {"OPEN", "IN_SYNC copy: 2 stamped: 2"})
-      ASSERT_EQ(does("copies_change { node: 1 stamped: 1 what: " + what +
-                     " vm: " + std::to_string(f.vm(name).id()) +
-                     " generation: " + std::to_string(f.vm(name).copies_generation()) + " }")
+      ASSERT_EQ(execute("copies_change { node: 1 stamped: 1 what: " + what +
+                        " vm: " + std::to_string(f.vm(name).id()) +
+                        " generation: " + std::to_string(f.vm(name).copies_generation()) + " }")
                     .message(),
                 "");
     f.observe(name, pb::PHASE_RUNNING);
   }
   pb::Answer create(const std::string& name, const std::string& more,
                     const std::string& secrets = "") {
-    auto a = does("policy_create { policy { name: '" + name + "' zone: 'UTC' " + more +
-                  " } secrets: '" + secrets + "' }");
-    lead();
+    auto a = execute("policy_create { policy { name: '" + name + "' zone: 'UTC' " + more +
+                     " } secrets: '" + secrets + "' }");
+    run_controller();
     return a;
   }
   void nightly(const std::string& more = "") {
@@ -108,11 +109,13 @@ struct policies : ::testing::Test {
         "");
   }
 
-  std::vector<slice> look() { return leader.due(f.sm, f.clock_ms, now_ns += 1'000'000'000); }
-  /// Each request arrives twice.
-  void lead() {
+  std::vector<slice> due_commands() {
+    return leader.due(f.sm, f.clock_ms, now_ns += 1'000'000'000);
+  }
+  /// Runs the policy controller until it is idle. Each command is applied twice.
+  void run_controller() {
     for (int quiet = 0; quiet < 3;) {
-      const auto all = look();
+      const auto all = due_commands();
       quiet = all.empty() ? quiet + 1 : 0;
       for (const auto& command : all)
         for (int i = 0; i < 2; ++i) f.apply_bytes(command.text());
@@ -120,21 +123,21 @@ struct policies : ::testing::Test {
   }
   void at(std::int64_t since_new_year) {
     f.clock_ms = new_year + since_new_year;
-    lead();
+    run_controller();
   }
   pb::Run run_on(std::uint64_t node) {
     const auto* run = f.sm.policies().run_on(node_id{node});
     return run == nullptr ? pb::Run{} : *run;
   }
   pb::Answer end(const pb::Run& run, const std::string& more = "") {
-    auto a = does("run_end { id: " + std::to_string(run.id()) +
-                  " node: " + std::to_string(run.node()) + " " + more + " }");
-    lead();
+    auto a = execute("run_end { id: " + std::to_string(run.id()) +
+                     " node: " + std::to_string(run.node()) + " " + more + " }");
+    run_controller();
     return a;
   }
   void fail(std::uint64_t node) { end(run_on(node), "error: 3 said: 'the target is full'"); }
-  /// All runs end well, one after the other. Returns their VMs.
-  names work() {
+  /// Completes all runs successfully, one after the other, and returns the names of their VMs.
+  names finish_runs() {
     names out;
     for (std::uint64_t node = 1; node <= 8; ++node)
       if (const auto run = run_on(node); run.id() != 0) {
@@ -146,45 +149,45 @@ struct policies : ::testing::Test {
     return out;
   }
 
-  pb::PolicyItems listed() { return asks("policy_list {}").policies(); }
+  pb::PolicyItems listed() { return query("policy_list {}").policies(); }
   pb::Cover cover(const std::string& name) {
-    const auto shown = asks("vm_show { name: '" + name + "' }").vm();
+    const auto shown = query("vm_show { name: '" + name + "' }").vm();
     return shown.policies().empty() ? pb::Cover{} : shown.policies(0);
   }
   names events(const std::string& kind) {
     names out;
-    const auto all = asks("event_list { kinds: '" + kind + "' }");
+    const auto all = query("event_list { kinds: '" + kind + "' }");
     for (const auto& e : all.events().items()) out.push_back(e.text());
     return out;
   }
   std::string series() { return state::backup_view::of(f.sm.policies()).exposition(); }
 };
 
-TEST_F(policies, each_vm_with_the_label_has_one_backup_a_night_from_the_next_night_on) {
+TEST_F(policies, each_labelled_vm_gets_one_backup_a_night_starting_the_next_night) {
   vm("web", 1);
   vm("db", 2);
-  ASSERT_EQ(does("vm_create { spec { name: 'toy' disk_bytes: 1048576 } }").message(), "");
+  ASSERT_EQ(execute("vm_create { spec { name: 'toy' disk_bytes: 1048576 } }").message(), "");
   nightly();
-  EXPECT_THAT(work(), IsEmpty());
+  EXPECT_THAT(finish_runs(), IsEmpty());
   EXPECT_EQ(listed().items(0).counts().never(), 2U);
   EXPECT_EQ(listed().items(0).next_ms(), new_year + day + 2 * hour);
   at(day + 2 * hour - 1);
-  EXPECT_THAT(work(), IsEmpty());
+  EXPECT_THAT(finish_runs(), IsEmpty());
   at(day + 2 * hour);
   EXPECT_EQ(run_on(1).date(), 20270102U);
-  EXPECT_EQ(asks("task_list { only_jobs: true }").tasks().items(0).by(), "policy nightly");
-  EXPECT_THAT(work(), ElementsAre("web", "db"));
-  EXPECT_EQ(asks("task_list { only_jobs: true }").tasks().items_size(), 0);
-  leader = {};  // another one
+  EXPECT_EQ(query("task_list { only_jobs: true }").tasks().items(0).by(), "policy nightly");
+  EXPECT_THAT(finish_runs(), ElementsAre("web", "db"));
+  EXPECT_EQ(query("task_list { only_jobs: true }").tasks().items_size(), 0);
+  leader = {};  // a new leader takes over
   at(day + 23 * hour);
-  EXPECT_THAT(work(), IsEmpty());
+  EXPECT_THAT(finish_runs(), IsEmpty());
   EXPECT_EQ(listed().items(0).counts().good(), 2U);
   at(2 * day + 2 * hour);
-  EXPECT_THAT(work(), ElementsAre("web", "db"));
+  EXPECT_THAT(finish_runs(), ElementsAre("web", "db"));
   EXPECT_EQ(events("backup.done").size(), 4U);
 }
 
-TEST_F(policies, a_node_has_one_run_and_a_target_four_and_the_oldest_good_backup_is_first) {
+TEST_F(policies, allows_one_run_per_node_and_four_per_target_oldest_backup_first) {
   for (std::uint64_t node = 3; node <= 6; ++node) come(node);
   for (std::uint64_t node = 1; node <= 6; ++node) vm("a" + std::to_string(node), node);
   nightly();
@@ -192,9 +195,9 @@ TEST_F(policies, a_node_has_one_run_and_a_target_four_and_the_oldest_good_backup
   std::size_t busy = 0;
   for (std::uint64_t node = 1; node <= 6; ++node) busy += run_on(node).id() != 0 ? 1 : 0;
   EXPECT_EQ(busy, 4U);
-  EXPECT_EQ(work().size(), 6U);
+  EXPECT_EQ(finish_runs().size(), 6U);
   vm("new", 1);
-  EXPECT_THAT(work(), IsEmpty()) << "not in the middle of the day";
+  EXPECT_THAT(finish_runs(), IsEmpty()) << "a new VM waits for the next scheduled time";
   at(2 * day + 2 * hour);
   EXPECT_EQ(run_on(1).vm(), "new");
   EXPECT_EQ(run_on(6).id(), 0U);
@@ -202,14 +205,14 @@ TEST_F(policies, a_node_has_one_run_and_a_target_four_and_the_oldest_good_backup
   EXPECT_EQ(run_on(1).vm(), "a1");
 }
 
-TEST_F(policies, a_failure_is_tried_again_after_5_15_and_45_minutes_and_the_next_night_it_is_late) {
+TEST_F(policies, a_failed_backup_is_retried_after_5_15_and_45_minutes_and_is_late_next_night) {
   vm("db", 1);
   nightly();
   at(day + 2 * hour);
   std::int64_t now = day + 2 * hour;
   for (const std::int64_t pause : {5 * minute, 15 * minute, 45 * minute}) {
     fail(1);
-    EXPECT_EQ(series(), "") << "nobody is woken while attempts are left";
+    EXPECT_EQ(series(), "") << "no alert fires while attempts remain";
     at((now += pause) - 1);
     EXPECT_EQ(run_on(1).id(), 0U);
     at(now);
@@ -230,35 +233,35 @@ TEST_F(policies, a_failure_is_tried_again_after_5_15_and_45_minutes_and_the_next
   EXPECT_EQ(state::count_backups(f.sm.policies().tables()).vms.late(), 1U);
   EXPECT_THAT(events("backup.late"),
               ElementsAre("db: its backup by policy nightly is late: there is no good one yet"));
-  EXPECT_THAT(work(), ElementsAre("db"));
+  EXPECT_THAT(finish_runs(), ElementsAre("db"));
   EXPECT_EQ(cover("db").standing(), pb::Cover::GOOD);
   EXPECT_THAT(series(), Not(HasSubstr("missing")));
 }
 
-TEST_F(policies, a_run_ends_with_its_node_and_the_word_of_that_attempt_is_refused) {
+TEST_F(policies, a_run_ends_when_its_node_is_lost_and_its_late_report_is_rejected) {
   copied_vm("db");
   nightly();
   at(day + 2 * hour);
   const auto first = run_on(1);
   come(1, 2);
-  lead();
+  run_controller();
   const auto second = run_on(1);
   EXPECT_EQ(second.attempt(), 2U);
   EXPECT_EQ(code_of(end(first)), errc::conflict);
   f.node_down(1, 2);
-  lead();
+  run_controller();
   EXPECT_EQ(code_of(end(second)), errc::conflict);
   EXPECT_EQ(cover("db").good_id(), 0U);
-  EXPECT_EQ(run_on(2).attempt(), 3U) << "from the other copy";
+  EXPECT_EQ(run_on(2).attempt(), 3U) << "the next attempt uses the other replica";
   f.node_down(2);
-  lead();
+  run_controller();
   EXPECT_EQ(cover("db").trouble(), "no node with a good copy of its disk is up");
   come(2, 2);
-  lead();
-  EXPECT_THAT(work(), ElementsAre("db"));
+  run_controller();
+  EXPECT_THAT(finish_runs(), ElementsAre("db"));
 }
 
-TEST_F(policies, a_run_that_has_used_up_its_time_is_the_last_of_its_date_and_the_last_in_line) {
+TEST_F(policies, a_run_that_times_out_is_not_retried_that_day_and_runs_last_the_next_night) {
   vm("a", 1);
   vm("b", 1);
   nightly();
@@ -267,191 +270,191 @@ TEST_F(policies, a_run_that_has_used_up_its_time_is_the_last_of_its_date_and_the
   end(run_on(1), "error: 3 overdue: true");
   EXPECT_THAT(cover("a").trouble(), HasSubstr("it was ended at its time limit of 12h"));
   at(day + 20 * hour);
-  EXPECT_THAT(work(), ElementsAre("b"));
-  does("policy_set { policy { name: 'nightly' limit_seconds: 60 } fields: 16 }");
+  EXPECT_THAT(finish_runs(), ElementsAre("b"));
+  execute("policy_set { policy { name: 'nightly' limit_seconds: 60 } fields: 16 }");
   at(2 * day + 2 * hour);
   EXPECT_EQ(run_on(1).limit_seconds(), 60U);
-  EXPECT_THAT(work(), ElementsAre("b", "a"));
+  EXPECT_THAT(finish_runs(), ElementsAre("b", "a"));
 }
 
-TEST_F(policies, missed_nights_are_made_up_for_once) {
+TEST_F(policies, missed_nights_cause_a_single_catch_up_run) {
   vm("db", 1);
   nightly();
   at(5 * day + 15 * hour);
   EXPECT_EQ(run_on(1).date(), 20270106U);
-  EXPECT_THAT(work(), ElementsAre("db"));
+  EXPECT_THAT(finish_runs(), ElementsAre("db"));
   EXPECT_THAT(events("policy.due"),
               ElementsAre("policy nightly: is due for 2027-01-06, after it has missed 4 dates"));
 }
 
-TEST_F(policies, neither_change_of_the_clocks_skips_or_doubles_a_night) {
+TEST_F(policies, daylight_saving_changes_neither_skip_nor_repeat_a_night) {
   vm("db", 1);
   nightly();
-  for (const std::int64_t first_day : {84, 301}) {  // two days before each
+  for (const std::int64_t first_day : {84, 301}) {  // two days before each clock change
     at(first_day * day + 12 * hour);
-    does(
+    execute(
         "policy_set { policy { name: 'nightly' zone: 'Europe/Berlin' minute: 150 } fields: [6, 8] "
         "}");
-    work();
+    finish_runs();
     std::vector<std::uint32_t> dates;
     for (std::int64_t t = 0; t < 3 * day; t += 20 * minute) {
       at(first_day * day + 12 * hour + t);
       if (run_on(1).id() != 0) dates.push_back(run_on(1).date() % 10000);
-      work();
+      finish_runs();
     }
     EXPECT_EQ(dates, first_day == 84 ? std::vector({327U, 328U, 329U})
                                      : std::vector({1030U, 1031U, 1101U}));
   }
 }
 
-TEST_F(policies, a_clock_that_goes_back_repeats_no_night_and_one_that_was_far_ahead_stops_none) {
+TEST_F(policies, clock_jumps_neither_repeat_a_night_nor_block_later_nights) {
   vm("db", 1);
   nightly();
   at(day + 3 * hour);
-  EXPECT_THAT(work(), ElementsAre("db"));
+  EXPECT_THAT(finish_runs(), ElementsAre("db"));
   at(day + 1 * hour);
   at(day + 3 * hour);
-  EXPECT_THAT(work(), IsEmpty());
+  EXPECT_THAT(finish_runs(), IsEmpty());
   at(3650 * day + 3 * hour);
   fail(1);
   at(day + 4 * hour);
   EXPECT_EQ(events("policy.clock").size(), 1U);
   EXPECT_EQ(run_on(1).date(), 20270102U) << "the next attempt does not wait for ten years";
-  work();
+  finish_runs();
   at(2 * day + 2 * hour);
-  EXPECT_THAT(work(), ElementsAre("db"));
+  EXPECT_THAT(finish_runs(), ElementsAre("db"));
 }
 
-TEST_F(policies, a_run_goes_to_its_end_when_its_vm_goes_or_loses_its_label_and_none_follows) {
+TEST_F(policies, a_run_finishes_but_none_follows_when_its_vm_is_deleted_or_unlabelled) {
   for (const auto* name : {"a", "b"}) vm(name, 1);
   vm("c", 2);
   nightly();
   at(day + 2 * hour);
   for (const std::string name : {"a", "b"})
-    ASSERT_EQ(does("vm_set { name: '" + name + "' without { labels { key: 'env' } } }").error(),
+    ASSERT_EQ(execute("vm_set { name: '" + name + "' without { labels { key: 'env' } } }").error(),
               0U);
   f.act("c", pb::VM_DELETE);
   EXPECT_FALSE(f.sm.policies().is_cancelled(run_on(2)));
-  EXPECT_THAT(work(), ElementsAre("a", "c"));
+  EXPECT_THAT(finish_runs(), ElementsAre("a", "c"));
   EXPECT_EQ(listed().items(0).counts().ByteSizeLong(), 0U);
-  does("vm_set { name: 'b' spec { labels { key: 'env' value: 'prod' } } }");
+  execute("vm_set { name: 'b' spec { labels { key: 'env' value: 'prod' } } }");
   EXPECT_EQ(cover("b").policy(), "nightly");
 }
 
-TEST_F(policies, two_policies_take_turns_at_a_vm_also_while_it_changes_its_node) {
+TEST_F(policies, two_policies_never_run_on_a_vm_in_parallel_even_during_a_migration) {
   copied_vm("db");
   nightly();
   create("offsite", "minute: 120 keep { last: 1 } url: '/u'", "s");
   at(day + 2 * hour);
-  ASSERT_EQ(does("vm_move { name: 'db' to: 2 }").message(), "");
+  ASSERT_EQ(execute("vm_move { name: 'db' to: 2 }").message(), "");
   f.observe("db", pb::PHASE_STOPPED);
   ASSERT_EQ(f.vm("db").node(), 2U) << f.vm("db").DebugString();
-  lead();
+  run_controller();
   EXPECT_EQ(run_on(2).id(), 0U);
   end(run_on(1));
   EXPECT_EQ(run_on(2).policy(), "offsite");
 }
 
-TEST_F(policies, a_run_that_fails_behind_its_vm_follows_it_at_once) {
+TEST_F(policies, a_run_that_fails_after_a_migration_is_retried_at_once_on_the_new_node) {
   copied_vm("db");
   nightly();
   at(day + 2 * hour);
-  ASSERT_EQ(does("vm_move { name: 'db' to: 2 }").message(), "");
+  ASSERT_EQ(execute("vm_move { name: 'db' to: 2 }").message(), "");
   f.observe("db", pb::PHASE_STOPPED);
   fail(1);
   EXPECT_EQ(run_on(2).attempt(), 2U);
   fail(2);
-  EXPECT_EQ(run_on(2).id(), 0U) << "this failure is not for the move";
+  EXPECT_EQ(run_on(2).id(), 0U) << "the migration did not cause this failure, so the retry waits";
 }
 
-TEST_F(policies, a_run_that_is_asked_for_begins_behind_the_command_and_has_one_attempt) {
+TEST_F(policies, a_manual_run_starts_after_the_request_and_has_one_attempt) {
   vm("db", 1);
-  EXPECT_EQ(does("policy_run { vm: 'db' }").message(), "no policy backs up VM 'db'");
+  EXPECT_EQ(execute("policy_run { vm: 'db' }").message(), "no policy backs up VM 'db'");
   nightly();
-  does("policy_run { vm: 'db' }");
-  lead();
-  const auto asked = does("policy_run { vm: 'db' }").index();
+  execute("policy_run { vm: 'db' }");
+  run_controller();
+  const auto asked = execute("policy_run { vm: 'db' }").index();
   end(run_on(1), "bytes: 7");
   EXPECT_LT(cover("db").ended_id(), asked);
   fail(1);
   EXPECT_GT(cover("db").ended_id(), asked);
   at(20 * hour);
-  EXPECT_THAT(work(), IsEmpty());
+  EXPECT_THAT(finish_runs(), IsEmpty());
   EXPECT_EQ(cover("db").bytes(), 7U);
 }
 
-TEST_F(policies, a_run_that_is_asked_for_begins_again_once_when_its_node_is_lost) {
+TEST_F(policies, a_manual_run_is_restarted_once_when_its_node_is_lost) {
   vm("db", 1);
   nightly();
-  const auto asked = does("policy_run { vm: 'db' }").index();
-  lead();
+  const auto asked = execute("policy_run { vm: 'db' }").index();
+  run_controller();
   come(1, 2);
-  lead();
+  run_controller();
   EXPECT_GT(run_on(1).id(), cover("db").ended_id());
-  EXPECT_EQ(cover("db").asked(), asked) << "by this `backup run` knows that it has to wait";
+  EXPECT_EQ(cover("db").asked(), asked) << "`backup run` uses this field to keep waiting";
   come(1, 3);
-  lead();
+  run_controller();
   EXPECT_EQ(run_on(1).id(), 0U);
   EXPECT_EQ(cover("db").asked(), 0U);
 }
 
-TEST_F(policies, a_cancelled_run_holds_its_place_until_its_node_has_stopped) {
+TEST_F(policies, a_cancelled_run_keeps_its_slot_until_its_node_has_stopped_it) {
   vm("db", 1);
   nightly();
   at(day + 2 * hour);
-  does("task_cancel: " + std::to_string(run_on(1).id()));
+  execute("task_cancel: " + std::to_string(run_on(1).id()));
   EXPECT_TRUE(f.sm.policies().is_cancelled(run_on(1)));
   fail(1);
   at(day + 5 * hour);
   EXPECT_EQ(run_on(1).id(), 0U);
   at(2 * day + 2 * hour);
-  EXPECT_EQ(code_of(does("policy_forget: '/t'")), errc::invalid_state);
-  does("policy_delete: 'nightly'");
+  EXPECT_EQ(code_of(execute("policy_forget: '/t'")), errc::invalid_state);
+  execute("policy_delete: 'nightly'");
   EXPECT_TRUE(f.sm.policies().is_cancelled(run_on(1)));
   nightly();
   end(run_on(1));
-  EXPECT_EQ(cover("db").good_id(), 0U) << "it was of the former policy";
+  EXPECT_EQ(cover("db").good_id(), 0U) << "the run belonged to the deleted policy";
 }
 
-TEST_F(policies, secrets_outlive_their_policy_until_somebody_forgets_them) {
+TEST_F(policies, secrets_outlive_their_policy_until_the_target_is_forgotten) {
   nightly();
-  does("policy_delete: 'nightly'");
+  execute("policy_delete: 'nightly'");
   EXPECT_THAT(listed().idle_targets(), ElementsAre("/t"));
   EXPECT_EQ(f.sm.policies().target("/t")->secrets(), "RESTIC_PASSWORD=hunter2");
-  EXPECT_EQ(code_of(does("policy_forget: '/t'")), errc::ok);
+  EXPECT_EQ(code_of(execute("policy_forget: '/t'")), errc::ok);
   EXPECT_EQ(create("again", "keep { days: 1 } url: '/t'").hint(), "add --secrets FILE");
 }
 
-TEST_F(policies, no_answer_event_or_backup_has_a_secret_and_a_restored_policy_waits_for_it) {
+TEST_F(policies, secrets_are_in_no_answer_event_or_backup_and_a_restored_policy_needs_them) {
   vm("db", 1);
   const std::string with_id =
       "client: 'c' seq: 1 policy_create { policy { name: 'nightly' zone: "
       "'UTC' keep { days: 1 } url: '/t' with_state: true } secrets: ";
-  std::string all = does(with_id + "'hunter2' }").DebugString();
+  std::string all = execute(with_id + "'hunter2' }").DebugString();
   EXPECT_TRUE(f.apply(from_text<pb::Command>(with_id + "'other' }")).duplicate)
-      << "what is remembered of a command says nothing of its secrets";
+      << "the record used to detect duplicate commands does not depend on the secrets";
   all += create("nightly", "url: '/t'", "hunter2").DebugString();
   at(day + 2 * hour);
   for (const auto* q : {"policy_list {}", "policy_show { name: 'nightly' }", "event_list {}",
                         "vm_show { name: 'db' }", "task_list {}"})
-    all += asks(q).DebugString();
+    all += query(q).DebugString();
   const auto backup = f.sm.view().encode({.is_backup = true});
   EXPECT_THAT(all + std::string{backup.text()}, Not(HasSubstr("hunter2")));
 
   ASSERT_TRUE(f.sm.load(backup.bytes()));
   f.sm.begin_cluster({.member = node_id{1}, .unix_ms = f.clock_ms, .others_are_off = true});
   come(1, 2);
-  lead();
-  EXPECT_THAT(work(), IsEmpty());
+  run_controller();
+  EXPECT_THAT(finish_runs(), IsEmpty());
   EXPECT_TRUE(listed().items(0).lacks_secrets());
   EXPECT_THAT(cover("db").trouble(), HasSubstr("`policy set nightly --secrets FILE`"));
   EXPECT_EQ(state::count_backups(f.sm.policies().tables()).troubled_policies, 1U);
-  EXPECT_EQ(does("policy_set { policy { name: 'nightly' } secrets: 'hunter2' }").message(), "");
-  lead();
-  EXPECT_THAT(work(), ElementsAre("", "db")) << "the cluster's state, too";
+  EXPECT_EQ(execute("policy_set { policy { name: 'nightly' } secrets: 'hunter2' }").message(), "");
+  run_controller();
+  EXPECT_THAT(finish_runs(), ElementsAre("", "db")) << "the cluster state is backed up too";
 }
 
-TEST_F(policies, each_night_the_vm_whose_test_is_the_oldest_is_tested_behind_its_backup) {
+TEST_F(policies, each_night_the_least_recently_tested_vm_is_tested_after_its_backup) {
   vm("a", 1);
   vm("b", 1);
   nightly("tests: true");
@@ -464,14 +467,14 @@ TEST_F(policies, each_night_the_vm_whose_test_is_the_oldest_is_tested_behind_its
   EXPECT_EQ(cover("a").untried().reason(), "the target is full");
   EXPECT_EQ(cover("a").standing(), pb::Cover::GOOD);
   at(2 * day + 2 * hour);
-  EXPECT_THAT(work(), ElementsAre("a", "b", "test b"));
+  EXPECT_THAT(finish_runs(), ElementsAre("a", "b", "test b"));
 }
 
-TEST_F(policies, a_vm_that_gets_no_backup_keeps_no_other_from_its_test) {
+TEST_F(policies, a_hanging_backup_does_not_block_the_test_of_another_vm) {
   vm("a", 2);
   vm("b", 1);
   nightly("tests: true");
-  for (const int night : {1, 2}) {  // the run of the first one hangs
+  for (const int night : {1, 2}) {  // the backup of VM "a" hangs
     at(night * day + 2 * hour);
     end(run_on(1));
   }
@@ -484,28 +487,28 @@ TEST_F(policies, a_test_that_passes_on_one_target_hides_no_failure_on_another) {
   nightly("tests: true");
   create("offsite", "minute: 180 keep { last: 1 } url: '/u' tests: true", "s");
   const auto test_says = [&](const std::string& what) {
-    const auto task = does(
+    const auto task = execute(
         "task_begin { task { node: 1 incarnation: 1 tenant: 'default' vm: 'db' "
         "kind: BACKUP_TEST } }");
-    does("backup_tested { task: " + std::to_string(task.index()) + " test { " + what + " } }");
+    execute("backup_tested { task: " + std::to_string(task.index()) + " test { " + what + " } }");
   };
   for (const std::string verdict : {"FAILED", "PASSED"}) {
     at(day + (verdict == "FAILED" ? 2 : 3) * hour);
     end(run_on(1));
     test_says("verdict: " + verdict);
-    EXPECT_THAT(work(), ElementsAre("test db"));
+    EXPECT_THAT(finish_runs(), ElementsAre("test db"));
   }
   const auto failed = [&](int policy) { return listed().items(policy).counts().failed_tests(); };
   EXPECT_EQ(failed(0), 1U);
   EXPECT_EQ(failed(1), 0U);
-  // A person's test counts for the target whose backup it has taken.
+  // A manual restore test counts for the target that holds the tested backup.
   test_says("verdict: PASSED taken_ms: " + std::to_string(new_year + day + 3 * hour));
   EXPECT_EQ(failed(0), 1U);
   test_says("verdict: PASSED taken_ms: " + std::to_string(new_year + day + 2 * hour));
   EXPECT_EQ(failed(0), 0U);
 }
 
-TEST_F(policies, a_store_is_pruned_each_seventh_night_and_read_whole_in_thirty) {
+TEST_F(policies, a_target_is_pruned_every_seventh_night_and_fully_verified_in_thirty) {
   vm("db", 1);
   nightly();
   std::vector<int> pruned;
@@ -522,28 +525,28 @@ TEST_F(policies, a_store_is_pruned_each_seventh_night_and_read_whole_in_thirty) 
   EXPECT_EQ(subsets.size(), 30U);
 }
 
-TEST_F(policies, a_pause_and_another_target_begin_anew) {
+TEST_F(policies, a_pause_resets_the_schedule_and_a_new_target_resets_the_status) {
   vm("db", 1);
   nightly();
-  does("policy_set { policy { name: 'nightly' paused: true } fields: 15 }");
+  execute("policy_set { policy { name: 'nightly' paused: true } fields: 15 }");
   at(3 * day + 5 * hour);
-  does("policy_set { policy { name: 'nightly' } fields: 15 }");
-  lead();
-  EXPECT_THAT(work(), IsEmpty());
+  execute("policy_set { policy { name: 'nightly' } fields: 15 }");
+  run_controller();
+  EXPECT_THAT(finish_runs(), IsEmpty());
   at(4 * day + 2 * hour);
-  EXPECT_THAT(work(), ElementsAre("db"));
-  does("policy_set { policy { name: 'nightly' url: '/u' } fields: 10 secrets: 's' }");
-  lead();
+  EXPECT_THAT(finish_runs(), ElementsAre("db"));
+  execute("policy_set { policy { name: 'nightly' url: '/u' } fields: 10 secrets: 's' }");
+  run_controller();
   EXPECT_EQ(cover("db").standing(), pb::Cover::NEVER);
   EXPECT_EQ(listed().items(0).keep().days(), 7U);
 }
 
-TEST_F(policies, snapshots_roll_and_those_of_people_or_in_use_stay) {
+TEST_F(policies, old_snapshots_expire_except_those_created_by_users_or_in_use) {
   vm("db", 1);
   const auto add = [&](const std::string& name, char hash) {
-    ASSERT_EQ(does("image_add { node: 1 image { name: '" + name + "' source { vm: 'db' vm_id: " +
-                   std::to_string(f.vm("db").id()) + " } files { hash: '" + std::string(32, hash) +
-                   "' disk_bytes: 1 format: 'raw' } } }")
+    ASSERT_EQ(execute("image_add { node: 1 image { name: '" + name + "' source { vm: 'db' vm_id: " +
+                      std::to_string(f.vm("db").id()) + " } files { hash: '" +
+                      std::string(32, hash) + "' disk_bytes: 1 format: 'raw' } } }")
                   .message(),
               "");
   };
@@ -553,26 +556,27 @@ TEST_F(policies, snapshots_roll_and_those_of_people_or_in_use_stay) {
     at(night * day);
     add(run_on(1).snapshot(), static_cast<char>('a' + night));
     if (night == 1)
-      does("vm_create { spec { name: 'c' desired: DESIRED_STOPPED image: 'db@daily-20270102' } }");
-    if (night == 3) come(1, 2);  // its node is lost behind the snapshot
+      execute(
+          "vm_create { spec { name: 'c' desired: DESIRED_STOPPED image: 'db@daily-20270102' } }");
+    if (night == 3) come(1, 2);  // the node restarts after taking the snapshot
     end(run_on(1));
     EXPECT_EQ(run_on(1).id(), 0U);
   }
-  for (const char hash : {'y', 'z'}) {  // by hand: the second one takes the place of the first
-    does("policy_run { name: 'daily' }");
-    lead();
+  for (const char hash : {'y', 'z'}) {  // manual runs: the second replaces the first
+    execute("policy_run { name: 'daily' }");
+    run_controller();
     add(run_on(1).snapshot(), hash);
     end(run_on(1));
   }
-  does("policy_delete: 'daily'");
+  execute("policy_delete: 'daily'");
   names left;
-  const auto images = asks("image_list {}");
+  const auto images = query("image_list {}");
   for (const auto& image : images.images().items()) left.push_back(image.name());
   EXPECT_THAT(left, ElementsAre("db@daily-20261231", "db@daily-20270102", "db@daily-20270105",
                                 "db@daily-20270106", HasSubstr("db@daily-20270106-")));
 }
 
-TEST_F(policies, machines_work_by_day_and_of_missed_times_the_latest_holds) {
+TEST_F(policies, vms_start_and_stop_on_schedule_and_the_latest_missed_action_wins) {
   vm("desk", 1);
   create("morning", "action: START minute: 480 weekdays: 31");
   create("evening", "action: STOP minute: 1080 weekdays: 31");
@@ -587,11 +591,12 @@ TEST_F(policies, machines_work_by_day_and_of_missed_times_the_latest_holds) {
   EXPECT_FALSE(is_on_at(4 * day + 19 * hour));
   EXPECT_TRUE(is_on_at(6 * day + 9 * hour));
   f.act("desk", pb::VM_STOP);
-  EXPECT_FALSE(is_on_at(6 * day + 10 * hour)) << "a person's word holds until the next time";
+  EXPECT_FALSE(is_on_at(6 * day + 10 * hour))
+      << "a manual stop holds until the next scheduled action";
   EXPECT_THAT(events("policy.done"), Contains("policy evening: has told 1 VM to stop"));
 }
 
-TEST_F(policies, a_machine_that_its_host_has_suspended_stays_so_over_night) {
+TEST_F(policies, a_vm_suspended_by_its_host_stays_suspended_overnight) {
   vm("desk", 1);
   create("morning", "action: START minute: 480");
   create("evening", "action: STOP minute: 1080");
@@ -611,19 +616,20 @@ TEST_F(policies, an_entry_changes_a_bounded_number_of_vms_and_all_are_reached) {
   nightly();
   at(day + 2 * hour);
   EXPECT_EQ(listed().items(0).counts().owed(), count);
-  EXPECT_NE(run_on(2).id(), 0U) << "behind more than one look takes";
-  const auto page = asks("policy_show { name: 'nightly' limit: 299 }").policies();
-  const auto rest = asks("policy_show { name: 'nightly' after: '" + page.next() + "' }").policies();
+  EXPECT_NE(run_on(2).id(), 0U) << "a VM beyond the first batch of the scan gets its run";
+  const auto page = query("policy_show { name: 'nightly' limit: 299 }").policies();
+  const auto rest =
+      query("policy_show { name: 'nightly' after: '" + page.next() + "' }").policies();
   EXPECT_TRUE(page.truncated() && !rest.truncated());
   EXPECT_EQ(rest.items(0).covers(0).vm(), "v299");
   create("off", "action: STOP");
-  does("policy_run { name: 'off' }");
-  EXPECT_EQ(f.apply_bytes(look().at(0).text()).changed.vms.size(), 32U);
-  lead();
+  execute("policy_run { name: 'off' }");
+  EXPECT_EQ(f.apply_bytes(due_commands().at(0).text()).changed.vms.size(), 32U);
+  run_controller();
   EXPECT_THAT(events("policy.done"), ElementsAre("policy off: has told 300 VMs to stop"));
 }
 
-TEST_F(policies, what_makes_no_sense_or_is_too_much_is_refused) {
+TEST_F(policies, rejects_invalid_policies_and_too_many_policies) {
   for (const auto* wrong :
        {"keep { days: 1 }", "url: '/t'", "action: STOP keep { days: 1 }",
         "action: STOP minute: 1440", "action: STOP weekdays: 128", "action: STOP tenant: 'A'",
@@ -633,21 +639,23 @@ TEST_F(policies, what_makes_no_sense_or_is_too_much_is_refused) {
     EXPECT_EQ(code_of(create("p", wrong)), errc::invalid_argument) << wrong;
   EXPECT_EQ(code_of(create(std::string(33, 'p'), "action: STOP")), errc::invalid_argument);
   for (std::size_t i = 0; i < state::policies_max; ++i)
-    ASSERT_EQ(does("policy_create { secrets: 's' policy { zone: 'UTC' keep { last: 1 } name: 'p" +
-                   std::to_string(i) + "' url: '/" + std::to_string(i) + "' } }")
-                  .message(),
-              "");
+    ASSERT_EQ(
+        execute("policy_create { secrets: 's' policy { zone: 'UTC' keep { last: 1 } name: 'p" +
+                std::to_string(i) + "' url: '/" + std::to_string(i) + "' } }")
+            .message(),
+        "");
   EXPECT_EQ(code_of(create("more", "action: STOP")), errc::quota_exceeded);
-  EXPECT_EQ(code_of(does("policy_set { policy { name: 'p0' url: '/x' } fields: 10 secrets: 's' }")),
-            errc::quota_exceeded);
+  EXPECT_EQ(
+      code_of(execute("policy_set { policy { name: 'p0' url: '/x' } fields: 10 secrets: 's' }")),
+      errc::quota_exceeded);
 }
 
-TEST_F(policies, the_people_of_tenants_leave_room_for_each_other_and_for_backups) {
-  does("access_set { name: 'ann' tenant: '*' role: ROLE_OPERATOR }");
+TEST_F(policies, quotas_reserve_policies_for_other_tenants_and_for_admins) {
+  execute("access_set { name: 'ann' tenant: '*' role: ROLE_OPERATOR }");
   std::size_t made = 0;
   const auto adds = [&](std::size_t tenant, const std::string& who) {
-    return does("policy_create { policy { name: 'p" + std::to_string(made++) + "' tenant: 't" +
-                std::to_string(tenant) + "' zone: 'UTC' action: STOP } } " + who)
+    return execute("policy_create { policy { name: 'p" + std::to_string(made++) + "' tenant: 't" +
+                   std::to_string(tenant) + "' zone: 'UTC' action: STOP } } " + who)
         .message();
   };
   const std::string ann = "who { name: 'ann' }";
@@ -658,21 +666,22 @@ TEST_F(policies, the_people_of_tenants_leave_room_for_each_other_and_for_backups
   EXPECT_EQ(adds(0, ""), "");
 }
 
-TEST_F(policies, a_tenants_policy_takes_its_own_vms_and_others_do_not_see_it) {
+TEST_F(policies, a_tenants_policy_covers_only_its_vms_and_is_hidden_from_other_tenants) {
   vm("web", 1, "tenant: 'shop'");
   vm("db", 2);
   nightly("tenant: 'shop'");
   create("all", "tenant: '*' minute: 600 keep { days: 1 } url: '/t'");
   at(day + 2 * hour);
-  EXPECT_THAT(work(), ElementsAre("web"));
-  does("access_set { name: 'ann' tenant: 'shop' role: ROLE_OPERATOR }");
-  does("access_set { name: 'bob' tenant: 'crm' role: ROLE_ADMIN }");
-  EXPECT_EQ(asks("policy_list {} who { name: 'ann' }").policies().items_size(), 1);
-  const auto seen = asks("vm_show { tenant: 'shop' name: 'web' } who { name: 'ann' }").vm();
+  EXPECT_THAT(finish_runs(), ElementsAre("web"));
+  execute("access_set { name: 'ann' tenant: 'shop' role: ROLE_OPERATOR }");
+  execute("access_set { name: 'bob' tenant: 'crm' role: ROLE_ADMIN }");
+  EXPECT_EQ(query("policy_list {} who { name: 'ann' }").policies().items_size(), 1);
+  const auto seen = query("vm_show { tenant: 'shop' name: 'web' } who { name: 'ann' }").vm();
   EXPECT_EQ(seen.policies(0).url() + "," + seen.policies(1).url(), ",/t");
-  EXPECT_EQ(code_of(asks("policy_show { name: 'nightly' } who { name: 'bob' }")), errc::not_found);
-  EXPECT_EQ(code_of(does("policy_delete: 'nightly' who { name: 'bob' }")), errc::not_found);
-  EXPECT_EQ(code_of(does("policy_delete: 'nightly' who { name: 'ann' }")), errc::permission_denied);
+  EXPECT_EQ(code_of(query("policy_show { name: 'nightly' } who { name: 'bob' }")), errc::not_found);
+  EXPECT_EQ(code_of(execute("policy_delete: 'nightly' who { name: 'bob' }")), errc::not_found);
+  EXPECT_EQ(code_of(execute("policy_delete: 'nightly' who { name: 'ann' }")),
+            errc::permission_denied);
 }
 
 }  // namespace

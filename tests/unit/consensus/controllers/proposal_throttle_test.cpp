@@ -1,5 +1,5 @@
-// Claims about what a node writes into the log by itself: never faster than a bound, whatever it
-// wants, and of a VM that waits no more than once, whatever it waits for.
+// Tests the limits on log entries that a node proposes automatically. Their rate is always bounded,
+// and the reason why a VM is pending is written once, whatever that reason is.
 #include "runtime/consensus/controllers/proposal_throttle.hpp"
 
 #include <gtest/gtest.h>
@@ -29,7 +29,7 @@ pb::Command verdict(std::uint64_t vm) {
   return c;
 }
 
-TEST(proposal_throttle, what_is_wanted_for_ever_is_written_ever_less) {
+TEST(proposal_throttle, a_repeated_proposal_is_admitted_less_and_less_often) {
   proposal_throttle pace;
   const auto written = [&](const auto& what, std::uint64_t from, std::uint64_t seconds) {
     int out = 0;
@@ -38,16 +38,16 @@ TEST(proposal_throttle, what_is_wanted_for_ever_is_written_ever_less) {
   };
   EXPECT_LE(written(verdict(1), 100 * second, 60), int{proposal_throttle::at_once} + 6);
   EXPECT_LE(written(verdict(1), 160 * second, 3600), 61) << "one a minute";
-  EXPECT_EQ(written(verdict(2), 3760 * second, 5), 20) << "of another VM";
+  EXPECT_EQ(written(verdict(2), 3760 * second, 5), 20) << "another VM has a separate limit";
   pb::VmReport::One crash;
   crash.set_vm(1);
   EXPECT_LE(written(crash, 100 * second, 3600), int{proposal_throttle::at_once} + 363)
       << "one in 10 s";
   crash.set_generation(2);
-  EXPECT_EQ(written(crash, 3700 * second, 5), 20) << "somebody has done something with the VM";
+  EXPECT_EQ(written(crash, 3700 * second, 5), 20) << "a new generation of the VM resets the limit";
 }
 
-TEST(proposal_throttle, forgets_what_nobody_has_wanted_for_a_while) {
+TEST(proposal_throttle, forgets_a_subject_that_has_not_been_proposed_for_a_while) {
   proposal_throttle pace;
   auto now = 100 * second;
   while (pace.admits(verdict(1), now)) now += tick;
@@ -56,7 +56,7 @@ TEST(proposal_throttle, forgets_what_nobody_has_wanted_for_a_while) {
   EXPECT_TRUE(pace.admits(verdict(1), now + 1));
 }
 
-TEST(proposal_throttle, what_was_not_written_does_not_count) {
+TEST(proposal_throttle, a_proposal_that_was_not_written_does_not_count) {
   proposal_throttle pace;
   for (int i = 0; i < 1000; ++i) {
     ASSERT_TRUE(pace.admits(verdict(1), 100 * second + i));
@@ -74,9 +74,9 @@ TEST(proposal_throttle, holds_for_any_number_of_subjects) {
   EXPECT_LE(more, proposal_throttle::at_once);
 }
 
-// ---------------------------------------------------------------- a VM that waits
+// ---------------------------------------------------------------- pending VMs
 
-/// A VM runs on node 3, which goes down; this is why nodes 1 and 2 do not take it.
+/// A VM runs on node 3, which goes down. An obstacle is a reason why nodes 1 and 2 cannot take it.
 struct obstacle {
   reason::Code code;
   std::function<void(pb::VmSpec&)> wants = [](pb::VmSpec&) {};
@@ -115,7 +115,7 @@ void is_removed(fixture& f, std::uint64_t node) {
   f.apply_bytes(change.SerializeAsString(), entry_kind::conf);
 }
 
-/// The same, but for its name, is there already.
+/// Creates a VM on `node` with the same spec as `like` but a different name.
 void has_another(fixture& f, std::uint64_t node, pb::VmSpec like) {
   like.set_name("other" + std::to_string(node));
   EXPECT_EQ(code_of(f.create(like, node)), errc::ok);
@@ -169,9 +169,9 @@ const std::vector<obstacle>& obstacles() {
       {.code = reason::LACKS_DISK,
        .wants = wants_disk,
        .then =
-           [](fixture& f, std::uint64_t node) {  // its own comes back with less
+           [](fixture& f, std::uint64_t node) {  // node 3 returns with a smaller disk
              if (node != 2) return;
-             f.act("web", pb::VM_RESTART);  // so that it does not just go on there
+             f.act("web", pb::VM_RESTART);  // so that the VM does not simply keep running on node 3
              auto home = known_node(3);
              home.set_incarnation(2);
              home.mutable_capacity()->set_disk_bytes(1);
@@ -210,7 +210,7 @@ struct waiting {
     f.node_down(3);
     for (const std::uint64_t id : {1, 2}) o.then(f, id);
   }
-  /// As a leader does it for so long; returns how many entries it wrote.
+  /// Runs the leader's placement loop for `seconds` and returns the number of entries written.
   int lead(std::uint64_t seconds) {
     int out = 0;
     for (std::uint64_t i = 1; i <= seconds * second / tick; ++i, now_ns += tick) {
@@ -232,7 +232,7 @@ struct waiting {
   }
 };
 
-TEST(a_vm_that_waits, is_written_down_once_whatever_it_waits_for) {
+TEST(a_vm_that_waits, is_logged_once_whatever_the_reason) {
   for (const auto& o : obstacles()) {
     SCOPED_TRACE(reason::Code_Name(o.code));
     waiting w(o);
@@ -244,21 +244,21 @@ TEST(a_vm_that_waits, is_written_down_once_whatever_it_waits_for) {
     for (const auto& node : vm->rejected())
       for (const auto& why : node.why()) told.insert(why.code());
     EXPECT_TRUE(told.contains(o.code) || o.code == reason::DISK_ELSEWHERE)
-        << "it waits for something else";
+        << "the VM is pending for a different reason";
   }
 }
 
-TEST(a_vm_that_waits, may_wait_for_every_reason_against_a_node) {
-  std::set<int> known{reason::NAMES_NO_NODE,                    // such a VM is not created
-                      reason::MORE_VCPUS, reason::MORE_MEMORY,  // of one that runs
-                      reason::NODE_SILENT};                     // in answers only
+TEST(a_vm_that_waits, is_tested_with_every_reason_to_reject_a_node) {
+  std::set<int> known{reason::NAMES_NO_NODE,                    // such a VM cannot be created
+                      reason::MORE_VCPUS, reason::MORE_MEMORY,  // only for running VMs
+                      reason::NODE_SILENT};                     // appears only in answers
   for (const auto& o : obstacles()) known.insert(o.code);
   const auto* codes = reason::Code_descriptor();
   for (int i = 0; i < codes->value_count(); ++i) {
     const auto number = codes->value(i)->number();
     const bool is_against_a_node = number >= reason::PINNED && number < reason::ADD_NODE;
     EXPECT_TRUE(!is_against_a_node || known.contains(number))
-        << codes->value(i)->name() << " has no row above";
+        << codes->value(i)->name() << " is missing from obstacles()";
   }
 }
 

@@ -1,4 +1,4 @@
-// Claims about the rules of `--keep`.
+// Tests the retention rules (`--keep`).
 #include "messages/domain/retention.hpp"
 
 #include <gmock/gmock.h>
@@ -42,26 +42,27 @@ TEST(retention, a_year_of_nights_leaves_the_last_of_each_day_week_and_month) {
               ElementsAre(20271031, 20271130, 20271219, 20271226, 20271229, 20271230, 20271231));
 }
 
-TEST(retention, a_time_without_backups_uses_up_no_rule) {
+TEST(retention, a_period_without_backups_does_not_count_against_a_rule) {
   const std::vector<dated> all{{20250101, 1}, {20250102, 2}, {20250102, 3}, {20270101, 4}};
   EXPECT_THAT(to_forget(all, from_text<pb::KeepRules>("days: 3"), 20280101), ElementsAre(1));
   EXPECT_THAT(kept_of(all, "last: 2", 20280101), ElementsAre(20250102, 20270101));
   EXPECT_THAT(kept_of(all, "years: 5", 20280101), ElementsAre(20250102, 20270101));
 }
 
-TEST(retention, what_a_wrong_clock_has_dated_stays_and_pushes_nothing_out) {
+TEST(retention, a_backup_with_a_wrong_date_is_kept_and_displaces_no_other) {
   const std::vector<dated> all{{20370101, 9}, {0, 1}, {20270101, 2}, {20270102, 3}};
   EXPECT_THAT(kept_of(all, "last: 1", 20270102), ElementsAre(20370101, 0, 20270102));
 }
 
-TEST(retention, those_that_were_asked_for_push_out_only_each_other_and_go_in_time) {
+TEST(retention, manual_backups_displace_only_each_other_and_expire_eventually) {
   std::vector<dated> all{{20270101, 1}, {20270102, 2}};
   for (int i = 3; i <= 6; ++i) all.push_back({20270102, i, true});
   const auto gone = [&](const char* rules) {
     return to_forget(all, from_text<pb::KeepRules>(rules), 20270104);
   };
   EXPECT_THAT(gone("last: 2"), ElementsAre(2, 3));
-  EXPECT_THAT(gone("days: 2"), ElementsAre(2, 3, 4)) << "the night before the mistake stays";
+  EXPECT_THAT(gone("days: 2"), ElementsAre(2, 3, 4))
+      << "manual backups do not displace the preceding nightly backup";
   all.insert(all.end(), {{20270103, 7}, {20270104, 8}});
   EXPECT_THAT(gone("days: 2"), ElementsAre(0, 1, 2, 3, 4, 5));
 }

@@ -1,5 +1,5 @@
-// Claims about a node's own lease: who may grant it, from when it counts, and when none is asked
-// for.
+// Tests a node's own lease: which node may grant it, when it starts, and when the node must not
+// request one.
 #include "runtime/consensus/member/local_lease.hpp"
 
 #include <gtest/gtest.h>
@@ -19,13 +19,13 @@ struct leaseholder {
   }
 };
 
-TEST(local_lease, counts_from_when_the_node_asked) {
+TEST(local_lease, starts_when_the_node_sent_the_request) {
   leaseholder n;
   ASSERT_TRUE(n.lease.asks(leader_id, 10 * s));
   EXPECT_EQ(n.granted({leader_id, 7, 10 * s, 6 * s}), 16 * s);
 }
 
-TEST(local_lease, is_granted_by_whom_the_node_asked_and_to_the_life_that_asked) {
+TEST(local_lease, accepts_only_a_grant_that_matches_the_leader_request_and_incarnation) {
   leaseholder n;
   ASSERT_TRUE(n.lease.asks(leader_id, 10 * s));
   EXPECT_FALSE(n.granted({other, 7, 10 * s, 6 * s}));
@@ -33,14 +33,14 @@ TEST(local_lease, is_granted_by_whom_the_node_asked_and_to_the_life_that_asked) 
   EXPECT_FALSE(n.granted({leader_id, 6, 10 * s, 6 * s}));
 }
 
-TEST(local_lease, is_not_asked_for_while_vms_run_that_others_may_have) {
+TEST(local_lease, is_not_requested_while_vms_run_that_may_have_failed_over) {
   leaseholder n(false);
   EXPECT_FALSE(n.lease.asks(leader_id, 10 * s));
   n.lease.strangers_are_gone();
   EXPECT_TRUE(n.lease.asks(leader_id, 10 * s));
 }
 
-TEST(local_lease, is_a_longer_one_only_where_the_node_stops) {
+TEST(local_lease, is_extended_only_when_the_node_is_stopping) {
   leaseholder n;
   ASSERT_TRUE(n.lease.asks(leader_id, 10 * s));
   EXPECT_EQ(n.granted({leader_id, 7, 10 * s, 60 * s}), 16 * s);

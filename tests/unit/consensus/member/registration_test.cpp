@@ -1,5 +1,5 @@
-// Claims about what a node tells the cluster about itself: once, again when it was not heard, and
-// nothing that could give its VMs to others too early.
+// Tests what a node reports about itself to the cluster. It reports each change once, repeats a
+// report that was lost, and never reports anything that could fail its VMs over too early.
 #include "runtime/consensus/member/registration.hpp"
 
 #include <gtest/gtest.h>
@@ -50,7 +50,7 @@ struct node_1 {
   }
 };
 
-TEST(registration, a_node_registers_once_and_again_when_it_was_not_heard) {
+TEST(registration, a_node_registers_once_and_retries_if_the_proposal_is_lost) {
   node_1 n;
   const auto first = n.self.register_node(n.machine, n.at);
   EXPECT_EQ(node_1::command(first).node_register().node().incarnation(), 5000u);
@@ -60,12 +60,12 @@ TEST(registration, a_node_registers_once_and_again_when_it_was_not_heard) {
   ASSERT_FALSE(again.empty());
   n.apply(again);
   EXPECT_TRUE(n.self.follow(n.machine));
-  EXPECT_FALSE(n.self.follow(n.machine)) << "it is no news any more";
+  EXPECT_FALSE(n.self.follow(n.machine)) << "the registration is signalled only once";
   n.later(10);
   EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
 }
 
-TEST(registration, what_is_in_the_way_of_its_network_is_told_when_it_comes_and_when_it_goes) {
+TEST(registration, a_network_problem_is_reported_when_it_appears_and_when_it_clears) {
   node_1 n;
   n.join();
   for (const std::string said : {"a VPN has its addresses", ""}) {
@@ -78,7 +78,7 @@ TEST(registration, what_is_in_the_way_of_its_network_is_told_when_it_comes_and_w
   }
 }
 
-TEST(registration, a_new_certificate_is_told) {
+TEST(registration, a_new_certificate_is_reported) {
   node_1 n;
   n.at.certificate_ends = 1000;
   n.join();
@@ -90,7 +90,7 @@ TEST(registration, a_new_certificate_is_told) {
   EXPECT_EQ(n.machine.node(node_id{1})->certificate_ends(), 2000);
 }
 
-TEST(registration, what_is_in_the_way_is_told_in_the_words_of_the_oldest_member) {
+TEST(registration, network_problems_are_reported_in_the_format_of_the_cluster_feature_level) {
   node_1 n;
   n.join();
   n.at.network_reason = "by VXLAN";
@@ -113,10 +113,10 @@ TEST(registration, what_is_in_the_way_is_told_in_the_words_of_the_oldest_member)
   EXPECT_EQ(now.troubles(0), "a VPN has its addresses");
 }
 
-TEST(registration, a_full_disk_is_told_once_it_is_known_and_when_it_is_over) {
+TEST(registration, a_full_disk_is_reported_once_and_only_after_registration) {
   node_1 n;
   n.at.disk_full = true;
-  EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty()) << "nobody knows the node yet";
+  EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty()) << "the node is not registered yet";
   n.at.disk_full = false;
   n.join();
   n.later(5);
@@ -129,7 +129,7 @@ TEST(registration, a_full_disk_is_told_once_it_is_known_and_when_it_is_over) {
   EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty());
 }
 
-TEST(registration, a_disk_that_cannot_be_written_is_told_apart_once_all_members_know_the_word) {
+TEST(registration, a_read_only_disk_is_reported_as_such_once_the_feature_level_allows) {
   node_1 n;
   n.join();
   n.later(5);
@@ -147,9 +147,9 @@ TEST(registration, a_disk_that_cannot_be_written_is_told_apart_once_all_members_
   EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty());
 }
 
-TEST(registration, who_has_asked_for_a_longer_lease_registers_no_more) {
+TEST(registration, a_node_that_requested_a_longer_lease_does_not_register_again) {
   node_1 n;
-  EXPECT_TRUE(n.self.longer_lease(60, n.at).empty()) << "a life that the state does not know";
+  EXPECT_TRUE(n.self.longer_lease(60, n.at).empty()) << "this incarnation is not registered yet";
   n.join();
   EXPECT_EQ(node_1::command(n.self.longer_lease(60, n.at)).node_lease().lease_seconds(), 60u);
   n.self.forget();
@@ -157,7 +157,7 @@ TEST(registration, who_has_asked_for_a_longer_lease_registers_no_more) {
   EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
 }
 
-TEST(registration, the_next_life_says_what_is_left_of_the_former_lease) {
+TEST(registration, the_next_incarnation_reports_the_remainder_of_the_previous_lease) {
   node_1 n;
   n.at.lease_ends_ns = n.at.boottime_ns + 30 * second_ns;
   const auto first = n.self.register_node(n.machine, n.at);
@@ -171,7 +171,7 @@ TEST(registration, the_next_life_says_what_is_left_of_the_former_lease) {
   EXPECT_EQ(node_1::command(over).node_register().node().lease_seconds(), 0u);
 }
 
-TEST(registration, a_node_that_has_not_heard_of_shorter_leases_says_how_long_its_own_may_be) {
+TEST(registration, a_node_that_missed_a_lease_reduction_reports_its_longest_possible_lease) {
   node_1 n;
   n.join();
   n.apply(n.self.level(n.machine, {}, n.at));
@@ -188,7 +188,7 @@ TEST(registration, a_node_that_has_not_heard_of_shorter_leases_says_how_long_its
   EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 450u);
   n.later(395);
   n.apply(next.register_node(n.machine, n.at));
-  EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 0u) << "that lease has run down";
+  EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 0u) << "the previous lease has expired";
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Claims about who on a node hears what of the replicated state's changes.
+// Tests which notifications a node's components receive when the replicated state changes.
 #include "runtime/consensus/member/state_replica.hpp"
 
 #include <gtest/gtest.h>
@@ -38,7 +38,8 @@ struct node {
   ears heard;
   replica all{heard, {}, std::make_shared<const pb::Node>(fixture::node_of(1)), {}};
 
-  /// Whether leases, voters and addresses of all nodes are gone through for it.
+  /// Applies `c` and returns whether the listener received a new list of all nodes (leases, voters
+  /// and addresses).
   bool goes_through_nodes(const pb::Command& c) {
     heard.nodes = 0;
     committed batch;
@@ -49,17 +50,18 @@ struct node {
   }
 };
 
-TEST(replica, nodes_are_gone_through_when_something_of_them_or_for_all_of_them_has_changed) {
+TEST(replica, the_node_list_is_rebuilt_only_when_a_node_or_a_cluster_setting_changes) {
   node n;
   pb::Command c;
   *c.mutable_node_register()->mutable_node() = fixture::node_of(1);
   c.mutable_node_register()->mutable_node()->set_level(1);
   EXPECT_TRUE(n.goes_through_nodes(c));
   c.mutable_cluster_level()->set_level(1);
-  EXPECT_TRUE(n.goes_through_nodes(c)) << "members of the lower one are let in no more";
+  EXPECT_TRUE(n.goes_through_nodes(c))
+      << "members with a lower feature level must be rejected from here on";
   c.mutable_cluster_set()->set_voters(3);
   EXPECT_TRUE(n.goes_through_nodes(c));
-  EXPECT_FALSE(n.goes_through_nodes(c)) << "it was so before";
+  EXPECT_FALSE(n.goes_through_nodes(c)) << "the setting did not change";
   c.mutable_node_cordon()->set_node(1);
   c.mutable_node_cordon()->set_cordon(true);
   EXPECT_TRUE(n.goes_through_nodes(c));
@@ -73,7 +75,7 @@ TEST(replica, nodes_are_gone_through_when_something_of_them_or_for_all_of_them_h
   EXPECT_EQ(n.all.state().for_hosts().of<state::network_table>().size(), 1U);
 }
 
-TEST(replica, after_a_recovery_the_former_nodes_count_as_holding_the_longest_lease_there_can_be) {
+TEST(replica, after_a_recovery_former_nodes_are_assumed_to_hold_the_longest_possible_lease) {
   fixture f;
   f.register_node(1);
   f.register_node(2);

@@ -1,5 +1,5 @@
-// Claims about who votes: no more than wanted, spread over zones and hosts, and nobody for long who
-// does not answer.
+// Tests the choice of voters: there are no more than configured, they are spread over zones and
+// hosts, and an unresponsive voter is replaced.
 #include "runtime/consensus/member/voter_set.hpp"
 
 #include <gmock/gmock.h>
@@ -15,7 +15,7 @@ using raft::peer_status;
 using ::testing::IsEmpty;
 using ::testing::UnorderedElementsAre;
 
-/// A cluster whose leader is node 1: members by id, and where they are.
+/// A cluster led by node 1, with the zone and host of each member.
 struct cluster {
   voter_set who{.wanted = 5, .slots = {}};
   conf_state conf;
@@ -34,7 +34,7 @@ struct cluster {
     peers[n] = p;
   }
   peer_status& at(std::uint64_t id) { return peers.at(node_id{id}); }
-  /// "+4" becomes a voter, "-2" a learner.
+  /// Returns the next membership change: "+4" promotes node 4 to voter, "-2" demotes node 2.
   [[nodiscard]] std::vector<std::string> change() const {
     std::vector<peer_status> seen;
     for (const auto& [id, p] : peers) seen.push_back(p);
@@ -45,7 +45,7 @@ struct cluster {
   }
 };
 
-TEST(voter_set, of_few_members_all_vote_once_they_have_caught_up) {
+TEST(voter_set, in_a_small_cluster_all_members_vote_once_they_have_caught_up) {
   cluster c;
   c.add(1, true);
   for (const std::uint64_t id : {2, 3, 4}) c.add(id, false);
@@ -56,7 +56,7 @@ TEST(voter_set, of_few_members_all_vote_once_they_have_caught_up) {
   EXPECT_THAT(c.change(), IsEmpty());
 }
 
-TEST(voter_set, of_many_members_so_many_vote_as_are_wanted) {
+TEST(voter_set, in_a_large_cluster_only_the_configured_number_vote) {
   cluster c;
   c.add(1, true);
   for (std::uint64_t id = 2; id <= 9; ++id) c.add(id, false);
@@ -65,16 +65,17 @@ TEST(voter_set, of_many_members_so_many_vote_as_are_wanted) {
   EXPECT_THAT(c.change(), UnorderedElementsAre("+2", "+3"));
 }
 
-TEST(voter_set, too_many_voters_become_fewer_but_never_the_leader) {
+TEST(voter_set, surplus_voters_are_demoted_but_never_the_leader) {
   cluster c;
   for (std::uint64_t id = 1; id <= 7; ++id) c.add(id, true);
   c.at(3).recent_active = false;
-  EXPECT_THAT(c.change(), UnorderedElementsAre("-3", "-7")) << "the silent one first";
+  EXPECT_THAT(c.change(), UnorderedElementsAre("-3", "-7"))
+      << "the unresponsive voter is demoted first";
   c.who.wanted = 1;
   EXPECT_THAT(c.change(), UnorderedElementsAre("-2", "-3", "-4", "-5", "-6", "-7"));
 }
 
-TEST(voter_set, a_voter_that_has_been_silent_for_long_is_replaced_if_somebody_is_ready) {
+TEST(voter_set, an_unresponsive_voter_is_replaced_if_a_learner_is_ready) {
   cluster c;
   for (std::uint64_t id = 1; id <= 5; ++id) c.add(id, true);
   c.at(4).recent_active = false;
@@ -100,7 +101,7 @@ TEST(voter_set, is_spread_over_zones_and_then_over_hosts) {
   hosts.add(3, true, 0, 30);
   EXPECT_THAT(hosts.change(), IsEmpty());
   hosts.add(4, false, 0, 30);
-  EXPECT_THAT(hosts.change(), IsEmpty()) << "no better than it is";
+  EXPECT_THAT(hosts.change(), IsEmpty()) << "node 4 would not improve the spread";
   hosts.add(5, false, 0, 50);
   EXPECT_THAT(hosts.change(), UnorderedElementsAre("+5", "-2"));
 }

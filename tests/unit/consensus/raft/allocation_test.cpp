@@ -1,4 +1,5 @@
-// Counts operator new: in the steady state no entry costs the leader or a follower an allocation.
+// Counts calls to operator new to check that, in the steady state, neither the leader nor a
+// follower allocates memory for an entry.
 #include <gtest/gtest.h>
 
 #include "tests/bench/allocations.hpp"
@@ -8,7 +9,7 @@ namespace blixard::raft {
 namespace {
 
 constexpr std::size_t entry_bytes = 256;
-constexpr std::uint64_t warm_up_entries = 60'000;  // the log reaches the size that it keeps
+constexpr std::uint64_t warm_up_entries = 60'000;  // enough to reach the log's retained size
 
 class steady_state : public testing::TestWithParam<std::uint64_t> {};
 
@@ -23,7 +24,7 @@ TEST_P(steady_state, a_batch_is_replicated_committed_and_applied_without_an_allo
     cluster.compact();
   };
   while (cluster.leader().commit().value() < warm_up_entries) round();
-  ASSERT_GT(bench::allocations(), 0U) << "nothing is counted";
+  ASSERT_GT(bench::allocations(), 0U) << "the allocation counter is not working";
 
   const log_index from = cluster.leader().commit();
   const auto before = bench::allocations();

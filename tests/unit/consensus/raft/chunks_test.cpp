@@ -1,5 +1,6 @@
-// Claims about a snapshot on its way: what is lost costs what was in flight, whoever restarts goes
-// on from what is there, and the limit holds.
+// Tests the chunked transfer of Raft snapshots. After a loss, only the data in flight is sent
+// again; a restarted sender or receiver resumes where the transfer stopped; and the rate limit
+// holds.
 #include "runtime/consensus/raft/chunks.hpp"
 
 #include <gtest/gtest.h>
@@ -26,7 +27,7 @@ std::shared_ptr<const snapshot> make_snapshot(std::size_t bytes, std::uint64_t i
       snapshot{log_index{index}, term{2}, {}, slice::copy_of(text)});
 }
 
-/// Both ends and the connection between them; the test says what it carries.
+/// A sender, a receiver and the connection between them. The test decides which chunks arrive.
 struct trip {
   std::shared_ptr<const snapshot> what;
   snapshot_sender sender;
@@ -68,7 +69,7 @@ struct trip {
   }
 };
 
-TEST(chunks, any_size_arrives_whole_and_each_byte_travels_once) {
+TEST(chunks, a_snapshot_of_any_size_arrives_intact_and_each_byte_is_sent_once) {
   for (const std::size_t bytes : {std::size_t{0}, std::size_t{1}, chunk_bytes - 1, chunk_bytes,
                                   chunk_bytes + 1, 40 * chunk_bytes + 5}) {
     trip t(bytes);
@@ -78,7 +79,7 @@ TEST(chunks, any_size_arrives_whole_and_each_byte_travels_once) {
   }
 }
 
-TEST(chunks, one_chunk_is_out_until_the_receiver_has_said_where_it_is_then_a_window) {
+TEST(chunks, the_sender_sends_one_chunk_until_the_first_answer_and_then_a_window) {
   trip t(100 * chunk_bytes);
   EXPECT_EQ(t.send(), 1u);
   t.deliver_all();
@@ -88,7 +89,7 @@ TEST(chunks, one_chunk_is_out_until_the_receiver_has_said_where_it_is_then_a_win
   EXPECT_EQ(t.send(), 1u);
 }
 
-TEST(chunks, after_a_cut_it_goes_on_from_what_has_arrived) {
+TEST(chunks, a_transfer_resumes_at_the_received_offset_after_a_disconnect) {
   trip t(100 * chunk_bytes);
   for (int i = 0; i < 5; ++i) {
     t.send();
@@ -99,28 +100,28 @@ TEST(chunks, after_a_cut_it_goes_on_from_what_has_arrived) {
   t.send();
   const auto lost = t.wire.size() * chunk_bytes;
   t.wire.clear();
-  EXPECT_EQ(t.send(), 0u) << "it may still arrive";
+  EXPECT_EQ(t.send(), 0u) << "the chunks in flight may still arrive";
   t.now += chunk_repeat_ns + ms;
-  EXPECT_EQ(t.send(), 1u) << "one chunk asks whether anybody is there";
+  EXPECT_EQ(t.send(), 1u) << "a single chunk probes the receiver";
   EXPECT_EQ(t.wire.front().offset, there);
   t.run();
   t.expect_whole();
   EXPECT_EQ(t.bytes_sent, t.what->data.size() + lost);
 }
 
-TEST(chunks, a_lost_chunk_in_the_middle_is_asked_for_once) {
+TEST(chunks, a_lost_chunk_in_the_middle_is_requested_once) {
   trip t(100 * chunk_bytes);
   t.send();
   t.deliver_all();
   t.send();
-  t.wire.pop_front();  // the others follow a gap
+  t.wire.pop_front();  // the remaining chunks arrive after a gap
   t.deliver_all();
   t.run();
   t.expect_whole();
   EXPECT_LE(t.bytes_sent, t.what->data.size() + chunk_window_bytes);
 }
 
-TEST(chunks, answers_that_were_lost_cost_one_chunk) {
+TEST(chunks, lost_answers_cost_one_extra_chunk) {
   trip t(10 * chunk_bytes);
   t.send();
   t.deliver_all();
@@ -135,28 +136,27 @@ TEST(chunks, answers_that_were_lost_cost_one_chunk) {
   EXPECT_EQ(t.bytes_sent, t.what->data.size() + chunk_bytes);
 }
 
-TEST(chunks, a_restarted_sender_goes_on_from_what_the_receiver_has) {
+TEST(chunks, a_restarted_sender_resumes_at_the_receivers_offset) {
   trip t(20 * chunk_bytes);
   t.send();
   t.deliver_all();
   t.send();
   for (int i = 0; i < 10; ++i) t.deliver_one();
   t.wire.clear();
-  t.sender =
-      snapshot_sender(make_snapshot(20 * chunk_bytes), t.now);  // the same bytes, read from a disk
+  t.sender = snapshot_sender(make_snapshot(20 * chunk_bytes), t.now);  // the same bytes, reloaded
   t.run();
   t.expect_whole();
-  EXPECT_EQ(t.bytes_sent, (1 + 16 + 1 + 9) * chunk_bytes) << "its first chunk is the only extra";
+  EXPECT_EQ(t.bytes_sent, (1 + 16 + 1 + 9) * chunk_bytes) << "only the first chunk is sent twice";
 }
 
-TEST(chunks, a_restarted_receiver_goes_on_from_what_it_kept) {
+TEST(chunks, a_restarted_receiver_resumes_from_its_stored_data) {
   trip t(20 * chunk_bytes);
   t.send();
   t.deliver_all();
   t.send();
   for (int i = 0; i < 10; ++i) t.deliver_one();
   auto data = buffer::make(20 * chunk_bytes);
-  const auto kept = 8 * chunk_bytes + 17;  // less than what it had acknowledged
+  const auto kept = 8 * chunk_bytes + 17;  // less than the receiver had acknowledged
   std::memcpy(data->data(), t.what->data.data(), kept);
   t.receiver = snapshot_receiver();
   t.receiver.resume(t.sender.name(), std::move(data), kept);
@@ -177,10 +177,10 @@ TEST(chunks, a_receiver_that_lost_everything_gets_everything) {
   t.expect_whole();
 }
 
-TEST(chunks, what_is_kept_of_another_snapshot_is_not_continued) {
+TEST(chunks, partial_data_of_a_different_snapshot_is_not_resumed) {
   const auto first = make_snapshot(4 * chunk_bytes, 7, 'a');
   const auto second =
-      make_snapshot(4 * chunk_bytes, 7, 'b');  // other bytes under the same index and term
+      make_snapshot(4 * chunk_bytes, 7, 'b');  // same index and term, different bytes
   ASSERT_NE(name_of(*first), name_of(*second));
   snapshot_receiver r;
   (void)r.take(name_of(*first), {0, first->data.size(), first->data.sub(0, 2 * chunk_bytes)});
@@ -193,7 +193,7 @@ TEST(chunks, what_is_kept_of_another_snapshot_is_not_continued) {
   EXPECT_EQ(r.finish(), second->data);
 }
 
-TEST(chunks, a_name_sees_the_end_and_samples_of_large_data) {
+TEST(chunks, the_name_of_a_large_snapshot_is_stable_and_depends_on_its_last_byte) {
   const auto data = make_snapshot(30 * chunk_bytes);
   auto other = std::string{data->data.text()};
   other.back() ^= 1;
@@ -201,7 +201,7 @@ TEST(chunks, a_name_sees_the_end_and_samples_of_large_data) {
   EXPECT_EQ(name_of(*data), name_of(*make_snapshot(30 * chunk_bytes)));
 }
 
-TEST(chunks, without_progress_for_long_it_is_given_up_and_with_progress_never) {
+TEST(chunks, a_transfer_stalls_only_after_a_long_time_without_progress) {
   trip t(2000 * chunk_bytes);
   t.send();
   t.deliver_all();
@@ -223,7 +223,7 @@ TEST(chunks, an_answer_beyond_the_end_is_ignored) {
   t.expect_whole();
 }
 
-// ---------------------------------------------------------------- the limit
+// ---------------------------------------------------------------- rate limit
 
 TEST(byte_rate, over_a_second_no_more_than_the_limit_and_a_chunk_is_sent) {
   for (const std::uint64_t rate :
@@ -236,11 +236,11 @@ TEST(byte_rate, over_a_second_no_more_than_the_limit_and_a_chunk_is_sent) {
         sent += chunk_bytes;
       }
     EXPECT_LE(sent, rate + rate / 50 + chunk_bytes) << rate;
-    EXPECT_GE(sent + chunk_bytes + rate / 50, rate) << rate << ": it starves nobody";
+    EXPECT_GE(sent + chunk_bytes + rate / 50, rate) << rate << ": the throughput is too low";
   }
 }
 
-TEST(byte_rate, a_pause_is_not_caught_up_with_in_a_burst) {
+TEST(byte_rate, an_idle_period_is_not_followed_by_a_burst) {
   byte_rate limit(std::uint64_t{64} << 20);
   limit.spend(chunk_bytes, 0);
   std::uint64_t burst = 0;
@@ -280,7 +280,7 @@ TEST(snapshots_out, at_a_limited_rate_followers_take_turns_snapshot_by_snapshot)
       a.chunk.offset = chunk.offset + chunk.data.size();
     });
     for (const auto& a : answers) out.answered(a, now);
-    // Each is behind again as soon as it has one.
+    // Each follower needs another snapshot as soon as it has received one.
     node_id done;
     out.finish(now, [&](node_id follower, report_kind kind) {
       EXPECT_EQ(kind, report_kind::snapshot_ok);

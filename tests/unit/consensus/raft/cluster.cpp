@@ -38,7 +38,7 @@ void disk::compact(log_index first) {
   std::erase_if(entries, [&](const entry& e) { return e.index < first; });
 }
 
-// ---------------------------------------------------------------- setting up
+// ---------------------------------------------------------------- setup
 
 cluster::cluster(cluster_options o) : options(std::move(o)) {
   auto boot = std::make_shared<snapshot>();
@@ -91,7 +91,7 @@ bool cluster::take(std::uint64_t id) {
   n.raft->take_output(n.out);
   output& out = n.out;
   if (out.seq) {
-    if (out.seq <= n.newest) throw std::logic_error("seq does not rise");
+    if (out.seq <= n.newest) throw std::logic_error("seq did not increase");
     n.newest = out.seq;
     if (out.snapshot)
       n.writing.push_back({out.seq, [s = out.snapshot](disk& d) { d.store_snapshot(s); }});
@@ -110,7 +110,8 @@ bool cluster::take(std::uint64_t id) {
   return true;
 }
 
-// Somebody knows it to be one; it may not have applied that change itself yet.
+// True if any node's configuration lists `id` as a witness. The witness itself may not have applied
+// that change yet.
 bool cluster::is_witness(std::uint64_t id) const {
   return std::ranges::any_of(nodes, [&](const auto& n) {
     return n.second.raft && n.second.raft->configuration().is_witness(node_id{id});
@@ -121,7 +122,7 @@ void cluster::apply(std::uint64_t id, const output& out) {
   node& n = nodes.at(id);
   log_index index = n.raft->applied();
   if (out.snapshot) {
-    // The state machine takes the snapshot over: what it had is part of it.
+    // The snapshot replaces the state machine's contents, and includes everything applied so far.
     n.applied.clear();
     n.applied_conf = out.snapshot->conf;
     index = out.snapshot->index;
@@ -130,7 +131,8 @@ void cluster::apply(std::uint64_t id, const output& out) {
     if (e.index != index.next()) throw std::logic_error("committed entries are not contiguous");
     index = e.index;
     entry whole = e;
-    // What a witness does not have is what the others have.
+    // A witness stores no payloads, so compare its entry using the payload that other nodes
+    // applied.
     if (e.kind == entry_kind::normal && e.data.empty() && is_witness(id)) {
       const auto at = committed_.find(e.index.value());
       if (at == committed_.end()) {
@@ -177,13 +179,14 @@ void cluster::release(std::uint64_t id, persist_seq through) {
   n.gated = std::move(waiting);
 }
 
-// The persist gate from outside: what a message promises stands on the disk when it leaves. A disk
-// that is in a later term may have replaced what an older message spoke of.
+// Checks the persist gate independently of the core: everything that a message promises must be on
+// disk when the message is sent. A disk in a later term may have replaced the entries that an older
+// message refers to.
 void cluster::check_release(std::uint64_t id, const message& m) const {
   const disk& d = nodes.at(id).stored;
   const auto refuse = [&](const char* what) {
     throw std::logic_error("persist gate: " + std::string(what) + " of node " + std::to_string(id) +
-                           " leaves before it is durable");
+                           " is sent before it is durable");
   };
   const bool grant = m.type == message_type::vote_resp && !m.reject;
   const bool request = m.type == message_type::vote;
@@ -192,12 +195,12 @@ void cluster::check_release(std::uint64_t id, const message& m) const {
   if (nodes.at(id).damaged && !d.hard.floor && (grant || request))
     refuse("a vote of a damaged log");
   if (d.hard.term > m.term) return;
-  // A candidate that follows the winner of its term may have replaced the tail that it asked with.
+  // A candidate that lost the election may have replaced the log tail named in its vote request.
   const core& now = at(id);
   if (request && (now.role() != role::candidate || now.current_term() != m.term)) return;
   if (d.hard.term < m.term) refuse("the term");
   if (grant && d.hard.vote != m.to) refuse("a vote");
-  if (request && d.hard.vote != m.from) refuse("its own vote");
+  if (request && d.hard.vote != m.from) refuse("the self-vote");
   const entry_log& log = nodes.at(id).raft->log();
   const log_index promised = ack ? m.match : request ? m.log_index : log_index{};
   const log_index base = d.snap ? d.snap->index : log_index{};
@@ -206,7 +209,7 @@ void cluster::check_release(std::uint64_t id, const message& m) const {
   if (at == d.entries.end()) refuse("the log");
   const bool same_term = nodes.at(id).raft->current_term() == m.term;
   if (same_term && log.knows_term(promised) && log.term_at(promised) != at->term)
-    refuse("the log as it is now");
+    refuse("the current log");
 }
 
 void cluster::drain(std::uint64_t id) {
@@ -235,7 +238,7 @@ void cluster::lose_one() {
   network.pop_front();
 }
 
-// The transport's word on each snapshot (without it the sender waits).
+// Reports the outcome of a snapshot transfer, as the transport does. The sender waits for this.
 void cluster::report(const message& m, report_kind how) {
   if (m.type == message_type::snapshot && up(m.from.value()))
     (void)at(m.from.value()).report(m.to, how);
@@ -248,7 +251,7 @@ int cluster::settle() {
     if (network.empty()) return round;
     while (!network.empty()) deliver_one();
   }
-  throw std::logic_error("the cluster does not fall quiet");
+  throw std::logic_error("the cluster does not settle");
 }
 
 void cluster::tick(std::uint64_t id, int n) {
@@ -294,14 +297,14 @@ void cluster::damage(std::uint64_t id, log_index first) {
   n.damaged = true;
 }
 
-void cluster::go_back(std::uint64_t id, const disk& older) {
+void cluster::restore_from_backup(std::uint64_t id, const disk& older) {
   node& n = nodes.at(id);
   n.stored = older;
   n.stored.hard.floor = no_floor;
   n.damaged = true;
 }
 
-void cluster::forget_lost_time() {
+void cluster::forget_lost_commits() {
   std::pair<term, log_index> newest;
   for (const auto& [id, n] : nodes) {
     const disk& d = n.stored;
@@ -316,7 +319,7 @@ void cluster::forget_lost_time() {
 
 void cluster::restart(std::uint64_t id) {
   node& n = nodes.at(id);
-  // The state machine is as old as its snapshot: the log brings it up again.
+  // The state machine restarts from its snapshot, and the log is replayed on top of it.
   n.applied.clear();
   start(id, n.stored.snap ? n.stored.snap->index : log_index{});
   n.applied_conf = n.raft->configuration();
@@ -328,7 +331,7 @@ void cluster::snapshot_and_compact(std::uint64_t id) {
   auto s = std::make_shared<snapshot>();
   s->index = n.raft->applied();
   if (n.stored.snap && s->index <= n.stored.snap->index) return;
-  if (s->index > n.raft->status().stable) return;  // the log reaches a snapshot before its file is
+  if (s->index > n.raft->status().stable) return;  // the log must be durable up to the snapshot
   s->term = n.raft->log().term_at(s->index);
   s->conf = n.applied_conf;
   s->data = text("state at " + to_string(s->index));

@@ -1,8 +1,9 @@
-// A cluster of cores in one process for tests: the driver that the core expects, with a disk that
-// keeps what was synced, a network in the test's hands, and a checker of Raft's safety properties.
+// An in-process cluster of Raft cores for tests. It provides the driver that the core expects, a
+// disk that keeps only synced data, a network controlled by the test, and a checker of Raft's
+// safety properties.
 //
-// Nothing happens by itself: a test says when a node's output is taken, when its disk is synced and
-// which message is delivered. settle() does all of it in order until nothing is left.
+// Nothing happens automatically: the test decides when a node's output is taken, when its disk is
+// synced and which message is delivered. settle() repeats all three until there is no work left.
 #pragma once
 
 #include <cstdint>
@@ -18,8 +19,8 @@
 
 namespace blixard::raft::test {
 
-/// What survives a crash: writes that were started are applied one step after the other, snapshot,
-/// entries, hard state; a crash keeps a prefix of the steps.
+/// The state that survives a crash. Writes are applied in steps (snapshot, entries, hard state),
+/// and a crash keeps a prefix of those steps.
 struct disk {
   hard_state hard;
   std::shared_ptr<const snapshot> snap;
@@ -38,14 +39,15 @@ struct write_step {
 
 struct node {
   config conf;
-  disk stored;                     // durable
-  bool damaged = false;            // the disk lost what was durable, and knows it (durable)
-  std::deque<write_step> writing;  // not durable yet, in order
-  std::vector<message> gated;      // wait for persisted()
-  std::unique_ptr<core> raft;      // null: down
+  disk stored;           // durable
+  bool damaged = false;  // the disk lost durable data and detected it; this flag survives restarts
+  std::deque<write_step> writing;  // writes that are not durable yet, in order
+  std::vector<message> gated;      // messages that wait for persisted()
+  std::unique_ptr<core> raft;      // null while the node is down
   output out;
-  std::vector<entry> applied;  // by the state machine; lost entries are replayed after a restart
-  log_index applied_durable;   // what a restart claims to have applied
+  /// entries applied by the state machine; they are replayed after a restart
+  std::vector<entry> applied;
+  log_index applied_durable;  // the applied index that the node reports after a restart
   conf_state applied_conf;
   std::vector<read_state> reads;
   persist_seq newest;
@@ -56,7 +58,7 @@ struct cluster_options {
   std::vector<std::uint64_t> learners{};
   std::function<void(config&)> tune{};
   bool sync_first = false;                 // the driver persists an output before it applies it
-  std::vector<std::uint64_t> witnesses{};  // of the voters
+  std::vector<std::uint64_t> witnesses{};  // a subset of the voters
 };
 
 class cluster {
@@ -67,46 +69,49 @@ class cluster {
   [[nodiscard]] const core& at(std::uint64_t id) const { return *nodes.at(id).raft; }
   [[nodiscard]] bool up(std::uint64_t id) const { return nodes.at(id).raft != nullptr; }
 
-  /// A node that knows nobody, to be added by a configuration change.
+  /// Adds a node with an empty configuration, to be joined by a configuration change.
   void add_blank(std::uint64_t id);
-  /// Takes the output of one node: starts its writes, applies, releases what is not gated.
-  /// False if there was none.
+  /// Takes one node's output: starts its writes, applies committed entries and sends the messages
+  /// that do not wait for the disk. Returns false if there was no output.
   bool take(std::uint64_t id);
-  /// The node's disk has done everything that was started.
+  /// Completes all pending writes of the node.
   void sync(std::uint64_t id);
-  /// The node's disk has done everything up to `seq`.
+  /// Completes the node's writes up to `seq`.
   void sync_through(std::uint64_t id, persist_seq seq);
-  /// take() and sync() of one node, until it is quiet.
+  /// Repeats take() and sync() on one node until it has no more output.
   void drain(std::uint64_t id);
-  /// Delivers the first message in the network that is accepted by `deliverable`.
+  /// Delivers the first message in the network, unless a cut or `drop` discards it. Returns false
+  /// if the network is empty.
   bool deliver_one();
-  /// The first message in the network is lost; its sender is told where the driver's duty is to.
+  /// Drops the first message in the network. If it is a snapshot, reports the failure to the
+  /// sender, as a driver must.
   void lose_one();
-  /// drain() and deliver until nothing is left. Returns the number of rounds.
+  /// Drains all nodes and delivers messages until there is no work left. Returns the number of
+  /// rounds.
   int settle();
   void tick(std::uint64_t id, int n = 1);
-  /// Ticks everybody `n` times, settling after each.
+  /// Ticks every running node `n` times, settling after each round.
   void tick_all(int n);
-  /// campaign() and settle(); expects to win.
+  /// Calls campaign() and settle(). Throws if the node does not win.
   void elect(std::uint64_t id);
-  /// Proposes on `id`; the index.
+  /// Proposes `text` on node `id` and returns the entry's index.
   log_index propose(std::uint64_t id, const std::string& text);
 
-  /// Loses what is in memory; `steps` of the writes under way still reach the disk.
+  /// Discards the node's memory. The first `steps` of its pending writes still reach the disk.
   void crash(std::uint64_t id, std::size_t steps = 0);
   void restart(std::uint64_t id);
-  /// The disk of a node that is down loses its entries from `first` on, and notices. What was known
-  /// to be committed is not believed any more.
+  /// Removes the entries from `first` on from the disk of a stopped node, and marks the disk as
+  /// damaged. The stored commit index is reset to the snapshot's index.
   void damage(std::uint64_t id, log_index first);
-  /// A node that is down gets an older copy of its disk, and notices.
-  void go_back(std::uint64_t id, const disk& older);
-  /// All voters went back: what is behind the newest of their logs was never committed.
-  void forget_lost_time();
-  /// The state machine's snapshot at what it applied, given to the core, with the log cut behind
-  /// it.
+  /// Replaces the disk of a stopped node with an older backup, and marks it as restored.
+  void restore_from_backup(std::uint64_t id, const disk& older);
+  /// Call after all voters were restored from backups. Makes the checker treat entries beyond the
+  /// newest restored log as never committed.
+  void forget_lost_commits();
+  /// Takes a snapshot at the applied index, passes it to the core and compacts the log up to it.
   void snapshot_and_compact(std::uint64_t id);
 
-  /// Messages between a and b are lost, both ways.
+  /// Drops all messages between `a` and `b`, in both directions.
   void cut(std::uint64_t a, std::uint64_t b) { cuts.push_back({a, b}); }
   void isolate(std::uint64_t id);
   void heal() { cuts.clear(); }
@@ -115,13 +120,14 @@ class cluster {
   [[nodiscard]] std::optional<std::uint64_t> leader() const;
   [[nodiscard]] std::vector<std::string> texts(std::uint64_t id) const;
 
-  /// Checked after every take(), sync() and deliver(); throws std::logic_error with what is broken.
+  /// Runs after every take(), sync() and delivery. Throws std::logic_error with the violated
+  /// property.
   void check_safety(std::uint64_t id);
 
   std::map<std::uint64_t, node> nodes;
   std::deque<message> network;
   std::vector<std::pair<std::uint64_t, std::uint64_t>> cuts;
-  std::function<bool(const message&)> drop;  // true: the message is lost
+  std::function<bool(const message&)> drop;  // returns true to drop the message
   cluster_options options;
 
  private:
@@ -132,8 +138,8 @@ class cluster {
   void report(const message& m, report_kind how);
   void check_release(std::uint64_t id, const message& m) const;
 
-  std::map<std::uint64_t, std::uint64_t> leaders_;  // term to leader
-  std::map<std::uint64_t, entry> committed_;        // index to what somebody applied
+  std::map<std::uint64_t, std::uint64_t> leaders_;  // the leader of each term
+  std::map<std::uint64_t, entry> committed_;        // by index: the entries applied by any node
   std::uint64_t incarnations_ = 0;
 };
 

@@ -1,3 +1,4 @@
+// Tests the hand-written codec for Raft messages, using Protobuf as the reference.
 #include "runtime/consensus/raft/codec.hpp"
 
 #include <gtest/gtest.h>
@@ -18,7 +19,7 @@ class codec_dice {
     return state_ >> 16;
   }
   std::uint64_t below(std::uint64_t n) { return next() % n; }
-  // Often small, sometimes zero, sometimes all bits.
+  // Returns a number of random magnitude: often small, sometimes zero, sometimes very large.
   std::uint64_t number() { return next() >> below(48); }
 
  private:
@@ -159,7 +160,7 @@ void expect_same(const message& a, const message& b) {
   EXPECT_EQ(a.entries, b.entries);
 }
 
-TEST(codec, what_protobuf_reads_is_what_was_encoded) {
+TEST(codec, protobuf_reads_what_the_codec_encodes) {
   codec_dice d(1);
   for (int i = 0; i < 3000; ++i) {
     const message m = random_message(d);
@@ -171,7 +172,7 @@ TEST(codec, what_protobuf_reads_is_what_was_encoded) {
   }
 }
 
-TEST(codec, what_protobuf_writes_is_read_the_same) {
+TEST(codec, the_codec_decodes_what_protobuf_writes) {
   codec_dice d(2);
   for (int i = 0; i < 3000; ++i) {
     const message m = random_message(d);
@@ -188,7 +189,7 @@ TEST(codec, what_protobuf_writes_is_read_the_same) {
   }
 }
 
-TEST(codec, large_data_is_neither_copied_out_nor_in) {
+TEST(codec, large_payloads_are_not_copied_when_encoding_or_decoding) {
   message m;
   m.type = message_type::append;
   m.log_index = log_index{7};
@@ -202,14 +203,14 @@ TEST(codec, large_data_is_neither_copied_out_nor_in) {
   encode(m, pieces);
   ASSERT_EQ(pieces.size(), 3u);
   EXPECT_EQ(pieces[1].data(), large.data());
-  EXPECT_EQ(pieces[0].owner(), pieces[2].owner()) << "one buffer for all heads";
+  EXPECT_EQ(pieces[0].owner(), pieces[2].owner()) << "all headers share one buffer";
   const slice body = joined(pieces);
   const auto back = decode(body);
   ASSERT_TRUE(back);
   for (const entry& e : back->msg.entries) EXPECT_EQ(e.data.owner(), body.owner());
 }
 
-TEST(codec, fills_a_buffer_of_the_caller) {
+TEST(codec, encodes_into_a_buffer_supplied_by_the_caller) {
   codec_dice d(4);
   const message m = random_message(d);
   auto head = buffer::make(head_size(m));
@@ -218,7 +219,7 @@ TEST(codec, fills_a_buffer_of_the_caller) {
   EXPECT_EQ(pieces[0].owner(), head);
 }
 
-// What a leader says at one moment: several messages, some with the same entries.
+// A leader's output contains several messages, and some of them carry the same entries.
 TEST(codec, entries_that_several_followers_need_are_assembled_once) {
   codec_dice d(5);
   message m;
@@ -246,13 +247,13 @@ TEST(codec, entries_that_several_followers_need_are_assembled_once) {
   EXPECT_EQ(back->msg.entries, m.entries);
 
   e.forget();
-  EXPECT_TRUE(first[1].owner() && second[1].owner()) << "who has a piece keeps it";
+  EXPECT_TRUE(first[1].owner() && second[1].owner()) << "slices that were handed out stay valid";
   second.clear();
   e.encode(m, second);
   EXPECT_EQ(e.assembled(), 8u);
 }
 
-TEST(codec, what_an_encoder_makes_is_what_encode_makes) {
+TEST(codec, an_encoder_produces_the_same_messages_as_encode) {
   codec_dice d(6);
   encoder e;
   for (int moment = 0; moment < 300; ++moment) {
@@ -261,7 +262,7 @@ TEST(codec, what_an_encoder_makes_is_what_encode_makes) {
     for (std::uint64_t i = 0; i < 6; ++i) {
       m.to = node_id{i + 1};
       message sent = m;
-      // Some get the same, some a part of it, some terms without data.
+      // Receivers get the same entries, a subset of them, or entries without payloads.
       const auto part = d.below(4);
       for (auto& one : sent.entries)
         if (part == 1) one.data = {};
@@ -282,7 +283,7 @@ TEST(codec, what_an_encoder_makes_is_what_encode_makes) {
   }
 }
 
-TEST(codec, a_snapshot_travels_in_chunks_that_name_their_place) {
+TEST(codec, snapshot_chunks_carry_their_offset_and_the_total_size) {
   message m;
   m.type = message_type::snapshot;
   auto s = std::make_shared<snapshot>();
@@ -298,7 +299,7 @@ TEST(codec, a_snapshot_travels_in_chunks_that_name_their_place) {
   EXPECT_TRUE(back->msg.snapshot->data.empty());
 }
 
-TEST(codec, refuses_what_makes_no_sense) {
+TEST(codec, rejects_invalid_messages) {
   const auto refused = [](const auto& fill) {
     pb::RaftMessage p;
     fill(p);
@@ -334,18 +335,18 @@ TEST(codec, unknown_fields_are_skipped) {
   p.set_type(pb::MSG_HEARTBEAT);
   p.set_from(3);
   p.SerializeToString(&s);
-  s += std::string("\xF8\x07\x05", 3);                 // 127: varint
-  s += std::string("\xFA\x07\x02hi", 5);               // 127: bytes
-  s += std::string("\xF9\x07") + std::string(8, 'x');  // 127: fixed64
-  s += std::string("\xFD\x07") + std::string(4, 'x');  // 127: fixed32
+  s += std::string("\xF8\x07\x05", 3);                 // field 127, varint
+  s += std::string("\xFA\x07\x02hi", 5);               // field 127, bytes
+  s += std::string("\xF9\x07") + std::string(8, 'x');  // field 127, fixed64
+  s += std::string("\xFD\x07") + std::string(4, 'x');  // field 127, fixed32
   const auto m = decode(slice::copy_of(std::string_view{s}));
   ASSERT_TRUE(m);
   EXPECT_EQ(m->msg.from, node_id{3});
 }
 
-// Whatever comes in: no crash, nothing read outside the body (address sanitizer), and whatever is
-// accepted is also accepted by Protobuf with the same content.
-TEST(codec, damaged_messages_are_refused_or_mean_what_protobuf_says) {
+// No input may cause a crash or a read outside the body (checked by AddressSanitizer). Any input
+// that the codec accepts must be accepted by Protobuf with the same content.
+TEST(codec, damaged_messages_are_rejected_or_decoded_as_protobuf_does) {
   codec_dice d(5);
   int accepted = 0;
   for (int i = 0; i < 40'000; ++i) {
@@ -391,7 +392,7 @@ TEST(codec, every_truncation_of_a_message_is_handled) {
   }
 }
 
-TEST(codec, entries_for_the_disk) {
+TEST(codec, entries_round_trip_in_their_on_disk_encoding) {
   const entry e{term{3}, log_index{9}, entry_kind::conf, slice::copy_of(std::string_view{"abc"})};
   std::byte head[entry_head_max_bytes];
   const std::size_t n = encode_entry_head(e, head);
@@ -405,7 +406,7 @@ TEST(codec, entries_for_the_disk) {
   EXPECT_EQ(*back, e);
 }
 
-TEST(codec, configuration_changes_and_configurations) {
+TEST(codec, configuration_changes_and_configurations_round_trip) {
   const conf_change change{{{conf_op::voter, node_id{3}}, {conf_op::remove, node_id{300}}},
                            conf_transition::explicit_,
                            slice::copy_of(std::string_view{"127.0.0.1:1"})};
@@ -416,7 +417,8 @@ TEST(codec, configuration_changes_and_configurations) {
   EXPECT_EQ(p.transition(), pb::CONF_EXPLICIT);
   EXPECT_EQ(p.context(), "127.0.0.1:1");
   EXPECT_EQ(decode_conf_change(encoded_change), change);
-  EXPECT_EQ(decode_conf_change({}), conf_change{}) << "leave";
+  EXPECT_EQ(decode_conf_change({}), conf_change{})
+      << "an empty change leaves the joint configuration";
 
   conf_state conf{{node_id{1}, node_id{200}}, {node_id{1}}, {node_id{5}}, {}, true};
   const slice encoded_conf = encode_conf_state(conf);
@@ -424,7 +426,7 @@ TEST(codec, configuration_changes_and_configurations) {
   ASSERT_TRUE(q.ParseFromArray(encoded_conf.data(), static_cast<int>(encoded_conf.size())));
   EXPECT_EQ(q.voters(1), 200u);
   EXPECT_EQ(decode_conf_state(encoded_conf), conf);
-  // One by one instead of packed: the same.
+  // Unpacked repeated fields decode like packed ones.
   const std::string unpacked("\x08\x01\x08\x02", 4);
   EXPECT_EQ(decode_conf_state(slice::copy_of(std::string_view{unpacked}))->voters.size(), 2u);
 }

@@ -1,3 +1,4 @@
+// Tests how simple and joint configuration changes transform the member lists.
 #include "runtime/consensus/raft/confchange.hpp"
 
 #include <gtest/gtest.h>
@@ -8,7 +9,8 @@
 namespace blixard::raft {
 namespace {
 
-// "v1 l2 r3 u4 w5": voter 1, learner 2, remove 3, update 4, witness 5.
+// Parses a list of changes. "v1 l2 r3 u4 w5" means voter 1, learner 2, remove 3, update 4, witness
+// 5.
 std::vector<conf_change::single> singles(const std::string& text) {
   std::vector<conf_change::single> out;
   std::istringstream in(text);
@@ -47,7 +49,7 @@ conf_state voters(std::initializer_list<std::uint64_t> ids,
   return c;
 }
 
-TEST(simple_change, moves_one_voter_at_a_time) {
+TEST(simple_change, changes_one_voter_at_a_time) {
   const struct {
     conf_state from;
     std::string changes;
@@ -77,7 +79,7 @@ TEST(simple_change, moves_one_voter_at_a_time) {
     EXPECT_EQ(show(change_simple(c.from, singles(c.changes))), c.expected);
 }
 
-TEST(joint_change, keeps_the_old_voters_and_late_learners_aside) {
+TEST(joint_change, tracks_outgoing_voters_and_future_learners_separately) {
   const struct {
     conf_state from;
     std::string changes;
@@ -152,7 +154,7 @@ TEST(witness, is_a_voter_and_its_id_never_becomes_a_member_with_data) {
   EXPECT_EQ(show(leave_joint(*joint)), "voters=13 witnesses=3");
 }
 
-TEST(check, finds_lists_that_do_not_fit_together) {
+TEST(check, rejects_inconsistent_member_lists) {
   const auto bad = [](auto spoil) {
     conf_state c = voters({1, 2}, {3});
     spoil(c);

@@ -1,4 +1,4 @@
-// Elections: Raft section 5.2, thesis 3.4, 4.2.3, 6.2, 9.6.
+// Tests elections (Raft paper section 5.2; thesis sections 3.4, 4.2.3, 6.2 and 9.6).
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -15,14 +15,14 @@ cluster_options plain(bool prevote, bool check_quorum = false) {
           }};
 }
 
-TEST(election, a_candidate_with_a_majority_leads_and_everybody_follows_it) {
+TEST(election, a_candidate_with_a_majority_becomes_leader_of_all_nodes) {
   for (const bool prevote : {false, true}) {
     cluster c(plain(prevote));
     c.elect(1);
     for (const std::uint64_t id : {1, 2, 3}) {
       EXPECT_EQ(c.at(id).lead(), node_id{1});
       EXPECT_EQ(c.at(id).current_term(), term{1});
-      EXPECT_EQ(c.at(id).commit(), log_index{2});  // the empty entry of the term
+      EXPECT_EQ(c.at(id).commit(), log_index{2});  // the new leader's empty entry
     }
   }
 }
@@ -35,7 +35,7 @@ TEST(election, a_node_without_a_majority_stays_candidate) {
   EXPECT_EQ(c.at(1).role(), role::candidate);
 }
 
-TEST(election, vote_requests_wait_for_term_vote_and_tail) {
+TEST(election, vote_requests_wait_until_term_vote_and_log_are_durable) {
   cluster c(plain(false));
   (void)c.at(1).campaign();
   c.take(1);
@@ -46,7 +46,7 @@ TEST(election, vote_requests_wait_for_term_vote_and_tail) {
   EXPECT_EQ(c.nodes.at(1).stored.hard.vote, node_id{1});
 }
 
-TEST(election, a_vote_leaves_only_after_it_is_durable_and_is_not_given_twice_across_a_crash) {
+TEST(election, a_vote_is_sent_only_once_durable_and_is_not_granted_twice_across_a_crash) {
   cluster c(plain(false));
   (void)c.at(1).campaign();
   c.drain(1);
@@ -61,7 +61,7 @@ TEST(election, a_vote_leaves_only_after_it_is_durable_and_is_not_given_twice_acr
   c.network.clear();
   c.crash(2);
   c.restart(2);
-  (void)c.at(3).campaign();  // 3 has voted for 1 in term 1 and goes to term 2
+  (void)c.at(3).campaign();  // node 3 voted for node 1 in term 1 and advances to term 2
   EXPECT_EQ(c.at(2).current_term(), term{1});
   message m;
   m.type = message_type::vote;
@@ -85,7 +85,7 @@ TEST(election, a_candidate_counts_its_own_vote_only_when_it_is_durable) {
   EXPECT_EQ(c.at(1).role(), role::leader);
 }
 
-TEST(election, a_log_that_is_behind_does_not_win) {
+TEST(election, a_node_with_an_outdated_log_does_not_win) {
   cluster c(plain(false));
   c.elect(1);
   c.isolate(3);
@@ -95,10 +95,10 @@ TEST(election, a_log_that_is_behind_does_not_win) {
   (void)c.at(3).campaign();
   c.settle();
   EXPECT_NE(c.at(3).role(), role::leader);
-  EXPECT_EQ(c.at(1).current_term(), term{2});  // but its term was heard
+  EXPECT_EQ(c.at(1).current_term(), term{2});  // node 1 still adopted the higher term
 }
 
-TEST(election, prevote_does_not_raise_the_term_of_a_cluster_that_works) {
+TEST(election, prevote_does_not_raise_the_term_of_a_healthy_cluster) {
   cluster c(plain(true));
   c.elect(1);
   c.isolate(3);
@@ -136,7 +136,7 @@ TEST(election, a_leader_that_reaches_no_quorum_steps_down_with_check_quorum) {
   EXPECT_EQ(c.at(1).role(), role::follower);
 }
 
-TEST(election, heartbeats_are_due_by_the_clock_whatever_ticks_were_lost) {
+TEST(election, heartbeats_follow_the_clock_even_if_ticks_were_skipped) {
   cluster c({{1, 2, 3}, {}, [](config& k) { k.heartbeat_ticks = 5; }});
   c.elect(1);
   const auto heartbeats = [&] {
@@ -148,10 +148,10 @@ TEST(election, heartbeats_are_due_by_the_clock_whatever_ticks_were_lost) {
   };
   EXPECT_EQ(heartbeats(), 0);
   c.at(1).skip(3);
-  EXPECT_EQ(heartbeats(), 2) << "the fifth tick of the clock";
+  EXPECT_EQ(heartbeats(), 2) << "heartbeats are due on the fifth tick";
   c.at(1).skip(1000);
   EXPECT_EQ(heartbeats(), 2);
-  EXPECT_EQ(heartbeats(), 0) << "what was lost is made up for once";
+  EXPECT_EQ(heartbeats(), 0) << "skipped ticks cause only one round of heartbeats";
 }
 
 TEST(election, timeouts_are_drawn_from_the_whole_interval_and_repeat_with_the_seed) {
@@ -193,7 +193,7 @@ TEST(election, forget_leader_frees_the_vote) {
   EXPECT_EQ(c.at(3).current_term(), term{2});
 }
 
-TEST(election, answers_of_strangers_are_refused) {
+TEST(election, responses_from_unknown_peers_are_rejected) {
   cluster c(plain(true));
   message m;
   m.type = message_type::vote_resp;
@@ -203,7 +203,7 @@ TEST(election, answers_of_strangers_are_refused) {
   EXPECT_EQ(c.at(1).step(std::move(m)).error(), refusal::unknown_peer);
 }
 
-TEST(transfer, the_target_leads_although_the_others_hear_a_leader) {
+TEST(transfer, the_target_wins_although_the_others_have_a_live_leader) {
   cluster c(plain(true, true));
   c.elect(1);
   c.propose(1, "x");
@@ -214,7 +214,7 @@ TEST(transfer, the_target_leads_although_the_others_hear_a_leader) {
   EXPECT_EQ(c.at(1).lead(), node_id{3});
 }
 
-TEST(transfer, waits_until_the_target_has_everything) {
+TEST(transfer, waits_until_the_target_has_caught_up) {
   cluster c(plain(true, true));
   c.elect(1);
   c.cut(1, 3);
@@ -254,7 +254,7 @@ TEST(transfer, is_forgotten_when_the_leader_steps_down) {
   EXPECT_TRUE(c.at(1).propose(text("x")));
 }
 
-TEST(transfer, a_follower_passes_the_wish_on) {
+TEST(transfer, a_follower_forwards_the_request_to_the_leader) {
   cluster c(plain(true, true));
   c.elect(1);
   ASSERT_TRUE(c.at(2).transfer(node_id{2}));
@@ -262,7 +262,7 @@ TEST(transfer, a_follower_passes_the_wish_on) {
   EXPECT_EQ(c.leader(), 2u);
 }
 
-TEST(transfer, to_nobody_or_a_learner_is_refused) {
+TEST(transfer, is_refused_without_a_leader_or_to_an_unknown_node_or_a_learner) {
   cluster c({{1, 2}, {3}, {}});
   EXPECT_EQ(c.at(2).transfer(node_id{2}).error(), refusal::no_leader);
   c.elect(1);
@@ -270,8 +270,9 @@ TEST(transfer, to_nobody_or_a_learner_is_refused) {
   EXPECT_EQ(c.at(1).transfer(node_id{3}).error(), refusal::invalid);
 }
 
-// Node 1 times out first, always, and its log is behind: without pre-vote it deposes whoever leads.
-TEST(rank, a_better_one_that_cannot_win_does_not_keep_the_others_waiting) {
+// Node 1 always times out first, but its log is out of date. Without pre-vote, it deposes every
+// leader.
+TEST(rank, a_preferred_node_that_cannot_win_does_not_block_the_election) {
   cluster c({{1, 2, 3}, {}, [](config& k) {
                k.prevote = k.check_quorum = false;
                k.election_rank = static_cast<std::uint32_t>(k.id.value() - 1);
@@ -288,8 +289,8 @@ TEST(rank, a_better_one_that_cannot_win_does_not_keep_the_others_waiting) {
   EXPECT_GE(c.at(1).commit(), index);
 }
 
-// The same where its clock is twice as fast.
-TEST(election, a_fast_clock_that_cannot_win_does_not_keep_a_slow_one_waiting) {
+// The same situation, but node 1 times out first because its clock runs twice as fast.
+TEST(election, a_fast_clock_node_that_cannot_win_does_not_block_a_slow_one) {
   cluster c({{1, 2, 3}, {}, [](config& k) { k.prevote = k.check_quorum = false; }});
   c.elect(2);
   c.isolate(1);
@@ -305,7 +306,7 @@ TEST(election, a_fast_clock_that_cannot_win_does_not_keep_a_slow_one_waiting) {
   EXPECT_EQ(c.leader(), 3U);
 }
 
-TEST(rank, the_best_rank_leads_again_after_it_was_away) {
+TEST(rank, the_preferred_node_leads_again_after_a_restart) {
   cluster c({.voters = {1, 2, 3}, .tune = [](config& k) {
                k.election_rank = static_cast<std::uint32_t>(k.id.value() - 1);
              }});
@@ -313,10 +314,10 @@ TEST(rank, the_best_rank_leads_again_after_it_was_away) {
   EXPECT_EQ(c.leader(), 1u);
   c.crash(1);
   c.tick_all(120);
-  EXPECT_EQ(c.leader(), 2u) << "the next best";
+  EXPECT_EQ(c.leader(), 2u) << "the node with the next best rank leads";
   c.restart(1);
   c.tick_all(60);
-  EXPECT_EQ(c.leader(), 2u) << "not at once";
+  EXPECT_EQ(c.leader(), 2u) << "leadership does not return immediately";
   c.tick_all(400);
   EXPECT_EQ(c.leader(), 1u);
 }

@@ -1,3 +1,4 @@
+// Tests the in-memory Raft log, and the persist gate that tracks how much of it is durable.
 #include "runtime/consensus/raft/log.hpp"
 
 #include <gtest/gtest.h>
@@ -13,7 +14,7 @@ entry make(std::uint64_t t, std::uint64_t i, entry_kind kind = entry_kind::norma
   return {term{t}, log_index{i}, kind, slice::copy_of(std::string_view{"data"})};
 }
 
-// Entries from base + 1 on with these terms.
+// Returns a log whose entries start at base + 1 and have the given terms.
 entry_log log_of(std::uint64_t base, std::uint64_t base_term, std::vector<std::uint64_t> terms) {
   entry_log log(log_index{base}, term{base_term});
   for (const auto t : terms) log.append(make(t, log.last().next().value()));
@@ -42,8 +43,8 @@ TEST(log, is_compared_by_term_first_then_by_length) {
   EXPECT_FALSE(log.is_up_to_date(term{2}, log_index{9}));
 }
 
-TEST(log, finds_the_newest_entry_with_a_term_that_is_low_enough) {
-  const entry_log log = log_of(2, 1, {1, 2, 2, 5, 5, 5, 7});  // 3..9
+TEST(log, finds_the_newest_entry_whose_term_is_at_most_a_limit) {
+  const entry_log log = log_of(2, 1, {1, 2, 2, 5, 5, 5, 7});  // indexes 3 to 9
   const struct {
     std::uint64_t index, t, expected;
   } cases[] = {{9, 7, 9},  {9, 6, 8}, {9, 5, 8}, {9, 4, 5}, {9, 3, 5}, {9, 2, 5},
@@ -61,7 +62,7 @@ TEST(log, agrees_with_a_plain_search_after_random_changes) {
     return (x >> 33) % n;
   };
   entry_log log({}, {});
-  std::vector<std::optional<entry>> plain(1);  // by index; nothing where it is compacted
+  std::vector<std::optional<entry>> plain(1);  // by index; empty for compacted entries
   plain[0] = entry{};
   for (int step = 0; step < 5000; ++step) {
     const std::uint64_t what = random(10);
@@ -100,7 +101,7 @@ TEST(log, agrees_with_a_plain_search_after_random_changes) {
   }
 }
 
-TEST(log, copies_within_a_limit_of_bytes_but_at_least_one) {
+TEST(log, copies_entries_up_to_a_byte_limit_but_at_least_one) {
   const entry_log log = log_of(0, 0, {1, 1, 1});
   const auto copied = [&](std::uint64_t limit) {
     std::vector<entry> out;
@@ -114,7 +115,7 @@ TEST(log, copies_within_a_limit_of_bytes_but_at_least_one) {
   EXPECT_EQ(copied(12), 3u);
 }
 
-TEST(log, shares_the_payload_of_what_it_copies) {
+TEST(log, copied_entries_share_their_payload) {
   const entry_log log = log_of(0, 0, {1});
   std::vector<entry> out;
   log.copy(log_index{1}, log_index{1}, 0, out);
@@ -123,7 +124,7 @@ TEST(log, shares_the_payload_of_what_it_copies) {
 
 // ---------------------------------------------------------------- the persist gate
 
-TEST(gate, what_is_durable_waits_for_nothing_and_what_is_new_for_the_next_write) {
+TEST(gate, durable_state_needs_no_write_and_new_state_waits_for_the_next_one) {
   persist_gate g(log_index{5});
   EXPECT_EQ(g.for_log(log_index{5}), persist_seq{});
   EXPECT_EQ(g.for_log(log_index{6}), persist_seq{1});
@@ -132,7 +133,7 @@ TEST(gate, what_is_durable_waits_for_nothing_and_what_is_new_for_the_next_write)
   EXPECT_EQ(g.for_vote(), persist_seq{1});
 }
 
-TEST(gate, every_write_covers_its_part_until_it_is_acknowledged) {
+TEST(gate, each_write_covers_its_range_until_it_is_acknowledged) {
   persist_gate g(log_index{0});
   EXPECT_EQ(g.take(log_index{3}), persist_seq{1});
   EXPECT_EQ(g.take(log_index{7}), persist_seq{2});
@@ -159,13 +160,13 @@ TEST(gate, overwritten_entries_do_not_become_durable_by_their_old_write) {
   EXPECT_EQ(g.durable(), log_index{5});
 }
 
-TEST(gate, what_waits_for_the_disk_is_counted_until_its_write_is_acknowledged) {
+TEST(gate, unsynced_bytes_are_counted_until_their_write_is_acknowledged) {
   persist_gate g(log_index{0});
   g.log_grew(10);
   g.take(log_index{1});
   g.log_grew(5);
   EXPECT_EQ(g.unsynced_bytes(), 15u);
-  g.log_changed(log_index{1});  // its write is under way all the same
+  g.log_changed(log_index{1});  // the overwritten entry's write is still pending
   g.log_grew(3);
   g.take(log_index{1});
   g.persisted(persist_seq{1});
@@ -181,7 +182,7 @@ TEST(gate, durable_entries_that_are_overwritten_are_not_durable_any_more) {
   EXPECT_EQ(g.for_log(log_index{4}), persist_seq{1});
 }
 
-TEST(gate, a_snapshot_replaces_all_claims) {
+TEST(gate, an_installed_snapshot_supersedes_pending_log_writes) {
   persist_gate g(log_index{4});
   g.take(log_index{6});
   g.snapshot_installed(log_index{20});
@@ -194,7 +195,7 @@ TEST(gate, a_snapshot_replaces_all_claims) {
   EXPECT_EQ(g.durable(), log_index{20});
 }
 
-TEST(gate, a_write_without_log_claims_nothing_about_it) {
+TEST(gate, a_write_without_entries_does_not_advance_the_durable_index) {
   persist_gate g(log_index{0});
   g.take(log_index{5});
   g.vote_changed();

@@ -1,4 +1,4 @@
-// Membership: thesis chapter 4.
+// Tests membership changes (Raft thesis, chapter 4).
 #include <gtest/gtest.h>
 
 #include "runtime/consensus/raft/codec.hpp"
@@ -11,7 +11,7 @@ void propose_conf(cluster& c, std::uint64_t id, const conf_change& change) {
   ASSERT_TRUE(c.at(id).propose_conf(change));
 }
 
-TEST(membership, a_single_node_grows_to_three_by_learners_that_become_voters) {
+TEST(membership, a_single_node_grows_to_three_by_promoting_learners) {
   cluster c({{1}, {}, {}});
   c.elect(1);
   for (int i = 0; i < 5; ++i) c.propose(1, "x");
@@ -75,7 +75,8 @@ TEST(membership, a_node_with_an_unapplied_committed_change_does_not_campaign) {
   ASSERT_NE(n.applied(log_index{2}), nullptr);
   EXPECT_TRUE(n.campaign());
   core later(k, {{term{1}, {}, log_index{2}}, boot, {conf}}, log_index{2});
-  EXPECT_EQ(later.configuration().voters, ids({1, 2, 3, 4})) << "from snapshot plus log";
+  EXPECT_EQ(later.configuration().voters, ids({1, 2, 3, 4}))
+      << "the configuration is rebuilt from the snapshot and the log";
 }
 
 TEST(membership, joint_consensus_needs_both_majorities_and_is_left_once) {
@@ -96,7 +97,7 @@ TEST(membership, joint_consensus_needs_both_majorities_and_is_left_once) {
   const auto stuck = c.propose(1, "needs 4 or 5");
   c.settle();
   c.tick_all(2);
-  EXPECT_LT(c.at(1).commit(), stuck) << "the incoming half is not there";
+  EXPECT_LT(c.at(1).commit(), stuck) << "a majority of the incoming voters is unreachable";
   c.heal();
   c.snapshot_and_compact(1);
   c.tick_all(5);
@@ -137,11 +138,12 @@ TEST(membership, a_new_leader_leaves_an_inherited_joint_configuration) {
   EXPECT_FALSE(c.at(2).configuration().joint());
 }
 
-TEST(membership, a_leader_that_removes_itself_goes_when_the_others_know) {
+TEST(membership, a_leader_that_removes_itself_steps_down_once_the_followers_know) {
   cluster c;
   c.elect(1);
   c.settle();
-  // Nobody hears that the change is committed: the leader stays, and takes no proposals.
+  // Until the followers learn that the change is committed, node 1 stays leader but accepts no
+  // proposals.
   propose_conf(c, 1, change(conf_op::remove, 1));
   c.drain(1);
   while (c.deliver_one()) {
@@ -167,7 +169,7 @@ TEST(membership, a_leader_that_removes_itself_goes_when_the_others_know) {
   EXPECT_EQ(c.at(*c.leader()).configuration().voters, ids({2, 3}));
 }
 
-TEST(membership, the_last_one_of_two_survives_the_removal_of_the_leader_and_a_crash) {
+TEST(membership, the_remaining_node_of_two_survives_the_removal_of_the_leader_and_a_crash) {
   cluster c({{1, 2}, {}, {}});
   c.elect(1);
   propose_conf(c, 1, change(conf_op::remove, 1));
@@ -181,8 +183,8 @@ TEST(membership, the_last_one_of_two_survives_the_removal_of_the_leader_and_a_cr
 }
 
 TEST(membership, a_voter_that_missed_the_commit_of_a_removal_learns_it_from_a_refused_vote) {
-  // 2 has the change that makes it the only voter, but does not know that it is committed. 1 and 3
-  // know and have longer logs: they neither campaign nor vote for it.
+  // Node 2 has the change that makes it the only voter, but does not know that it is committed.
+  // Nodes 1 and 3 know, and have longer logs, so they neither campaign nor vote for node 2.
   cluster_options o;
   o.tune = [](config& k) { k.step_down_on_removal = false; };
   cluster c(o);
@@ -206,7 +208,7 @@ TEST(membership, a_voter_that_missed_the_commit_of_a_removal_learns_it_from_a_re
   EXPECT_EQ(c.at(2).configuration().voters, ids({2}));
 }
 
-/// What a core of `id` lets out once all of its output is durable.
+/// Returns the messages that `c` sends once all of its output is durable.
 std::vector<message> messages_of(core& c) {
   std::vector<message> all;
   output out;
@@ -218,7 +220,7 @@ std::vector<message> messages_of(core& c) {
   return all;
 }
 
-/// A core that has a snapshot of `voters` at index 1 and the entries behind it up to `last`.
+/// Returns a core with a snapshot of `voters` at index 1, followed by `entries` up to index `last`.
 core core_with(std::uint64_t id, std::vector<node_id> voters, std::vector<entry> entries,
                std::uint64_t last, std::uint64_t commit) {
   config k;
@@ -234,9 +236,10 @@ core core_with(std::uint64_t id, std::vector<node_id> voters, std::vector<entry>
 
 TEST(membership,
      a_voter_that_missed_the_end_of_a_joint_configuration_learns_it_from_a_granted_vote) {
-  // 4 has the entry that leaves {1,2,4,5} for {1,2,4,6}, and one more, but does not know that the
-  // change is over; 1 and 5 are down. 2 and 6 know, and do not get the vote of 4, whose log is
-  // longer. 4 gets theirs, which is no majority of the old half.
+  // Node 4 has the entry that completes the change from {1,2,4,5} to {1,2,4,6}, plus one more, but
+  // does not know that it is committed. Nodes 1 and 5 are down. Nodes 2 and 6 know, but cannot get
+  // the vote of node 4, whose log is longer. Node 4 gets their votes, but these are not a majority
+  // of the outgoing voters.
   conf_change enter{{{conf_op::remove, node_id{5}}, {conf_op::voter, node_id{6}}},
                     conf_transition::automatic,
                     {}};
@@ -260,10 +263,10 @@ TEST(membership,
   EXPECT_EQ(late.commit(), log_index{3});
 }
 
-TEST(membership, a_new_voter_that_missed_the_commit_of_its_change_learns_it_from_who_it_refuses) {
-  // 5 has the change that makes it a voter, and one entry of a later term, whose leader lost its
-  // disk. 3 knows that the change is committed and needs 5's vote, which it does not get. Nobody
-  // but 5 can be elected, and 5 does not campaign: it believes to be no voter.
+TEST(membership, a_new_voter_learns_that_its_promotion_committed_from_a_candidate_it_rejects) {
+  // Node 5 has the change that makes it a voter, plus one entry of a later term whose leader lost
+  // its disk. Node 3 knows that the change is committed and needs the vote of node 5, which refuses
+  // it. Only node 5 can be elected, but it does not campaign while it considers itself a non-voter.
   conf_change add{{{conf_op::voter, node_id{5}}}, conf_transition::automatic, {}};
   const auto start = [&](std::uint64_t id, std::uint64_t last, std::uint64_t commit) {
     return core_with(id, ids({1, 2, 3}),
@@ -314,7 +317,7 @@ TEST(membership, removing_the_last_voter_is_refused) {
   EXPECT_EQ(c.at(1).log().at(*index).kind, entry_kind::normal);
 }
 
-TEST(membership, a_change_of_the_transfer_target_ends_the_transfer) {
+TEST(membership, removing_the_transfer_target_ends_the_transfer) {
   cluster c;
   c.elect(1);
   c.isolate(3);

@@ -1,3 +1,4 @@
+// Tests quorum calculations for commit indexes and votes, including joint configurations.
 #include "runtime/consensus/raft/quorum.hpp"
 
 #include <gtest/gtest.h>
@@ -24,7 +25,7 @@ struct index_case {
   std::uint64_t expected;
 };
 
-TEST(quorum, the_index_is_what_a_majority_of_each_half_reached) {
+TEST(quorum, the_quorum_index_is_the_highest_acknowledged_by_a_majority_of_each_half) {
   const index_case cases[] = {
       {{}, {}, {}, unbounded},
       {{1}, {}, {}, 0},
@@ -53,7 +54,7 @@ TEST(quorum, the_index_is_what_a_majority_of_each_half_reached) {
   }
 }
 
-TEST(quorum, more_voters_than_the_small_buffer_holds) {
+TEST(quorum, handles_more_voters_than_the_small_buffer_holds) {
   conf_state c;
   for (std::uint64_t v = 1; v <= 41; ++v) c.voters.emplace_back(v);
   EXPECT_EQ(quorum_index(c, [](node_id id) { return id.value() * 10; }), 210u);

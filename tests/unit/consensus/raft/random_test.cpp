@@ -1,10 +1,12 @@
-// Random histories: messages are lost, repeated and reordered, disks are slow, nodes crash after
-// any prefix of their writes or find part of their log damaged, the membership changes; voters may
-// be witnesses. After every step the cluster checks Election Safety, Leader Completeness and State
-// Machine Safety (Raft figure 3), here also Log Matching; in the end, healed, a proposal commits
-// everywhere and nothing acknowledged is lost.
+// Tests Raft with random histories. Messages are lost, duplicated and reordered; disks are slow;
+// nodes crash after any prefix of their writes or find part of their log damaged; the membership
+// changes; and voters may be witnesses.
 //
-// RAFT_SEEDS=n and RAFT_FIRST_SEED=n run another range.
+// The cluster checks Election Safety, Leader Completeness and State Machine Safety (Raft figure 3)
+// after every step, and this test also checks Log Matching. At the end all faults are healed: a
+// proposal must commit everywhere, and no acknowledged entry may be lost.
+//
+// Set RAFT_SEEDS=n and RAFT_FIRST_SEED=n to run a different range of seeds.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -55,12 +57,12 @@ class history {
     cluster_options o;
     if (seed % 3 == 1) o.voters = {1, 2, 3, 4, 5};
     if (seed % 4 == 2) o.learners = {7};
-    // One of three or five, two of three, two of five: a majority may be without data.
+    // One or two of the three or five voters are witnesses, so a majority may hold no data.
     if (seed % 5 == 2) o.witnesses = {3};
     if (seed % 10 == 7) o.witnesses = {2, 3};
     o.sync_first = seed % 7 == 0;
     o.tune = [seed](config& k) {
-      // Without both, a removed node may go on disturbing the others (thesis section 4.2.3).
+      // With neither option, a removed node can keep disrupting the others (thesis section 4.2.3).
       k.check_quorum = seed % 5 != 0;
       k.prevote = seed % 2 == 0 || !k.check_quorum;
       k.commit_persisted = seed % 3 != 0;
@@ -97,14 +99,15 @@ class history {
     if (rots_) damage(id);
   }
 
-  // One log at a time: more can leave a cluster without a leader for good, which heal() would find.
+  // Damages at most one log at a time. More could leave the cluster without a leader permanently,
+  // and heal() would fail.
   void damage(std::uint64_t id) {
     for (const auto& [other, n] : c_.nodes)
       if (other != id && n.damaged) return;
     disk& stored = c_.nodes.at(id).stored;
     if (stored.entries.empty()) return;
     auto& older = older_[id];
-    // Now and then what is left is an older version of the log.
+    // Occasionally, the surviving entries are an older version of the log.
     const bool replaced =
         d_.one_in(3) && !older.empty() && older.front().index == stored.entries.front().index;
     if (replaced) stored.entries = older;
@@ -159,7 +162,7 @@ class history {
   }
 
   void change_conf(core& r) {
-    if (rots_) return;  // of two voters, one damaged log is too many
+    if (rots_) return;  // with two voters, even one damaged log is fatal
     conf_change change;
     const auto singles = 1 + d_.below(3);
     for (std::uint64_t i = 0; i < singles; ++i)
@@ -198,7 +201,7 @@ class history {
     }
   }
 
-  // Everything works again: somebody leads soon, and what it commits reaches every member.
+  // Removes all faults. A leader must be elected soon, and its commits must reach every member.
   void heal() {
     c_.heal();
     for (auto& [id, n] : c_.nodes)
@@ -239,7 +242,7 @@ class history {
 
   dice d_;
   cluster c_;
-  bool rots_;  // disks lose what was durable
+  bool rots_;  // whether disks lose durable entries
   std::map<std::uint64_t, std::vector<entry>> older_;
   std::uint64_t proposed_ = 0;
   std::uint64_t context_ = 0;

@@ -1,4 +1,4 @@
-// Linearizable reads: thesis section 6.4.
+// Tests linearizable reads (Raft thesis, section 6.4).
 #include <gtest/gtest.h>
 
 #include "tests/unit/consensus/raft/cluster.hpp"
@@ -44,7 +44,7 @@ TEST(reads, that_wait_together_share_one_round) {
   EXPECT_EQ(c.nodes.at(1).reads.size(), 50u);
 }
 
-TEST(reads, of_a_leader_cut_off_are_never_answered) {
+TEST(reads, on_an_isolated_leader_are_never_answered) {
   cluster c(read_options());
   c.elect(1);
   c.isolate(1);
@@ -63,13 +63,14 @@ TEST(reads, do_not_accept_acknowledgements_of_earlier_rounds) {
   while (c.deliver_one()) {
   }
   c.drain(2);
-  c.drain(3);  // acknowledgements of the first round are on their way
+  c.drain(3);  // the acknowledgements of the first round are in flight
   ASSERT_TRUE(c.at(1).read_index(1));
   c.drain(1);
   while (!c.network.empty() && c.network.front().type == message_type::heartbeat_resp)
     c.deliver_one();
   c.take(1);
-  EXPECT_EQ(contexts(c, 1), std::vector<std::uint64_t>{}) << "it could be taken for the second one";
+  EXPECT_EQ(contexts(c, 1), std::vector<std::uint64_t>{})
+      << "the result could be mistaken for that of the second read";
   c.settle();
   EXPECT_EQ(contexts(c, 1), std::vector<std::uint64_t>{1});
 }
@@ -89,7 +90,7 @@ TEST(reads, before_the_first_commit_of_the_term_wait_for_it) {
   EXPECT_EQ(c.nodes.at(1).reads[0].index, log_index{2});
 }
 
-TEST(reads, of_a_single_voter_wait_for_an_entry_of_its_term_and_then_need_nobody) {
+TEST(reads, on_a_single_voter_wait_for_an_entry_of_its_term_and_then_need_no_round) {
   cluster c({{1}, {2}, {}});
   c.isolate(2);
   (void)c.at(1).campaign();
@@ -106,7 +107,7 @@ TEST(reads, of_a_single_voter_wait_for_an_entry_of_its_term_and_then_need_nobody
   EXPECT_EQ(contexts(c, 1), (std::vector<std::uint64_t>{1, 2}));
 }
 
-TEST(reads, of_a_follower_go_to_the_leader_and_back) {
+TEST(reads, on_a_follower_are_confirmed_by_the_leader) {
   cluster c(read_options());
   EXPECT_EQ(c.at(2).read_index(1).error(), refusal::no_leader);
   c.elect(1);
@@ -116,7 +117,7 @@ TEST(reads, of_a_follower_go_to_the_leader_and_back) {
   EXPECT_EQ(c.nodes.at(2).reads[0].context, 42u);
 }
 
-TEST(reads, asked_again_by_a_follower_are_not_answered_by_the_first_answer) {
+TEST(reads, repeated_by_a_follower_ignore_the_response_to_the_first_request) {
   cluster c(read_options());
   c.elect(1);
   c.settle();
@@ -138,7 +139,7 @@ TEST(reads, asked_again_by_a_follower_are_not_answered_by_the_first_answer) {
   EXPECT_EQ(c.nodes.at(2).reads.size(), 1u);
 }
 
-TEST(lease_reads, are_answered_at_once_while_the_lease_lasts) {
+TEST(lease_reads, are_answered_immediately_while_the_lease_lasts) {
   cluster c(read_options(true));
   c.elect(1);
   c.tick_all(2);
@@ -155,12 +156,13 @@ TEST(lease_reads, are_answered_at_once_while_the_lease_lasts) {
     c.take(1);
     if (c.nodes.at(1).reads.size() == before) break;
   }
-  // election 10 ticks, drift 10 %: (elapsed + 1) * 1.1 <= 9.
+  // With an election timeout of 10 ticks and 10% drift, the lease holds while (elapsed + 1) * 1.1
+  // <= 9.
   EXPECT_EQ(valid, 7);
 }
 
-// An acknowledgement does not say which sending of an entry it is for.
-TEST(lease_reads, are_not_prolonged_by_a_late_acknowledgement_of_what_was_sent_again) {
+// An acknowledgement does not identify which transmission of an entry it answers.
+TEST(lease_reads, are_not_extended_by_a_late_acknowledgement_of_a_resent_entry) {
   cluster c(read_options(true));
   c.elect(1);
   std::vector<message> late;
@@ -177,16 +179,16 @@ TEST(lease_reads, are_not_prolonged_by_a_late_acknowledgement_of_what_was_sent_a
     c.cut(1, id);
   }
   c.propose(1, "y");
-  c.take(1);  // sends both, to nobody
+  c.take(1);  // sends both entries, which are lost
   c.tick(1, 3);
   for (message& m : late) ASSERT_TRUE(c.at(1).step(std::move(m)));
   c.nodes.at(1).reads.clear();
   ASSERT_TRUE(c.at(1).read_index(1));
   c.take(1);
-  EXPECT_TRUE(c.nodes.at(1).reads.empty()) << "they heard from 1 nine ticks ago";
+  EXPECT_TRUE(c.nodes.at(1).reads.empty()) << "the acknowledged append was sent nine ticks ago";
 }
 
-TEST(lease_reads, have_run_out_after_time_in_which_nobody_could_tick) {
+TEST(lease_reads, expire_when_the_leader_skips_ticks) {
   cluster c(read_options(true));
   c.elect(1);
   c.tick_all(2);
@@ -198,27 +200,28 @@ TEST(lease_reads, have_run_out_after_time_in_which_nobody_could_tick) {
   };
   ASSERT_EQ(asked(1).size(), 1u);
   EXPECT_TRUE(asked(2).at(0).by_lease);
-  c.at(1).skip(10);  // the process was stopped
+  c.at(1).skip(10);  // as if the process had been suspended
   EXPECT_TRUE(asked(3).empty());
-  EXPECT_TRUE(c.at(1).is_leader()) << "no timer runs out by it";
+  EXPECT_TRUE(c.at(1).is_leader()) << "skipped ticks do not fire timers";
   c.settle();
   ASSERT_EQ(c.nodes.at(1).reads.size(), 1u);
   EXPECT_FALSE(c.nodes.at(1).reads[0].by_lease);
 }
 
-TEST(lease_reads, a_promise_is_kept_through_ticks_that_are_skipped) {
+TEST(lease_reads, skipped_ticks_do_not_shorten_a_followers_promise) {
   cluster c(read_options(true));
   c.elect(1);
   c.tick_all(2);
   c.isolate(1);
-  c.at(2).skip(100);  // its clock has jumped: by 1's it may have heard from 1 just now
+  // Node 2's clock jumps. By node 1's clock, node 2 may have just received a heartbeat.
+  c.at(2).skip(100);
   (void)c.at(3).campaign();
   c.settle();
   EXPECT_FALSE(c.at(3).is_leader());
 }
 
-// Whether a leader may trust an answer is said in the answer, so it matters not who else is
-// configured how.
+// Only node 1 uses lease reads. Each response states how long the follower promises not to vote, so
+// the leader does not depend on how the other nodes are configured.
 cluster_options leases_on_1_only(std::uint32_t promised_by_the_others) {
   cluster_options o = read_options();
   o.tune = [=, tune = o.tune](config& k) {
@@ -229,7 +232,7 @@ cluster_options leases_on_1_only(std::uint32_t promised_by_the_others) {
   return o;
 }
 
-TEST(lease_reads, need_followers_that_promise) {
+TEST(lease_reads, require_a_promise_from_the_followers) {
   cluster c(leases_on_1_only(0));
   c.elect(1);
   c.tick_all(2);
@@ -237,11 +240,11 @@ TEST(lease_reads, need_followers_that_promise) {
   c.take(1);
   EXPECT_TRUE(c.nodes.at(1).reads.empty());
   c.settle();
-  ASSERT_EQ(c.nodes.at(1).reads.size(), 1u) << "a quorum is asked";
+  ASSERT_EQ(c.nodes.at(1).reads.size(), 1u) << "the read falls back to a quorum round";
   EXPECT_FALSE(c.nodes.at(1).reads[0].by_lease);
 }
 
-TEST(lease_reads, last_as_long_as_the_followers_promise_whatever_reads_they_make) {
+TEST(lease_reads, last_as_long_as_the_followers_promise_regardless_of_their_read_mode) {
   cluster c(leases_on_1_only(6));
   c.elect(1);
   c.tick_all(2);
@@ -254,11 +257,11 @@ TEST(lease_reads, last_as_long_as_the_followers_promise_whatever_reads_they_make
     c.take(1);
     if (c.nodes.at(1).reads.empty()) break;
   }
-  // Promised: 6 ticks, of which the first may come at once; (elapsed + 1) * 1.1 <= 5.
+  // The promise lasts 6 ticks, and the first may come immediately: (elapsed + 1) * 1.1 <= 5.
   EXPECT_EQ(valid, 3);
 }
 
-TEST(lease_reads, bind_a_restarted_follower_for_what_any_former_life_may_have_promised) {
+TEST(lease_reads, bind_a_restarted_follower_to_any_promise_of_a_previous_incarnation) {
   cluster_options o = read_options();
   o.tune = [tune = o.tune](config& k) {
     tune(k);
@@ -270,7 +273,7 @@ TEST(lease_reads, bind_a_restarted_follower_for_what_any_former_life_may_have_pr
   c.isolate(1);
   c.crash(2);
   c.restart(2);
-  c.tick(3, 12);  // campaigns
+  c.tick(3, 12);  // node 3 times out and campaigns
   c.tick(2, 7);
   (void)c.at(3).campaign();
   c.settle();
@@ -281,7 +284,7 @@ TEST(lease_reads, bind_a_restarted_follower_for_what_any_former_life_may_have_pr
   EXPECT_TRUE(c.at(3).is_leader());
 }
 
-TEST(lease_reads, end_for_the_term_once_leadership_was_offered) {
+TEST(lease_reads, are_disabled_for_the_term_once_a_leadership_transfer_starts) {
   cluster c(read_options(true));
   c.elect(1);
   c.tick_all(2);
@@ -309,12 +312,12 @@ TEST(lease_reads, bind_followers_that_restart_or_campaign_early) {
   c.isolate(1);
   c.crash(2);
   c.restart(2);
-  (void)c.at(3).campaign();  // forgets 1
+  (void)c.at(3).campaign();  // node 3 forgets its leader
   c.settle();
-  EXPECT_FALSE(c.at(3).is_leader()) << "2 may have promised";
+  EXPECT_FALSE(c.at(3).is_leader()) << "node 2 may have promised not to vote before it restarted";
   (void)c.at(2).campaign();
   c.settle();
-  EXPECT_FALSE(c.at(2).is_leader()) << "3 has promised";
+  EXPECT_FALSE(c.at(2).is_leader()) << "node 3 has promised not to vote";
   c.tick(2, 10);
   c.tick(3, 10);
   (void)c.at(3).campaign();

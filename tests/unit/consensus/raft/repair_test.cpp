@@ -1,5 +1,6 @@
-// A node whose disk lost acknowledged entries: it helps nobody to lead and counts for nothing until
-// it has back all that it may have acknowledged (runtime/consensus/raft/core_repair.cpp).
+// Tests a node whose disk lost acknowledged entries. The node does not vote, and does not count
+// towards a commit, until it has recovered every entry that it may have acknowledged
+// (runtime/consensus/raft/core_repair.cpp).
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -13,7 +14,8 @@ using texts = std::vector<std::string>;
 
 cluster_options three(std::function<void(config&)> tune = {}) { return {{1, 2, 3}, {}, tune}; }
 
-/// Node 3 acknowledged a, b and c of leader 1, and lost all from `first` on.
+/// A cluster in which leader 1 has committed a, b and c. lose() restarts a node without its entries
+/// from `first` on.
 class damaged_follower : public testing::Test {
  protected:
   explicit damaged_follower(cluster_options o = three()) : c(std::move(o)) {
@@ -28,7 +30,7 @@ class damaged_follower : public testing::Test {
     c.damage(id, first);
     c.restart(id);
   }
-  /// `id` is elected once the others have not heard of a leader for long enough.
+  /// Elects `id` after letting the other followers' election timeouts elapse.
   void succeed(std::uint64_t id) {
     for (const auto& [other, n] : c.nodes)
       if (other != id && n.raft && !n.raft->is_leader()) c.tick(other, 10);
@@ -50,11 +52,11 @@ TEST_F(damaged_follower, gets_everything_back_from_its_leader_and_is_a_full_memb
   EXPECT_TRUE(c.at(3).status().recovering);
   c.tick_all(3);
   EXPECT_FALSE(c.at(3).recovering());
-  EXPECT_FALSE(c.nodes.at(3).damaged) << "the driver was told";
+  EXPECT_FALSE(c.nodes.at(3).damaged) << "the core reported the repair to the driver";
   EXPECT_EQ(c.texts(3), (texts{"a", "b", "c"}));
   EXPECT_EQ(peer(1, 3).match, c.at(1).log().last());
   EXPECT_FALSE(peer(1, 3).recovering);
-  // It votes again, and may lead.
+  // Node 3 votes again and can become leader.
   c.crash(1);
   succeed(3);
   EXPECT_EQ(c.texts(3), (texts{"a", "b", "c"}));
@@ -69,16 +71,16 @@ TEST_F(damaged_follower, neither_votes_nor_campaigns) {
   c.tick_all(200);
   EXPECT_FALSE(c.leader()) << "node 2 lacks nothing here, but node 3 cannot know";
   EXPECT_TRUE(c.at(3).recovering());
-  // With a whole majority there is a leader at once, and it repairs the damaged one.
+  // With a majority of intact logs, a leader is elected and repairs the damaged node.
   c.restart(1);
   c.tick_all(60);
   ASSERT_TRUE(c.leader());
   EXPECT_FALSE(c.at(3).recovering());
 }
 
-// The entry is committed by 1 and 3; 2 never saw it. If 3 voted with what is left of its log, 2
-// would lead and the entry be gone.
-TEST_F(damaged_follower, does_not_help_a_leader_that_lacks_what_was_committed_with_its_help) {
+// Nodes 1 and 3 commit the entry, and node 2 never receives it. If node 3 voted based on its
+// remaining log, node 2 would become leader and the entry would be lost.
+TEST_F(damaged_follower, does_not_vote_for_a_node_that_lacks_an_entry_it_helped_commit) {
   c.isolate(2);
   const log_index d = c.propose(1, "d");
   c.settle();
@@ -94,9 +96,9 @@ TEST_F(damaged_follower, does_not_help_a_leader_that_lacks_what_was_committed_wi
   EXPECT_FALSE(c.at(3).recovering());
 }
 
-// The counterpart: the test above can fail. A disk that loses entries and does not say so makes a
-// leader that lacks a committed entry, and the cluster's checker sees it.
-TEST_F(damaged_follower, would_lose_a_committed_entry_if_it_did_not_know) {
+// Shows that the previous test can fail. A disk that silently loses entries produces a leader that
+// lacks a committed entry, and the cluster's checker detects this.
+TEST_F(damaged_follower, would_lose_a_committed_entry_if_the_damage_were_undetected) {
   c.isolate(2);
   const log_index d = c.propose(1, "d");
   c.settle();
@@ -109,10 +111,10 @@ TEST_F(damaged_follower, would_lose_a_committed_entry_if_it_did_not_know) {
   EXPECT_THROW(c.tick_all(200), std::logic_error);
 }
 
-TEST_F(damaged_follower, counts_for_no_commit_before_it_is_repaired) {
+TEST_F(damaged_follower, does_not_count_towards_a_commit_until_it_is_repaired) {
   lose(3, a);
   c.isolate(2);
-  // What it acknowledges on its way back moves the leader on, and commits nothing.
+  // During the repair, node 3's acknowledgements advance its match index but commit nothing.
   const log_index d = c.propose(1, "d");
   c.drop = [&](const message& m) {
     const bool tells_last = m.to == node_id{3} && m.repair != 0;
@@ -138,8 +140,8 @@ TEST_F(damaged_follower, counts_for_no_commit_before_it_is_repaired) {
   EXPECT_EQ(c.at(1).commit(), d);
 }
 
-TEST_F(damaged_follower, is_not_repaired_by_what_was_sent_before_it_crashed) {
-  // An append with "d" and a heartbeat are under way twice; meanwhile d and e are acknowledged.
+TEST_F(damaged_follower, is_not_repaired_by_messages_sent_before_it_crashed) {
+  // Keep duplicates of an append with "d" and of a heartbeat. Meanwhile, d and e are acknowledged.
   const log_index d = c.propose(1, "d");
   c.take(1);
   std::vector<message> old;
@@ -158,9 +160,9 @@ TEST_F(damaged_follower, is_not_repaired_by_what_was_sent_before_it_crashed) {
     (void)c.at(3).step(std::move(copy));
     c.drain(3);
   }
-  ASSERT_EQ(c.at(3).log().last(), d) << "it has d again, but not e";
+  ASSERT_EQ(c.at(3).log().last(), d) << "node 3 has d again, but not e";
   EXPECT_TRUE(c.at(3).recovering());
-  // The same with the number of an earlier repair.
+  // Deliver the same messages with the number of an earlier repair.
   for (message m : old) {
     m.repair = 1;
     m.match = d;
@@ -173,12 +175,12 @@ TEST_F(damaged_follower, is_not_repaired_by_what_was_sent_before_it_crashed) {
   EXPECT_FALSE(c.at(3).recovering());
 }
 
-TEST_F(damaged_follower, is_repaired_only_when_its_disk_has_it) {
+TEST_F(damaged_follower, is_repaired_only_once_the_entries_are_durable) {
   lose(3, a);
   for (int i = 0; i < 30; ++i) {
     if (i % 5 == 0) c.tick(1);
     c.drain(1);
-    c.take(3);  // and no sync
+    c.take(3);  // without a sync
     while (c.deliver_one()) {
     }
   }
@@ -188,9 +190,9 @@ TEST_F(damaged_follower, is_repaired_only_when_its_disk_has_it) {
   EXPECT_FALSE(c.at(3).recovering());
 }
 
-// What is left of the log may be an older version of it: the record that replaced these entries is
-// the damaged one. Its old commit index says nothing about them.
-TEST_F(damaged_follower, does_not_take_entries_that_had_been_replaced_for_committed) {
+// If the damaged record is the one that replaced some entries, the surviving log is an older
+// version. The node's previous commit index does not apply to those entries.
+TEST_F(damaged_follower, does_not_treat_replaced_entries_as_committed) {
   c.crash(1);
   succeed(3);
   c.restart(1);
@@ -214,8 +216,8 @@ TEST_F(damaged_follower, does_not_take_entries_that_had_been_replaced_for_commit
   EXPECT_FALSE(c.at(3).recovering());
 }
 
-// It had more than anybody else: nothing of that was committed, and the others' log never gets as
-// long as its was. It does not wait for that.
+// Node 1 had a longer log than any other node. The extra entries were not committed, and the new
+// leader's log never grows that long, so the repair must not wait for it.
 TEST_F(damaged_follower, is_repaired_by_a_log_that_is_shorter_than_the_one_it_lost) {
   c.isolate(1);
   for (int i = 0; i < 20; ++i) c.propose(1, "alone");
@@ -233,7 +235,7 @@ TEST_F(damaged_follower, is_repaired_by_a_log_that_is_shorter_than_the_one_it_lo
   EXPECT_EQ(c.texts(1), (texts{"a", "b", "c"}));
 }
 
-TEST_F(damaged_follower, that_led_before_is_repaired_by_its_successor) {
+TEST_F(damaged_follower, that_was_the_leader_is_repaired_by_its_successor) {
   lose(1, a);
   EXPECT_FALSE(c.at(1).is_leader());
   c.tick_all(60);
@@ -243,7 +245,7 @@ TEST_F(damaged_follower, that_led_before_is_repaired_by_its_successor) {
   EXPECT_EQ(c.texts(1), (texts{"a", "b", "c"}));
 }
 
-TEST_F(damaged_follower, gets_a_snapshot_where_the_leader_has_compacted_what_it_lost) {
+TEST_F(damaged_follower, gets_a_snapshot_if_the_leader_has_compacted_the_lost_entries) {
   c.snapshot_and_compact(1);
   lose(3, a);
   c.propose(1, "d");
@@ -271,13 +273,13 @@ TEST_F(damaged_follower, that_crashes_again_while_it_is_repaired_is_still_damage
   EXPECT_FALSE(c.at(3).recovering());
 }
 
-TEST_F(damaged_follower, is_no_target_of_a_transfer) {
+TEST_F(damaged_follower, cannot_be_the_target_of_a_leadership_transfer) {
   lose(3, a);
   c.drop = [](const message& m) { return m.to == node_id{3} && m.type == message_type::append; };
   c.tick_all(2);
   ASSERT_TRUE(peer(1, 3).recovering);
   EXPECT_EQ(c.at(1).transfer(node_id{3}).error(), refusal::dropped);
-  // One that was under way is over.
+  // A transfer that is in progress is aborted.
   c.drop = {};
   c.tick_all(3);
   c.isolate(3);
@@ -290,7 +292,7 @@ TEST_F(damaged_follower, is_no_target_of_a_transfer) {
   EXPECT_TRUE(c.at(1).propose(text("e")));
 }
 
-/// Node 3 alone, with a log that nobody vouches for: entries 1 to 9 of term 1.
+/// Node 3 on its own, with a damaged log that no leader has confirmed: entries 1 to 9 of term 1.
 class damaged_log : public testing::Test {
  protected:
   damaged_log() {
@@ -304,7 +306,7 @@ class damaged_log : public testing::Test {
   static entry make(std::uint64_t t, std::uint64_t i) {
     return {term{t}, log_index{i}, entry_kind::normal, text("x")};
   }
-  /// A message of leader 1 in term `t` whose log ends at `leader_last`.
+  /// Returns a message from the leader of term `t`, whose log ends at `leader_last`.
   static message from_leader(message_type type, std::uint64_t t, std::uint64_t leader_last) {
     message m;
     m.type = type;
@@ -323,7 +325,7 @@ class damaged_log : public testing::Test {
     m.entries = std::move(entries);
     return m;
   }
-  /// The disk does everything. Returns the newest acknowledgement.
+  /// Completes all disk writes and returns the newest acknowledgement.
   message settle() {
     message newest;
     output out;
@@ -342,10 +344,11 @@ class damaged_log : public testing::Test {
   bool repaired = false;
 };
 
-TEST_F(damaged_log, is_not_whole_because_it_is_long) {
+TEST_F(damaged_log, is_not_repaired_merely_because_it_is_long_enough) {
   (void)raft->step(from_leader(message_type::heartbeat, 4, 7));
   settle();
-  EXPECT_TRUE(raft->recovering()) << "nine entries, but are the first seven the leader's?";
+  EXPECT_TRUE(raft->recovering())
+      << "the log has nine entries, but the first seven may not match the leader's";
   (void)raft->step(append(4, 5, 1, {make(4, 6), make(4, 7)}, 7));
   const message ack = settle();
   EXPECT_FALSE(raft->recovering());
@@ -354,7 +357,7 @@ TEST_F(damaged_log, is_not_whole_because_it_is_long) {
   EXPECT_EQ(ack.repair, 0u);
 }
 
-TEST_F(damaged_log, that_agreed_with_one_leader_has_not_agreed_with_the_next) {
+TEST_F(damaged_log, must_be_matched_again_with_each_new_leader) {
   message without_number = append(4, 8, 1, {make(1, 9)}, 0);
   without_number.repair = 0;
   (void)raft->step(std::move(without_number));
@@ -369,7 +372,7 @@ TEST_F(damaged_log, that_agreed_with_one_leader_has_not_agreed_with_the_next) {
 
 TEST_F(damaged_log, commits_nothing_that_the_leader_has_not_confirmed) {
   message m = from_leader(message_type::heartbeat, 4, 20);
-  m.commit = log_index{8};  // what it had acknowledged once
+  m.commit = log_index{8};  // node 3 acknowledged this index before the damage
   (void)raft->step(std::move(m));
   EXPECT_EQ(raft->commit(), log_index{1});
   (void)raft->step(append(4, 5, 1, {make(4, 6), make(4, 7)}, 20));
@@ -380,7 +383,7 @@ TEST_F(damaged_log, commits_nothing_that_the_leader_has_not_confirmed) {
   EXPECT_TRUE(raft->recovering());
 }
 
-TEST_F(damaged_log, needs_no_more_than_what_the_leader_had_when_it_first_knew) {
+TEST_F(damaged_log, only_needs_the_entries_that_the_leader_had_when_the_repair_began) {
   (void)raft->step(append(4, 5, 1, {make(4, 6)}, 8));
   settle();
   (void)raft->step(append(4, 6, 4, {make(4, 7)}, 500));
@@ -391,7 +394,7 @@ TEST_F(damaged_log, needs_no_more_than_what_the_leader_had_when_it_first_knew) {
   EXPECT_FALSE(raft->recovering());
 }
 
-TEST_F(damaged_follower, a_grant_is_not_given_even_to_whom_it_had_voted_for) {
+TEST_F(damaged_follower, refuses_its_vote_even_to_the_node_it_voted_for) {
   lose(3, a);
   message m;
   m.type = message_type::vote;
@@ -407,7 +410,7 @@ TEST_F(damaged_follower, a_grant_is_not_given_even_to_whom_it_had_voted_for) {
   EXPECT_TRUE(c.network.back().reject);
 }
 
-// ---------------------------------------------------------------- more than one
+// ---------------------------------------------------------------- several damaged nodes
 
 TEST_F(damaged_follower, two_of_three_are_repaired_as_long_as_the_third_leads) {
   lose(2, a);
@@ -418,24 +421,26 @@ TEST_F(damaged_follower, two_of_three_are_repaired_as_long_as_the_third_leads) {
   EXPECT_EQ(c.texts(2), c.texts(1));
 }
 
-TEST_F(damaged_follower, two_of_three_without_a_leader_know_that_they_are_beyond_repair) {
+TEST_F(damaged_follower, two_of_three_without_a_leader_detect_that_they_are_beyond_repair) {
   c.crash(1);
   lose(2, a);
-  EXPECT_FALSE(c.at(2).beyond_repair()) << "node 3 may be whole";
+  EXPECT_FALSE(c.at(2).beyond_repair()) << "node 3's log may be intact";
   lose(3, a);
   c.tick_all(60);
   EXPECT_FALSE(c.leader());
   EXPECT_TRUE(c.at(2).beyond_repair());
   EXPECT_TRUE(c.at(3).beyond_repair());
-  // The third does not change that: it needs a vote of one of them. It loses nothing.
+  // Restarting the intact node does not help, because it needs the vote of a damaged one. Its log
+  // is preserved.
   c.restart(1);
   c.tick_all(100);
   EXPECT_FALSE(c.leader());
   EXPECT_TRUE(c.at(2).beyond_repair() && c.at(3).beyond_repair());
 }
 
-// The configuration in force is the snapshot's, in which node 1 was alone; the log knows better.
-TEST(repair, who_is_asked_is_in_what_is_left_of_the_log) {
+// The active configuration is the snapshot's, in which node 1 is the only member. The other voters
+// appear only in the log.
+TEST(repair, the_peers_to_ask_are_taken_from_the_surviving_log) {
   cluster c({{1}, {}, {}});
   c.add_blank(2);
   c.add_blank(3);
@@ -456,7 +461,7 @@ TEST(repair, who_is_asked_is_in_what_is_left_of_the_log) {
   EXPECT_TRUE(c.at(1).beyond_repair() && c.at(2).beyond_repair());
 }
 
-TEST_F(damaged_follower, one_of_three_waits_for_the_others_however_long) {
+TEST_F(damaged_follower, one_of_three_waits_for_the_others_indefinitely) {
   c.crash(1);
   c.crash(2);
   lose(3, a);
@@ -464,7 +469,7 @@ TEST_F(damaged_follower, one_of_three_waits_for_the_others_however_long) {
   EXPECT_FALSE(c.at(3).beyond_repair());
   c.restart(2);
   c.tick_all(100);
-  EXPECT_FALSE(c.at(3).beyond_repair()) << "node 1 is only away";
+  EXPECT_FALSE(c.at(3).beyond_repair()) << "node 1 is down but may be intact";
   c.restart(1);
   c.tick_all(60);
   EXPECT_FALSE(c.at(3).recovering());
@@ -479,7 +484,7 @@ TEST(repair, one_of_two_voters_is_beyond_repair_once_the_other_does_not_lead) {
   c.damage(2, a);
   c.restart(2);
   c.tick_all(3);
-  EXPECT_FALSE(c.at(2).recovering()) << "the other leads";
+  EXPECT_FALSE(c.at(2).recovering()) << "node 1 is still the leader and repairs node 2";
   c.crash(1);
   c.crash(2);
   c.damage(2, a);

@@ -1,4 +1,4 @@
-// Log replication: Raft sections 5.3 to 5.5 and 7; the persist gate
+// Tests log replication (Raft sections 5.3 to 5.5 and 7) and the persist gate
 // (runtime/consensus/raft/README.md).
 #include <gtest/gtest.h>
 
@@ -22,7 +22,7 @@ std::size_t count(const cluster& c, message_type type, std::uint64_t to) {
       c.network, [&](const message& m) { return m.type == type && m.to == node_id{to}; }));
 }
 
-// A leader for term `t` that does not exist: its appends are made by hand.
+// Builds an append by hand, as if from a leader of term `t`.
 message append_from(std::uint64_t from, std::uint64_t to, term t, log_index prev, term prev_term,
                     std::vector<entry> entries, log_index commit = {}) {
   message m;
@@ -64,9 +64,9 @@ TEST(replication, the_commit_index_reaches_followers_without_a_heartbeat) {
   for (const std::uint64_t id : {2, 3}) EXPECT_EQ(c.at(id).commit(), index);
 }
 
-// The leader says what is committed with the output that commits it, and a follower believes it
-// when it comes: neither its own disk nor that of the slower one is waited for.
-TEST(replication, the_commit_index_takes_half_a_round_trip_whatever_the_followers_disks_do) {
+// The leader sends the commit index in the output that advances it, and a follower accepts it on
+// arrival without waiting for its own disk or for a slower follower.
+TEST(replication, the_commit_index_takes_half_a_round_trip_regardless_of_follower_disks) {
   cluster c(tuned_options());
   c.elect(1);
   const log_index index = c.propose(1, "x");
@@ -75,12 +75,12 @@ TEST(replication, the_commit_index_takes_half_a_round_trip_whatever_the_follower
   while (c.deliver_one()) {
   }
   c.drain(2);
-  c.take(3);  // its disk has not done anything yet
+  c.take(3);  // not synced yet
   while (c.deliver_one()) {
   }
   c.take(1);
   ASSERT_EQ(c.at(1).commit(), index);
-  while (c.deliver_one()) {  // one message each
+  while (c.deliver_one()) {  // one message per follower
   }
   for (const std::uint64_t id : {2, 3}) {
     EXPECT_EQ(c.at(id).commit(), index);
@@ -90,7 +90,7 @@ TEST(replication, the_commit_index_takes_half_a_round_trip_whatever_the_follower
   EXPECT_LT(c.at(3).status().stable, index);
 }
 
-// Proposes, and lets the others' disks do their work, but not the leader's.
+// Proposes an entry and syncs the followers' disks, but not the leader's.
 log_index commit_on_the_others(cluster& c) {
   c.elect(1);
   const log_index index = c.propose(1, "x");
@@ -114,7 +114,7 @@ TEST(replication, the_leader_sends_before_its_own_disk_and_commits_on_the_others
   EXPECT_EQ(c.texts(1), std::vector<std::string>{"x"});
 }
 
-TEST(replication, a_state_machine_that_outlives_the_process_waits_for_this_disk) {
+TEST(replication, commit_persisted_delays_applying_until_the_local_disk_has_the_entry) {
   cluster c(tuned_options([](config& k) { k.commit_persisted = true; }));
   const log_index index = commit_on_the_others(c);
   EXPECT_EQ(c.at(1).commit(), index);
@@ -123,7 +123,7 @@ TEST(replication, a_state_machine_that_outlives_the_process_waits_for_this_disk)
   EXPECT_EQ(c.texts(1), std::vector<std::string>{"x"});
 }
 
-TEST(replication, a_notice_of_a_commit_index_is_not_answered_and_a_question_is) {
+TEST(replication, a_commit_notice_is_not_answered_but_an_ordinary_empty_append_is) {
   cluster c(tuned_options());
   c.isolate(3);
   const auto answers_to = [&](message m) {
@@ -155,7 +155,7 @@ TEST(replication, proposals_form_one_append_when_output_is_taken) {
   EXPECT_EQ(c.network.front().entries.size(), 100u);
 }
 
-TEST(replication, appends_are_cut_by_bytes_and_one_entry_always_fits) {
+TEST(replication, appends_are_split_by_size_and_one_entry_always_fits) {
   cluster c(tuned_options([](config& k) { k.max_msg_bytes = 4; }));
   c.elect(1);
   for (const char* s : {"aa", "bb", "cc", "toolong", "d"}) c.propose(1, s);
@@ -179,7 +179,7 @@ TEST(replication, an_acknowledgement_waits_for_the_followers_disk) {
   EXPECT_EQ(count(c, message_type::append_resp, 1), 1u);
 }
 
-TEST(replication, an_append_behind_a_gap_is_rejected_with_a_hint) {
+TEST(replication, an_append_after_a_gap_is_rejected_with_a_hint) {
   cluster c(tuned_options());
   (void)c.at(2).step(append_from(1, 2, term{2}, log_index{9}, term{2}, {make_entry(2, 10)}));
   c.drain(2);
@@ -200,7 +200,7 @@ TEST(replication, conflicting_entries_are_replaced_and_repeated_ones_change_noth
   };
   (void)n.step(old());
   (void)n.step(append_from(1, 2, term{2}, log_index{1}, term{1}, {make_entry(2, 2, "a")}));
-  EXPECT_EQ(n.log().last(), log_index{4}) << "a shorter repetition must not cut the log";
+  EXPECT_EQ(n.log().last(), log_index{4}) << "a shorter duplicate must not truncate the log";
   (void)n.step(append_from(3, 2, term{3}, log_index{2}, term{2}, {make_entry(3, 3, "z")}));
   EXPECT_EQ(n.log().last(), log_index{3});
   EXPECT_EQ(n.log().at(log_index{3}).data.text(), "z");
@@ -227,7 +227,7 @@ TEST(replication, an_overwritten_entry_is_not_stable_when_its_old_write_is_ackno
 
 TEST(replication, a_divergent_tail_costs_a_probe_per_term_not_per_entry) {
   cluster c(tuned_options());
-  // Node 2 has a long tail of terms 2..6, node 1 one of 7; they share entry 1 only.
+  // Node 2 has a long tail of terms 2..6 and node 1 a tail of term 7. They share only entry 1.
   std::vector<entry> tail;
   std::uint64_t index = 2;
   for (std::uint64_t t = 2; t <= 6; ++t)
@@ -253,7 +253,7 @@ TEST(replication, a_divergent_tail_costs_a_probe_per_term_not_per_entry) {
   EXPECT_LE(rejections, 6);
 }
 
-// The worst case: no term of the one log is in the other, so that each probe settles one term.
+// The worst case: the two tails have no term in common, so each probe resolves only one term.
 TEST(replication, a_tail_of_100000_entries_needs_no_more_probes_than_it_has_terms) {
   constexpr std::uint64_t terms = 10;
   constexpr int per_term = 10'000;
@@ -299,7 +299,7 @@ TEST(replication, lost_appends_are_repeated_after_a_heartbeat) {
 TEST(replication, a_full_window_stops_entries_but_not_the_commit_index) {
   cluster c(tuned_options([](config& k) { k.max_inflight_msgs = 2; }));
   c.elect(1);
-  std::deque<message> held;  // what node 3 would have got, and answered
+  std::deque<message> held;
   for (int i = 0; i < 5; ++i) {
     c.propose(1, "x");
     c.take(1);
@@ -314,8 +314,8 @@ TEST(replication, a_full_window_stops_entries_but_not_the_commit_index) {
   EXPECT_EQ(c.at(3).commit(), c.at(1).commit());
 }
 
-// Nothing from 3 comes back, so its window stays full; what it is told still moves.
-TEST(replication, a_full_window_still_moves_by_empty_appends) {
+// Node 3's acknowledgements are lost, so its window stays full, but its commit index advances.
+TEST(replication, a_full_window_still_lets_empty_appends_through) {
   cluster c(tuned_options([](config& k) { k.max_inflight_msgs = 2; }));
   c.elect(1);
   c.settle();
@@ -331,7 +331,7 @@ TEST(replication, a_full_window_still_moves_by_empty_appends) {
   EXPECT_EQ(c.at(1).commit(), c.at(1).log().last());
   EXPECT_EQ(c.at(3).commit(), c.at(1).commit()) << "no heartbeat was sent";
   EXPECT_EQ(c.at(1).status().peers.at(2).inflight, 2u);
-  // Once answers get through, an empty append asks what arrived, and the window opens.
+  // Once responses arrive again, an empty append probes the follower and the window opens.
   c.drop = {};
   const log_index more = c.propose(1, "y");
   c.tick_all(3);
@@ -346,7 +346,7 @@ TEST(replication, the_window_is_bounded_by_bytes_too) {
     c.propose(1, "123456");
     c.take(1);
   }
-  EXPECT_EQ(count(c, message_type::append, 2), 2u);  // 12 bytes: the limit is passed by one message
+  EXPECT_EQ(count(c, message_type::append, 2), 2u);  // 12 bytes: one message past the limit
   c.settle();
   EXPECT_EQ(c.at(2).commit(), c.at(1).log().last());
 }
@@ -361,7 +361,7 @@ TEST(replication, too_much_uncommitted_data_is_refused_until_it_commits) {
   EXPECT_TRUE(c.at(1).propose(text("x")));
 }
 
-// The others do all that there is to do; the disk of 1 hangs.
+// Settles the cluster while the disk of node 1 hangs.
 void settle_without_disk_of_1(cluster& c) {
   do {
     for (const std::uint64_t id : {2, 3}) c.drain(id);
@@ -370,21 +370,21 @@ void settle_without_disk_of_1(cluster& c) {
   } while (c.deliver_one());
 }
 
-// Each entry costs the memory of its place, too.
+// Limits unsynced data to `entries` one-byte entries. The entry struct itself also counts.
 cluster_options with_unsynced_entries(std::uint64_t entries) {
   return tuned_options([=](config& k) { k.max_unsynced_bytes = entries * (sizeof(entry) + 1); });
 }
 
-TEST(replication, a_leader_takes_no_more_than_its_own_disk_may_be_behind) {
+TEST(replication, a_leader_refuses_proposals_when_too_much_is_unsynced) {
   cluster c(with_unsynced_entries(4));
   c.elect(1);
   for (int i = 0; i < 4; ++i) {
     c.propose(1, "x");
     settle_without_disk_of_1(c);
   }
-  EXPECT_EQ(c.at(1).commit(), c.at(1).log().last()) << "the others commit it";
+  EXPECT_EQ(c.at(1).commit(), c.at(1).log().last()) << "the followers form a quorum";
   EXPECT_EQ(c.at(1).propose(text("x")).error(), refusal::dropped);
-  EXPECT_TRUE(c.at(1).propose({})) << "what has no data is never refused";
+  EXPECT_TRUE(c.at(1).propose({})) << "empty entries are never refused";
   c.settle();
   EXPECT_EQ(c.at(1).unsynced_bytes(), 0u);
   EXPECT_TRUE(c.at(1).propose(text("x")));
@@ -398,7 +398,7 @@ TEST(replication, a_leader_whose_disk_is_far_behind_the_others_hands_over) {
   settle_without_disk_of_1(c);
   c.tick(1, interval);
   settle_without_disk_of_1(c);
-  EXPECT_TRUE(c.at(1).is_leader()) << "less than half of what may wait";
+  EXPECT_TRUE(c.at(1).is_leader()) << "below half of the unsynced limit";
   c.propose(1, "x");
   settle_without_disk_of_1(c);
   c.tick(1, interval);
@@ -407,7 +407,7 @@ TEST(replication, a_leader_whose_disk_is_far_behind_the_others_hands_over) {
   EXPECT_TRUE(c.at(2).is_leader() || c.at(3).is_leader());
 }
 
-TEST(replication, a_leader_whose_disk_the_others_need_stays) {
+TEST(replication, a_leader_with_a_slow_disk_stays_if_the_quorum_needs_that_disk) {
   cluster c(with_unsynced_entries(4));
   c.elect(1);
   c.isolate(3);
@@ -415,10 +415,10 @@ TEST(replication, a_leader_whose_disk_the_others_need_stays) {
   settle_without_disk_of_1(c);
   c.tick(1, static_cast<int>(c.nodes.at(1).conf.election_min_ticks));
   settle_without_disk_of_1(c);
-  EXPECT_TRUE(c.at(1).is_leader()) << "nothing is committed that it does not have";
+  EXPECT_TRUE(c.at(1).is_leader()) << "no commit is ahead of the leader's disk";
 }
 
-TEST(replication, committed_entries_come_in_portions_and_never_twice) {
+TEST(replication, committed_entries_are_delivered_in_batches_and_never_twice) {
   cluster c(tuned_options([](config& k) { k.max_committed_bytes = 5; }));
   c.elect(1);
   for (int i = 0; i < 10; ++i) c.propose(1, "abc");
@@ -426,8 +426,8 @@ TEST(replication, committed_entries_come_in_portions_and_never_twice) {
   EXPECT_EQ(c.texts(1).size(), 10u);  // the cluster checks that they are contiguous
 }
 
-TEST(replication, entries_of_an_earlier_term_commit_only_with_one_of_the_own_term) {
-  // Raft figure 8: a majority holds an entry of an old term, which is still not committed by count.
+TEST(replication, entries_of_an_earlier_term_commit_only_with_one_of_the_current_term) {
+  // Raft figure 8: an entry of an old term is not committed just because a majority holds it.
   cluster c(tuned_options());
   c.elect(1);
   c.drop = [](const message& m) { return m.type == message_type::append && m.to == node_id{3}; };
@@ -473,15 +473,15 @@ TEST(replication, a_follower_forwards_proposals_and_a_forwarded_one_is_not_forwa
   EXPECT_FALSE(c.take(3));
 }
 
-TEST(replication, without_forwarding_a_follower_names_no_index_but_the_leader) {
+TEST(replication, without_forwarding_a_follower_refuses_proposals_and_names_the_leader) {
   cluster c(tuned_options([](config& k) { k.forward = false; }));
   c.elect(1);
   EXPECT_EQ(c.at(2).propose(text("x")).error(), refusal::not_leader);
   EXPECT_EQ(c.at(2).lead(), node_id{1});
 }
 
-// 2^64 - 1 has no next: what counts on from it would end in an assertion.
-TEST(replication, places_and_terms_that_no_log_can_have_are_refused) {
+// 2^64 - 1 has no successor, so incrementing it would fail an assertion.
+TEST(replication, impossibly_large_indexes_and_terms_are_refused) {
   cluster c(tuned_options());
   c.elect(1);
   const std::uint64_t most = ~std::uint64_t{0};
@@ -542,7 +542,7 @@ TEST(snapshots, a_follower_behind_the_compacted_log_gets_one_and_catches_up) {
   EXPECT_GE(c.nodes.at(3).stored.snap->index, log_index{12});
 }
 
-TEST(snapshots, one_whose_entry_is_in_the_log_keeps_the_tail) {
+TEST(snapshots, a_snapshot_that_matches_the_log_keeps_the_later_entries) {
   cluster c(tuned_options());
   core& n = c.at(2);
   (void)n.step(append_from(1, 2, term{2}, log_index{1}, term{1},
@@ -562,7 +562,7 @@ TEST(snapshots, one_whose_entry_is_in_the_log_keeps_the_tail) {
   EXPECT_EQ(n.log().last(), log_index{4});
 }
 
-TEST(snapshots, an_acknowledgement_of_one_waits_for_the_disk_and_supersedes_the_log) {
+TEST(snapshots, a_snapshot_supersedes_the_log_and_is_acknowledged_once_durable) {
   cluster c(tuned_options());
   core& n = c.at(2);
   (void)n.step(
@@ -590,7 +590,7 @@ TEST(snapshots, an_acknowledgement_of_one_waits_for_the_disk_and_supersedes_the_
   EXPECT_TRUE(c.nodes.at(2).stored.entries.empty());
 }
 
-TEST(snapshots, a_failed_one_is_sent_again_only_after_the_peer_shows_life) {
+TEST(snapshots, a_failed_snapshot_is_resent_only_after_the_peer_responds) {
   cluster c(tuned_options());
   c.elect(1);
   c.crash(3);
@@ -610,7 +610,7 @@ TEST(snapshots, a_failed_one_is_sent_again_only_after_the_peer_shows_life) {
   EXPECT_EQ(c.at(3).commit(), c.at(1).commit());
 }
 
-TEST(snapshots, nobody_gets_one_while_away_and_the_newest_one_when_back) {
+TEST(snapshots, an_unreachable_follower_gets_none_and_then_only_the_newest) {
   cluster c(tuned_options([](config& k) {
     k.check_quorum = true;
     k.prevote = true;
@@ -636,7 +636,7 @@ TEST(snapshots, nobody_gets_one_while_away_and_the_newest_one_when_back) {
   EXPECT_EQ(c.at(3).commit(), c.at(1).commit());
 }
 
-TEST(restart, takes_up_term_vote_and_log_and_replays_from_applied) {
+TEST(restart, restores_term_vote_and_log_and_replays_from_the_applied_index) {
   cluster c(tuned_options());
   c.elect(1);
   c.propose(1, "x");
@@ -668,20 +668,20 @@ TEST(restart, the_stored_commit_is_clamped_and_the_term_is_not_below_the_last_en
   output out;
   a.take_output(out);
   EXPECT_EQ(out.hard, (hard_state{term{5}, {}, log_index{5}}))
-      << "a term that the disk does not know";
+      << "the raised term must be persisted";
   const disk_state below{{term{2}, node_id{2}, log_index{1}}, boot, {}};
   core b(k, below, log_index{3});
   EXPECT_EQ(b.commit(), log_index{3});
   core raised(k, {{term{5}, {}, log_index{3}}, boot, {make_entry(2, 4), make_entry(5, 5)}},
               log_index{4});
-  EXPECT_EQ(raised.commit(), log_index{4}) << "what was applied was committed";
+  EXPECT_EQ(raised.commit(), log_index{4}) << "applied entries are committed";
 }
 
-TEST(restart, impossible_disks_are_refused_by_name) {
+TEST(restart, inconsistent_disk_states_are_refused) {
   config k;
   k.id = node_id{1};
   EXPECT_TRUE(check_start(k, {}, {}));
-  EXPECT_FALSE(check_start(k, {{}, nullptr, {make_entry(1, 2)}}, {})) << "gap after nothing";
+  EXPECT_FALSE(check_start(k, {{}, nullptr, {make_entry(1, 2)}}, {})) << "the log must start at 1";
   EXPECT_FALSE(check_start(k, {{}, nullptr, {make_entry(1, 1), make_entry(1, 3)}}, {}));
   EXPECT_FALSE(check_start(k, {{}, nullptr, {make_entry(2, 1), make_entry(1, 2)}}, {}));
   EXPECT_FALSE(check_start(k, {{}, nullptr, {make_entry(1, 1)}}, log_index{2}));

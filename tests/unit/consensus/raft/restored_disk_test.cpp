@@ -1,6 +1,6 @@
-// Nodes that come back with an older copy of their disk
-// (runtime/consensus/raft/core_restored_disk.cpp): one of them is brought up by the others, and
-// where all are copies, the newest leads.
+// Tests nodes that restart from an older backup of their disk
+// (runtime/consensus/raft/core_restored_disk.cpp). A single restored node is repaired by the
+// others. If all voters were restored, the one with the newest log becomes leader.
 #include <gtest/gtest.h>
 
 #include <initializer_list>
@@ -14,9 +14,9 @@ namespace {
 
 using texts = std::vector<std::string>;
 using ids_of = std::initializer_list<std::uint64_t>;
-constexpr int timeout = 10 * 19;  // ticks: ten of the cluster's longest election timeouts
+constexpr int timeout = 10 * 19;  // in ticks: ten times the longest election timeout
 
-/// Three voters have "a", and copies are made of their disks.
+/// A cluster (three voters by default) that has committed "a", with a backup of each node's disk.
 struct story {
   explicit story(cluster_options o = {{1, 2, 3}, {}, {}}) : c(std::move(o)) {
     c.elect(1);
@@ -32,12 +32,13 @@ struct story {
   void put_back(ids_of who) {
     for (const auto id : who) c.crash(id);
     c.network.clear();
-    for (const auto id : who) c.go_back(id, copies.at(id));
+    for (const auto id : who) c.restore_from_backup(id, copies.at(id));
   }
   void start(ids_of who) {
     for (const auto id : who) c.restart(id);
   }
-  /// Somebody leads soon, and everybody who is up is whole and has this and the next write.
+  /// Expects that a leader is elected soon, and that every running node is fully repaired and has
+  /// `log` followed by one more write.
   void expect_whole_again(texts log) {
     c.tick_all(timeout + 100);
     ASSERT_TRUE(c.leader());
@@ -55,7 +56,7 @@ struct story {
   std::map<std::uint64_t, disk> copies;
 };
 
-TEST(copies, one_of_three_is_brought_up_by_the_others) {
+TEST(restored_nodes, one_of_three_is_repaired_by_the_others) {
   story s;
   s.write(1, "b");
   s.put_back({3});
@@ -66,8 +67,9 @@ TEST(copies, one_of_three_is_brought_up_by_the_others) {
   EXPECT_EQ(s.c.texts(3), (texts{"a", "b"}));
 }
 
-// "b" is committed by 1 and 3, and 2 never saw it. If 3 voted with its older log, 2 would lead.
-TEST(copies, one_does_not_help_a_leader_that_lacks_what_was_committed_with_its_help) {
+// Nodes 1 and 3 commit "b", and node 2 never receives it. If node 3 voted based on its older log,
+// node 2 would become leader.
+TEST(restored_nodes, do_not_vote_for_a_node_that_lacks_an_entry_they_helped_commit) {
   story s;
   s.c.isolate(2);
   s.write(1, "b");
@@ -82,8 +84,8 @@ TEST(copies, one_does_not_help_a_leader_that_lacks_what_was_committed_with_its_h
   s.expect_whole_again({"a", "b"});
 }
 
-// The counterpart: the test above can fail.
-TEST(copies, one_that_does_not_know_loses_what_was_committed) {
+// Shows that the previous test can fail.
+TEST(restored_nodes, an_undetected_restore_loses_a_committed_entry) {
   story s;
   s.c.isolate(2);
   s.write(1, "b");
@@ -95,44 +97,45 @@ TEST(copies, one_that_does_not_know_loses_what_was_committed) {
   EXPECT_THROW(s.c.tick_all(timeout), std::logic_error);
 }
 
-TEST(copies, all_three_vote_anew_and_the_newest_of_them_leads) {
+TEST(restored_nodes, if_all_three_are_restored_the_newest_log_wins_the_election) {
   story s;
   s.write(1, "b");
   s.copy(2);
   s.write(1, "lost");
   s.put_back({1, 2, 3});
-  s.c.forget_lost_time();
+  s.c.forget_lost_commits();
   s.start({1, 2, 3});
   s.expect_whole_again({"a", "b"});
   EXPECT_EQ(s.c.leader(), 2u);
-  EXPECT_GT(s.c.at(2).current_term(), term{1'000'000}) << "a term of the lost time is used again";
+  EXPECT_GT(s.c.at(2).current_term(), term{1'000'000})
+      << "a term from after the backup could be reused";
 }
 
-TEST(copies, a_learner_with_entries_of_the_lost_time_says_that_it_cannot_follow) {
+TEST(restored_nodes, a_learner_with_entries_newer_than_the_backups_reports_that_it_cannot_follow) {
   story s{{{1, 2, 3}, {4}, {}}};
   for (const char* what : {"b", "c"}) s.write(1, what);
   s.put_back({1, 2, 3});
-  s.c.forget_lost_time();
+  s.c.forget_lost_commits();
   s.start({1, 2, 3});
   s.c.tick_all(timeout + 100);
   ASSERT_TRUE(s.c.leader());
   for (const char* what : {"x", "y", "z"}) s.write(*s.c.leader(), what);
   EXPECT_TRUE(s.c.at(4).is_left_over());
-  EXPECT_EQ(s.c.texts(4), (texts{"a", "b", "c"})) << "nothing is mixed";
+  EXPECT_EQ(s.c.texts(4), (texts{"a", "b", "c"})) << "the two histories must not be mixed";
   for (const std::uint64_t id : {1, 2, 3}) EXPECT_FALSE(s.c.at(id).is_left_over());
 }
 
-TEST(copies, a_lone_voter_leads_again_by_itself) {
+TEST(restored_nodes, a_lone_voter_leads_again_by_itself) {
   story s{{{1}, {}, {}}};
   s.write(1, "lost");
   s.put_back({1});
-  s.c.forget_lost_time();
+  s.c.forget_lost_commits();
   s.start({1});
   s.expect_whole_again({"a"});
 }
 
-// The copy is of the time when it was alone.
-TEST(copies, a_lone_voter_finds_out_that_others_have_come) {
+// The backup dates from when node 1 was the only member.
+TEST(restored_nodes, a_lone_voter_detects_members_added_after_the_backup) {
   story s{{{1}, {}, {}}};
   for (const std::uint64_t id : {2, 3}) {
     s.c.add_blank(id);
@@ -149,7 +152,7 @@ TEST(copies, a_lone_voter_finds_out_that_others_have_come) {
   EXPECT_NE(s.c.leader(), 1u);
 }
 
-TEST(copies, two_of_three_wait_for_the_third) {
+TEST(restored_nodes, two_of_three_wait_for_the_third) {
   story s;
   s.put_back({1, 2, 3});
   s.start({1, 2});
@@ -160,8 +163,8 @@ TEST(copies, two_of_three_wait_for_the_third) {
   s.expect_whole_again({"a"});
 }
 
-// What they acknowledged together since then nobody has.
-TEST(copies, two_of_three_and_one_that_is_none_elect_nobody) {
+// Entries that only the two restored nodes acknowledged after the backup would be lost.
+TEST(restored_nodes, two_restored_nodes_and_one_original_elect_no_leader) {
   story s;
   s.put_back({1, 2});
   s.start({1, 2});
@@ -171,7 +174,7 @@ TEST(copies, two_of_three_and_one_that_is_none_elect_nobody) {
   EXPECT_FALSE(s.c.at(3).recovering());
 }
 
-TEST(copies, one_with_a_damaged_log_among_them_elects_nobody) {
+TEST(restored_nodes, elect_no_leader_if_one_also_has_a_damaged_log) {
   story s;
   s.put_back({1, 2, 3});
   s.c.damage(3, log_index{3});
@@ -182,8 +185,8 @@ TEST(copies, one_with_a_damaged_log_among_them_elects_nobody) {
   EXPECT_TRUE(s.c.at(1).beyond_repair() && s.c.at(3).beyond_repair());
 }
 
-// The copies are older than the admission of node 4, which has what was written since.
-TEST(copies, wait_as_long_as_a_whole_candidate_has_a_newer_log) {
+// The backups predate the addition of node 4, which has the later entries.
+TEST(restored_nodes, wait_while_an_intact_candidate_has_a_newer_log) {
   story s;
   s.c.add_blank(4);
   ASSERT_TRUE(s.c.at(1).propose_conf(change(conf_op::voter, 4)));
@@ -194,12 +197,12 @@ TEST(copies, wait_as_long_as_a_whole_candidate_has_a_newer_log) {
   s.c.tick_all(3 * timeout);
   EXPECT_FALSE(s.c.leader());
   s.c.nodes.erase(4);
-  s.c.forget_lost_time();
+  s.c.forget_lost_commits();
   s.expect_whole_again({"a"});
 }
 
-// Some are whole by then, and some are not.
-TEST(copies, who_crash_on_their_way_back_find_a_leader_again) {
+// At the time of the crash, some nodes are already repaired and some are not.
+TEST(restored_nodes, elect_a_leader_again_after_crashing_during_the_repair) {
   int elected = 0;
   for (int delivered = 0; delivered < 40; ++delivered) {
     story s;
@@ -230,7 +233,8 @@ TEST(copies, who_crash_on_their_way_back_find_a_leader_again) {
   EXPECT_GT(elected, 20);
 }
 
-/// Messages are lost and reordered and nodes crash while copies of several ages find together.
+/// Restores all nodes from backups of different ages, then loses and reorders messages and crashes
+/// nodes while the cluster re-forms.
 class random_return {
  public:
   explicit random_return(std::uint64_t seed)
@@ -245,7 +249,7 @@ class random_return {
       if (below(40) == 0) s_.copy(id);
     }
     for (const auto& [id, n] : s_.c.nodes) s_.put_back({id});
-    s_.c.forget_lost_time();
+    s_.c.forget_lost_commits();
     for (const auto& [id, n] : s_.c.nodes) s_.start({id});
     for (int i = 0; i < 3000; ++i) step();
     for (const auto& [id, n] : s_.c.nodes)
@@ -295,7 +299,7 @@ class random_return {
   int proposed_ = 0;
 };
 
-TEST(copies, of_all_ages_find_together_whatever_happens_on_the_way) {
+TEST(restored_nodes, of_different_ages_form_a_cluster_despite_random_faults) {
   for (std::uint64_t seed = 1; seed <= 200; ++seed) {
     SCOPED_TRACE(seed);
     ASSERT_NO_THROW(random_return{seed}.run());

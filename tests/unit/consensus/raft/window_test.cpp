@@ -1,4 +1,5 @@
-// The window of a follower against a route with a disk at its end, in virtual microseconds.
+// Tests the adaptive window of in-flight appends against a simulated network link and follower
+// disk. Time is virtual, in microseconds.
 #include "runtime/consensus/raft/window.hpp"
 
 #include <gtest/gtest.h>
@@ -14,21 +15,22 @@ using amount = flight_window::amount;
 
 constexpr amount limits{256, 16 << 20};
 
-// What lies between a leader that always has something to send and its acknowledgements: half a
-// round trip, a processor, a disk that takes everything that waits in one sync, and half a round
-// trip back. An acknowledgement is for all of one sync.
+// The delays between a leader that always has data to send and its acknowledgements: half a round
+// trip, the follower's CPU, a disk that syncs all waiting messages together, and half a round trip
+// back. One acknowledgement covers all messages of a sync.
 struct follower {
   std::uint64_t round_trip_us = 100;
   std::uint64_t sync_us = 100;
-  std::uint64_t bytes_per_us = 500;  // on top of the sync; 0: they take no time
-  std::uint64_t message_us = 0;      // of its processor, for each message
+  // disk throughput, in addition to the sync time; 0 means unlimited
+  std::uint64_t bytes_per_us = 500;
+  std::uint64_t message_us = 0;  // CPU time per message
   std::uint64_t message_bytes = 4096;
 };
 
 struct outcome {
   amount window;
-  std::uint64_t acknowledged = 0;  // messages, in the second half of the time
-  std::uint64_t mean_queue = 0;    // messages on their way then, on average
+  std::uint64_t acknowledged = 0;  // messages acknowledged in the second half of the run
+  std::uint64_t mean_queue = 0;    // mean number of messages in flight in the second half
 };
 
 class link {
@@ -56,7 +58,7 @@ class link {
 
  private:
   struct append {
-    std::uint64_t due_us = 0;  // at the end of the present leg of its way
+    std::uint64_t due_us = 0;  // when the current stage of the append's path ends
     flight_window::mark mark;
   };
 
@@ -100,8 +102,8 @@ class link {
 };
 
 struct comparison {
-  outcome deep;   // with the limits as windows
-  outcome right;  // with the window that adapts
+  outcome deep;   // with a window fixed at the limits
+  outcome right;  // with the adaptive window
 };
 
 comparison compare(const follower& f, std::uint64_t duration_us) {
@@ -115,13 +117,13 @@ void expect_no_loss(const comparison& c) {
   EXPECT_GE(c.right.acknowledged * 100, c.deep.acknowledged * 95);
 }
 
-TEST(window, that_is_shown_no_clock_stays_at_its_limits) {
+TEST(window, stays_at_its_limits_without_a_clock) {
   flight_window w(limits);
   EXPECT_EQ(link(w, false).saturate({}, 100'000).window.messages, limits.messages);
   EXPECT_EQ(w.shortest_us(), 0u);
 }
 
-TEST(window, without_limits_none_comes_about) {
+TEST(window, is_unbounded_if_no_limits_are_configured) {
   flight_window w({0, 0});
   for (std::uint64_t now = 1000; now < 1'000'000; now += 1000) {
     const auto mark = w.sent({50, 50'000}, now);
@@ -130,27 +132,28 @@ TEST(window, without_limits_none_comes_about) {
   EXPECT_FALSE(w.is_full({1'000'000, std::uint64_t{1} << 40}));
 }
 
-// Limited by what the disk writes per second: 256 messages would be many times what fits.
-TEST(window, of_a_follower_with_a_slow_disk_is_what_the_disk_takes) {
+// Disk throughput is the bottleneck, so 256 messages in flight would be far too many.
+TEST(window, shrinks_to_the_throughput_of_a_slow_disk) {
   const auto c = compare({.sync_us = 20, .bytes_per_us = 20}, 4'000'000);
   expect_no_loss(c);
   EXPECT_LT(c.right.mean_queue, c.deep.mean_queue / 8);
 }
 
-TEST(window, of_a_follower_whose_processor_is_the_limit_is_what_it_handles) {
+TEST(window, shrinks_to_the_throughput_of_a_slow_cpu) {
   const auto c = compare({.message_us = 20}, 2'000'000);
   expect_no_loss(c);
   EXPECT_LT(c.right.mean_queue, c.deep.mean_queue / 4);
 }
 
-// Every sync is dear, and takes whatever waits: more on its way makes more arrive, without an end.
-TEST(window, does_not_bind_where_a_deeper_one_helps) {
+// Each sync is expensive but covers all waiting messages, so a larger window always increases
+// throughput.
+TEST(window, does_not_limit_throughput_where_a_larger_window_helps) {
   expect_no_loss(compare({.round_trip_us = 20'000, .bytes_per_us = 0}, 4'000'000));
   expect_no_loss(compare({.round_trip_us = 50, .sync_us = 8'000, .bytes_per_us = 0}, 8'000'000));
   expect_no_loss(compare({.round_trip_us = 0, .sync_us = 200, .bytes_per_us = 0}, 1'000'000));
 }
 
-TEST(window, of_large_messages_is_bound_by_bytes) {
+TEST(window, is_bounded_by_bytes_for_large_messages) {
   const auto c = compare({.bytes_per_us = 50, .message_bytes = 1 << 20}, 20'000'000);
   expect_no_loss(c);
   EXPECT_LT(c.right.mean_queue, c.deep.mean_queue / 2);
@@ -169,7 +172,7 @@ TEST(window, follows_a_disk_that_becomes_slow_and_fast_again) {
   EXPECT_GE(after.acknowledged * 100, before.acknowledged * 2 * 95);
 }
 
-// Ten seconds without a shorter delay: the window closes for a moment and measures anew.
+// After ten seconds without a shorter delay, the window shrinks briefly to measure the delay again.
 TEST(window, learns_that_a_route_became_longer) {
   flight_window w(limits);
   link l(w, true);
@@ -183,8 +186,8 @@ TEST(window, learns_that_a_route_became_longer) {
   EXPECT_GE(after.acknowledged * 100, deep.acknowledged * 95);
 }
 
-// The queue that the window keeps is not taken for the route, however long it stands.
-TEST(window, does_not_grow_by_its_own_queue) {
+// The delay caused by the window's own queue is never mistaken for network delay.
+TEST(window, does_not_grow_because_of_its_own_queue) {
   flight_window w(limits);
   link l(w, true);
   const follower slow{.sync_us = 20, .bytes_per_us = 20};
@@ -193,7 +196,7 @@ TEST(window, does_not_grow_by_its_own_queue) {
   EXPECT_LE(late.window.messages, soon.window.messages * 2);
 }
 
-TEST(window, who_has_little_to_send_proves_nothing_by_it) {
+TEST(window, does_not_shrink_when_there_is_little_to_send) {
   flight_window w(limits);
   link l(w, true);
   const auto before = l.saturate({.round_trip_us = 5'000}, 2'000'000);
@@ -214,8 +217,9 @@ TEST(window, one_pause_of_a_follower_does_not_close_it) {
   EXPECT_GE(w.allowed().messages * 2, before.window.messages);
 }
 
-// In the core: one window per follower, fed by the time that the driver shows.
-TEST(window, of_each_follower_follows_its_own_delays) {
+// The core has one window per follower, and measures delays with the time that the driver passes
+// in.
+TEST(window, adapts_to_the_delay_of_each_follower_separately) {
   cluster c({{1, 2, 3}, {}, [](config& k) {
                k.prevote = k.check_quorum = false;
                k.max_inflight_msgs = 64;
@@ -231,7 +235,7 @@ TEST(window, of_each_follower_follows_its_own_delays) {
   };
   for (int i = 0; i < 30; ++i) {
     c.at(1).note_time(us);
-    for (int n = 0; n < 70; ++n) {  // more than the limit: both windows are full
+    for (int n = 0; n < 70; ++n) {  // more than the limit, so both windows fill up
       c.propose(1, "x");
       c.take(1);
     }

@@ -1,4 +1,4 @@
-// Witnesses: voters that keep the terms of entries and not their data.
+// Tests witnesses: voters that store the index and term of each entry, but not its payload.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -8,7 +8,7 @@
 namespace blixard::raft::test {
 namespace {
 
-// 1 and 2 have data, 3 is the witness.
+// Nodes 1 and 2 store data, and node 3 is the witness.
 cluster_options two_and_a_witness() {
   return {.voters = {1, 2, 3},
           .learners = {},
@@ -17,7 +17,7 @@ cluster_options two_and_a_witness() {
           .witnesses = {3}};
 }
 
-TEST(witness, gets_places_and_terms_and_no_data) {
+TEST(witness, receives_indexes_and_terms_but_no_payloads) {
   cluster c(two_and_a_witness());
   c.elect(1);
   const log_index index = c.propose(1, "payload");
@@ -28,7 +28,7 @@ TEST(witness, gets_places_and_terms_and_no_data) {
   EXPECT_EQ(c.texts(2), std::vector<std::string>{"payload"});
 }
 
-TEST(witness, gets_changes_of_the_configuration_whole) {
+TEST(witness, receives_configuration_changes_in_full) {
   cluster c(two_and_a_witness());
   c.elect(1);
   ASSERT_TRUE(c.at(1).propose_conf(change(conf_op::learner, 4)));
@@ -36,7 +36,7 @@ TEST(witness, gets_changes_of_the_configuration_whole) {
   EXPECT_EQ(c.at(3).configuration().learners, ids({4}));
 }
 
-TEST(witness, is_enough_with_the_leader_for_a_commit) {
+TEST(witness, forms_a_commit_quorum_with_the_leader) {
   cluster c(two_and_a_witness());
   c.elect(1);
   c.isolate(2);
@@ -45,7 +45,7 @@ TEST(witness, is_enough_with_the_leader_for_a_commit) {
   EXPECT_EQ(c.at(1).commit(), index);
 }
 
-TEST(witness, votes_and_does_not_vote_for_a_log_that_is_behind_its_own) {
+TEST(witness, votes_but_not_for_a_log_that_is_behind_its_own) {
   cluster c(two_and_a_witness());
   c.elect(1);
   c.isolate(2);
@@ -53,7 +53,7 @@ TEST(witness, votes_and_does_not_vote_for_a_log_that_is_behind_its_own) {
   c.settle();
   c.crash(1);
   c.heal();
-  // 2 does not have what is committed: it must not win, and 3 is who prevents it.
+  // Node 2 lacks a committed entry and must not win. The witness prevents it.
   ASSERT_TRUE(c.at(2).campaign());
   c.settle();
   EXPECT_FALSE(c.at(2).is_leader());
@@ -61,7 +61,7 @@ TEST(witness, votes_and_does_not_vote_for_a_log_that_is_behind_its_own) {
   c.elect(1);
   c.crash(1);
   c.tick_all(60);
-  EXPECT_TRUE(c.at(2).is_leader()) << "with the vote of 3";
+  EXPECT_TRUE(c.at(2).is_leader()) << "elected with the witness's vote";
   EXPECT_EQ(c.texts(2), std::vector<std::string>{"only on 1, its term on 3"});
 }
 
@@ -74,14 +74,14 @@ TEST(witness, never_campaigns) {
   EXPECT_EQ(c.at(3).role(), role::follower);
 }
 
-TEST(witness, is_not_handed_the_leadership) {
+TEST(witness, cannot_be_the_target_of_a_leadership_transfer) {
   cluster c(two_and_a_witness());
   c.elect(1);
   EXPECT_EQ(c.at(1).transfer(node_id{3}).error(), refusal::invalid);
 }
 
-// 2 and 3 are witnesses: a majority without any data.
-TEST(witness, acknowledgements_alone_commit_nothing_that_no_disk_has) {
+// Nodes 2 and 3 are witnesses, so they form a majority without any data.
+TEST(witness, acknowledgements_do_not_commit_an_entry_whose_data_is_on_no_disk) {
   cluster c({.voters = {1, 2, 3},
              .learners = {},
              .tune = [](config& k) { k.prevote = k.check_quorum = false; },
@@ -97,13 +97,14 @@ TEST(witness, acknowledgements_alone_commit_nothing_that_no_disk_has) {
   for (const std::uint64_t id : {2, 3}) c.drain(id);
   while (c.deliver_one()) {
   }
-  EXPECT_EQ(c.at(1).commit(), before) << "the leader's memory is the only place of its data";
+  EXPECT_EQ(c.at(1).commit(), before) << "the payload exists only in the leader's memory";
   c.settle();
   EXPECT_EQ(c.at(1).commit(), index);
 }
 
-// Otherwise 3 would know an entry that nobody has, and keep 1 from leading again.
-TEST(witness, hears_of_an_entry_when_the_leaders_disk_has_it) {
+// Otherwise the witness would record an entry whose data no node has, and would refuse to vote for
+// node 1 again.
+TEST(witness, receives_an_entry_only_once_it_is_durable_on_the_leader) {
   cluster c(two_and_a_witness());
   c.elect(1);
   c.isolate(2);
@@ -117,11 +118,11 @@ TEST(witness, hears_of_an_entry_when_the_leaders_disk_has_it) {
   c.crash(1);
   c.restart(1);
   c.elect(1);
-  EXPECT_TRUE(c.at(1).is_leader()) << "with the vote of 3";
+  EXPECT_TRUE(c.at(1).is_leader()) << "elected with the witness's vote";
 }
 
-// Who is removed must not be the only one with the data of what is committed.
-TEST(witness, a_change_that_leaves_nobody_with_the_data_is_refused) {
+// The removed node must not be the only one that has the data of a committed entry.
+TEST(witness, a_change_that_leaves_no_node_with_the_data_is_refused) {
   cluster c(two_and_a_witness());
   c.elect(1);
   c.isolate(2);
@@ -139,7 +140,7 @@ TEST(witness, a_change_that_leaves_nobody_with_the_data_is_refused) {
   EXPECT_EQ(c.at(1).log().at(*taken).kind, entry_kind::conf);
 }
 
-TEST(witness, a_removed_leader_waits_for_somebody_with_data) {
+TEST(witness, a_removed_leader_waits_for_a_follower_that_stores_data) {
   cluster c(two_and_a_witness());
   c.elect(1);
   c.settle();
@@ -148,7 +149,8 @@ TEST(witness, a_removed_leader_waits_for_somebody_with_data) {
   ASSERT_TRUE(removal);
   ASSERT_EQ(c.at(1).log().at(*removal).kind, entry_kind::conf);
   c.settle();
-  EXPECT_LT(c.at(1).commit(), *removal) << "1 and the witness are a quorum, but 1 leaves";
+  EXPECT_LT(c.at(1).commit(), *removal)
+      << "node 1 and the witness form a quorum, but node 1 is being removed";
   c.drop = {};
   c.tick_all(5);
   EXPECT_FALSE(c.at(1).is_leader());

@@ -1,4 +1,5 @@
-// The checksum against its definition, at every length around where the way to it changes.
+// Compares the CRC-32C implementation with its definition, at all lengths around the points where
+// it switches algorithms.
 #include "runtime/consensus/storage/checksum.hpp"
 
 #include <gtest/gtest.h>
@@ -18,14 +19,14 @@ std::uint32_t by_definition(std::uint32_t crc, const std::vector<unsigned char>&
   return crc;
 }
 
-TEST(checksum, is_the_one_of_the_standard) {
+TEST(checksum, matches_the_standard_test_vectors) {
   const std::string digits = "123456789";
   EXPECT_EQ(~crc32c(crc_start, digits.data(), digits.size()), 0xE3069283U);
   const std::vector<unsigned char> zeros(32);  // RFC 3720, B.4
   EXPECT_EQ(~crc32c(crc_start, zeros.data(), zeros.size()), 0x8A9136AAU);
 }
 
-TEST(checksum, is_right_at_every_length) {
+TEST(checksum, is_correct_at_every_length) {
   std::vector<unsigned char> bytes;
   for (unsigned i = 0; i < 600; ++i) {
     EXPECT_EQ(crc32c(i, bytes.data(), bytes.size()), by_definition(i, bytes)) << i << " bytes";
@@ -33,7 +34,7 @@ TEST(checksum, is_right_at_every_length) {
   }
 }
 
-TEST(checksum, goes_on_from_piece_to_piece) {
+TEST(checksum, can_be_computed_incrementally) {
   std::vector<unsigned char> bytes(700);
   for (std::size_t i = 0; i < bytes.size(); ++i) bytes[i] = static_cast<unsigned char>(i * 31);
   const auto whole = crc32c(crc_start, bytes.data(), bytes.size());

@@ -1,5 +1,6 @@
-// A data directory knows whether it is a copy (runtime/consensus/storage/file_identity.hpp):
-// whatever crash comes in between, no original becomes one, and no copy forgets that it is.
+// Tests that the store detects a data directory that was copied, for example restored from a backup
+// (runtime/consensus/storage/file_identity.hpp). No crash may make an original look like a copy, or
+// a copy look like an original.
 #include <chrono>
 #include <filesystem>
 #include <thread>
@@ -14,7 +15,7 @@ namespace {
 namespace fs = std::filesystem;
 const std::string meta_path = std::string{dir} + "/meta";
 
-/// A log of ten entries, copied, and of twenty.
+/// A log of twenty entries, and a backup (`older_`) taken when it had ten.
 class copied_directory : public testing::Test {
  protected:
   copied_directory() {
@@ -33,7 +34,7 @@ class copied_directory : public testing::Test {
   std::unique_ptr<sim_disk> older_;
 };
 
-TEST_F(copied_directory, is_known_for_one_until_the_node_is_whole_again) {
+TEST_F(copied_directory, stays_marked_as_a_copy_until_the_node_is_repaired) {
   disk_.put_back(*older_);
   {
     auto [store, found] = open(disk_);
@@ -46,7 +47,7 @@ TEST_F(copied_directory, is_known_for_one_until_the_node_is_whole_again) {
   disk_.kill_process();
   {
     auto [store, found] = open(disk_);
-    EXPECT_FALSE(found.copied) << "that is told once";
+    EXPECT_FALSE(found.copied) << "the copy is reported only once";
     EXPECT_TRUE(found.repair_to);
     EXPECT_EQ(found.hard.floor, no_floor);
     auto voted = hard(9, 1, 10);
@@ -65,7 +66,7 @@ TEST_F(copied_directory, is_known_for_one_until_the_node_is_whole_again) {
   EXPECT_EQ(found.hard.floor, blixard::term{});
 }
 
-TEST_F(copied_directory, is_one_after_a_power_cut_at_any_moment_of_its_first_start) {
+TEST_F(copied_directory, is_still_detected_after_a_power_cut_at_any_point_of_its_first_start) {
   disk_.put_back(*older_);
   std::size_t cuts = 0;
   for (std::uint64_t call = 1;; ++call, ++cuts) {
@@ -84,7 +85,7 @@ TEST_F(copied_directory, is_one_after_a_power_cut_at_any_moment_of_its_first_sta
   EXPECT_GT(cuts, 5U);
 }
 
-TEST_F(copied_directory, is_not_what_a_power_cut_makes_of_an_original) {
+TEST_F(copied_directory, is_not_falsely_detected_after_a_power_cut_on_the_original) {
   std::size_t cuts = 0;
   for (std::uint64_t call = 1;; ++call, ++cuts) {
     sim_disk disk = disk_;
@@ -100,8 +101,8 @@ TEST_F(copied_directory, is_not_what_a_power_cut_makes_of_an_original) {
   EXPECT_GT(cuts, 8U);
 }
 
-// cp writes into the files that are there.
-TEST_F(copied_directory, is_known_where_its_bytes_are_put_into_the_files_of_the_original) {
+// cp overwrites existing files in place, so the files keep their identity.
+TEST_F(copied_directory, is_detected_when_the_original_files_are_overwritten_in_place) {
   const auto put_bytes_back = [&](const std::string& path) {
     const auto old = older_->content(path);
     disk_.cut(path, 0);
@@ -109,7 +110,7 @@ TEST_F(copied_directory, is_known_where_its_bytes_are_put_into_the_files_of_the_
     ASSERT_TRUE(file);
     ASSERT_TRUE((*file)->pwrite(old, 0));
   };
-  // The copy was made while this process ran.
+  // Take the backup while the store is open.
   {
     auto [store, found] = open(disk_);
     older_ = std::make_unique<sim_disk>(disk_);
@@ -123,7 +124,7 @@ TEST_F(copied_directory, is_known_where_its_bytes_are_put_into_the_files_of_the_
   EXPECT_EQ(found.last_index, log_index{20});
 }
 
-TEST_F(copied_directory, with_a_damaged_log_is_damaged) {
+TEST_F(copied_directory, with_a_damaged_log_counts_as_damaged) {
   disk_.put_back(*older_);
   disk_.zero(std::string{dir} + "/wal/" + segment_name(1), 600, 200);
   {
@@ -137,8 +138,8 @@ TEST_F(copied_directory, with_a_damaged_log_is_damaged) {
   EXPECT_EQ(found.hard.floor, blixard::term{});
 }
 
-// Its log may have gaps, wherever it is.
-TEST_F(copied_directory, of_one_that_is_being_repaired_is_damaged) {
+// The log of a directory under repair may have gaps, and so may any copy of it.
+TEST_F(copied_directory, taken_during_a_repair_counts_as_damaged) {
   disk_.zero(std::string{dir} + "/wal/" + segment_name(1), 600, 200);
   {
     auto [store, found] = open(disk_);
@@ -152,8 +153,8 @@ TEST_F(copied_directory, of_one_that_is_being_repaired_is_damaged) {
   EXPECT_EQ(found.hard.floor, blixard::term{});
 }
 
-// Programs that did not know of copies wrote zeros there.
-TEST_F(copied_directory, that_does_not_say_what_it_was_counts_as_an_original) {
+// Versions that did not detect copies wrote zeros in place of the file identity.
+TEST_F(copied_directory, without_a_stored_identity_counts_as_an_original) {
   for (std::uint64_t at = 0; at < 16384; at += 4096) {
     const auto bytes = older_->content(meta_path).subspan(at, 512);
     std::vector<std::byte> copy{bytes.begin(), bytes.end()};
@@ -163,26 +164,26 @@ TEST_F(copied_directory, that_does_not_say_what_it_was_counts_as_an_original) {
   }
   disk_.put_back(*older_);
   EXPECT_FALSE(open(disk_).found.repair_to);
-  // From here on it is known.
+  // Opening the store recorded the identity, so later copies are detected.
   const sim_disk newer{disk_};
   disk_.put_back(newer);
   EXPECT_TRUE(open(disk_).found.repair_to);
 }
 
-TEST(file_identity, is_compared_by_what_both_sides_know) {
+TEST(file_identity, compares_only_the_fields_that_both_sides_have) {
   const file_identity file{.born_ns = 5, .number = 7, .volume = 1};
   EXPECT_FALSE(differ(file, file));
   EXPECT_TRUE(differ(file, {.born_ns = 6, .number = 7, .volume = 1}));
   EXPECT_FALSE(differ(file, {.born_ns = 5, .number = 8, .volume = 1}));
-  EXPECT_TRUE(differ(file, {.born_ns = 5, .number = 7, .volume = 2})) << "a snapshot of btrfs";
-  EXPECT_TRUE(differ(file, {.number = 8})) << "a kernel that does not tell the time";
+  EXPECT_TRUE(differ(file, {.born_ns = 5, .number = 7, .volume = 2})) << "a btrfs snapshot";
+  EXPECT_TRUE(differ(file, {.number = 8})) << "a kernel that does not report creation times";
   EXPECT_FALSE(differ(file, {.number = 7}));
   EXPECT_FALSE(differ(file, {}));
   EXPECT_FALSE(differ({}, file));
 }
 
-// On whatever this test runs.
-TEST(file_identity, outlives_a_move_and_no_copy_of_the_directory) {
+// Uses the real file system of the machine that runs the test.
+TEST(file_identity, survives_renaming_the_directory_but_not_copying_it) {
   const fs::path root = fs::path{testing::TempDir()} / "blixard-copy-test";
   fs::remove_all(root);
   fs::create_directories(root);
@@ -199,7 +200,8 @@ TEST(file_identity, outlives_a_move_and_no_copy_of_the_directory) {
   const auto original = (*handle)->identity();
   if (original.born_ns == 0 && original.number == 0)
     GTEST_SKIP() << "this file system tells nothing";
-  // Times of files are as coarse as the kernel's ticks: a copy within the same one passes for it.
+  // File creation times have the resolution of a kernel tick, so a copy made in the same tick would
+  // look like the original. Wait for the next tick.
   const auto is_later = [&] {
     const auto probe = files.open(at("probe"), open_mode::create);
     const bool is_another = probe && differ((*probe)->identity(), original);

@@ -1,9 +1,9 @@
-// Crashes: whatever a power cut leaves of the unsynced writes, what comes back is what was synced
-// plus a prefix of what was not.
+// Tests recovery from crashes. Whichever unsynced writes survive a power cut, the store must
+// recover everything that was synced plus a prefix of what was not.
 //
-// A script of writes runs on a simulated disk. It is stopped at every sync in turn, and from there
-// the power is cut with every possible prefix of the unsynced sectors. A model says which states
-// may be found.
+// A script of writes runs on a simulated disk. It is stopped at each sync in turn, and the power is
+// then cut with every possible prefix of the unsynced sectors. A model defines which recovered
+// states are valid.
 #include <algorithm>
 #include <cerrno>
 #include <functional>
@@ -14,7 +14,7 @@
 namespace blixard::storage::test {
 namespace {
 
-/// What is on disk, as Raft sees it.
+/// The contents of the disk, as Raft sees them.
 struct state {
   log_index snap_index;
   blixard::term snap_term;
@@ -36,7 +36,7 @@ struct state {
   }
 };
 
-/// Runs batches through a store and keeps the states that a crash may leave.
+/// Tracks the batches written to a store, and the states that a crash may leave.
 class model {
  public:
   explicit model(state now = {}) : synced_{now}, now_{std::move(now)}, possible_{now_} {}
@@ -58,11 +58,12 @@ class model {
     synced_ = now_;
     possible_ = {now_};
   }
-  /// They found no space: some may be there all the same, until something is in their place.
+  /// Records entries that were refused for lack of space. Some of them may still be on disk until
+  /// they are overwritten.
   void note_refused(std::vector<entry> entries) { refused_.push_back(std::move(entries)); }
   [[nodiscard]] const state& now() const { return now_; }
 
-  /// Empty if `found` may be, otherwise what is wrong.
+  /// Returns an empty string if `found` is a valid state, or else a description of the problem.
   [[nodiscard]] std::string judge(const recovery& found) const {
     if (found.corrupt) return "reported as damage: " + found.corrupt->what;
     bool term_seen = false;
@@ -78,8 +79,8 @@ class model {
   }
 
  private:
-  /// `written`, and behind it the beginning of what was refused; or, where a snapshot within that
-  /// left nothing before it, the rest.
+  /// Returns true if `found` is `written` followed by a prefix of a refused write. If a snapshot
+  /// within the refused range left `written` empty, `found` may start in the middle of that write.
   [[nodiscard]] bool is_refused_behind(const std::vector<entry>& written,
                                        const std::vector<entry>& found) const {
     const auto [end, behind] = std::ranges::mismatch(written, found);
@@ -90,8 +91,8 @@ class model {
       return std::mismatch(behind, found.end(), from, r.end()).first == found.end();
     });
   }
-  /// Term and vote are those of this state, or older ones (they are written last), raised to the
-  /// term of the last entry.
+  /// Term and vote must be those of `s` or of an earlier state, because they are written last. The
+  /// term is raised to that of the last entry.
   [[nodiscard]] bool judge_hard(const state& s, const recovery& found) const {
     if (found.hard.commit > found.last_index) return false;
     for (const state& h : possible_) {
@@ -115,15 +116,15 @@ struct step {
   std::optional<hard_state> state;
   std::optional<blixard::snapshot> snap;
   std::vector<entry> second_batch;
-  std::uint64_t save_at = 0;  // snapshot of the node's own state, then compaction
-  std::optional<blixard::snapshot> second_snap;  // of the second batch
+  std::uint64_t save_at = 0;  // if not 0, take a local snapshot at this index and compact
+  std::optional<blixard::snapshot> second_snap;  // the snapshot of the second batch
 };
 
 persist_batch batch_of_step(const step& s) {
   return {persist_seq{1}, s.snap ? &*s.snap : nullptr, s.entries, s.state, true};
 }
 
-/// Runs one step; false where the disk failed (as planned).
+/// Runs one step. Returns false if the disk failed because of an injected fault.
 bool run(store& disk, const step& s, model& expected) {
   std::vector<persist_batch> batches{batch_of_step(s)};
   if (!s.second_batch.empty())
@@ -153,16 +154,16 @@ std::vector<step> script() {
   steps.push_back({make_entries(8, 9, 2, 300), hard(2, 0, 7), {}, {}, 0});
   steps.push_back({make_entries(10, 20, 2, 400), hard(2, 3, 9), {}, {}, 15});
   steps.push_back({make_entries(21, 30, 2, 300), hard(2, 3, 20), {}, {}, 0});
-  // From a peer, ahead of the log; in one batch with entries behind it.
+  // A peer's snapshot beyond the end of the log, in one batch with the entries that follow it.
   steps.push_back({make_entries(101, 104, 4, 100), hard(4, 0, 100), make_snapshot(100, 4), {}, 0});
   steps.push_back({make_entries(105, 140, 4, 500), hard(4, 0, 104), {}, {}, 0});
-  // From a peer, inside the log: the tail stays.
+  // A peer's snapshot within the log: the later entries are kept.
   steps.push_back({{}, hard(4, 0, 120), make_snapshot(120, 4), make_entries(141, 142, 4), 0});
-  // From a peer, inside the log, of another term: the whole log goes.
+  // A peer's snapshot within the log but with a different term: the whole log is discarded.
   steps.push_back({make_entries(131, 133, 6), hard(6, 2, 130), make_snapshot(130, 5), {}, 0});
   steps.push_back({make_entries(134, 190, 6, 400), hard(6, 2, 133), {}, {}, 180});
   steps.push_back({make_entries(191, 195, 6), {}, {}, {}, 0});
-  // Entries and then, in the same write, a snapshot in the middle of them: the tail stays.
+  // Entries, and in the same write a snapshot in the middle of them: the later entries are kept.
   steps.push_back({make_entries(196, 205, 6, 200),
                    {},
                    {},
@@ -172,7 +173,7 @@ std::vector<step> script() {
   return steps;
 }
 
-/// Runs the script until the `stop`th sync, which fails. Returns whether the end was reached.
+/// Runs the script until sync number `stop`, which fails. Returns true if the script completed.
 bool run_until(sim_disk& disk, std::uint64_t stop, model& expected) {
   disk.fail_sync(stop, EIO);
   auto opened = store::open(disk, dir, options(4096));
@@ -183,7 +184,7 @@ bool run_until(sim_disk& disk, std::uint64_t stop, model& expected) {
   return true;
 }
 
-TEST(crash, every_prefix_of_unsynced_sectors_at_every_sync) {
+TEST(crash, recovers_from_every_prefix_of_unsynced_sectors_at_every_sync) {
   std::size_t crashes = 0;
   bool reached_end = false;
   for (std::uint64_t stop = 1; !reached_end; ++stop) {
@@ -203,7 +204,7 @@ TEST(crash, every_prefix_of_unsynced_sectors_at_every_sync) {
   EXPECT_GT(crashes, 400U);
 }
 
-TEST(crash, a_crash_right_after_recovery_finds_the_same) {
+TEST(crash, a_crash_right_after_recovery_recovers_the_same_state) {
   for (std::uint64_t stop = 1;; ++stop) {
     sim_disk disk;
     model expected;
@@ -222,8 +223,8 @@ TEST(crash, a_crash_right_after_recovery_finds_the_same) {
   }
 }
 
-/// A random life of a store: writes, some of which find no space, then a crash somewhere, again and
-/// again.
+/// Runs a store through a series of incarnations. Each makes random writes, some of which run out
+/// of space, and ends with a crash at a random point.
 class random_lives {
  public:
   explicit random_lives(std::uint64_t seed) : disk_(seed), random_(seed * 77 + 1) {}
@@ -234,7 +235,7 @@ class random_lives {
       auto opened = store::open(disk_, dir, options(4096));
       if (!opened) return "open: " + opened.error().message;
       const auto wrong = expected_.judge(opened->found);
-      if (!wrong.empty()) return "life " + std::to_string(incarnation) + ": " + wrong;
+      if (!wrong.empty()) return "incarnation " + std::to_string(incarnation) + ": " + wrong;
       known = {opened->found.snap.index, opened->found.snap.term, opened->found.entries,
                opened->found.hard};
       expected_ = model{known};
@@ -258,14 +259,15 @@ class random_lives {
     disk_.fail_sync(0, 0);
   }
 
-  /// Writes entries while the disk is nearly full; others take their place afterwards. False where
-  /// it failed, as planned.
+  /// Writes entries while the disk is nearly full; later writes overwrite them. Returns false if
+  /// the disk failed because of an injected fault.
   bool is_refused(store& store) {
     const state& now = expected_.now();
     const std::uint64_t first =
         1 + (now.entries.empty() ? now.snap_index.value() : now.entries.back().index.value());
     const auto term = std::max<std::uint64_t>(1, now.hard.term.value());
-    // Others than next_step() makes: behind a copy of its beginning the rest would be log again.
+    // Use sizes that next_step() never produces. If a later write were identical to the start of
+    // this one, the remainder would become valid log again.
     const auto entries = make_entries(first, first + below(12), term, 901 + below(900));
     const persist_batch batch{persist_seq{1}, nullptr, entries, {}, true};
     disk_.set_faults({.capacity_bytes = disk_.used() + below(2000)});
@@ -294,7 +296,7 @@ class random_lives {
       h.commit = log_index{at};
       from = at + 1;
     } else if (h.term != now.hard.term && first_free <= last) {
-      from = first_free + below(last + 1 - first_free);  // a new leader's tail
+      from = first_free + below(last + 1 - first_free);  // a new leader replaces the tail
     }
     const std::uint64_t count = below(12);
     if (count != 0) s.entries = make_entries(from, from + count - 1, term, 1 + below(900));
@@ -321,7 +323,7 @@ class random_lives {
   std::uint64_t random_;
 };
 
-TEST(crash, random_lives_keep_what_was_synced) {
+TEST(crash, random_crashes_keep_everything_that_was_synced) {
   for (std::uint64_t seed = 1; seed <= (is_quick_tier() ? 100 : 1000); ++seed) {
     const auto wrong = random_lives{seed}.run(12);
     ASSERT_EQ(wrong, "") << "seed " << seed;

@@ -1,8 +1,9 @@
-// Damage: whatever happens to the bytes behind the store's back, nothing wrong is silently accepted
-// and nothing acknowledged silently dropped.
+// Tests damage to the store's files. Whatever happens to the bytes on disk, the store must not
+// silently accept wrong data or silently drop acknowledged data.
 //
-// Every single-bit flip and every truncation of a log of several segments, lost, swapped and stale
-// sectors, and the same for term and vote and for snapshots.
+// The tests cover every single-bit flip and every truncation of a log with several segments, as
+// well as lost, swapped and stale sectors. They do the same for the term and vote, and for
+// snapshots.
 #include <algorithm>
 #include <functional>
 
@@ -14,9 +15,9 @@
 namespace blixard::storage::test {
 namespace {
 
-const std::uint64_t stride = is_quick_tier() ? 101 : 1;  // of the exhaustive loops
+const std::uint64_t stride = is_quick_tier() ? 101 : 1;  // step of the exhaustive loops
 
-/// Three segments with 260 entries in about 80 KiB, term and vote, all durable.
+/// A store with a term, a vote and 260 entries (about 80 KiB in three segments), all durable.
 class damage : public testing::Test {
  protected:
   damage() {
@@ -34,23 +35,24 @@ class damage : public testing::Test {
       if (used(wal_ + "/" + name) != 0) files_.push_back(wal_ + "/" + name);
   }
 
-  /// Found as it was written.
+  /// Returns true if `found` is exactly what was written.
   [[nodiscard]] bool is_whole(const recovery& found) const {
     return !found.corrupt && found.entries == entries_ && found.hard == hard(5, 3, 255) &&
            found.truncated_bytes == 0;
   }
-  /// Either whole, or said to be damaged, with nothing but a prefix of the truth.
+  /// Returns an empty string if the log is intact, or if it is reported as damaged and holds a
+  /// prefix of the written entries. Otherwise returns a description of the problem.
   [[nodiscard]] std::string judge(file_system& fs) const {
     const auto found = store::examine(fs, dir);
     if (!found) return "error: " + found.error().message;
     if (is_whole(*found)) return {};
     if (!found->corrupt) return "silently accepted";
-    if (found->entries.size() > entries_.size()) return "entries out of nothing";
+    if (found->entries.size() > entries_.size()) return "more entries than were written";
     if (!std::equal(found->entries.begin(), found->entries.end(), entries_.begin()))
       return "wrong entries";
     return {};
   }
-  /// Where the log's own bytes end in each file.
+  /// Returns the offset at which the log data in `file` ends.
   [[nodiscard]] std::uint64_t used(const std::string& file) const {
     const auto bytes = disk_.content(file);
     std::uint64_t end = bytes.size();
@@ -93,7 +95,7 @@ TEST_F(damage, every_flipped_bit_of_the_log_is_reported) {
   }
 }
 
-TEST_F(damage, a_flipped_bit_behind_the_log_changes_nothing) {
+TEST_F(damage, a_flipped_bit_after_the_end_of_the_log_changes_nothing) {
   const auto& file = files_.back();
   for (std::uint64_t at = used(file); at < disk_.content(file).size(); at += 61) {
     disk_.flip_bit(file, at, at % 8);
@@ -155,8 +157,8 @@ TEST_F(damage, swapped_segments_are_reported) {
   EXPECT_TRUE(is_reported(damaged));
 }
 
-TEST_F(damage, a_sector_that_went_back_in_time_is_reported) {
-  // The last segment as it was before 40 more entries were written over its zeros.
+TEST_F(damage, a_sector_that_reverted_to_older_contents_is_reported) {
+  // Save the last segment before 40 more entries overwrite its zeroed space.
   const auto& file = files_.back();
   const std::uint64_t end = used(file);
   const std::vector<std::byte> before(disk_.content(file).begin(), disk_.content(file).end());
@@ -164,7 +166,7 @@ TEST_F(damage, a_sector_that_went_back_in_time_is_reported) {
     auto [store, found] = open(disk_, with_);
     const auto more = make_entries(261, 300, 5, 200);
     persist(*store, more, hard(5, 3, 300));
-    ASSERT_TRUE(store->prepare());  // marks what is durable
+    ASSERT_TRUE(store->prepare());  // records how far the log is durable
     entries_.insert(entries_.end(), more.begin(), more.end());
   }
   ASSERT_GT(used(file), end + 4 * sector);
@@ -176,7 +178,7 @@ TEST_F(damage, a_sector_that_went_back_in_time_is_reported) {
 }
 
 TEST_F(damage, lost_sectors_of_acknowledged_writes_are_reported) {
-  // The disk says yes and does nothing; the power cut shows it.
+  // The disk acknowledges some writes without performing them, which a power cut reveals.
   std::size_t lost = 0;
   for (std::uint64_t seed = 1; seed <= 200; ++seed) {
     sim_disk liar{seed};
@@ -205,7 +207,7 @@ TEST_F(damage, lost_sectors_of_acknowledged_writes_are_reported) {
   EXPECT_GT(lost, 50U);
 }
 
-TEST_F(damage, a_bit_flip_in_the_last_record_is_damage_also_right_after_a_power_cut) {
+TEST_F(damage, a_bit_flip_in_the_last_record_is_reported_even_right_after_a_power_cut) {
   {
     auto [store, found] = open(disk_, with_);
     ASSERT_TRUE(store->flush_hint());
@@ -215,7 +217,7 @@ TEST_F(damage, a_bit_flip_in_the_last_record_is_damage_also_right_after_a_power_
   EXPECT_TRUE(is_reported(disk_));
 }
 
-/// The same log after a power cut that took every hint of how far it was durable.
+/// The same log after a power cut that lost every record of how far it was durable.
 class damage_without_mark : public damage {
  protected:
   damage_without_mark() {
@@ -237,11 +239,11 @@ class damage_without_mark : public damage {
   const std::size_t acknowledged_before_last_ = 256;
 };
 
-TEST_F(damage_without_mark, every_bit_of_all_but_the_last_write_is_still_reported) {
+TEST_F(damage_without_mark, a_flipped_bit_anywhere_but_in_the_last_write_is_still_reported) {
   const std::uint64_t last_write = used(files_.back()) - 4 * record_bytes(260);
   for (const auto& file : files_) {
     const std::uint64_t end = file == files_.back() ? last_write : used(file);
-    // Every bit of the headers, and one in seven of the rest.
+    // Flip every bit of the headers, and one bit in seven elsewhere.
     for (std::uint64_t bit = 0; bit < end * 8; bit += bit < 8 * sector ? stride : 6 + stride) {
       disk_.flip_bit(file, bit / 8, bit % 8);
       const auto found = store::examine(disk_, dir);
@@ -257,7 +259,7 @@ TEST_F(damage_without_mark, every_bit_of_all_but_the_last_write_is_still_reporte
   }
 }
 
-TEST_F(damage_without_mark, only_the_last_write_can_pass_for_torn) {
+TEST_F(damage_without_mark, only_the_last_write_can_be_mistaken_for_a_torn_write) {
   const auto& file = files_.back();
   for (std::uint64_t at = used(file) - 4 * record_bytes(260); at < used(file); ++at) {
     disk_.flip_bit(file, at, at % 8);
@@ -270,14 +272,14 @@ TEST_F(damage_without_mark, only_the_last_write_can_pass_for_torn) {
   }
 }
 
-TEST_F(damage_without_mark, a_segment_is_missed_even_if_only_the_header_of_the_next_is_left) {
+TEST_F(damage_without_mark, a_missing_segment_is_reported_even_if_only_the_next_header_remains) {
   ASSERT_GE(files_.size(), 3U);
   ASSERT_TRUE(disk_.unlink(files_[files_.size() - 2]));
   disk_.zero(files_.back(), sector, disk_.content(files_.back()).size() - sector);
   EXPECT_TRUE(is_reported(disk_));
 }
 
-/// Two logs that are the same up to a point and then hold other payloads at the same places.
+/// Two logs that are identical up to a point, and then hold different payloads at the same offsets.
 class damage_by_a_fork : public testing::Test {
  protected:
   damage_by_a_fork() {
@@ -294,7 +296,7 @@ class damage_by_a_fork : public testing::Test {
   sim_disk two_;
 };
 
-TEST_F(damage_by_a_fork, a_sound_record_in_the_wrong_log_is_reported) {
+TEST_F(damage_by_a_fork, a_valid_record_from_another_log_is_reported) {
   const std::string file = std::string{dir} + "/wal/0000000000000001.wal";
   const std::uint64_t record = record_bytes(200);
   const auto other = two_.content(file);
@@ -309,7 +311,7 @@ TEST_F(damage_by_a_fork, a_sound_record_in_the_wrong_log_is_reported) {
   EXPECT_GT(tried, 10U);
 }
 
-TEST_F(damage_by_a_fork, a_sound_segment_in_the_wrong_log_is_reported) {
+TEST_F(damage_by_a_fork, a_valid_segment_from_another_log_is_reported) {
   const std::string file = std::string{dir} + "/wal/0000000000000001.wal";
   const auto other = two_.content(file);
   ASSERT_EQ(other.size(), one_.content(file).size());
@@ -326,7 +328,7 @@ TEST_F(damage, a_log_that_ends_below_the_commit_hint_is_reported) {
   EXPECT_LE(found->hard.commit, found->last_index);
 }
 
-TEST_F(damage, an_unsynced_tail_that_is_cut_short_is_cut_off_and_counted) {
+TEST_F(damage, a_torn_unsynced_tail_is_truncated_and_counted) {
   const auto& file = files_.back();
   const std::uint64_t durable = used(file);
   sim_disk disk = disk_;
@@ -345,7 +347,7 @@ TEST_F(damage, an_unsynced_tail_that_is_cut_short_is_cut_off_and_counted) {
     const std::uint64_t kept = (size - durable) / record;
     ASSERT_EQ(after->found.entries.size(), entries_.size() + kept) << size;
     ASSERT_EQ(after->found.truncated_bytes, (size - durable) % record) << size;
-    // And the log goes on behind the cut.
+    // The log can be appended to after the truncation.
     persist(*after->disk, make_entries(261 + kept, 262 + kept, 6));
     torn.crash_keeping_first(0);
     const auto again = store::examine(torn, dir);
@@ -355,12 +357,12 @@ TEST_F(damage, an_unsynced_tail_that_is_cut_short_is_cut_off_and_counted) {
   }
 }
 
-TEST_F(damage, no_single_bad_sector_takes_term_or_vote_away) {
+TEST_F(damage, no_single_bad_sector_loses_the_term_or_vote) {
   const std::string meta = std::string{dir} + "/meta";
   const std::uint64_t bits = disk_.content(meta).size() * 8;
   ASSERT_EQ(bits, 4U * 4096 * 8);
   for (std::uint64_t bit = 0; bit < bits; bit += stride) {
-    if (bit / 8 % 4096 >= sector) continue;  // between the copies
+    if (bit / 8 % 4096 >= sector) continue;  // skip the padding between the copies
     disk_.flip_bit(meta, bit / 8, bit % 8);
     const auto found = store::examine(disk_, dir);
     disk_.flip_bit(meta, bit / 8, bit % 8);
@@ -421,7 +423,7 @@ TEST_F(damage, an_older_copy_of_term_and_vote_does_not_win) {
   }
 }
 
-TEST_F(damage, every_flipped_bit_and_truncation_of_the_newest_snapshot_falls_back) {
+TEST_F(damage, any_bit_flip_or_truncation_of_the_newest_snapshot_falls_back_to_the_older) {
   {
     auto [store, found] = open(disk_, with_);
     ASSERT_TRUE(store->save_snapshot(make_snapshot(100, 1, 300)));
@@ -450,7 +452,7 @@ TEST_F(damage, every_flipped_bit_and_truncation_of_the_newest_snapshot_falls_bac
   }
 }
 
-TEST_F(damage, a_snapshot_that_nothing_replaces_is_reported) {
+TEST_F(damage, a_damaged_snapshot_without_a_fallback_is_reported) {
   {
     auto [store, found] = open(disk_, with_);
     const auto snap = make_snapshot(1000, 5);
@@ -464,7 +466,7 @@ TEST_F(damage, a_snapshot_that_nothing_replaces_is_reported) {
   EXPECT_TRUE(opened.found.entries.empty());
 }
 
-TEST_F(damage, an_accepted_damage_is_remembered_until_repaired) {
+TEST_F(damage, accepted_damage_is_remembered_until_it_is_repaired) {
   disk_.flip_bit(files_[1], 5000, 2);
   std::size_t kept = 0;
   {
@@ -493,13 +495,13 @@ TEST_F(damage, an_accepted_damage_is_remembered_until_repaired) {
   EXPECT_EQ(found.last_index, log_index{270});
 }
 
-TEST_F(damage, records_of_a_recycled_segment_are_never_taken_for_new_ones) {
+TEST_F(damage, old_records_in_a_recycled_segment_are_never_mistaken_for_new_ones) {
   sim_disk disk;
   std::vector<entry> expected;
   auto opened = open(disk, options(4096));
   std::uint64_t next = 1;
   while (opened.disk->stats().recycled < 6) {
-    // Records of one size: old and new ones begin at the same offsets.
+    // All records have the same size, so old and new ones start at the same offsets.
     persist(*opened.disk, make_entries(next, next + 2, 1, 200), hard(1, 1, next));
     next += 3;
     if (next % 30 != 1) continue;

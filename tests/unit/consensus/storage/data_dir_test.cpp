@@ -1,5 +1,5 @@
-// Whose data it is, on the real file system: each kind of wrong directory has its own error and
-// exit code.
+// Tests the data directory and `blixard wal` on the real file system. Each kind of unusable
+// directory, such as one that belongs to another node, has its own error and exit code.
 #include "runtime/consensus/storage/data_dir.hpp"
 
 #include <unistd.h>
@@ -32,7 +32,7 @@ class real_disk : public testing::Test {
     const auto opened = store::open(fs_, path_.string(), with);
     if (opened) return 0;
     EXPECT_NE(opened.error().message.find(root_.string()), std::string::npos)
-        << "names no path: " << opened.error().message;
+        << "the message lacks the path: " << opened.error().message;
     return exit_code(opened.error().code);
   }
   void write_json(const std::string& text) { std::ofstream{path_ / "node.json"} << text; }
@@ -43,8 +43,8 @@ class real_disk : public testing::Test {
   std::filesystem::path path_;
 };
 
-TEST_F(real_disk, what_was_synced_is_found_again) {
-  const auto entries = make_entries(1, 3000, 2, 301);  // more pieces than one call takes
+TEST_F(real_disk, synced_data_is_recovered) {
+  const auto entries = make_entries(1, 3000, 2, 301);  // more buffers than one system call accepts
   const store_options with = options(64 * 1024);
   {
     auto opened = store::open(fs_, path_.string(), with);
@@ -64,18 +64,18 @@ TEST_F(real_disk, what_was_synced_is_found_again) {
   EXPECT_EQ(again->found.entries, std::vector<entry>(entries.begin() + 1000, entries.end()));
 }
 
-/// How many of this process's descriptors are of removed files below `dir`.
+/// Returns the number of this process's file descriptors that refer to deleted files under `dir`.
 std::size_t open_and_removed(const std::filesystem::path& dir) {
   std::size_t count = 0;
   for (const auto& fd : std::filesystem::directory_iterator("/proc/self/fd")) {
-    std::error_code gone;  // the iterator's own
+    std::error_code gone;  // the iterator's own descriptor may already be closed
     const auto target = std::filesystem::read_symlink(fd, gone).string();
     if (target.starts_with(dir.string()) && target.ends_with("(deleted)")) ++count;
   }
   return count;
 }
 
-TEST_F(real_disk, a_large_file_is_gone_at_once_and_freed_before_its_file_system_ends) {
+TEST_F(real_disk, a_large_file_is_unlinked_immediately_and_freed_before_shutdown) {
   std::filesystem::create_directories(path_);
   const std::string file = (path_ / "large").string();
   {
@@ -88,7 +88,7 @@ TEST_F(real_disk, a_large_file_is_gone_at_once_and_freed_before_its_file_system_
     std::ofstream{file} << "small";
     ASSERT_TRUE(fs.unlink(file));
     EXPECT_FALSE(*fs.exists(file));
-    EXPECT_FALSE(fs.unlink(file)) << "it is not there any more";
+    EXPECT_FALSE(fs.unlink(file)) << "the file is already deleted";
   }
   EXPECT_EQ(open_and_removed(root_), 0U);
 }
@@ -99,7 +99,7 @@ TEST_F(real_disk, a_second_node_on_the_same_directory_is_refused) {
   EXPECT_EQ(open_exit_code(me), 5);
 }
 
-TEST_F(real_disk, a_lock_that_a_dying_node_s_child_still_holds_is_waited_for) {
+TEST_F(real_disk, open_waits_for_a_lock_still_held_by_the_child_of_an_exiting_node) {
   ASSERT_EQ(open_exit_code(me), 0);
   std::promise<void> held;
   std::jthread child{[&] {
@@ -111,7 +111,7 @@ TEST_F(real_disk, a_lock_that_a_dying_node_s_child_still_holds_is_waited_for) {
   EXPECT_EQ(open_exit_code(me), 0);
 }
 
-TEST_F(real_disk, the_lock_is_free_after_the_node) {
+TEST_F(real_disk, the_lock_is_released_when_the_store_closes) {
   EXPECT_EQ(open_exit_code(me), 0);
   EXPECT_EQ(open_exit_code(me), 0);
 }
@@ -141,7 +141,7 @@ TEST_F(real_disk, a_newer_format_is_refused) {
   EXPECT_EQ(open_exit_code(me), 7);
 }
 
-TEST_F(real_disk, a_node_json_that_says_nothing_is_corruption) {
+TEST_F(real_disk, an_invalid_node_json_is_reported_as_corruption) {
   ASSERT_EQ(open_exit_code(me), 0);
   for (const char* text :
        {"", "{", "[]", "{}", R"({"format":1})", R"({"format":1,"node_id":-1,"cluster_id":"1"})",
@@ -160,21 +160,21 @@ TEST_F(real_disk, data_without_a_node_json_is_not_overwritten) {
   EXPECT_EQ(open_exit_code(me), 10);
 }
 
-TEST_F(real_disk, a_file_in_the_way_is_a_clear_error) {
+TEST_F(real_disk, a_file_in_place_of_the_directory_is_a_clear_error) {
   std::filesystem::create_directories(path_.parent_path());
   std::ofstream{path_} << "not a directory";
   EXPECT_EQ(open_exit_code(me), 3);
 }
 
 TEST_F(real_disk, a_directory_that_cannot_be_written_is_a_clear_error) {
-  // /sys takes no new directories from anybody, root included.
+  // No user can create directories in /sys, not even root.
   const auto opened = store::open(fs_, "/sys/blixard-test", options());
   ASSERT_FALSE(opened);
   EXPECT_EQ(opened.error().code, storage_errc::read_only);
   EXPECT_NE(opened.error().message.find("/sys/blixard-test"), std::string::npos);
 }
 
-TEST_F(real_disk, errors_are_told_apart) {
+TEST_F(real_disk, system_errors_map_to_distinct_error_codes) {
   EXPECT_EQ(system_error(ENOSPC, "write", "x").code, storage_errc::no_space);
   EXPECT_EQ(system_error(EDQUOT, "write", "x").code, storage_errc::no_space);
   EXPECT_EQ(system_error(EMFILE, "open", "x").code, storage_errc::no_files);
@@ -184,7 +184,7 @@ TEST_F(real_disk, errors_are_told_apart) {
   EXPECT_EQ(exit_code(storage_errc::no_space), 11);
 }
 
-TEST_F(real_disk, a_write_to_a_full_device_says_so) {
+TEST_F(real_disk, a_write_to_a_full_device_reports_no_space) {
   auto full = fs_.open("/dev/full", open_mode::write);
   ASSERT_TRUE(full);
   const auto bytes = std::as_bytes(std::span{"x", 1});
@@ -242,7 +242,7 @@ TEST_F(wal_tool, dump_lists_every_record_as_json) {
   EXPECT_NE(a.out.find(R"("type":"meta","ok":true)"), std::string::npos) << a.out;
 }
 
-TEST_F(wal_tool, verify_of_a_sound_log_succeeds) {
+TEST_F(wal_tool, verify_succeeds_on_an_intact_log) {
   make_log();
   EXPECT_EQ(run(true, false).code, 0);
   EXPECT_NE(run(true, false).out.find(": ok"), std::string::npos);
@@ -250,7 +250,7 @@ TEST_F(wal_tool, verify_of_a_sound_log_succeeds) {
                                  "\n");
 }
 
-TEST_F(wal_tool, verify_names_the_damaged_place) {
+TEST_F(wal_tool, verify_reports_the_location_of_the_damage) {
   make_log();
   spoil(600);
   const auto a = run(true, true);
@@ -261,7 +261,7 @@ TEST_F(wal_tool, verify_names_the_damaged_place) {
   EXPECT_NE(run(false, false).out.find("DAMAGED"), std::string::npos);
 }
 
-TEST_F(wal_tool, verify_changes_nothing_and_works_beside_a_node) {
+TEST_F(wal_tool, verify_changes_nothing_and_works_while_a_node_runs) {
   make_log();
   auto opened = store::open(fs_, path_.string(), options(64 * 1024));
   ASSERT_TRUE(opened);
@@ -269,8 +269,8 @@ TEST_F(wal_tool, verify_changes_nothing_and_works_beside_a_node) {
   persist(*opened->disk, make_entries(4, 4, 7));
 }
 
-/// A node beside the reader removes a segment: its name goes, and whoever has it open sees it
-/// shrink.
+/// Simulates a running node that removes a segment while the log is being read. The file is
+/// unlinked, and a reader that has it open sees it shrink.
 class removing_file_system : public file_system {
  public:
   removing_file_system(file_system& real, std::string segment, bool before_open)
@@ -309,7 +309,7 @@ class removing_file_system : public file_system {
   bool removed_ = false;
 };
 
-TEST_F(wal_tool, a_segment_that_is_removed_while_it_is_read_is_no_damage) {
+TEST_F(wal_tool, a_segment_removed_during_the_read_is_not_reported_as_damage) {
   for (const bool before_open : {true, false}) {
     std::filesystem::remove_all(path_);
     {
@@ -327,12 +327,12 @@ TEST_F(wal_tool, a_segment_that_is_removed_while_it_is_read_is_no_damage) {
     EXPECT_TRUE(beside.removed());
     EXPECT_EQ(found->damaged, 0U);
     EXPECT_TRUE(std::ranges::is_sorted(indexes));
-    EXPECT_EQ(std::ranges::adjacent_find(indexes), indexes.end()) << "told twice";
+    EXPECT_EQ(std::ranges::adjacent_find(indexes), indexes.end()) << "a record was reported twice";
     EXPECT_EQ(indexes.back(), 60U);
   }
 }
 
-TEST_F(wal_tool, damage_beside_a_segment_that_is_removed_is_still_damage) {
+TEST_F(wal_tool, real_damage_is_still_reported_when_a_segment_is_removed) {
   {
     auto opened = store::open(fs_, path_.string(), options(8192));
     for (std::uint64_t i = 1; i <= 60; ++i)
@@ -350,7 +350,7 @@ TEST_F(wal_tool, damage_beside_a_segment_that_is_removed_is_still_damage) {
   EXPECT_EQ(found->damaged, 1U);
 }
 
-TEST_F(wal_tool, a_directory_that_is_not_there_is_an_error) {
+TEST_F(wal_tool, a_missing_directory_is_an_error) {
   const auto a = run(true, false);
   EXPECT_EQ(a.code, 3);
   EXPECT_NE(a.err.find("node.json"), std::string::npos) << a.err;

@@ -1,5 +1,6 @@
-// The fault points of the store, on the real file system: this program holds the store compiled
-// with them. Whatever a point does, what was acknowledged before it is found at the next start.
+// Tests the store's fault points on the real file system, in a program that has them compiled in.
+// Whatever a fault point does, everything acknowledged before it must be recovered at the next
+// start.
 #include <unistd.h>
 
 #include <cstdlib>
@@ -29,8 +30,8 @@ class fault_points : public testing::Test {
     EXPECT_TRUE(opened) << opened.error().message;
     return std::move(*opened);
   }
-  /// Everything that passes a point: entries, a vote, an own snapshot, one from a peer.
-  static bool busy(store& disk) {
+  /// Reaches every fault point by writing entries, a vote, a local snapshot and a peer's snapshot.
+  static bool run_workload(store& disk) {
     const auto entries = make_entries(11, 20, 2, 300);
     const persist_batch first{persist_seq{2}, nullptr, entries, hard(2, 3, 15), true};
     if (!disk.write({&first, 1}) || !disk.sync()) return false;
@@ -43,7 +44,7 @@ class fault_points : public testing::Test {
     auto opened = start();
     persist(*opened.disk, make_entries(1, 10, 1, 300), hard(1, 1, 8));
   }
-  /// What seed() had synced is there, and more only as busy() wrote it.
+  /// Expects everything that seed() synced, and nothing else but data written by run_workload().
   void expect_sound(const std::string& after) {
     (void)fault::arm("", 0);
     const auto opened = start();
@@ -73,7 +74,7 @@ TEST_F(fault_points, a_crash_at_each_point_loses_nothing_that_was_acknowledged) 
         {
           (void)fault::arm(point + "=crash", 1);
           auto opened = start();
-          (void)busy(*opened.disk);
+          (void)run_workload(*opened.disk);
           ::_exit(1);
         },
         testing::ExitedWithCode(137), "")
@@ -84,13 +85,14 @@ TEST_F(fault_points, a_crash_at_each_point_loses_nothing_that_was_acknowledged) 
 
 TEST_F(fault_points, an_error_at_each_point_is_reported_and_loses_nothing) {
   for (const std::string point : points) {
-    if (point == "wal.after_sync" || point == "meta.after_sync") continue;  // nothing to fail there
+    // no operation can fail at these points
+    if (point == "wal.after_sync" || point == "meta.after_sync") continue;
     std::filesystem::remove_all(path_);
     seed();
     {
       auto opened = start();
       ASSERT_TRUE(fault::arm(point + "=error:EIO", 1));
-      EXPECT_FALSE(busy(*opened.disk)) << point;
+      EXPECT_FALSE(run_workload(*opened.disk)) << point;
     }
     expect_sound(point);
   }
@@ -103,7 +105,7 @@ TEST_F(fault_points, a_short_write_of_any_length_is_a_torn_tail) {
     {
       auto opened = start();
       ASSERT_TRUE(fault::arm("wal.before_write=short:" + std::to_string(bytes), 1));
-      EXPECT_FALSE(busy(*opened.disk));
+      EXPECT_FALSE(run_workload(*opened.disk));
     }
     expect_sound(std::to_string(bytes) + " bytes");
   }

@@ -1,4 +1,4 @@
-// Fault points: the grammar of BLIXARD_FAULTS, when a rule fires and what it does.
+// Tests fault points: the syntax of BLIXARD_FAULTS, when a rule fires and what it does.
 #include "runtime/base/faults/fault.hpp"
 
 #include <gmock/gmock.h>
@@ -15,14 +15,14 @@ class faults : public testing::Test {
   ~faults() override { (void)arm("", 0); }
 };
 
-TEST_F(faults, what_is_not_armed_does_nothing) {
+TEST_F(faults, an_unarmed_point_does_nothing) {
   ASSERT_TRUE(arm("wal.sync=error:EIO", 1));
   const auto other = hit("wal.after_sync");
   EXPECT_EQ(other.error, 0);
   EXPECT_EQ(other.short_bytes, ~std::size_t{0});
 }
 
-TEST_F(faults, an_error_is_returned_at_every_passage) {
+TEST_F(faults, an_error_is_returned_on_every_hit) {
   ASSERT_TRUE(arm("wal.sync=error:ENOSPC", 1));
   EXPECT_EQ(hit("wal.sync").error, ENOSPC);
   EXPECT_EQ(hit("wal.sync").error, ENOSPC);
@@ -51,12 +51,12 @@ TEST_F(faults, percent_is_seeded) {
   EXPECT_LT(count, 360);
 }
 
-TEST_F(faults, short_says_how_many_bytes) {
+TEST_F(faults, short_returns_the_number_of_bytes) {
   ASSERT_TRUE(arm("snap.write=short:17@1", 1));
   EXPECT_EQ(hit("snap.write").short_bytes, 17U);
 }
 
-TEST_F(faults, crash_ends_the_process_with_137) {
+TEST_F(faults, crash_exits_with_status_137) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
   EXPECT_EXIT(
       {
@@ -73,7 +73,7 @@ TEST_F(faults, throw_is_an_exception_that_names_the_point) {
               testing::ThrowsMessage<std::runtime_error>("fault point apply.before"));
 }
 
-TEST_F(faults, a_wrong_item_is_named) {
+TEST_F(faults, the_error_names_the_invalid_item) {
   for (const char* wrong : {"x", "=crash", "x=", "x=explode", "x=crash:1", "x=throw:1", "x=error",
                             "x=error:EWHAT", "x=error:0", "x=sleep:", "x=sleep:-1", "x=short:a",
                             "x=crash@0", "x=crash@", "x=crash%101", "a=crash,b"}) {
@@ -84,7 +84,7 @@ TEST_F(faults, a_wrong_item_is_named) {
   EXPECT_NE(arm("a=crash,b=oops", 1).error().find("\"b=oops\""), std::string::npos);
 }
 
-TEST_F(faults, a_wrong_list_leaves_what_was_armed) {
+TEST_F(faults, an_invalid_list_leaves_the_armed_rules_unchanged) {
   ASSERT_TRUE(arm("x=error:5", 1));
   ASSERT_FALSE(arm("x=error:6,y", 1));
   EXPECT_EQ(hit("x").error, 5);

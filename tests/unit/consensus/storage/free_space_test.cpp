@@ -1,4 +1,4 @@
-// Claims about the room in a data directory: when there is none, and when there is some again.
+// Tests when a data directory counts as full, and when it has enough free space again.
 #include "runtime/consensus/storage/free_space.hpp"
 
 #include <gtest/gtest.h>
@@ -10,7 +10,7 @@ namespace {
 
 using enum free_space;
 
-TEST(free_space, between_its_bounds_nothing_changes) {
+TEST(free_space, keeps_its_state_between_the_two_thresholds) {
   EXPECT_EQ(room_with(full_below_bytes, enough), enough);
   EXPECT_EQ(room_with(full_below_bytes - 1, enough), full);
   EXPECT_EQ(room_with(full_below_bytes, full), full);
@@ -19,7 +19,7 @@ TEST(free_space, between_its_bounds_nothing_changes) {
   EXPECT_EQ(room_with(full_below_bytes, read_only), enough);
 }
 
-TEST(free_space, of_a_folder_is_what_its_file_system_has) {
+TEST(free_space, of_a_directory_is_that_of_its_file_system) {
   const blixard::test::temporary_directory here;
   EXPECT_EQ(look_at_room(here.path(), full), enough);
   EXPECT_EQ(look_at_room(here / "nothing", enough), read_only);

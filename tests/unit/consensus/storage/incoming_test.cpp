@@ -1,4 +1,4 @@
-// Claims about what is kept of a snapshot under way, and about packed snapshot data.
+// Tests the storage of a partially received snapshot, and the compression of snapshot data.
 #include "runtime/consensus/storage/incoming.hpp"
 
 #include "runtime/consensus/storage/compression.hpp"
@@ -14,7 +14,7 @@ incoming_name name_of(const blixard::snapshot& s) {
   return {s.index, s.term, s.data.size(), 0x1234567890ABCDEF};
 }
 
-/// Keeps the first `chunks` chunks.
+/// Stores the first `chunks` chunks of `s`.
 void keep(store& disk, const blixard::snapshot& s, std::size_t chunks) {
   for (std::size_t i = 0; i < chunks; ++i) {
     const auto kept =
@@ -31,7 +31,7 @@ void expect_prefix(const recovery& found, const blixard::snapshot& s, std::size_
   EXPECT_EQ(std::memcmp(found.incoming->data->data(), s.data.data(), found.incoming->received), 0);
 }
 
-TEST(incoming, a_restarted_process_finds_what_had_arrived_and_adds_to_it) {
+TEST(incoming, a_restarted_process_finds_the_received_data_and_appends_to_it) {
   sim_disk files;
   const auto s = make_snapshot(50, 2, 10 * chunk);
   keep(*open(files).disk, s, 4);
@@ -45,7 +45,7 @@ TEST(incoming, a_restarted_process_finds_what_had_arrived_and_adds_to_it) {
   expect_prefix(open(files).found, s, 5 * chunk);
 }
 
-TEST(incoming, whatever_a_power_cut_leaves_is_a_prefix_of_the_snapshot) {
+TEST(incoming, a_power_cut_leaves_a_prefix_of_the_snapshot) {
   sim_disk files;
   const auto s = make_snapshot(50, 2, 10 * chunk);
   auto opened = open(files);
@@ -79,7 +79,7 @@ TEST(incoming, every_flipped_bit_leaves_a_prefix_or_nothing) {
   }
 }
 
-TEST(incoming, bytes_that_do_not_follow_are_passed_over_and_offset_0_begins_anew) {
+TEST(incoming, non_contiguous_data_is_ignored_and_offset_0_starts_over) {
   sim_disk files;
   const auto s = make_snapshot(50, 2, 10 * chunk);
   const auto t = make_snapshot(60, 2, 10 * chunk);
@@ -97,7 +97,7 @@ TEST(incoming, bytes_that_do_not_follow_are_passed_over_and_offset_0_begins_anew
   expect_prefix(found, t, chunk);
 }
 
-TEST(incoming, it_goes_when_a_snapshot_is_installed_and_an_older_one_is_no_use) {
+TEST(incoming, is_deleted_when_a_snapshot_is_installed_and_ignored_if_outdated) {
   sim_disk files;
   const auto s = make_snapshot(50, 2, 10 * chunk);
   auto opened = open(files);
@@ -109,7 +109,7 @@ TEST(incoming, it_goes_when_a_snapshot_is_installed_and_an_older_one_is_no_use) 
   EXPECT_FALSE(open(files).found.incoming);
 }
 
-TEST(incoming, without_space_nothing_is_kept_and_the_node_goes_on) {
+TEST(incoming, is_discarded_on_a_full_disk_and_the_store_keeps_working) {
   sim_disk files;
   const auto s = make_snapshot(50, 2, 10 * chunk);
   auto opened = open(files);
@@ -133,7 +133,7 @@ slice packed(const slice& raw, std::size_t piece) {
   return p.finish();
 }
 
-TEST(packing, comes_back_whatever_the_size_of_the_pieces_and_is_smaller) {
+TEST(packing, compresses_and_round_trips_with_any_chunk_size) {
   const auto raw = make_entry(1, 1, 300'000).data;
   for (const std::size_t piece : {std::size_t{7}, std::size_t{64'000}, raw.size()}) {
     const auto small = packed(raw, piece);
@@ -147,26 +147,26 @@ TEST(packing, comes_back_whatever_the_size_of_the_pieces_and_is_smaller) {
   EXPECT_TRUE(nothing->empty());
 }
 
-TEST(packing, what_is_not_packed_comes_back_as_it_is) {
+TEST(packing, unpack_returns_uncompressed_data_unchanged) {
   const auto raw = make_entry(1, 1, 5000).data;
   EXPECT_EQ(*unpack(raw), raw);
   EXPECT_TRUE(unpack({})->empty());
 }
 
-TEST(packing, every_flipped_bit_and_every_truncation_behind_the_mark_is_seen) {
+TEST(packing, bit_flips_and_truncations_after_the_magic_number_are_detected) {
   const auto raw = make_entry(1, 1, 20'000).data;
   const auto good = packed(raw, 1000);
   for (std::size_t bit = 8 * 8; bit < good.size() * 8; ++bit) {
     auto bad = std::string{good.text()};
     bad[bit / 8] = static_cast<char>(bad[bit / 8] ^ (1 << (bit % 8)));
     const auto back = unpack(slice::copy_of(bad));
-    EXPECT_TRUE(!back || *back == raw) << "bit " << bit;  // zstd has bits that mean nothing
+    EXPECT_TRUE(!back || *back == raw) << "bit " << bit;  // zstd ignores some bits
   }
   for (std::size_t size = 16; size < good.size(); ++size)
     EXPECT_FALSE(unpack(good.sub(0, size))) << size;
 }
 
-TEST(packing, a_size_that_cannot_be_is_refused_before_memory_is_taken) {
+TEST(packing, an_impossible_size_is_refused_before_memory_is_allocated) {
   auto bad = std::string{packed(make_entry(1, 1, 500).data, 500).text()};
   bad[15] = 0x7F;
   EXPECT_FALSE(unpack(slice::copy_of(bad)));

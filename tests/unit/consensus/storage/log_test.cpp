@@ -1,5 +1,5 @@
-// The log's housekeeping and its failures: rotation, recycling, compaction, a full disk, a sync
-// error.
+// Tests the log's maintenance (rotation, recycling, compaction) and its handling of a full disk and
+// of sync errors.
 #include <algorithm>
 #include <cerrno>
 
@@ -15,11 +15,11 @@ persist_batch batch_of(const std::vector<entry>& entries) {
 
 std::size_t wal_files(sim_disk& disk) { return disk.list(std::string{dir} + "/wal")->size(); }
 
-TEST(log, a_payload_is_written_from_where_it_is) {
-  // No copy: the gathered write of 1,000 entries is one call, and nothing is sized by the payloads.
+TEST(log, payloads_are_written_without_copying) {
+  // 1,000 entries take one gathered write, and no buffer is allocated for their payloads.
   sim_disk disk;
   auto [store, found] = open(disk, options(4 << 20));
-  const auto entries = make_entries(1, 1000, 1, 999);  // with padding
+  const auto entries = make_entries(1, 1000, 1, 999);  // this size requires padding
   const auto batch = batch_of(entries);
   const auto writes = disk.writes();
   ASSERT_TRUE(store->write({&batch, 1}));
@@ -29,7 +29,7 @@ TEST(log, a_payload_is_written_from_where_it_is) {
   EXPECT_EQ(store::examine(disk, dir)->entries, entries);
 }
 
-TEST(log, segments_are_made_ahead_so_that_a_write_extends_no_file) {
+TEST(log, segments_are_preallocated_so_that_no_write_extends_a_file) {
   sim_disk disk;
   auto [store, found] = open(disk, options(64 * 1024));
   for (std::uint64_t i = 1; i <= 400; ++i) {
@@ -84,7 +84,7 @@ TEST(log, compaction_keeps_what_the_older_snapshot_needs) {
   EXPECT_EQ(after->entries, make_entries(181, 200, 1, 200));
 }
 
-TEST(log, files_stay_few_over_a_long_life) {
+TEST(log, the_number_of_files_stays_bounded_over_time) {
   sim_disk disk;
   auto [store, found] = open(disk, options(8192));
   for (std::uint64_t i = 1; i <= 3000; ++i) {
@@ -102,7 +102,7 @@ TEST(log, files_stay_few_over_a_long_life) {
   EXPECT_EQ(store::examine(disk, dir)->last_index, log_index{3000});
 }
 
-TEST(log, a_full_disk_refuses_the_write_and_takes_it_when_there_is_space) {
+TEST(log, a_write_refused_by_a_full_disk_succeeds_once_there_is_space) {
   sim_disk disk;
   auto [store, found] = open(disk, options(4096));
   const auto first = make_entries(1, 5, 1, 100);
@@ -117,7 +117,7 @@ TEST(log, a_full_disk_refuses_the_write_and_takes_it_when_there_is_space) {
   EXPECT_EQ(refused.error().code, storage_errc::no_space);
   EXPECT_EQ(store->last_index(), log_index{5});
   EXPECT_FALSE(store->dirty());
-  // Term and vote have their space already.
+  // The term and vote use preallocated space.
   persist(*store, {}, hard(2, 1, 3));
   disk.set_faults({});
   auto all = first;
@@ -130,8 +130,9 @@ TEST(log, a_full_disk_refuses_the_write_and_takes_it_when_there_is_space) {
   EXPECT_EQ(after->hard, hard(2, 1, 3));
 }
 
-/// What a start finds after the first entry of a client was torn whose value holds a good record of
-/// a directory without a salt: one that proves that this place was durable before.
+/// Returns the state recovered after a torn write of an entry whose payload contains a forged
+/// record. The record is valid for a directory without a salt, and claims that this position was
+/// already durable.
 recovery torn_over_a_forged_record(std::uint64_t salt) {
   sim_disk disk;
   auto with = options();
@@ -153,14 +154,15 @@ recovery torn_over_a_forged_record(std::uint64_t salt) {
   return *store::examine(disk, dir);
 }
 
-TEST(log, a_torn_write_of_a_value_that_looks_like_a_record_is_no_damage) {
+TEST(log, a_torn_write_of_a_payload_that_looks_like_a_record_is_not_damage) {
   const auto after = torn_over_a_forged_record(0x5a17);
   ASSERT_FALSE(after.corrupt) << after.corrupt->what;
   EXPECT_EQ(after.last_index, log_index{5});
-  EXPECT_TRUE(torn_over_a_forged_record(0).corrupt) << "the record would be believed";
+  EXPECT_TRUE(torn_over_a_forged_record(0).corrupt)
+      << "without a salt, the forged record is accepted";
 }
 
-TEST(log, without_a_descriptor_for_the_next_segment_a_write_is_refused_and_taken_later) {
+TEST(log, a_write_refused_for_lack_of_file_descriptors_succeeds_later) {
   sim_disk disk;
   auto [store, found] = open(disk, options(4096));
   const auto first = make_entries(1, 5, 1, 100);
@@ -184,8 +186,7 @@ TEST(log, without_a_descriptor_for_the_next_segment_a_write_is_refused_and_taken
   EXPECT_EQ(after->entries, all);
 }
 
-TEST(log,
-     without_a_descriptor_a_segment_becomes_no_spare_and_what_follows_is_durable_all_the_same) {
+TEST(log, recycling_is_skipped_without_file_descriptors_and_later_writes_are_durable) {
   sim_disk disk;
   auto [store, found] = open(disk, options(4096));
   for (std::uint64_t i = 1; i <= 40; ++i) persist(*store, make_entries(i, i, 1, 500));
@@ -201,8 +202,8 @@ TEST(log,
   EXPECT_EQ(after->last_index, log_index{80});
 }
 
-TEST(log, a_refused_write_with_a_snapshot_in_it_may_be_repeated_with_more_behind_it) {
-  // What is in front of the snapshot reaches the disk before the snapshot is found too large.
+TEST(log, a_refused_write_with_a_snapshot_can_be_repeated_with_more_batches) {
+  // The batches before the snapshot reach the disk before the snapshot runs out of space.
   for (const std::uint64_t room : {0U, 2500U, 6000U}) {
     sim_disk disk;
     auto [store, found] = open(disk, options(4096));
@@ -236,7 +237,7 @@ TEST(log, a_refused_write_with_a_snapshot_in_it_may_be_repeated_with_more_behind
   }
 }
 
-TEST(log, a_power_cut_on_a_full_disk_finds_what_was_acknowledged) {
+TEST(log, a_power_cut_on_a_full_disk_keeps_acknowledged_entries) {
   sim_disk disk;
   auto [store, found] = open(disk, options(4096));
   const auto first = make_entries(1, 5, 1, 100);
@@ -268,11 +269,11 @@ TEST(log, a_failed_sync_is_final) {
   ASSERT_FALSE(failed);
   EXPECT_EQ(failed.error().code, storage_errc::io);
   EXPECT_EQ(exit_code(failed.error().code), 12);
-  EXPECT_FALSE(store->sync()) << "a second sync must not claim what the first could not";
+  EXPECT_FALSE(store->sync()) << "a retried sync must not report success";
   EXPECT_FALSE(store->write({&batch, 1}));
 }
 
-TEST(log, what_a_failed_sync_left_in_the_page_cache_is_written_again_before_it_counts) {
+TEST(log, data_left_in_the_page_cache_by_a_failed_sync_is_rewritten_on_recovery) {
   for (std::uint64_t seed = 1; seed <= 20; ++seed) {
     sim_disk disk{seed};
     disk_faults forgetful;
@@ -299,7 +300,7 @@ TEST(log, what_a_failed_sync_left_in_the_page_cache_is_written_again_before_it_c
   }
 }
 
-TEST(log, no_space_at_a_sync_is_as_fatal_as_any_error_there) {
+TEST(log, enospc_during_a_sync_is_as_fatal_as_any_other_sync_error) {
   sim_disk disk;
   auto [store, found] = open(disk);
   const auto entries = make_entries(1, 3, 1);
@@ -321,9 +322,10 @@ TEST(log, a_failed_write_is_final) {
   EXPECT_FALSE(store->write({&batch, 1}));
 }
 
-// Entries 2 and 3 of term 1 are durable, their successors of term 2 are committed by the others'
-// disks and not yet on this one: a restart must not take the old ones for committed.
-TEST(log, the_commit_hint_vouches_for_no_entry_that_an_unsynced_write_replaces) {
+// Entries 2 and 3 of term 1 are durable. Their replacements of term 2 were committed by the other
+// nodes, but are not on this disk yet. After a restart, the old entries must not count as
+// committed.
+TEST(log, the_commit_hint_does_not_cover_entries_that_an_unsynced_write_replaces) {
   sim_disk disk;
   auto store = open(disk).disk;
   persist(*store, make_entries(1, 3, 1), hard(1, 1, 1));
@@ -372,7 +374,7 @@ TEST(log, a_committed_configuration_entry_stays_committed_after_a_power_cut) {
   EXPECT_EQ(store::examine(disk, dir)->hard, hard(1, 1, 3));
 }
 
-TEST(log, a_commit_ahead_of_the_own_disk_is_not_claimed) {
+TEST(log, a_commit_index_beyond_the_durable_log_is_not_stored) {
   sim_disk disk;
   auto [store, found] = open(disk);
   const auto entries = make_entries(1, 3, 1);
@@ -410,7 +412,7 @@ TEST(log, a_vote_alone_has_to_be_synced) {
   EXPECT_FALSE(store->dirty());
 }
 
-TEST(log, the_last_durable_vote_is_not_written_over) {
+TEST(log, the_last_durable_vote_is_not_overwritten) {
   sim_disk disk;
   auto [store, found] = open(disk);
   const std::string meta = std::string{dir} + "/meta";
@@ -443,7 +445,7 @@ TEST(log, a_snapshot_is_streamed_in_chunks_of_any_size) {
     done += n;
   }
   ASSERT_TRUE((*writer)->finish());
-  EXPECT_TRUE(store->latest_snapshot()->empty()) << "not in place yet";
+  EXPECT_TRUE(store->latest_snapshot()->empty()) << "the snapshot is not committed yet";
   ASSERT_TRUE(store->commit_snapshot(std::move(*writer)));
   disk.crash_keeping_first(0);
   EXPECT_EQ(store::examine(disk, dir)->snap, snap);
@@ -459,7 +461,7 @@ TEST(log, an_abandoned_snapshot_leaves_nothing) {
   EXPECT_TRUE(disk.list(std::string{dir} + "/snap")->empty());
 }
 
-TEST(log, a_snapshot_without_data_is_one) {
+TEST(log, a_snapshot_without_data_is_valid) {
   sim_disk disk;
   auto [store, found] = open(disk);
   ASSERT_TRUE(store->save_snapshot(make_snapshot(7, 1, 0)));

@@ -1,5 +1,5 @@
-// After damage: what is left is a prefix, the store goes on behind it, and that something is
-// missing is known until the peers have brought it back, whatever crash comes in between.
+// Tests recovery from a damaged log. The store keeps a prefix of the log and appends after it. It
+// remembers that entries are missing, across any crash, until the peers have restored them.
 #include <algorithm>
 
 #include "messages/limits.hpp"
@@ -36,20 +36,21 @@ class repair : public testing::Test {
     files_ = files_in(disk_, "/wal/");
   }
 
-  /// Opens a damaged disk and goes on behind the damage. Returns how many entries were left.
+  /// Opens a damaged disk and accepts the damage. Returns the index of the last surviving entry.
   static std::uint64_t accept(sim_disk& disk) {
     auto [store, found] = open(disk, with);
     EXPECT_TRUE(found.corrupt);
-    EXPECT_EQ(found.hard.commit, found.snap.index) << "what is left may have been replaced";
+    EXPECT_EQ(found.hard.commit, found.snap.index)
+        << "the surviving entries may have been replaced";
     const auto accepted = store->accept_damage();
     EXPECT_TRUE(accepted) << accepted.error().message;
     return found.last_index.value();
   }
-  /// As a leader would: the entries from `first` on, in a higher term.
+  /// Writes the entries from `first` to `last` in a higher term, as a leader would.
   static void bring_back(store& disk, std::uint64_t first, std::uint64_t last) {
     persist(disk, make_entries(first, last, 6, 100), hard(6, 0, first - 1));
   }
-  /// From damage to a full member again, through two power cuts.
+  /// Takes the store from damaged to fully repaired, with two power cuts along the way.
   void expect_repairable(sim_disk& disk, const std::string& where) const {
     const std::uint64_t left = accept(disk);
     disk.crash_keeping_first(0);
@@ -85,7 +86,7 @@ class repair : public testing::Test {
   std::vector<std::string> files_;
 };
 
-TEST_F(repair, wherever_the_log_is_damaged_it_goes_on_from_a_prefix_and_knows_that_it_does) {
+TEST_F(repair, any_damaged_sector_leaves_a_prefix_that_is_marked_for_repair) {
   std::size_t tried = 0;
   for (const auto& file : files_)
     for (std::uint64_t at = 0; at < used(file); at += sector, ++tried) {
@@ -96,7 +97,7 @@ TEST_F(repair, wherever_the_log_is_damaged_it_goes_on_from_a_prefix_and_knows_th
   EXPECT_GT(tried, 50U);
 }
 
-TEST_F(repair, whatever_became_of_whole_files_it_goes_on_from_a_prefix) {
+TEST_F(repair, removed_truncated_or_swapped_segments_leave_a_repairable_prefix) {
   const std::string wal = std::string{dir} + "/wal/";
   for (std::size_t i = 0; i + 2 < files_.size(); ++i) {
     const std::string name = files_[i];
@@ -117,7 +118,7 @@ TEST_F(repair, whatever_became_of_whole_files_it_goes_on_from_a_prefix) {
   }
 }
 
-// A segment of another log of the same node, whole in itself, in the place of ours.
+// A valid segment from a different log of the same node replaces one of this log's segments.
 TEST_F(repair, a_segment_of_another_history_is_set_aside) {
   sim_disk other;
   {
@@ -137,9 +138,9 @@ TEST_F(repair, a_segment_of_another_history_is_set_aside) {
   }
 }
 
-// The power fails in each step of accepting, and of a second attempt. At no moment may the log pass
-// for whole, or damage pass for what no peer can repair.
-TEST_F(repair, a_crash_while_damage_is_accepted_leaves_it_known) {
+// The power fails at each step of accepting the damage, and the store is opened again. The log must
+// never appear intact, and the damage must never appear unrepairable.
+TEST_F(repair, damage_stays_detected_after_a_crash_while_accepting_it) {
   for (const std::size_t segment : {0U, 1U, 3U})
     for (const bool hints_lost : {false, true}) {
       sim_disk damaged = disk_;
@@ -167,7 +168,7 @@ TEST_F(repair, a_crash_while_damage_is_accepted_leaves_it_known) {
     }
 }
 
-TEST_F(repair, what_was_committed_on_the_way_is_believed_and_the_rest_is_not) {
+TEST_F(repair, only_a_commit_index_stored_during_the_repair_is_trusted) {
   disk_.flip_bit(files_[2], 2000, 3);
   const std::uint64_t left = accept(disk_);
   {
@@ -180,7 +181,7 @@ TEST_F(repair, what_was_committed_on_the_way_is_believed_and_the_rest_is_not) {
   EXPECT_TRUE(found.repair_to);
 }
 
-TEST_F(repair, a_second_damage_is_repaired_with_the_first) {
+TEST_F(repair, further_damage_during_a_repair_extends_that_repair) {
   disk_.flip_bit(files_[3], 2000, 3);
   const std::uint64_t left = accept(disk_);
   {
@@ -197,7 +198,7 @@ TEST_F(repair, a_second_damage_is_repaired_with_the_first) {
   EXPECT_EQ(found.hard.term, blixard::term{6});
 }
 
-TEST_F(repair, without_any_readable_snapshot_the_node_starts_from_nothing_but_its_vote) {
+TEST_F(repair, without_a_readable_snapshot_only_the_term_and_vote_survive) {
   {
     auto [store, found] = open(disk_, with);
     for (const std::uint64_t at : {40, 80}) ASSERT_TRUE(store->save_snapshot(make_snapshot(at, 1)));
@@ -213,7 +214,7 @@ TEST_F(repair, without_any_readable_snapshot_the_node_starts_from_nothing_but_it
     EXPECT_TRUE(found.snap.empty());
     EXPECT_TRUE(found.entries.empty());
     EXPECT_TRUE(found.repair_to);
-    // A leader sends a snapshot and what follows it.
+    // A leader sends a snapshot and the entries after it.
     const auto snap = make_snapshot(200, 6);
     persist(*store, make_entries(201, 205, 6), hard(6, 0, 203), &snap);
     ASSERT_TRUE(store->repaired());
@@ -236,7 +237,7 @@ TEST_F(repair, the_damaged_files_are_kept_aside_and_never_read_again) {
   EXPECT_FALSE(open(disk_, with).found.corrupt);
 }
 
-TEST(start_over, an_empty_disk_of_a_known_node_remembers_the_term_and_that_all_is_missing) {
+TEST(start_over, an_empty_disk_of_a_known_node_stores_the_term_and_is_marked_for_repair) {
   sim_disk files;
   {
     auto opened = open(files);

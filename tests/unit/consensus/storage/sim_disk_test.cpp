@@ -1,4 +1,4 @@
-// The simulated disk itself: what its callers believe about crashes must be true of it.
+// Tests the simulated disk itself, because the other storage tests rely on its crash behaviour.
 #include "runtime/consensus/storage/sim_disk.hpp"
 
 #include <cerrno>
@@ -22,7 +22,7 @@ std::unique_ptr<file> make(sim_disk& disk, const std::string& path) {
   return std::move(*handle);
 }
 
-TEST(sim_disk, unsynced_data_is_read_and_lost) {
+TEST(sim_disk, unsynced_data_is_readable_but_lost_in_a_crash) {
   sim_disk disk;
   auto f = make(disk, "d/f");
   ASSERT_TRUE(f->pwrite(bytes_of("old"), 0));
@@ -53,7 +53,7 @@ TEST(sim_disk, a_write_tears_between_sectors_only) {
   EXPECT_EQ(seen.size(), 8U) << "every combination of three sectors happens";
 }
 
-TEST(sim_disk, a_file_without_a_directory_sync_is_gone) {
+TEST(sim_disk, a_new_file_is_lost_without_a_directory_sync) {
   sim_disk disk;
   auto f = make(disk, "d/f");
   ASSERT_TRUE(f->pwrite(bytes_of("x"), 0));
@@ -62,7 +62,7 @@ TEST(sim_disk, a_file_without_a_directory_sync_is_gone) {
   EXPECT_FALSE(*disk.exists("d/f"));
 }
 
-TEST(sim_disk, a_rename_is_atomic_and_durable_with_the_directory) {
+TEST(sim_disk, a_rename_is_atomic_and_durable_after_a_directory_sync) {
   sim_disk disk;
   ASSERT_TRUE(disk.make_dir("d"));
   ASSERT_TRUE(replace_file(disk, "d", "f", bytes_of("one")));
@@ -104,7 +104,7 @@ TEST(sim_disk, a_dead_process_has_no_files_and_no_locks) {
   auto second = disk.lock("d/LOCK");
   ASSERT_TRUE(second);
   lock->reset();
-  EXPECT_FALSE(disk.lock("d/LOCK")) << "the dead one gave back what it no longer had";
+  EXPECT_FALSE(disk.lock("d/LOCK")) << "the dead process released the lock of its successor";
 }
 
 TEST(sim_disk, a_failed_sync_leaves_data_unsynced) {
@@ -120,7 +120,7 @@ TEST(sim_disk, a_failed_sync_leaves_data_unsynced) {
   EXPECT_TRUE(f->sync());
 }
 
-TEST(sim_disk, a_failed_sync_may_forget_what_reads_still_see) {
+TEST(sim_disk, a_failed_sync_may_drop_data_that_reads_still_return) {
   sim_disk disk;
   disk_faults forgetful;
   forgetful.failed_sync_forgets = true;
@@ -144,10 +144,10 @@ TEST(sim_disk, power_is_lost_in_the_middle_of_the_nth_call) {
     sim_disk disk;
     ASSERT_TRUE(disk.make_dir("d"));
     ASSERT_TRUE(replace_file(disk, "d", "f", bytes_of("old")));
-    disk.lose_power_in(nth + 1);  // 1: the making of the temporary file
+    disk.lose_power_in(nth + 1);  // call 1 creates the temporary file
     EXPECT_FALSE(replace_file(disk, "d", "f", bytes_of("new"))) << nth;
     EXPECT_FALSE(disk.has_power());
-    EXPECT_FALSE(disk.sync_dir("d")) << "nothing works any more";
+    EXPECT_FALSE(disk.sync_dir("d")) << "every call fails without power";
     disk.crash();
     EXPECT_TRUE(disk.has_power());
     const auto text = text_of(disk, "d/f");
@@ -155,7 +155,7 @@ TEST(sim_disk, power_is_lost_in_the_middle_of_the_nth_call) {
   }
 }
 
-TEST(sim_disk, a_lost_and_a_misdirected_write_show_after_the_power_is_gone) {
+TEST(sim_disk, lost_and_misdirected_writes_become_visible_after_a_power_cut) {
   sim_disk lost;
   auto f = make(lost, "d/f");
   ASSERT_TRUE(lost.sync_dir("d"));
@@ -176,7 +176,8 @@ TEST(sim_disk, a_lost_and_a_misdirected_write_show_after_the_power_is_gone) {
   ASSERT_TRUE(g->sync());
   EXPECT_EQ(astray.lies(), 1U);
   astray.crash();
-  EXPECT_EQ(text_of(astray, "d/f").find('c') % 512, 0U) << "a sector, wherever it went";
+  EXPECT_EQ(text_of(astray, "d/f").find('c') % 512, 0U)
+      << "the misdirected write is sector-aligned";
 }
 
 TEST(sim_disk, capacity_is_enforced) {
@@ -186,7 +187,7 @@ TEST(sim_disk, capacity_is_enforced) {
   disk.set_faults(small);
   auto f = make(disk, "d/f");
   ASSERT_TRUE(f->pwrite(bytes_of(std::string(1000, 'x')), 0));
-  EXPECT_TRUE(f->pwrite(bytes_of(std::string(1000, 'y')), 0)) << "within what is there";
+  EXPECT_TRUE(f->pwrite(bytes_of(std::string(1000, 'y')), 0)) << "overwriting needs no extra space";
   EXPECT_EQ(f->pwrite(bytes_of("z"), 1000).error().code, storage_errc::no_space);
 }
 

@@ -1,5 +1,6 @@
-// Damage of the two small kinds of files, exhaustively: every truncation of term and vote, zeroed,
-// swapped and stale sectors of both. What is found is the truth, or is said to be damaged.
+// Tests damage to the meta file (term and vote) and to snapshot files exhaustively: every
+// truncation of the meta file, and zeroed, swapped and stale sectors. The store must recover the
+// written data or report the damage.
 #include <unistd.h>
 
 #include <algorithm>
@@ -16,7 +17,7 @@ namespace {
 
 const hard_state truth = hard(7, 3, 20);
 
-/// A snapshot of several sectors that does not shrink when it is compressed.
+/// Returns a snapshot of several sectors whose data is incompressible.
 blixard::snapshot noise(std::uint64_t index) {
   auto snap = make_snapshot(index, 1);
   std::string bytes(6000, '\0');
@@ -29,8 +30,8 @@ blixard::snapshot noise(std::uint64_t index) {
   return snap;
 }
 
-// `blixard restore` is given a disk by mistake: no memory has room for that.
-TEST(snapshot_file, is_known_by_its_first_bytes_before_it_is_read) {
+// `blixard restore` may be given a disk image by mistake, which would not fit in memory.
+TEST(snapshot_file, is_identified_by_its_header_before_the_rest_is_read) {
   std::string name = std::filesystem::temp_directory_path() / "blixard-snapshot.XXXXXX";
   const int fd = ::mkstemp(name.data());
   ASSERT_GE(fd, 0);
@@ -57,12 +58,13 @@ class small_files : public testing::Test {
     older_ = directory_ + "/" + names->front();
     newest_ = directory_ + "/" + names->back();
   }
-  /// Empty if term and vote are the truth, or their loss is reported.
+  /// Returns an empty string if the term and vote are correct or their loss is reported.
   [[nodiscard]] static std::string judge_vote(file_system& fs) {
     const auto found = store::examine(fs, dir);
     if (!found) return "error: " + found.error().message;
-    if (found->corrupt) return found->corrupt->repairable ? "said to be repairable" : "";
-    return found->hard.term == truth.term && found->hard.vote == truth.vote ? "" : "another vote";
+    if (found->corrupt) return found->corrupt->repairable ? "wrongly reported as repairable" : "";
+    return found->hard.term == truth.term && found->hard.vote == truth.vote ? ""
+                                                                            : "wrong term or vote";
   }
   [[nodiscard]] bool falls_back(file_system& fs) const {
     const auto found = store::examine(fs, dir);
@@ -77,7 +79,7 @@ class small_files : public testing::Test {
   sim_disk disk_;
 };
 
-TEST_F(small_files, every_truncation_of_term_and_vote_is_seen) {
+TEST_F(small_files, every_truncation_of_term_and_vote_is_harmless_or_detected) {
   const std::uint64_t size = disk_.content(meta_).size();
   ASSERT_EQ(size, 16384U);
   sim_disk cut = disk_;
@@ -87,10 +89,10 @@ TEST_F(small_files, every_truncation_of_term_and_vote_is_seen) {
     ASSERT_EQ(judge_vote(cut), "") << left;
     lost += store::examine(cut, dir)->corrupt ? 1 : 0;
   }
-  EXPECT_EQ(lost, 4096U + sector) << "as soon as neither copy of a slot is whole";
+  EXPECT_EQ(lost, 4096U + sector) << "damage is reported once neither copy of a slot is intact";
 }
 
-TEST_F(small_files, swapped_and_zeroed_pairs_of_sectors_of_term_and_vote_never_make_another_vote) {
+TEST_F(small_files, swapped_or_zeroed_pairs_of_sectors_never_change_the_term_or_vote) {
   const std::uint64_t size = disk_.content(meta_).size();
   for (std::uint64_t a = 0; a < size; a += sector)
     for (std::uint64_t b = a + sector; b < size; b += sector) {
@@ -106,7 +108,7 @@ TEST_F(small_files, swapped_and_zeroed_pairs_of_sectors_of_term_and_vote_never_m
     }
 }
 
-TEST_F(small_files, zeroed_swapped_and_stale_sectors_of_a_snapshot_are_seen) {
+TEST_F(small_files, zeroed_swapped_and_stale_sectors_of_a_snapshot_are_detected) {
   const std::uint64_t size = disk_.content(newest_).size();
   ASSERT_GT(size, 8 * sector);
   ASSERT_EQ(disk_.content(older_).size(), size);
@@ -128,8 +130,9 @@ TEST_F(small_files, zeroed_swapped_and_stale_sectors_of_a_snapshot_are_seen) {
   }
 }
 
-// As backups are: they may have been copied, cut off or edited on the way.
-TEST(snapshot_file, anywhere_says_why_it_is_not_whole) {
+// Backups are snapshot files outside a data directory. They may have been truncated or edited while
+// being copied.
+TEST(snapshot_file, reports_how_it_is_damaged) {
   sim_disk disk;
   ASSERT_TRUE(disk.make_dir("away"));
   const auto state = noise(5);
@@ -158,7 +161,7 @@ TEST(snapshot_file, anywhere_says_why_it_is_not_whole) {
   EXPECT_EQ(why(0, 0), "away/bad is damaged: it does not start with a snapshot header");
 }
 
-TEST_F(small_files, an_older_snapshot_under_the_name_of_a_newer_is_seen) {
+TEST_F(small_files, an_older_snapshot_under_the_name_of_a_newer_one_is_detected) {
   sim_disk disk = disk_;
   disk.overwrite(newest_, 0, disk_.content(older_));
   EXPECT_TRUE(falls_back(disk));

@@ -1,4 +1,4 @@
-// A disk that gets full, by the log itself or by others: how the log gets out of that.
+// Tests how the log recovers from a full disk, whether the log itself or other files filled it.
 #include "messages/limits.hpp"
 #include "runtime/consensus/storage/reserve.hpp"
 #include "runtime/consensus/storage/write_queue.hpp"
@@ -19,7 +19,7 @@ store_options with_reserve() {
   return with;
 }
 
-/// One entry; whether the disk took it.
+/// Writes one entry. Returns false if the disk is full.
 bool write(store& disk, std::uint64_t index) {
   const auto entries = make_entries(index, index, 1, 500);
   const persist_batch batch{persist_seq{index}, nullptr, entries, {}, true};
@@ -34,7 +34,7 @@ bool write(store& disk, std::uint64_t index) {
   return true;
 }
 
-TEST(space, snapshots_that_are_wanted_in_time_keep_the_log_from_filling_the_disk) {
+TEST(space, timely_snapshots_keep_the_log_from_filling_the_disk) {
   auto disk = small_disk();
   auto [store, found] = open(disk, with_reserve());
   std::size_t snapshots = 0;
@@ -44,7 +44,8 @@ TEST(space, snapshots_that_are_wanted_in_time_keep_the_log_from_filling_the_disk
     if (!store->room().wants_snapshot) continue;
     ++snapshots;
     ASSERT_TRUE(store->save_snapshot(make_snapshot(i, 1, 1000)));
-    ASSERT_TRUE(store->compact(log_index{1})) << "others may want to keep more: not now";
+    ASSERT_TRUE(store->compact(log_index{1}))
+        << "on a nearly full disk, compaction ignores the request to keep more";
     ASSERT_TRUE(write(*store, ++i));
     ASSERT_FALSE(store->room().wants_snapshot);
   }
@@ -55,7 +56,7 @@ TEST(space, snapshots_that_are_wanted_in_time_keep_the_log_from_filling_the_disk
   EXPECT_GE(after->last_index, log_index{5000});
 }
 
-TEST(space, a_log_that_filled_the_disk_starts_again_behind_a_snapshot_in_the_reserve) {
+TEST(space, a_log_that_filled_the_disk_resumes_after_a_snapshot_in_the_reserve) {
   auto disk = small_disk();
   auto [store, found] = open(disk, with_reserve());
   std::uint64_t next = 1;
@@ -70,7 +71,8 @@ TEST(space, a_log_that_filled_the_disk_starts_again_behind_a_snapshot_in_the_res
   ASSERT_TRUE(store->sync());
   ASSERT_TRUE(write(*store, next + 4));
   EXPECT_FALSE(store->room().full);
-  EXPECT_GT(disk.content(std::string{dir} + "/reserve").size(), 10'000U) << "it is there again";
+  EXPECT_GT(disk.content(std::string{dir} + "/reserve").size(), 10'000U)
+      << "the reserve is restored";
   disk.crash_keeping_first(0);
   const auto after = store::examine(disk, dir);
   ASSERT_FALSE(after->corrupt) << after->corrupt->what;
@@ -78,7 +80,7 @@ TEST(space, a_log_that_filled_the_disk_starts_again_behind_a_snapshot_in_the_res
   EXPECT_EQ(after->last_index, log_index{next + 4});
 }
 
-TEST(space, a_snapshot_without_space_takes_the_reserve_while_the_log_still_has_some) {
+TEST(space, a_snapshot_may_use_the_reserve_before_the_log_runs_out_of_space) {
   auto disk = small_disk();
   auto [store, found] = open(disk, with_reserve());
   ASSERT_TRUE(write(*store, 1));
@@ -88,10 +90,10 @@ TEST(space, a_snapshot_without_space_takes_the_reserve_while_the_log_still_has_s
   EXPECT_FALSE(store->save_snapshot(own));
   EXPECT_TRUE(store->free_reserve_for(own));
   EXPECT_TRUE(store->save_snapshot(own));
-  EXPECT_FALSE(store->free_reserve_for(own)) << "it is gone";
+  EXPECT_FALSE(store->free_reserve_for(own)) << "the reserve is already used";
 }
 
-TEST(space, a_start_on_a_full_disk_takes_the_reserve) {
+TEST(space, starting_on_a_full_disk_uses_the_reserve) {
   auto disk = small_disk();
   {
     auto [store, found] = open(disk, with_reserve());
@@ -103,7 +105,7 @@ TEST(space, a_start_on_a_full_disk_takes_the_reserve) {
   EXPECT_EQ(found.last_index, log_index{1});
 }
 
-TEST(space, the_reserve_grows_where_there_is_twice_the_space_and_is_found_again) {
+TEST(space, the_reserve_grows_if_twice_the_increase_is_free_and_survives_a_restart) {
   sim_disk disk;
   ASSERT_TRUE(disk.make_dir(dir));
   {
@@ -129,7 +131,7 @@ struct waiting_write {
   std::optional<hard_state> hard;
 };
 
-TEST(space, of_writes_that_wait_a_snapshot_leaves_what_the_log_holds_behind_it) {
+TEST(space, pending_writes_keep_only_the_entries_after_a_snapshot) {
   const auto indexes = [](const std::vector<waiting_write>& writes) {
     std::string out;
     for (const auto& w : writes) {
@@ -146,7 +148,7 @@ TEST(space, of_writes_that_wait_a_snapshot_leaves_what_the_log_holds_behind_it) 
       {{{make_entries(5, 7, 1)}, {}, {make_entries(8, 9, 1)}}, 4, "5t1 6t1 7t1 | | 8t1 9t1 | "},
       {{{make_entries(5, 7, 1)}, {make_entries(8, 9, 1)}}, 6, "7t1 | 8t1 9t1 | "},
       {{{make_entries(5, 7, 1)}, {make_entries(8, 9, 1)}}, 9, "| | "},
-      // The second write replaces 6 and 7 of the first, and the third 8.
+      // The second write replaces entries 6 and 7 of the first, and the third replaces entry 8.
       {{{make_entries(5, 7, 1)}, {make_entries(6, 8, 2)}, {make_entries(8, 8, 3)}},
        6,
        "| 7t2 8t2 | 8t3 | "},
@@ -158,10 +160,9 @@ TEST(space, of_writes_that_wait_a_snapshot_leaves_what_the_log_holds_behind_it) 
   }
 }
 
-// The peer's snapshot finds no space either, and the node is stopped: what the entries that were
-// left out said of the commit index must not be taken for a word about those that they were to
-// replace.
-TEST(space, what_a_peers_snapshot_leaves_out_commits_nothing_before_it_is_stored) {
+// The peer's snapshot does not fit either, and the node is stopped. The commit index that came with
+// the omitted entries must not be applied to the old entries that they would have replaced.
+TEST(space, entries_omitted_for_a_peers_snapshot_commit_nothing_until_it_is_stored) {
   sim_disk disk;
   std::vector<waiting_write> writes{{make_entries(5, 90, 2, 60'000), {}, hard(2, 2, 50)},
                                     {{}, make_snapshot(100, 2, 50'000), {}},
@@ -197,16 +198,16 @@ TEST(space, what_a_peers_snapshot_leaves_out_commits_nothing_before_it_is_stored
   EXPECT_EQ(after->hard.term, term{2});
 }
 
-// A part of a refused write stands in the next segment, whose header says where this one ends. What
-// is written then, and would fit here, must not lie behind that.
-TEST(space, what_is_written_after_a_refused_segment_is_found_again) {
+// Part of a refused write reached the next segment, whose header records where the current segment
+// ends. A later write must not be placed past that end, even if it would fit.
+TEST(space, entries_written_after_a_refused_segment_are_recovered) {
   sim_disk disk;
   const auto few = make_entries(61, 61, 1);
   {
     auto [store, found] = open(disk);
     persist(*store, make_entries(1, 60, 1), hard(1, 1, 60));
     disk.set_faults({.capacity_bytes = disk.used() + 2000});
-    const auto many = make_entries(61, 160, 1, 100);  // more than fits into this segment
+    const auto many = make_entries(61, 160, 1, 100);  // more than fits in this segment
     const persist_batch refused{persist_seq{3}, nullptr, many, {}, true};
     ASSERT_FALSE(store->write({&refused, 1}));
     const persist_batch taken{persist_seq{3}, nullptr, few, {}, true};
@@ -221,9 +222,9 @@ TEST(space, what_is_written_after_a_refused_segment_is_found_again) {
   EXPECT_FALSE(found.corrupt);
 }
 
-// What the disk took of a refused header would be a whole one behind the next zeros, and say that
-// the log ends before what was written since.
-TEST(space, a_piece_of_a_header_is_no_header_once_zeros_follow) {
+// If zeros were written after a partial header from a refused write, it would become a valid
+// header, which would claim that the log ends before the entries written since.
+TEST(space, a_partial_header_does_not_become_valid_when_zeros_follow) {
   for (std::uint64_t seed = 1; seed <= 200; ++seed) {
     sim_disk disk{seed};
     {
@@ -252,12 +253,12 @@ TEST(space, a_piece_of_a_header_is_no_header_once_zeros_follow) {
   }
 }
 
-// The snapshot took the reserve, and others the rest: where its mark finds a place later, the log
-// goes on.
-TEST(space, a_snapshot_that_is_stored_needs_no_space_a_second_time) {
+// The snapshot used the reserve and other files took the remaining space, so the snapshot's log
+// record was refused. Once there is space for that record, the log continues.
+TEST(space, a_stored_snapshot_needs_no_space_when_its_write_is_retried) {
   constexpr std::uint64_t capacity = 600'000;
   auto own = make_snapshot(9, 1, 0);
-  std::string noise;  // does not compress
+  std::string noise;  // incompressible
   for (std::uint64_t z = 88172645463325252; noise.size() < 36'500;) {
     z ^= z << 13U, z ^= z >> 7U, z ^= z << 17U;
     noise.push_back(static_cast<char>(z >> 32U));
@@ -275,12 +276,12 @@ TEST(space, a_snapshot_that_is_stored_needs_no_space_a_second_time) {
     auto [store, found] = open(disk, with_reserve());
     ASSERT_TRUE(write(*store, 1));
     others_take(capacity - disk.used());
-    const auto many = make_entries(2, 9, 1, 500);  // more than fits into this segment
+    const auto many = make_entries(2, 9, 1, 500);  // more than fits in this segment
     const persist_batch refused{persist_seq{2}, nullptr, many, {}, true};
     ASSERT_FALSE(store->write({&refused, 1}));
     const auto reserved = disk.content("data/reserve").size();
     others_take(capacity - disk.used() + reserved - noise.size() - 200);
-    if (store->write(both)) continue;  // the refused write had left it enough of a segment
+    if (store->write(both)) continue;  // the refused write had allocated enough space
     ++without_a_mark;
     ASSERT_EQ(store->latest_snapshot()->index, log_index{9});
     others_take(capacity - disk.used() - 20'000);

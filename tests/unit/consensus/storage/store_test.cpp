@@ -1,4 +1,5 @@
-// The store: what was synced is found again, in the right order, whatever happened to the rest.
+// Tests the store's basic guarantee: synced data is recovered in order, whatever happened to
+// unsynced data.
 #include "tests/unit/consensus/storage/support.hpp"
 
 namespace blixard::storage::test {
@@ -20,7 +21,7 @@ TEST(store, a_fresh_directory_is_empty_and_usable) {
   EXPECT_EQ(found.owner.cluster, cluster_id{77});
 }
 
-TEST(store, what_was_synced_is_found_after_a_power_cut) {
+TEST(store, synced_data_survives_a_power_cut) {
   sim_disk disk;
   const auto entries = make_entries(1, 50, 3, 100);
   {

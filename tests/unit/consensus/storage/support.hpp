@@ -1,4 +1,5 @@
-// What the storage tests share: entries with recognisable content, and a disk with a log on it.
+// Helpers shared by the storage tests. They build entries with recognisable content, open a store
+// and write to it.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -48,7 +49,7 @@ inline store_options options(std::size_t segment_bytes = 8192) {
   return {{node_id{1}, cluster_id{77}}, segment_bytes, 1, 0x5a17};
 }
 
-/// Opens, and fails the test where that is an error.
+/// Opens the store, and aborts the test if that fails.
 inline store::opened open(file_system& fs, const store_options& with = options()) {
   auto opened = store::open(fs, dir, with);
   if (!opened) {

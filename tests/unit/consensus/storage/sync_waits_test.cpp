@@ -1,4 +1,5 @@
-// How many syncs an entry waits for: runtime/consensus/storage/sync_waits.hpp.
+// Tests the estimate of how many syncs an entry waits for
+// (runtime/consensus/storage/sync_waits.hpp).
 #include "runtime/consensus/storage/sync_waits.hpp"
 
 #include <gtest/gtest.h>
@@ -8,7 +9,7 @@ namespace {
 
 constexpr auto one = sync_waits::one;
 
-TEST(sync_waits, of_an_entry_on_an_idle_disk_are_one) {
+TEST(sync_waits, an_entry_on_an_idle_disk_waits_for_one_sync) {
   sync_waits w;
   EXPECT_EQ(w.of(5), one);
   w.synced(100, 200);
@@ -16,21 +17,21 @@ TEST(sync_waits, of_an_entry_on_an_idle_disk_are_one) {
   EXPECT_EQ(w.of(1000), one);
 }
 
-TEST(sync_waits, of_an_entry_that_comes_in_a_sync_count_what_is_left_of_it) {
+TEST(sync_waits, an_entry_that_arrives_during_a_sync_also_waits_for_its_remainder) {
   sync_waits w;
   w.synced(100, 200);
   EXPECT_EQ(w.of(150), one + one / 2);
   EXPECT_EQ(w.of(175), one + one / 4);
 }
 
-TEST(sync_waits, of_an_entry_that_one_sync_left_behind_are_two) {
+TEST(sync_waits, an_entry_that_missed_a_sync_waits_for_two) {
   sync_waits w;
   w.synced(100, 200);
   EXPECT_EQ(w.of(100), 2 * one);
   EXPECT_EQ(w.of(50), 2 * one);
 }
 
-TEST(sync_waits, of_entries_that_come_at_any_moment_of_back_to_back_syncs_are_one_and_a_half) {
+TEST(sync_waits, back_to_back_syncs_average_one_and_a_half_waits) {
   sync_waits w;
   std::uint64_t sum = 0;
   for (std::uint64_t sync = 0; sync < 100; ++sync) {

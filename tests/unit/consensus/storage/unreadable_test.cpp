@@ -1,5 +1,5 @@
-// Bad sectors that the disk reports (EIO): damage like any other, never the end of the log, and
-// never a reason to give up what can be read.
+// Tests sectors that fail with EIO. The store treats them like any other damage: it never mistakes
+// them for the end of the log, and it keeps the data that is still readable.
 #include <algorithm>
 #include <cerrno>
 
@@ -9,7 +9,7 @@
 namespace blixard::storage::test {
 namespace {
 
-/// A file system with one bad range in one file.
+/// A file system in which one range of one file is unreadable.
 class bad_disk final : public file_system {
  public:
   explicit bad_disk(file_system& below) : below_(below) {}
@@ -91,7 +91,7 @@ class unreadable : public testing::Test {
   sim_disk disk_;
 };
 
-TEST_F(unreadable, a_bad_sector_anywhere_in_the_log_is_damage_and_what_precedes_it_is_kept) {
+TEST_F(unreadable, a_bad_sector_anywhere_in_the_log_is_damage_and_earlier_entries_are_kept) {
   const std::string wal = std::string{dir} + "/wal/";
   const auto names = disk_.list(std::string{dir} + "/wal");
   const auto all = make_entries(1, 100, 1, 260);
@@ -111,7 +111,7 @@ TEST_F(unreadable, a_bad_sector_anywhere_in_the_log_is_damage_and_what_precedes_
   }
 }
 
-TEST_F(unreadable, the_log_goes_on_without_writing_to_the_bad_sector_again) {
+TEST_F(unreadable, the_log_continues_without_writing_to_the_bad_sector_again) {
   const std::string wal = std::string{dir} + "/wal/";
   const auto names = disk_.list(std::string{dir} + "/wal");
   for (const std::uint64_t at : {0U, 2048U, 5120U}) {
@@ -134,7 +134,7 @@ TEST_F(unreadable, the_log_goes_on_without_writing_to_the_bad_sector_again) {
   }
 }
 
-TEST_F(unreadable, one_bad_sector_of_term_and_vote_costs_a_copy) {
+TEST_F(unreadable, one_bad_sector_of_term_and_vote_loses_only_a_redundant_copy) {
   const std::string meta = std::string{dir} + "/meta";
   for (std::uint64_t at = 0; at < disk_.content(meta).size(); at += sector) {
     bad_disk bad{disk_};
@@ -167,7 +167,7 @@ TEST_F(unreadable, a_bad_sector_of_the_newest_snapshot_falls_back_to_the_older) 
   EXPECT_EQ(found->warnings.size(), 1U);
 }
 
-TEST_F(unreadable, an_error_that_is_none_of_a_bad_sector_is_not_taken_for_damage) {
+TEST_F(unreadable, errors_other_than_eio_are_not_treated_as_damage) {
   EXPECT_TRUE(is_unreadable(system_error(EIO, "read", "x")));
   for (const int other : {EMFILE, ENOMEM, EACCES, ENOSPC})
     EXPECT_FALSE(is_unreadable(system_error(other, "read", "x"))) << other;
