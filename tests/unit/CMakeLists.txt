@@ -1,2 +1,2 @@
-# One folder per folder of the product.
+# There is one test directory for each directory of the product.
 blixard_subdirectories()

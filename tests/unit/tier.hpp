@@ -1,6 +1,6 @@
-// Tells a test which tier it runs in. Searches through seeds or bits run the same code again and
-// again: the quick tier samples them, and `scripts/test --full` runs them whole, also under the
-// sanitizers. A test that is started by hand runs whole.
+// Lets a test check which tier it runs in. Searches over many seeds or bits run the same code
+// repeatedly, so the quick tier runs only a sample. `scripts/test --full` runs them completely,
+// including under the sanitizers, and so does starting a test by hand.
 #pragma once
 
 #include <cstdlib>

@@ -1,5 +1,5 @@
-// Claims about the client's side of a connection: what moves to another node, what fails and how,
-// what is surely unsent.
+// Tests the client's connection handling: which requests fail over to another node, which fail and
+// with what error, and when a request is certain not to have been sent.
 #include "runtime/client/client.hpp"
 
 #include <array>
@@ -43,17 +43,17 @@ class client_test : public testing::Test {
         });
   }
 
-  /// Turns client and nodes until `done` holds; fails the test after ten seconds.
+  /// Polls the client and the nodes until `done` returns true. Fails the test after ten seconds.
   void until(const std::function<bool()>& done, std::vector<fake_node*> nodes) {
     const auto deadline = shell::system_clock().mono_ms + 10'000;
     while (!done()) {
-      ASSERT_LT(shell::system_clock().mono_ms, deadline) << "nothing happened";
+      ASSERT_LT(shell::system_clock().mono_ms, deadline) << "timed out waiting for the condition";
       for (auto* n : nodes) n->turn();
       client_->poll(1);
     }
   }
 
-  /// The lane is connected to it; what it was asked for that is forgotten.
+  /// Connects `lane` to `node` by making one request, then clears the node's recorded requests.
   void connect_to(fake_node& node, std::size_t lane = 0) {
     outcome_of_call call;
     submit(call, 10'000, "x", lane);
@@ -63,7 +63,7 @@ class client_test : public testing::Test {
     node.requests.clear();
   }
 
-  /// Lane 0 is connected to a node that has just said that the one on lane 1 leads.
+  /// Connects lane 1 to `leader` and lane 0 to `follower`, whose answer names the leader.
   void connect_to(fake_node& follower, fake_node& leader) {
     make({follower.where(), leader.where()}, 2);
     connect_to(leader, 1);
@@ -74,12 +74,12 @@ class client_test : public testing::Test {
   std::unique_ptr<client> client_;
 };
 
-endpoint nobody() {
+endpoint closed_endpoint() {
   fake_node gone;
-  return gone.where();  // closed again: connecting is refused
+  return gone.where();  // the port is closed on return, so connections are refused
 }
 
-TEST_F(client_test, answers_are_matched_by_request_whatever_their_order) {
+TEST_F(client_test, answers_are_matched_to_requests_in_any_order) {
   fake_node node(7);
   make({node.where()});
   std::vector<outcome_of_call> calls(20);
@@ -99,7 +99,7 @@ TEST_F(client_test, answers_are_matched_by_request_whatever_their_order) {
   }
 }
 
-TEST_F(client_test, the_body_and_the_deadline_arrive_as_they_were) {
+TEST_F(client_test, the_node_receives_the_body_and_the_deadline) {
   fake_node node;
   make({node.where()});
   outcome_of_call call;
@@ -114,7 +114,7 @@ TEST_F(client_test, the_body_and_the_deadline_arrive_as_they_were) {
 
 TEST_F(client_test, the_next_address_is_tried_when_a_node_is_gone) {
   fake_node node(2);
-  make({nobody(), nobody(), node.where()});
+  make({closed_endpoint(), closed_endpoint(), node.where()});
   outcome_of_call call;
   submit(call);
   until([&] { return !node.requests.empty(); }, {&node});
@@ -123,8 +123,8 @@ TEST_F(client_test, the_next_address_is_tried_when_a_node_is_gone) {
   EXPECT_FALSE(call.failed);
 }
 
-TEST_F(client_test, when_nobody_is_there_the_request_is_surely_unsent) {
-  make({nobody(), nobody()});
+TEST_F(client_test, a_request_is_certainly_unsent_if_no_node_is_reachable) {
+  make({closed_endpoint(), closed_endpoint()});
   outcome_of_call call;
   submit(call);
   until([&] { return call.calls == 1; }, {});
@@ -133,7 +133,7 @@ TEST_F(client_test, when_nobody_is_there_the_request_is_surely_unsent) {
   EXPECT_NE(call.failed->message.find("refused"), std::string::npos) << call.failed->message;
 }
 
-TEST_F(client_test, a_node_that_does_not_greet_is_left_for_the_next) {
+TEST_F(client_test, a_node_that_does_not_accept_the_hello_is_skipped) {
   fake_node silent;
   silent.mute = true;
   fake_node refusing;
@@ -146,7 +146,7 @@ TEST_F(client_test, a_node_that_does_not_greet_is_left_for_the_next) {
   EXPECT_EQ(client_->connected_node(), node_id{3});
 }
 
-TEST_F(client_test, a_refusal_is_told_when_no_other_node_is_left) {
+TEST_F(client_test, a_refusal_is_reported_when_no_other_node_is_left) {
   fake_node refusing;
   refusing.refuse_with = "it is stopping";
   make({refusing.where()});
@@ -156,7 +156,8 @@ TEST_F(client_test, a_refusal_is_told_when_no_other_node_is_left) {
   EXPECT_EQ(call.failed->code, errc::unavailable);
   EXPECT_NE(call.failed->message.find("it is stopping"), std::string::npos);
   EXPECT_EQ(client_->connected_node(), node_id{});
-  EXPECT_EQ(client_->last_greeting().node, node_id{1}) << "who refused is there";
+  EXPECT_EQ(client_->last_greeting().node, node_id{1})
+      << "the hello of the refusing node is recorded";
 }
 
 TEST_F(client_test, once_sent_a_lost_connection_leaves_the_outcome_unknown) {
@@ -170,7 +171,7 @@ TEST_F(client_test, once_sent_a_lost_connection_leaves_the_outcome_unknown) {
   until([&] { return call.calls == 1; }, {&node, &other});
   EXPECT_EQ(call.failed->code, errc::connection_lost);
   EXPECT_EQ(outcome_of(call.failed->code), outcome::info);
-  EXPECT_TRUE(other.requests.empty()) << "it was retried behind the caller's back";
+  EXPECT_TRUE(other.requests.empty()) << "the request must not be retried implicitly";
 }
 
 TEST_F(client_test, the_next_request_goes_to_the_next_node) {
@@ -191,7 +192,7 @@ TEST_F(client_test, the_next_request_goes_to_the_next_node) {
   EXPECT_FALSE(second.failed);
 }
 
-TEST_F(client_test, what_was_not_sent_yet_moves_with_the_connection) {
+TEST_F(client_test, unsent_requests_fail_over_to_the_next_node) {
   fake_node node(1);
   fake_node other(2);
   make({node.where(), other.where()});
@@ -202,7 +203,7 @@ TEST_F(client_test, what_was_not_sent_yet_moves_with_the_connection) {
   until([&] { return first.calls == 1; }, {&node});
   node.drop_connections();
   outcome_of_call second;
-  submit(second);  // before the client has seen that the connection is gone
+  submit(second);  // before the client has noticed the closed connection
   until([&] { return !other.requests.empty(); }, {&node, &other});
   other.answer(other.requests[0], {});
   until([&] { return second.calls == 1; }, {&other});
@@ -217,7 +218,7 @@ TEST_F(client_test, no_answer_in_time_is_a_timeout_with_unknown_outcome) {
   until([&] { return call.calls == 1; }, {&node});
   EXPECT_EQ(call.failed->code, errc::timeout);
   EXPECT_EQ(node.requests.size(), 1u);
-  node.answer(node.requests[0], {});  // too late: nobody is called a second time
+  node.answer(node.requests[0], {});  // too late: the callback must not run again
   outcome_of_call next;
   submit(next);
   until([&] { return node.requests.size() == 2; }, {&node});
@@ -239,7 +240,7 @@ TEST_F(client_test, with_one_address_a_node_that_hangs_keeps_its_connection) {
   EXPECT_EQ(node.connections_seen, 1u);
 }
 
-TEST_F(client_test, after_a_timeout_without_a_sound_what_is_new_goes_to_the_next_node) {
+TEST_F(client_test, new_requests_go_to_the_next_node_after_a_silent_node_times_out) {
   fake_node hung(1);
   fake_node other(2);
   make({hung.where(), other.where()});
@@ -255,11 +256,11 @@ TEST_F(client_test, after_a_timeout_without_a_sound_what_is_new_goes_to_the_next
   until([&] { return next.calls == 1 && hung.connections_ended == 1; }, {&hung, &other});
   EXPECT_FALSE(next.failed);
   EXPECT_EQ(client_->connected_node(), node_id{2});
-  EXPECT_EQ(hung.requests.size(), 1u) << "nothing new went there";
-  EXPECT_EQ(other.requests.size(), 1u) << "what timed out was retried behind the caller's back";
+  EXPECT_EQ(hung.requests.size(), 1u) << "the hung node must get no new requests";
+  EXPECT_EQ(other.requests.size(), 1u) << "the timed-out request must not be retried implicitly";
 }
 
-TEST_F(client_test, where_another_node_leads_a_silent_one_holds_neither_commands_nor_reads) {
+TEST_F(client_test, a_silent_node_blocks_neither_commands_nor_reads_once_another_node_leads) {
   fake_node hung(1);
   fake_node other(2);
   make({hung.where(), other.where()});
@@ -271,8 +272,7 @@ TEST_F(client_test, where_another_node_leads_a_silent_one_holds_neither_commands
   submit(write);
   submit(read, 10'000, "read", 0, frame_kind::query);
   submit(stale, 10'000, "stale", 0, frame_kind::local);
-  for (const std::uint64_t leader :
-       {0, 1, 2}) {  // an election, which the others take their time for
+  for (const std::uint64_t leader : {0, 1, 2}) {  // a slow election
     until([&] { return !other.requests.empty(); }, {&hung, &other});
     EXPECT_TRUE(other.requests[0].query().has_cluster_status());
     EXPECT_EQ(write.calls, 0);
@@ -290,7 +290,7 @@ TEST_F(client_test, where_another_node_leads_a_silent_one_holds_neither_commands
   EXPECT_EQ(client_->outstanding(), 1u);
   hung.answer(hung.requests[2], {});
   until([&] { return stale.calls == 1 && hung.connections_ended == 1; }, {&hung, &other});
-  EXPECT_FALSE(stale.failed) << "it was for any node, and kept for that one";
+  EXPECT_FALSE(stale.failed) << "a local read stays on its original connection";
 }
 
 TEST_F(client_test, a_node_that_answers_pings_is_waited_for) {
@@ -305,7 +305,7 @@ TEST_F(client_test, a_node_that_answers_pings_is_waited_for) {
   EXPECT_EQ(other.connections_seen, 0u);
 }
 
-TEST_F(client_test, what_is_to_stay_in_order_does_not_overtake_on_another_connection) {
+TEST_F(client_test, ordered_requests_do_not_overtake_each_other_on_another_connection) {
   fake_node hung(1);
   fake_node other(2);
   make({hung.where(), other.where()});
@@ -319,7 +319,7 @@ TEST_F(client_test, what_is_to_stay_in_order_does_not_overtake_on_another_connec
                     });
   };
   put("first");
-  until([&] { return !other.requests.empty(); }, {&hung, &other});  // who leads?
+  until([&] { return !other.requests.empty(); }, {&hung, &other});  // the leader query
   put("second");
   until([&] { return hung.requests.size() == 2; }, {&hung, &other});
   pb::Answer status;
@@ -331,7 +331,7 @@ TEST_F(client_test, what_is_to_stay_in_order_does_not_overtake_on_another_connec
   EXPECT_EQ(other.requests[1].body, "third");
 }
 
-TEST_F(client_test, the_connection_that_was_left_stays_for_what_is_outstanding_on_it) {
+TEST_F(client_test, an_abandoned_connection_stays_open_for_its_outstanding_requests) {
   fake_node hung(1);
   fake_node other(2);
   make({hung.where(), other.where()});
@@ -347,7 +347,7 @@ TEST_F(client_test, the_connection_that_was_left_stays_for_what_is_outstanding_o
   submit(next);
   until([&] { return other.requests.size() == 1; }, {&hung, &other});
   client_->cancel(id);
-  for (const auto& r : hung.requests) hung.answer(r, {});  // it wakes up
+  for (const auto& r : hung.requests) hung.answer(r, {});  // the node recovers
   until([&] { return patient.calls == 1 && hung.connections_ended == 1; }, {&hung, &other});
   EXPECT_FALSE(patient.failed);
   EXPECT_EQ(late.calls, 1);
@@ -355,10 +355,10 @@ TEST_F(client_test, the_connection_that_was_left_stays_for_what_is_outstanding_o
   outcome_of_call last;
   submit(last);
   until([&] { return other.requests.size() == 2; }, {&hung, &other});
-  EXPECT_EQ(other.connections_seen, 1u) << "who answers again is not gone back to";
+  EXPECT_EQ(other.connections_seen, 1u) << "the client does not switch back to the recovered node";
 }
 
-TEST_F(client_test, a_connection_that_was_left_may_break_and_be_used_again) {
+TEST_F(client_test, an_abandoned_connection_may_break_and_be_reopened) {
   fake_node first(1);
   fake_node second(2);
   make({first.where(), second.where()});
@@ -368,13 +368,13 @@ TEST_F(client_test, a_connection_that_was_left_may_break_and_be_used_again) {
     auto& other = round % 2 == 0 ? second : first;
     outcome_of_call late;
     outcome_of_call patient;
-    const auto asked = other.requests.size();
+    const auto before = other.requests.size();
     submit(late, 60);
     submit(patient);
     until([&] { return late.calls == 1; }, {&hung, &other});
     outcome_of_call next;
     submit(next, 10'000);
-    until([&] { return other.requests.size() == asked + 1; }, {&hung, &other});
+    until([&] { return other.requests.size() == before + 1; }, {&hung, &other});
     hung.drop_connections();
     until([&] { return patient.calls == 1; }, {&hung, &other});
     EXPECT_EQ(patient.failed->code, errc::connection_lost);
@@ -385,7 +385,7 @@ TEST_F(client_test, a_connection_that_was_left_may_break_and_be_used_again) {
   }
 }
 
-TEST_F(client_test, a_node_that_answers_others_is_not_left_for_one_late_answer) {
+TEST_F(client_test, one_late_answer_does_not_cause_a_failover_from_a_responsive_node) {
   fake_node node(1);
   fake_node other(2);
   make({node.where(), other.where()});
@@ -404,9 +404,9 @@ TEST_F(client_test, a_node_that_answers_others_is_not_left_for_one_late_answer) 
   EXPECT_EQ(other.connections_seen, 0u);
 }
 
-TEST_F(client_test, when_no_other_node_can_be_reached_the_one_that_hung_is_asked_again) {
+TEST_F(client_test, the_hung_node_is_tried_again_if_no_other_is_reachable) {
   fake_node node(1);
-  make({node.where(), nobody(), nobody()});
+  make({node.where(), closed_endpoint(), closed_endpoint()});
   connect_to(node);
   outcome_of_call call;
   submit(call, 60);
@@ -419,7 +419,7 @@ TEST_F(client_test, when_no_other_node_can_be_reached_the_one_that_hung_is_asked
   EXPECT_FALSE(next.failed);
 }
 
-TEST_F(client_test, no_connection_in_time_is_surely_unsent) {
+TEST_F(client_test, a_request_is_certainly_unsent_if_connecting_times_out) {
   fake_node silent;
   silent.mute = true;
   make({silent.where()}, 1, 60'000);
@@ -429,15 +429,15 @@ TEST_F(client_test, no_connection_in_time_is_surely_unsent) {
   EXPECT_EQ(call.failed->code, errc::unavailable);
 }
 
-TEST_F(client_test, a_node_that_is_slow_to_greet_has_all_the_time_that_there_is) {
+TEST_F(client_test, a_node_that_is_slow_to_answer_the_hello_gets_the_full_request_timeout) {
   for (const bool alone : {true, false}) {
-    fake_node slow;  // its process stands still: the kernel takes the connection
-    make(alone ? std::vector{slow.where()} : std::vector{nobody(), slow.where()}, 1, 5);
+    fake_node slow;  // never polled, but the kernel accepts the connection
+    make(alone ? std::vector{slow.where()} : std::vector{closed_endpoint(), slow.where()}, 1, 5);
     outcome_of_call call;
     submit(call);
     const auto begin = shell::system_clock().mono_ms;
     until([&] { return shell::system_clock().mono_ms > begin + 50; }, {});
-    EXPECT_EQ(call.calls, 0) << "given up before its time";
+    EXPECT_EQ(call.calls, 0) << "the request failed before its timeout";
     until([&] { return !slow.requests.empty(); }, {&slow});
     if (alone) {
       EXPECT_EQ(slow.connections_seen, 1u);
@@ -494,7 +494,7 @@ TEST_F(client_test, garbage_and_oversized_frames_end_the_connection) {
   }
 }
 
-TEST_F(client_test, large_answers_and_large_requests_pass_whole) {
+TEST_F(client_test, large_answers_and_large_requests_arrive_intact) {
   fake_node node;
   make({node.where()});
   const std::string large(3 << 20, 'v');
@@ -504,7 +504,8 @@ TEST_F(client_test, large_answers_and_large_requests_pass_whole) {
   EXPECT_EQ(node.requests[0].body, large);
   pb::Answer a;
   a.mutable_kv()->set_value(large);
-  // The answer is larger than the socket's buffers: the client has to read while it is written.
+  // The answer is larger than the socket buffers, so the client must read while it is being
+  // written.
   std::thread writer([&] { node.answer(node.requests[0], a); });
   until([&] { return call.calls == 1; }, {});
   writer.join();
@@ -522,7 +523,7 @@ TEST_F(client_test, lanes_spread_over_the_addresses) {
   EXPECT_EQ(b.connections_seen, 2u);
 }
 
-TEST_F(client_test, what_is_for_the_leader_goes_to_it_once_an_answer_has_named_it) {
+TEST_F(client_test, commands_go_directly_to_the_leader_once_an_answer_has_named_it) {
   fake_node follower(1);
   fake_node leader(2);
   connect_to(follower, leader);
@@ -539,7 +540,7 @@ TEST_F(client_test, what_is_for_the_leader_goes_to_it_once_an_answer_has_named_i
   EXPECT_FALSE(command.failed);
 }
 
-TEST_F(client_test, a_lane_without_work_connects_to_the_leader_that_was_named) {
+TEST_F(client_test, an_idle_lane_connects_to_the_named_leader) {
   fake_node follower(1);
   fake_node leader(2);
   make({follower.where(), leader.where()}, 2);
@@ -548,13 +549,13 @@ TEST_F(client_test, a_lane_without_work_connects_to_the_leader_that_was_named) {
   until([&] { return leader.connections_seen == 1; }, {&follower, &leader});
 }
 
-TEST_F(client_test, without_the_leaders_connection_requests_are_back_on_their_own_lane) {
+TEST_F(client_test, requests_return_to_their_own_lane_when_the_leader_is_unreachable) {
   fake_node follower(1);
   fake_node leader(2);
   connect_to(follower, leader);
   leader.drop_connections();
   leader.stop_listening();
-  outcome_of_call unsent;  // the client has not seen yet that the connection is gone
+  outcome_of_call unsent;  // submitted before the client notices the closed connection
   submit(unsent);
   until([&] { return follower.requests.size() == 1; }, {&follower});
   follower.answer(follower.requests[0], {});
@@ -562,7 +563,7 @@ TEST_F(client_test, without_the_leaders_connection_requests_are_back_on_their_ow
   EXPECT_FALSE(unsent.failed);
 }
 
-TEST_F(client_test, a_node_that_stops_is_left_and_what_it_refused_is_done_by_the_next) {
+TEST_F(client_test, requests_refused_by_a_stopping_node_are_retried_on_the_next) {
   fake_node stops(1);
   fake_node next(2);
   make({stops.where(), next.where()});
@@ -579,7 +580,7 @@ TEST_F(client_test, a_node_that_stops_is_left_and_what_it_refused_is_done_by_the
   EXPECT_EQ(calls[0].answer.error() + calls[1].answer.error(), 0U);
 }
 
-TEST_F(client_test, what_all_nodes_refuse_is_asked_again_and_told_in_the_end) {
+TEST_F(client_test, a_request_refused_by_all_nodes_is_retried_and_finally_fails) {
   fake_node one(1);
   fake_node two(2);
   make({one.where(), two.where()});
@@ -594,7 +595,7 @@ TEST_F(client_test, what_all_nodes_refuse_is_asked_again_and_told_in_the_end) {
   };
   submit(calls[0]);
   until([&] { return refuse_all(2), calls[0].calls == 1; }, {&one, &two});
-  EXPECT_EQ(calls[0].answer.error(), 0U) << "the second round found who leads";
+  EXPECT_EQ(calls[0].answer.error(), 0U) << "the second round reached a node that answers";
   answered = 0;
   submit(calls[1]);
   until([&] { return refuse_all(1'000), calls[1].calls == 1; }, {&one, &two});

@@ -1,5 +1,6 @@
-// A node that a test plays: listens on loopback, greets, keeps what is asked, answers when told to.
-// Driven by the test's own thread: turn() does what can be done without blocking.
+// A fake node for client tests. It listens on loopback, answers the hello, records requests, and
+// answers them when the test calls answer(). It runs on the test's thread: turn() does all the work
+// that is possible without blocking.
 #pragma once
 
 #include <cstdint>
@@ -32,27 +33,28 @@ class fake_node {
   fake_node& operator=(const fake_node&) = delete;
 
   [[nodiscard]] endpoint where() const;
-  /// Accepts, reads, greets and collects; returns at once.
+  /// Accepts connections, answers hellos and records requests, without blocking.
   void turn();
 
-  /// What came and was not taken yet, in order.
+  /// The requests received, oldest first. The test removes those it has handled.
   std::deque<asked> requests;
-  /// Requests are read but hello is never answered.
+  /// If true, the node reads its connections but never answers the hello.
   bool mute = false;
-  /// Pings are not answered; neither are requests, unless the test does.
+  /// If true, the node does not answer pings.
   bool hangs = false;
-  /// Hello is answered with this error.
+  /// If not empty, the node refuses the hello with this error message.
   std::string refuse_with;
-  /// Answers say that this node had to be asked, because it leads; 0: nobody had to.
+  /// The leader that answers name as having served the request; 0 means that the request was not
+  /// forwarded.
   std::uint64_t leader = 0;
   std::uint64_t connections_seen = 0;
-  /// Of these, closed by the client.
+  /// The number of those connections that the client has closed.
   std::uint64_t connections_ended = 0;
 
   void answer(const asked& to, pb::Answer a);
-  /// Bytes as they are, on every connection.
+  /// Sends `bytes` unchanged on every connection.
   void send_raw(const std::string& bytes);
-  /// Closes every connection, and the listener, too.
+  /// Closes every connection. The listener stays open until stop_listening().
   void drop_connections();
   void stop_listening();
 

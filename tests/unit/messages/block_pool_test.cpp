@@ -1,4 +1,4 @@
-// Claims about blocks that are used again: on one thread, from thread to thread, and at the bound.
+// Tests the reuse of memory blocks: on one thread, across threads, and at the size limit.
 #include "messages/block_pool.hpp"
 
 #include <gtest/gtest.h>
@@ -21,7 +21,7 @@ class reuse : public ::testing::Test {
   }
 };
 
-TEST_F(reuse, what_was_given_back_is_handed_out_before_the_heap_is_asked) {
+TEST_F(reuse, released_blocks_are_reused_before_the_heap_is_used) {
   for (const std::size_t bytes : {1, 64, 65, 200, 1000, 4096}) {
     block_pool::release(block_pool::allocate(bytes), bytes);
     const auto before = block_pool::heap_allocations();
@@ -30,7 +30,7 @@ TEST_F(reuse, what_was_given_back_is_handed_out_before_the_heap_is_asked) {
   }
 }
 
-TEST_F(reuse, above_the_largest_class_each_comes_from_the_heap) {
+TEST_F(reuse, blocks_above_the_largest_class_always_come_from_the_heap) {
   const auto before = block_pool::heap_allocations();
   for (int i = 0; i < 3; ++i)
     block_pool::release(block_pool::allocate(block_pool::block_max_bytes + 1),
@@ -38,7 +38,7 @@ TEST_F(reuse, above_the_largest_class_each_comes_from_the_heap) {
   EXPECT_EQ(block_pool::heap_allocations() - before, 3u);
 }
 
-TEST_F(reuse, no_two_blocks_that_are_out_overlap) {
+TEST_F(reuse, allocated_blocks_do_not_overlap) {
   constexpr std::size_t bytes = 128;
   std::set<void*> out;
   for (int i = 0; i < 500; ++i) {
@@ -49,8 +49,8 @@ TEST_F(reuse, no_two_blocks_that_are_out_overlap) {
   for (void* b : out) block_pool::release(b, bytes);
 }
 
-// A frame is made on one thread and let go on another: the memory must find its way back.
-TEST_F(reuse, blocks_freed_by_another_thread_come_back) {
+// A frame is created on one thread and freed on another, and its memory must return to the first.
+TEST_F(reuse, blocks_freed_by_another_thread_are_reused) {
   constexpr std::size_t bytes = 256;
   constexpr int rounds = 200, at_once = 100;
   std::atomic<std::vector<void*>*> handed{nullptr};
@@ -70,11 +70,11 @@ TEST_F(reuse, blocks_freed_by_another_thread_come_back) {
     handed = list;
   }
   consumer.join();
-  // What is on the way at a time: two lists, and what both threads keep.
+  // At most two lists are in flight at a time, plus the blocks that both threads cache.
   EXPECT_LT(block_pool::heap_allocations() - before, 8u * at_once);
 }
 
-TEST_F(reuse, a_thread_that_ends_leaves_nothing_that_could_be_used_twice) {
+TEST_F(reuse, no_block_is_handed_out_twice_after_a_thread_exits) {
   constexpr std::size_t bytes = 64;
   std::vector<void*> made;
   std::thread{[&] {
@@ -88,7 +88,7 @@ TEST_F(reuse, a_thread_that_ends_leaves_nothing_that_could_be_used_twice) {
   for (std::size_t i = 200; i < 300; ++i) block_pool::release(made[i], bytes);
 }
 
-TEST(block_pool, threads_that_pass_blocks_around_never_write_into_each_others) {
+TEST(block_pool, threads_that_exchange_blocks_never_corrupt_them) {
   constexpr int threads = 4, steps = 20'000;
   std::array<std::atomic<std::uint64_t*>, 16> table{};
   std::vector<std::thread> team;
@@ -113,7 +113,7 @@ TEST(block_pool, threads_that_pass_blocks_around_never_write_into_each_others) {
   EXPECT_EQ(spoiled, 0);
 }
 
-TEST(brief_buffer, holds_its_bytes_like_any_other_at_every_size) {
+TEST(brief_buffer, holds_its_bytes_like_a_normal_buffer_at_every_size) {
   for (const std::size_t size : {0, 1, 48, 49, 4080, 4081, 100'000}) {
     auto b = buffer::make_brief(size);
     EXPECT_EQ(b->capacity(), size);

@@ -1,4 +1,4 @@
-// Claims about the memory behind slices.
+// Tests the reference-counted buffers that slices point into.
 #include "messages/buffer.hpp"
 
 #include <gtest/gtest.h>
@@ -24,7 +24,7 @@ std::size_t resident_bytes() {
   return resident * static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
 }
 
-TEST(buffer, a_huge_one_goes_back_to_the_kernel_with_its_last_slice) {
+TEST(buffer, a_huge_buffer_is_returned_to_the_kernel_with_its_last_slice) {
   constexpr std::size_t size = 4 * buffer::huge_bytes;
   const auto before = resident_bytes();
   auto b = buffer::make(size);
@@ -40,7 +40,7 @@ TEST(buffer, a_huge_one_goes_back_to_the_kernel_with_its_last_slice) {
   EXPECT_LE(resident_bytes(), before + size / 4);
 }
 
-TEST(buffer, references_counted_in_rows_are_as_many_as_the_slices) {
+TEST(buffer, batched_reference_counting_counts_one_reference_per_slice) {
   const auto a = buffer::make(8);
   const auto b = buffer::make(8);
   std::vector<entry> entries;

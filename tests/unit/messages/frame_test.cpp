@@ -1,3 +1,4 @@
+// Tests frames, their headers and the names of error codes.
 #include "messages/frame.hpp"
 
 #include "messages/errc.hpp"
@@ -42,14 +43,14 @@ TEST(frame, forwarding_shares_the_body) {
   EXPECT_EQ(g->wire_size(), frame_header_bytes + 7);
 }
 
-TEST(frame, pieces_are_gathered_in_order) {
+TEST(frame, body_slices_are_gathered_in_order) {
   const auto f = frame::make(sample(), std::vector{slice::copy_of("ab"), slice::copy_of("cde")});
   EXPECT_EQ(f->header().length, 5u);
   ASSERT_EQ(f->pieces().size(), 2u);
   EXPECT_EQ(f->pieces()[1].text(), "cde");
 }
 
-TEST(errc, every_code_has_a_name_that_reads_back) {
+TEST(errc, every_code_round_trips_through_its_name) {
   for (int i = 0; i < errc_count; ++i) {
     const auto code = static_cast<errc>(i);
     EXPECT_EQ(errc_from_string(to_string(code)), code);

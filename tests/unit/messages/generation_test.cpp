@@ -1,3 +1,4 @@
+// Tests cluster id generations: a recovered cluster gets a new id that is related to its old one.
 #include "messages/generation.hpp"
 
 #include <gtest/gtest.h>
@@ -5,7 +6,7 @@
 namespace blixard {
 namespace {
 
-TEST(generation, of_a_cluster_is_another_one_and_is_known_as_its_own) {
+TEST(generation, the_next_cluster_id_differs_and_is_recognised_as_related) {
   constexpr cluster_id first{0xC253D65D451D38DD};
   for (const std::uint64_t random : {0x0ULL, 0x1D38DDULL, 0xFFFFFFFFFFFFFFFFULL, 0x123456789ULL}) {
     const auto next = next_generation(first, random);
@@ -15,12 +16,12 @@ TEST(generation, of_a_cluster_is_another_one_and_is_known_as_its_own) {
   }
 }
 
-TEST(generation, of_an_id_of_low_bits_only_is_not_zero) {
+TEST(generation, the_next_cluster_id_is_not_zero_for_a_small_id) {
   EXPECT_TRUE(next_generation(cluster_id{1}, 0));
   EXPECT_TRUE(next_generation(cluster_id{0xFFFFFF}, 0));
 }
 
-TEST(generation, is_nothing_that_strangers_share) {
+TEST(generation, identical_unrelated_or_empty_ids_are_not_generations) {
   constexpr cluster_id one{0xC253D65D451D38DD};
   EXPECT_FALSE(are_generations(one, one));
   EXPECT_FALSE(are_generations(one, cluster_id{0xC253D65D441D38DD}));

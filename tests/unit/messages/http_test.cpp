@@ -1,4 +1,4 @@
-// The request parser and the answers' bytes.
+// Tests the HTTP request parser and the encoding of responses.
 #include "messages/http.hpp"
 
 #include <gmock/gmock.h>
@@ -14,7 +14,7 @@ namespace {
 
 using namespace std::string_view_literals;
 
-TEST(http_request, takes_the_path_without_the_query_and_the_bytes_of_one_request) {
+TEST(http_request, returns_the_path_without_the_query_and_consumes_one_request) {
   const std::string bytes =
       "GET /metrics?name=x HTTP/1.1\r\nHost: a:1\r\nAccept: */*\r\n\r\nGET /next";
   const auto parsed = parse_http_request(bytes);
@@ -25,7 +25,7 @@ TEST(http_request, takes_the_path_without_the_query_and_the_bytes_of_one_request
   EXPECT_EQ(bytes.substr((*parsed)->size), "GET /next");
 }
 
-TEST(http_request, waits_for_the_blank_line_at_every_cut) {
+TEST(http_request, is_incomplete_until_the_blank_line_wherever_it_is_split) {
   const std::string whole = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
   for (std::size_t cut = 0; cut < whole.size(); ++cut) {
     const auto parsed = parse_http_request(std::string_view(whole).substr(0, cut));
@@ -53,7 +53,7 @@ TEST(http_request, keep_alive_follows_version_and_header) {
   }
 }
 
-TEST(http_request, refuses_what_it_does_not_understand) {
+TEST(http_request, rejects_malformed_and_unsupported_requests) {
   const struct {
     std::string bytes;
     int status;
@@ -87,13 +87,13 @@ TEST(http_request, refuses_what_it_does_not_understand) {
   }
 }
 
-TEST(http_request, a_body_of_length_zero_is_none) {
+TEST(http_request, a_content_length_of_zero_means_no_body) {
   const auto parsed = parse_http_request("GET / HTTP/1.1\r\nContent-Length: 0\r\n\r\n");
   ASSERT_TRUE(parsed && *parsed);
   EXPECT_FALSE((*parsed)->has_body());
 }
 
-TEST(http_request, has_its_query_its_headers_and_the_length_of_its_body) {
+TEST(http_request, exposes_the_query_the_headers_and_the_body_length) {
   const auto parsed = parse_http_request(
       "POST /a?b=c HTTP/1.1\r\ncontent-LENGTH:  12 \r\nConnection: x, Upgrade\r\n\r\n");
   ASSERT_TRUE(parsed && *parsed);
@@ -105,7 +105,7 @@ TEST(http_request, has_its_query_its_headers_and_the_length_of_its_body) {
   EXPECT_FALSE((*parsed)->lists("connection", "up"));
 }
 
-TEST(http_chunks, give_the_same_body_at_every_cut_and_leave_what_follows) {
+TEST(http_chunks, decode_the_same_body_wherever_split_and_leave_the_following_bytes) {
   const std::string_view whole = "3;x=y\r\nabc\r\nA\r\n0123\r\n6789\r\n0\r\nTrailer: 1\r\n\r\nGET";
   for (std::size_t cut = 0; cut < whole.size(); ++cut) {
     http_chunks chunks;
@@ -118,7 +118,7 @@ TEST(http_chunks, give_the_same_body_at_every_cut_and_leave_what_follows) {
   }
 }
 
-TEST(http_chunks, refuse_wrong_sizes_wrong_ends_and_endless_lines) {
+TEST(http_chunks, reject_invalid_sizes_invalid_line_endings_and_overlong_lines) {
   for (const auto& bytes :
        std::vector<std::string>{"x\r\n", "\r\n", "-1\r\n", "1\r\nab\r\n", "1;\n\r\n",
                                 "10000000000000000\r\n", std::string(1024, '0')}) {
@@ -134,7 +134,7 @@ TEST(http_query, is_decoded_and_keeps_its_order) {
   for (const auto* wrong : {"a=%", "a=%4", "a=%4g", "%-1=a"}) EXPECT_FALSE(parse_http_query(wrong));
 }
 
-TEST(http_request, any_bytes_give_a_request_inside_them_a_status_or_nothing) {
+TEST(http_request, random_input_yields_a_valid_request_an_error_status_or_nothing) {
   const std::string seeds[] = {
       "GET /metrics?x=1 HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
       "HEAD / HTTP/1.0\r\nContent-Length: 0\r\n\r\nGET / HTTP/1.1\r\n\r\n",
@@ -172,7 +172,7 @@ TEST(http_request, any_bytes_give_a_request_inside_them_a_status_or_nothing) {
   }
 }
 
-TEST(http_answer, has_length_type_and_connection) {
+TEST(http_answer, has_content_length_content_type_and_connection_headers) {
   EXPECT_EQ(
       encode_http_answer({.status = 200, .content_type = "text/plain", .body = "hi"}, true, false),
       "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 2\r\n"

@@ -1,5 +1,5 @@
-// What the network tests share: running a loop until a condition holds, frames with known bodies, a
-// plain blocking socket as a stranger on the other side.
+// Helpers shared by the network tests: running a loop until a condition holds, frames with known
+// bodies, and a raw socket that acts as the remote end.
 #pragma once
 
 #include <arpa/inet.h>
@@ -27,7 +27,7 @@ namespace blixard::net::test {
 inline constexpr std::uint64_t ms = 1'000'000;
 inline constexpr std::uint64_t timeout_ns = 20'000 * ms;
 
-/// Runs the loop on this thread until `done` holds; false if it does not within the patience.
+/// Runs the loop on this thread until `done` returns true. Returns false after `timeout_ns`.
 inline bool run_until(loop& l, const std::function<bool()>& done) {
   struct check final : turn_hook {
     check(loop& io, const std::function<bool()>& fn) : l(io), done(fn) { l.add_hook(*this); }
@@ -48,7 +48,7 @@ inline bool run_until(loop& l, const std::function<bool()>& done) {
   return hook.met;
 }
 
-/// Runs the loop for that long: for claims that something does not happen.
+/// Runs the loop for `ns` nanoseconds. Use it to check that something does not happen.
 inline void run_for(loop& l, std::uint64_t ns) {
   l.after(ns, [&l] { l.stop(); });
   l.run();
@@ -66,7 +66,7 @@ inline frame_ptr make_frame(frame_kind kind, priority cls, std::string_view body
   return make_frame(kind, cls, slice::copy_of(body), request);
 }
 
-/// The bytes of a frame on the wire.
+/// Returns the bytes of a frame as they are sent on the wire.
 inline std::string wire(const frame& f) {
   const auto h = encode(f.header());
   std::string out(reinterpret_cast<const char*>(h.data()), h.size());
@@ -74,7 +74,7 @@ inline std::string wire(const frame& f) {
   return out;
 }
 
-/// A body that tells position and length apart.
+/// Returns `size` bytes whose values depend on their position, so that misplaced bytes are noticed.
 inline std::string pattern(std::size_t size, unsigned seed = 1) {
   std::string s(size, '\0');
   for (std::size_t i = 0; i < size; ++i)
@@ -82,15 +82,15 @@ inline std::string pattern(std::size_t size, unsigned seed = 1) {
   return s;
 }
 
-/// A non-blocking socket that speaks bytes, not frames.
-class stranger {
+/// A non-blocking socket that sends raw bytes, bypassing the transport.
+class raw_socket {
  public:
-  explicit stranger(const address& to) : fd_(*start_connect(to)) {
+  explicit raw_socket(const address& to) : fd_(*start_connect(to)) {
     pollfd p{fd_.get(), POLLOUT, 0};
-    EXPECT_EQ(::poll(&p, 1, 10'000), 1);  // the kernel completes it: nobody has to accept
+    EXPECT_EQ(::poll(&p, 1, 10'000), 1);  // the kernel connects without an accept()
   }
   [[nodiscard]] int fd() const { return fd_.get(); }
-  void say(std::string_view bytes) {
+  void send_bytes(std::string_view bytes) {
     while (!bytes.empty()) {
       const auto n = ::send(fd_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
       if (n < 0) return;
@@ -103,9 +103,9 @@ class stranger {
     return ::getpeername(fd_.get(), reinterpret_cast<sockaddr*>(&a), &size) == 0;
   }
   void end_writing() { ::shutdown(fd_.get(), SHUT_WR); }
-  void vanish() { fd_.reset(); }
-  /// Reads what is there. Sets ended() when the other side closed.
-  void listen() {
+  void disconnect() { fd_.reset(); }
+  /// Reads all available bytes, and records whether the other side has closed the connection.
+  void receive() {
     char chunk[65536];
     for (;;) {
       const auto n = ::recv(fd_.get(), chunk, sizeof chunk, MSG_DONTWAIT);
@@ -118,12 +118,12 @@ class stranger {
     }
   }
   [[nodiscard]] bool ended() {
-    listen();
+    receive();
     return ended_;
   }
-  /// Complete frames heard so far.
+  /// Returns the complete frames received so far.
   [[nodiscard]] std::vector<frame_ptr> frames() {
-    listen();
+    receive();
     std::vector<frame_ptr> out;
     std::string_view rest = heard_;
     while (rest.size() >= frame_header_bytes) {
@@ -141,7 +141,7 @@ class stranger {
   bool ended_ = false;
 };
 
-/// Remembers everything that a transport reports.
+/// Records everything that a transport reports.
 struct recorder final : transport_handler {
   struct received {
     connection_info from;
@@ -160,7 +160,7 @@ struct recorder final : transport_handler {
   }
   void on_refused(node_id, const error& e) override { refusals.push_back(e); }
   void on_stranger(const address&, const error& e, std::uint64_t) override {
-    strangers.push_back(e);
+    incoming_refusals.push_back(e);
   }
   void on_stream(const connection_info& from, std::unique_ptr<byte_stream> s) override {
     streams.emplace_back(from, std::move(s));
@@ -174,7 +174,7 @@ struct recorder final : transport_handler {
   std::vector<std::pair<connection_info, close_reason>> disconnected;
   std::vector<std::pair<connection_info, std::unique_ptr<byte_stream>>> streams;
   std::vector<error> refusals;
-  std::vector<error> strangers;
+  std::vector<error> incoming_refusals;
   std::vector<std::pair<node_id, address>> unreachable;
   std::function<void(const connection_info&, const frame_ptr&)> on_each;
   int calls = 0;
@@ -192,7 +192,7 @@ inline transport_config quick_config(node_id self) {
   return c;
 }
 
-/// A node as far as the transport is concerned.
+/// A listening transport with a recorder, which stands in for a node.
 struct node {
   explicit node(loop& l, transport_config c) : io(l), net(l, pool, seen, std::move(c)) {
     where = *net.listen();
@@ -209,7 +209,7 @@ struct node {
   address where;
 };
 
-/// The hello of a client.
+/// Returns the bytes of a client's hello frame.
 inline std::string client_hello(cluster_id cluster = {}, node_id expected = {}) {
   hello h;
   h.cluster = cluster;

@@ -1,5 +1,5 @@
-// What the tests and benchmarks of TLS share: an authority that issues any certificate, also wrong
-// ones, and a folder of files.
+// Helpers shared by the TLS tests and benchmarks: a certificate authority (CA) that issues any
+// certificate, including invalid ones, and a temporary directory for the files.
 #pragma once
 
 #include <openssl/ec.h>
@@ -22,15 +22,15 @@ namespace blixard::net::test {
 
 inline constexpr long day_s = 24 * 60 * 60;
 
-/// What a certificate says. The defaults are those of a good one.
+/// The contents of a certificate. The defaults describe a valid one.
 struct certificate_wish {
   std::vector<std::string> uris;
-  long from_s = -day_s;  // from now
+  long from_s = -day_s;  // seconds relative to the current time
   long to_s = day_s;
-  const char* use = nullptr;  // extended key usage; null: none, which is any
+  const char* use = nullptr;  // extended key usage; null allows any usage
 };
 
-/// A certificate with its key, as PEM and as OpenSSL has them.
+/// A certificate and its key, available as OpenSSL objects and as PEM.
 struct issued {
   std::shared_ptr<X509> certificate;
   std::shared_ptr<EVP_PKEY> key;
@@ -63,7 +63,7 @@ class test_authority {
     self_.key = {EVP_EC_gen("P-256"), EVP_PKEY_free};
     self_.certificate = sign(own, *self_.key, name, "critical,CA:TRUE");
   }
-  /// One that issues for another one.
+  /// Creates an intermediate CA signed by `above`.
   explicit test_authority(const test_authority* above) {
     self_.key = {EVP_EC_gen("P-256"), EVP_PKEY_free};
     self_.certificate = above->sign({}, *self_.key, "issuing authority", "critical,CA:TRUE");
@@ -82,7 +82,7 @@ class test_authority {
   }
   [[nodiscard]] std::string pem() const { return self_.certificate_pem(); }
   [[nodiscard]] X509* certificate() const { return self_.certificate.get(); }
-  /// As a word has it.
+  /// Returns the CA's key fingerprint in the form that tokens contain.
   [[nodiscard]] std::string in_a_word() const { return key_of(certificate()).substr(0, 16); }
 
  private:
@@ -102,8 +102,7 @@ class test_authority {
     const auto add = [&c, issuer](int nid, const char* value) { extend(*c, *issuer, nid, value); };
     X509_set_issuer_name(c.get(), X509_get_subject_name(issuer));
     add(NID_subject_key_identifier, "hash");
-    if (!is_own)
-      add(NID_authority_key_identifier, "keyid:always");  // all authorities have one name
+    if (!is_own) add(NID_authority_key_identifier, "keyid:always");  // all test CAs share one name
     add(NID_basic_constraints, basic);
     std::string names;
     for (const auto& uri : wish.uris) names += (names.empty() ? "URI:" : ",URI:") + uri;
@@ -125,7 +124,7 @@ class test_authority {
   issued self_;
 };
 
-/// A folder that goes with the test.
+/// A temporary directory that is deleted with this object.
 class files {
  public:
   files() {
@@ -137,7 +136,7 @@ class files {
   files(const files&) = delete;
   files& operator=(const files&) = delete;
 
-  /// Replaces a file as a whole, so that its inode is another one.
+  /// Replaces a file by renaming a new one over it, so that its inode changes.
   std::string write(const std::string& name, const std::string& text) const {
     std::ofstream{directory_ / "new", std::ios::binary} << text;
     std::filesystem::rename(directory_ / "new", directory_ / name);
@@ -154,7 +153,7 @@ class files {
   std::filesystem::path directory_;
 };
 
-/// Loaded from files that are gone by then.
+/// Loads credentials from temporary files, which are deleted before this function returns.
 inline std::shared_ptr<tls_credentials> credentials_of(const test_authority& ca,
                                                        const issued& own) {
   const files f;
@@ -163,8 +162,8 @@ inline std::shared_ptr<tls_credentials> credentials_of(const test_authority& ca,
   return *out;
 }
 
-/// A context without the checks of `tls_credentials`, for those that should not pass them; without
-/// a certificate where `own` is null.
+/// Returns an OpenSSL context that bypasses the checks of `tls_credentials`, for certificates that
+/// would fail them. If `own` is null, the context has no certificate.
 inline std::shared_ptr<SSL_CTX> context_of(const test_authority& trusted, const issued* own,
                                            int version = TLS1_3_VERSION) {
   std::shared_ptr<SSL_CTX> out{SSL_CTX_new(TLS_method()), SSL_CTX_free};

@@ -1,3 +1,4 @@
+// Tests the parsing, printing and classification of network addresses.
 #include "runtime/net/io/address.hpp"
 
 #include <gtest/gtest.h>
@@ -5,7 +6,7 @@
 namespace blixard::net {
 namespace {
 
-TEST(address, text_of_every_accepted_form_reads_back) {
+TEST(address, every_accepted_form_round_trips_through_text) {
   const std::pair<const char*, const char*> table[] = {
       {"127.0.0.1:7001", "127.0.0.1:7001"},
       {"localhost:7001", "127.0.0.1:7001"},
@@ -22,7 +23,7 @@ TEST(address, text_of_every_accepted_form_reads_back) {
   }
 }
 
-TEST(address, bad_text_is_an_error_that_shows_it) {
+TEST(address, the_error_for_invalid_text_quotes_it) {
   for (const auto* text :
        {"", "7001", "127.0.0.1", "127.0.0.1:", "127.0.0.1:70000", "1.2.3:4", "256.1.1.1:80",
         "host.example:80", "::1:80", "[::1]", "[::zz]:80", "127.0.0.1:80x", " 127.0.0.1:80"}) {
@@ -42,7 +43,7 @@ TEST(address, only_loopback_is_loopback) {
   EXPECT_FALSE(is_loopback(address{}));
 }
 
-TEST(address, where_one_can_only_listen_cannot_be_dialled) {
+TEST(address, listen_only_addresses_cannot_be_dialled) {
   for (const auto* text : {"127.0.0.1:1", "10.0.0.1:7001", "[::1]:1", "localhost:1"})
     EXPECT_TRUE(can_be_dialled(*address::parse(text))) << text;
   for (const auto* text : {"127.0.0.1:0", "0.0.0.0:1", "[::]:1"})
@@ -50,7 +51,7 @@ TEST(address, where_one_can_only_listen_cannot_be_dialled) {
   EXPECT_FALSE(can_be_dialled(address{}));
 }
 
-TEST(address, nowhere_is_not_valid) {
+TEST(address, a_default_address_is_not_valid) {
   EXPECT_FALSE(address{}.valid());
   EXPECT_TRUE(address::loopback(0).valid());
 }

@@ -1,5 +1,5 @@
-// Claims about compressed bodies: what is compressed, that it comes back as it was, and what
-// becomes of bytes that only claim to be one.
+// Tests the compression of frame bodies: which bodies are compressed, that they decompress
+// unchanged, and how invalid compressed data is handled.
 #include "runtime/net/io/compression.hpp"
 
 #include <gtest/gtest.h>
@@ -39,13 +39,13 @@ struct packing_rig {
   frame_ptr pack(std::string_view body, priority cls = priority::normal) {
     return p.pack(make_frame(frame_kind::command, cls, body, request_id{7}), least);
   }
-  /// A frame as it would be read from the wire.
+  /// Returns `f` as it would be read from the wire.
   static frame_ptr received(const frame_ptr& f) {
     std::string all;
     for (const auto& piece : f->pieces()) all += piece.text();
     return frame::make(f->header(), slice::copy_of(all));
   }
-  /// A frame with the flag and these sizes and bytes.
+  /// Returns a frame that is flagged as compressed, with the given declared sizes and bytes.
   static frame_ptr claimed(std::uint32_t raw, std::uint32_t packed, std::string_view bytes) {
     std::string body(packing::header_bytes, '\0');
     std::memcpy(body.data(), &raw, 4);
@@ -65,7 +65,7 @@ std::string zstd(std::string_view raw) {
   return out;
 }
 
-TEST(packing, a_large_body_leaves_smaller_and_comes_back_as_it_was) {
+TEST(packing, a_large_body_is_compressed_and_round_trips) {
   packing_rig r;
   for (const std::size_t size : {least, least + 1, limits::MiB, limits::MiB + 77}) {
     const auto body = text(size);
@@ -85,7 +85,7 @@ TEST(packing, a_large_body_leaves_smaller_and_comes_back_as_it_was) {
   EXPECT_GT(r.counters.packed_saved_bytes.get(), limits::MiB);
 }
 
-TEST(packing, a_body_of_many_pieces_is_one_body) {
+TEST(packing, a_body_of_many_slices_is_compressed_as_one) {
   packing_rig r;
   const auto whole = text(300'000);
   std::vector<slice> pieces;
@@ -98,7 +98,7 @@ TEST(packing, a_body_of_many_pieces_is_one_body) {
   EXPECT_EQ(r.p.unpack(*packing_rig::received(f), bound)->body().text(), whole);
 }
 
-TEST(packing, small_and_urgent_bodies_are_left_alone) {
+TEST(packing, small_and_urgent_bodies_are_not_compressed) {
   packing_rig r;
   EXPECT_FALSE(is_packed(r.pack(text(least - 1))));
   EXPECT_FALSE(is_packed(r.pack(text(limits::MiB), priority::high)));
@@ -108,7 +108,7 @@ TEST(packing, small_and_urgent_bodies_are_left_alone) {
   EXPECT_TRUE(is_packed(r.pack(text(limits::MiB), priority::low)));
 }
 
-TEST(packing, what_does_not_shrink_leaves_as_it_is_and_is_tried_less_and_less) {
+TEST(packing, incompressible_bodies_are_sent_unchanged_and_attempts_back_off) {
   packing_rig r;
   const auto body = noise(100'000);
   for (int i = 0; i < 1000; ++i) {
@@ -117,7 +117,7 @@ TEST(packing, what_does_not_shrink_leaves_as_it_is_and_is_tried_less_and_less) {
     ASSERT_EQ(f->body().text(), body);
   }
   EXPECT_LT(r.counters.incompressible_frames.get(), 25u);
-  // It is found out again that bodies shrink, after at most 64 that were not tried.
+  // Compression resumes after at most 64 skipped bodies.
   int tries = 0;
   while (!is_packed(r.pack(text(100'000)))) ASSERT_LT(++tries, 65);
   EXPECT_TRUE(is_packed(r.pack(text(100'000))));
@@ -132,12 +132,12 @@ TEST(packing, zeros_are_padded_so_that_a_body_grows_no_more_than_64_fold) {
   EXPECT_EQ(r.p.unpack(*packing_rig::received(f), bound)->body().text(), zeros);
 }
 
-TEST(packing, a_bomb_is_refused_before_memory_is_taken_for_it) {
+TEST(packing, a_decompression_bomb_is_refused_before_memory_is_allocated) {
   packing_rig r;
   const auto bomb = zstd(std::string(64 * limits::MiB, '\0'));
   const auto size = static_cast<std::uint32_t>(bomb.size());
-  // As large as it is: above the bound. Within the bound: not its size. Small enough to be
-  // believed.
+  // Declare the true size (above the limit), then a false size within the limit, and finally use a
+  // bomb whose true size is within the limit.
   EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(64 * limits::MiB, size, bomb), bound));
   EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(limits::MiB, size, bomb), bound));
   const auto small_bomb = zstd(std::string(limits::MiB, '\0'));
@@ -150,7 +150,7 @@ TEST(packing, a_bomb_is_refused_before_memory_is_taken_for_it) {
   EXPECT_EQ(stats.oversized, 0u);
 }
 
-TEST(packing, sizes_that_lie_and_anything_but_one_whole_zstd_frame_are_refused) {
+TEST(packing, wrong_sizes_and_anything_but_one_complete_zstd_frame_are_refused) {
   packing_rig r;
   const auto raw = text(200'000);
   const auto good = zstd(raw);
@@ -171,7 +171,7 @@ TEST(packing, sizes_that_lie_and_anything_but_one_whole_zstd_frame_are_refused) 
     EXPECT_FALSE(r.p.unpack(*frame::make(h, slice::copy_of(std::string(size, '\1'))), bound));
 }
 
-TEST(packing, survives_anything) {
+TEST(packing, survives_randomly_corrupted_input) {
   packing_rig r;
   std::mt19937_64 random{7};
   const auto good = zstd(text(200'000));
@@ -186,12 +186,12 @@ TEST(packing, survives_anything) {
       EXPECT_EQ(f->body().size(), 200'000u);
     }
   }
-  // It still works after all that.
+  // The decompressor still works afterwards.
   EXPECT_EQ(r.p.unpack(*packing_rig::received(r.pack(text(least))), bound)->body().text(),
             text(least));
 }
 
-TEST(packing, peers_that_both_can_send_each_other_compressed_bodies) {
+TEST(packing, peers_that_both_support_compression_use_it) {
   loop l;
   node a{l, 1}, b{l, 2};
   a.net.set_peer(node_id{2}, b.where);
@@ -207,25 +207,26 @@ TEST(packing, peers_that_both_can_send_each_other_compressed_bodies) {
   EXPECT_LT(a.net.counters().of(priority::normal).sent_bytes.get(), body.size() / 2);
 }
 
-TEST(packing, a_peer_that_sends_garbage_as_a_compressed_body_is_closed) {
+TEST(packing, a_peer_that_sends_an_invalid_compressed_body_is_disconnected) {
   loop l;
   node a{l, 1};
   hello h;
   h.role = peer_role::peer;
   h.node = node_id{9};
   h.packs = true;
-  stranger s{a.where};
-  s.say(wire(*encode_hello(h)) + wire(*packing_rig::claimed(1'000'000, 50'000, noise(50'000))));
+  raw_socket s{a.where};
+  s.send_bytes(wire(*encode_hello(h)) +
+               wire(*packing_rig::claimed(1'000'000, 50'000, noise(50'000))));
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::bad_frame) == 1; }));
   EXPECT_TRUE(a.seen.got.empty());
 }
 
-TEST(packing, who_did_not_say_so_is_sent_plain_bodies_and_may_send_no_other) {
+TEST(packing, a_client_that_did_not_offer_compression_neither_receives_nor_may_send_it) {
   loop l;
   node a{l, 1};
   const auto body = text(limits::MiB);
-  stranger plain{a.where};
-  plain.say(client_hello());
+  raw_socket plain{a.where};
+  plain.send_bytes(client_hello());
   ASSERT_TRUE(run_until(l, [&] { return a.seen.connected.size() == 1; }));
   ASSERT_TRUE(a.net.send(a.seen.connected.front().id,
                          make_frame(frame_kind::answer, priority::normal, body)));
@@ -233,7 +234,8 @@ TEST(packing, who_did_not_say_so_is_sent_plain_bodies_and_may_send_no_other) {
   ASSERT_TRUE(run_until(l, [&] { return (heard = plain.frames()).size() == 2; }));
   EXPECT_EQ(heard.back()->body().text(), body);
   const auto good = zstd(text(200'000));
-  plain.say(wire(*packing_rig::claimed(200'000, static_cast<std::uint32_t>(good.size()), good)));
+  plain.send_bytes(
+      wire(*packing_rig::claimed(200'000, static_cast<std::uint32_t>(good.size()), good)));
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::bad_frame) == 1; }));
   EXPECT_TRUE(a.seen.got.empty());
 }

@@ -1,4 +1,5 @@
-// One connection over a socket pair; the other end is a plain descriptor that the test reads.
+// Tests one connection over a socket pair. The far end is a plain file descriptor that the test
+// reads and writes.
 #include "runtime/net/io/connection.hpp"
 
 #include <gtest/gtest.h>
@@ -44,7 +45,7 @@ struct rig final : connection_owner {
   void flush_if_dirty() {
     if (std::exchange(dirty, false)) c->flush();
   }
-  /// Reads what arrived at the far end, up to `most` bytes.
+  /// Reads up to `most` bytes at the far end.
   void drain(std::size_t most = SIZE_MAX) {
     std::vector<char> chunk(std::min<std::size_t>(most, 1 << 20));
     while (most > 0) {
@@ -54,7 +55,7 @@ struct rig final : connection_owner {
       most -= static_cast<std::size_t>(n);
     }
   }
-  /// Frames that arrived completely.
+  /// Returns the frames that have arrived completely.
   std::vector<frame_ptr> parsed() {
     routing::buffer_pool p;
     read_arena arena{p};
@@ -95,7 +96,7 @@ TEST(connection, a_critical_frame_overtakes_100000_queued_low_frames) {
   rig r;
   const auto low = make_frame(frame_kind::raft, priority::low, pattern(100));
   for (int i = 0; i < 100'000; ++i) ASSERT_TRUE(r.c->send(low));
-  r.flush_if_dirty();  // as much as the socket takes
+  r.flush_if_dirty();  // writes until the socket is full
   r.drain();
   const auto before = r.arrived.size();
   ASSERT_LT(before, 100'000 * low->wire_size() / 2);
@@ -106,12 +107,12 @@ TEST(connection, a_critical_frame_overtakes_100000_queued_low_frames) {
   const auto vote = std::ranges::find_if(
       frames, [](const auto& f) { return f->header().cls == priority::critical; });
   ASSERT_NE(vote, frames.end());
-  // Only the frame that was half sent is in front of it.
+  // Only the partially sent frame precedes the critical one.
   const auto position = static_cast<std::size_t>(vote - frames.begin());
   EXPECT_LE(position * low->wire_size(), before + low->wire_size());
 }
 
-TEST(connection, between_classes_strict_within_a_class_in_order) {
+TEST(connection, frames_of_one_priority_class_stay_in_order) {
   rig r;
   std::map<priority, std::uint64_t> next;
   for (int i = 0; i < 20; ++i)
@@ -125,8 +126,8 @@ TEST(connection, between_classes_strict_within_a_class_in_order) {
   EXPECT_EQ(seen, next);
 }
 
-// The far end reads in odd amounts, frames of many shapes are sent in between: what arrives is
-// exactly what was accepted, and the number of queued bytes is exact at every step.
+// The far end reads random amounts while frames of many shapes are sent. Exactly the accepted
+// frames must arrive, and the count of queued bytes must be exact at every step.
 TEST(connection, partial_writes_lose_and_repeat_nothing_and_are_accounted_exactly) {
   rig r{64 * limits::MiB, 8 * 1024};
   std::mt19937 random{42};
@@ -178,7 +179,7 @@ TEST(connection, a_far_end_that_never_reads_costs_no_more_than_the_bound) {
       ++accepted;
       r.flush_if_dirty();
     }
-    EXPECT_GT(accepted, 0) << "a less urgent class took its place";
+    EXPECT_GT(accepted, 0) << "a less urgent class used up the share of this one";
     EXPECT_LE(r.c->queued_bytes(), share);
     EXPECT_GT(r.c->queued_bytes() + f->wire_size(), share);
     EXPECT_EQ(r.shared.counters.of(cls).dropped_frames.get(), 1u);
@@ -191,7 +192,7 @@ TEST(connection, a_newer_frame_with_the_same_key_replaces_the_waiting_one) {
   rig r;
   const auto low = make_frame(frame_kind::raft, priority::low, pattern(1'000'000));
   ASSERT_TRUE(r.c->send(low));
-  r.c->flush();  // the socket is full now
+  r.c->flush();  // fills the socket
   for (int i = 1; i <= 1000; ++i)
     ASSERT_TRUE(r.c->send(make_frame(frame_kind::raft, priority::critical, pattern(10 + i % 7),
                                      request_id{static_cast<std::uint64_t>(i)}),
@@ -209,7 +210,7 @@ TEST(connection, a_newer_frame_with_the_same_key_replaces_the_waiting_one) {
   EXPECT_EQ(r.counted_queue(), 0u);
 }
 
-TEST(connection, many_small_frames_leave_in_one_write) {
+TEST(connection, many_small_frames_are_sent_in_one_write) {
   rig r;
   for (int i = 0; i < 200; ++i)
     ASSERT_TRUE(r.c->send(make_frame(frame_kind::raft, priority::high, pattern(64))));
@@ -229,7 +230,7 @@ TEST(connection, byte_by_byte_delivery_gives_whole_frames) {
   EXPECT_EQ(r.got[1]->body().text(), pattern(50));
 }
 
-TEST(connection, half_closed_it_still_sends) {
+TEST(connection, can_still_send_when_half_closed) {
   rig r;
   const auto request = wire(*make_frame(frame_kind::query, priority::normal, "q"));
   ASSERT_EQ(::write(r.far.get(), request.data(), request.size()),
@@ -247,7 +248,7 @@ TEST(connection, half_closed_it_still_sends) {
   EXPECT_EQ(r.reason, close_reason::peer_closed);
 }
 
-TEST(connection, an_idle_half_closed_connection_does_not_turn_the_loop) {
+TEST(connection, an_idle_half_closed_connection_does_not_spin_the_loop) {
   rig r;
   ::shutdown(r.far.get(), SHUT_WR);
   ASSERT_TRUE(run_until(r.l, [&] { return r.half_closes == 1; }));

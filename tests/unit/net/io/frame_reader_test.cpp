@@ -1,3 +1,4 @@
+// Tests how a byte stream is split into frames, and how partial frames are charged to a budget.
 #include "runtime/net/io/frame_reader.hpp"
 
 #include <gtest/gtest.h>
@@ -23,7 +24,7 @@ struct reader_rig {
   std::vector<frame_ptr> out;
 };
 
-// Delivers bytes as a socket would: at most `most` of them per read.
+// Delivers `bytes` as a socket would, at most `most` bytes per read.
 std::optional<close_reason> feed(frame_reader& reader, std::string_view bytes, std::size_t most,
                                  std::vector<frame_ptr>& out) {
   while (!bytes.empty()) {
@@ -62,7 +63,7 @@ std::vector<std::string> mixed_bodies() {
 
 class delivered : public ::testing::TestWithParam<std::size_t> {};
 
-TEST_P(delivered, in_pieces_of_that_size_frames_arrive_whole_and_in_order) {
+TEST_P(delivered, frames_arrive_intact_and_in_order_with_any_read_size) {
   reader_rig r;
   std::string stream;
   std::uint64_t serial = 0;
@@ -93,7 +94,7 @@ TEST(frame_reader, bodies_are_slices_of_the_read_buffer_and_nothing_is_copied) {
   EXPECT_EQ(r.counters.copied_in_bytes.get(), 0u);
 }
 
-TEST(frame_reader, a_frame_larger_than_a_chunk_moves_only_its_first_part) {
+TEST(frame_reader, only_the_start_of_a_frame_larger_than_a_chunk_is_copied) {
   reader_rig r;
   const auto body = pattern(3 * limits::MiB);
   const auto stream = wire(*make_frame(frame_kind::raft, priority::low, body));
@@ -132,7 +133,7 @@ TEST(frame_reader, connections_that_share_an_arena_do_not_disturb_each_other) {
   }
 }
 
-TEST(frame_reader, a_chunk_is_used_again_once_its_frames_are_gone) {
+TEST(frame_reader, a_chunk_is_reused_once_its_frames_are_released) {
   reader_rig r;
   const auto stream = wire(*make_frame(frame_kind::raft, priority::high, pattern(200'000)));
   for (int i = 0; i < 50; ++i) {
@@ -142,7 +143,7 @@ TEST(frame_reader, a_chunk_is_used_again_once_its_frames_are_gone) {
   EXPECT_EQ(r.pool.stats().classes[2].hits, 1u);
 }
 
-TEST(frame_reader, frames_that_are_kept_keep_their_bytes_when_the_arena_moves_on) {
+TEST(frame_reader, retained_frames_stay_valid_when_the_arena_switches_chunks) {
   reader_rig r;
   std::vector<std::string> bodies;
   for (unsigned i = 0; i < 60; ++i) {
@@ -178,7 +179,7 @@ TEST(frame_reader, frames_before_garbage_are_still_delivered) {
   EXPECT_EQ(r.out[0]->body().text(), "good");
 }
 
-TEST(frame_reader, knows_when_it_is_inside_a_frame) {
+TEST(frame_reader, reports_whether_it_is_in_the_middle_of_a_frame) {
   reader_rig r;
   const auto bytes = wire(*make_frame(frame_kind::raft, priority::high, "body"));
   for (std::size_t i = 0; i < bytes.size(); ++i) {
@@ -188,8 +189,8 @@ TEST(frame_reader, knows_when_it_is_inside_a_frame) {
   EXPECT_FALSE(r.reader.mid_frame());
 }
 
-// Random bytes, and valid streams with random damage: never a crash, never a frame above the bound.
-TEST(frame_reader, survives_anything) {
+// Randomly corrupted streams must never cause a crash or produce a frame above the size limit.
+TEST(frame_reader, survives_randomly_corrupted_input) {
   for (unsigned seed = 1; seed <= 300; ++seed) {
     std::mt19937 random{seed};
     reader_rig r;
@@ -205,7 +206,7 @@ TEST(frame_reader, survives_anything) {
 }
 
 struct budgeted : reader_rig {
-  routing::inbound_budget budget{100'000};  // half of it for half frames
+  routing::inbound_budget budget{100'000};  // partial frames may use half of this
   frame_reader of_client{arena, counters, wide, &budget};
   budgeted() {
     EXPECT_FALSE(feed(of_client, client_hello(), 1000, out));
@@ -220,7 +221,7 @@ std::string request(std::size_t size, std::uint64_t id) {
   return wire(*make_frame(frame_kind::command, priority::normal, pattern(size), request_id{id}));
 }
 
-TEST(frame_reader, half_a_body_is_charged_in_full_until_it_is_whole) {
+TEST(frame_reader, a_partial_body_is_charged_in_full_until_it_is_complete) {
   budgeted r;
   const auto bytes = request(40'000, 1);
   ASSERT_FALSE(feed(r.of_client, std::string_view{bytes}.substr(0, 100), 100, r.out));
@@ -231,7 +232,7 @@ TEST(frame_reader, half_a_body_is_charged_in_full_until_it_is_whole) {
   EXPECT_EQ(r.out[0]->body().text(), pattern(40'000));
 }
 
-TEST(frame_reader, half_a_body_of_a_client_keeps_nothing_that_came_before_it) {
+TEST(frame_reader, a_clients_partial_body_does_not_pin_the_chunks_of_earlier_frames) {
   budgeted r;
   std::deque<frame_reader> clients;
   const auto whole = request(90'000, 1), half = request(2'000, 2).substr(0, 100);
@@ -243,10 +244,10 @@ TEST(frame_reader, half_a_body_of_a_client_keeps_nothing_that_came_before_it) {
     r.out.clear();
   }
   EXPECT_EQ(r.charged(), 25u * 2'000);
-  EXPECT_LE(r.pool.stats().classes[2].in_use, 2u) << "chunks";
+  EXPECT_LE(r.pool.stats().classes[2].in_use, 2u) << "too many chunks are in use";
 }
 
-TEST(frame_reader, a_frame_that_comes_whole_is_charged_nothing) {
+TEST(frame_reader, a_frame_that_arrives_in_one_read_is_not_charged) {
   budgeted r;
   ASSERT_TRUE(r.budget.take(routing::inbound_use::half_frames, 50'000));
   ASSERT_FALSE(feed(r.of_client, request(60'000, 1), 100'000, r.out));
@@ -254,7 +255,7 @@ TEST(frame_reader, a_frame_that_comes_whole_is_charged_nothing) {
   EXPECT_EQ(r.charged(), 50'000u);
 }
 
-TEST(frame_reader, a_body_without_room_is_thrown_away_and_the_stream_goes_on_behind_it) {
+TEST(frame_reader, a_body_over_the_budget_is_discarded_and_the_stream_continues) {
   for (const std::size_t most : {1u, 31u, 1000u, 70'000u}) {
     budgeted r;
     ASSERT_TRUE(r.budget.take(routing::inbound_use::half_frames, 50'000));
@@ -275,7 +276,7 @@ TEST(frame_reader, a_body_without_room_is_thrown_away_and_the_stream_goes_on_beh
   }
 }
 
-TEST(frame_reader, one_that_goes_or_is_no_client_gives_back_what_it_took) {
+TEST(frame_reader, the_budget_is_returned_on_destruction_or_when_charging_stops) {
   budgeted r;
   {
     frame_reader gone{r.arena, r.counters, wide, &r.budget};

@@ -1,3 +1,4 @@
+// Tests the event loop: tasks, posts from other threads, file descriptors, timers and hooks.
 #include "runtime/net/io/loop.hpp"
 
 #include <gtest/gtest.h>
@@ -37,7 +38,7 @@ struct on_turn_end final : turn_hook {
   std::function<void()> fn;
 };
 
-TEST(loop, runs_what_was_posted_before_it_started) {
+TEST(loop, runs_tasks_posted_before_it_started) {
   loop l;
   std::string order;
   l.post([&] { order += 'a'; });
@@ -57,8 +58,9 @@ TEST(loop, stop_before_run_returns_after_the_queued_tasks) {
   EXPECT_TRUE(ran);
 }
 
-// Every task of every thread runs exactly once, in its thread's order, whether the loop sleeps,
-// spins or is busy. The sleep-wake race is the point: a lost wake-up would hang this test.
+// Every task runs exactly once, in the order in which its thread posted it, whether the loop is
+// sleeping, spinning or busy. This targets the race between sleeping and waking: a lost wake-up
+// would hang the test.
 class posts_from_threads : public ::testing::TestWithParam<std::uint64_t> {};
 
 TEST_P(posts_from_threads, arrive_once_and_in_each_threads_order) {
@@ -78,7 +80,7 @@ TEST_P(posts_from_threads, arrive_once_and_in_each_threads_order) {
           pace.store(++total, std::memory_order_relaxed);
           if (total == threads * per_thread) l.stop();
         });
-        // Every now and then let the loop fall asleep: wait until it caught up.
+        // Periodically wait for the loop to catch up, so that it goes to sleep.
         if (i % 512 == 0)
           while (pace.load(std::memory_order_relaxed) < i) std::this_thread::yield();
       }
@@ -100,9 +102,9 @@ TEST(loop, one_ping_at_a_time_between_two_threads_never_gets_lost) {
   struct ping final : loop_task {
     ping(loop& to, loop_task*& other, int& n) : home(to), next(other), rounds_left(n) {}
     void run() noexcept override {
-      const int now = --rounds_left;  // from the post on, it is the other thread's
+      const int now = --rounds_left;  // after the post, the other thread owns the counter
       if (now >= 0) other_loop->post(*next);
-      if (now <= 0) home.stop();  // at 0 this side ends, at -1 the other
+      if (now <= 0) home.stop();  // one loop stops at 0, the other at -1
     }
     loop& home;
     loop* other_loop = nullptr;
@@ -124,9 +126,9 @@ TEST(loop, one_ping_at_a_time_between_two_threads_never_gets_lost) {
   EXPECT_GT(a.stats().wakes + b.stats().wakes, 0u);
 }
 
-TEST(loop, a_batch_of_posts_wakes_a_sleeping_loop_once) {
+TEST(loop, posts_from_the_loop_thread_need_no_wake_up) {
   loop l{{.spin_ns = 0}};
-  // Posts come from the loop itself, which is not asleep: no wake at all is needed.
+  // The loop posts to itself and is therefore awake, so no wake-up is needed.
   int ran = 0;
   l.post([&] {
     for (int i = 0; i < 100; ++i) l.post([&] { ++ran; });
@@ -157,7 +159,7 @@ TEST(loop, tasks_run_before_the_end_of_the_turn_in_which_they_were_queued) {
   EXPECT_EQ(order.substr(0, 4), "abc|");
 }
 
-TEST(loop, tasks_that_never_end_do_not_keep_sockets_waiting) {
+TEST(loop, endless_tasks_do_not_starve_sockets) {
   loop l{{.tasks_per_turn = 16}};
   pair_of_sockets s;
   int spins = 0;
@@ -209,7 +211,7 @@ TEST(loop, an_unwatched_descriptor_gets_no_event_that_was_already_fetched) {
     if (handlers[i]) l.unwatch(mine[i]->get());
 }
 
-TEST(loop, timers_fire_in_order_and_time_stands_still_within_a_turn) {
+TEST(loop, timers_fire_in_order_and_the_time_is_constant_within_a_turn) {
   loop l;
   std::string order;
   l.after(2 * ms, [&] {
@@ -230,7 +232,7 @@ TEST(loop, timers_fire_in_order_and_time_stands_still_within_a_turn) {
   EXPECT_EQ(order, "ab");
 }
 
-TEST(loop, a_periodic_timer_goes_on_until_it_is_cancelled) {
+TEST(loop, a_periodic_timer_repeats_until_it_is_cancelled) {
   loop l;
   int fired = 0;
   timer_id id;
@@ -256,7 +258,7 @@ TEST(loop, tasks_that_never_ran_are_dropped_with_the_loop) {
   EXPECT_EQ(*counted, 0);
 }
 
-TEST(loop, hooks_run_in_order_and_may_leave) {
+TEST(loop, hooks_run_in_order_and_may_remove_each_other) {
   loop l;
   std::string order;
   on_turn_end second{[&] { order += '2'; }};
@@ -273,14 +275,14 @@ TEST(loop, hooks_run_in_order_and_may_leave) {
   l.remove_hook(first);
 }
 
-// Idle means asleep: counted, not timed.
+// Counts the loop's turns instead of measuring CPU time.
 TEST(loop, an_idle_loop_sleeps_instead_of_spinning) {
   loop l{{.spin_ns = 100'000}};
   run_for(l, 50 * ms);
   EXPECT_LE(l.stats().turns, 10u);
 }
 
-TEST(loop, knows_its_own_thread) {
+TEST(loop, in_loop_is_true_only_inside_the_running_loop) {
   loop l, other;
   bool inside = false, inside_other = true;
   l.post([&] {

@@ -1,3 +1,4 @@
+// Tests the queue of one-shot and periodic timers that the event loop uses.
 #include "runtime/net/io/timer_queue.hpp"
 
 #include <gtest/gtest.h>
@@ -17,7 +18,7 @@ struct log_of_timers {
   }
 };
 
-TEST(timer_queue, fires_in_order_of_time_then_of_setting) {
+TEST(timer_queue, fires_in_order_of_due_time_and_then_of_insertion) {
   log_of_timers t;
   t.add(30, 'c');
   t.add(10, 'a');
@@ -43,7 +44,7 @@ TEST(timer_queue, a_cancelled_timer_does_not_fire_and_is_cancelled_once) {
   EXPECT_EQ(t.fired, "b");
 }
 
-TEST(timer_queue, an_old_id_never_names_a_newer_timer) {
+TEST(timer_queue, a_stale_id_never_refers_to_a_newer_timer) {
   log_of_timers t;
   const auto a = t.add(10, 'a');
   t.q.run_due(10, 100);
@@ -55,38 +56,38 @@ TEST(timer_queue, an_old_id_never_names_a_newer_timer) {
   EXPECT_FALSE(t.q.cancel(timer_id{}));
 }
 
-TEST(timer_queue, a_periodic_timer_does_not_drift_and_skips_what_it_missed) {
+TEST(timer_queue, a_periodic_timer_does_not_drift_and_skips_missed_periods) {
   log_of_timers t;
   t.add(10, 'p', 10);
   t.q.run_due(13, 100);  // late by 3
   EXPECT_EQ(t.q.next_due(), 20u);
-  t.q.run_due(55, 100);  // 20, 30, 40 and 50 at once
+  t.q.run_due(55, 100);  // one run for 20, 30, 40 and 50
   EXPECT_EQ(t.fired, "pp");
   EXPECT_EQ(t.q.next_due(), 60u);
 }
 
-TEST(timer_queue, callbacks_may_add_and_cancel_also_themselves) {
+TEST(timer_queue, callbacks_may_add_timers_and_cancel_their_own) {
   timer_queue q;
   int runs = 0;
   timer_id self;
   self = q.add(10, 10, [&] {
     if (++runs < 3) return;
     EXPECT_TRUE(q.cancel(self));
-    for (int i = 0; i < 100; ++i) q.add(1000, 0, [] {});  // moves the slots
+    for (int i = 0; i < 100; ++i) q.add(1000, 0, [] {});  // reallocates the slots
   });
   for (std::uint64_t now = 10; now <= 100; now += 10) q.run_due(now, 100);
   EXPECT_EQ(runs, 3);
   EXPECT_EQ(q.size(), 100u);
 }
 
-TEST(timer_queue, one_call_runs_no_more_than_it_may) {
+TEST(timer_queue, one_call_runs_no_more_timers_than_its_limit) {
   log_of_timers t;
   for (char c : {'a', 'b', 'c'}) t.add(1, c);
   EXPECT_EQ(t.q.run_due(1, 2), 2u);
   EXPECT_EQ(t.fired, "ab");
 }
 
-// Random adds, cancels and passages of time against a sorted map.
+// Compares random additions, cancellations and time steps with a sorted map.
 TEST(timer_queue, behaves_like_a_sorted_map) {
   for (unsigned seed = 1; seed <= 50; ++seed) {
     std::mt19937 random{seed};

@@ -1,3 +1,4 @@
+// Tests how frames are gathered into one vectored write.
 #include "runtime/net/io/write_batch.hpp"
 
 #include <gtest/gtest.h>
@@ -29,7 +30,7 @@ TEST(write_batch, small_frames_become_one_region) {
   EXPECT_FALSE(b.full());
 }
 
-TEST(write_batch, pieces_up_to_512_bytes_are_copied_and_larger_ones_referenced) {
+TEST(write_batch, slices_up_to_512_bytes_are_copied_and_larger_ones_referenced) {
   write_batch b;
   const auto small = make_frame(frame_kind::raft, priority::high, pattern(512));
   const auto large = make_frame(frame_kind::raft, priority::high, pattern(513));
@@ -41,7 +42,7 @@ TEST(write_batch, pieces_up_to_512_bytes_are_copied_and_larger_ones_referenced) 
   EXPECT_EQ(gathered(b), wire(*small) + wire(*large));
 }
 
-TEST(write_batch, any_rest_of_a_frame_can_be_added) {
+TEST(write_batch, a_frame_can_be_added_from_any_offset) {
   std::vector<slice> pieces = {slice::copy_of(pattern(10, 1)), slice::copy_of(pattern(700, 2)),
                                slice::copy_of(pattern(3, 3)), slice::copy_of(pattern(600, 4))};
   frame_header h;
@@ -56,7 +57,7 @@ TEST(write_batch, any_rest_of_a_frame_can_be_added) {
   }
 }
 
-TEST(write_batch, says_how_much_fitted_when_it_is_full) {
+TEST(write_batch, returns_the_number_of_bytes_that_fit_when_it_is_full) {
   std::vector<slice> pieces;
   for (unsigned i = 0; i < write_batch::regions_max + 10; ++i)
     pieces.push_back(slice::copy_of(pattern(513, i)));
@@ -74,7 +75,7 @@ TEST(write_batch, says_how_much_fitted_when_it_is_full) {
   EXPECT_EQ(gathered(b), wire(*f).substr(added));
 }
 
-TEST(write_batch, takes_no_more_than_it_is_cut_to_also_of_one_frame) {
+TEST(write_batch, respects_its_byte_limit_even_within_one_frame) {
   const auto f = make_frame(frame_kind::answer, priority::normal, pattern(10'000));
   write_batch b;
   std::string all;
@@ -88,7 +89,7 @@ TEST(write_batch, takes_no_more_than_it_is_cut_to_also_of_one_frame) {
   EXPECT_EQ(all, wire(*f));
 }
 
-TEST(write_batch, is_full_when_the_staging_area_is) {
+TEST(write_batch, is_full_when_the_staging_area_is_full) {
   write_batch b;
   const auto f = make_frame(frame_kind::raft, priority::high, pattern(512));
   std::string expected;

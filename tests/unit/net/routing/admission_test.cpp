@@ -1,3 +1,4 @@
+// Tests admission control, which limits outstanding requests per connection and per priority class.
 #include "runtime/net/routing/admission.hpp"
 
 #include <gtest/gtest.h>
@@ -18,19 +19,19 @@ admission_config small() {
   return c;
 }
 
-TEST(admission, a_connection_has_so_many_credits_over_all_classes) {
+TEST(admission, a_connection_has_a_credit_limit_across_all_classes) {
   admission x{small()};
   EXPECT_TRUE(x.admit(a, priority::normal, 0).admitted);
   EXPECT_TRUE(x.admit(a, priority::high, 0).admitted);
   EXPECT_TRUE(x.admit(a, priority::low, 0).admitted);
   EXPECT_FALSE(x.admit(a, priority::normal, 0).admitted);
-  EXPECT_TRUE(x.admit(b, priority::normal, 0).admitted) << "another connection is not concerned";
+  EXPECT_TRUE(x.admit(b, priority::normal, 0).admitted) << "other connections are not affected";
   x.release(a, priority::high, 0);
   EXPECT_TRUE(x.admit(a, priority::normal, 0).admitted);
   EXPECT_EQ(x.outstanding(a), 3u);
 }
 
-TEST(admission, a_class_has_so_many_credits_over_all_connections) {
+TEST(admission, a_class_has_a_credit_limit_across_all_connections) {
   admission x{small()};
   for (std::uint64_t i = 1; i <= 5; ++i)
     EXPECT_TRUE(x.admit(connection_id{i}, priority::normal, 0).admitted);
@@ -39,7 +40,7 @@ TEST(admission, a_class_has_so_many_credits_over_all_connections) {
   EXPECT_EQ(x.outstanding(priority::normal), 5u);
 }
 
-TEST(admission, a_dropped_connection_gives_everything_back_once) {
+TEST(admission, a_dropped_connection_releases_its_credits_once) {
   admission x{small()};
   (void)x.admit(a, priority::normal, 0);
   (void)x.admit(a, priority::normal, 0);
@@ -49,12 +50,12 @@ TEST(admission, a_dropped_connection_gives_everything_back_once) {
   EXPECT_EQ(x.outstanding(priority::normal), 1u);
   EXPECT_EQ(x.outstanding(priority::low), 0u);
   EXPECT_EQ(x.connections(), 1u);
-  x.release(a, priority::normal, 0);  // an answer that came too late
+  x.release(a, priority::normal, 0);  // a late answer
   x.drop(a, 0);
   EXPECT_EQ(x.outstanding(priority::normal), 1u);
 }
 
-TEST(admission, releasing_what_was_not_taken_changes_nothing) {
+TEST(admission, releasing_a_credit_that_was_not_taken_changes_nothing) {
   admission x{small()};
   (void)x.admit(a, priority::normal, 0);
   x.release(a, priority::high, 0);
@@ -95,7 +96,7 @@ TEST(admission, an_hour_without_requests_does_not_count_as_slowness) {
   EXPECT_LE(x.admit(connection_id{9}, priority::normal, later + 1 * ms).retry_after_ms, 10u);
 }
 
-// Credits are conserved: whatever happens, outstanding is what was admitted and not given back.
+// After any sequence of operations, the outstanding credits equal those admitted and not released.
 TEST(admission, credits_are_conserved) {
   for (unsigned seed = 1; seed <= 100; ++seed) {
     std::mt19937 random{seed};

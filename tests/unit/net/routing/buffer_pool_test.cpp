@@ -1,3 +1,4 @@
+// Tests the pool of network buffers: size classes, reuse, and release from other threads.
 #include "runtime/net/routing/buffer_pool.hpp"
 
 #include <gtest/gtest.h>
@@ -42,7 +43,7 @@ TEST(buffer_pool, a_returned_buffer_is_used_again) {
   EXPECT_EQ(pool.stats().classes[1].owned, 1u);
 }
 
-TEST(buffer_pool, the_large_one_that_came_back_last_goes_out_before_those_that_were_never_used) {
+TEST(buffer_pool, reuses_the_last_returned_large_buffer_before_unused_ones) {
   constexpr auto large = limits::medium_buffer_bytes;
   buffer_pool pool{{{{64, 8, 8}, {large, 8, 8}, {2 * large, 0, 1}}}};
   std::set<const buffer*> used;
@@ -54,7 +55,7 @@ TEST(buffer_pool, the_large_one_that_came_back_last_goes_out_before_those_that_w
   EXPECT_EQ(used.size(), 2u);
 }
 
-TEST(buffer_pool, what_was_never_used_is_still_there_when_more_is_needed) {
+TEST(buffer_pool, unused_buffers_remain_available_when_demand_grows) {
   constexpr auto large = limits::medium_buffer_bytes;
   buffer_pool pool{{{{64, 0, 1}, {large, 4, 4}, {2 * large, 0, 1}}}};
   { const auto once = pool.acquire(large); }
@@ -85,7 +86,7 @@ TEST(buffer_pool, grows_to_its_bound_and_serves_from_the_heap_above_it) {
   EXPECT_EQ(pool.stats().classes[0].misses, 2u);
 }
 
-TEST(buffer_pool, a_buffer_comes_back_with_the_last_slice) {
+TEST(buffer_pool, a_buffer_is_returned_when_its_last_slice_is_destroyed) {
   buffer_pool pool{tiny()};
   std::optional<slice> kept;
   {
@@ -108,8 +109,8 @@ TEST(buffer_pool, buffers_may_outlive_the_pool) {
   std::memset(extra->data(), 2, extra->capacity());
 }
 
-// The owner acquires and hands out, three threads drop what they get: every buffer that is acquired
-// is nobody else's at that time, and in the end all of them are home.
+// The owner thread acquires buffers and passes them to three threads, which release them. No buffer
+// may have two users at a time, and all buffers must be back in the pool at the end.
 TEST(buffer_pool, takes_buffers_back_from_any_thread) {
   constexpr int rounds = 30'000;
   buffer_pool pool{{{{64, 4, 16}, {256, 1, 1}, {1024, 0, 1}}}};

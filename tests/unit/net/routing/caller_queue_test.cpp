@@ -1,3 +1,4 @@
+// Tests the queue that serves waiting requests fairly between callers.
 #include "runtime/net/routing/caller_queue.hpp"
 
 #include <gtest/gtest.h>
@@ -10,10 +11,11 @@ namespace {
 
 using turns = caller_queue<char, int>;
 
-/// What comes out when those in `with_room` take answers and there is time for `most`.
-std::vector<int> served(turns& t, const std::string& with_room, std::size_t most = 100) {
+/// Returns the requests that are served, at most `most`, when only the callers in `ready` can
+/// accept answers.
+std::vector<int> served(turns& t, const std::string& ready, std::size_t most = 100) {
   std::vector<int> out;
-  t.serve([&](char who) { return with_room.find(who) != std::string::npos; },
+  t.serve([&](char who) { return ready.find(who) != std::string::npos; },
           [&](int request) {
             out.push_back(request);
             return out.size() < most;
@@ -29,7 +31,7 @@ turns filled() {
   return t;
 }
 
-TEST(caller_queue, who_has_no_room_keeps_its_requests_and_nobody_waits_for_it) {
+TEST(caller_queue, a_blocked_caller_keeps_its_requests_and_does_not_delay_others) {
   auto t = filled();
   EXPECT_EQ(served(t, "bc"), (std::vector<int>{4, 5, 6}));
   EXPECT_EQ(t.size(), 3u);
@@ -38,14 +40,14 @@ TEST(caller_queue, who_has_no_room_keeps_its_requests_and_nobody_waits_for_it) {
   EXPECT_TRUE(t.empty());
 }
 
-TEST(caller_queue, where_time_is_short_everybody_has_a_turn_before_anybody_has_two) {
+TEST(caller_queue, callers_are_served_round_robin_when_time_is_short) {
   auto t = filled();
   std::vector<int> out;
   while (!t.empty()) out.push_back(served(t, "abc", 1).at(0));
   EXPECT_EQ(out, (std::vector<int>{1, 4, 6, 2, 5, 3}));
 }
 
-TEST(caller_queue, what_is_dropped_is_not_served) {
+TEST(caller_queue, dropped_requests_are_not_served) {
   auto t = filled();
   t.drop_if([](int request) { return request % 2 == 0; });
   EXPECT_EQ(t.size(), 3u);

@@ -1,3 +1,4 @@
+// Tests the memory budget for data received from clients.
 #include "runtime/net/routing/inbound_budget.hpp"
 
 #include <gtest/gtest.h>
@@ -5,7 +6,7 @@
 namespace blixard::routing {
 namespace {
 
-TEST(inbound_budget, half_frames_leave_half_of_it_to_what_is_complete) {
+TEST(inbound_budget, partial_frames_may_use_at_most_half_of_the_budget) {
   inbound_budget b{1000};
   EXPECT_TRUE(b.take(inbound_use::half_frames, 400));
   EXPECT_FALSE(b.take(inbound_use::half_frames, 101));
@@ -16,7 +17,7 @@ TEST(inbound_budget, half_frames_leave_half_of_it_to_what_is_complete) {
   EXPECT_EQ(b.refused(inbound_use::requests).get(), 1u);
 }
 
-TEST(inbound_budget, what_is_given_back_may_be_taken_by_any_use) {
+TEST(inbound_budget, returned_bytes_are_available_to_any_use) {
   inbound_budget b{1000};
   EXPECT_TRUE(b.take(inbound_use::requests, 1000));
   b.give_back(inbound_use::requests, 600);
@@ -25,7 +26,7 @@ TEST(inbound_budget, what_is_given_back_may_be_taken_by_any_use) {
   EXPECT_EQ(b.bytes(inbound_use::requests).get(), 400u);
 }
 
-TEST(inbound_budget, one_thing_of_any_size_is_granted_to_each_use) {
+TEST(inbound_budget, each_use_is_granted_one_allocation_of_any_size) {
   inbound_budget b{1000};
   EXPECT_TRUE(b.take(inbound_use::requests, 5000));
   EXPECT_TRUE(b.take(inbound_use::half_frames, 5000));

@@ -1,3 +1,4 @@
+// Tests lanes: bounded queues, one per priority class, with a minimum share for each class.
 #include "runtime/net/routing/lanes.hpp"
 
 #include <gtest/gtest.h>
@@ -59,7 +60,7 @@ TEST(lanes, every_waiting_class_gets_at_least_one_turn_in_sixteen) {
   }
 }
 
-TEST(lanes, under_a_flood_of_everything_shares_are_strict_with_a_floor) {
+TEST(lanes, under_full_load_priority_is_strict_except_for_a_minimum_share) {
   int_lanes l{wide(16)};
   std::array<int, priority_count> served{};
   for (int i = 0; i < 16'000; ++i) {
@@ -70,8 +71,8 @@ TEST(lanes, under_a_flood_of_everything_shares_are_strict_with_a_floor) {
   for (const int c : {1, 2, 3}) EXPECT_GE(served[static_cast<std::size_t>(c)], 16'000 / 18);
 }
 
-// What a connection does whose socket takes a part of what it is offered.
-TEST(lanes, the_floor_holds_where_popped_items_go_back) {
+// A connection restores popped items when its socket accepts only part of a batch.
+TEST(lanes, the_minimum_share_holds_when_popped_items_are_restored) {
   for (const std::size_t taken : {1u, 3u, 8u, 15u}) {
     int_lanes l{wide(16)};
     std::array<int, priority_count> served{};
@@ -100,7 +101,7 @@ TEST(lanes, without_a_floor_the_order_is_strict) {
   }
 }
 
-TEST(lanes, refuse_at_the_bound_of_items_and_of_bytes_and_say_when_to_come_back) {
+TEST(lanes, refuse_items_at_the_count_or_byte_limit_and_return_a_retry_delay) {
   lanes_config c = wide();
   c.lane[2] = {.max_items = 3, .max_bytes = 100, .retry_after_ms = 25};
   int_lanes l{c};
@@ -125,7 +126,7 @@ TEST(lanes, an_empty_lane_takes_one_item_of_any_size) {
   EXPECT_EQ(l.push(priority::low, 2, 1).result, push_result::accepted);
 }
 
-TEST(lanes, a_newer_item_of_the_same_key_takes_the_place_of_the_older) {
+TEST(lanes, a_newer_item_with_the_same_key_replaces_the_older) {
   int_lanes l{wide()};
   EXPECT_EQ(l.push(priority::critical, 1, 10, 77).result, push_result::accepted);
   EXPECT_EQ(l.push(priority::critical, 2, 10, 78).result, push_result::accepted);
@@ -135,7 +136,8 @@ TEST(lanes, a_newer_item_of_the_same_key_takes_the_place_of_the_older) {
   EXPECT_EQ(l.counters(priority::critical).superseded.get(), 1u);
   EXPECT_EQ(next(l), 3);
   EXPECT_EQ(next(l), 2);
-  EXPECT_EQ(l.push(priority::critical, 4, 1, 77).result, push_result::accepted) << "77 has left";
+  EXPECT_EQ(l.push(priority::critical, 4, 1, 77).result, push_result::accepted)
+      << "the item with key 77 was already popped";
 }
 
 TEST(lanes, superseding_works_in_a_full_lane_and_only_for_critical_items_with_a_key) {
@@ -152,7 +154,7 @@ TEST(lanes, superseding_works_in_a_full_lane_and_only_for_critical_items_with_a_
   for (const int expected : {3, 4, 5, 6, 7}) EXPECT_EQ(next(l), expected);
 }
 
-TEST(lanes, restored_items_are_the_first_again_and_can_still_be_superseded) {
+TEST(lanes, restored_items_return_to_the_front_and_can_still_be_superseded) {
   int_lanes l{wide()};
   for (int i = 1; i <= 4; ++i)
     (void)l.push(priority::critical, i, 10, static_cast<std::uint64_t>(i));
@@ -168,7 +170,7 @@ TEST(lanes, restored_items_are_the_first_again_and_can_still_be_superseded) {
   for (const int expected : {1, 20, 3, 4, 9}) EXPECT_EQ(next(l), expected);
 }
 
-TEST(lanes, dropped_and_popped_values_are_let_go) {
+TEST(lanes, dropped_and_popped_values_are_released) {
   auto value = std::make_shared<int>(1);
   lanes<std::shared_ptr<int>> l{wide()};
   (void)l.push(priority::critical, value, 1, 3);
@@ -184,7 +186,7 @@ TEST(lanes, dropped_and_popped_values_are_let_go) {
   EXPECT_EQ(l.counters(priority::low).dropped.get(), 1u);
 }
 
-// Random pushes, pops and restores against plain deques: order, bounds, bytes, counters.
+// Compares random pushes, pops and restores with plain deques: order, limits, bytes and counters.
 TEST(lanes, behave_like_four_bounded_queues) {
   struct waiting {
     int value;

@@ -1,3 +1,4 @@
+// Tests the table of requests that are waiting for an answer or for their deadline.
 #include "runtime/net/routing/open_requests.hpp"
 
 #include <gtest/gtest.h>
@@ -16,7 +17,7 @@ std::vector<int> expired(requests& r, std::uint64_t now) {
   return out;
 }
 
-TEST(open_requests, the_value_comes_out_once_by_the_answer) {
+TEST(open_requests, closing_a_request_returns_its_value_once) {
   requests r;
   const auto t = r.add(7, 100);
   EXPECT_EQ(r.close(t), 7);
@@ -25,16 +26,16 @@ TEST(open_requests, the_value_comes_out_once_by_the_answer) {
   EXPECT_EQ(r.size(), 0u);
 }
 
-TEST(open_requests, the_value_comes_out_once_by_the_deadline) {
+TEST(open_requests, an_expired_request_returns_its_value_once) {
   requests r;
   const auto t = r.add(7, 100);
   EXPECT_TRUE(expired(r, 99).empty());
   EXPECT_EQ(expired(r, 100), std::vector<int>{7});
   EXPECT_TRUE(expired(r, 1000).empty());
-  EXPECT_EQ(r.close(t), std::nullopt) << "the answer behind the deadline";
+  EXPECT_EQ(r.close(t), std::nullopt) << "an answer after the deadline is ignored";
 }
 
-TEST(open_requests, an_old_ticket_does_not_close_what_took_the_place) {
+TEST(open_requests, a_stale_ticket_does_not_close_the_request_that_reused_its_slot) {
   requests r;
   const auto old = r.add(1, 100);
   (void)r.close(old);
@@ -44,7 +45,7 @@ TEST(open_requests, an_old_ticket_does_not_close_what_took_the_place) {
   EXPECT_EQ(r.close(request_ticket{}), std::nullopt);
 }
 
-TEST(open_requests, what_nobody_waits_for_any_more_is_dropped) {
+TEST(open_requests, drop_if_removes_the_matching_requests) {
   requests r;
   for (int i = 0; i < 6; ++i) (void)r.add(i, 100);
   r.drop_if([](int v) { return v % 2 == 0; });
@@ -52,12 +53,12 @@ TEST(open_requests, what_nobody_waits_for_any_more_is_dropped) {
   EXPECT_EQ(expired(r, 100), (std::vector<int>{1, 3, 5}));
 }
 
-// Whatever happens, each value comes out exactly once, and never before its time.
-TEST(open_requests, every_value_comes_out_exactly_once) {
+// After any sequence of operations, each value is returned exactly once and never expires early.
+TEST(open_requests, every_value_is_returned_exactly_once) {
   for (unsigned seed = 1; seed <= 100; ++seed) {
     std::mt19937 random{seed};
     requests r;
-    std::map<int, std::uint64_t> deadlines;  // of the open ones
+    std::map<int, std::uint64_t> deadlines;  // by value, for open requests
     std::vector<std::pair<request_ticket, int>> tickets;
     std::uint64_t now = 0;
     for (int i = 0; i < 1'000; ++i) {

@@ -1,4 +1,5 @@
-// Which peers count: the rules one by one, and a small cluster with faults from seeds.
+// Tests which peers are accepted as members, based on their keys. Each rule is tested separately,
+// and then all together in a small simulated cluster with seeded faults.
 #include "runtime/net/routing/peer_keys.hpp"
 
 #include <gtest/gtest.h>
@@ -9,13 +10,13 @@
 namespace blixard::routing {
 namespace {
 
-constexpr auto stranger = peer_standing::stranger;
+constexpr auto unknown_peer = peer_standing::stranger;
 constexpr auto removed = peer_standing::removed;
 constexpr auto member = peer_standing::member;
 constexpr node_id n1{1}, n2{2}, n3{3}, n4{4};
 constexpr cluster_id ours{7};
 
-/// Nodes 1 and 2, and 3, which was removed, at index 100.
+/// Returns the keys as of index 100: nodes 1 and 2 are members, and node 3 was removed.
 peer_keys with_authority() {
   peer_keys k;
   k.hear_all(log_index{100}, {{n1, {"a"}}, {n2, {"b"}}, {n3, {"c", true}}});
@@ -28,16 +29,16 @@ peer_keys with_own_certificates() {
   return k;
 }
 
-TEST(peer_keys, a_peer_counts_with_the_noted_key_alone) {
+TEST(peer_keys, a_peer_is_a_member_only_with_its_recorded_key) {
   const auto k = with_authority();
   EXPECT_EQ(k.standing_of(n2, "b"), member);
-  EXPECT_EQ(k.standing_of(n2, "c"), stranger);
-  EXPECT_EQ(k.standing_of(n4, "c"), stranger);
+  EXPECT_EQ(k.standing_of(n2, "c"), unknown_peer);
+  EXPECT_EQ(k.standing_of(n4, "c"), unknown_peer);
   EXPECT_EQ(k.standing_of(n3, "c"), removed);
-  EXPECT_EQ(k.standing_of(n3, "x"), stranger);
+  EXPECT_EQ(k.standing_of(n3, "x"), unknown_peer);
 }
 
-TEST(peer_keys, where_no_key_is_noted_only_a_removal_counts) {
+TEST(peer_keys, without_recorded_keys_only_removed_nodes_are_rejected) {
   const auto k = with_own_certificates();
   EXPECT_EQ(k.standing_of(n2, "x"), member);
   EXPECT_EQ(k.standing_of(n4, "x"), member);
@@ -49,19 +50,19 @@ TEST(peer_keys, a_newer_answer_replaces_a_key_and_an_older_one_does_not_bring_it
   EXPECT_EQ(k.hear(n2, {"new", false, log_index{200}}).replaced, std::vector{n2});
   EXPECT_FALSE(k.hear(n2, {"b", false, log_index{150}}).any);
   EXPECT_EQ(k.standing_of(n2, "new"), member);
-  EXPECT_EQ(k.standing_of(n2, "b"), stranger);
+  EXPECT_EQ(k.standing_of(n2, "b"), unknown_peer);
 }
 
-TEST(peer_keys, an_old_log_that_is_replayed_changes_nothing_that_is_newer) {
+TEST(peer_keys, replaying_an_old_log_does_not_override_newer_keys) {
   auto k = with_authority();
   k.hear(n2, {"third", false, log_index{200}});
   EXPECT_FALSE(k.hear_all(log_index{50}, {{n3, {"c"}}, {n4, {"d"}}}).any);
   EXPECT_FALSE(k.hear_all(log_index{150}, {{n2, {"second"}}}).any);
   EXPECT_EQ(k.standing_of(n2, "third"), member);
   EXPECT_EQ(k.standing_of(n3, "c"), removed);
-  EXPECT_EQ(k.standing_of(n4, "d"), stranger);
+  EXPECT_EQ(k.standing_of(n4, "d"), unknown_peer);
   EXPECT_TRUE(k.hear_all(log_index{250}, {{n2, {"fourth"}}}).any);
-  EXPECT_EQ(k.standing_of(n2, "third"), stranger);
+  EXPECT_EQ(k.standing_of(n2, "third"), unknown_peer);
 }
 
 TEST(peer_keys, a_removed_node_is_followed_while_it_leads) {
@@ -71,7 +72,7 @@ TEST(peer_keys, a_removed_node_is_followed_while_it_leads) {
   EXPECT_FALSE(k.follows(n3, {}));
 }
 
-TEST(peer_keys, without_keys_a_node_that_has_long_had_no_leader_follows_a_removed_one) {
+TEST(peer_keys, without_keys_a_node_long_without_a_leader_follows_a_removed_one) {
   for (const bool has_keys : {false, true}) {
     auto k = has_keys ? with_authority() : with_own_certificates();
     k.leader_is({}, 5);
@@ -84,7 +85,7 @@ TEST(peer_keys, without_keys_a_node_that_has_long_had_no_leader_follows_a_remove
   }
 }
 
-TEST(peer_keys, questions_are_bounded_and_go_to_each_member_in_turn) {
+TEST(peer_keys, key_queries_are_bounded_and_rotate_through_the_members) {
   auto k = with_authority();
   const std::vector members{n1, n2, n4};
   std::set<node_id> asked;
@@ -103,21 +104,21 @@ TEST(peer_keys, questions_are_bounded_and_go_to_each_member_in_turn) {
   EXPECT_EQ(asked.size(), members.size());
 }
 
-TEST(peer_keys, the_file_is_read_whole_or_not_at_all) {
+TEST(peer_keys, the_file_is_decoded_completely_or_not_at_all) {
   const auto text = with_authority().encode(ours);
   const auto read = peer_keys::decode(text, ours);
   ASSERT_TRUE(read);
   EXPECT_EQ(read->encode(ours), text);
-  EXPECT_EQ(read->standing_of(n4, "x"), stranger);
+  EXPECT_EQ(read->standing_of(n4, "x"), unknown_peer);
   EXPECT_FALSE(peer_keys::decode(text, cluster_id{8}));
   for (std::size_t cut = 0; cut < text.size(); ++cut)
     EXPECT_FALSE(peer_keys::decode(text.substr(0, cut), ours)) << cut;
 }
 
-// ---------------------------------------------------------------- from seeds
+// ---------------------------------------------------------------- seeded simulation
 
-/// Members go off and on, get new disks, join and are removed. Nobody follows a leader that does
-/// not count, and each restart replays the log from anywhere.
+/// A cluster whose members stop, start, get new disks, join and are removed. A node follows only a
+/// leader whose key it accepts, and each restart replays the log from a random index.
 class small_cluster {
  public:
   explicit small_cluster(std::uint64_t seed) : dice_(seed) {
@@ -130,7 +131,8 @@ class small_cluster {
     auto& h = hosts_.at(id);
     const auto how = dice_() % 12;
     if (how == 0) admit(node_id{++last_id_}, dice_() % 3 == 0);
-    if (how == 1) admit(node_id{1 + dice_() % last_id_}, false);  // a new disk, or it comes back
+    // Readmit a node, either with a new disk or after its removal.
+    if (how == 1) admit(node_id{1 + dice_() % last_id_}, false);
     if (how == 2 && hosts_.size() > 2 && id != leader_) remove(id);
     if (how == 3 && id != leader_) h.is_on = false;
     if (how == 4) start(h);
@@ -151,7 +153,8 @@ class small_cluster {
     }
   }
 
-  /// Whoever still knows one member that follows the leader comes to follow it, too.
+  /// Starts all nodes. A node that can still reach one follower of the leader must come to accept
+  /// the leader too.
   void heal() {
     for (auto& [id, h] : hosts_) start(h);
     for (std::size_t i = 0; i < 20 + log_.size(); ++i) work();
@@ -167,7 +170,7 @@ class small_cluster {
     peer_keys keys;
     std::string file;
     std::uint64_t applied = 0;
-    std::uint64_t newest = 0;  // state that it has ever known
+    std::uint64_t newest = 0;  // the newest log index that the node has seen
     bool witness = false;
     bool is_on = true;
   };
@@ -203,14 +206,15 @@ class small_cluster {
     hosts_.erase(id);
   }
 
-  /// A key counts only where it was a member's in a state that is no older than the node's own.
+  /// Simulates a connection attempt. The node may accept a key only if it belonged to a member in a
+  /// state at least as new as the node's own.
   void knock(host& at, node_id as, const std::string& key) {
     if (at.keys.standing_of(as, key) != member) return at.keys.doubt(as);
     const auto has_it = [&](const peer_keys::notes& all) {
       return all.contains(as) && all.at(as).key == key && !all.at(as).removed;
     };
     ASSERT_TRUE(std::any_of(log_.begin() + static_cast<long>(at.newest), log_.end(), has_it))
-        << key << " counts for node " << as.value();
+        << key << " is wrongly accepted for node " << as.value();
   }
   void ask(node_id id, host& h) {
     std::vector<node_id> connected;
@@ -230,7 +234,7 @@ class small_cluster {
   std::uint64_t now_ = 0;
 };
 
-TEST(peer_keys, no_former_key_comes_back_and_nobody_is_stuck_who_knows_a_member) {
+TEST(peer_keys, old_keys_are_never_accepted_again_and_no_connected_node_stays_stuck) {
   for (std::uint64_t seed = 1; seed <= 200 && !HasFailure(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     small_cluster c{seed};

@@ -1,3 +1,4 @@
+// Tests the hash index that finds the queued item which a newer item with the same key replaces.
 #include "runtime/net/routing/supersede_index.hpp"
 
 #include <gtest/gtest.h>
@@ -8,7 +9,7 @@
 namespace blixard::routing {
 namespace {
 
-TEST(supersede_index, finds_what_was_put_and_nothing_else) {
+TEST(supersede_index, finds_the_inserted_keys_and_no_others) {
   supersede_index x;
   EXPECT_EQ(x.find(1), std::nullopt);
   x.remove(1);
@@ -25,7 +26,8 @@ TEST(supersede_index, finds_what_was_put_and_nothing_else) {
   EXPECT_EQ(x.size(), 0u);
 }
 
-// Few distinct keys in a small table: long probe chains, wrap-around, deletions in their middle.
+// A few distinct keys in a small table cause long probe chains, wrap-around and deletions in the
+// middle of a chain.
 TEST(supersede_index, behaves_like_a_map) {
   for (unsigned seed = 1; seed <= 100; ++seed) {
     std::mt19937_64 random{seed};

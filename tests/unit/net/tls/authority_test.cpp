@@ -1,4 +1,5 @@
-// The cluster's own authority, and what a node keeps of it in its data directory.
+// Tests the cluster's built-in certificate authority (CA) and the TLS files in a node's data
+// directory.
 #include "runtime/net/tls/authority.hpp"
 
 #include <gtest/gtest.h>
@@ -29,7 +30,7 @@ class own_authority : public ::testing::Test {
   [[nodiscard]] std::string text_of(const std::string& name) const {
     return read_file(directory.path() + "/" + name).value_or("");
   }
-  /// Whether who trusts only that accepts what this node shows.
+  /// Returns true if a peer that trusts only `trusted` accepts this node's certificate.
   [[nodiscard]] bool is_accepted_by(const std::string& trusted) const {
     auto files = directory.files();
     files.ca = dir + "/trusted.pem";
@@ -40,7 +41,7 @@ class own_authority : public ::testing::Test {
   const tls_directory directory{dir};
 };
 
-TEST_F(own_authority, signs_a_certificate_without_an_end_for_the_key_of_its_node) {
+TEST_F(own_authority, signs_a_non_expiring_certificate_for_the_nodes_key) {
   const auto tls = tls_credentials::load(directory.files(), two);
   ASSERT_TRUE(tls) << tls.error().message;
   EXPECT_EQ((*tls)->not_after(), 253'402'300'799);  // 9999-12-31 23:59:59
@@ -50,14 +51,14 @@ TEST_F(own_authority, signs_a_certificate_without_an_end_for_the_key_of_its_node
     EXPECT_EQ(static_cast<unsigned>(file.status().permissions()), 0600U) << file.path();
 }
 
-TEST_F(own_authority, founding_again_changes_nothing) {
+TEST_F(own_authority, creating_it_again_changes_nothing) {
   const auto before = text_of("authority.pem") + text_of("node.key") + text_of("node.pem");
   ASSERT_TRUE(directory.found(two));
   EXPECT_EQ(text_of("authority.pem") + text_of("node.key") + text_of("node.pem"), before);
   EXPECT_FALSE(directory.is_due(two));
 }
 
-TEST_F(own_authority, a_certificate_that_is_missing_cut_or_of_another_node_is_signed_anew) {
+TEST_F(own_authority, a_missing_truncated_or_foreign_certificate_is_reissued) {
   const auto other = *directory.signer()->certify(node_id{3}, *directory.public_key());
   for (const auto& bad : {std::string{}, text_of("node.pem").substr(0, 700), other}) {
     ASSERT_TRUE(write_file(directory.files().cert, bad, false));
@@ -67,7 +68,7 @@ TEST_F(own_authority, a_certificate_that_is_missing_cut_or_of_another_node_is_si
   }
 }
 
-TEST_F(own_authority, a_chain_of_32_fits_and_each_of_them_accepts_the_node) {
+TEST_F(own_authority, a_chain_of_32_cas_fits_and_each_of_them_validates_the_node) {
   auto newest = *directory.signer();
   for (int i = 1; i < 32; ++i) newest = *newest.next(new_key());
   ASSERT_TRUE(directory.adopt(newest, two));
@@ -77,13 +78,13 @@ TEST_F(own_authority, a_chain_of_32_fits_and_each_of_them_accepts_the_node) {
   for (const auto& one : all) EXPECT_TRUE(is_accepted_by(one));
 }
 
-TEST_F(own_authority, who_knows_only_the_next_one_accepts_nothing_of_the_former) {
+TEST_F(own_authority, trusting_only_the_new_ca_rejects_certificates_of_the_old_one) {
   const auto next = *directory.signer()->next(new_key());
   EXPECT_TRUE(is_accepted_by(next.chain));
   EXPECT_FALSE(is_accepted_by(certificates_in(next.chain).front()));
 }
 
-TEST_F(own_authority, what_is_no_public_key_gets_no_certificate) {
+TEST_F(own_authority, an_invalid_public_key_gets_no_certificate) {
   const auto good = *directory.public_key();
   for (const auto& bad : {std::string{}, good.substr(1), good + "x", new_key()})
     EXPECT_FALSE(directory.signer()->certify(two, bad));

@@ -1,5 +1,5 @@
-// Whom a certificate speaks for, which files are refused and with what words, and how they are
-// renewed.
+// Tests TLS credentials: the identity that a certificate carries, the errors for invalid files, and
+// the reloading of renewed files.
 #include <gtest/gtest.h>
 
 #include <tuple>
@@ -32,7 +32,7 @@ TEST(tls_identity, is_a_node_id_or_the_name_of_a_client_and_nothing_else) {
     EXPECT_EQ(parse_identity(text), std::nullopt) << text;
 }
 
-/// Whom a certificate names that has exactly these bytes as its URI.
+/// Returns the identity of a certificate whose URI is exactly these bytes.
 std::optional<certified> named_by(const std::string& uri) {
   const std::shared_ptr<X509> certificate{X509_new(), X509_free};
   const std::shared_ptr<GENERAL_NAMES> names{GENERAL_NAMES_new(), GENERAL_NAMES_free};
@@ -45,7 +45,7 @@ std::optional<certified> named_by(const std::string& uri) {
   return identity_of(certificate.get());
 }
 
-TEST(tls_identity, no_byte_in_a_certificate_makes_one_name_of_another) {
+TEST(tls_identity, no_special_byte_lets_one_name_pass_for_another) {
   const std::string client = "blixard://client/";
   for (int byte = 0; byte < 256; ++byte) {
     const std::string c(1, static_cast<char>(byte));
@@ -64,7 +64,7 @@ TEST(tls_identity, no_byte_in_a_certificate_makes_one_name_of_another) {
   EXPECT_EQ(named_by(client + std::string(64, 'a')), std::nullopt);
 }
 
-TEST(tls_identity, is_the_only_one_of_its_scheme) {
+TEST(tls_identity, requires_exactly_one_blixard_uri) {
   const auto among = [](std::vector<std::string> uris) { return identity_among(uris); };
   EXPECT_EQ(among({}), std::nullopt);
   EXPECT_EQ(among({"https://example.org"}), std::nullopt);
@@ -74,7 +74,7 @@ TEST(tls_identity, is_the_only_one_of_its_scheme) {
   EXPECT_EQ(among({"blixard://node/3", "blixard://?"}), std::nullopt);
 }
 
-TEST(tls_credentials, good_files_are_loaded_with_their_identity) {
+TEST(tls_credentials, valid_files_are_loaded_with_their_identity) {
   const test_authority ca;
   const files f;
   const auto got = tls_credentials::load(f.put(ca, ca.node(2)), node_id{2});
@@ -95,7 +95,7 @@ TEST(tls_credentials, a_file_with_two_authorities_trusts_both) {
   }
 }
 
-TEST(tls_credentials, an_authority_that_issues_for_another_one_is_enough_without_it) {
+TEST(tls_credentials, an_intermediate_ca_is_trusted_without_its_root) {
   const test_authority root;
   const test_authority issuing{&root};
   const files f;
@@ -103,7 +103,7 @@ TEST(tls_credentials, an_authority_that_issues_for_another_one_is_enough_without
   EXPECT_TRUE(got) << got.error().message;
 }
 
-TEST(tls_credentials, bad_files_are_named_with_the_remedy) {
+TEST(tls_credentials, errors_name_the_bad_file_and_give_a_hint) {
   const test_authority ca, other;
   const auto good = ca.node(2);
   const auto expired =
@@ -115,7 +115,7 @@ TEST(tls_credentials, bad_files_are_named_with_the_remedy) {
   const auto ca_pem = ca.pem();
   struct row {
     const char* what;
-    std::string ca, cert, key;  // "-": the file is not there
+    std::string ca, cert, key;  // "-" means that the file is missing
     errc code;
     const char* message;
     const char* hint;
@@ -161,7 +161,7 @@ TEST(tls_credentials, bad_files_are_named_with_the_remedy) {
   }
 }
 
-TEST(tls_credentials, a_certificate_of_somebody_else_is_refused_for_a_node) {
+TEST(tls_credentials, a_node_refuses_a_certificate_with_another_identity) {
   const test_authority ca;
   const std::tuple<issued, const char*> rows[] = {
       {ca.node(3), "is the certificate of node 3, and this is node 2"},
@@ -185,7 +185,7 @@ struct events {
   }
 };
 
-TEST(tls_credentials, new_files_are_taken_at_the_first_look_after_a_second) {
+TEST(tls_credentials, new_files_are_loaded_at_the_next_check_at_most_once_a_second) {
   const test_authority ca;
   const files f;
   events told;
@@ -193,7 +193,8 @@ TEST(tls_credentials, new_files_are_taken_at_the_first_look_after_a_second) {
   const auto first = got->context(1 * s);
   EXPECT_EQ(got->context(3 * s), first);
   f.put(ca, ca.node(2));
-  EXPECT_EQ(got->context(3 * s + 999'999'999), first) << "looked more than once a second";
+  EXPECT_EQ(got->context(3 * s + 999'999'999), first)
+      << "the files were checked more than once a second";
   const auto second = got->context(4 * s);
   EXPECT_NE(second, first);
   EXPECT_EQ(got->context(6 * s), second);
@@ -201,7 +202,7 @@ TEST(tls_credentials, new_files_are_taken_at_the_first_look_after_a_second) {
   EXPECT_TRUE(told.lines[0].first) << told.lines[0].second;
 }
 
-TEST(tls_credentials, bad_new_files_are_told_once_and_the_former_ones_stay) {
+TEST(tls_credentials, invalid_new_files_are_reported_once_and_the_old_ones_stay_in_use) {
   const test_authority ca;
   const files f;
   events told;
@@ -213,16 +214,16 @@ TEST(tls_credentials, bad_new_files_are_told_once_and_the_former_ones_stay) {
   ASSERT_EQ(told.lines.size(), 1u);
   EXPECT_FALSE(told.lines[0].first);
   EXPECT_NE(told.lines[0].second.find("own.pem holds no certificate"), std::string::npos);
-  f.put(ca, ca.node(3));  // good files, but another node's
+  f.put(ca, ca.node(3));  // valid files, but for another node
   EXPECT_EQ(got->context(7 * s), first);
   ASSERT_EQ(told.lines.size(), 2u);
   EXPECT_NE(told.lines[1].second.find("certificate of node 3"), std::string::npos)
       << told.lines[1].second;
   f.put(ca, ca.node(2));
-  EXPECT_NE(got->context(9 * s), first) << "what is right at last is taken";
+  EXPECT_NE(got->context(9 * s), first) << "valid files are loaded after invalid ones";
 }
 
-TEST(tls_credentials, what_was_not_good_yet_is_tried_again_and_told_once) {
+TEST(tls_credentials, rejected_files_are_retried_but_reported_only_once) {
   const test_authority ca;
   const files f;
   events told;
@@ -235,8 +236,9 @@ TEST(tls_credentials, what_was_not_good_yet_is_tried_again_and_told_once) {
   const auto stamp = std::filesystem::last_write_time(cert);
   EXPECT_EQ(got->context(3 * s), first);
   EXPECT_EQ(got->context(40 * s), first);
-  EXPECT_EQ(told.lines.size(), 1u) << "the same is not told again";
-  // As when a clock goes on: the files look the same and have become good.
+  EXPECT_EQ(told.lines.size(), 1u) << "the same error is reported only once";
+  // The files become valid while their size and timestamp stay the same, as when a certificate's
+  // validity period begins.
   std::ofstream{cert, std::ios::binary} << good;
   std::filesystem::last_write_time(cert, stamp);
   EXPECT_EQ(got->context(50 * s), first);

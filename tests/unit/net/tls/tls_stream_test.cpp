@@ -1,5 +1,5 @@
-// TLS stream against TLS stream. The bytes between them go through the test's hands, which may
-// chop, hold back, change or cut them.
+// Tests two TLS streams connected to each other. The test forwards the bytes between them, and can
+// split, delay, corrupt or truncate them.
 #include "runtime/net/tls/tls_stream.hpp"
 
 #include <gtest/gtest.h>
@@ -14,7 +14,7 @@ namespace {
 
 using namespace test;
 
-/// One end, as its owner sees it.
+/// One end of a TLS connection.
 struct end {
   end(std::shared_ptr<SSL_CTX> c, const tls_stream_options& options, tls_scratch& scratch)
       : context(std::move(c)) {
@@ -24,24 +24,24 @@ struct end {
     stream =
         std::make_unique<tls_stream>(unique_fd{fds[0]}, options, context.get(), scratch, outcome);
   }
-  io_result say(std::string_view text) {
+  io_result send(std::string_view text) {
     const iovec region{const_cast<char*>(text.data()), text.size()};
     return stream->write({&region, text.empty() ? 0U : 1U});
   }
-  /// Reads once; what came is in `heard`.
-  io_result listen() {
+  /// Reads once and appends the plaintext to `received`.
+  io_result receive() {
     const iovec region{room.data(), room.size()};
     const auto got = stream->read({&region, 1});
-    if (got.status == io_status::ok) heard.append(room.data(), got.bytes);
+    if (got.status == io_status::ok) received.append(room.data(), got.bytes);
     return got;
   }
 
   std::shared_ptr<SSL_CTX> context;
   std::shared_ptr<tls_outcome> outcome = std::make_shared<tls_outcome>();
   std::unique_ptr<tls_stream> stream;
-  unique_fd wire;  // the other end of its socket
+  unique_fd wire;  // the test's end of the stream's socket pair
   std::vector<char> room = std::vector<char>(256 * 1024);
-  std::string heard;
+  std::string received;
 };
 
 struct pair_of {
@@ -58,7 +58,7 @@ struct pair_of {
     s.make();
     return s;
   }
-  /// Carries at most `most` bytes from one wire to the other; returns how many.
+  /// Forwards at most `most` bytes from one end to the other, and returns their number.
   std::size_t carry(end& from, end& to, std::size_t most = SIZE_MAX) {
     std::string bytes(std::min<std::size_t>(most, 1 << 20), '\0');
     const auto n = ::read(from.wire.get(), bytes.data(), bytes.size());
@@ -69,17 +69,17 @@ struct pair_of {
     EXPECT_EQ(::write(to.wire.get(), bytes.data(), bytes.size()), n);
     return bytes.size();
   }
-  /// The handshake as far as it goes, `chop` bytes at a time.
+  /// Runs the handshake as far as it gets, forwarding `chop` bytes at a time.
   void shake(std::size_t chop = SIZE_MAX) {
-    (void)a.say("!");  // begins it; not taken before the end
+    (void)a.send("!");  // starts the handshake; the byte itself is not accepted yet
     for (bool moved = true; moved;) {
       moved = carry(a, b, chop) > 0;
-      (void)b.listen();
+      (void)b.receive();
       moved = carry(b, a, chop) > 0 || moved;
-      (void)a.listen();
-      if (!a.outcome->problem && a.outcome->other && a.heard.empty() && !begun) {
+      (void)a.receive();
+      if (!a.outcome->problem && a.outcome->other && a.received.empty() && !begun) {
         begun = true;
-        EXPECT_EQ(a.say("hello").bytes, 5u);
+        EXPECT_EQ(a.send("hello").bytes, 5u);
         moved = true;
       }
     }
@@ -98,13 +98,13 @@ struct cluster_files {
   [[nodiscard]] pair_of connected(std::size_t chop = SIZE_MAX) const {
     pair_of p(context_of(ca, &one), context_of(ca, &two), node_id{2});
     p.shake(chop);
-    EXPECT_EQ(p.b.heard, "hello");
-    p.b.heard.clear();
+    EXPECT_EQ(p.b.received, "hello");
+    p.b.received.clear();
     return p;
   }
 };
 
-TEST(tls_stream, both_sides_learn_whose_certificate_the_other_has) {
+TEST(tls_stream, both_sides_learn_the_identity_of_the_other) {
   const cluster_files c;
   auto p = c.connected();
   EXPECT_EQ(p.a.outcome->other, parse_identity("blixard://node/2"));
@@ -112,26 +112,27 @@ TEST(tls_stream, both_sides_learn_whose_certificate_the_other_has) {
   EXPECT_FALSE(p.a.outcome->problem || p.b.outcome->problem);
 }
 
-TEST(tls_stream, a_handshake_that_comes_byte_by_byte_is_the_same) {
+TEST(tls_stream, the_handshake_succeeds_when_delivered_byte_by_byte) {
   const cluster_files c;
   auto p = c.connected(1);
   EXPECT_EQ(p.b.outcome->other, parse_identity("blixard://node/1"));
 }
 
-TEST(tls_stream, nothing_is_taken_or_handed_out_before_the_handshake_is_done) {
+TEST(tls_stream, no_data_is_accepted_or_delivered_before_the_handshake_completes) {
   const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
-  const auto first = p.a.say("secret");
+  const auto first = p.a.send("secret");
   EXPECT_EQ(first.status, io_status::needs_read);
   EXPECT_EQ(first.bytes, 0u);
-  EXPECT_EQ(p.a.say("secret").status, io_status::needs_read) << "and it says nothing twice";
+  EXPECT_EQ(p.a.send("secret").status, io_status::needs_read)
+      << "a second write does not restart the handshake";
   EXPECT_GT(p.carry(p.a, p.b), 0u);
-  EXPECT_EQ(p.b.listen().status, io_status::would_block);
+  EXPECT_EQ(p.b.receive().status, io_status::would_block);
   EXPECT_EQ(p.carry(p.a, p.b), 0u);
-  EXPECT_EQ(p.b.say("secret").status, io_status::needs_read);
+  EXPECT_EQ(p.b.send("secret").status, io_status::needs_read);
 }
 
-TEST(tls_stream, small_pieces_are_gathered_into_full_records) {
+TEST(tls_stream, small_writes_are_gathered_into_full_records) {
   const cluster_files c;
   auto p = c.connected();
   std::string text = pattern(100 * 300);
@@ -141,30 +142,30 @@ TEST(tls_stream, small_pieces_are_gathered_into_full_records) {
   EXPECT_EQ(p.a.stream->write(regions).bytes, text.size());
   p.carry(p.a, p.b);
   EXPECT_LE(p.carried, text.size() + 2 * 64) << "30,000 bytes are two records";
-  EXPECT_EQ(p.b.listen().status, io_status::ok);
-  EXPECT_TRUE(p.b.heard == text);
+  EXPECT_EQ(p.b.receive().status, io_status::ok);
+  EXPECT_TRUE(p.b.received == text);
 }
 
-TEST(tls_stream, megabytes_pass_whole_whatever_the_pieces) {
+TEST(tls_stream, megabytes_arrive_intact_however_they_are_split) {
   const cluster_files c;
   auto p = c.connected();
   const auto text = pattern(3 << 20);
   std::size_t said = 0, turns = 0;
   unsigned chop = 1;
-  while (p.b.heard.size() < text.size() && ++turns < 100'000) {
+  while (p.b.received.size() < text.size() && ++turns < 100'000) {
     const auto some = std::min<std::size_t>(text.size() - said, 200'000);
-    const auto done = p.a.say(std::string_view(text).substr(said, some));
+    const auto done = p.a.send(std::string_view(text).substr(said, some));
     ASSERT_TRUE(done.status == io_status::ok || done.status == io_status::would_block);
     EXPECT_LE(done.held, tls_stream::sealed_max_bytes + 1024);
     said += done.bytes;
     chop = chop * 7 % 100'003;
     p.carry(p.a, p.b, chop + 1000);
-    ASSERT_NE(p.b.listen().status, io_status::refused);
+    ASSERT_NE(p.b.receive().status, io_status::refused);
   }
-  EXPECT_TRUE(p.b.heard == text);
+  EXPECT_TRUE(p.b.received == text);
 }
 
-TEST(tls_stream, keys_change_under_way_and_nobody_notices) {
+TEST(tls_stream, key_updates_do_not_disturb_the_data) {
   const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two), node_id{2}, 3);
   p.shake();
@@ -172,17 +173,17 @@ TEST(tls_stream, keys_change_under_way_and_nobody_notices) {
   p.carried = 0;
   for (int i = 0; i < 30; ++i) {
     const auto text = pattern(100, static_cast<unsigned>(i));
-    ASSERT_EQ(p.a.say(text).bytes, 100u);
+    ASSERT_EQ(p.a.send(text).bytes, 100u);
     all += text;
     p.carry(p.a, p.b);
-    ASSERT_EQ(p.b.listen().status, io_status::ok);
+    ASSERT_EQ(p.b.receive().status, io_status::ok);
   }
-  EXPECT_TRUE(p.b.heard == all);
-  // A record of 100 bytes has 22 of its own; the rest is key updates, one for three of them.
+  EXPECT_TRUE(p.b.received == all);
+  // Each 100-byte record has 22 bytes of overhead. The rest is one key update per three records.
   EXPECT_GE(p.carried, 30U * 122 + 9 * 20);
 }
 
-/// One that has a certificate and OpenSSL, and does as it likes.
+/// A client with a valid certificate that uses OpenSSL directly, so that it can misbehave.
 struct raw_end {
   raw_end(const std::shared_ptr<SSL_CTX>& context, pair_of& p)
       : ssl(SSL_new(context.get())), other(p.b) {
@@ -190,7 +191,7 @@ struct raw_end {
     SSL_set_connect_state(ssl);
     for (int i = 0; i < 10 && !other.outcome->other; ++i) {
       (void)SSL_do_handshake(ssl);
-      (void)other.listen();
+      (void)other.receive();
     }
   }
   ~raw_end() { SSL_free(ssl); }
@@ -206,120 +207,121 @@ struct raw_end {
   end& other;
 };
 
-TEST(tls_stream, one_that_changes_its_keys_and_says_nothing_is_refused) {
+TEST(tls_stream, a_peer_that_floods_key_updates_without_data_is_refused) {
   const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   const raw_end client(context_of(c.ca, &c.ops), p);
   ASSERT_EQ(p.b.outcome->other, parse_identity("blixard://client/ops"));
-  for (int i = 0; i < 5; ++i) {  // between words it may
+  for (int i = 0; i < 5; ++i) {  // key updates between data records are allowed
     client.change_keys(20);
     ASSERT_EQ(SSL_write(client.ssl, "x", 1), 1);
-    (void)p.b.listen();
+    (void)p.b.receive();
   }
-  EXPECT_EQ(p.b.heard, "xxxxx");
+  EXPECT_EQ(p.b.received, "xxxxx");
   EXPECT_FALSE(p.b.outcome->problem);
   client.change_keys(200);
-  EXPECT_EQ(p.b.listen().status, io_status::refused);
+  EXPECT_EQ(p.b.receive().status, io_status::refused);
   ASSERT_TRUE(p.b.outcome->problem);
   EXPECT_EQ(p.b.outcome->problem->what, tls_failure::protocol);
 }
 
-TEST(tls_stream, what_the_socket_does_not_take_is_held_within_the_bound_and_leaves_first) {
+TEST(tls_stream, unsent_records_are_buffered_within_a_limit_and_sent_first) {
   const cluster_files c;
   auto p = c.connected();
   const auto text = pattern(4 << 20);
-  const auto first = p.a.say(text);
+  const auto first = p.a.send(text);
   EXPECT_EQ(first.status, io_status::ok);
   EXPECT_GT(first.held, 0u);
   EXPECT_LE(first.held, tls_stream::sealed_max_bytes + 1024);
   EXPECT_LT(first.bytes, text.size());
-  const auto again = p.a.say("urgent");
-  EXPECT_EQ(again.status, io_status::would_block) << "nothing is sealed behind what is held";
+  const auto again = p.a.send("urgent");
+  EXPECT_EQ(again.status, io_status::would_block)
+      << "nothing more is encrypted while records are buffered";
   EXPECT_EQ(again.held, first.held);
   while (p.carry(p.a, p.b, 50'000) > 0) {
-    (void)p.a.say("");
-    while (p.b.listen().status == io_status::ok) {
+    (void)p.a.send("");
+    while (p.b.receive().status == io_status::ok) {
     }
   }
-  EXPECT_EQ(p.a.say("urgent").bytes, 6u);
+  EXPECT_EQ(p.a.send("urgent").bytes, 6u);
   p.carry(p.a, p.b);
-  (void)p.b.listen();
-  EXPECT_TRUE(p.b.heard == text.substr(0, first.bytes) + "urgent") << p.b.heard.size();
+  (void)p.b.receive();
+  EXPECT_TRUE(p.b.received == text.substr(0, first.bytes) + "urgent") << p.b.received.size();
 }
 
-TEST(tls_stream, each_direction_ends_alone_and_cleanly) {
+TEST(tls_stream, each_direction_closes_cleanly_and_independently) {
   const cluster_files c;
   auto p = c.connected();
-  EXPECT_EQ(p.a.say("last words").bytes, 10u);
+  EXPECT_EQ(p.a.send("last words").bytes, 10u);
   EXPECT_EQ(p.a.stream->finish_writing(), 0u);
   p.carry(p.a, p.b);
-  EXPECT_EQ(p.b.listen().status, io_status::ok);
-  EXPECT_EQ(p.b.listen().status, io_status::end);
-  EXPECT_EQ(p.b.heard, "last words");
-  EXPECT_EQ(p.b.say("an answer").bytes, 9u) << "the other direction is open";
+  EXPECT_EQ(p.b.receive().status, io_status::ok);
+  EXPECT_EQ(p.b.receive().status, io_status::end);
+  EXPECT_EQ(p.b.received, "last words");
+  EXPECT_EQ(p.b.send("an answer").bytes, 9u) << "the other direction is open";
   p.carry(p.b, p.a);
-  EXPECT_EQ(p.a.listen().status, io_status::ok);
-  EXPECT_EQ(p.a.heard, "an answer");
+  EXPECT_EQ(p.a.receive().status, io_status::ok);
+  EXPECT_EQ(p.a.received, "an answer");
   p.b.stream->finish_writing();
   p.carry(p.b, p.a);
-  EXPECT_EQ(p.a.listen().status, io_status::end);
+  EXPECT_EQ(p.a.receive().status, io_status::end);
   EXPECT_FALSE(p.a.outcome->problem || p.b.outcome->problem);
 }
 
-TEST(tls_stream, a_stream_that_is_closed_by_choice_says_so) {
+TEST(tls_stream, destroying_a_stream_closes_it_cleanly) {
   const cluster_files c;
   auto p = c.connected();
   p.a.stream.reset();
   p.carry(p.a, p.b);
   p.b.wire.reset();
-  EXPECT_EQ(p.b.listen().status, io_status::end);
+  EXPECT_EQ(p.b.receive().status, io_status::end);
 }
 
-TEST(tls_stream, an_end_that_was_not_said_is_a_cut) {
+TEST(tls_stream, eof_without_close_notify_is_reported_as_truncation) {
   const cluster_files c;
   auto p = c.connected();
-  EXPECT_EQ(p.a.say("whole").bytes, 5u);
+  EXPECT_EQ(p.a.send("whole").bytes, 5u);
   p.carry(p.a, p.b);
   p.b.wire.reset();
-  EXPECT_EQ(p.b.listen().status, io_status::ok);
-  EXPECT_EQ(p.b.heard, "whole");
-  EXPECT_EQ(p.b.listen().status, io_status::cut);
+  EXPECT_EQ(p.b.receive().status, io_status::ok);
+  EXPECT_EQ(p.b.received, "whole");
+  EXPECT_EQ(p.b.receive().status, io_status::cut);
 }
 
-TEST(tls_stream, an_end_inside_a_record_is_a_cut) {
+TEST(tls_stream, eof_inside_a_record_is_reported_as_truncation) {
   const cluster_files c;
   auto p = c.connected();
-  (void)p.a.say(pattern(5000));
+  (void)p.a.send(pattern(5000));
   p.carry(p.a, p.b, 3000);
-  EXPECT_EQ(p.b.listen().status, io_status::would_block);
+  EXPECT_EQ(p.b.receive().status, io_status::would_block);
   p.b.wire.reset();
-  EXPECT_EQ(p.b.listen().status, io_status::cut);
-  EXPECT_EQ(p.b.heard, "");
+  EXPECT_EQ(p.b.receive().status, io_status::cut);
+  EXPECT_EQ(p.b.received, "");
 }
 
-TEST(tls_stream, bytes_that_were_changed_on_the_way_end_it) {
+TEST(tls_stream, bytes_corrupted_in_transit_end_the_stream) {
   const cluster_files c;
   auto p = c.connected();
   p.damage = true;
-  (void)p.a.say(pattern(5000));
+  (void)p.a.send(pattern(5000));
   p.carry(p.a, p.b);
-  EXPECT_EQ(p.b.listen().status, io_status::refused);
-  EXPECT_EQ(p.b.heard, "");
+  EXPECT_EQ(p.b.receive().status, io_status::refused);
+  EXPECT_EQ(p.b.received, "");
   ASSERT_TRUE(p.b.outcome->problem);
   EXPECT_EQ(p.b.outcome->problem->what, tls_failure::protocol);
-  EXPECT_EQ(p.b.say("more").status, io_status::refused);
+  EXPECT_EQ(p.b.send("more").status, io_status::refused);
 }
 
-TEST(tls_stream, an_end_during_the_handshake_is_told_as_one) {
+TEST(tls_stream, eof_during_the_handshake_is_reported_as_closed) {
   const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
-  (void)p.a.say("!");
+  (void)p.a.send("!");
   p.a.wire.reset();
-  EXPECT_EQ(p.a.listen().status, io_status::refused);
+  EXPECT_EQ(p.a.receive().status, io_status::refused);
   EXPECT_EQ(p.a.outcome->problem->what, tls_failure::closed);
 }
 
-// ---------------------------------------------------------------- who is not accepted
+// ---------------------------------------------------------------- rejected peers
 
 struct refusal {
   const char* what;
@@ -334,7 +336,7 @@ struct refusal {
 std::vector<refusal> refusals() {
   const test_authority ca, other;
   const auto one = ca.node(1), two = ca.node(2), three = ca.node(3), ops = ca.client("ops");
-  const auto stranger = other.node(1);
+  const auto outsider = other.node(1);
   const auto nobody = ca.issue({});
   const auto both = ca.issue({.uris = {"blixard://node/1", "blixard://client/ops"}});
   const auto old = ca.issue({.uris = {"blixard://node/1"}, .from_s = -3 * day_s, .to_s = -day_s});
@@ -345,23 +347,26 @@ std::vector<refusal> refusals() {
   const std::optional<tls_failure> fine;
   const std::optional<node_id> any, second{2};
   return {
-      {"another node", of(one), of(three), second, wrong, "node 3 where node 2 was expected", fine,
+      {"listener is another node", of(one), of(three), second, wrong,
+       "node 3 where node 2 was expected", fine, ""},
+      {"listener is a client", of(one), of(ops), any, wrong, "client ops, not of a node", fine, ""},
+      {"listener has no identity", of(one), of(nobody), any, wrong, "does not name a node", fine,
        ""},
-      {"a client answers", of(one), of(ops), any, wrong, "client ops, not of a node", fine, ""},
-      {"nobody answers", of(one), of(nobody), any, wrong, "does not name a node", fine, ""},
-      {"two names answer", of(one), of(both), any, wrong, "does not name a node", fine, ""},
-      {"a client's use answers", of(one), of(for_clients), second, tls_failure::untrusted,
+      {"listener has two identities", of(one), of(both), any, wrong, "does not name a node", fine,
+       ""},
+      {"listener has clientAuth only", of(one), of(for_clients), second, tls_failure::untrusted,
        "not accepted", tls_failure::refused, "ended"},
-      {"nobody dials", of(nobody), of(two), second, fine, "", wrong, "does not name a node"},
-      {"expired dials", of(old), of(two), second, tls_failure::refused, "has expired",
+      {"dialler has no identity", of(nobody), of(two), second, fine, "", wrong,
+       "does not name a node"},
+      {"dialler expired", of(old), of(two), second, tls_failure::refused, "has expired",
        tls_failure::expired, "its certificate has expired"},
-      {"expired answers", of(one), of(old), any, tls_failure::expired, "has expired",
+      {"listener expired", of(one), of(old), any, tls_failure::expired, "has expired",
        tls_failure::refused, "of this side has expired"},
-      {"too early dials", of(early), of(two), second, tls_failure::refused, "ended",
+      {"dialler not valid yet", of(early), of(two), second, tls_failure::refused, "ended",
        tls_failure::expired, "not valid yet"},
-      {"a stranger dials", context_of(ca, &stranger), of(two), second, tls_failure::refused,
+      {"dialler of another CA", context_of(ca, &outsider), of(two), second, tls_failure::refused,
        "from another authority", tls_failure::untrusted, "from another authority"},
-      {"a stranger answers", of(one), context_of(ca, &stranger), any, tls_failure::untrusted,
+      {"listener of another CA", of(one), context_of(ca, &outsider), any, tls_failure::untrusted,
        "from another authority", tls_failure::refused, "from another authority"},
       {"no certificate", context_of(ca, nullptr), of(two), second, tls_failure::refused,
        "requires a certificate", tls_failure::no_certificate, "no certificate"},
@@ -377,28 +382,30 @@ void expect_problem(const end& at, const std::optional<tls_failure>& what, const
   EXPECT_EQ(at.outcome->problem->what, *what) << who << ": " << at.outcome->problem->message;
   EXPECT_NE(at.outcome->problem->message.find(says), std::string::npos)
       << who << ": " << at.outcome->problem->message;
-  EXPECT_FALSE(at.outcome->other) << who << ": refused, and still known as somebody";
+  EXPECT_FALSE(at.outcome->other) << who << ": refused, but its identity is still set";
 }
 
-TEST(tls_stream, who_is_not_accepted_gets_nothing_and_both_sides_say_why) {
+TEST(tls_stream, a_rejected_peer_exchanges_no_data_and_both_sides_report_why) {
   for (const auto& r : refusals()) {
     pair_of p(r.dialler, r.listener, r.meant);
     p.shake();
-    EXPECT_EQ(p.b.heard, "") << r.what;
-    // The dialler may be done before it hears: TLS 1.3 judges its certificate last.
+    EXPECT_EQ(p.b.received, "") << r.what;
+    // The dialler may finish its handshake before it is rejected, because TLS 1.3 verifies the
+    // client certificate last.
     if (r.at_dialler == tls_failure::refused) p.a.outcome->other.reset();
     expect_problem(p.a, r.at_dialler, r.dialler_says, std::string(r.what) + ", dialler");
     expect_problem(p.b, r.at_listener, r.listener_says, std::string(r.what) + ", listener");
   }
 }
 
-// ---------------------------------------------------------------- words, the cluster's authority
+// ---------------------------------------------------------------- tokens and the cluster CA
 
 std::shared_ptr<SSL_CTX> with_word_of(const test_authority& ca) {
   return tls_credentials::trusting(ca.in_a_word())->context(1);
 }
 
-/// Sends these behind its own certificate, whether they have signed it or not.
+/// Returns a context that sends `chain` after its own certificate, whether or not those
+/// certificates signed it.
 std::shared_ptr<SSL_CTX> showing(const test_authority& ca, const issued& own,
                                  const std::vector<X509*>& behind) {
   auto out = context_of(ca, &own);
@@ -407,17 +414,17 @@ std::shared_ptr<SSL_CTX> showing(const test_authority& ca, const issued& own,
   return out;
 }
 
-TEST(tls_stream, who_has_a_word_shows_no_certificate_and_learns_the_authority_of_the_node) {
+TEST(tls_stream, a_client_with_a_token_needs_no_certificate_and_learns_the_nodes_ca) {
   const cluster_files c;
   pair_of p(with_word_of(c.ca), credentials_of(c.ca, c.two)->context(1));
   p.shake();
-  EXPECT_EQ(p.b.heard, "hello");
+  EXPECT_EQ(p.b.received, "hello");
   EXPECT_EQ(p.a.outcome->other, parse_identity("blixard://node/2"));
   EXPECT_EQ(p.a.outcome->authority, c.ca.in_a_word());
   EXPECT_FALSE(p.b.outcome->other || p.b.outcome->problem);
 }
 
-TEST(tls_stream, a_word_of_any_authority_in_the_chain_is_good_and_learns_the_newest) {
+TEST(tls_stream, a_token_for_any_ca_in_the_chain_works_and_learns_the_newest_ca) {
   const test_authority first, second(&first);
   const files f;
   const auto own = second.node(2);
@@ -428,27 +435,27 @@ TEST(tls_stream, a_word_of_any_authority_in_the_chain_is_good_and_learns_the_new
   for (const auto* named : {&first, &second}) {
     pair_of p(with_word_of(*named), node->context(1));
     p.shake();
-    EXPECT_EQ(p.b.heard, "hello");
+    EXPECT_EQ(p.b.received, "hello");
     EXPECT_EQ(p.a.outcome->authority, second.in_a_word());
   }
 }
 
-TEST(tls_stream, who_has_a_word_says_nothing_to_one_that_its_authority_has_not_signed) {
+TEST(tls_stream, a_client_with_a_token_sends_nothing_to_a_node_that_its_ca_did_not_sign) {
   const test_authority ca, other, later(&ca);
-  const auto stranger = other.node(2), ours = ca.node(2), client = ca.client("ops");
+  const auto outsider = other.node(2), ours = ca.node(2), client = ca.client("ops");
   const auto old = ca.issue({.uris = {"blixard://node/2"}, .from_s = -3 * day_s, .to_s = -day_s});
   const char* foreign = "not a node of the cluster that this word is for";
   const auto refuses = [](const std::string& named, const std::shared_ptr<SSL_CTX>& node,
                           tls_failure what, const char* says) {
     pair_of p(tls_credentials::trusting(named)->context(1), node);
     p.shake();
-    EXPECT_EQ(p.b.heard, "");
+    EXPECT_EQ(p.b.received, "");
     expect_problem(p.a, what, says, says);
   };
   const auto untrusted = tls_failure::untrusted;
-  refuses(ca.in_a_word(), showing(other, stranger, {other.certificate()}), untrusted, foreign);
-  refuses(ca.in_a_word(), showing(other, stranger, {ca.certificate()}), untrusted, foreign);
-  refuses(ca.in_a_word(), showing(other, stranger, {other.certificate(), ca.certificate()}),
+  refuses(ca.in_a_word(), showing(other, outsider, {other.certificate()}), untrusted, foreign);
+  refuses(ca.in_a_word(), showing(other, outsider, {ca.certificate()}), untrusted, foreign);
+  refuses(ca.in_a_word(), showing(other, outsider, {other.certificate(), ca.certificate()}),
           untrusted, foreign);
   refuses(later.in_a_word(), showing(ca, ours, {ca.certificate(), later.certificate()}), untrusted,
           foreign);
@@ -460,7 +467,7 @@ TEST(tls_stream, who_has_a_word_says_nothing_to_one_that_its_authority_has_not_s
   refuses(ca.in_a_word(), showing(ca, old, {ca.certificate()}), tls_failure::expired, "expired");
 }
 
-TEST(tls_stream, the_clusters_authority_speaks_for_nodes_only_and_the_users_for_clients_only) {
+TEST(tls_stream, the_cluster_ca_certifies_only_nodes_and_the_client_ca_only_clients) {
   const test_authority own({}, "blixard cluster 1"), users, next_users;
   const files f;
   auto where = f.put(own, own.node(2));
@@ -471,7 +478,7 @@ TEST(tls_stream, the_clusters_authority_speaks_for_nodes_only_and_the_users_for_
   const auto gets_in = [&](const issued& who, const std::shared_ptr<SSL_CTX>& at) {
     pair_of p(context_of(own, &who), at);
     p.shake();
-    return p.b.heard == "hello";
+    return p.b.received == "hello";
   };
   EXPECT_TRUE(gets_in(own.node(1), node->context(1)));
   EXPECT_TRUE(gets_in(users.client("ops"), node->context(1)));
@@ -490,36 +497,36 @@ TEST(tls_stream, the_clusters_authority_speaks_for_nodes_only_and_the_users_for_
   EXPECT_FALSE(gets_in(users.client("ops"), renewed));
 }
 
-TEST(tls_stream, one_that_speaks_frames_is_answered_in_plain_and_refused) {
+TEST(tls_stream, a_plaintext_client_gets_a_plaintext_refusal) {
   const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   const auto hello = client_hello();
   ASSERT_EQ(::write(p.b.wire.get(), hello.data(), hello.size()),
             static_cast<ssize_t>(hello.size()));
-  EXPECT_EQ(p.b.listen().status, io_status::refused);
+  EXPECT_EQ(p.b.receive().status, io_status::refused);
   EXPECT_EQ(p.b.outcome->problem->what, tls_failure::plaintext);
   char answer[64] = {};
   EXPECT_EQ(::read(p.b.wire.get(), answer, sizeof answer), 12);
   EXPECT_STREQ(answer, "plain answer");
 }
 
-TEST(tls_stream, what_is_neither_tls_nor_frames_is_refused_in_silence) {
+TEST(tls_stream, input_that_is_neither_tls_nor_frames_is_refused_without_an_answer) {
   const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   ASSERT_EQ(::write(p.b.wire.get(), "GET / HTTP/1.1\r\n\r\n", 18), 18);
-  EXPECT_EQ(p.b.listen().status, io_status::refused);
+  EXPECT_EQ(p.b.receive().status, io_status::refused);
   EXPECT_EQ(p.b.outcome->problem->what, tls_failure::plaintext);
   char answer[64];
   EXPECT_EQ(::read(p.b.wire.get(), answer, sizeof answer), -1);
 }
 
-TEST(tls_stream, a_dialler_sees_that_the_other_side_speaks_frames_without_tls) {
+TEST(tls_stream, a_dialler_detects_a_listener_without_tls) {
   const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
-  (void)p.a.say("!");
+  (void)p.a.send("!");
   const auto hello = client_hello();
   ASSERT_GT(::write(p.a.wire.get(), hello.data(), hello.size()), 0);
-  EXPECT_EQ(p.a.listen().status, io_status::refused);
+  EXPECT_EQ(p.a.receive().status, io_status::refused);
   EXPECT_EQ(p.a.outcome->problem->what, tls_failure::plaintext);
 }
 

@@ -1,4 +1,5 @@
-// Words: what is in them comes out again, however they were pasted; nothing damaged is taken.
+// Tests the text form of tokens. A token parses to its original contents however it was pasted, and
+// a damaged token is rejected.
 #include "runtime/net/tls/token.hpp"
 
 #include <gtest/gtest.h>
@@ -11,16 +12,16 @@
 namespace blixard::net {
 namespace {
 
-word word_with(std::vector<endpoint> addresses) {
+word token_with(std::vector<endpoint> addresses) {
   return {word::kind::invitation, "0123456789abcdef", "fedcba9876543210", std::move(addresses)};
 }
 
 const std::vector<endpoint> four_addresses{
     {"10.0.0.1", 7001}, {"fd00::2", 65535}, {"::1", 1}, {"255.255.255.255", 256}};
 
-TEST(word, has_its_kind_its_parts_and_up_to_four_addresses) {
+TEST(token, round_trips_its_kind_ca_secret_and_up_to_four_addresses) {
   for (std::ptrdiff_t n = 0; n <= 4; ++n) {
-    auto made = word_with({four_addresses.begin(), four_addresses.begin() + n});
+    auto made = token_with({four_addresses.begin(), four_addresses.begin() + n});
     if (n % 2 == 0) made.is = word::kind::token;
     const auto read = word::parse(made.text());
     ASSERT_TRUE(read) << read.error().message;
@@ -31,22 +32,22 @@ TEST(word, has_its_kind_its_parts_and_up_to_four_addresses) {
   }
 }
 
-TEST(word, is_the_same_text_in_every_version) {
-  EXPECT_EQ(word_with({{"10.0.0.1", 7001}}).text(),
+TEST(token, has_a_stable_text_form) {
+  EXPECT_EQ(token_with({{"10.0.0.1", 7001}}).text(),
             "blx1aeidamjsgm2dknrxha4wcytdmrswmztfmrrweyjzha3tmnjugmzdcmakaaaacg2zudbgqwq");
 }
 
-TEST(word, leaves_out_names_and_a_fifth_address) {
+TEST(token, omits_host_names_and_a_fifth_address) {
   auto addresses = four_addresses;
   addresses.insert(addresses.begin(), {"host.example", 7001});
   addresses.push_back({"10.0.0.5", 7001});
-  EXPECT_EQ(word::parse(word_with(addresses).text()).value().addresses, four_addresses);
-  EXPECT_EQ(word::parse(word_with({{"localhost", 7}}).text()).value().addresses.at(0).host,
+  EXPECT_EQ(word::parse(token_with(addresses).text()).value().addresses, four_addresses);
+  EXPECT_EQ(word::parse(token_with({{"localhost", 7}}).text()).value().addresses.at(0).host,
             "127.0.0.1");
 }
 
-TEST(word, is_read_with_blanks_quotes_capitals_and_line_ends) {
-  const auto text = word_with(four_addresses).text();
+TEST(token, parses_despite_whitespace_quotes_upper_case_and_line_breaks) {
+  const auto text = token_with(four_addresses).text();
   auto capitals = text;
   for (auto& c : capitals) c = static_cast<char>(std::toupper(c));
   for (const auto& pasted :
@@ -55,8 +56,8 @@ TEST(word, is_read_with_blanks_quotes_capitals_and_line_ends) {
     EXPECT_EQ(word::parse(pasted).value().text(), text);
 }
 
-TEST(word, that_is_cut_anywhere_says_so) {
-  const auto text = word_with(four_addresses).text();
+TEST(token, reports_truncation_at_any_length) {
+  const auto text = token_with(four_addresses).text();
   for (std::size_t n = 1; n < text.size(); ++n) {
     const auto read = word::parse(text.substr(0, n));
     ASSERT_FALSE(read) << n;
@@ -68,8 +69,8 @@ TEST(word, that_is_cut_anywhere_says_so) {
   EXPECT_EQ(word::parse(text + "a").error().message, "the word has more characters than it should");
 }
 
-TEST(word, with_any_one_wrong_character_is_refused_and_not_repeated) {
-  const auto text = word_with({{"10.0.0.1", 7001}, {"::1", 7002}}).text();
+TEST(token, with_one_wrong_character_is_rejected_and_not_echoed_in_the_error) {
+  const auto text = token_with({{"10.0.0.1", 7001}, {"::1", 7002}}).text();
   for (std::size_t at = 0; at < text.size(); ++at)
     for (int byte = 0; byte < 256; ++byte) {
       if (std::tolower(byte) == text[at]) continue;
@@ -82,20 +83,20 @@ TEST(word, with_any_one_wrong_character_is_refused_and_not_repeated) {
     }
 }
 
-TEST(word, of_a_kind_that_is_not_known_asks_for_an_update) {
-  auto later = word_with({});
+TEST(token, of_an_unknown_kind_suggests_an_update) {
+  auto later = token_with({});
   later.is = static_cast<word::kind>(3);
   EXPECT_EQ(word::parse(later.text()).error().hint, "update Blixard on this host");
 }
 
-TEST(word, secrets_differ_and_their_hash_is_sha256) {
+TEST(token, secrets_differ_and_their_hash_is_sha256) {
   EXPECT_EQ(draw_secret().size(), word::part_bytes);
   EXPECT_NE(draw_secret(), draw_secret());
   EXPECT_EQ(hex_of(hash_of_secret("abc")),
             "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
 }
 
-TEST(word, its_secret_counts_in_the_hello_of_a_client_only) {
+TEST(token, counts_only_in_the_hello_of_a_client) {
   hello h;
   EXPECT_FALSE(has_token(h));
   h.token = draw_secret();

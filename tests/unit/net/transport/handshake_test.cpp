@@ -1,3 +1,4 @@
+// Tests the hello frame that opens a connection: its encoding, and how each side validates it.
 #include "runtime/net/transport/handshake.hpp"
 
 #include <gtest/gtest.h>
@@ -41,14 +42,14 @@ TEST(handshake, every_truncation_of_a_hello_is_refused_or_a_valid_hello) {
   }
 }
 
-TEST(handshake, values_of_no_known_role_or_channel_are_refused) {
+TEST(handshake, unknown_roles_and_channels_are_refused) {
   const unsigned char role_7[] = {0x08, 7};
   const unsigned char channel_9[] = {0x10, 9};
   EXPECT_FALSE(decode_hello(std::as_bytes(std::span{role_7})));
   EXPECT_FALSE(decode_hello(std::as_bytes(std::span{channel_9})));
 }
 
-TEST(handshake, an_error_code_of_a_later_version_still_refuses) {
+TEST(handshake, an_unknown_error_code_still_counts_as_a_refusal) {
   const unsigned char code_200[] = {0x40, 0xc8, 0x01};
   const auto h = decode_hello(std::as_bytes(std::span{code_200}));
   ASSERT_TRUE(h);
@@ -65,22 +66,22 @@ TEST(handshake, an_oversized_hello_is_refused) {
 struct verdict {
   const char* what;
   peer_role role;
-  std::uint64_t theirs, ours;  // clusters
+  std::uint64_t theirs, ours;  // cluster ids
   std::uint64_t sender, meant;
   errc expected;
 };
 
-TEST(handshake, the_listener_judges_the_dialler) {
+TEST(handshake, the_listener_validates_the_dialler) {
   const verdict table[] = {
       {"a member", peer_role::peer, 7, 7, 2, 1, errc::ok},
       {"a node that joins", peer_role::peer, 0, 7, 2, 0, errc::ok},
-      {"we join", peer_role::peer, 7, 0, 2, 1, errc::ok},
+      {"the listener is joining", peer_role::peer, 7, 0, 2, 1, errc::ok},
       {"a client", peer_role::client, 0, 7, 0, 0, errc::ok},
       {"another cluster", peer_role::peer, 8, 7, 2, 1, errc::permission_denied},
       {"a client of another cluster", peer_role::client, 8, 7, 0, 0, errc::permission_denied},
-      {"another node was meant", peer_role::peer, 7, 7, 2, 3, errc::not_found},
+      {"another node was expected", peer_role::peer, 7, 7, 2, 3, errc::not_found},
       {"no id", peer_role::peer, 7, 7, 0, 1, errc::invalid_argument},
-      {"our id", peer_role::peer, 7, 7, 1, 1, errc::invalid_argument},
+      {"the listener's own id", peer_role::peer, 7, 7, 1, 1, errc::invalid_argument},
   };
   for (const auto& v : table) {
     hello h;
@@ -93,7 +94,7 @@ TEST(handshake, the_listener_judges_the_dialler) {
   }
 }
 
-TEST(handshake, members_of_another_cluster_miss_a_node_and_guards_that_outlive_one_do_not) {
+TEST(handshake, only_main_channel_dials_show_that_another_cluster_expects_this_node) {
   hello h;
   h.role = peer_role::peer;
   h.cluster = cluster_id{std::uint64_t{78} << 40U};
@@ -106,7 +107,7 @@ TEST(handshake, members_of_another_cluster_miss_a_node_and_guards_that_outlive_o
   }
 }
 
-TEST(handshake, clusters_are_named_as_everywhere_else) {
+TEST(handshake, errors_print_cluster_ids_in_the_usual_format) {
   hello h;
   h.cluster = cluster_id{0xfeedfacecafebeef};
   const auto e = judge_dialler(h, {node_id{1}, cluster_id{7}});
@@ -115,18 +116,19 @@ TEST(handshake, clusters_are_named_as_everywhere_else) {
   EXPECT_NE(e->message.find("cluster feedfacecafebeef"), std::string::npos) << e->message;
 }
 
-TEST(handshake, a_node_of_a_recovered_cluster_s_former_life_is_told_how_to_come_over) {
+TEST(handshake, a_node_from_before_a_recovery_is_told_how_to_rejoin) {
   hello h;
   h.cluster = cluster_id{0xfeedfacecafebeef};
   const auto e = judge_dialler(h, {node_id{1}, next_generation(h.cluster, 1)});
   ASSERT_TRUE(e);
   EXPECT_EQ(e->code, errc::permission_denied);
-  EXPECT_NE(e->message.find("--join"), std::string::npos) << "in the message: no hint travels";
+  EXPECT_NE(e->message.find("--join"), std::string::npos)
+      << "a hello has no hint, so the message has the advice";
   EXPECT_LT(encode_hello({.refusal = e->code, .refusal_message = e->message})->wire_size(),
             hello_max_bytes);
 }
 
-TEST(handshake, a_member_of_a_cluster_that_has_ended_is_told_so) {
+TEST(handshake, a_member_of_a_cluster_replaced_by_a_recovery_gets_a_conflict_error) {
   const cluster_id old{0xfeedfacecafebeef};
   const cluster_id ended[] = {old};
   hello h;
@@ -136,16 +138,19 @@ TEST(handshake, a_member_of_a_cluster_that_has_ended_is_told_so) {
   const local_identity recovered{node_id{1}, next_generation(old, 1), 0, ended};
   EXPECT_EQ(judge_dialler(h, recovered)->code, errc::conflict);
   h.role = peer_role::client;
-  EXPECT_EQ(judge_dialler(h, recovered)->code, errc::permission_denied) << "no member";
+  EXPECT_EQ(judge_dialler(h, recovered)->code, errc::permission_denied)
+      << "a client is not a member";
   h.role = peer_role::peer;
   h.cluster = next_generation(old, 2);
-  EXPECT_EQ(judge_dialler(h, recovered)->code, errc::permission_denied) << "made of it, too";
+  EXPECT_EQ(judge_dialler(h, recovered)->code, errc::permission_denied)
+      << "another recovery of the same cluster";
   h.cluster = old;
   const local_identity restored{node_id{1}, next_generation(old, 1)};
-  EXPECT_EQ(judge_dialler(h, restored)->code, errc::permission_denied) << "a backup ends nobody";
+  EXPECT_EQ(judge_dialler(h, restored)->code, errc::permission_denied)
+      << "restoring a backup does not end the old cluster";
 }
 
-TEST(handshake, only_the_member_that_was_dialled_can_say_that_a_cluster_has_ended) {
+TEST(handshake, only_the_dialled_member_can_report_that_the_cluster_was_replaced) {
   const cluster_id old{0xfeedfacecafebeef};
   const local_identity us{node_id{2}, old};
   hello h;
@@ -161,7 +166,7 @@ TEST(handshake, only_the_member_that_was_dialled_can_say_that_a_cluster_has_ende
   }
 }
 
-TEST(handshake, the_dialler_judges_the_listener) {
+TEST(handshake, the_dialler_validates_the_listener) {
   const local_identity us{node_id{1}, cluster_id{7}};
   hello h;
   h.node = node_id{2};

@@ -1,3 +1,4 @@
+// Tests which address is dialled for a peer: the one in the cluster state or the advertised one.
 #include "runtime/net/transport/peer_address.hpp"
 
 #include <gtest/gtest.h>
@@ -15,37 +16,37 @@ peer_address at_home() {
   return a;
 }
 
-TEST(peer_address, is_what_the_state_says_as_long_as_the_peer_says_nothing) {
+TEST(peer_address, follows_the_cluster_state_while_the_peer_advertises_nothing) {
   auto a = at_home();
   EXPECT_FALSE(a.know(home, false));
   a.failed();
   EXPECT_EQ(a.now(), home);
-  EXPECT_TRUE(a.know(away, true)) << "it has moved, whoever still answers at home";
+  EXPECT_TRUE(a.know(away, true)) << "a new address applies even if the old one still answers";
   EXPECT_EQ(a.now(), away);
 }
 
-TEST(peer_address, is_what_the_peer_says_while_it_is_not_connected) {
+TEST(peer_address, follows_the_advertised_address_while_the_peer_is_not_connected) {
   auto a = at_home();
   EXPECT_TRUE(a.hear(away, false));
   EXPECT_EQ(a.now(), away);
-  EXPECT_FALSE(a.hear(away, false)) << "that is known";
-  EXPECT_TRUE(a.hear(home, false)) << "it is back";
+  EXPECT_FALSE(a.hear(away, false)) << "the address is already known";
+  EXPECT_TRUE(a.hear(home, false)) << "the peer returned to its first address";
   EXPECT_EQ(a.now(), home);
 }
 
-TEST(peer_address, stays_while_it_works_whatever_is_said) {
+TEST(peer_address, keeps_an_address_that_works) {
   auto a = at_home();
   EXPECT_FALSE(a.hear(away, true));
   EXPECT_EQ(a.now(), home);
   a.failed();
   EXPECT_EQ(a.now(), away);
-  // The log is read again, and tells where the peer was in former days.
+  // Replaying the log yields an outdated address, which must not replace the working one.
   EXPECT_FALSE(a.know(third, true));
   EXPECT_EQ(a.now(), away);
   EXPECT_FALSE(a.know(away, true));
 }
 
-TEST(peer_address, changes_with_each_attempt_that_fails) {
+TEST(peer_address, alternates_after_each_failed_attempt) {
   auto a = at_home();
   EXPECT_TRUE(a.hear(away, false));
   a.failed();

@@ -1,5 +1,5 @@
-// Whole transports with mutual TLS: who gets through, who does not and what both are told; that
-// what is urgent still overtakes.
+// Tests complete transports with mutual TLS: which peers are accepted, what both sides report about
+// a rejection, and that urgent frames still overtake others.
 #include <gtest/gtest.h>
 
 #include <map>
@@ -37,7 +37,7 @@ struct cluster {
   }
 };
 
-TEST(tls_transport, two_nodes_meet_and_frames_pass_both_ways) {
+TEST(tls_transport, two_nodes_connect_and_frames_pass_both_ways) {
   cluster c;
   c.meet();
   const auto body = pattern(100);
@@ -52,7 +52,7 @@ TEST(tls_transport, two_nodes_meet_and_frames_pass_both_ways) {
   EXPECT_GT(c.one.net.status(node_id{2})->rtt_us, 0u) << "pings pass, too";
 }
 
-TEST(tls_transport, large_frames_on_both_channels_arrive_whole) {
+TEST(tls_transport, large_frames_on_both_channels_arrive_intact) {
   cluster c;
   c.meet();
   std::vector<std::string> bodies;
@@ -68,7 +68,7 @@ TEST(tls_transport, large_frames_on_both_channels_arrive_whole) {
     EXPECT_TRUE(got.f->body().text() == bodies[at[got.from.chan]++]);
 }
 
-TEST(tls_transport, a_critical_frame_overtakes_what_neither_tls_nor_the_kernel_has_taken) {
+TEST(tls_transport, a_critical_frame_overtakes_frames_not_yet_passed_to_tls) {
   cluster c;
   c.meet();
   const auto body = pattern(100'000);
@@ -89,7 +89,7 @@ TEST(tls_transport, a_critical_frame_overtakes_what_neither_tls_nor_the_kernel_h
   EXPECT_EQ(c.one.net.status(node_id{2})->queued_bytes, 0u);
 }
 
-TEST(tls_transport, an_orderly_end_is_told_apart_from_a_vanished_peer) {
+TEST(tls_transport, an_orderly_shutdown_is_distinguished_from_a_lost_peer) {
   cluster c;
   c.meet();
   bool ended = false;
@@ -99,9 +99,9 @@ TEST(tls_transport, an_orderly_end_is_told_apart_from_a_vanished_peer) {
   EXPECT_GE(c.two.closed(close_reason::peer_closed), 1u);
 }
 
-// ---------------------------------------------------------------- who does not get through
+// ---------------------------------------------------------------- rejected peers
 
-/// A dialler and a listener that must not meet; both reports are in.
+/// A dialler and a listener that must not connect. After construction, both have reported why.
 struct quarrel {
   quarrel(std::shared_ptr<tls_credentials> dialler_has,
           std::shared_ptr<tls_credentials> listener_has)
@@ -115,7 +115,8 @@ struct quarrel {
   }
   [[nodiscard]] std::string dialler_hears() const { return dialler.seen.refusals[0].message; }
   [[nodiscard]] std::string listener_tells() const {
-    return listener.seen.strangers.empty() ? "" : listener.seen.strangers[0].message;
+    return listener.seen.incoming_refusals.empty() ? ""
+                                                   : listener.seen.incoming_refusals[0].message;
   }
   loop io;
   node dialler, listener;
@@ -132,7 +133,7 @@ TEST(tls_transport, the_node_that_answers_must_be_the_one_that_was_dialled) {
   EXPECT_GT(tls_failures(q.dialler, tls_failure::wrong_identity), 0u);
 }
 
-TEST(tls_transport, a_client_certificate_never_speaks_for_a_node) {
+TEST(tls_transport, a_client_certificate_is_never_valid_for_a_node) {
   const test_authority ca;
   const quarrel q(credentials_of(ca, ca.client("ops")), credentials_of(ca, ca.node(2)));
   expect_in(q.dialler_hears(), "certificate of client ops is not valid for node 1");
@@ -140,7 +141,7 @@ TEST(tls_transport, a_client_certificate_never_speaks_for_a_node) {
   EXPECT_GT(tls_failures(q.listener, tls_failure::wrong_identity), 0u);
 }
 
-TEST(tls_transport, nobody_is_a_peer_without_a_certificate) {
+TEST(tls_transport, a_peer_must_present_a_certificate) {
   const test_authority ca;
   const quarrel q(tls_credentials::trusting(ca.in_a_word()), credentials_of(ca, ca.node(2)));
   expect_in(q.dialler_hears(), "it requires a certificate");
@@ -148,13 +149,13 @@ TEST(tls_transport, nobody_is_a_peer_without_a_certificate) {
   EXPECT_GT(tls_failures(q.listener, tls_failure::no_certificate), 0u);
 }
 
-TEST(tls_transport, a_node_speaks_for_itself_only) {
+TEST(tls_transport, a_node_certificate_is_valid_only_for_its_own_id) {
   const test_authority ca;
   const quarrel q(credentials_of(ca, ca.node(3)), credentials_of(ca, ca.node(2)));
   expect_in(q.dialler_hears(), "certificate of node 3 is not valid for node 1");
 }
 
-TEST(tls_transport, nodes_of_two_authorities_do_not_meet) {
+TEST(tls_transport, nodes_with_different_cas_do_not_connect) {
   const test_authority ca, other;
   const quarrel q(credentials_of(other, other.node(1)), credentials_of(ca, ca.node(2)));
   expect_in(q.dialler_hears(), "another authority");
@@ -162,7 +163,7 @@ TEST(tls_transport, nodes_of_two_authorities_do_not_meet) {
   EXPECT_GT(tls_failures(q.dialler, tls_failure::untrusted), 0u);
 }
 
-TEST(tls_transport, without_tls_on_one_side_both_are_told) {
+TEST(tls_transport, tls_on_only_one_side_is_reported_by_both) {
   const test_authority ca;
   const quarrel out(nullptr, credentials_of(ca, ca.node(2)));
   expect_in(out.dialler_hears(), "node 2 speaks TLS only");
@@ -173,29 +174,30 @@ TEST(tls_transport, without_tls_on_one_side_both_are_told) {
   EXPECT_GT(tls_failures(in.listener, tls_failure::plaintext), 0u);
 }
 
-TEST(tls_transport, the_same_reason_is_told_once_however_often_it_is_tried) {
+TEST(tls_transport, a_repeated_failure_is_reported_once) {
   const test_authority ca, other;
   const quarrel q(credentials_of(ca, ca.node(1)), credentials_of(other, other.node(2)));
   auto& io = const_cast<loop&>(q.io);
   ASSERT_TRUE(run_until(io, [&q] { return tls_failures(q.dialler, tls_failure::untrusted) > 8; }));
   EXPECT_EQ(q.dialler.seen.refusals.size(), 1u);
-  EXPECT_LE(q.listener.seen.strangers.size(), 5u) << "a few lines in ten seconds";
+  EXPECT_LE(q.listener.seen.incoming_refusals.size(), 5u)
+      << "only a few refusals are reported per ten seconds";
 }
 
-TEST(tls_transport, a_stranger_that_says_nothing_is_closed_after_the_deadline) {
+TEST(tls_transport, a_silent_connection_is_closed_after_the_handshake_timeout) {
   const test_authority ca;
   loop io;
   auto config = with_tls(1, credentials_of(ca, ca.node(1)));
   config.handshake_timeout_ms = 30;
   node n{io, std::move(config)};
-  stranger s(n.where);
+  raw_socket s(n.where);
   ASSERT_TRUE(run_until(io, [&] { return s.ended(); }));
   EXPECT_EQ(n.closed(close_reason::handshake_timeout), 1u);
 }
 
 // ---------------------------------------------------------------- peers with another key
 
-/// Node 1 knows node 2 by its key; somebody else has a certificate for node 2, too.
+/// Node 1 knows node 2 by its key. An impostor also has a valid certificate for node 2.
 struct with_impostor {
   with_impostor() {
     one.net.judge_peers_by([this](node_id, const std::string& key) {
@@ -211,7 +213,7 @@ struct with_impostor {
   node one{io, with_tls(1, credentials_of(ca, ca.node(1)))};
 };
 
-TEST(tls_transport, a_peer_with_another_key_takes_neither_connections_nor_address_of_the_member) {
+TEST(tls_transport, an_impostor_takes_over_neither_the_connections_nor_the_address_of_a_member) {
   with_impostor c;
   node two{c.io, with_tls(2, c.real)};
   node impostor{c.io, with_tls(2, c.forged)};
@@ -224,7 +226,7 @@ TEST(tls_transport, a_peer_with_another_key_takes_neither_connections_nor_addres
   ASSERT_TRUE(
       run_until(c.io, [&] { return tls_failures(c.one, tls_failure::wrong_identity) > 6; }));
   EXPECT_EQ(impostor.seen.refusals.at(0).message, "node 1 does not know node 2 by this key");
-  EXPECT_EQ(c.one.seen.strangers.size(), 5U) << "a few of many are told";
+  EXPECT_EQ(c.one.seen.incoming_refusals.size(), 5U) << "only the first few refusals are reported";
   EXPECT_TRUE(c.one.seen.got.empty());
   EXPECT_TRUE(c.one.seen.disconnected.empty());
   EXPECT_EQ(c.one.net.status(node_id{2})->where, two.where);
@@ -243,7 +245,7 @@ TEST(tls_transport, a_dialled_peer_with_another_key_is_sent_nothing) {
   EXPECT_TRUE(c.one.seen.connected.empty());
 }
 
-TEST(tls_transport, only_a_member_can_say_that_the_cluster_has_ended) {
+TEST(tls_transport, only_a_member_can_report_that_the_cluster_was_replaced) {
   using routing::peer_standing;
   for (const auto is : {peer_standing::stranger, peer_standing::removed, peer_standing::member}) {
     with_impostor c;
@@ -257,7 +259,7 @@ TEST(tls_transport, only_a_member_can_say_that_the_cluster_has_ended) {
   }
 }
 
-TEST(tls_transport, a_node_alone_is_not_missed_by_a_stranger) {
+TEST(tls_transport, an_unknown_peer_cannot_claim_a_lone_node_for_another_cluster) {
   with_impostor c;
   auto other = with_tls(2, c.forged);
   other.cluster = cluster_id{std::uint64_t{78} << 40U};
@@ -281,7 +283,7 @@ TEST(tls_transport, connections_end_when_their_key_is_replaced) {
   EXPECT_EQ(c.one.seen.connected.size(), 2U);
 }
 
-TEST(tls_transport, new_certificates_serve_the_next_connection) {
+TEST(tls_transport, renewed_certificates_are_used_for_the_next_connection) {
   const test_authority ca, next;
   const files f;
   const auto one = ca.node(1), two = ca.node(2);
@@ -292,14 +294,14 @@ TEST(tls_transport, new_certificates_serve_the_next_connection) {
   node n2{io, with_tls(2, *tls_credentials::load(two_files->put(ca, two), node_id{2}))};
   n1.net.set_peer(node_id{2}, n2.where);
   ASSERT_TRUE(run_until(io, [&] { return n1.net.connected(node_id{2}); }));
-  // Both get the new authority and certificates of it; then the connection is lost.
+  // Give both nodes the new CA and certificates signed by it, then close the connection.
   f.put(next, next.node(1));
   two_files->put(next, next.node(2));
-  run_for(io, 1'100 * ms);  // a look a second
-  EXPECT_TRUE(n1.net.connected(node_id{2})) << "what is open stays";
+  run_for(io, 1'100 * ms);  // the files are checked once a second
+  EXPECT_TRUE(n1.net.connected(node_id{2})) << "open connections are kept";
   n1.net.close(n1.seen.connected[0].id);
   ASSERT_TRUE(run_until(io, [&] { return n1.seen.connected.size() == 2; }));
-  // One that knows the new authority only gets through.
+  // A node that trusts only the new CA can connect.
   node n3{io, with_tls(3, credentials_of(next, next.node(3)))};
   n3.net.set_peer(node_id{2}, n2.where);
   EXPECT_TRUE(run_until(io, [&] { return n3.net.connected(node_id{2}); }));

@@ -1,5 +1,5 @@
-// What strangers, broken peers and wrong addresses do to a transport: an answer or a counted close,
-// and nothing else.
+// Tests how a transport handles invalid input, broken peers and wrong addresses. The only effect
+// may be an error response or a closed connection whose reason is counted.
 #include <gtest/gtest.h>
 
 #include <map>
@@ -21,7 +21,7 @@ std::string raw_header(std::uint32_t length, unsigned char version = 1) {
 struct bad_bytes {
   const char* name;
   std::string bytes;
-  bool ends;  // the stranger ends its stream after that
+  bool ends;  // whether the sender then closes its side
   close_reason reason;
 };
 
@@ -30,8 +30,8 @@ class stream_of : public ::testing::TestWithParam<bad_bytes> {};
 TEST_P(stream_of, closes_the_connection_with_the_reason_counted) {
   loop l;
   node a{l, 1};
-  stranger s{a.where};
-  s.say(GetParam().bytes);
+  raw_socket s{a.where};
+  s.send_bytes(GetParam().bytes);
   if (GetParam().ends) s.end_writing();
   ASSERT_TRUE(run_until(l, [&] { return a.closed(GetParam().reason) == 1; }));
   EXPECT_TRUE(s.ended());
@@ -69,7 +69,7 @@ INSTANTIATE_TEST_SUITE_P(
         bad_bytes{"end_after_the_hello", client_hello(), true, close_reason::peer_closed}),
     [](const auto& p) { return p.param.name; });
 
-// A hello that is refused is answered, so that the other side can say why.
+// A refused hello gets a response, so that the other side can report the reason.
 struct refused_hello {
   const char* name;
   hello sent;
@@ -81,9 +81,9 @@ class hello_of : public ::testing::TestWithParam<refused_hello> {};
 TEST_P(hello_of, is_answered_with_the_error_and_closed) {
   loop l;
   node a{l, 1};
-  stranger s{a.where};
-  s.say(wire(*encode_hello(GetParam().sent)));
-  s.say(wire(*make_frame(frame_kind::query, priority::normal, "not read")));
+  raw_socket s{a.where};
+  s.send_bytes(wire(*encode_hello(GetParam().sent)));
+  s.send_bytes(wire(*make_frame(frame_kind::query, priority::normal, "not read")));
   ASSERT_TRUE(run_until(l, [&] { return s.ended(); }));
   const auto heard = s.frames();
   ASSERT_EQ(heard.size(), 1u);
@@ -91,7 +91,7 @@ TEST_P(hello_of, is_answered_with_the_error_and_closed) {
   ASSERT_TRUE(answer);
   EXPECT_EQ(answer->refusal, GetParam().expected);
   EXPECT_FALSE(answer->refusal_message.empty());
-  s.vanish();
+  s.disconnect();
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::refused) == 1; }));
   EXPECT_TRUE(a.seen.connected.empty());
   EXPECT_TRUE(a.seen.got.empty());
@@ -116,13 +116,13 @@ INSTANTIATE_TEST_SUITE_P(
     ::testing::Values(
         refused_hello{"a_peer_of_another_cluster", peer_hello(2, 78, 1), errc::permission_denied},
         refused_hello{"a_client_of_another_cluster", client_of(78, 0), errc::permission_denied},
-        refused_hello{"a_peer_that_means_another_node", peer_hello(2, 77, 3), errc::not_found},
-        refused_hello{"a_client_that_means_another_node", client_of(0, 3), errc::not_found},
+        refused_hello{"a_peer_that_expects_another_node", peer_hello(2, 77, 3), errc::not_found},
+        refused_hello{"a_client_that_expects_another_node", client_of(0, 3), errc::not_found},
         refused_hello{"a_peer_without_an_id", peer_hello(0, 77, 1), errc::invalid_argument},
         refused_hello{"a_peer_with_our_id", peer_hello(1, 77, 1), errc::invalid_argument}),
     [](const auto& p) { return p.param.name; });
 
-TEST(transport, a_peer_that_refuses_us_is_reported_once_and_tried_again_slowly) {
+TEST(transport, a_refusal_by_a_peer_is_reported_once_and_retried_slowly) {
   loop l;
   node a{l, 1};
   auto c = quick_config(node_id{2});
@@ -162,12 +162,12 @@ TEST(transport, a_port_in_use_is_an_error_that_names_the_address) {
   EXPECT_FALSE(result.error().hint.empty());
 }
 
-TEST(transport, silence_instead_of_a_hello_ends_at_the_deadline) {
+TEST(transport, a_connection_without_a_hello_is_closed_after_the_timeout) {
   loop l;
   auto c = quick_config(node_id{1});
   c.handshake_timeout_ms = 20;
   node a{l, c};
-  stranger s{a.where};
+  raw_socket s{a.where};
   ASSERT_TRUE(run_until(l, [&] { return s.ended(); }));
   EXPECT_EQ(a.closed(close_reason::handshake_timeout), 1u);
 }
@@ -177,7 +177,7 @@ TEST(transport, a_peer_that_answers_no_pings_is_dropped_and_dialled_again) {
   auto c = quick_config(node_id{1});
   c.ping_timeout_ms = 40;
   node a{l, c};
-  // A listener that greets as node 2 and is silent ever after.
+  // A listener that sends the hello of node 2 and nothing afterwards.
   auto listener = listen_on(address::loopback(0));
   ASSERT_TRUE(listener);
   a.net.set_peer(node_id{2}, local_endpoint(listener->get()));
@@ -193,35 +193,35 @@ TEST(transport, a_peer_that_answers_no_pings_is_dropped_and_dialled_again) {
   EXPECT_EQ(a.seen.disconnected.at(0).second, close_reason::unresponsive);
 }
 
-TEST(transport, clients_above_the_bound_are_told_so) {
+TEST(transport, clients_above_the_limit_are_refused_as_overloaded) {
   loop l;
   auto c = quick_config(node_id{1});
   c.clients_max = 2;
   node a{l, c};
-  stranger first{a.where}, second{a.where};
-  first.say(client_hello());
-  second.say(client_hello());
+  raw_socket first{a.where}, second{a.where};
+  first.send_bytes(client_hello());
+  second.send_bytes(client_hello());
   ASSERT_TRUE(run_until(l, [&] { return a.seen.connected.size() == 2; }));
-  stranger third{a.where};
-  third.say(client_hello());
+  raw_socket third{a.where};
+  third.send_bytes(client_hello());
   ASSERT_TRUE(run_until(l, [&] { return third.ended(); }));
   ASSERT_EQ(third.frames().size(), 1u);
   EXPECT_EQ(decode_hello(third.frames()[0]->body().bytes())->refusal, errc::overloaded);
-  first.vanish();
-  third.vanish();
+  first.disconnect();
+  third.disconnect();
   ASSERT_TRUE(run_until(l, [&] { return !a.seen.disconnected.empty(); }));
-  stranger fourth{a.where};
-  fourth.say(client_hello());
+  raw_socket fourth{a.where};
+  fourth.send_bytes(client_hello());
   EXPECT_TRUE(run_until(l, [&] { return a.seen.connected.size() == 3; }));
 }
 
 TEST(transport, a_client_that_ends_its_stream_still_gets_the_answers_it_asked_for) {
   loop l;
   node a{l, 1};
-  stranger s{a.where};
-  s.say(client_hello());
-  s.say(wire(*make_frame(frame_kind::query, priority::normal, "one", request_id{1})));
-  s.say(wire(*make_frame(frame_kind::query, priority::normal, "two", request_id{2})));
+  raw_socket s{a.where};
+  s.send_bytes(client_hello());
+  s.send_bytes(wire(*make_frame(frame_kind::query, priority::normal, "one", request_id{1})));
+  s.send_bytes(wire(*make_frame(frame_kind::query, priority::normal, "two", request_id{2})));
   s.end_writing();
   ASSERT_TRUE(run_until(l, [&] { return a.seen.got.size() == 2; }));
   run_for(l, 30 * ms);
@@ -242,11 +242,11 @@ TEST(transport, a_client_that_ends_its_stream_still_gets_the_answers_it_asked_fo
 TEST(transport, a_client_that_disappears_with_requests_open_is_reported_once_an_answer_fails) {
   loop l;
   node a{l, 1};
-  stranger s{a.where};
-  s.say(client_hello());
-  s.say(wire(*make_frame(frame_kind::query, priority::normal, "one", request_id{1})));
+  raw_socket s{a.where};
+  s.send_bytes(client_hello());
+  s.send_bytes(wire(*make_frame(frame_kind::query, priority::normal, "one", request_id{1})));
   ASSERT_TRUE(run_until(l, [&] { return a.seen.got.size() == 1; }));
-  s.vanish();
+  s.disconnect();
   const auto id = a.seen.got[0].from.id;
   (void)a.net.send(id, make_frame(frame_kind::answer, priority::normal, pattern(100'000)));
   ASSERT_TRUE(run_until(l, [&] { return a.seen.disconnected.size() == 1; }));
@@ -259,8 +259,8 @@ TEST(transport, a_client_that_never_reads_is_closed_at_the_bound) {
   auto c = quick_config(node_id{1});
   c.send_queue_max_bytes = 4 * limits::MiB;
   node a{l, c};
-  stranger s{a.where};
-  s.say(client_hello());
+  raw_socket s{a.where};
+  s.send_bytes(client_hello());
   ASSERT_TRUE(run_until(l, [&] { return a.seen.connected.size() == 1; }));
   const auto id = a.seen.connected[0].id;
   const auto answer = make_frame(frame_kind::answer, priority::normal, pattern(100'000));
@@ -276,7 +276,7 @@ TEST(transport, a_client_that_never_reads_is_closed_at_the_bound) {
   EXPECT_EQ(a.net.counters().of(priority::normal).queued_bytes.get(), 0u);
 }
 
-TEST(transport, frames_to_a_peer_that_never_reads_are_refused_at_the_bound_and_it_stays) {
+TEST(transport, a_peer_that_never_reads_stays_connected_and_frames_above_the_limit_are_refused) {
   loop l;
   auto c = quick_config(node_id{1});
   c.send_queue_max_bytes = 4 * limits::MiB;
@@ -304,7 +304,7 @@ TEST(transport, frames_to_a_peer_that_never_reads_are_refused_at_the_bound_and_i
   EXPECT_LE(a.net.counters().of(priority::high).queued_bytes.get(), 4 * limits::MiB);
   EXPECT_EQ(a.net.counters().of(priority::high).dropped_frames.get(),
             static_cast<std::uint64_t>(results[false]));
-  // The lower class found its end; the urgent one still has room.
+  // The high class has reached its limit, but the critical class still has capacity.
   EXPECT_TRUE(a.net.send_to(node_id{2}, channel::main,
                             make_frame(frame_kind::raft, priority::critical, "vote")));
 }
@@ -313,10 +313,10 @@ TEST(transport, closing_from_inside_a_handler_is_safe) {
   loop l;
   node a{l, 1};
   a.seen.on_each = [&](const connection_info& from, const frame_ptr&) { a.net.close(from.id); };
-  stranger s{a.where};
-  s.say(client_hello());
+  raw_socket s{a.where};
+  s.send_bytes(client_hello());
   for (int i = 0; i < 3; ++i)
-    s.say(wire(*make_frame(frame_kind::query, priority::normal, "bye", request_id{1})));
+    s.send_bytes(wire(*make_frame(frame_kind::query, priority::normal, "bye", request_id{1})));
   ASSERT_TRUE(run_until(l, [&] { return s.ended(); }));
   ASSERT_EQ(a.seen.disconnected.size(), 1u);
   EXPECT_EQ(a.seen.disconnected[0].second, close_reason::local);
@@ -327,12 +327,12 @@ TEST(transport, a_connection_id_is_never_used_twice) {
   node a{l, 1};
   std::vector<connection_id> ids;
   for (int i = 0; i < 5; ++i) {
-    stranger s{a.where};
-    s.say(client_hello());
+    raw_socket s{a.where};
+    s.send_bytes(client_hello());
     const auto before = a.seen.disconnected.size();
     ASSERT_TRUE(run_until(l, [&] { return a.seen.connected.size() == before + 1; }));
     ids.push_back(a.seen.connected.back().id);
-    s.vanish();
+    s.disconnect();
     ASSERT_TRUE(run_until(l, [&] { return a.seen.disconnected.size() == before + 1; }));
   }
   std::ranges::sort(ids);

@@ -1,4 +1,5 @@
-// Who is let in when many want to: each kind of connection has a bound of its own.
+// Tests the transport's limits on connections and memory. Each kind of connection has a separate
+// limit.
 #include <gtest/gtest.h>
 
 #include <memory>
@@ -20,55 +21,56 @@ std::string hello_bytes(std::uint64_t id, channel chan = channel::main) {
   return wire(*encode_hello(h));
 }
 
-/// What its hello was answered with; not_found: with nothing yet.
-errc answer_to(stranger& s) {
+/// Returns the result in the answer to the socket's hello, or not_found if there is no answer yet.
+errc answer_to(raw_socket& s) {
   const auto frames = s.frames();
   return frames.empty() ? errc::not_found : decode_hello(frames[0]->body().bytes())->refusal;
 }
 
-/// A node that takes two clients, and has node 2 for a member.
+/// A node that accepts two clients and has node 2 as a member.
 struct small_node : node {
   explicit small_node(loop& l) : node(l, config()) {
-    net.set_peer(node_id{2}, address::loopback(1));  // nobody is there
+    net.set_peer(node_id{2}, address::loopback(1));  // nothing listens on this port
   }
   static transport_config config() {
     auto c = quick_config(node_id{1});
     c.clients_max = 2;
     return c;
   }
-  stranger& comes(const std::string& greeting) {
-    guests.push_back(std::make_unique<stranger>(where));
-    guests.back()->say(greeting);
+  raw_socket& comes(const std::string& greeting) {
+    guests.push_back(std::make_unique<raw_socket>(where));
+    guests.back()->send_bytes(greeting);
     return *guests.back();
   }
-  /// Comes and waits for what becomes of it.
+  /// Connects, sends `greeting`, and waits until the node answers or closes the connection.
   errc comes_and_hears(const std::string& greeting) {
     auto& s = comes(greeting);
     EXPECT_TRUE(run_until(io, [&] { return answer_to(s) != errc::not_found || s.ended(); }));
     return answer_to(s);
   }
-  std::vector<std::unique_ptr<stranger>> guests;
+  std::vector<std::unique_ptr<raw_socket>> guests;
 };
 
-TEST(transport_bounds, as_many_clients_as_there_may_be_keep_no_member_out) {
+TEST(transport_bounds, reaching_the_client_limit_does_not_block_members) {
   loop l;
   small_node a{l};
   for (int i = 0; i < 2; ++i) EXPECT_EQ(a.comes_and_hears(client_hello()), errc::ok);
   EXPECT_EQ(a.comes_and_hears(client_hello()), errc::overloaded);
   EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
   EXPECT_EQ(a.comes_and_hears(hello_bytes(2, channel::bulk)), errc::ok);
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(9)), errc::ok) << "one that joins is not known yet";
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(9)), errc::ok)
+      << "a joining node is accepted before it is a member";
   EXPECT_EQ(a.net.counters().clients.get(), 2u);
 }
 
-TEST(transport_bounds, peers_take_no_clients_place) {
+TEST(transport_bounds, peers_do_not_count_towards_the_client_limit) {
   loop l;
   small_node a{l};
   for (std::uint64_t id = 2; id < 12; ++id) EXPECT_EQ(a.comes_and_hears(hello_bytes(id)), errc::ok);
   EXPECT_EQ(a.comes_and_hears(client_hello()), errc::ok);
 }
 
-TEST(transport_bounds, those_that_say_nothing_make_room_the_oldest_first) {
+TEST(transport_bounds, silent_connections_are_evicted_oldest_first) {
   loop l;
   small_node a{l};
   for (int i = 0; i < 16; ++i) a.comes("");
@@ -78,20 +80,20 @@ TEST(transport_bounds, those_that_say_nothing_make_room_the_oldest_first) {
   EXPECT_EQ(a.closed(close_reason::crowded_out), 1u);
   ASSERT_TRUE(run_until(l, [&] { return a.guests[0]->ended(); }));
   EXPECT_FALSE(a.guests[1]->ended());
-  a.guests[1]->say(client_hello());
+  a.guests[1]->send_bytes(client_hello());
   EXPECT_TRUE(run_until(l, [&] { return answer_to(*a.guests[1]) == errc::ok; }));
 }
 
-TEST(transport_bounds, refused_ones_that_do_not_leave_do_not_pile_up) {
+TEST(transport_bounds, refused_connections_that_stay_open_do_not_accumulate) {
   loop l;
   small_node a{l};
   for (int i = 0; i < 2; ++i) EXPECT_EQ(a.comes_and_hears(client_hello()), errc::ok);
   for (int i = 0; i < 16; ++i) EXPECT_EQ(a.comes_and_hears(client_hello()), errc::overloaded);
   auto& s = a.comes(client_hello());
   ASSERT_TRUE(run_until(l, [&] { return s.ended(); }));
-  EXPECT_TRUE(s.frames().empty()) << "closed without a word";
+  EXPECT_TRUE(s.frames().empty()) << "the connection is closed without an answer";
   EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
-  a.guests[2]->vanish();
+  a.guests[2]->disconnect();
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::refused) == 2; }));
   EXPECT_EQ(a.comes_and_hears(client_hello()), errc::overloaded);
 }
@@ -104,12 +106,12 @@ TEST(transport_bounds, a_member_has_two_connections_per_channel_and_a_third_clos
   EXPECT_EQ(a.closed(close_reason::replaced), 0u);
   EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
   EXPECT_EQ(a.closed(close_reason::replaced), 1u);
-  EXPECT_FALSE(a.guests[0]->ended()) << "another channel";
+  EXPECT_FALSE(a.guests[0]->ended()) << "the bulk channel is not affected";
   EXPECT_TRUE(a.guests[1]->ended());
   EXPECT_FALSE(a.guests[2]->ended());
 }
 
-TEST(transport_bounds, peers_that_are_no_members_are_few_and_keep_no_member_out) {
+TEST(transport_bounds, non_member_peers_are_limited_and_do_not_block_members) {
   loop l;
   small_node a{l};
   for (std::uint64_t i = 0; i < 64; ++i)
@@ -117,7 +119,8 @@ TEST(transport_bounds, peers_that_are_no_members_are_few_and_keep_no_member_out)
   EXPECT_EQ(a.comes_and_hears(hello_bytes(200)), errc::overloaded);
   EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
   a.net.set_peer(node_id{100}, address::loopback(1));
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(200)), errc::ok) << "one of them is a member now";
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(200)), errc::ok)
+      << "node 100 became a member and freed a slot";
 }
 
 std::string half_a_request(std::size_t size) {
@@ -125,15 +128,15 @@ std::string half_a_request(std::size_t size) {
       .substr(0, size / 2);
 }
 
-TEST(transport_bounds, half_a_frame_of_a_client_has_a_deadline_and_that_of_a_peer_has_none) {
+TEST(transport_bounds, a_partial_frame_times_out_for_a_client_but_not_for_a_peer) {
   loop l;
   auto c = quick_config(node_id{1});
   c.frame_timeout_ms = 60;
   node a{l, c};
-  stranger client{a.where}, peer{a.where}, idle{a.where};
-  peer.say(hello_bytes(2) + half_a_request(1000));
-  idle.say(client_hello());
-  client.say(client_hello() + half_a_request(1000));
+  raw_socket client{a.where}, peer{a.where}, idle{a.where};
+  peer.send_bytes(hello_bytes(2) + half_a_request(1000));
+  idle.send_bytes(client_hello());
+  client.send_bytes(client_hello() + half_a_request(1000));
   ASSERT_TRUE(run_until(l, [&] { return client.ended(); }));
   EXPECT_EQ(a.closed(close_reason::frame_timeout), 1u);
   run_for(l, 100 * ms);
@@ -141,23 +144,24 @@ TEST(transport_bounds, half_a_frame_of_a_client_has_a_deadline_and_that_of_a_pee
   EXPECT_FALSE(idle.ended());
 }
 
-TEST(transport_bounds, who_takes_an_answer_byte_by_byte_is_closed_and_who_takes_many_is_not) {
+TEST(transport_bounds, a_client_that_reads_byte_by_byte_is_closed_but_a_fast_reader_is_not) {
   loop l;
   auto c = quick_config(node_id{1});
   c.frame_timeout_ms = 500;
   node a{l, c};
-  stranger slow{a.where}, quick{a.where};
-  slow.say(client_hello());
-  quick.say(client_hello());
+  raw_socket slow{a.where}, quick{a.where};
+  slow.send_bytes(client_hello());
+  quick.send_bytes(client_hello());
   ASSERT_TRUE(run_until(l, [&] { return a.seen.connected.size() == 2; }));
-  // Together more than the kernel holds; each is soon taken, also on a busy machine.
+  // The answers together exceed the kernel's buffers, but each is small enough to be read quickly
+  // even on a busy machine.
   const auto answer = make_frame(frame_kind::answer, priority::normal, pattern(64 * limits::KiB));
   for (const auto& client : a.seen.connected)
     for (int i = 0; i < 256; ++i) ASSERT_TRUE(a.net.send(client.id, answer));
   ASSERT_TRUE(run_until(l, [&] {
     char byte = 0;
     (void)::recv(slow.fd(), &byte, 1, MSG_DONTWAIT);
-    quick.listen();
+    quick.receive();
     const auto waiting = a.net.counters().of(priority::normal).queued_bytes.get();
     return a.closed(close_reason::frame_timeout) != 0 && waiting == 0;
   }));
@@ -166,24 +170,23 @@ TEST(transport_bounds, who_takes_an_answer_byte_by_byte_is_closed_and_who_takes_
   EXPECT_EQ(a.closed(close_reason::frame_timeout), 1u);
 }
 
-TEST(transport_bounds, a_hello_in_two_parts_needs_none_of_the_memory_that_clients_share) {
+TEST(transport_bounds, a_split_hello_does_not_use_the_inbound_budget) {
   loop l;
   routing::inbound_budget budget{limits::MiB};
   auto c = quick_config(node_id{1});
   c.inbound = &budget;
   node a{l, c};
   ASSERT_TRUE(budget.take(routing::inbound_use::half_frames, limits::MiB / 2));
-  stranger peer{a.where};
+  raw_socket peer{a.where};
   const auto greeting = hello_bytes(2);
-  peer.say(greeting.substr(0, greeting.size() - 3));
+  peer.send_bytes(greeting.substr(0, greeting.size() - 3));
   run_for(l, 20 * ms);
-  peer.say(greeting.substr(greeting.size() - 3));
+  peer.send_bytes(greeting.substr(greeting.size() - 3));
   ASSERT_TRUE(run_until(l, [&] { return answer_to(peer) != errc::not_found || peer.ended(); }));
   EXPECT_EQ(answer_to(peer), errc::ok);
 }
 
-TEST(transport_bounds,
-     without_memory_for_half_a_frame_the_handler_is_told_so_and_peers_are_served) {
+TEST(transport_bounds, with_the_budget_exhausted_partial_frames_are_shed_for_clients_only) {
   loop l;
   routing::inbound_budget budget{limits::MiB};
   auto c = quick_config(node_id{1});
@@ -191,15 +194,15 @@ TEST(transport_bounds,
   {
     node a{l, c};
     ASSERT_TRUE(budget.take(routing::inbound_use::half_frames, limits::MiB / 2));
-    stranger client{a.where}, peer{a.where};
-    client.say(client_hello());
-    peer.say(hello_bytes(2));
+    raw_socket client{a.where}, peer{a.where};
+    client.send_bytes(client_hello());
+    peer.send_bytes(hello_bytes(2));
     ASSERT_TRUE(run_until(l, [&] { return a.seen.connected.size() == 2; }));
     const auto bytes =
         wire(*make_frame(frame_kind::command, priority::normal, pattern(3000), request_id{7}));
-    for (auto* s : {&client, &peer}) s->say(bytes.substr(0, 1000));
+    for (auto* s : {&client, &peer}) s->send_bytes(bytes.substr(0, 1000));
     run_for(l, 20 * ms);
-    for (auto* s : {&client, &peer}) s->say(bytes.substr(1000));
+    for (auto* s : {&client, &peer}) s->send_bytes(bytes.substr(1000));
     ASSERT_TRUE(run_until(l, [&] { return a.seen.got.size() == 2; }));
     for (const auto& r : a.seen.got) {
       const bool of_client = r.from.role == peer_role::client;
@@ -209,7 +212,7 @@ TEST(transport_bounds,
     }
     EXPECT_EQ(budget.refused(routing::inbound_use::half_frames).get(), 1u);
     budget.give_back(routing::inbound_use::half_frames, limits::MiB / 2);
-    client.say(bytes.substr(0, 1000));
+    client.send_bytes(bytes.substr(0, 1000));
     ASSERT_TRUE(run_until(
         l, [&] { return budget.bytes(routing::inbound_use::half_frames).get() == 3000; }));
   }
@@ -221,13 +224,13 @@ TEST(transport_bounds, many_clients_that_do_not_read_stay_within_the_bound_for_a
   auto c = quick_config(node_id{1});
   c.send_total_max_bytes = 8 * limits::MiB;
   node a{l, c};
-  std::vector<std::unique_ptr<stranger>> mute;
+  std::vector<std::unique_ptr<raw_socket>> mute;
   for (int i = 0; i < 20; ++i) {
-    mute.push_back(std::make_unique<stranger>(a.where));
-    mute.back()->say(client_hello());
+    mute.push_back(std::make_unique<raw_socket>(a.where));
+    mute.back()->send_bytes(client_hello());
   }
   ASSERT_TRUE(run_until(l, [&] { return a.seen.connected.size() == 20; }));
-  // None of them ever has 1 MiB waiting; together they would have 19.
+  // No client ever has 1 MiB queued, but together they would have 19 MB.
   const auto answer = make_frame(frame_kind::answer, priority::normal, pattern(50'000));
   std::uint64_t most = 0;
   for (int round = 0; round < 19; ++round)
@@ -240,19 +243,19 @@ TEST(transport_bounds, many_clients_that_do_not_read_stay_within_the_bound_for_a
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::send_queue_full) > 0; }));
 }
 
-TEST(transport_bounds, who_does_not_read_takes_a_few_answers_and_others_as_many_as_they_read) {
+TEST(transport_bounds, clients_that_do_not_read_get_few_answers_and_do_not_block_a_reader) {
   loop l;
   auto c = quick_config(node_id{1});
   c.answers_max_bytes = 8 * limits::MiB;
   node a{l, c};
-  stranger reads{a.where};
-  reads.say(client_hello());
+  raw_socket reads{a.where};
+  reads.send_bytes(client_hello());
   ASSERT_TRUE(run_until(l, [&] { return a.seen.connected.size() == 1; }));
   const auto reader = a.seen.connected.front().id;
-  std::vector<std::unique_ptr<stranger>> mute;
+  std::vector<std::unique_ptr<raw_socket>> mute;
   for (int i = 0; i < 20; ++i) {
-    mute.push_back(std::make_unique<stranger>(a.where));
-    mute.back()->say(client_hello());
+    mute.push_back(std::make_unique<raw_socket>(a.where));
+    mute.back()->send_bytes(client_hello());
   }
   ASSERT_TRUE(run_until(l, [&] { return a.seen.connected.size() == 21; }));
   const auto answer = make_frame(frame_kind::answer, priority::normal, pattern(100'000));
@@ -266,13 +269,13 @@ TEST(transport_bounds, who_does_not_read_takes_a_few_answers_and_others_as_many_
   EXPECT_LT(waiting(), 8 * limits::MiB);
   for (int i = 0; i < 200; ++i) {
     ASSERT_TRUE(run_until(l, [&] {
-      reads.listen();
+      reads.receive();
       return a.net.takes_answers(reader);
     }));
     ASSERT_TRUE(a.net.send(reader, answer));
   }
   EXPECT_LT(waiting(), 8 * limits::MiB);
-  EXPECT_FALSE(a.net.takes_answers(connection_id{12345})) << "nobody is there";
+  EXPECT_FALSE(a.net.takes_answers(connection_id{12345})) << "there is no such connection";
   EXPECT_FALSE(a.net.takes_answers(node_id{2}));
 }
 

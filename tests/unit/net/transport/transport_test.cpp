@@ -1,4 +1,4 @@
-// Whole transports on loopback, driven by one loop on the test's thread.
+// Tests complete transports over loopback, driven by one loop on the test's thread.
 #include <gtest/gtest.h>
 
 #include "tests/unit/net/net_fixture.hpp"
@@ -41,16 +41,17 @@ TEST(transport, peers_find_each_other_and_exchange_frames) {
   EXPECT_EQ(t.a.seen.got[0].f->body().text(), "granted");
 }
 
-/// What the node says to a client that comes now; empty: it lets it in.
+/// Connects a client and returns the node's refusal message, which is empty if the client is
+/// accepted.
 std::string said_to_client(loop& l, const node& n) {
-  stranger client{n.where};
-  client.say(client_hello());
+  raw_socket client{n.where};
+  client.send_bytes(client_hello());
   if (!run_until(l, [&] { return !client.frames().empty(); })) return "nothing";
   const auto theirs = decode_hello(client.frames()[0]->body().bytes());
   return theirs ? theirs->refusal_message : "no hello";
 }
 
-TEST(transport, a_node_alone_that_others_miss_serves_no_clients) {
+TEST(transport, a_lone_node_that_another_cluster_expects_as_a_member_refuses_clients) {
   loop l;
   auto other = quick_config(node_id{2});
   other.cluster = cluster_id{std::uint64_t{78} << 40U};
@@ -61,10 +62,10 @@ TEST(transport, a_node_alone_that_others_miss_serves_no_clients) {
   ASSERT_TRUE(run_until(l, [&] { return static_cast<bool>(alone.net.missed_by()); }));
   EXPECT_EQ(alone.net.missed_by(), other.cluster);
   EXPECT_NE(said_to_client(l, alone).find("only member of a different cluster"), std::string::npos);
-  EXPECT_EQ(alone.seen.strangers.size(), 1U) << "the log has it once";
-  EXPECT_EQ(said_to_client(l, member), "") << "the other cluster goes on";
+  EXPECT_EQ(alone.seen.incoming_refusals.size(), 1U) << "the mismatch is reported once";
+  EXPECT_EQ(said_to_client(l, member), "") << "the other cluster keeps serving clients";
   alone.net.set_peer(node_id{3}, member.where);
-  EXPECT_EQ(said_to_client(l, alone), "") << "it is not alone";
+  EXPECT_EQ(said_to_client(l, alone), "") << "a node with a peer serves clients again";
 }
 
 TEST(transport, an_answer_goes_back_to_the_client_that_asked) {
@@ -74,9 +75,10 @@ TEST(transport, an_answer_goes_back_to_the_client_that_asked) {
     ASSERT_TRUE(a.net.send(
         from.id, make_frame(frame_kind::answer, priority::normal, f->body(), f->header().request)));
   };
-  stranger client{a.where};
-  client.say(client_hello());
-  client.say(wire(*make_frame(frame_kind::query, priority::normal, "ping?", request_id{41})));
+  raw_socket client{a.where};
+  client.send_bytes(client_hello());
+  client.send_bytes(
+      wire(*make_frame(frame_kind::query, priority::normal, "ping?", request_id{41})));
   ASSERT_TRUE(run_until(l, [&] { return client.frames().size() == 2; }));
   const auto heard = client.frames();
   EXPECT_EQ(heard[0]->header().kind, frame_kind::hello);
@@ -137,7 +139,7 @@ TEST(transport, a_lost_connection_is_dialled_again) {
   ASSERT_TRUE(run_until(t.l, [&] { return !t.a.net.connected(node_id{2}); }));
   ASSERT_TRUE(run_until(
       t.l, [&] { return t.a.net.connected(node_id{2}) && t.b.net.connected(node_id{1}); }));
-  EXPECT_TRUE(t.a.seen.unreachable.empty()) << "it was lost, which is another matter";
+  EXPECT_TRUE(t.a.seen.unreachable.empty()) << "a lost connection is not reported as unreachable";
 }
 
 TEST(transport, a_peer_that_starts_later_is_found) {
@@ -148,7 +150,7 @@ TEST(transport, a_peer_that_starts_later_is_found) {
   later.reset();
   a.net.set_peer(node_id{2}, where);
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::connect_failed) >= 3; }));
-  ASSERT_EQ(a.seen.unreachable.size(), 1u) << "told once, not at every attempt";
+  ASSERT_EQ(a.seen.unreachable.size(), 1u) << "reported once, not on every attempt";
   EXPECT_EQ(a.seen.unreachable[0], (std::pair{node_id{2}, where}));
   EXPECT_FALSE(
       a.net.send_to(node_id{2}, channel::main, make_frame(frame_kind::raft, priority::high, "x")) &&
@@ -171,35 +173,35 @@ TEST(transport, a_moved_peer_is_dialled_at_its_new_address) {
   ASSERT_TRUE(run_until(t.l, [&] { return moved.seen.got.size() == 1; }));
 }
 
-/// Where a node was, and is no more.
+/// Returns an address on which nothing listens.
 address nobody_at(loop& l) { return node{l, 9}.where; }
 
-TEST(transport, a_peer_that_dials_from_elsewhere_is_dialled_there) {
+TEST(transport, a_peer_that_connects_with_a_new_address_is_dialled_there) {
   loop l;
   node a{l, 1};
-  a.net.set_peer(node_id{2}, nobody_at(l));  // where it was
+  a.net.set_peer(node_id{2}, nobody_at(l));  // an outdated address
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::connect_failed) >= 1; }));
   node moved{l, 2};
   moved.net.set_peer(node_id{1}, a.where);
   ASSERT_TRUE(run_until(l, [&] { return a.net.connected(node_id{2}); }));
   EXPECT_EQ(a.net.status(node_id{2})->where, moved.where);
-  // An older entry of the log does not send it away.
+  // An outdated address from the log does not break the connection.
   a.net.set_peer(node_id{2}, nobody_at(l));
   EXPECT_TRUE(a.net.connected(node_id{2}));
 }
 
-TEST(transport, a_peer_is_dialled_where_somebody_has_found_it) {
+TEST(transport, a_peer_is_dialled_at_an_address_discovered_elsewhere) {
   loop l;
   node a{l, 1};
   node b{l, 2};
   a.net.hear_of(node_id{2}, b.where);
-  EXPECT_FALSE(a.net.status(node_id{2})) << "no member";
+  EXPECT_FALSE(a.net.status(node_id{2})) << "addresses of non-members are ignored";
   a.net.set_peer(node_id{2}, nobody_at(l));
   a.net.hear_of(node_id{2}, b.where);
   ASSERT_TRUE(run_until(l, [&] { return a.net.connected(node_id{2}); }));
 }
 
-TEST(transport, a_peer_that_is_not_where_it_says_is_found_where_it_is) {
+TEST(transport, a_peer_that_advertises_a_wrong_address_is_reached_at_the_right_one) {
   loop l;
   node a{l, 1};
   node other{l, 3};
@@ -208,7 +210,8 @@ TEST(transport, a_peer_that_is_not_where_it_says_is_found_where_it_is) {
   node b{l, c};
   a.net.set_peer(node_id{2}, nobody_at(l));
   b.net.set_peer(node_id{1}, a.where);
-  ASSERT_TRUE(run_until(l, [&] { return !a.seen.refusals.empty(); })) << "node 3 is there";
+  ASSERT_TRUE(run_until(l, [&] { return !a.seen.refusals.empty(); }))
+      << "node 3 listens at the advertised address";
   a.net.set_peer(node_id{2}, b.where);
   ASSERT_TRUE(run_until(l, [&] { return a.net.connected(node_id{2}); }));
   EXPECT_EQ(a.net.status(node_id{2})->where, b.where);
@@ -246,7 +249,7 @@ TEST(transport, a_removed_peer_takes_no_frames_and_is_not_dialled_again) {
   EXPECT_EQ(t.a.seen.disconnected[0].second, close_reason::replaced);
 }
 
-TEST(transport, pings_measure_the_round_trip_and_stay_out_of_the_handlers_sight) {
+TEST(transport, pings_measure_the_round_trip_and_are_not_passed_to_the_handler) {
   two_nodes t;
   t.meet();
   const auto before = t.a.net.counters().of(priority::critical).received_frames.get();
@@ -260,7 +263,7 @@ TEST(transport, pings_measure_the_round_trip_and_stay_out_of_the_handlers_sight)
   EXPECT_EQ(t.a.seen.calls + t.b.seen.calls, 0);
 }
 
-TEST(transport, a_cluster_id_learnt_later_is_told_from_then_on) {
+TEST(transport, a_cluster_id_learned_later_is_enforced_from_then_on) {
   loop l;
   auto c = quick_config(node_id{1});
   c.cluster = cluster_id{};
@@ -269,8 +272,8 @@ TEST(transport, a_cluster_id_learnt_later_is_told_from_then_on) {
   joining.net.set_peer(node_id{2}, b.where);
   ASSERT_TRUE(run_until(l, [&] { return joining.net.connected(node_id{2}); }));
   joining.net.set_cluster(cluster_id{77});
-  stranger other{joining.where};
-  other.say(client_hello(cluster_id{78}));
+  raw_socket other{joining.where};
+  other.send_bytes(client_hello(cluster_id{78}));
   ASSERT_TRUE(run_until(l, [&] { return other.frames().size() == 1; }));
   EXPECT_EQ(decode_hello(other.frames()[0]->body().bytes())->refusal, errc::permission_denied);
   EXPECT_TRUE(joining.net.connected(node_id{2}));
@@ -285,20 +288,21 @@ std::string disk_hello(node_id from) {
   return wire(*encode_hello(h));
 }
 
-TEST(transport, a_peer_that_writes_disks_is_greeted_however_old_and_handed_over) {
+TEST(transport, a_disk_connection_is_accepted_at_any_feature_level_and_handed_over) {
   loop l;
   node a{l, 1};
   a.net.set_level(limits::level);
-  stranger two{a.where};
-  two.say(disk_hello(node_id{2}));
+  raw_socket two{a.where};
+  two.send_bytes(disk_hello(node_id{2}));
   ASSERT_TRUE(run_until(l, [&] { return two.frames().size() == 1; }));
   EXPECT_EQ(decode_hello(two.frames()[0]->body().bytes())->refusal, errc::ok);
   ASSERT_EQ(a.seen.streams.size(), 1U);
   auto& stream = a.seen.streams[0].second;
   EXPECT_EQ(a.seen.streams[0].first.node, node_id{2});
-  EXPECT_TRUE(a.seen.connected.empty() && a.seen.disconnected.empty()) << "not the loop's any more";
+  EXPECT_TRUE(a.seen.connected.empty() && a.seen.disconnected.empty())
+      << "the transport does not own a stream that it handed over";
 
-  two.say("no frame");
+  two.send_bytes("no frame");
   std::string heard(byte_stream::read_min_bytes, '\0');
   const iovec region{heard.data(), heard.size()};
   ASSERT_TRUE(run_until(l, [&] { return stream->read({&region, 1}).bytes == 8; }));
@@ -307,24 +311,24 @@ TEST(transport, a_peer_that_writes_disks_is_greeted_however_old_and_handed_over)
   EXPECT_TRUE(run_until(l, [&] { return two.ended(); }));
 }
 
-TEST(transport, one_that_does_not_wait_for_the_greeting_is_not_handed_over) {
+TEST(transport, a_disk_connection_that_sends_data_before_the_hello_is_answered_is_closed) {
   loop l;
   node a{l, 1};
-  stranger two{a.where};
-  two.say(disk_hello(node_id{2}) + "too early");
+  raw_socket two{a.where};
+  two.send_bytes(disk_hello(node_id{2}) + "too early");
   ASSERT_TRUE(run_until(l, [&] { return two.ended(); }));
   EXPECT_TRUE(a.seen.streams.empty());
 }
 
-TEST(transport, older_peers_are_cut_off_when_the_level_rises) {
+TEST(transport, older_peers_are_disconnected_when_the_feature_level_rises) {
   two_nodes t;
   t.meet();
   hello older;
   older.role = peer_role::peer;
   older.node = node_id{3};
   older.cluster = quick_config(node_id{1}).cluster;
-  stranger three{t.a.where};
-  three.say(wire(*encode_hello(older)));
+  raw_socket three{t.a.where};
+  three.send_bytes(wire(*encode_hello(older)));
   ASSERT_TRUE(run_until(t.l, [&] { return three.frames().size() == 1; }));
   EXPECT_EQ(decode_hello(three.frames()[0]->body().bytes())->refusal, errc::ok);
   t.a.net.set_level(limits::level);
@@ -333,7 +337,7 @@ TEST(transport, older_peers_are_cut_off_when_the_level_rises) {
   EXPECT_EQ(t.a.seen.disconnected.size(), 1U);
 }
 
-TEST(transport, shutdown_sends_what_is_queued_and_tells_when_it_is_done) {
+TEST(transport, shutdown_sends_queued_frames_and_reports_completion) {
   two_nodes t;
   t.meet();
   const auto body = pattern(3'000'000);
@@ -347,18 +351,18 @@ TEST(transport, shutdown_sends_what_is_queued_and_tells_when_it_is_done) {
   EXPECT_EQ(t.a.net.counters().connections.get(), 0u);
 }
 
-TEST(transport, shutdown_waits_for_a_silent_client_no_longer_than_it_lingers) {
+TEST(transport, shutdown_waits_for_a_silent_client_only_until_the_linger_timeout) {
   loop l;
   node a{l, 1};
-  stranger client{a.where};
-  client.say(client_hello());
+  raw_socket client{a.where};
+  client.send_bytes(client_hello());
   ASSERT_TRUE(run_until(l, [&] { return !a.seen.connected.empty(); }));
   bool done = false;
   a.net.shutdown(20, [&] { done = true; });
   EXPECT_TRUE(run_until(l, [&] { return done; }));
 }
 
-TEST(transport, one_attempt_at_a_time_per_channel) {
+TEST(transport, only_one_dial_at_a_time_is_made_per_channel) {
   loop l;
   node a{l, 1};
   node b{l, 2};
