@@ -1,7 +1,8 @@
 # The deterministic simulation of whole nodes, see README.md.
 set(BLIXARD_HOT_UNIT_BYTES 260000)
 blixard_claim(sim_main main.cpp)
-# One thread: the usual heap would take half of the time for what it need not do. Sanitizers watch the usual one.
+# The simulator is single-threaded, and the standard allocator would spend half of its time on thread safety. Sanitizer
+# builds keep the standard allocator, because the sanitizers instrument it.
 blixard_claim(sim_heap heap.cpp)
 if(BLIXARD_SANITIZE)
   set(sim_heap)
@@ -13,18 +14,19 @@ target_link_libraries(blixard-sim PRIVATE blixard_sim)
 blixard_use_precompiled(blixard-sim)
 blixard_link_hot_first(blixard-sim ${simulated} blixard_messages blixard_proto)
 
-# blixard_sim_test(NAME QUICK ALL word...): runs a simulator with QUICK seeds, and in the full tier with ALL.
+# blixard_sim_test(NAME QUICK ALL command...): adds the test NAME, which runs the command with QUICK seeds, and the
+# full-tier test NAME_long, which runs it with ALL seeds.
 function(blixard_sim_test name quick all)
   blixard_add_test(${name} COMMAND ${ARGN} --seeds ${quick} --quiet)
   blixard_add_test(${name}_long COMMAND ${ARGN} --seeds ${all} --quiet FULL)
 endfunction()
 blixard_sim_test(sim_smoke 40 200 blixard-sim --ops 500)
-# The same seed gives the same history in every process.
+# Checks that a seed gives the same history in every process.
 blixard_add_test(sim_same_hash COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same-history 4
   $<TARGET_FILE:blixard-sim> $<TARGET_FILE:blixard-sim>)
 
-# blixard_with_injected_bugs(NAME library...): an object library of their sources, compiled once more so that
-# runtime/base/faults/injected_bugs.hpp can make them wrong.
+# blixard_with_injected_bugs(NAME library...): compiles the sources of the libraries a second time, as an object library
+# in which the bugs of runtime/base/faults/injected_bugs.hpp can be switched on.
 function(blixard_with_injected_bugs name)
   add_library(${name} OBJECT)
   foreach(library IN LISTS ARGN)
@@ -60,8 +62,9 @@ if(BLIXARD_PROFILE STREQUAL release)
     lost_run_is_done cover_outlives_label backup_of_old_copy)
   set(memory_bugs memory_used_twice discard_keeps_memory)
   set(job_bugs expires_by_calendar old_limit_counts)
-  # Each must be found in 6,000 seeds (README.md has how many it took): the rarest takes some 2,000,
-  # and each change of what nodes tell each other deals the faults anew. NAME:OPS: other than 200.
+  # Each bug must be found within 6,000 seeds. The rarest needs about 2,000 (see README.md), but any change to the
+  # messages between nodes redistributes the faults. A seed runs 200 operations; NAME:OPS sets another number. Bugs that
+  # only show in a rare situation get --fault options that make the situation common.
   foreach(bug
       vote_request_not_gated vote_not_gated two_votes_per_term election_restriction
       term_not_persisted damaged_node_votes campaign_guard vote_by_one_side
@@ -88,35 +91,35 @@ if(BLIXARD_PROFILE STREQUAL release)
     endif()
     set(more)
     if(name STREQUAL refused_segment_forgotten)
-      set(more --fault disk_full=0.2)  # few disks fill up by themselves
+      set(more --fault disk_full=0.2)  # full disks
     elseif(name STREQUAL majority_of_copies)
-      set(more --fault all_copies=0.01)  # nor are all of them put back from copies
+      set(more --fault all_copies=0.01)  # all disks restored from copies
     elseif(name IN_LIST recovery_bugs)
-      set(more --fault recover=0.01 --fault restore=0.01)  # nor is a majority lost for good
+      set(more --fault recover=0.01 --fault restore=0.01)  # permanent loss of a majority
     elseif(name IN_LIST access_bugs)
-      set(more --fault rights=0.9)  # nor do most clusters have rights
+      set(more --fault rights=0.9)  # users, roles and tokens
     elseif(name STREQUAL task_begun_twice OR name STREQUAL image_without_task OR name MATCHES "^drain_")
-      set(more --fault tasks=0.5)  # nor tasks
+      set(more --fault tasks=0.5)  # tasks and drains
     elseif(name IN_LIST policy_bugs)
-      set(more --fault policies=0.25 --fault tasks=0 --fault rights=0)  # nor policies
+      set(more --fault policies=0.25 --fault tasks=0 --fault rights=0)  # backup policies
     elseif(name IN_LIST memory_bugs)
-      set(more --fault suspends=0.4)  # nor suspended VMs
+      set(more --fault suspends=0.4)  # suspended VMs
     elseif(name IN_LIST job_bugs)
-      set(more --fault jobs=0.1)  # nor jobs
+      set(more --fault jobs=0.1)  # jobs
     elseif(name STREQUAL gone_too_early)
-      set(more --fault hardware=0.3)  # nor devices
+      set(more --fault hardware=0.3)  # host devices
     elseif(name STREQUAL vote_by_one_side)
-      set(more --fault membership=0.06 --fault split_change=0.9)  # nor are joint configurations cut
+      set(more --fault membership=0.06 --fault split_change=0.9)  # partitions during joint consensus
     elseif(name STREQUAL absent_know_all)
-      set(more --fault update=0.08)  # nor do most clusters begin with an older program
+      set(more --fault update=0.08)  # clusters that start on an older version
     elseif(name STREQUAL lowered_lease_forgotten)
-      set(more --fault failover=0.03)  # nor do most clusters change their leases
+      set(more --fault failover=0.03)  # changes of the lease duration
     elseif(name STREQUAL stay_keeps_its_number)
-      # nor do VMs come back to a node just when it returns, nor stay frozen where hosts lose power
+      # A VM is placed on a node just as that node returns. No power failures, so that frozen VMs survive.
       set(more --fault returned_to=0.9 --fault partition=0.03 --fault crash=0 --fault power_cut=0 --fault power_call=0
         --fault membership=0 --fault short_reign=0 --fault witnesses=0)
     elseif(name STREQUAL lease_without_drift)
-      set(more --fault lease_reads=1 --fault drift=1)  # nor do most read by lease with clocks that drift
+      set(more --fault lease_reads=1 --fault drift=1)  # lease reads with drifting clocks
     elseif(name STREQUAL lease_from_arrival)
       set(more --fault delay=0.1)
     endif()
@@ -124,7 +127,7 @@ if(BLIXARD_PROFILE STREQUAL release)
       COMMAND blixard-sim-mutants --seed 1 --seeds 6000 --ops ${ops} --hunt --mutant ${name} ${more})
   endforeach()
 
-  # Nothing of it is in what nodes are made of.
+  # Checks that the product's libraries contain no bug injection code.
   blixard_add_test(sim_mutants.none_in_the_product FULL COMMAND bash -c
     "! nm -C $<TARGET_FILE:blixard_consensus> $<TARGET_FILE:blixard_raft> $<TARGET_FILE:blixard_storage> $<TARGET_FILE:blixard_state> \
        $<TARGET_FILE:blixard_peers> \

@@ -1,5 +1,5 @@
-// Something that is done once, later: a callable that lies where it is kept. As std::function, but
-// what it holds may be moved only, and has its place in it: no allocation per message.
+// A deferred call that runs once. Unlike std::function, it accepts move-only callables and stores
+// them inline, so scheduling an event does not allocate.
 #pragma once
 
 #include <cstddef>
@@ -21,31 +21,31 @@ class action {
   }
   ~action() { clear(); }
 
-  /// Precondition: there is nothing to do.
+  /// Stores a callable. Precondition: the action is empty.
   template <class What>
   void put(What&& what) {
     using held = std::decay_t<What>;
-    static_assert(sizeof(held) <= room_bytes);
+    static_assert(sizeof(held) <= storage_bytes);
     static_assert(alignof(held) <= alignof(std::max_align_t));
     static_assert(std::is_nothrow_move_constructible_v<held>);
-    new (room_) held(std::forward<What>(what));
+    new (storage_) held(std::forward<What>(what));
     kind_ = &kind_of<held>;
   }
-  /// Precondition: there is something to do.
-  void operator()() { kind_->run(room_); }
+  /// Precondition: the action is not empty.
+  void operator()() { kind_->run(storage_); }
   void clear() noexcept {
-    if (const auto* kind = std::exchange(kind_, nullptr)) kind->end(room_);
+    if (const auto* kind = std::exchange(kind_, nullptr)) kind->end(storage_);
   }
 
  private:
-  static constexpr std::size_t room_bytes = 96;
-  struct what_to_do {
+  static constexpr std::size_t storage_bytes = 96;
+  struct operations {
     void (*run)(void*);
-    void (*move)(void* from, void* to) noexcept;  // ends what is left behind
+    void (*move)(void* from, void* to) noexcept;  // also destroys `from`
     void (*end)(void*) noexcept;
   };
   template <class Held>
-  static constexpr what_to_do kind_of{[](void* at) { (*static_cast<Held*>(at))(); },
+  static constexpr operations kind_of{[](void* at) { (*static_cast<Held*>(at))(); },
                                       [](void* from, void* to) noexcept {
                                         new (to) Held(std::move(*static_cast<Held*>(from)));
                                         static_cast<Held*>(from)->~Held();
@@ -54,11 +54,11 @@ class action {
 
   void take(action& other) noexcept {
     kind_ = std::exchange(other.kind_, nullptr);
-    if (kind_ != nullptr) kind_->move(other.room_, room_);
+    if (kind_ != nullptr) kind_->move(other.storage_, storage_);
   }
 
-  const what_to_do* kind_ = nullptr;
-  alignas(std::max_align_t) std::byte room_[room_bytes];
+  const operations* kind_ = nullptr;
+  alignas(std::max_align_t) std::byte storage_[storage_bytes];
 };
 
 }  // namespace blixard::sim

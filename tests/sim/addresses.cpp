@@ -1,16 +1,17 @@
-// Hosts that come back at another address: one, or all at once (DHCP, another network).
+// Address changes: one host or all hosts restart at a new address (DHCP, a different network).
 //
-// Every frame takes a link that its sender has dialled, where it believes the receiver to be. What
-// it believes is the product's rule (runtime/net/transport/peer_address.hpp); what feeds that is
-// here:
-//   the state     each change of the nodes that it has; a restart begins with what was known last
-//   a hello       whoever is dialled hears where the dialler is
-//   --join        where all have moved nobody finds anybody: somebody says where one of them is
-//                 (apps/node/member_search.hpp)
-// A node that the state has elsewhere has that changed, by way of any member
+// Every frame travels over a connection that its sender has dialled. The product's code
+// (runtime/net/transport/peer_address.hpp) chooses the address to dial, and this file supplies its
+// inputs:
+//   cluster state  every change of the node table; after a restart, the last known addresses
+//   handshake      the node that is dialled learns the dialler's address
+//   --join         if all addresses have changed, no node finds another, and an operator supplies
+//                  an address (apps/node/member_search.hpp)
+//
+// A node whose address in the cluster state is out of date has it corrected through any member
 // (apps/node/replacement_check.hpp).
 //
-// Only some runs have this; in the others everybody finds everybody.
+// Only some seeds change addresses. In the others, every node can find every other node.
 #include <algorithm>
 
 #include "messages/schema/cluster.pb.h"
@@ -37,7 +38,7 @@ world::link& world::link_of(member& from, const member& to) {
   return at->second;
 }
 
-bool world::finds(member& from, member& to) {
+bool world::can_reach(member& from, member& to) {
   auto& l = link_of(from, to);
   if (is_up(l, to)) return !is_cut(from.where.id, to.where.id);
   if (now_ < l.next_dial) return false;
@@ -47,17 +48,17 @@ bool world::finds(member& from, member& to) {
     return false;
   }
   l.incarnation = to.incarnation;
-  hear_of(to, from, from.where.at);
+  learn_peer_address(to, from, from.where.at);
   return true;
 }
 
-void world::hear_of(member& who, const member& whom, const net::address& where) {
+void world::learn_peer_address(member& who, const member& whom, const net::address& where) {
   auto& l = link_of(who, whom);
   l.next_dial = 0;
   if (l.at.hear(where, is_up(l, whom))) l.incarnation = 0;
 }
 
-void world::peers_are(const site& where, const state::machine& machine) {
+void world::on_peers_changed(const site& where, const state::machine& machine) {
   if (!addresses_change_) return;
   auto& self = members_.at(where.id);
   machine.inventory()->nodes.for_each([&](const state::node_usage& n) {
@@ -78,46 +79,47 @@ node_id world::who_is_at(const net::address& where) const {
   return found == members_.end() || !addresses_change_ ? node_id{} : found->first;
 }
 
-// ---------------------------------------------------------------- what happens
+// ---------------------------------------------------------------- address changes
 
-void world::move(member& m) {
+void world::change_address(member& m) {
   stop(m, true);
-  m.where.at = address_of(m.where.id, ++moves_);
-  trace("moves", m.where.id, moves_, 0);
+  m.where.at = address_of(m.where.id, ++address_changes_);
+  trace("moves", m.where.id, address_changes_, 0);
 }
 
-void world::move_everybody() {
+void world::change_all_addresses() {
   for (auto& [id, m] : members_)
-    if (m.process) move(m);
-  say_where_somebody_is();
+    if (m.process) change_address(m);
+  set_join_addresses();
 }
 
-// --join of the next starts, for each of them: two that find each other by way of a third only are
-// no majority without that one, which may have lost its disk, or be behind.
-void world::say_where_somebody_is() {
-  join_at_.clear();
+// Sets the --join addresses for future starts. Every member is listed: two nodes that find each
+// other only through a third cannot form a majority without it, and the third may have lost its
+// disk or be out of date.
+void world::set_join_addresses() {
+  join_addresses_.clear();
   for (const auto& [id, m] : members_)
-    if (!m.left && m.where.generation == generation()) join_at_.push_back(m.where.at);
+    if (!m.left && m.where.generation == generation()) join_addresses_.push_back(m.where.at);
 }
 
-void world::look_for_moved() {
-  later(look_every_ns, [this] { look_for_moved(); });
+void world::search_for_peers() {
+  later(look_every_ns, [this] { search_for_peers(); });
   for (auto& [id, m] : members_) {
     if (!m.process || now_ < m.paused_until) continue;
-    for (const auto& where : join_at_) {
+    for (const auto& where : join_addresses_) {
       const auto there = who_is_at(where);
       if (!there || there == id || is_cut(id, there)) continue;
       const auto& other = members_.at(there);
-      if (!is_up(link_of(m, other), other)) hear_of(m, other, where);
+      if (!is_up(link_of(m, other), other)) learn_peer_address(m, other, where);
     }
-    // Links are there before anybody has something to say: witnesses wait to be spoken to.
+    // Connect even if there is nothing to send, because witnesses never send first.
     for (auto& [other, to] : members_)
-      if (other != id) (void)finds(m, to);
-    tell_address(m);
+      if (other != id) (void)can_reach(m, to);
+    report_address(m);
   }
 }
 
-void world::tell_address(member& m) {
+void world::report_address(member& m) {
   const auto* lead = leader();
   const auto id = m.where.id;
   if (lead == nullptr || lead->core().id() == id || m.where.generation != generation()) return;
@@ -126,13 +128,13 @@ void world::tell_address(member& m) {
       !lead->core().configuration().contains(id))
     return;
   auto& to = members_.at(lead->core().id());
-  const auto is_way = [&](auto& each) {
+  const auto is_route = [&](auto& each) {
     auto& other = each.second;
-    return &other != &m && finds(m, other) && (&other == &to || finds(other, to));
+    return &other != &m && can_reach(m, other) && (&other == &to || can_reach(other, to));
   };
-  if (!std::ranges::any_of(members_, is_way)) return;
+  if (!std::ranges::any_of(members_, is_route)) return;
   trace("tells_address", id, to.where.id.value(), 0);
-  at_once(to.where.id, [&m](driver& d) { d.learn_address(m.where); });
+  run_now(to.where.id, [&m](driver& d) { d.learn_address(m.where); });
 }
 
 }  // namespace blixard::sim

@@ -1,6 +1,6 @@
-// Whoever starts with an empty disk asks the cluster to be admitted, as apps/node/node_disk.cpp
-// does: first whether its id is known already, and only once; then for its place, until it gets an
-// answer. Questions and answers get lost as those of clients do.
+// Admission of nodes that start with an empty disk, modelled on apps/node/node_disk.cpp. The node
+// first asks whether the cluster already knows its id, and keeps the first answer. It then repeats
+// its join request until it is admitted. Requests and replies can be lost, like those of clients.
 #include "messages/schema/cluster.pb.h"
 #include "tests/sim/world.hpp"
 
@@ -9,7 +9,7 @@ namespace {
 constexpr std::uint64_t ask_every_ns = 200 * ms;
 }
 
-void world::begin_to_join(member& m) {
+void world::start_joining(member& m) {
   m.was_member.reset();
   ask_to_join(m, m.incarnation);
 }
@@ -21,7 +21,7 @@ void world::ask_to_join(member& m, std::uint64_t incarnation) {
   if (lead == nullptr) return;
   const auto id = m.where.id;
   const auto to = lead->core().id();
-  if (is_cut(id, to) || (!healing_ && dice_.chance(dial(fault::loss)))) return;
+  if (is_cut(id, to) || (!healing_ && dice_.chance(probability(fault::loss)))) return;
   const client_request r{.client = admission_client,
                          .attempt = id.value() << 32 | incarnation,
                          .read = !m.was_member,
@@ -34,39 +34,40 @@ void world::ask_to_join(member& m, std::uint64_t incarnation) {
 void world::admission_answered(const client_reply& r) {
   auto& m = members_.at(node_id{r.attempt >> 32});
   if (m.incarnation != (r.attempt & UINT32_MAX) || m.process) return;
-  // It asks again: also where the cluster that answers is over.
+  // The node will retry. A reply from a cluster that has since been replaced is ignored too.
   if (r.kind != reply_kind::answered || r.generation != generation()) return;
-  if (r.answer == nullptr) {  // to the first question, maybe asked twice
+  if (r.answer == nullptr) {  // reply to the first question, possibly a duplicate
     m.was_member = m.was_member.value_or(r.is_known);
     return;
   }
-  take_in(m.where);
-  if (leader() != nullptr) peers_are(m.where, leader()->machine());
+  assign_to_newest_cluster(m.where);
+  if (leader() != nullptr) on_peers_changed(m.where, leader()->machine());
   m.where.ticket = admission{*m.was_member, term{r.answer->term()}};
   trace("admitted", m.where.id, *m.was_member ? 1 : 0, r.answer->term());
   start(m.where.id);
   if (healing_) return;
-  came_back(m.where.id);
-  // What it does not know any more matters most while it has next to nothing: a restart then must
-  // not make it forget that, too, and those who were away may meet it first.
+  on_readmitted(m.where.id);
+  // The node is most dangerous while its log is nearly empty. After a restart it must still know
+  // that it lost its disk, and nodes that were cut off may reach it first. So provoke both cases.
   if (dice_.one_in(3))
     later(dice_.below(100 * ms), [this, &m, incarnation = m.incarnation] {
       if (!healing_ && m.incarnation == incarnation && m.process) stop(m, dice_.one_in(2));
     });
-  if (dice_.chance(dial(fault::split_change)))
+  if (dice_.chance(probability(fault::split_change)))
     later(dice_.below(30 * ms), [this] { healing_ ? void() : split(); });
 }
 
-// A machine comes back with an empty disk. One disk at a time, as with damage; in clusters with
-// witnesses only theirs, since what a leader and a witness have committed is on one disk with data.
+// Makes a host come back with an empty disk. As with corruption, only one disk is affected at a
+// time. In clusters with witnesses only the witnesses lose disks, because an entry that a leader
+// commits with a witness has its data on a single disk.
 void world::lose_disk() {
   std::vector<member*> all;
   for (auto& [id, m] : members_)
     if (may_lose_disk(m)) all.push_back(&m);
   if (all.empty()) return;
   auto& m = *all[dice_.below(all.size())];
-  // Who was removed comes back now and then, if the inventory knows it: not all that the nemesis
-  // adds at once have told their addresses.
+  // Occasionally choose a removed node, but only one that is in the inventory: when the nemesis
+  // adds several nodes in one change, not all of them have registered an address.
   const auto id = m.where.id;
   const auto* lead = leader();
   if (lead == nullptr) return;
@@ -82,10 +83,11 @@ bool world::may_lose_disk(const member& m) const {
 
 void world::lose_disk_of(member& m) {
   const auto id = m.where.id;
-  // With its machine, or, where it makes a difference, only the directory: the VMs are still there.
+  // Lose the whole host or, in half of the cases where VMs run, only the data directory. The VMs
+  // then keep running.
   m.where.expire(now_);
   if (m.process) stop(m, m.where.running.empty() || counts_.disks_lost % 2 != 0);
-  m.where.lose_page();
+  m.where.lose_data_directory();
   m.where.disk.replace();
   m.where.durable.disk_lost();
   checks(m.where).disk_lost(id);

@@ -35,7 +35,8 @@ void durable_log::add(const entry& e) {
   terms.push_back(e.term);
 }
 
-// Damage may be found by several restarts before it is repaired.
+// Merges instead of overwriting, because several restarts may find the damage before it is
+// repaired.
 void durable_log::remember_lost() {
   lost.resize(std::max(lost.size(), terms.size()));
   for (std::size_t i = 0; i < terms.size(); ++i)
@@ -61,7 +62,7 @@ bool durable_log::had(log_index index, term t) const noexcept {
          (place_of(index) < lost.size() && lost[place_of(index)] == t);
 }
 
-// The order on disk and what a snapshot does to the log: rule R3 of tests/scenarios/README.md.
+// Rule R3 of tests/scenarios/README.md defines the write order and a snapshot's effect on the log.
 void durable_log::touch(const storage::persist_batch& batch) {
   if (batch.snap != nullptr && !has(batch.snap->index, batch.snap->term))
     replaced_by = std::min(replaced_by, batch.snap->index);
@@ -81,15 +82,15 @@ void durable_log::take(const storage::persist_batch& batch) {
 void durable_log::take_snapshot(const snapshot& s) { snap = std::max(snap, s.index); }
 
 void checker::recovered(node_id id, const storage::recovery& found, const durable_log& durable,
-                        bool spoiled) {
-  if (found.corrupt && !(spoiled && found.corrupt->repairable))
+                        bool corrupted) {
+  if (found.corrupt && !(corrupted && found.corrupt->repairable))
     fail("durability", id, "damage after a crash: " + found.corrupt->what);
   if (found.hard.term < durable.hard.term)
-    fail("durability", id, "the term went back to " + to_string(found.hard.term));
+    fail("durability", id, "the term decreased to " + to_string(found.hard.term));
   if (found.hard.term == durable.hard.term && durable.hard.vote &&
       found.hard.vote != durable.hard.vote)
     fail("durability", id, "the vote of term " + to_string(found.hard.term) + " was lost");
-  if (found.corrupt || found.repair_to) return;  // the rest is its peers' to bring back
+  if (found.corrupt || found.repair_to) return;  // the peers must supply the rest
   if (found.last_index < durable.snap)
     fail("durability", id, "a snapshot at " + to_string(durable.snap) + " was lost");
   for (log_index i = std::max(durable.snap, found.snap.index).next(); i <= durable.last();
@@ -101,7 +102,8 @@ void checker::recovered(node_id id, const storage::recovery& found, const durabl
     if (t == wanted) continue;
     if (i >= durable.touched || found.snap.index >= durable.replaced_by) break;
     fail("durability", id,
-         (is_there ? "an entry of term " + to_string(t) + " stands at " : "lost ") + at(i, wanted));
+         (is_there ? "an entry of term " + to_string(t) + " has replaced " : "lost ") +
+             at(i, wanted));
   }
 }
 
@@ -163,27 +165,28 @@ void checker::check_durable(const raft::core& leader, log_index index) const {
   if (!leader.configuration().witnesses.empty()) check_data(leader, index);
 }
 
-// A quorum may hold an entry's place alone: then somebody who can lead must have its data.
+// Witnesses count towards a quorum without storing data, so check that a node that can become
+// leader has the entry's data.
 void checker::check_data(const raft::core& leader, log_index index) const {
   const auto& conf = leader.configuration();
   const auto has_it = [&](node_id id) {
     const auto* d = durable_(id);
     return !conf.is_witness(id) && d != nullptr && d->had(index, leader.log().term_at(index));
   };
-  // One that only waits for the others to know of its removal does not count.
+  // A removed leader that is only waiting for the others to learn of its removal is exempt.
   const bool enough = (!conf.contains(leader.id()) || has_it(leader.id())) &&
                       std::ranges::any_of(conf.voters, has_it) &&
                       (conf.outgoing.empty() || std::ranges::any_of(conf.outgoing, has_it));
   if (!enough)
-    fail("data on a disk that can lead", leader.id(),
-         at(index, leader.log().term_at(index)) + " is committed");
+    fail("data on an electable node", leader.id(),
+         at(index, leader.log().term_at(index)) + " is committed with too few copies of its data");
 }
 
 void checker::read_confirmed(node_id id, log_index index, log_index needed) const {
   if (index < needed)
-    fail("read sees what is committed", id,
+    fail("reads see committed entries", id,
          "a read was confirmed at " + to_string(index) + ", but " + to_string(needed) +
-             " was committed when it was asked");
+             " was committed when the read started");
 }
 
 // ---------------------------------------------------------------- leaders
@@ -203,7 +206,7 @@ void checker::check_complete(const raft::core& leader) const {
       fail("leader completeness", leader.id(),
            "leads term " + to_string(leader.current_term()) + " without " +
                at(index, known.entry_term));
-    return;  // what lies below follows by Log Matching
+    return;  // earlier entries follow by Log Matching
   }
 }
 
@@ -212,11 +215,12 @@ void checker::check_monotone(const raft::core& core) {
     fail("state machine safety", core.id(), "applied <= commit <= last does not hold");
   auto& node = known(core.id());
   if (core.current_term() < node.released)
-    fail("term monotone", core.id(), "back in term " + to_string(core.current_term()));
+    fail("terms never decrease", core.id(),
+         "returned to the earlier term " + to_string(core.current_term()));
   auto& seen = node.seen;
   if (core.current_term() < seen.term || core.commit() < seen.commit)
-    fail("term monotone", core.id(),
-         "term or commit index went back, to " + at(core.commit(), core.current_term()));
+    fail("terms never decrease", core.id(),
+         "the term or commit index decreased, to " + at(core.commit(), core.current_term()));
   seen = {core.current_term(), core.commit()};
   newest_commit_ = std::max(newest_commit_, core.commit());
 }

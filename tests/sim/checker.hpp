@@ -1,5 +1,6 @@
-// Raft's safety properties (Raft figure 3) and what hangs on them, checked from outside all nodes
-// whenever one of them has done something. Knows everything, changes nothing, throws `failure`.
+// Checks Raft's safety properties (Raft paper, figure 3) and the invariants that depend on them
+// after every step of a node. The checker sees all nodes, changes none of them, and throws
+// `failure` on a violation.
 #pragma once
 
 #include <cstdint>
@@ -19,45 +20,46 @@
 
 namespace blixard::sim {
 
-/// Where something is kept by index: a cluster that is made of another one goes on far behind it,
-/// and within one of them indexes are small.
+/// Maps a log index to a position in a vector. A recovered cluster continues at a much higher index
+/// than its predecessor, but within one cluster the offsets are small.
 [[nodiscard]] constexpr std::size_t place_of(log_index index) noexcept {
   return index.value() % state::recovery_step;
 }
-/// `of` is another index of the same cluster.
+/// The inverse of place_of(). `of` is any index of the same cluster.
 [[nodiscard]] constexpr log_index index_at(std::size_t place, log_index of) noexcept {
   return log_index{of.value() - place_of(of) + place};
 }
 
-/// What was synced on a node's disk, as the driver knows it: must be found after any crash.
+/// The driver's record of what a node has synced to disk. All of it must survive any crash.
 struct durable_log {
   hard_state hard;
-  log_index snap;           // everything up to here is in a snapshot
-  std::vector<term> terms;  // by place_of(index); 0: not there
-  std::vector<term> lost;   // what it was before the disk was damaged: acknowledged all the same
+  log_index snap;           // everything up to this index is in a snapshot
+  std::vector<term> terms;  // by place_of(index); 0 if there is no entry
+  /// `terms` before the disk was damaged; those entries were still acknowledged
+  std::vector<term> lost;
   log_index lost_snap;
-  /// Writes that were not synced may have replaced what is in `terms`: entries from here on, and
-  /// everything, if this snapshot of a peer is in place.
+  /// Unsynced writes may have overwritten `terms`: the entries from `touched` on, or all entries if
+  /// the peer's snapshot at `replaced_by` has reached the disk.
   log_index touched{UINT64_MAX};
   log_index replaced_by{UINT64_MAX};
 
-  /// The disk was lost, everything on it with it.
+  /// Records that the disk and all its contents were lost.
   void disk_lost();
-  /// It is damaged: what it held was acknowledged all the same.
+  /// Records that the disk is damaged. Its former entries still count as acknowledged.
   void remember_lost();
   [[nodiscard]] log_index last() const noexcept;
-  /// It replaces everything from its index on.
+  /// Adds an entry, replacing all entries from its index on.
   void add(const entry& e);
   [[nodiscard]] bool has(log_index index, term t) const noexcept;
   [[nodiscard]] bool had(log_index index, term t) const noexcept;
-  /// A batch is about to be written; it is synced.
+  /// touch() is called before a batch is written; untouched() and take() after it is synced.
   void touch(const storage::persist_batch& batch);
   void untouched() noexcept { touched = replaced_by = log_index{UINT64_MAX}; }
   void take(const storage::persist_batch& batch);
   void take_snapshot(const snapshot& snap);
 };
 
-/// What a message may promise.
+/// The fields of a Raft message that can bind its sender.
 struct promise {
   raft::message_type type = raft::message_type::vote;
   node_id from;
@@ -68,51 +70,53 @@ struct promise {
 
 class checker {
  public:
-  /// What is durable on a node's disk; null: there is no such node.
+  /// Returns a node's durable log, or null if there is no such node.
   using durable_of = std::function<const durable_log*(node_id)>;
   explicit checker(durable_of durable) : durable_(std::move(durable)) {}
 
-  /// Election Safety, Leader Append-Only, Leader Completeness; terms and commit indexes do not go
-  /// back; what a leader commits is durable on a quorum of each half of the configuration. After
-  /// each input of a node's core.
+  /// Called after each input to a node's Raft core. Checks Election Safety, Leader Append-Only and
+  /// Leader Completeness, that terms and commit indexes never decrease, and that every entry a
+  /// leader commits is durable on a quorum of each half of the configuration.
   void after_step(const raft::core& core);
-  /// Log Matching: every entry that enters a log, with the term of the one before it there.
+  /// Checks Log Matching for an entry that is appended to a log, including the previous entry's
+  /// term.
   void entry_written(const raft::core& core, const entry& e);
-  /// State Machine Safety: an entry that a node is told to apply.
+  /// Checks State Machine Safety for an entry that a node is about to apply.
   void committed(const raft::core& core, const entry& e);
-  /// A read must see what any node knew to be committed when it was asked.
+  /// The highest commit index on any node. A read that starts now must see at least this index.
   [[nodiscard]] log_index newest_commit() const noexcept { return newest_commit_; }
   void read_confirmed(node_id id, log_index index, log_index needed) const;
-  /// A message that left a node. Votes and acknowledgements are promises: one vote per term, and
-  /// no way back to an earlier term, also across restarts.
+  /// Called for a message that has left a node. Votes and acknowledgements are binding: a node
+  /// votes once per term and never returns to an earlier term, even after a restart.
   void released(const promise& m);
-  /// What a restart found holds what was durable.
-  /// `spoiled`: the disk changed what was on it. Then the log may be damaged, but must say so.
+  /// Checks that a restarted node has found everything that was durable. `corrupted` means that the
+  /// disk has corrupted its contents; the log may then be damaged, but recovery must report it.
   void recovered(node_id id, const storage::recovery& found, const durable_log& durable,
-                 bool spoiled);
-  /// Nodes at the same index are in the same state.
+                 bool corrupted);
+  /// Checks that nodes at the same index have the same state.
   void applied(node_id id, log_index index, state::hash128 digest);
 
   [[nodiscard]] bool is_committed(log_index index, term t) const;
-  /// A process begins: what follows is another core.
+  /// Called when a node's process starts, with a new Raft core.
   void started(node_id id) { known(id).seen = {}; }
-  /// It keeps terms, not data.
+  /// Marks a node as a witness, which stores the terms of entries but not their data.
   void is_witness(node_id id) { witnesses_.insert(id); }
-  /// Its disk was lost: what it promised, it does not know any more, and nobody may rely on it.
+  /// Forgets a node's votes and acknowledgements, because the node has lost them with its disk.
   void disk_lost(node_id id);
-  /// Commits by leaders so far.
+  /// The number of entries that leaders have committed so far.
   [[nodiscard]] std::uint64_t commits() const noexcept { return commits_; }
 
  private:
   struct known_entry {
     blixard::term term;
-    std::uint64_t hash = 0;  // 0: only witnesses had it so far
+    std::uint64_t hash = 0;  // 0 if only witnesses have stored the entry so far
     blixard::term before;
   };
   struct known_commit {
-    term entry_term;         // 0: nobody has committed it
-    std::uint64_t hash = 0;  // as above
-    term committed_in;  // the term of the node that was first seen to commit it: an upper bound
+    term entry_term;         // 0 if no entry is committed at this index
+    std::uint64_t hash = 0;  // 0 if only witnesses have committed it so far
+    // The term of the first node seen to commit the entry; an upper bound on the real term.
+    term committed_in;
   };
   struct led_log {
     blixard::term term;
@@ -125,7 +129,7 @@ class checker {
     log_index commit;
   };
 
-  /// Of what this node has: a witness knows places, not data.
+  /// Hashes an entry as this node stores it. Returns 0 for a witness, which has no data.
   [[nodiscard]] std::uint64_t content_of(node_id id, const entry& e) const;
   void check_monotone(const raft::core& core);
   void check_leader(const raft::core& leader);
@@ -136,8 +140,8 @@ class checker {
   durable_of durable_;
   struct node_info {
     seen_core seen;
-    term released;  // the newest term that it promised anything in
-    led_log led;    // term 0: it does not lead
+    term released;  // the latest term in which it sent a vote or acknowledgement
+    led_log led;    // its log as leader; term 0 if it is not the leader
   };
   node_info& known(node_id id) {
     if (nodes_.size() <= id.value()) nodes_.resize(id.value() + 1);
@@ -147,14 +151,15 @@ class checker {
   log_index newest_commit_;
   std::uint64_t commits_ = 0;
   std::map<term, node_id> leaders_;
-  /// What is known of an index: logs are short, and are asked about all the time.
+  /// Returns the element for an index, growing the vector if needed. Vectors suit because logs are
+  /// short and lookups are frequent.
   template <class T>
   static T& known_at(std::vector<T>& all, log_index index) {
     const auto place = place_of(index);
     if (all.size() <= place) all.resize(place + 1);
     return all[place];
   }
-  // By place_of(index):
+  // The three vectors below are indexed by place_of(index).
   std::vector<std::vector<known_entry>> entries_;  // one per term
   std::vector<known_commit> committed_;
   std::map<std::pair<node_id, term>, node_id> votes_;

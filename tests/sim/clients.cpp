@@ -10,7 +10,7 @@
 namespace blixard::sim {
 namespace {
 
-constexpr std::uint64_t tries_max = 8;
+constexpr std::uint64_t attempts_max = 8;
 
 op_result result_of(const pb::Answer& a) {
   switch (static_cast<errc>(a.error())) {
@@ -42,10 +42,10 @@ clients::clients(std::uint64_t seed, std::uint32_t count, std::uint64_t ops, std
       seen_(keys_, 0) {}
 
 bool clients::done() const noexcept {
-  return left_ == 0 && std::ranges::none_of(clients_, &one::busy);
+  return left_ == 0 && std::ranges::none_of(clients_, &client_state::busy);
 }
 
-void clients::start(one& c, std::uint64_t now) {
+void clients::start(client_state& c, std::uint64_t now) {
   --left_;
   c.key = dice_.below(keys_);
   c.op = {};
@@ -58,12 +58,12 @@ void clients::start(one& c, std::uint64_t now) {
   if (c.op.kind == op_kind::cas) c.op.expected = seen_[c.key];
   c.op.invoked = now;
   ++c.seq;
-  c.tries = 0;
+  c.attempts = 0;
   c.busy = true;
   c.may_have_run = false;
 }
 
-client_request clients::encode(std::uint32_t client, const one& c) const {
+client_request clients::encode(std::uint32_t client, const client_state& c) const {
   client_request r{.client = client, .attempt = c.attempt};
   const auto key = key_name(c.key);
   pb::Command command;
@@ -94,21 +94,21 @@ client_request clients::encode(std::uint32_t client, const one& c) const {
 clients::action clients::on_time(std::uint32_t client, std::uint64_t now) {
   auto& c = clients_[client];
   if (c.busy && now < c.retry_at) return {.wake_at = c.retry_at};
-  if (c.busy && c.open) {  // nothing was heard
+  if (c.busy && c.open) {  // the attempt timed out
     c.may_have_run = true;
     c.guess = {};
     c.open = false;
   }
-  if (c.busy && c.tries >= tries_max) give_up(c);
+  if (c.busy && c.attempts >= attempts_max) give_up(c);
   if (!c.busy) {
     if (left_ == 0) return {};
     start(c, now);
   }
   if (!c.guess) c.guess = home_ && dice_.one_in(2) ? home_ : node_id{1 + dice_.below(nodes_)};
-  ++c.tries;
+  ++c.attempts;
   ++c.attempt;
   c.open = true;
-  c.retry_at = now + (dice_.one_in(3) ? 1000 : 250) * ms;  // how long it waits for an answer
+  c.retry_at = now + (dice_.one_in(3) ? 1000 : 250) * ms;  // the reply timeout
   return {.send = true, .to = c.guess, .request = encode(client, c), .wake_at = c.retry_at};
 }
 
@@ -120,7 +120,7 @@ bool clients::on_reply(const client_reply& r, std::uint64_t now) {
   c.retry_at = now + dice_.below(20 * ms);
   switch (r.kind) {
     case reply_kind::answered:
-      if (r.answer == nullptr) {  // a mutant that does not wait for one
+      if (r.answer == nullptr) {  // an injected bug replies before the entry is applied
         finish(c, now, op_result::ok, c.op.value);
         return true;
       }
@@ -140,7 +140,7 @@ bool clients::on_reply(const client_reply& r, std::uint64_t now) {
   return true;
 }
 
-void clients::finish(one& c, std::uint64_t now, op_result result, std::uint64_t value) {
+void clients::finish(client_state& c, std::uint64_t now, op_result result, std::uint64_t value) {
   c.op.result = result;
   c.op.value = value;
   c.op.returned = now;
@@ -150,9 +150,9 @@ void clients::finish(one& c, std::uint64_t now, op_result result, std::uint64_t 
   c.busy = false;
 }
 
-// Without any attempt that may have run, the operation certainly did not happen: it is left out of
-// the history, and whoever sees its value gives it away.
-void clients::give_up(one& c) {
+// If no attempt can have run, the operation definitely did not happen. It is left out of the
+// history, so the linearizability check fails if any client reads its value.
+void clients::give_up(client_state& c) {
   c.busy = false;
   if (!c.may_have_run) return;
   c.op.result = op_result::unknown;
@@ -167,7 +167,7 @@ void clients::close() {
   }
 }
 
-void clients::begin_again(const another_cluster& now, std::uint64_t at) {
+void clients::switch_cluster(const new_cluster& now, std::uint64_t at) {
   for (auto& c : clients_) c.guess = {};
   for (auto& l : last_)
     if (l.index > now.kept) l.index = {};

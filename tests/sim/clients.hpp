@@ -1,6 +1,7 @@
-// Clients that read and write keys through whatever node they believe to lead, one operation at a
-// time each, and remember what they were told. They retry with the same operation id; where they
-// give up, the outcome is unknown, unless every attempt was certainly refused.
+// Simulated clients that read and write keys and record the results. Each client runs one operation
+// at a time, sends it to the node that it assumes is the leader, and retries with the same
+// operation id. If a client gives up, the outcome is unknown, unless every attempt was definitely
+// rejected.
 #pragma once
 
 #include <cstdint>
@@ -15,35 +16,35 @@ namespace blixard::sim {
 
 class clients {
  public:
-  struct action {  // what the world has to do for a client
+  struct action {  // what the world must do on the client's behalf
     bool send = false;
     node_id to;
     client_request request;
-    std::uint64_t wake_at = 0;  // call on_time() then; 0: no more
+    std::uint64_t wake_at = 0;  // when to call on_time() next; 0 means never
   };
 
   clients(std::uint64_t seed, std::uint32_t count, std::uint64_t ops, std::uint64_t nodes);
 
-  /// A client's timer: next operation, or a retry.
+  /// Handles a client's timer: starts the next operation or retries the current one.
   action on_time(std::uint32_t client, std::uint64_t now);
-  /// A reply; true if the client wants on_time() at once.
+  /// Handles a reply. Returns true if the client is ready for another on_time() call.
   bool on_reply(const client_reply& r, std::uint64_t now);
-  /// No new operations; the last ones may finish.
+  /// Stops starting new operations. Those in progress may finish.
   void stop() noexcept { left_ = 0; }
   [[nodiscard]] bool done() const noexcept;
-  /// What is still under way may have happened or not.
+  /// Abandons the operations in progress, whose outcome is then unknown.
   void close();
-  /// Adds reads of every key that were made when all was over; `value` 0: no such key.
+  /// Records a read of a key's final value. A `value` of 0 means that the key does not exist.
   void final_read(std::uint64_t key, std::uint64_t value, std::uint64_t now);
 
-  struct another_cluster {
-    node_id home;                       // they know of
-    log_index kept;                     // the former cluster's log up to here
-    std::vector<std::uint64_t> values;  // by key; 0: nothing
+  struct new_cluster {
+    node_id home;                       // a node of the new cluster
+    log_index kept;                     // the former cluster's log survives up to this index
+    std::vector<std::uint64_t> values;  // by key; 0 if the key does not exist
   };
-  /// After close(): they speak to that one from here on, and nothing of the history before is left.
-  void begin_again(const another_cluster& now, std::uint64_t at);
-  /// The last write of each client that was answered, as it would repeat it.
+  /// Switches the clients to a recovered cluster and discards their history. Call close() first.
+  void switch_cluster(const new_cluster& now, std::uint64_t at);
+  /// A client's last answered write, encoded as the client would retry it.
   struct answered_write {
     slice command;
     log_index index;
@@ -65,23 +66,23 @@ class clients {
   [[nodiscard]] std::uint64_t answered() const noexcept { return answered_; }
 
  private:
-  struct one {
+  struct client_state {
     operation op;
     std::uint64_t key = 0;
     std::uint64_t seq = 0;
     std::uint64_t attempt = 0;
-    std::uint64_t tries = 0;  // of this operation
+    std::uint64_t attempts = 0;  // attempts of the current operation
     bool busy = false;
-    bool open = false;          // an attempt is under way
-    bool may_have_run = false;  // an attempt ended without a certain outcome
+    bool open = false;          // an attempt is in progress
+    bool may_have_run = false;  // an attempt ended with an unknown outcome
     node_id guess;
     std::uint64_t retry_at = 0;
   };
 
-  void start(one& c, std::uint64_t now);
-  void finish(one& c, std::uint64_t now, op_result result, std::uint64_t value);
-  void give_up(one& c);
-  [[nodiscard]] client_request encode(std::uint32_t client, const one& c) const;
+  void start(client_state& c, std::uint64_t now);
+  void finish(client_state& c, std::uint64_t now, op_result result, std::uint64_t value);
+  void give_up(client_state& c);
+  [[nodiscard]] client_request encode(std::uint32_t client, const client_state& c) const;
 
   dice dice_;
   std::uint64_t left_;
@@ -89,14 +90,14 @@ class clients {
   std::uint64_t keys_;
   std::uint64_t next_value_ = 0;
   std::uint64_t answered_ = 0;
-  std::vector<one> clients_;
+  std::vector<client_state> clients_;
   struct remembered {
-    one what;
-    log_index index;  // of the answer; 0: there is none
+    client_state what;
+    log_index index;  // log index of the answer; 0 if there is none
   };
   std::vector<remembered> last_;     // by client
-  node_id home_;                     // where they ask now and then; 0: anywhere
-  std::vector<std::uint64_t> seen_;  // by key: a value that somebody saw or wrote, for cas
+  node_id home_;                     // the node that clients prefer after a recovery; 0 if none
+  std::vector<std::uint64_t> seen_;  // by key: a recently read or written value, for cas
   std::map<std::uint64_t, std::vector<operation>> history_;
   std::vector<acknowledged_write> acknowledged_;
 };

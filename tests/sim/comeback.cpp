@@ -1,18 +1,19 @@
-// Who was removed comes back with an empty disk, and meets those who have not heard of anything.
+// The `comeback` fault: a removed node returns with an empty disk and meets nodes that have missed
+// the membership changes.
 //
 //   voters   A B C      B is cut off
 //            A B C D    D is added
-//            A B   D    C is removed; it loses its disk and asks for a place
-//            A B   D    C is admitted, and hears B alone: to B, both are a majority of A B C
+//            A B   D    C is removed, loses its disk and asks to join
+//            A B   D    C is admitted and reaches only B; to B, they are a majority of A B C
 //
-// What A and D have committed meanwhile, neither B nor C knows. With five voters, two are cut off.
-// Each step waits for the one before; what else goes wrong meanwhile may keep it from happening.
+// Neither B nor C has the entries that A and D committed in the meantime. With five voters, two are
+// cut off. Each step waits for the previous one, and other faults can abort the sequence.
 #include "tests/sim/world.hpp"
 
 namespace blixard::sim {
 namespace {
-constexpr std::uint64_t timeout_ns = 4000 * ms;  // for all up to the meeting
-constexpr std::uint64_t meeting_ns = 1000 * ms;  // some election timeouts
+constexpr std::uint64_t timeout_ns = 4000 * ms;  // for all steps before the meeting
+constexpr std::uint64_t meeting_ns = 1000 * ms;  // several election timeouts
 }  // namespace
 
 void world::begin_comeback() {
@@ -22,7 +23,7 @@ void world::begin_comeback() {
   auto others = core.configuration().voters;
   const auto voters = others.size();
   std::erase(others, core.id());
-  // Of an even number, who is left could not go on without those who are cut off.
+  // With an even number of voters, the remaining nodes would have no majority.
   if (voters % 2 == 0 || voters == 1 || others.size() + 1 != voters || core.configuration().joint())
     return;
   const auto take = [&] {
@@ -32,7 +33,8 @@ void world::begin_comeback() {
     return id;
   };
   const auto removed = take();
-  // The cluster must know who asks: not all that were added at once have told their addresses.
+  // The node must be in the inventory. When several nodes are added in one change, not all of them
+  // have registered an address.
   if (!may_lose_disk(members_.at(removed)) || lead->machine().node(removed) == nullptr) return;
   comeback_.removed = removed;
   for (auto n = voters / 2; n > 0; --n) comeback_.apart.push_back(take());
@@ -43,16 +45,16 @@ void world::begin_comeback() {
   ask_change(core.id(), {.changes = {{raft::conf_op::learner, comeback_.added}}});
 }
 
-void world::go_on_with_comeback() {
+void world::advance_comeback() {
   if (now_ > comeback_.until) {
     comeback_ = {};
     return;
   }
   const auto* lead = leader();
-  if (lead == nullptr || is_apart(lead->core().id())) return;
+  if (lead == nullptr || is_isolated_for_comeback(lead->core().id())) return;
   const auto& conf = lead->core().configuration();
   auto& m = members_.at(comeback_.removed);
-  // While another disk is lost, no node lets a voter go: there would be no majority.
+  // Wait while another disk is lost: removing a voter then would leave no majority.
   if (comeback_.now == comeback::stage::grows && conf.is_voter(comeback_.added) &&
       may_lose_disk(m)) {
     comeback_.now = comeback::stage::shrinks;
@@ -64,7 +66,7 @@ void world::go_on_with_comeback() {
   }
 }
 
-void world::came_back(node_id id) {
+void world::on_readmitted(node_id id) {
   if (comeback_.now != comeback::stage::returns || id != comeback_.removed) return;
   comeback_.now = comeback::stage::meets;
   comeback_.apart.push_back(id);

@@ -1,11 +1,12 @@
-// The only source of chance in a simulation: everything follows from one seed.
+// The random number generator. A simulation has no other source of randomness, so its seed
+// determines everything.
 #pragma once
 
 #include <cstdint>
 
 namespace blixard::sim {
 
-/// Parts per million: chances are integers, so that no build rounds them another way.
+/// A probability in parts per million. It is an integer so that all builds round it the same way.
 using ppm = std::uint32_t;
 
 class dice {

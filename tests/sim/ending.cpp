@@ -1,5 +1,5 @@
-// The end of a run: everything is healed; then the cluster must make progress, every member must
-// reach the same state, and what clients were told must have been possible.
+// The end of a run. All faults are healed; then the cluster must make progress, every member must
+// reach the same state, and the results that clients received must be linearizable.
 #include <algorithm>
 
 #include "messages/schema/cluster.pb.h"
@@ -11,8 +11,8 @@ namespace blixard::sim {
 namespace {
 
 constexpr std::uint64_t search_steps = 20'000;
-// A history as a person reads it: who asked what, when, and what came of it.
-std::string told(const std::vector<operation>& history) {
+// Formats a history for a failure message: each operation with its start, end and result.
+std::string format_history(const std::vector<operation>& history) {
   std::string out;
   for (const auto& o : history)
     out += "\n    " + std::to_string(o.invoked / us) + " to " +
@@ -29,7 +29,7 @@ void world::end() {
   clients_->stop();
   heal();
   expect_progress();
-  expect_few_voters();
+  expect_voter_limit();
   clients_->close();
   check_acknowledged();
   const auto values = values_in(leader()->machine());
@@ -37,10 +37,12 @@ void world::end() {
     clients_->final_read(key, values[key], now_);
   check_histories();
   const auto healed = leader()->machine().applied_index();
-  // Jobs go on, and may grow the state faster than a slow snapshot brings it to a job's node.
+  // Nodes keep starting jobs, which can grow the state faster than a rate-limited snapshot
+  // transfers it. So the checks below only apply without a rate limit.
   const bool all_catch_up = generation() == 0 && settings_.snapshot_rate == 0;
-  // The jobs of a node that was removed or has lost its disk end with its lease, which is later.
-  // Nor does a node hear an answer here while it gets from one snapshot to the next.
+  // The checks give up if a node cannot report. The jobs of a node that was removed or lost its
+  // disk end only when its lease expires, and a node that catches up from snapshot to snapshot
+  // never sees the answers to its commands.
   constexpr std::uint64_t far = 100;
   const auto has_silent_node = [&] {
     bool any = leader() == nullptr;
@@ -58,23 +60,23 @@ void world::end() {
   for (const auto until = now_ + timeout; tasks_ && all_catch_up && tasks_->has_job_of(healed);
        step()) {
     if (now_ > until && has_silent_node()) break;
-    if (now_ > until + 30 * timeout)  // and it may have to wait for that lease to register
-      throw failure("tasks end", "a task has outlived its job" + told_by_nodes());
+    if (now_ > until + 30 * timeout)  // the node may have to wait for its old lease to register
+      throw failure("tasks end", "a task has outlived its job" + describe_nodes());
   }
   for (const auto until = now_ + timeout; tasks_ && all_catch_up; step()) {
-    const auto due = leader() == nullptr ? "a VM" : vm_due_to_move(leader()->machine());
+    const auto due = leader() == nullptr ? "a VM" : vm_due_to_migrate(leader()->machine());
     if (due.empty() || (now_ > until && has_silent_node())) break;
     if (now_ > until + 30 * timeout)
-      throw failure("drains go on", due + " does not move" + told_by_nodes());
+      throw failure("drains make progress", due + " is not migrated" + describe_nodes());
   }
   const auto& backups = settings_.policy_checks;
   for (const auto until = now_ + 10 * timeout;
-       backups && all_catch_up && !backups->has_good_one_since(healed); step()) {
+       backups && all_catch_up && !backups->has_success_since(healed); step()) {
     if (now_ > until && has_silent_node()) break;
     if (now_ > until + 30 * timeout)
-      throw failure("backups go on", "no night brings a good backup" + told_by_nodes());
+      throw failure("backups make progress", "no scheduled backup succeeds" + describe_nodes());
   }
-  expect_foreseen_failure();
+  check_failover_forecast();
 }
 
 void world::heal() {
@@ -91,16 +93,16 @@ void world::heal() {
     m.stalled_until = 0;
   }
   trace("heal", {}, 0, 0);
-  if (addresses_change_) say_where_somebody_is();
+  if (addresses_change_) set_join_addresses();
   update_all();
-  // Delayed messages and pauses run out; a removed node that did not hear of it stays.
+  // Let delayed messages arrive and pauses end. A removed node that missed its removal stays up.
   for (const auto until = now_ + 1000 * ms; now_ < until;) step();
   for (auto& [id, m] : members_)
     if (!m.process && leader() != nullptr && leader()->core().configuration().contains(id))
       start(id);
 }
 
-std::string world::told_by_nodes() const {
+std::string world::describe_nodes() const {
   std::string out;
   for (const auto& [id, m] : members_) {
     out += "\n    node " + to_string(id) + ": ";
@@ -123,16 +125,17 @@ std::string world::told_by_nodes() const {
   return out;
 }
 
-// A proposal commits within ten election timeouts (of the slowest clock), on every member. Where
-// snapshots may only take so many bytes per second, those that travel take their time.
+// Checks that every voter applies a proposal within ten election timeouts of the slowest clock. If
+// snapshots are rate-limited, their transfer time is added.
 void world::expect_progress() {
   const auto begun = now_;
-  // Copies wait for members that are whole before they vote.
-  const auto is_copy = [](const auto& each) {
+  // Allow more time if a node was restored from a copy: it waits for intact members before it
+  // votes.
+  const auto is_restored = [](const auto& each) {
     const auto& process = each.second.process;
     return process && process->core().recovering() && process->core().was_copy();
   };
-  const auto waits = std::ranges::any_of(members_, is_copy) ? timeout : 0;
+  const auto waits = std::ranges::any_of(members_, is_restored) ? timeout : 0;
   const auto bytes_before = bulk_bytes_;
   const auto deadline = [&] {
     const auto rate = settings_.snapshot_rate;
@@ -155,11 +158,11 @@ void world::expect_progress() {
     if (now_ > deadline())
       throw failure("liveness",
                     std::string{"no proposal was committed and applied by all voters within ten "} +
-                        "election timeouts after healing" + told_by_nodes());
+                        "election timeouts after healing" + describe_nodes());
     auto* lead = leader();
     if (lead != nullptr && (!goal || lead->core().current_term() != goal_term)) {
       goal = {};
-      at_once(lead->core().id(), [](driver& d) {
+      run_now(lead->core().id(), [](driver& d) {
         d.request({.client = 0, .attempt = UINT64_MAX, .read = false, .body = {}});
       });
       const auto& log = lead->core().log();
@@ -170,9 +173,9 @@ void world::expect_progress() {
   }
 }
 
-// Those that are more than wanted stop voting. Witnesses cannot: they would be learners without
-// data.
-void world::expect_few_voters() {
+// Checks that surplus voters are demoted. Clusters with witnesses are exempt, because a demoted
+// witness would be a learner without data.
+void world::expect_voter_limit() {
   const auto until = now_ + timeout;
   const auto are_few = [this] {
     const auto* lead = leader();
@@ -181,8 +184,8 @@ void world::expect_few_voters() {
   };
   while (!witnesses_ && !are_few()) {
     if (now_ > until)
-      throw failure("few voters", "more than " + std::to_string(settings_.voters) +
-                                      " members go on voting" + told_by_nodes());
+      throw failure("voter limit", "more than " + std::to_string(settings_.voters) +
+                                       " members are still voters" + describe_nodes());
     step();
   }
 }
@@ -211,7 +214,7 @@ void world::check_histories() {
     if (v == verdict::broken)
       throw failure("linearizability", "the history of key " + clients::key_name(key) + " (" +
                                            std::to_string(history.size()) + " operations)" +
-                                           told(history));
+                                           format_history(history));
     if (v == verdict::too_hard) ++counts_.undecided;
   }
 }

@@ -1,8 +1,10 @@
-// After the end of one run in eight: what `cluster status` says of a host is what happens.
+// Checks, at the end of one run in eight, that the failover forecast of `cluster status` is
+// correct.
 //
-// The healed cluster is filled with VMs of all sizes and priorities, in groups and with disks,
-// until not all of them could go elsewhere. Then the host dies of which the survey says the worst.
-// Exactly the VMs that it has named wait, and all others are where `cluster plan` has said.
+// The healed cluster is filled with VMs of various sizes and priorities, some in groups and some
+// with disks, until not all of them could fail over. Then the node with the worst forecast is
+// killed. Exactly the VMs that the forecast named must be left waiting, and all others must be on
+// the nodes that `cluster plan` predicted.
 #include <algorithm>
 #include <map>
 #include <string>
@@ -15,14 +17,15 @@
 namespace blixard::sim {
 
 struct world::failover {
-  static constexpr std::uint64_t quiet_ns = 60 * tick_ns;  // in which a leader asks again
+  static constexpr std::uint64_t quiet_ns = 60 * tick_ns;  // long enough for a leader to retry
   static constexpr std::uint64_t timeout_ns = 20'000 * ms;
 
   world& w;
 
   [[nodiscard]] const state::machine& state() const { return w.leader()->machine(); }
 
-  /// Until it holds, with a leader whose VMs and nodes have not changed for a while.
+  /// Runs until `holds` is true and the leader's VMs and nodes have been unchanged for quiet_ns.
+  /// Returns false on timeout.
   template <class Holds>
   bool settles(Holds holds) {
     state::host_view last;
@@ -37,8 +40,9 @@ struct world::failover {
     return false;
   }
 
-  /// All that the state has as up is, so that nothing but the one failure is to come.
-  [[nodiscard]] bool is_whole() const {
+  /// Returns true if every node that the state lists as healthy is really up and is not being
+  /// removed or drained. Nothing but the planned failure will then change the placement.
+  [[nodiscard]] bool is_steady() const {
     bool all = state().inventory()->level == limits::level && !state().former_nodes_may_run();
     state().inventory()->nodes.for_each([&](const state::node_usage& n) {
       if (!state::is_healthy(*n.info)) return;
@@ -65,11 +69,12 @@ struct world::failover {
 
   void fill() const {
     const auto at = w.leader()->core().id();
-    // All that is left without one node, so that a few VMs of each node fit elsewhere and a few
-    // not.
+    // Use the capacity of all nodes but one, so that some VMs of each node fit elsewhere and some
+    // do not.
     const auto sums = state().inventory()->sums;
-    const auto room = sums.capacity.vcpus - sums.capacity.vcpus / std::max(sums.nodes_healthy, 1UL);
-    for (std::uint64_t n = 0, taken = sums.allocated.vcpus; taken < room; ++n) {
+    const auto vcpu_budget =
+        sums.capacity.vcpus - sums.capacity.vcpus / std::max(sums.nodes_healthy, 1UL);
+    for (std::uint64_t n = 0, taken = sums.allocated.vcpus; taken < vcpu_budget; ++n) {
       pb::Command c;
       auto& create = *c.mutable_vm_create();
       *create.mutable_spec() = drawn_vm(n);
@@ -77,20 +82,21 @@ struct world::failover {
       create.set_uuid("machine" + std::to_string(100'000'000 + n));
       create.set_disk_id("disk-of" + std::to_string(100'000'000 + n));
       c.mutable_who()->set_node(at.value());
-      w.at_once(at, [&c](driver& d) {
+      w.run_now(at, [&c](driver& d) {
         d.request({.client = 0, .attempt = UINT64_MAX, .read = false, .body = to_slice(c)});
       });
     }
   }
 
-  /// Of the nodes without which the cluster goes on, the one that most VMs would wait for.
-  [[nodiscard]] pb::Forecast worst_host() const {
+  /// Among the nodes whose failure leaves a quorum, returns the one that leaves the most VMs
+  /// waiting.
+  [[nodiscard]] pb::Forecast worst_forecast() const {
     const auto view = state().for_hosts();
     const auto conf = w.leader()->core().configuration();
     state::survey all{view, state().applied_index()};
     while (all.go_on()) {
     }
-    // Beside witnesses the only other copy of an entry may be on the node that dies.
+    // Witnesses do not count, because the node that fails may have the only other copy of an entry.
     const state::eyes see = [&](node_id id) {
       const bool can_lead = w.is_up(id) && !conf.is_witness(id);
       return state::node_sight{
@@ -108,24 +114,26 @@ struct world::failover {
     return worst;
   }
 
-  /// By name: the node that each VM is to have afterwards; 0: it waits.
-  [[nodiscard]] std::map<std::string, std::uint64_t> foreseen(const pb::Forecast& said) const {
+  /// Returns the predicted node of each VM, by name. 0 means that the VM waits.
+  [[nodiscard]] std::map<std::string, std::uint64_t> expected_placement(
+      const pb::Forecast& predicted) const {
     std::map<std::string, std::uint64_t> out;
     state().for_hosts().vms.for_each([&](const state::vm_item& i) {
       if (i.vm->desired() == pb::DESIRED_RUNNING)
         out[i.vm->spec().tenant() + "/" + i.vm->spec().name()] = i.vm->node();
     });
     pb::Query q;
-    q.mutable_cluster_plan()->add_fail(said.node());
+    q.mutable_cluster_plan()->add_fail(predicted.node());
     const auto plan = state().answer(q);
     for (const auto& outcome : plan.forecast().vms())
       if (outcome.to() != 0) out[outcome.tenant() + "/" + outcome.name()] = outcome.to();
-    for (const auto& outcome : said.vms()) out[outcome.tenant() + "/" + outcome.name()] = 0;
+    for (const auto& outcome : predicted.vms()) out[outcome.tenant() + "/" + outcome.name()] = 0;
     return out;
   }
 
-  /// A node that is slow to catch up may lose its lease, too, and come back.
-  [[nodiscard]] bool is_all_that_happened(const state::inventory& before, node_id dead) const {
+  /// Returns true if no node other than `dead` has changed. A node that is slow to catch up can
+  /// also lose its lease and register again, which invalidates the forecast.
+  [[nodiscard]] bool is_only_change(const state::inventory& before, node_id dead) const {
     bool all = true;
     state().inventory()->nodes.for_each([&](const state::node_usage& n) {
       const auto* was = before.find(n.id);
@@ -139,36 +147,38 @@ struct world::failover {
       const auto slash = name.find('/');
       const auto vm = state().vm(name.substr(0, slash), name.substr(slash + 1));
       if (vm->node() != node)
-        throw failure("as foreseen", "without node " + to_string(dead) + ", VM " + name +
-                                         " is on node " + std::to_string(vm->node()) +
-                                         ", and was to be on node " + std::to_string(node));
+        throw failure("failover forecast", "without node " + to_string(dead) + ", VM " + name +
+                                               " is on node " + std::to_string(vm->node()) +
+                                               ", but the forecast was node " +
+                                               std::to_string(node));
     }
   }
 };
 
-void world::expect_foreseen_failure() {
+void world::check_failover_forecast() {
   if (options_.seed % 8 != 1 || settings_.permissions || settings_.policy_checks)
-    return;  // their models know no such VMs
-  settings_.as_foreseen = true;
+    return;  // the models of those seeds do not expect the extra VMs
+  settings_.checks_forecast = true;
   failover test{*this};
-  const auto is_whole = [&test] { return test.is_whole(); };
-  if (!test.settles(is_whole)) return;
+  const auto is_steady = [&test] { return test.is_steady(); };
+  if (!test.settles(is_steady)) return;
   test.fill();
-  if (!test.settles(is_whole)) return;
-  const auto said = test.worst_host();
-  if (said.node() == 0) return;
-  const node_id host{said.node()};
-  const auto places = test.foreseen(said);
+  if (!test.settles(is_steady)) return;
+  const auto predicted = test.worst_forecast();
+  if (predicted.node() == 0) return;
+  const node_id host{predicted.node()};
+  const auto places = test.expected_placement(predicted);
   const auto before = test.state().inventory();
   auto& dead = members_.at(host);
   stop(dead, true);
-  ++dead.incarnation;  // it does not come back
+  ++dead.incarnation;  // cancels the restart that stop() has scheduled
   const auto is_over = [&] { return test.state().node(host)->state() == pb::NODE_DOWN; };
   if (!test.settles(is_over))
-    throw failure("as foreseen", "a majority was to be left without node " + to_string(host) +
-                                     ", but it is not declared down" + told_by_nodes());
-  if (!test.is_all_that_happened(*before, host)) return;
-  trace("foreseen", host, static_cast<std::uint64_t>(said.vms_size()), places.size());
+    throw failure("failover forecast", "a majority should remain without node " + to_string(host) +
+                                           ", but that node is not declared down" +
+                                           describe_nodes());
+  if (!test.is_only_change(*before, host)) return;
+  trace("foreseen", host, static_cast<std::uint64_t>(predicted.vms_size()), places.size());
   test.expect(places, host);
 }
 

@@ -1,4 +1,5 @@
-// A broken invariant: which check, and what it saw. And what is none: a process that gives up.
+// The simulation's exceptions. `failure` is a violated invariant, with the name of the check and
+// what it found. The others are expected ways for a node's process to stop.
 #pragma once
 
 #include <stdexcept>
@@ -16,15 +17,15 @@ class failure : public std::runtime_error {
   std::string check_;
 };
 
-/// What ends a process without being anybody's fault but its disk's: not a broken invariant.
+/// The process exits for an expected reason, such as a disk error.
 struct process_ended {
   std::string why;
 };
 
-/// An empty disk: the cluster must be asked first.
+/// The disk is empty, so the node must ask the cluster for admission before it starts.
 struct not_admitted {};
 
-/// Parts of two clusters on one disk: a recovery was interrupted.
+/// The disk has data of two clusters, because a recovery was interrupted.
 struct half_recovered {};
 
 }  // namespace blixard::sim

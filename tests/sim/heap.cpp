@@ -1,12 +1,12 @@
-// The heap of a program with one thread: small blocks from lists by size, without locks, headers or
-// a search. A simulation makes and drops some ten of them per event; half of the time of the usual
-// heap goes into what several threads would need.
+// An allocator for single-threaded programs. It serves small blocks from one free list per size,
+// without locks, headers or searching. A simulation allocates and frees about ten blocks per event,
+// and the standard allocator spends half of its time on thread safety.
 //
 //   region  [ page: 16-byte blocks ][ page: 48 ][ page: 16 ] ...      free_[size / 16] --> o --> o
 //
-// A page of the region holds blocks of one size, so that an address tells the size. What is large
-// comes from the usual heap, as does everything once there is a second thread. Linked into the
-// programs, not into what they simulate; not under sanitizers, which watch the usual heap.
+// Each page holds blocks of one size, so a block's address determines its size. Large blocks come
+// from malloc, as do all blocks once a second thread exists. This file is linked only into the
+// simulator executables, and not in sanitizer builds, because the sanitizers instrument malloc.
 #include <sys/mman.h>
 #include <sys/single_threaded.h>
 
@@ -21,7 +21,7 @@ namespace {
 constexpr std::size_t step_bytes = 16;
 constexpr std::size_t block_max_bytes = 1024;
 constexpr std::size_t page_bytes = std::size_t{64} * 1024;
-constexpr std::size_t page_count = 16 * 1024;  // 1 GiB of addresses; memory when it is used
+constexpr std::size_t page_count = 16 * 1024;  // 1 GiB of address space, backed on first use
 
 struct block {
   block* next;
@@ -29,7 +29,7 @@ struct block {
 
 class small_blocks {
  public:
-  /// Null: not from here.
+  /// Allocates a block. Returns null if the caller must use malloc.
   void* take(std::size_t bytes) noexcept {
     const auto kind = (bytes + step_bytes - 1) / step_bytes;
     if (bytes > block_max_bytes || !__libc_single_threaded) return nullptr;
@@ -37,14 +37,14 @@ class small_blocks {
     if (list == nullptr && !add_page(kind)) return nullptr;
     auto* const first = list;
     list = first->next;
-    __builtin_prefetch(list);  // it was let go long ago, maybe
+    __builtin_prefetch(list);  // the next block may have left the cache
     return first;
   }
-  /// False: it is not from here.
+  /// Frees a block. Returns false if it did not come from this allocator.
   bool give(void* memory) noexcept {
     const auto at = reinterpret_cast<std::uintptr_t>(memory) - begin_;
     if (at >= page_count * page_bytes) return false;
-    if (!__libc_single_threaded) return true;  // never used again
+    if (!__libc_single_threaded) return true;  // leak it: the lists are not thread-safe
     auto* const b = static_cast<block*>(memory);
     auto*& list = free_[kinds_[at / page_bytes]];
     b->next = list;
@@ -74,7 +74,7 @@ class small_blocks {
     return true;
   }
 
-  // No address is within a region that begins here.
+  // The value of begin_ before the region is reserved. No real address lies in that range.
   static constexpr std::uintptr_t nowhere = UINTPTR_MAX - page_count * page_bytes;
   std::uintptr_t begin_ = nowhere;
   std::size_t used_ = 0;  // pages
@@ -82,7 +82,7 @@ class small_blocks {
   std::array<std::uint8_t, page_count> kinds_{};
 };
 
-// Without a constructor that runs: memory is asked for before any.
+// Constant-initialized, because allocations can happen before static constructors run.
 constinit small_blocks blocks;
 
 }  // namespace

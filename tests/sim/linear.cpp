@@ -8,7 +8,8 @@
 namespace blixard::sim {
 namespace {
 
-// The register after the operation, or nothing where its result contradicts the register.
+// Returns the register's value after the operation, or nullopt if the operation's result is
+// impossible in this state.
 std::optional<std::uint64_t> after(const operation& o, std::uint64_t state) {
   const bool known = o.result != op_result::unknown;
   switch (o.kind) {
@@ -31,12 +32,12 @@ std::optional<std::uint64_t> after(const operation& o, std::uint64_t state) {
   return std::nullopt;
 }
 
-/// Rows of words of one length, each once: a hash table whose rows lie one after the other.
+/// A hash set of fixed-length rows of 64-bit integers. The rows are stored contiguously.
 class row_set {
  public:
   explicit row_set(std::size_t words) : words_(words), slots_(64, 0) {}
 
-  /// False: it was there.
+  /// Returns false if the row was already present.
   bool add(const std::vector<std::uint64_t>& row) {
     if (2 * ++count_ > slots_.size()) grow();
     auto* const slot = find(row.data());
@@ -58,7 +59,7 @@ class row_set {
     }
     return h;
   }
-  // Where it is, or the free place for it.
+  // Returns the row's slot, or the free slot where it belongs.
   [[nodiscard]] std::uint32_t* find(const std::uint64_t* row) noexcept {
     for (auto at = hash(row);; ++at) {
       auto& slot = slots_[at & (slots_.size() - 1)];
@@ -75,7 +76,7 @@ class row_set {
   std::size_t words_;
   std::size_t count_ = 0;
   std::vector<std::uint64_t> rows_;
-  std::vector<std::uint32_t> slots_;  // number of a row, from 1; 0: free
+  std::vector<std::uint32_t> slots_;  // row numbers, starting at 1; 0 is a free slot
 };
 
 class search {
@@ -99,7 +100,8 @@ class search {
     now_.back() = state;
     if (left_ == 0 || !seen_.add(now_)) return false;
     --left_;
-    // Sorted by invocation: whatever was invoked after the first open return cannot be next.
+    // The operations are sorted by invocation time. One that was invoked after the earliest pending
+    // return cannot be next.
     std::uint64_t limit = UINT64_MAX;
     const auto first = first_open();
     for (auto i = first; i < ops_.size(); ++i) {
@@ -128,7 +130,7 @@ class search {
     const auto next = after(ops_[i], state);
     if (!next) return false;
     const bool known = ops_[i].result != op_result::unknown;
-    // Without an effect here, "later or never" says the same.
+    // An unknown operation that changes nothing here is equivalent to one that runs later or never.
     if (!known && *next == state) return false;
     turn(i);
     wanted_ -= known ? 1 : 0;
@@ -139,8 +141,9 @@ class search {
   }
 
   std::vector<operation> ops_;
-  std::vector<std::uint64_t> now_;  // what is done, a bit each; at the end the register
-  std::size_t wanted_ = 0;          // operations with a known outcome that are not placed yet
+  // One bit per operation that is already placed. The last element is the register's value.
+  std::vector<std::uint64_t> now_;
+  std::size_t wanted_ = 0;  // operations with a known outcome that are not placed yet
   std::uint64_t left_;
   row_set seen_;
 };

@@ -1,5 +1,5 @@
-// blixard-sim: runs seeds, prints the hash of each history; a failing one tells what broke and how
-// to see it again.
+// blixard-sim: runs seeds and prints the hash of each history. For a failing seed it prints the
+// violated invariant and a command that reproduces the failure.
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
@@ -17,9 +17,10 @@ using namespace blixard::sim;
 constexpr const char* usage =
     "blixard-sim [--seed N] [--seeds K] [--ops M] [--nodes N] [--fault NAME=PROBABILITY]...\n"
     "            [--mutant NAME] [--hunt] [--shrink] [--events N] [--quiet] [--list]\n"
-    "Simulates K clusters of whole nodes, seeds N, N+1, ...; exit code 1 if an invariant breaks.\n"
-    "With --shrink a failing one is made smaller: fewer operations, nodes, faults.\n"
-    "With --hunt: until one breaks; exit code 1 if none does. For planted bugs (--mutant).\n";
+    "Simulates K clusters, with seeds N, N+1, ... Exits with 1 if an invariant is violated.\n"
+    "--shrink reduces a failing run to fewer operations, nodes and faults.\n"
+    "--mutant injects a bug. --hunt stops at the first failing seed, and exits with 1 if none "
+    "fails.\n";
 
 struct arguments {
   options run;
@@ -45,8 +46,8 @@ arguments parse(int argc, char** argv) {
       a.hunt = true;
       continue;
     }
-    if (name == "--list") list<fault>(fault_count, plantable());
-    if (i + 1 == argc) wrong("unknown or without a value: " + std::string{name}, usage);
+    if (name == "--list") list<fault>(fault_count, injectable_bugs());
+    if (i + 1 == argc) usage_error("unknown option or missing value: " + std::string{name}, usage);
     const char* value = argv[++i];
     if (name == "--seed") {
       a.run.seed = number(value, usage);
@@ -59,11 +60,13 @@ arguments parse(int argc, char** argv) {
     } else if (name == "--nodes") {
       a.run.nodes = number(value, usage);
     } else if (name == "--fault") {
-      if (!set_dial(a.run, value)) wrong(std::string{"not a fault: "} + value, usage);
+      if (!set_probability(a.run, value))
+        usage_error(std::string{"invalid fault: "} + value, usage);
     } else if (name == "--mutant") {
-      if (!inject_by_name(a.run, value)) wrong(std::string{"not a mutant here: "} + value, usage);
+      if (!inject_by_name(a.run, value))
+        usage_error(std::string{"this program cannot inject: "} + value, usage);
     } else {
-      wrong("unknown: " + std::string{name}, usage);
+      usage_error("unknown option: " + std::string{name}, usage);
     }
   }
   return a;
@@ -76,11 +79,11 @@ void show(const options& o, const outcome& r) {
   std::printf("replay: %s\n", replay_command(o).c_str());
 }
 
-// A smaller run that breaks the same invariant: fewer operations, fewer nodes, fewer kinds of
-// faults, each rarer, until nothing more can be taken away. At most a few hundred runs.
+// Searches for a smaller run that violates the same invariant, by reducing the operations, the
+// nodes and the kinds of faults until no reduction still fails. Takes at most a few hundred runs.
 options shrink(options o, const outcome& broken) {
-  const auto dials = draw_dials(o);
-  for (std::size_t i = 0; i < fault_count; ++i) o.fixed[i] = dials[i];
+  const auto probabilities = draw_probabilities(o);
+  for (std::size_t i = 0; i < fault_count; ++i) o.fixed[i] = probabilities[i];
   const auto try_it = [&](const options& smaller) {
     const auto r = simulate(smaller);
     if (!r.failed || r.check != broken.check) return false;
@@ -132,7 +135,7 @@ int main(int argc, char** argv) {
           "seed %llu hash %016llx ms %llu events %llu answered %llu commits %llu elections %llu "
           "crashes %llu installs %llu transfers %llu resumed %llu members %llu lost %llu downs "
           "%llu vms %llu "
-          "undecided %llu foundings %llu\n",
+          "undecided %llu recoveries %llu\n",
           static_cast<unsigned long long>(o.seed), static_cast<unsigned long long>(r.hash),
           static_cast<unsigned long long>(r.virtual_ms), static_cast<unsigned long long>(r.events),
           static_cast<unsigned long long>(r.answered), static_cast<unsigned long long>(r.commits),

@@ -1,4 +1,5 @@
-// What goes wrong: every 20 virtual milliseconds each dial is rolled.
+// The nemesis injects faults: every 20 virtual milliseconds, it draws each fault with that fault's
+// probability.
 #include <algorithm>
 #include <cerrno>
 
@@ -6,7 +7,8 @@
 
 namespace blixard::sim {
 
-// Whatever has become of the process: a VM runs until its node's lease ends.
+// A VM keeps running and writing until its node's lease expires, even if the node's process is
+// gone.
 void world::let_guests_write() {
   for (auto& [id, m] : members_) {
     m.where.expire(now_);
@@ -27,24 +29,24 @@ void world::nemesis() {
       fault::transfer,  fault::membership,   fault::clock_jump, fault::stall,
       fault::lost_disk, fault::lease_edge,   fault::comeback};
   for (const auto f : rounds)
-    if (dice_.chance(dial(f))) strike(f);
+    if (dice_.chance(probability(f))) strike(f);
   for (const auto f :
        {fault::planned_stop, fault::old_copy, fault::all_copies, fault::recover, fault::restore,
         fault::moved, fault::all_moved, fault::update, fault::failover})
-    if (dial(f) != 0 && dice_.chance(dial(f))) strike(f);
-  if (comeback_.now != comeback::stage::none) go_on_with_comeback();
+    if (probability(f) != 0 && dice_.chance(probability(f))) strike(f);
+  if (comeback_.now != comeback::stage::none) advance_comeback();
   for (auto& [id, m] : members_)
     if (m.process && m.process->gone() && !is_other_damaged(m)) stop(m, false);
   if (settings_.core.reads == raft::read_mode::lease) probe_reads();
   later(20 * ms, [this] { nemesis(); });
 }
 
-// Whoever believes to lead is asked for a read, so that a lease that is believed for too long does
-// not go unnoticed for want of clients.
+// Sends a read to every node that considers itself the leader. This exposes a lease that is trusted
+// for too long, even if no client happens to read there.
 void world::probe_reads() {
   for (auto& [id, m] : members_)
     if (m.process && m.process->core().is_leader() && now_ >= m.paused_until)
-      at_once(id, [](driver& d) { d.probe_read(); });
+      run_now(id, [](driver& d) { d.probe_read(); });
 }
 
 void world::probe_often(std::uint64_t until) {
@@ -53,14 +55,13 @@ void world::probe_often(std::uint64_t until) {
   later(1 * ms, [this, until] { probe_often(until); });
 }
 
-// Where the drift of clocks matters: a leader whose clock is slow loses touch with followers whose
-// clocks are fast, which elect another one as early as they may, while clients still find the old
-// one.
-void world::cut_at_the_edge() {
+// The worst case for clock drift: a leader with a slow clock is cut off from followers with fast
+// clocks. They elect a new leader as early as they can, while clients still reach the old one.
+void world::isolate_slowest_leader() {
   auto* lead = leader();
   if (!slowest_ || lead == nullptr) return;
   if (lead->core().id() != slowest_)
-    return at_once(lead->core().id(), [to = slowest_](driver& d) { d.transfer(to); });
+    return run_now(lead->core().id(), [to = slowest_](driver& d) { d.transfer(to); });
   cuts_.clear();
   isolate(slowest_);
   cut_until_ = now_ + 300 * ms;
@@ -80,35 +81,36 @@ void world::cut_links(fault f) {
   split();
 }
 
-/// Each is kept once, and used later.
-void world::go_on_from_older(member& m, fault f) {
+/// Injects a fault that loses a disk or reverts to older data. If the fault needs a copy or backup,
+/// one occurrence creates it and a later one uses it.
+void world::inject_data_loss(member& m, fault f) {
   if (f == fault::lost_disk) return lose_disk();
   if (f == fault::recover) return recover();
-  if (f == fault::restore) return backup_.file.empty() ? keep_backup() : restore();
-  if (!m.older) return keep_copy(m);
-  f == fault::old_copy ? put_back_older(m) : move_all(m);
+  if (f == fault::restore) return backup_.file.empty() ? take_backup() : restore();
+  if (!m.older) return save_disk_copy(m);
+  f == fault::old_copy ? restore_older_copy(m) : restore_all_from_copies(m);
 }
 
-/// What operators do.
+/// Injects a fault that is an operator's action.
 void world::operate(member& m, fault f) {
   if (f == fault::planned_stop) return stop_soon(m);
   if (f == fault::failover) return change_failover(m);
-  if (f == fault::moved) return move(m);
-  if (f == fault::all_moved) return move_everybody();
+  if (f == fault::moved) return change_address(m);
+  if (f == fault::all_moved) return change_all_addresses();
   if (f == fault::update) return update();
   if (f == fault::comeback) return begin_comeback();
-  f == fault::transfer ? hand_over() : change_membership();
+  f == fault::transfer ? transfer_leadership() : change_membership();
 }
 
 void world::hit_disk(member& m, fault f) {
   if (f == fault::sync_error) return fail_sync(m);
   if (f == fault::disk_full) return fill_disk(m);
-  if (f != fault::power_call) return spoil(m, f);
-  if (!m.where.spoiled) m.where.disk.lose_power_in(1 + dice_.below(10));
+  if (f != fault::power_call) return corrupt_disk(m, f);
+  if (!m.where.corrupted) m.where.disk.lose_power_in(1 + dice_.below(10));
 }
 
 void world::strike(fault f) {
-  auto* m = anybody_up();
+  auto* m = random_running_member();
   if (m == nullptr) return;
   switch (f) {
     case fault::partition:
@@ -117,7 +119,7 @@ void world::strike(fault f) {
     case fault::bridge:
     case fault::flapping:
     case fault::lease_edge:
-      return f == fault::lease_edge ? cut_at_the_edge() : cut_links(f);
+      return f == fault::lease_edge ? isolate_slowest_leader() : cut_links(f);
     case fault::power_call:
     case fault::sync_error:
     case fault::disk_full:
@@ -129,8 +131,9 @@ void world::strike(fault f) {
     case fault::clock_jump:
       return jump_clock(*m);
     case fault::crash:
-    case fault::kill:  // every other life ends as it should: the log's thread writes its hints then
-      if (f == fault::kill && m->where.starts % 2 == 0) m->process->settle_disk();
+    case fault::kill:
+      // Every second kill is a clean exit, in which the log thread flushes its hints.
+      if (f == fault::kill && m->where.starts % 2 == 0) m->process->flush_hints();
       return stop(*m, f == fault::crash);
     case fault::power_cut:
       return cut_power();
@@ -142,7 +145,7 @@ void world::strike(fault f) {
     case fault::all_copies:
     case fault::recover:
     case fault::restore:
-      return go_on_from_older(*m, f);
+      return inject_data_loss(*m, f);
     case fault::planned_stop:
     case fault::failover:
     case fault::moved:
@@ -174,33 +177,36 @@ void world::strike(fault f) {
     case fault::tasks:
     case fault::suspends:
     case fault::jobs:
-      return;  // where messages, disks, clocks, elections and changes are
+      return;  // these are injected elsewhere, or chosen once per seed
   }
 }
 
-// With its power a machine loses its VMs and a part of what was not synced: everything behind some
-// point, or any sectors. Without, only the process ends. What a disk did to its content shows after
-// a loss of power; that the last entry was durable, it tells only half a second later
+// Stops a node and schedules its restart. If `power` is true, the host loses power, and with it its
+// VMs and some unsynced writes: either all after some point, or arbitrary sectors. Otherwise only
+// the process exits.
+//
+// A corrupted disk always loses power, because the corruption only shows afterwards. Its hints are
+// flushed first, since the log marks its last entry as durable up to half a second late
 // (runtime/consensus/storage/README.md, "Known limit").
 void world::stop(member& m, bool power) {
   const auto id = m.where.id;
-  // While another disk is lost, this one may be what a majority needs.
+  // A removed node is restarted while another disk is lost, because a majority may need it.
   const bool gone = m.process && m.process->gone() && !is_other_damaged(m);
   m.where.disk.lose_write(0);
   m.where.disk.misdirect_write(0);
   m.where.disk.fail_sync(0, 0);
-  if (m.where.spoiled) {
+  if (m.where.corrupted) {
     power = true;
-    if (m.process && m.where.disk.has_power()) m.process->settle_disk();
+    if (m.process && m.where.disk.has_power()) m.process->flush_hints();
   }
   trace(power ? "crash" : "kill", id, m.where.disk.pending(), now_);
   ++counts_.crashes;
   ++m.incarnation;
-  m.process.reset();  // takes an unfinished file away: the power may fail in that
+  m.process.reset();  // removes an unfinished file, during which the power may fail
   m.held.clear();
   if (power || !m.where.disk.has_power()) {
     m.where.stop_vms();
-    if (dice_.chance(dial(fault::torn)))
+    if (dice_.chance(probability(fault::torn)))
       m.where.disk.crash();
     else
       m.where.disk.crash_keeping_first(dice_.below(m.where.disk.pending() + 1));
@@ -208,24 +214,24 @@ void world::stop(member& m, bool power) {
     m.where.disk.kill_process();
   }
   m.left = gone;
-  if (gone) return;  // as the product: it was removed, and stays down
+  if (gone) return;  // a removed node stays down, as in the product
   later(dice_.below(dice_.one_in(4) ? 1500 * ms : 200 * ms),
         [this, id, incarnation = m.incarnation] {
           if (members_.at(id).incarnation == incarnation) start(id);
         });
 }
 
-// Whether or not it has got its longer lease by then.
+// A planned stop: the node requests a longer lease, and then stops whether or not it was granted.
 void world::stop_soon(member& m) {
   trace("plan", m.where.id, 0, 0);
-  at_once(m.where.id, [](driver& d) { d.ask_for_longer_lease(); });
+  run_now(m.where.id, [](driver& d) { d.ask_for_longer_lease(); });
   later(dice_.below(200 * ms), [this, &m, incarnation = m.incarnation] {
     if (m.incarnation == incarnation && m.process && !healing_) stop(m, false);
   });
 }
 
-// Leases are made shorter when a host is away, as people do: that one has not heard of it when it
-// starts again.
+// Lengthens or shortens the leases. They are shortened while a node is down, as operators tend to
+// do, so that the node restarts without knowing of the change.
 void world::change_failover(member& m) {
   auto* lead = leader();
   if (lead == nullptr) return;
@@ -234,27 +240,28 @@ void world::change_failover(member& m) {
   trace("failover", m.where.id, shortens ? 0 : 1, 0);
   const auto at = lead->core().id();
   if (shortens && m.where.id != at) stop(m, false);
-  at_once(at, [shortens](driver& d) { d.set_failover(shortens ? 8 : 9); });
+  run_now(at, [shortens](driver& d) { d.set_failover(shortens ? 8 : 9); });
 }
 
-// The VM may be placed on the node again before that has heard of its own registration: then it
-// learns both at once, and must not take the run that it has frozen for the new one.
+// Tries to have a VM placed on a returning node before that node has applied its own registration.
+// The node then learns of both together, and must not mistake its frozen run of the VM for the new
+// one.
 void world::registers(const site& where) {
-  const auto how_often = dial(fault::returned_to);
+  const auto how_often = probability(fault::returned_to);
   if (how_often == 0 || where.frozen.empty() || !dice_.chance(how_often)) return;
   later(0, [this, &m = members_.at(where.id)] {
     auto* lead = leader();
     if (healing_ || lead == nullptr || !m.process) return;
     const auto at = lead->core().id();
-    for (auto& [id, heir] : members_) {
+    for (auto& [id, successor] : members_) {
       const auto node = lead->machine().node(id);
-      const auto runs_there = [&there = heir.where](auto vm) { return there.runs(vm); };
-      if (id == at || id == m.where.id || !node || !heir.process ||
+      const auto runs_there = [&there = successor.where](auto vm) { return there.runs(vm); };
+      if (id == at || id == m.where.id || !node || !successor.process ||
           std::ranges::none_of(m.where.frozen, runs_there))
         continue;
       pause(m);
-      stop(heir, true);
-      return at_once(at, [node](driver& d) { d.say_down(*node); });
+      stop(successor, true);
+      return run_now(at, [node](driver& d) { d.report_down(*node); });
     }
   });
 }
@@ -268,20 +275,20 @@ bool world::is_other_damaged(const member& m) const {
   return std::ranges::any_of(members_, [&](const auto& each) {
     const auto& [id, o] = each;
     return id != m.where.id && o.where.generation == m.where.generation &&
-           (o.where.spoiled || o.where.lost || (o.left && is_believed_in(id)) ||
+           (o.where.corrupted || o.where.lost || (o.left && is_voter_anywhere(id)) ||
             (o.process && o.process->core().recovering()));
   });
 }
 
-// By somebody who does not know yet that it was removed.
-bool world::is_believed_in(node_id id) const {
+// Returns true if some running node still counts this node as a voter.
+bool world::is_voter_anywhere(node_id id) const {
   return std::ranges::any_of(members_, [&](const auto& each) {
     return each.second.process && each.second.process->core().configuration().is_voter(id);
   });
 }
 
-// With witnesses the leader's disk can be the only one that has the data of what is committed. Of
-// one voter or two none may fail.
+// With witnesses, only a witness may be damaged, because the leader's disk can be the only one with
+// the data of a committed entry. With one or two voters, no disk may be damaged.
 bool world::may_be_damaged(const member& m) const {
   const auto is_small = [](const auto& each) {
     if (!each.second.process) return false;
@@ -291,15 +298,15 @@ bool world::may_be_damaged(const member& m) const {
   return (!witnesses_ || m.where.witness) && std::ranges::none_of(members_, is_small);
 }
 
-// Until the next restart has dealt with it, this is the only disk that may be wrong.
-void world::spoil(member& m, fault how) {
+// Corrupts a disk. No other disk is damaged until a restart has repaired this one.
+void world::corrupt_disk(member& m, fault how) {
   if (is_other_damaged(m) || !may_be_damaged(m)) return;
   auto& disk = m.where.disk;
   if (how == fault::rot_log && !disk.rot("/data/wal")) return;
   if (how == fault::rot_snapshot && !disk.rot("/data/snap")) return;
   if (how == fault::lost_write) disk.lose_write(1 + dice_.below(20));
   if (how == fault::misdirected) disk.misdirect_write(1 + dice_.below(20));
-  m.where.spoiled = true;
+  m.where.corrupted = true;
   disk.lose_power_in(0);
   trace(to_string(how).data(), m.where.id, 0, 0);
 }
@@ -317,13 +324,13 @@ void world::fill_disk(member& m) {
   if (full.capacity_bytes == 0) full.capacity_bytes = m.where.disk.used() + left;
   full.taken_bytes = full.capacity_bytes - m.where.disk.used() - left;
   m.where.disk.set_faults(full);
-  // With a reserve a node finds its way out by itself, and needs not be helped soon.
+  // A node with reserved space can recover unaided, so its disk may stay full for longer.
   const auto length = dice_.below((settings_.reserve_bytes != 0 ? 8000 : 800) * ms);
   trace("full", m.where.id, length, 0);
   later(length, [this, &m] { m.where.disk.set_faults(settings_.disk); });
 }
 
-// At most one jump a second: node leases are made for a declared difference of clocks.
+// Allows at most one jump per second, because node leases assume a bound on clock differences.
 void world::jump_clock(member& m) {
   if (now_ < jumped_at_ + 1000 * ms) return;
   jumped_at_ = now_;
@@ -352,7 +359,7 @@ void world::cut_ring() {
 
 void world::cut_bridge() {
   cuts_.clear();
-  const auto bridge = anybody_up()->where.id;
+  const auto bridge = random_running_member()->where.id;
   std::vector<node_id> halves[2];
   for (const auto& [id, m] : members_)
     if (id != bridge) halves[dice_.below(2)].push_back(id);
@@ -363,8 +370,8 @@ void world::cut_bridge() {
 }
 
 void world::flap() {
-  const auto* a = anybody_up();
-  const auto* b = anybody_up();
+  const auto* a = random_running_member();
+  const auto* b = random_running_member();
   if (a == b) return;
   flapping_ = {a->where.id, b->where.id, dice_.between(10 * ms, 150 * ms),
                now_ + dice_.below(2000 * ms)};
@@ -375,8 +382,9 @@ void world::split() {
   cuts_.clear();
   std::vector<node_id> left;
   std::vector<node_id> right;
-  const auto* lead = dice_.one_in(2) ? leader() : nullptr;  // often it is the leader who is alone
-  const auto* companion = dice_.one_in(3) ? anybody_up() : nullptr;  // or has one left
+  const auto* lead = dice_.one_in(2) ? leader() : nullptr;  // often isolate the leader,
+  // sometimes with one other node
+  const auto* companion = dice_.one_in(3) ? random_running_member() : nullptr;
   for (const auto& [id, m] : members_) {
     const bool is_left =
         lead != nullptr ? lead->core().id() == id || companion == &m : dice_.one_in(2);
@@ -389,8 +397,8 @@ void world::split() {
 }
 
 void world::cut_one_way() {
-  const auto* a = anybody_up();
-  const auto* b = anybody_up();
+  const auto* a = random_running_member();
+  const auto* b = random_running_member();
   if (a == b) return;
   cuts_.insert({a->where.id, b->where.id});
   cut_until_ = std::max(cut_until_, now_ + dice_.below(1500 * ms));
@@ -401,7 +409,8 @@ bool world::is_cut(node_id from, node_id to) const {
   const auto& f = flapping_;
   const bool on_it = (from == f.a && to == f.b) || (from == f.b && to == f.a);
   if (on_it && now_ < f.until && now_ / f.period % 2 == 0) return true;
-  return is_apart(from) != is_apart(to) || cuts_.contains({from, to});
+  return is_isolated_for_comeback(from) != is_isolated_for_comeback(to) ||
+         cuts_.contains({from, to});
 }
 
 void world::pause(member& m) {
@@ -422,26 +431,26 @@ void world::isolate(node_id id) {
   trace("isolate", id, cut_until_, 0);
 }
 
-// A machine that has much to apply, or is busy with a snapshot.
+// Stalls the state machine, as a large backlog or a snapshot would.
 void world::stall(member& m) {
   m.stalled_until = now_ + dice_.below(2000 * ms);
   trace("stall", m.where.id, m.stalled_until, 0);
 }
 
-// Sometimes whoever hands over is cut off before it hears of its successor.
-void world::hand_over() {
+// Transfers leadership. Sometimes the old leader is cut off before it learns of its successor.
+void world::transfer_leadership() {
   auto* lead = leader();
-  const auto* to = anybody_up();
+  const auto* to = random_running_member();
   if (lead == nullptr || to == nullptr) return;
   trace("transfer", lead->core().id(), to->where.id.value(), 0);
   const auto from = lead->core().id();
-  at_once(from, [to = to->where.id](driver& d) { d.transfer(to); });
+  run_now(from, [to = to->where.id](driver& d) { d.transfer(to); });
   if (dice_.one_in(4))
     later(dice_.below(2 * ms), [this, from] { healing_ ? void() : isolate(from); });
 }
 
-// Grows and shrinks between three and seven members, one at a time or by joint consensus (thesis
-// section 4.3). New nodes have new ids and empty disks.
+// Grows or shrinks the cluster between three and seven members, one node at a time or by joint
+// consensus (Raft thesis, section 4.3). New nodes have new ids and empty disks.
 void world::change_membership() {
   auto* lead = leader();
   if (lead == nullptr) return;
@@ -459,7 +468,7 @@ void world::change_membership() {
   if (conf.voters.size() <= 3) return;
   const auto victim = conf.voters[dice_.below(conf.voters.size())];
   trace("remove", victim, size, 0);
-  at_once(from, [victim](driver& d) { d.remove(victim); });
+  run_now(from, [victim](driver& d) { d.remove(victim); });
   split_after_change();
 }
 
@@ -468,7 +477,7 @@ std::size_t world::count_witnesses(const std::vector<node_id>& ids) const {
       std::ranges::count_if(ids, [&](node_id id) { return members_.at(id).where.witness; }));
 }
 
-// One voter, or two, by as many new nodes of the same kind, in one step.
+// Replaces one or two voters with new nodes of the same kind, in a single change.
 void world::replace_members(node_id lead, const std::vector<node_id>& voters) {
   auto left = voters;
   std::vector<raft::conf_change::single> changes;
@@ -485,7 +494,7 @@ void world::replace_members(node_id lead, const std::vector<node_id>& voters) {
   ask_change(lead, {.changes = std::move(changes)});
 }
 
-// It starts at once, with an empty disk that never held anything.
+// Creates a node with a new, empty disk and starts it immediately.
 node_id world::new_member(bool witness) {
   const node_id id{next_id_++};
   const bool old = are_programs_old();
@@ -494,28 +503,28 @@ node_id world::new_member(bool witness) {
   m.where.clock.base = 1'000'000 * ms + dice_.below(1'000'000) * ms;
   if (drifts_) m.where.clock.rate_ppm = draw_rate(id);
   m.where.witness = witness;
-  if (!witness && old) m.where.level = m.where.said_level = 0;
-  take_in(m.where);
+  if (!witness && old) m.where.level = m.where.announced_level = 0;
+  assign_to_newest_cluster(m.where);
   m.where.ticket = admission{};
   start(id);
   trace("new", id, witness ? 1 : 0, 0);
   return id;
 }
 
-// The state machine learns the address of the last of the new ones.
+// Proposes a membership change. The state machine learns only the address of the last new node.
 void world::ask_change(node_id lead, raft::conf_change change) {
   const auto newest = change.changes.back();
   if (newest.op != raft::conf_op::remove) change.context = context_of(newest.node);
-  at_once(lead, [c = std::move(change)](driver& d) { d.change_membership(c); });
+  run_now(lead, [c = std::move(change)](driver& d) { d.change_membership(c); });
   split_after_change();
 }
 
 void world::split_after_change() {
-  if (dice_.chance(dial(fault::split_change)))
+  if (dice_.chance(probability(fault::split_change)))
     later(dice_.below(30 * ms), [this] { healing_ ? void() : split(); });
 }
 
-world::member* world::anybody_up() {
+world::member* world::random_running_member() {
   std::vector<member*> up;
   for (auto& [id, m] : members_)
     if (m.process) up.push_back(&m);

@@ -31,12 +31,12 @@ slice officials::next(node_id via, std::int64_t now_ms) {
     c.mutable_who()->set_via(via.value());
     c.mutable_who()->set_from("client " + std::to_string(dice_.below(100)));
   }
-  // The clocks of those who propose differ by more than an invitation lasts.
+  // The proposers' clocks differ by more than the lifetime of a join token.
   c.set_time_ms(now_ms + static_cast<std::int64_t>(dice_.below(1500)));
   return to_slice(c);
 }
 
-/// Root on a host, a token, a certificate, or nobody.
+/// Sets a random caller: root on a host, a user with a token or a certificate, or no caller.
 void officials::name_caller(pb::Command& c, node_id via) {
   c.clear_who();
   const auto how = dice_.below(16);
@@ -68,7 +68,7 @@ pb::Command officials::fresh(node_id via) {
     c.mutable_node_drain()->set_node(dice_.between(1, 3));
     c.mutable_node_drain()->set_drain(true);
   } else if (what < 16) {
-    c.mutable_node_cordon()->set_node(dice_.between(1, 3));  // it is uncordoned
+    c.mutable_node_cordon()->set_node(dice_.between(1, 3));  // uncordons the node
   } else {
     c.mutable_vm_action()->set_tenant(tenants[dice_.below(2)]);
     c.mutable_vm_action()->set_name("web");
@@ -78,10 +78,10 @@ pb::Command officials::fresh(node_id via) {
 }
 
 void officials::set_access(pb::AccessSet& out) {
-  const bool of_anybody = dice_.one_in(4);
-  out.set_name(of_anybody ? "*" : people[dice_.below(people.size())]);
+  const bool is_default_row = dice_.one_in(4);
+  out.set_name(is_default_row ? "*" : people[dice_.below(people.size())]);
   if (dice_.one_in(10)) return out.set_forget(true);
-  if (dice_.one_in(of_anybody ? 2 : 5)) return;  // all its roles go
+  if (dice_.one_in(is_default_row ? 2 : 5)) return;  // no tenant: removes all roles of the name
   out.set_tenant(tenants[dice_.below(tenants.size())]);
   out.set_role(static_cast<pb::Role>(dice_.below(pb::ROLE_ADMIN + 1)));
 }
@@ -96,12 +96,12 @@ void officials::create_token(pb::TokenCreate& out) {
   (invites ? invitations_ : tokens_).push_back({hex_of(hash.substr(0, 3)), out.name()});
 }
 
-/// Two hosts have each word.
+/// Claims a node id. Two hosts compete for each join token.
 pb::Command officials::claim() {
   pb::Command c;
-  const auto& word = recent(invitations_);
-  const auto host = word.id + (dice_.one_in(3) ? "a" : "b");
-  c.mutable_host_claim()->set_token(word.id);
+  const auto& invitation = recent(invitations_);
+  const auto host = invitation.id + (dice_.one_in(3) ? "a" : "b");
+  c.mutable_host_claim()->set_token(invitation.id);
   c.mutable_host_claim()->set_key(host + std::string(hash_bytes - host.size(), 'k'));
   c.mutable_host_claim()->set_address(host);
   return c;

@@ -1,6 +1,7 @@
-// People with names and tokens, and hosts with invitations. They give and take rights, work, and
-// claim ids, without waiting for answers; and they repeat what they sent lately, by way of other
-// nodes and under other names. What has to come of it is rights_model's to say.
+// Generates the commands of "officials": named users with tokens, and hosts with join tokens. They
+// grant and revoke roles, operate VMs and nodes, and claim node ids, without waiting for answers.
+// They also repeat recent commands through other nodes and under other names.
+// models/permissions_model.hpp checks the results.
 #pragma once
 
 #include <algorithm>
@@ -19,13 +20,13 @@ class officials {
  public:
   explicit officials(std::uint64_t seed) : dice_(seed) {}
 
-  /// The next command, as the door of `via` passes it on.
+  /// Returns the next command, as the authenticator of node `via` would forward it.
   [[nodiscard]] slice next(node_id via, std::int64_t now_ms);
 
  private:
   struct secret {
     std::string id;
-    std::string name;  // empty: an invitation
+    std::string name;  // empty for a join token
   };
 
   [[nodiscard]] pb::Command fresh(node_id via);
@@ -33,7 +34,7 @@ class officials {
   void name_caller(pb::Command& c, node_id via);
   void set_access(pb::AccessSet& out);
   void create_token(pb::TokenCreate& out);
-  /// One of the last few.
+  /// Picks one of the last eight elements.
   template <class T>
   [[nodiscard]] const T& recent(const std::vector<T>& all) {
     return all[all.size() - 1 - dice_.below(std::min<std::size_t>(all.size(), 8))];

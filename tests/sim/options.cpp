@@ -7,65 +7,65 @@
 namespace blixard::sim {
 namespace {
 
-struct dial {
+struct fault_default {
   std::string_view name;
   ppm usual;
 };
 
-constexpr std::array<dial, fault_count> dials{{{"loss", 20'000},
-                                               {"duplicate", 20'000},
-                                               {"delay", 20'000},
-                                               {"partition", 15'000},
-                                               {"oneway", 15'000},
-                                               {"ring", 8'000},
-                                               {"bridge", 8'000},
-                                               {"flapping", 8'000},
-                                               {"crash", 8'000},
-                                               {"torn", 500'000},
-                                               {"power_call", 4'000},
-                                               {"kill", 8'000},
-                                               {"power_cut", 3'000},
-                                               {"pause", 10'000},
-                                               {"slow_disk", 50'000},
-                                               {"sync_error", 4'000},
-                                               {"disk_full", 4'000},
-                                               {"rot_log", 5'000},
-                                               {"rot_snapshot", 5'000},
-                                               {"lost_write", 5'000},
-                                               {"misdirected", 5'000},
-                                               {"membership", 20'000},
-                                               {"transfer", 15'000},
-                                               {"drift", 500'000},
-                                               {"clock_jump", 10'000},
-                                               {"lease_reads", 500'000},
-                                               {"ranks", 250'000},
-                                               {"reorder", 20'000},
-                                               {"stall", 10'000},
-                                               {"short_reign", 350'000},
-                                               {"split_change", 300'000},
-                                               {"snapshots", 600'000},
-                                               {"chunk_loss", 50'000},
-                                               {"lease_edge", 30'000},
-                                               {"lost_disk", 8'000},
-                                               {"witnesses", 300'000},
-                                               {"chunk_stop", 12'000},
-                                               {"comeback", 10'000},
-                                               {"planned_stop", 8'000},
-                                               {"old_copy", 0},
-                                               {"all_copies", 0},
-                                               {"recover", 0},
-                                               {"restore", 0},
-                                               {"moved", 0},
-                                               {"all_moved", 0},
-                                               {"update", 0},
-                                               {"failover", 0},
-                                               {"returned_to", 0},
-                                               {"rights", 0},
-                                               {"tasks", 0},
-                                               {"policies", 0},
-                                               {"suspends", 0},
-                                               {"jobs", 0},
-                                               {"hardware", 0}}};
+constexpr std::array<fault_default, fault_count> fault_defaults{{{"loss", 20'000},
+                                                                 {"duplicate", 20'000},
+                                                                 {"delay", 20'000},
+                                                                 {"partition", 15'000},
+                                                                 {"oneway", 15'000},
+                                                                 {"ring", 8'000},
+                                                                 {"bridge", 8'000},
+                                                                 {"flapping", 8'000},
+                                                                 {"crash", 8'000},
+                                                                 {"torn", 500'000},
+                                                                 {"power_call", 4'000},
+                                                                 {"kill", 8'000},
+                                                                 {"power_cut", 3'000},
+                                                                 {"pause", 10'000},
+                                                                 {"slow_disk", 50'000},
+                                                                 {"sync_error", 4'000},
+                                                                 {"disk_full", 4'000},
+                                                                 {"rot_log", 5'000},
+                                                                 {"rot_snapshot", 5'000},
+                                                                 {"lost_write", 5'000},
+                                                                 {"misdirected", 5'000},
+                                                                 {"membership", 20'000},
+                                                                 {"transfer", 15'000},
+                                                                 {"drift", 500'000},
+                                                                 {"clock_jump", 10'000},
+                                                                 {"lease_reads", 500'000},
+                                                                 {"ranks", 250'000},
+                                                                 {"reorder", 20'000},
+                                                                 {"stall", 10'000},
+                                                                 {"short_reign", 350'000},
+                                                                 {"split_change", 300'000},
+                                                                 {"snapshots", 600'000},
+                                                                 {"chunk_loss", 50'000},
+                                                                 {"lease_edge", 30'000},
+                                                                 {"lost_disk", 8'000},
+                                                                 {"witnesses", 300'000},
+                                                                 {"chunk_stop", 12'000},
+                                                                 {"comeback", 10'000},
+                                                                 {"planned_stop", 8'000},
+                                                                 {"old_copy", 0},
+                                                                 {"all_copies", 0},
+                                                                 {"recover", 0},
+                                                                 {"restore", 0},
+                                                                 {"moved", 0},
+                                                                 {"all_moved", 0},
+                                                                 {"update", 0},
+                                                                 {"failover", 0},
+                                                                 {"returned_to", 0},
+                                                                 {"rights", 0},
+                                                                 {"tasks", 0},
+                                                                 {"policies", 0},
+                                                                 {"suspends", 0},
+                                                                 {"jobs", 0},
+                                                                 {"hardware", 0}}};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
     "none",
@@ -171,11 +171,11 @@ constexpr std::array<std::string_view, access_bug_count> access_bugs{
     "none",
     "revoked_token_counts",
     "empty_row_is_anybody",
-    "rights_of_last_asker",
+    "permissions_of_last_caller",
     "judged_before_repeat",
     "who_in_fingerprint",
     "repeat_by_any_name",
-    "asker_not_in_snapshot",
+    "caller_not_in_snapshot",
     "event_for_repeat",
     "events_not_in_backup",
     "page_ends_in_entry",
@@ -192,9 +192,11 @@ constexpr std::array<std::string_view, policy_bug_count> policy_bugs{
 
 }  // namespace
 
-std::string_view to_string(fault f) noexcept { return dials[static_cast<std::size_t>(f)].name; }
+std::string_view to_string(fault f) noexcept {
+  return fault_defaults[static_cast<std::size_t>(f)].name;
+}
 
-std::vector<std::string_view> plantable() {
+std::vector<std::string_view> injectable_bugs() {
   std::vector<std::string_view> all{mutants.begin() + 1, mutants.end()};
   if (!bugs_can_be_injected) return all;
   all.insert(all.end(), bugs.begin() + 1, bugs.end());
@@ -235,7 +237,7 @@ std::string_view injected_in(const options& o) noexcept {
   return {};
 }
 
-bool set_dial(options& o, std::string_view text) {
+bool set_probability(options& o, std::string_view text) {
   const auto eq = text.find('=');
   if (eq == std::string_view::npos) return false;
   const std::string number{text.substr(eq + 1)};
@@ -243,24 +245,25 @@ bool set_dial(options& o, std::string_view text) {
   const double p = std::strtod(number.c_str(), &end);
   if (number.empty() || *end != '\0' || !(p >= 0 && p <= 1)) return false;
   for (std::size_t i = 0; i < fault_count; ++i) {
-    if (dials[i].name != text.substr(0, eq)) continue;
+    if (fault_defaults[i].name != text.substr(0, eq)) continue;
     o.fixed[i] = static_cast<ppm>(p * 1e6 + 0.5);
     return true;
   }
   return false;
 }
 
-// Not every fault in every run: a history with few kinds of trouble gets further into each of them
-// (Groce et al. 2012, "Swarm testing").
-std::array<ppm, fault_count> draw_dials(const options& o) {
+// Each run enables only some faults, because a history with few kinds of fault explores each more
+// deeply (Groce et al. 2012, "Swarm testing").
+std::array<ppm, fault_count> draw_probabilities(const options& o) {
   dice d{o.seed ^ 0xD1A15};
   std::array<ppm, fault_count> out{};
   for (std::size_t i = 0; i < fault_count; ++i) {
     const auto how = d.below(8);
-    const ppm drawn = how < 4 ? 0 : how < 7 ? dials[i].usual : 2 * dials[i].usual;
+    const ppm drawn = how < 4 ? 0 : how < 7 ? fault_defaults[i].usual : 2 * fault_defaults[i].usual;
     out[i] = o.fixed[i].value_or(drawn);
   }
-  // Not drawn, so that all other seeds stay what they are.
+  // These faults depend on the seed's value instead of a random draw, so that adding one leaves the
+  // histories of all other seeds unchanged.
   if (o.seed % 16 == 9) {
     const auto at = static_cast<std::size_t>(fault::update);
     out[at] = o.fixed[at].value_or(80'000);
@@ -277,7 +280,7 @@ std::array<ppm, fault_count> draw_dials(const options& o) {
     const auto at = static_cast<std::size_t>(fault::suspends);
     out[at] = o.fixed[at].value_or(o.seed / 16 % 2 == 0 ? 400'000 : 20'000);
   }
-  if (o.seed % 64 == 2 && injected_in(o).empty()) {  // other bugs are found as soon as without it
+  if (o.seed % 64 == 2 && injected_in(o).empty()) {  // so that it does not delay finding other bugs
     const auto at = static_cast<std::size_t>(fault::hardware);
     out[at] = o.fixed[at].value_or(300'000);
   } else if (o.seed % 16 == 2) {
@@ -322,7 +325,7 @@ std::string replay_command(const options& o) {
     if (!o.fixed[i]) continue;
     char text[32];
     std::snprintf(text, sizeof text, "=%u.%06u", *o.fixed[i] / 1'000'000, *o.fixed[i] % 1'000'000);
-    out += " --fault " + std::string{dials[i].name} + text;
+    out += " --fault " + std::string{fault_defaults[i].name} + text;
   }
   if (const auto name = injected_in(o); !name.empty()) out += " --mutant " + std::string{name};
   return out;

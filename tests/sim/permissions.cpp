@@ -1,5 +1,5 @@
-// Seeds with rights: officials give their commands, nodes sign their own, and nobody listens to a
-// node that he knows to be removed, as the product's router does it.
+// Seeds with the `rights` fault. Named users (officials.hpp) send commands, nodes sign their own
+// commands, and a node ignores peers that it knows are removed, as the product's router does.
 #include <utility>
 
 #include "messages/proto.hpp"
@@ -15,7 +15,7 @@
 
 namespace blixard::sim {
 
-/// Of the first cluster: the model does not follow into those that are made of it.
+/// Covers only the first cluster: the models do not follow a recovery or restore.
 struct world::permissions_work {
   officials people;
   permissions_model model;
@@ -32,13 +32,13 @@ void world::run_officials() {
   if (healing_ || generation() != 0) return;
   later(dice_.below(10 * ms), [this] { run_officials(); });
   const auto* lead = leader();
-  const auto* door = anybody_up();
-  if (!dice_.chance(dial(fault::permissions)) || lead == nullptr || door == nullptr ||
+  const auto* via = random_running_member();
+  if (!dice_.chance(probability(fault::permissions)) || lead == nullptr || via == nullptr ||
       lead->machine().inventory()->level < state::permissions_level)
     return;
   const client_request r{
       .client = official_client,
-      .body = permissions_->people.next(door->where.id, static_cast<std::int64_t>(now_ / ms))};
+      .body = permissions_->people.next(via->where.id, static_cast<std::int64_t>(now_ / ms))};
   on_node(lead->core().id(), dice_.below(300 * us), [r](driver& d) { d.request(r); });
 }
 
@@ -56,7 +56,7 @@ void world::applied(const site& where, const entry& e, const pb::Answer& answer,
   permissions_->events.applied(e, answer, after);
 }
 
-// ---------------------------------------------------------------- the router's part
+// ---------------------------------------------------------------- the router
 
 slice driver::signed_by_this_node(const slice& command) const {
   if (!common_.permissions || has(mutant::own_commands_unsigned)) return command;
@@ -80,9 +80,9 @@ void driver::note_removals() {
   keys_.hear_all(machine().applied_index(), std::move(all));
 }
 
-// Nobody is asked here: an id that has joined again is heard when the log says so, or when patience
-// ends. And the nemesis removes nodes through joint configurations, too, which the product does
-// not.
+// Unlike the product, the driver does not query other nodes: it accepts a node that has rejoined
+// once the log shows that, or after a timeout. It also checks the configuration, because the
+// nemesis, unlike the product, removes nodes through joint configurations too.
 bool driver::ignores(node_id peer) const {
   return keys_.standing_of(peer, {}) == routing::peer_standing::removed &&
          !core().configuration().contains(peer) && !keys_.follows(peer, core().lead());

@@ -1,4 +1,4 @@
-// What the simulators' programs have in common.
+// Command-line helpers that the three simulators share.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +10,7 @@
 
 namespace blixard::sim {
 
-[[noreturn]] inline void wrong(const std::string& what, const char* usage) {
+[[noreturn]] inline void usage_error(const std::string& what, const char* usage) {
   std::fprintf(stderr, "%s\n%s", what.c_str(), usage);
   std::exit(2);
 }
@@ -18,7 +18,7 @@ namespace blixard::sim {
 inline std::uint64_t number(const char* text, const char* usage) {
   char* end = nullptr;
   const auto n = std::strtoull(text, &end, 10);
-  if (*text == '\0' || *end != '\0') wrong(std::string{"not a number: "} + text, usage);
+  if (*text == '\0' || *end != '\0') usage_error(std::string{"not a number: "} + text, usage);
   return n;
 }
 
@@ -30,7 +30,8 @@ template <class Fault>
   std::exit(0);
 }
 
-/// How many seeds it takes to find a planted bug, and which check finds it. The exit code.
+/// Runs seeds until one fails, and prints the injected bug, the check that found it and the number
+/// of seeds needed. Returns the exit code: 0 if the bug was found.
 template <class Options, class Run>
 int hunt(const Options& first, std::uint64_t seeds, const Run& run) {
   const std::string name{injected_in(first)};

@@ -1,20 +1,19 @@
-// Clusters that are made of each other, with what `blixard recover` and `blixard restore` do
+// Creates new clusters from old ones with the code of `blixard recover` and `blixard restore`
 // (runtime/consensus/member/recovery.hpp).
 //
-//   A B C D E    all end. C, D and E are lost for good; somebody recovers A
-//   A | B C      some come back as they were, maybe a majority: whoever meets one of A's cluster
-//                ends before it leads
-//   A B C D E    all join A's cluster, B and C with the disks of their VMs, the others with empty
-//                ones
+//   A B C D E    all stop. C, D and E are lost permanently; an operator recovers A
+//   A | B C      some old members restart unchanged, possibly a majority. One that reaches a node
+//                of A's cluster must exit before it becomes leader
+//   A B C D E    all join A's cluster: B and C with their VMs' disks, the others with empty disks
 //
-// Where A is cut off from them, or down, they may elect a leader: no program can exclude that. Then
-// somebody switches them off before it has committed anything.
+// If A is down or unreachable, the old members can elect a leader; no software can prevent that.
+// The simulated operator then switches them off before they commit anything.
 //
-// With a backup A's disk is lost, too. Only one comes back as it was, since nobody tells it to end:
-// a backup may be tried while the cluster that it is of goes on.
+// In a restore, A's disk is lost too. At most one old member restarts unchanged, because nothing
+// makes it exit: it must be possible to test a backup while the original cluster keeps running.
 //
-// What others had acknowledged and A never got is lost, so clients begin a new history. What A had
-// must be there.
+// Writes that other nodes acknowledged but A never received are lost, so the clients start a new
+// history. Everything that A had must survive.
 #include <algorithm>
 
 #include "messages/schema/cluster.pb.h"
@@ -35,24 +34,25 @@ constexpr const char* backup_file = "/elsewhere/backup";
 
 template <class T>
 T expect(storage::result<T> r, const char* what) {
-  if (!r) throw failure("founding", std::string{what} + ": " + r.error().message);
+  if (!r) throw failure("cluster recovery", std::string{what} + ": " + r.error().message);
   if constexpr (!std::is_void_v<T>) return std::move(*r);
 }
 
 consensus::remains remains_on(storage::sim_disk& disk) {
   auto left =
-      consensus::replay(expect(storage::store::examine(disk, data_dir), "nothing is found"));
-  if (!left) throw failure("founding", left.error());
+      consensus::replay(expect(storage::store::examine(disk, data_dir), "examining the disk"));
+  if (!left) throw failure("cluster recovery", left.error());
   return std::move(*left);
 }
 
-/// What the process had applied, and what its log has behind that.
+/// Returns the state that the process had applied, plus the later entries of its log.
 state::machine all_of(const slice& applied, storage::sim_disk& disk) {
   state::machine out;
-  if (!out.load(applied.bytes())) throw failure("founding", "a state cannot be read");
-  const auto found = expect(storage::store::examine(disk, data_dir), "nothing is found");
-  // It may have applied what the others had on their disks and its own not yet, or not loaded what
-  // it had got.
+  if (!out.load(applied.bytes()))
+    throw failure("cluster recovery", "the applied state cannot be read");
+  const auto found = expect(storage::store::examine(disk, data_dir), "examining the disk");
+  // Replay the disk instead if the process had applied entries that only other nodes had stored, or
+  // had received a snapshot that it had not loaded yet.
   if (found.last_index < out.applied_index() || found.snap.index > out.applied_index())
     return std::move(remains_on(disk).machine);
   for (const auto& e : found.entries)
@@ -76,9 +76,9 @@ state::applied_result repeat(state::machine& machine, const slice& command) {
 
 }  // namespace
 
-// ---------------------------------------------------------------- which cluster a node is of
+// ---------------------------------------------------------------- cluster membership
 
-void world::add_cluster(cluster_id id, log_index founded, bool ends_former) {
+void world::add_cluster(cluster_id id, log_index first_index, bool ends_former) {
   const auto of = static_cast<std::uint32_t>(clusters_.size());
   const auto durable = [this, of](node_id node) -> const durable_log* {
     const auto* m = members_.find(node);
@@ -87,35 +87,36 @@ void world::add_cluster(cluster_id id, log_index founded, bool ends_former) {
     const auto former = m->where.former.find(of);
     return former == m->where.former.end() ? nullptr : &former->second;
   };
-  clusters_.push_back({id, checker{durable}, founded, ends_former});
+  clusters_.push_back({id, checker{durable}, first_index, ends_former});
 }
 
-void world::take_in(site& where) {
+void world::assign_to_newest_cluster(site& where) {
   auto& newest = clusters_.back();
   if (where.generation != generation()) where.change_generation(generation());
   where.cluster = newest.id;
   if (where.witness) newest.checks.is_witness(where.id);
 }
 
-// ---------------------------------------------------------------- the end of one
+// ---------------------------------------------------------------- stopping the old cluster
 
-/// Somebody with data, to whom no harm was done, and who needs others to go on.
+/// Picks a node to recover from: one with data, an intact disk and at least one other voter.
+/// Returns null if the randomly chosen node is unsuitable.
 world::member* world::survivor() {
-  auto* m = anybody_up();
+  auto* m = random_running_member();
   if (m == nullptr || clusters_.size() == clusters_max || settings_.reserve_bytes != 0)
     return nullptr;
   const auto& where = m->where;
   const auto& core = m->process->core();
   const auto is_other = [&](node_id id) { return id != where.id; };
-  const bool fits = where.generation == generation() && !where.witness && !where.spoiled &&
+  const bool fits = where.generation == generation() && !where.witness && !where.corrupted &&
                     !where.lost && !core.recovering() && where.disk.has_power() &&
                     core.configuration().contains(where.id) &&
                     std::ranges::any_of(core.configuration().voters, is_other);
   return fits ? m : nullptr;
 }
 
-// Some with their power, some without: VMs go on where only the process ends.
-void world::end_all() {
+// Stops all nodes. About half of them lose power; on the others the VMs keep running.
+void world::stop_all() {
   comeback_ = {};
   for (auto& [id, m] : members_) {
     m.older.reset();
@@ -123,20 +124,22 @@ void world::end_all() {
   }
 }
 
-/// Who will come back as it was: with an own disk, and not a majority by itself.
-std::set<node_id> world::choose_left(const member& survivor, std::size_t most) {
+/// Chooses up to `most` old members that will restart unchanged. Each has an intact disk with data
+/// and is not a majority by itself.
+std::set<node_id> world::choose_returning(const member& survivor, std::size_t most) {
   std::set<node_id> out;
   for (auto n = dice_.below(most + 1); n > 0; --n) {
-    const auto* m = anybody_up();
+    const auto* m = random_running_member();
     if (m != &survivor && m->where.generation == generation() && !m->where.witness &&
-        !m->where.lost && !m->where.spoiled && m->process->core().configuration().voters.size() > 1)
+        !m->where.lost && !m->where.corrupted &&
+        m->process->core().configuration().voters.size() > 1)
       out.insert(m->where.id);
   }
   return out;
 }
 
-// A host without data has nothing to come back with: it may as well get some, or be a witness
-// again.
+// Erases the disks of all nodes except the survivor and those in `left`. A witness has no data to
+// come back with, so it rejoins either as a witness or as a full member.
 void world::lose_all_but(const member& survivor, const std::set<node_id>& left) {
   for (auto& each : members_) {
     auto& m = each.second;
@@ -147,13 +150,13 @@ void world::lose_all_but(const member& survivor, const std::set<node_id>& left) 
       continue;
     }
     later(dice_.between(500 * ms, 4000 * ms), [this, &m, of = generation()] {
-      if (!healing_ && m.where.generation == of && !m.where.lost) come_over(m);
+      if (!healing_ && m.where.generation == of && !m.where.lost) join_newest_cluster(m);
     });
     later(1, [this, &m, of = generation()] { dial_others(m, of); });
   }
 }
 
-// As the transport does it: everybody, again and again.
+// Keeps dialling all other nodes, as the transport does.
 void world::dial_others(member& m, std::uint32_t of) {
   if (m.where.generation != of) return;
   later(dice_.between(1 * ms, 20 * ms), [this, &m, of] { dial_others(m, of); });
@@ -163,7 +166,7 @@ void world::dial_others(member& m, std::uint32_t of) {
     const auto& other = each.second;
     if (!other.process || now_ < other.paused_until || other.where.generation != generation() ||
         other.where.witness || is_cut(m.where.id, id) || is_cut(id, m.where.id) ||
-        other.process->machine().applied_index() < clusters_.back().founded)
+        other.process->machine().applied_index() < clusters_.back().first_index)
       continue;
     return meet(m, other);
   }
@@ -187,28 +190,28 @@ void world::meet(member& m, const member& other) {
   m.must_end = std::all_of(clusters_.begin() + m.where.generation + 1, clusters_.end(),
                            [](const cluster& c) { return c.ends_former; });
   if (ends && !m.must_end)
-    throw failure("clusters stay apart", "a backup ends the cluster that it is of");
-  if (ends && settings_.driver_bug != mutant::end_unheard) end_former(m);
+    throw failure("clusters stay apart", "a restored backup stops its original cluster");
+  if (ends && settings_.driver_bug != mutant::end_unheard) stop_obsolete_member(m);
 }
 
-void world::end_former(member& m) {
+void world::stop_obsolete_member(member& m) {
   trace("over", m.where.id, m.where.generation, 0);
-  healing_ ? stop(m, false) : come_over(m);
+  healing_ ? stop(m, false) : join_newest_cluster(m);
 }
 
-void world::leads_former(member& m) {
+void world::on_obsolete_leader(member& m) {
   if (m.must_end)
     throw failure("clusters stay apart",
-                  "node " + to_string(m.where.id) + " leads a cluster that is over");
+                  "node " + to_string(m.where.id) + " leads a cluster that was replaced");
   for (auto& each : members_)
     later(0, [this, &who = each.second, of = m.where.generation] {
-      if (who.process && who.where.generation == of) end_former(who);
+      if (who.process && who.where.generation == of) stop_obsolete_member(who);
     });
 }
 
-// As the product says it: all of its data directory is deleted but the disks of its VMs, and it
-// joins. What it started may still run until its lease ends, and write.
-void world::come_over(member& m) {
+// Follows the product's instructions: deletes the data directory except for the VMs' disks, and
+// joins the new cluster. The node's VMs may keep running and writing until its lease expires.
+void world::join_newest_cluster(member& m) {
   trace("comes_over", m.where.id, m.where.files.size(), 0);
   const auto files = m.where.files;
   const auto writing = m.where.writing;
@@ -225,21 +228,21 @@ void world::recover() {
   trace("recover", m->where.id, m->process->machine().applied_index().value(), 0);
   const auto applied =
       m->process->machine().view().encode({m->where.cluster, m->process->core().configuration()});
-  heritage left{{}, m->process->machine().applied_index(), clients_->last_writes()};
-  auto some = choose_left(*m, voters_);
-  end_all();
-  m->where.lease_end = 0;  // as apps/admin/recover.cpp does it
+  inherited_state left{{}, m->process->machine().applied_index(), clients_->last_writes()};
+  auto some = choose_returning(*m, voters_);
+  stop_all();
+  m->where.lease_end = 0;  // as in apps/admin/recover.cpp
   m->where.expire(now_);
   const auto id = recover_disk(*m, applied, left.state);
   left.committed = std::min(left.committed, left.state.applied_index());
-  // Whose members the survivor has not in its state, that cluster has not ended for it. In a
-  // running one they are there from their admission on; here all begin at once.
+  // The new cluster can only stop old members that are in the survivor's state. In the product
+  // every member is there from its admission on, but here all nodes start together.
   std::erase_if(some, [&](node_id other) {
     const auto known = left.state.node(other);
     return !known || known->removed() || known->state() == pb::NODE_LEFT;
   });
   lose_all_but(*m, some);
-  go_on_as(*m, id, left, true);
+  start_new_cluster(*m, id, left, true);
 }
 
 consensus::recovery_info world::info() {
@@ -248,8 +251,8 @@ consensus::recovery_info world::info() {
           .unix_ms = state::first_ms + static_cast<std::int64_t>(now_ / ms)};
 }
 
-// As apps/admin/recover.cpp does it. The power may fail meanwhile: then it is called once more.
-// `applied`: by the last process; `all`: what is to be there.
+// Recovers a disk as apps/admin/recover.cpp does, and tries again if the power fails meanwhile.
+// `applied` is the state of the last process; `all` receives the state that must survive.
 cluster_id world::recover_disk(member& m, const slice& applied, state::machine& all) {
   auto& disk = m.where.disk;
   disk.set_faults(settings_.disk);
@@ -279,14 +282,14 @@ void world::expect_no_start(member& m) {
   } catch (const half_recovered&) {
     return m.where.disk.kill_process();
   }
-  throw failure("clusters stay apart", "a node starts on what is half of another cluster");
+  throw failure("clusters stay apart", "a node starts on a half-recovered disk");
 }
 
 // ---------------------------------------------------------------- backup and restore
 
-// As actors/node_state/backup.cpp, of a state that has all that was committed when it was asked
-// for.
-void world::keep_backup() {
+// Takes a backup as actors/node_state/backup.cpp does, from a state that includes every entry
+// committed so far.
+void world::take_backup() {
   const auto* from = leader();
   if (from == nullptr || from->machine().applied_index() < clusters_.back().checks.newest_commit())
     return;
@@ -310,24 +313,25 @@ void world::restore() {
   auto* m = survivor();
   if (m == nullptr) return;
   trace("restore", m->where.id, 0, 0);
-  const auto one = choose_left(*m, 1);
-  end_all();
-  come_over(*m);
+  const auto one = choose_returning(*m, 1);
+  stop_all();
+  join_newest_cluster(*m);
   const auto id = restore_disk(*m);
-  heritage left{expect(consensus::read_backup(m->where.disk, backup_file), "a backup").machine,
-                {},
-                backup_.writes};
+  inherited_state left{
+      expect(consensus::read_backup(m->where.disk, backup_file), "a backup").machine,
+      {},
+      backup_.writes};
   left.committed = left.state.applied_index();
   lose_all_but(*m, one);
   m->where.lost = false;
-  go_on_as(*m, id, left, false);
+  start_new_cluster(*m, id, left, false);
 }
 
-// As apps/admin/restore.cpp.
+// Restores the backup as apps/admin/restore.cpp does.
 cluster_id world::restore_disk(member& m) {
   auto& disk = m.where.disk;
   disk.set_faults(settings_.disk);
-  expect(disk.make_dir(backup_dir), "a folder");
+  expect(disk.make_dir(backup_dir), "a directory");
   auto file = expect(disk.open(backup_file, storage::open_mode::create_new), "a file");
   expect(file->pwrite(backup_.file, 0), "a file");
   auto from = expect(consensus::read_backup(disk, backup_file), "a backup");
@@ -338,38 +342,40 @@ cluster_id world::restore_disk(member& m) {
   return expect(consensus::restore(*opened.disk, m.where.id, std::move(from), info()), "a restore");
 }
 
-// ---------------------------------------------------------------- the beginning of the next one
+// ---------------------------------------------------------------- starting the cluster
 
-void world::go_on_as(member& m, cluster_id id, const heritage& left, bool ends_former) {
-  const auto found = expect(storage::store::examine(m.where.disk, data_dir), "nothing is found");
+void world::start_new_cluster(member& m, cluster_id id, const inherited_state& left,
+                              bool ends_former) {
+  const auto found = expect(storage::store::examine(m.where.disk, data_dir), "examining the disk");
   state::machine now;
   if (!now.load(expect(storage::unpack(found.snap.data), "a snapshot").bytes()))
-    throw failure("founding", "the first snapshot cannot be read");
-  for (auto& each : members_)  // by today's program, which who joins has to have
-    each.second.where.level = each.second.where.said_level = limits::level;
+    throw failure("cluster recovery", "the first snapshot cannot be read");
+  for (auto& each : members_)  // recovery uses the current version, so joining nodes need it too
+    each.second.where.level = each.second.where.announced_level = limits::level;
   clients_->close();
   check_acknowledged();
   check_histories();
   end_long_leases_unknown_to(left.state);
-  go_on_with_vms(now);
-  clients_->begin_again({m.where.id, left.committed, values_in(now)}, now_);
+  carry_over_vms(now);
+  clients_->switch_cluster({m.where.id, left.committed, values_in(now)}, now_);
   for (const auto& former : clusters_)
     if (found.snap.index <= former.checks.newest_commit())
-      throw failure("no number comes again", "a cluster begins at " + to_string(found.snap.index) +
-                                                 ", and one before had " +
-                                                 to_string(former.checks.newest_commit()));
+      throw failure("numbers are not reused", "a cluster begins at " + to_string(found.snap.index) +
+                                                  ", but an earlier cluster reached " +
+                                                  to_string(former.checks.newest_commit()));
   add_cluster(id, found.snap.index, ends_former);
-  take_in(m.where);
-  if (dice_.one_in(2)) backup_ = {};  // else it may be used again, or for the first time
+  assign_to_newest_cluster(m.where);
+  if (dice_.one_in(2)) backup_ = {};  // otherwise a later restore may use it
   ++counts_.recoveries;
   trace("founded", m.where.id, id.value(), found.snap.index.value());
   expect_kept(left, now);
 }
 
-// Keys with their versions, VMs, and the first answer to whoever asks again.
-void world::expect_kept(const heritage& left, state::machine& now) const {
+// Checks that the new cluster has the old events, the keys with their versions and the VMs, and
+// that a retried write gets its original answer.
+void world::expect_kept(const inherited_state& left, state::machine& now) const {
   const auto fail = [](const std::string& what) {
-    throw failure("a new cluster has what was there", what);
+    throw failure("recovery keeps the state", what);
   };
   expect_events_kept(left.state, now);
   for (std::uint64_t key = 0; key < clients_->keys(); ++key)
@@ -378,18 +384,18 @@ void world::expect_kept(const heritage& left, state::machine& now) const {
   for (const auto& vm : left.state.vms_after({}, SIZE_MAX)) {
     const auto kept = now.vm(vm_id{vm->id()});
     if (!kept || kept->spec().name() != vm->spec().name() || kept->desired() != vm->desired())
-      fail("VM " + std::to_string(vm->id()) + " is not the same");
+      fail("VM " + std::to_string(vm->id()) + " is missing or has changed");
   }
   for (const auto& write : left.writes) {
     if (write.index > left.committed) continue;
     const auto again = repeat(now, write.command);
     if (!again.duplicate || again.answer->index() != write.index.value())
-      fail("the write at " + to_string(write.index) + " is carried out once more");
+      fail("the write at " + to_string(write.index) + " is executed again");
   }
 }
 
 // The new cluster waits for all leases of the usual length, and for the longer ones that it knows
-// of. Whoever recovers makes sure that hosts which were about to stop for a moment are off.
+// of. This models the operator's duty to switch off hosts that have any other longer lease.
 void world::end_long_leases_unknown_to(const state::machine& left) {
   for (auto& each : members_) {
     auto& where = each.second.where;
@@ -403,7 +409,7 @@ void world::end_long_leases_unknown_to(const state::machine& left) {
   }
 }
 
-void world::go_on_with_vms(const state::machine& now) {
+void world::carry_over_vms(const state::machine& now) {
   auto all = now.vms_after({}, SIZE_MAX);
   for (const auto& deleted : now.trash_after({}, SIZE_MAX))
     all.emplace_back(deleted, &deleted->vm());
@@ -411,13 +417,13 @@ void world::go_on_with_vms(const state::machine& now) {
     if (vm->disks().empty()) continue;
     const auto& disk = vm->disks(0);
     if (disk.format().empty()) {
-      vm_data_.goes_on_unused(vm->id());
+      vm_data_.continues_unused(vm->id());
       continue;
     }
     const vm_data::files* there = nullptr;
     for (const auto& [id, m] : members_)
       if (m.where.files.contains(disk.id())) there = &m.where.files;
-    vm_data_.goes_on(vm->id(), disk.id(), there);
+    vm_data_.continues_with(vm->id(), disk.id(), there);
   }
 }
 

@@ -1,5 +1,5 @@
-// What there is one of per node, by id: ids are 1, 2, 3 and so on, none is ever taken away.
-// Ascending, as in a map; a reference stays valid.
+// A container with one element per node, indexed by node id. Ids are 1, 2, 3 and so on, and
+// elements are never removed. It iterates in ascending order like a map, and references stay valid.
 #pragma once
 
 #include <cstddef>
@@ -31,7 +31,7 @@ class roster {
     return all_[id.value() - 1].second;
   }
   [[nodiscard]] bool contains(node_id id) const noexcept { return id.value() - 1 < all_.size(); }
-  /// The next one.
+  /// Adds an element. `id` must be the next unused id.
   template <class... Args>
   T& add(node_id id, Args&&... args) {
     CHECK_EQ(id.value(), all_.size() + 1);

@@ -1,5 +1,6 @@
-// A machine that a node runs on: what outlives the process (disk, clock, running VMs with their
-// guards), and what passes between a node's driver and the simulated world.
+// `site` is the machine that a node runs on. It holds everything that outlives the node's process:
+// the disk, the clock, and running VMs with their guards. This file also defines the interface
+// between a node's driver and the simulated world.
 #pragma once
 
 #include <cstdint>
@@ -37,29 +38,29 @@ namespace blixard::sim {
 inline constexpr std::uint64_t us = 1'000;
 inline constexpr std::uint64_t ms = 1'000'000;
 inline constexpr std::uint64_t tick_ns = 10 * ms;
-// A tenth of the product's, in the same ratio: a run covers seconds, not minutes.
+// Lease times are a tenth of the product's, because a run covers seconds rather than minutes.
 inline constexpr std::uint64_t lease_duration_ns = 600 * ms;
 inline constexpr std::uint64_t lease_margin_ns = 200 * ms;
 inline constexpr std::uint64_t lease_renew_ns = 100 * ms;
-inline constexpr std::uint64_t freeze_ns = 10 * ms;  // from its end until nothing runs any more
-inline constexpr std::uint64_t planned_lease_s = 3;  // of a node that stops for a moment
+inline constexpr std::uint64_t freeze_ns = 10 * ms;  // from lease expiry until all VMs are frozen
+inline constexpr std::uint64_t planned_lease_s = 3;  // the longer lease for a planned stop
 
-/// A clock that runs a little too fast or too slow.
+/// A clock that can run slightly fast or slow.
 struct local_clock {
   std::uint64_t base = 0;
-  std::uint64_t rate_ppm = 1'000'000;  // local nanoseconds per thousand true microseconds
+  std::uint64_t rate_ppm = 1'000'000;  // local microseconds per true second
   [[nodiscard]] std::uint64_t at(std::uint64_t now) const noexcept {
     return base + now / 1000 * rate_ppm / 1000;
   }
 };
 
-/// What a node was told that asked to join with an empty disk.
+/// The cluster's reply to a node that asked to join with an empty disk.
 struct admission {
-  bool was_member = false;  // its id was known when it asked first
-  blixard::term term;       // of the entry that admits it
+  bool was_member = false;  // the cluster knew the node's id when it first asked
+  blixard::term term;       // the term of the entry that admitted the node
 };
 
-/// Where a host is after so many changes of addresses.
+/// Returns a host's address. `moves` numbers the address change; 0 gives the initial address.
 [[nodiscard]] inline net::address address_of(node_id id, std::uint64_t moves) {
   const std::uint8_t bytes[4]{10, static_cast<std::uint8_t>(moves),
                               static_cast<std::uint8_t>(id.value() >> 8),
@@ -70,7 +71,7 @@ struct admission {
 struct site {
   explicit site(node_id who, std::uint64_t seed) : id(who), at(address_of(who, 0)), disk(seed) {}
 
-  /// The guards freeze every VM at the end of the lease, a little late.
+  /// Freezes all VMs if the lease has expired. Like the guards, it acts slightly late (freeze_ns).
   void expire(std::uint64_t now) {
     const auto here = clock.at(now);
     if (here >= lease_end + freeze_ns) {
@@ -88,19 +89,19 @@ struct site {
   [[nodiscard]] bool runs(std::uint64_t vm) const {
     return running.contains(vm) || orphans.contains(vm);
   }
-  /// The data directory is gone. The guards have its lease page open and wait for the end of it; no
-  /// later process finds them.
-  void lose_page() {
+  /// Models the loss of the data directory. The guards still have its lease page open and run their
+  /// VMs until the lease expires, but no later process can find them.
+  void lose_data_directory() {
     for (const auto vm : running) orphans[vm] = lease_end + freeze_ns;
     running.clear();
     frozen.clear();
     writing.clear();
     files.clear();
-    sleeper = {};
+    suspend_state = {};
     lease_end = lease_incarnation = 0;
     ++page;
   }
-  /// With the power everything ends.
+  /// Models a power failure, which ends all VMs.
   void stop_vms() {
     running.clear();
     frozen.clear();
@@ -109,7 +110,7 @@ struct site {
     lease_end = lease_incarnation = 0;
   }
 
-  /// The disk is of another cluster from here on.
+  /// Assigns the disk to another cluster.
   void change_generation(std::uint32_t to) {
     former.insert_or_assign(generation, std::exchange(durable, {}));
     generation = to;
@@ -117,161 +118,166 @@ struct site {
 
   node_id id;
   net::address at;
-  cluster_id cluster;            // as the disk says
-  std::uint32_t generation = 0;  // which of the clusters that were made of each other that is
+  cluster_id cluster;            // as stored on the disk
+  std::uint32_t generation = 0;  // the number of recoveries and restores before that cluster
   storage::sim_disk disk;
   durable_log durable;
   std::map<std::uint32_t, durable_log> former;  // by generation
   local_clock clock;
-  std::uint64_t lease_end = 0;  // the page that the guards watch, on the local clock
+  std::uint64_t lease_end = 0;  // the lease page that the guards watch; local time
   std::uint64_t lease_incarnation = 0;
-  std::set<std::uint64_t> running;  // VMs, valid until lease_end
-  std::set<std::uint64_t> frozen;   // those that stand still since then
+  std::set<std::uint64_t> running;  // VMs that may run until lease_end
+  std::set<std::uint64_t> frozen;   // VMs that were frozen when the lease expired
   struct run {
     std::uint64_t placed = 0;  // pb::Vm.placed_index
-    std::uint64_t number = 0;  // of all starts of the VM, anywhere
+    std::uint64_t number = 0;  // counts the VM's starts on all nodes
   };
-  std::map<std::uint64_t, run> runs_of;            // of these
-  std::set<std::uint64_t> writing;                 // of these, to their disks
-  vm_data::files files;                            // the disks that are here
-  std::map<std::uint64_t, std::uint64_t> orphans;  // VMs of a lost data directory, and until when
-  std::uint64_t page = 1;                          // names the lease page of this data directory
-  std::uint64_t starts = 0;                        // of the process
-  /// The VM that has opened each of its devices last (driver_hardware.cpp).
+  std::map<std::uint64_t, run> runs_of;  // the current run of each VM
+  std::set<std::uint64_t> writing;       // VMs that write to their disks
+  vm_data::files files;                  // the VM disks on this host
+  /// VMs whose data directory was lost, with the local time at which they stop.
+  std::map<std::uint64_t, std::uint64_t> orphans;
+  std::uint64_t page = 1;    // identifies this data directory's lease page
+  std::uint64_t starts = 0;  // how often the process has started
+  /// For each device, the VM that opened it last (driver_hardware.cpp).
   std::map<std::string, std::uint64_t> device_users;
-  /// Of the VM that is suspended and resumed (driver_suspends.cpp).
+  /// The saved memory of the suspended VM (driver_suspends.cpp).
   struct saved_memory {
     run of;
     std::uint64_t restarts = 0;
-    std::uint64_t index = 0;  // that its node had applied
+    std::uint64_t index = 0;  // the node's applied index when the memory was saved
   };
-  struct of_sleeper {
+  struct suspend_info {
     std::optional<saved_memory> memory;
-    std::uint64_t restarts = 0;  // that its run has honoured
+    std::uint64_t restarts = 0;  // the VM's restart count when its current run began
     bool has_resumed = false;
-    std::uint64_t host_is_back = 0;  // virtual time
-    bool is_unheard = false;         // until then
-  } sleeper;
-  /// What this disk holds may not be what was written to it. Until a loss of power has shown it.
-  bool spoiled = false;
-  bool eager = false;    // campaigns as soon as its promise to a leader is over, or nearly so
-  bool lost = false;     // it came back empty, and has not yet again what it had
-  bool witness = false;  // what it is started as
-  std::uint32_t level = limits::level;       // which rules its program knows
-  std::uint32_t said_level = limits::level;  // the highest that others may have heard from it
-  std::optional<admission> ticket;           // for its next start
+    std::uint64_t host_returns_at = 0;  // virtual time at which the host's shutdown ends
+    bool is_silent = false;             // the node sends no reports until then
+  } suspend_state;
+  /// The disk may hold corrupted data. Stays set until the node has restarted with an intact log.
+  bool corrupted = false;
+  bool eager = false;    // campaigns almost as soon as its promise to the leader expires
+  bool lost = false;     // came back with an empty or old disk, and has not caught up yet
+  bool witness = false;  // is started as a witness
+  std::uint32_t level = limits::level;            // the feature level that its program supports
+  std::uint32_t announced_level = limits::level;  // the highest level that it may have announced
+  std::optional<admission> ticket;                // used by its next start
 };
 
 /// A frame between two nodes.
 struct wire {
   node_id from;
   node_id to;
-  bool bulk = false;             // takes the connection for what is large
-  std::uint32_t generation = 0;  // of the sender's cluster
-  frame_ptr frame;               // its body is one piece
+  bool bulk = false;             // uses the connection for bulk data
+  std::uint32_t generation = 0;  // the generation of the sender's cluster
+  frame_ptr frame;               // has a contiguous body
 };
 
-/// Not one of the clients: a node that asks to be admitted.
+/// The client id of a node that asks to be admitted.
 inline constexpr std::uint32_t admission_client = UINT32_MAX;
-/// Nor are the officials.
+/// The client id of the named users (officials.hpp).
 inline constexpr std::uint32_t official_client = UINT32_MAX - 1;
 
 struct client_request {
   std::uint32_t client = 0;
-  std::uint64_t attempt = 0;  // names the request among all of this client
+  std::uint64_t attempt = 0;  // identifies the request among those of this client
   bool read = false;
-  slice body;  // a command; of a read: the key
+  slice body;  // the command, or the key for a read
 };
 
 enum class reply_kind : std::uint8_t {
-  answered,     // `answer` is the state machine's
-  not_applied,  // this attempt certainly had no effect; try another node, or again
-  unknown,      // this attempt may have an effect, now or later
+  answered,     // `answer` holds the state machine's answer
+  not_applied,  // this attempt definitely had no effect; retry here or on another node
+  unknown,      // this attempt may take effect, now or later
 };
 
 struct client_reply {
   std::uint32_t client = 0;
-  std::uint32_t generation = 0;  // of the cluster that answers
+  std::uint32_t generation = 0;  // the generation of the cluster that replies
   std::uint64_t attempt = 0;
   reply_kind kind = reply_kind::unknown;
-  node_id leader;  // a hint; 0: none
+  node_id leader;  // a hint; 0 if unknown
   std::shared_ptr<const pb::Answer> answer;
-  bool is_known = false;  // the id of the node that asks whether it is
+  bool is_known = false;  // for admission: the cluster knows the id of the node that asked
 };
 
-/// Parameters of all nodes of one run.
+/// Parameters that all nodes of a run share.
 struct settings {
-  raft::config core;  // id, seed and incarnation are the node's own
+  raft::config core;  // each node sets its own id, seed and incarnation
   std::uint64_t snapshot_entries = 100;
   std::uint64_t snapshot_log_bytes = UINT64_MAX;
-  std::uint64_t snapshot_rate = 0;  // bytes per second to all peers together; 0: no limit
+  std::uint64_t snapshot_rate = 0;  // bytes per second to all peers together; 0 means unlimited
   raft::chunk_limits chunks;
   raft::log_limits log;
-  std::uint64_t silent_ns = 0;    // who has not answered for so long may never be back
-  bool packed_snapshots = false;  // as a running node's are, at the price of packing them
+  std::uint64_t silent_ns = 0;    // a peer that is silent for this long may never return
+  bool packed_snapshots = false;  // compress snapshots as a real node does, which is slower
   std::size_t segment_bytes = 0;
-  std::uint64_t reserve_bytes = 0;  // as storage::store_options
-  storage::disk_faults disk;        // what a disk is like when nothing happens to it
+  std::uint64_t reserve_bytes = 0;  // as in storage::store_options
+  storage::disk_faults disk;        // a disk's settings while no fault is active
   mutant driver_bug = mutant::none;
-  std::uint32_t voters = 5;      // at most
-  bool ranks = false;            // of elections, by id
-  bool adaptive_window = false;  // the core is shown the time
-  bool permissions = false;      // permissions.cpp
-  /// failover.cpp: no owner creates or deletes VMs, and the product's planner places them.
-  bool as_foreseen = false;
+  std::uint32_t voters = 5;      // the maximum number of voters
+  bool ranks = false;            // election priorities depend on the node id
+  bool adaptive_window = false;  // the core receives the time, so that its windows adapt
+  bool permissions = false;      // see permissions.cpp
+  /// Set by failover.cpp: owners stop creating and deleting VMs, and the product's planner places
+  /// them.
+  bool checks_forecast = false;
   ppm tasks = 0;                                      // driver_tasks.cpp
   ppm policies = 0;                                   // driver_policies.cpp
-  std::shared_ptr<class policy_model> policy_checks;  // null: this seed has no policies
+  std::shared_ptr<class policy_model> policy_checks;  // null if this seed has no policies
   ppm suspends = 0;                                   // driver_suspends.cpp
   ppm jobs = 0;                                       // driver_jobs.cpp
 
-  ppm hardware = 0;                                       // driver_hardware.cpp
-  std::shared_ptr<class hardware_model> hardware_checks;  // null: this seed has none
+  ppm hardware = 0;  // driver_hardware.cpp
+  /// null if this seed has no special hardware
+  std::shared_ptr<class hardware_model> hardware_checks;
 };
 
 enum class turn : std::uint8_t { disk, machine, filer, loader };
 
-/// What a driver needs of the world around it.
+/// The interface through which a driver uses the simulated world.
 class host {
  public:
   [[nodiscard]] virtual std::uint64_t now() const noexcept = 0;
   [[nodiscard]] virtual const settings& common() const noexcept = 0;
   virtual dice& chance() noexcept = 0;
   virtual checker& checks(const site& where) noexcept = 0;
-  /// Calls driver::on_turn(what) after a while that the world chooses.
+  /// Calls driver::on_turn(what) after a delay that the world chooses.
   virtual void wake(node_id id, turn what) = 0;
-  /// The lane from one node to another has something to send.
+  /// Signals that the lane from one node to another has frames to send.
   virtual void transmit(node_id from, node_id to, bool bulk) = 0;
   virtual void reply(client_reply r) = 0;
   [[nodiscard]] virtual bool is_up(node_id id) const = 0;
-  /// The faults are over, and the checks of the end have begun.
+  /// Returns true once the faults have stopped and the final checks have begun.
   [[nodiscard]] virtual bool is_healing() const noexcept = 0;
-  /// A site with data has applied that entry.
+  /// Called when a node other than a witness has applied an entry.
   virtual void applied(const site& where, const entry& e, const pb::Answer& answer,
                        const state::machine& after) = 0;
-  /// The nodes in a site's state have changed, maybe their addresses.
-  virtual void peers_are(const site& where, const state::machine& machine) = 0;
-  /// The cluster follows the rules of that level, as a site's state says.
-  virtual void level_is(const site& where, std::uint32_t level) = 0;
-  /// 0: nobody, or addresses do not change.
+  /// Called when the nodes in a site's state have changed, possibly their addresses.
+  virtual void on_peers_changed(const site& where, const state::machine& machine) = 0;
+  /// Reports the cluster's feature level according to a site's state.
+  virtual void on_feature_level(const site& where, std::uint32_t level) = 0;
+  /// Returns the node at an address; 0 if there is none or if this seed changes no addresses.
   [[nodiscard]] virtual node_id who_is_at(const net::address& where) const = 0;
-  /// The removal of a member is committed.
+  /// Called when the removal of a member is committed.
   virtual void removed(node_id id) = 0;
-  /// A node ends since it was removed: it must have been.
-  virtual void goes(node_id id) = 0;
-  /// A node became leader.
+  /// Called when a node exits as removed. Throws `failure` if it was never removed.
+  virtual void exits_as_removed(node_id id) = 0;
+  /// Called when a node becomes leader.
   virtual void leads(node_id id) = 0;
-  /// A site's state has this VM.
-  virtual void vm_is(const site& where, const pb::Vm& vm) = 0;
-  /// A VM is about to run on a site: nobody else may run it at this instant.
-  /// Returns which of its starts that is. Throws `failure` where it runs elsewhere.
+  /// Called for each new or changed VM in a site's state.
+  virtual void on_vm_changed(const site& where, const pb::Vm& vm) = 0;
+  /// Called before a VM starts on a site. Returns the number of this start, counted over all nodes.
+  /// Throws `failure` if the VM is running elsewhere.
   virtual std::uint64_t vm_starts(const site& where, std::uint64_t vm) = 0;
-  /// The node has its lease again, or still. Throws, too, where it was started anew since.
-  virtual void vm_goes_on(const site& where, std::uint64_t vm) = 0;
-  /// The node has proposed its registration.
+  /// Called when a VM continues, for example after a lease renewal. Throws `failure` if the VM is
+  /// running elsewhere or has been started again in the meantime.
+  virtual void vm_resumes(const site& where, std::uint64_t vm) = 0;
+  /// Called when a node has proposed its registration.
   virtual void registers(const site& where) = 0;
   virtual vm_data& data() noexcept = 0;
-  /// The disk of a VM that is to start there is not: no other site may have it.
+  /// Called when a site lacks the disk of a VM that it should start. Throws `failure` if another
+  /// site has that disk.
   virtual void misses_disk(const site& where, std::uint64_t vm, std::string_view disk) = 0;
   virtual void trace(const char* what, node_id id, std::uint64_t a, std::uint64_t b) = 0;
 

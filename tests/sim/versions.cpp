@@ -1,12 +1,12 @@
-// Programs of two versions side by side: all nodes begin with one that knows only the rules of
-// level 0, and are restarted with today's, one after the other. Now and then one goes back.
+// Rolling updates. All nodes start with a program that supports only feature level 0, and are
+// restarted one by one with the current program. Occasionally one is rolled back.
 //
 //   programs   0 0 0    1 0 0    1 1 0    1 0 0    1 1 0    1 1 1
-//   level      0        0        0        0        0        0 ──► 1, and nobody goes back
+//   level      0        0        0        0        0        0 ──► 1, and rollbacks stop
 //
-// The level rises once the programs of all members know the next one, also of those that are away.
-// Who goes back at that very moment is too late: its program ends, and somebody starts the newer
-// one again.
+// The level rises once all members support the next one, including members that are down. A node
+// that is rolled back at that very moment is too late: its program exits, and the simulated
+// operator starts the newer one again.
 #include <algorithm>
 #include <utility>
 
@@ -22,7 +22,7 @@ void world::update() {
   std::vector<member*> all;
   for (auto& [id, m] : members_) {
     if (m.where.witness || !conf.contains(id)) continue;
-    // As the product, where every member is in the state from its admission on.
+    // In the product every member is in the state from its admission on, so wait for that.
     if (lead->machine().node(id) == nullptr) return;
     all.push_back(&m);
   }
@@ -34,38 +34,39 @@ void world::update() {
   if (m.process) stop(m, false);
 }
 
-/// Nobody has today's program yet: who joins has not, either.
+/// Returns true if no node has the current program yet. New nodes then get the old one too.
 bool world::are_programs_old() const {
-  return dial(fault::update) != 0 && std::ranges::none_of(members_, [](const auto& each) {
+  return probability(fault::update) != 0 && std::ranges::none_of(members_, [](const auto& each) {
            const auto& where = each.second.where;
            return !where.witness && where.level != 0;
          });
 }
 
-/// At the end, also those that have not been heard of yet.
+/// Updates all remaining nodes at the end of a run.
 void world::update_all() {
   for (auto& [id, m] : members_) {
     const bool is_old = m.where.level < limits::level;
-    m.where.level = m.where.said_level = limits::level;
+    m.where.level = m.where.announced_level = limits::level;
     if (is_old && m.process) stop(m, false);
   }
 }
 
-// Seen from outside: what each member has let others hear, whatever the state says of it.
-void world::level_is(const site& where, std::uint32_t level) {
+// Checks a new level against the levels that the members have really announced, independently of
+// what the state records.
+void world::on_feature_level(const site& where, std::uint32_t level) {
   auto& known = clusters_[where.generation].level;
   auto& self = members_.at(where.id);
   if (level > known && self.process) {
     const auto& conf = self.process->core().configuration();
-    const auto stays = [&](node_id id) {  // others may be on their way out
+    const auto stays = [&](node_id id) {  // other nodes may be leaving the cluster
       return std::ranges::find(conf.voters, id) != conf.voters.end() ||
              std::ranges::find(conf.learners, id) != conf.learners.end();
     };
     for (const auto& [id, m] : members_)
-      if (stays(id) && m.where.said_level < level)
-        throw failure("versions side by side", "level " + std::to_string(level) +
-                                                   " holds, and the program of node " +
-                                                   to_string(id) + " does not know it");
+      if (stays(id) && m.where.announced_level < level)
+        throw failure("mixed versions", "level " + std::to_string(level) +
+                                            " is active, but the program of node " + to_string(id) +
+                                            " does not support it");
     known = level;
   }
   if (level <= where.level) return;

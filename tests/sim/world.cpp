@@ -18,23 +18,23 @@ constexpr std::uint64_t time_limit = 20'000 * ms;
 
 }  // namespace
 
-world::world(const options& o) : options_(o), dice_(o.seed), dials_(draw_dials(o)) {
+world::world(const options& o) : options_(o), dice_(o.seed), probabilities_(draw_probabilities(o)) {
   recent_.resize(options_.events);
-  settle_parameters();
-  found_cluster();
+  choose_parameters();
+  bootstrap_cluster();
   clients_ = std::make_unique<clients>(dice_.next(), client_count, o.ops, voters_);
   client_wakes_.resize(client_count, 0);
   for (std::uint32_t c = 0; c < client_count; ++c)
     later(dice_.below(500 * ms), [this, c] { run_client(c); });
   later(20 * ms, [this] { nemesis(); });
-  if (addresses_change_) look_for_moved();
+  if (addresses_change_) search_for_peers();
   if (settings_.permissions) begin_with_permissions();
   if (settings_.tasks != 0) tasks_ = std::make_shared<task_model>();
 }
 
 // ---------------------------------------------------------------- the start
 
-void world::settle_parameters() {
+void world::choose_parameters() {
   auto& c = settings_.core;
   settings_.driver_bug = options_.driver_bug;
   c.election_min_ticks = 15;
@@ -42,50 +42,51 @@ void world::settle_parameters() {
   c.heartbeat_ticks = 5;
   c.forward = false;
   c.check_quorum = !dice_.one_in(4);
-  // Without both, a removed node may go on disturbing the others (thesis section 4.2.3).
+  // With neither of the two, a removed node can keep disrupting the others (Raft thesis, 4.2.3).
   c.prevote = !c.check_quorum || !dice_.one_in(4);
   c.max_inflight_msgs = dice_.one_in(4) ? 2 : 64;
   c.max_inflight_bytes = dice_.one_in(4) ? 256 : 0;
   c.max_msg_bytes = dice_.one_in(3) ? (dice_.one_in(2) ? 1 : dice_.between(20, 100)) : 0;
   c.max_committed_bytes = dice_.one_in(4) ? 200 : 0;
   c.max_uncommitted_bytes = dice_.one_in(8) ? 500 : 0;
-  // Not drawn, so that all other seeds stay what they are.
+  // These depend on the seed's value instead of a random draw, so that adding one leaves the
+  // histories of all other seeds unchanged.
   if (options_.seed % 16 == 10) c.max_unsynced_bytes = 200;
   if (options_.seed % 16 == 11) settings_.snapshot_log_bytes = 1'000;
-  settle_snapshots();
+  choose_snapshot_settings();
   settings_.segment_bytes = dice_.one_in(2) ? 4096 : 32'768;
-  if (options_.seed % 16 == 12) settle_small_disks();
-  settings_.ranks = dice_.chance(dial(fault::ranks));
-  if (dice_.chance(dial(fault::lease_reads))) {
+  if (options_.seed % 16 == 12) choose_small_disks();
+  settings_.ranks = dice_.chance(probability(fault::ranks));
+  if (dice_.chance(probability(fault::lease_reads))) {
     c.check_quorum = c.prevote = true;
     c.reads = raft::read_mode::lease;
-    c.clock_drift_percent = 25;  // of clocks that are up to 10 % fast and slow
+    c.clock_drift_percent = 25;  // covers clocks that are up to 10 % fast or slow
     c.promise_ticks = c.election_min_ticks;
-    // A tick may come at once, and a jump of the clock brings another one forward.
+    // One tick can come immediately, and a clock jump can bring a second one forward.
     c.promise_slack_ticks = 2;
   }
-  addresses_change_ = dial(fault::moved) != 0 || dial(fault::all_moved) != 0;
-  settings_.permissions = dial(fault::permissions) != 0;
-  settings_.tasks = dial(fault::tasks);
-  settings_.policies = dial(fault::policies);
-  // The models of rights and of tasks know nothing of policies.
+  addresses_change_ = probability(fault::moved) != 0 || probability(fault::all_moved) != 0;
+  settings_.permissions = probability(fault::permissions) != 0;
+  settings_.tasks = probability(fault::tasks);
+  settings_.policies = probability(fault::policies);
+  // The permissions and task models do not handle policies.
   if (settings_.policies != 0 && settings_.tasks == 0 && !settings_.permissions)
     settings_.policy_checks = std::make_shared<policy_model>();
-  // Nor do they know of CDs.
-  settings_.hardware = dial(fault::hardware);
+  // They do not handle CDs either.
+  settings_.hardware = probability(fault::hardware);
   if (settings_.hardware != 0 && settings_.tasks == 0 && !settings_.permissions)
     settings_.hardware_checks = std::make_shared<hardware_model>();
-  settings_.suspends = dial(fault::suspends);
-  settings_.jobs = dial(fault::jobs);
+  settings_.suspends = probability(fault::suspends);
+  settings_.jobs = probability(fault::jobs);
   settings_.adaptive_window = options_.seed % 2 == 0;
   c.learner_ticks = options_.seed % 4 < 2 ? c.heartbeat_ticks : 0;
   settings_.voters = options_.seed % 4 == 1 ? 3 : 5;
   voters_ = options_.nodes != 0 ? options_.nodes : dice_.one_in(3) ? 5 : 3;
 }
 
-// The log alone fills them, and nothing but that asks for a snapshot. They stay so small at the
-// end.
-void world::settle_small_disks() {
+// Makes the disks so small that the log alone fills them, and only lack of space triggers a
+// snapshot. Healing does not enlarge them.
+void world::choose_small_disks() {
   auto& s = settings_;
   s.segment_bytes = 4096;
   s.snapshot_entries = 1'000'000;
@@ -94,10 +95,11 @@ void world::settle_small_disks() {
   s.disk.taken_bytes = s.disk.capacity_bytes - dice_.between(128, 256) * 1024;
 }
 
-// Without the dial as in a quiet node: seldom, and few chunks. With it snapshots are taken all the
-// time, nearly nothing of the log is kept, and each is many chunks, some of which are out at once.
-void world::settle_snapshots() {
-  const bool often = dice_.chance(dial(fault::snapshots));
+// Without the `snapshots` fault, snapshots are rare and have few chunks, as on a quiet node. With
+// it they are frequent, almost none of the log is kept, and each has many chunks, several of which
+// are in flight together.
+void world::choose_snapshot_settings() {
+  const bool often = dice_.chance(probability(fault::snapshots));
   auto& s = settings_;
   s.snapshot_entries = often ? dice_.between(5, 30) : dice_.between(30, 150);
   s.packed_snapshots = dice_.one_in(8);
@@ -114,23 +116,24 @@ void world::settle_snapshots() {
   s.chunks.window_bytes = s.chunks.chunk_bytes * dice_.between(1, 8);
 }
 
-// Every first voter starts with the same snapshot: an empty state at index 1.
-void world::found_cluster() {
+// Every initial voter starts with the same snapshot: an empty state at index 1.
+void world::bootstrap_cluster() {
   add_cluster(cluster_id{1}, {}, false);
   state::machine empty;
   empty.apply(entry{.term = term{1}, .index = log_index{1}});
   snapshot first{.index = log_index{1}, .term = term{1}};
   for (std::uint64_t id = 1; id <= voters_; ++id) first.conf.voters.emplace_back(id);
   first.data = empty.view().encode({cluster_id{1}, first.conf});
-  witnesses_ = dice_.chance(dial(fault::witnesses));
-  // The last ones: a minority, so that somebody with data is in every majority, or nearly so.
+  witnesses_ = dice_.chance(probability(fault::witnesses));
+  // The last nodes become witnesses. They are a minority, so that (nearly) every majority includes
+  // a node with data.
   const auto without_data = !witnesses_ ? 0 : dice_.between(1, voters_ / 2);
   for (auto id = voters_ - without_data + 1; id <= voters_; ++id)
     first.conf.witnesses.emplace_back(id);
   const hard_state hard{term{1}, {}, log_index{1}};
-  drifts_ = dice_.chance(dial(fault::drift));
+  drifts_ = dice_.chance(probability(fault::drift));
   if (drifts_ && settings_.core.reads == raft::read_mode::lease && dice_.one_in(2))
-    slowest_ = node_id{1 + dice_.below(2)};  // of those who read by lease
+    slowest_ = node_id{1 + dice_.below(2)};  // node 3 does not use lease reads
   for (std::uint64_t id = 1; id <= voters_; ++id) {
     auto& m = members_.add(node_id{id}, node_id{id}, dice_.next());
     m.where.disk.set_faults(settings_.disk);
@@ -138,8 +141,9 @@ void world::found_cluster() {
     if (drifts_) m.where.clock.rate_ppm = draw_rate(node_id{id});
     m.where.eager = slowest_ && node_id{id} != slowest_;
     m.where.witness = first.conf.is_witness(node_id{id});
-    if (dial(fault::update) != 0 && !m.where.witness) m.where.level = m.where.said_level = 0;
-    take_in(m.where);
+    if (probability(fault::update) != 0 && !m.where.witness)
+      m.where.level = m.where.announced_level = 0;
+    assign_to_newest_cluster(m.where);
     auto opened = storage::store::open(m.where.disk, "/data",
                                        {.owner = {node_id{id}, cluster_id{1}},
                                         .segment_bytes = settings_.segment_bytes,
@@ -156,7 +160,8 @@ void world::found_cluster() {
   next_id_ = voters_ + 1;
 }
 
-// Often as far from the truth as clocks may be, sometimes one of them as far from all others.
+// Chooses a clock rate, often at the limit of the allowed drift. In some seeds one clock is as slow
+// as allowed and all others are as fast as allowed.
 std::uint64_t world::draw_rate(node_id id) {
   constexpr std::uint64_t slow = 900'000;
   constexpr std::uint64_t fast = 1'100'000;
@@ -169,11 +174,11 @@ void world::start(node_id id) {
   auto& m = members_.at(id);
   ++m.incarnation;
   m.paused_until = 0;
-  m.falls_behind = log_index{UINT64_MAX};
+  m.depose_after_index = log_index{UINT64_MAX};
   m.held.clear();
   m.links.clear();
   m.must_end = false;
-  m.where.said_level = std::max(m.where.said_level, m.where.level);
+  m.where.announced_level = std::max(m.where.announced_level, m.where.level);
   checks(m.where).started(id);
   try {
     m.process = std::make_unique<driver>(m.where, *this);
@@ -181,15 +186,15 @@ void world::start(node_id id) {
     return end_process(m);
   } catch (const not_admitted&) {
     m.where.disk.kill_process();
-    return begin_to_join(m);
+    return start_joining(m);
   } catch (const half_recovered&) {
-    // The first snapshot of a recovered cluster is damaged, and the one before is of the former
-    // one: the product ends (exit 6), and somebody lets the node join again.
+    // The first snapshot of a recovered cluster is damaged, and the previous snapshot belongs to
+    // the former cluster. The product exits with code 6, and an operator rejoins the node.
     m.where.disk.kill_process();
-    return come_over(m);
+    return join_newest_cluster(m);
   }
-  // A loss of power has shown what the disk did.
-  if (!m.process->core().status().recovering) m.where.spoiled = m.where.lost = false;
+  // The restart has read the disk and found no damage that still needs repair.
+  if (!m.process->core().status().recovering) m.where.corrupted = m.where.lost = false;
   trace("start", id, m.process->core().current_term().value(),
         m.process->core().log().last().value());
   schedule_tick(id, m.incarnation);
@@ -197,8 +202,8 @@ void world::start(node_id id) {
 
 // ---------------------------------------------------------------- time
 
-// Nearly all that is added comes before nearly all that waits: a sorted list is quicker than a
-// heap. At the same time, what was added first comes first.
+// Reserves the slot for an event. Most new events are due before most queued ones, so a sorted list
+// is faster than a heap. Events that are due at the same time run in insertion order.
 action& world::place(std::uint64_t time) {
   if (free_runs_.empty()) {
     free_runs_.push_back(static_cast<std::uint32_t>(runs_.size()));
@@ -224,12 +229,12 @@ void world::step() {
   free_runs_.push_back(e.slot);
 }
 
-void world::led_far_enough(member& m) {
-  m.falls_behind = log_index{UINT64_MAX};
-  if (!healing_ && m.process->core().is_leader()) fall(m);
+void world::depose_after_commit(member& m) {
+  m.depose_after_index = log_index{UINT64_MAX};
+  if (!healing_ && m.process->core().is_leader()) depose(m);
 }
 
-// A tick that falls into a pause is lost, as timers that do not catch up.
+// A tick that falls into a pause is dropped, as with a timer that does not catch up.
 void world::schedule_tick(node_id id, std::uint64_t incarnation) {
   auto& m = members_.at(id);
   const auto period = tick_ns / 1000 * 1'000'000 / m.where.clock.rate_ppm * 1000;
@@ -242,7 +247,7 @@ void world::schedule_tick(node_id id, std::uint64_t incarnation) {
 
 void world::wake(node_id id, turn what) {
   std::uint64_t delay = dice_.below(what == turn::machine ? 500 * us : 3 * ms);
-  if (what != turn::machine && !healing_ && dice_.chance(dial(fault::slow_disk)))
+  if (what != turn::machine && !healing_ && dice_.chance(probability(fault::slow_disk)))
     delay = dice_.below(100 * ms);
   if (const auto until = members_.at(id).stalled_until; what == turn::machine && now_ < until)
     delay = until - now_;
@@ -259,7 +264,7 @@ void world::transmit(node_id from, node_id to, bool bulk) {
   later(dice_.below(100 * us), [this, from, to, bulk] { pump(from, to, bulk); });
 }
 
-// A link takes a few frames at a time, the most urgent first.
+// Sends up to four frames of a lane, the most urgent first.
 void world::pump(node_id from, node_id to, bool bulk) {
   auto& m = members_.at(from);
   m.pumping[2 * to.value() + (bulk ? 1 : 0)] = 0;
@@ -273,53 +278,53 @@ void world::pump(node_id from, node_id to, bool bulk) {
   if (!lane.empty()) transmit(from, to, bulk);
 }
 
-// Sometimes it is the last thing that the sender sent, or the receiver got.
+// Sometimes stops the sender or the receiver right after a snapshot chunk.
 void world::chunk_arrived(node_id from, node_id to) {
-  if (healing_ || !dice_.chance(dial(fault::chunk_stop))) return;
+  if (healing_ || !dice_.chance(probability(fault::chunk_stop))) return;
   auto& m = members_.at(dice_.one_in(2) ? from : to);
   if (m.process) stop(m, dice_.one_in(2));
 }
 
 void world::deliver(wire&& w) {
   auto* to = members_.find(w.to);
-  if (to == nullptr || (addresses_change_ && !finds(members_.at(w.from), *to))) return;
+  if (to == nullptr || (addresses_change_ && !can_reach(members_.at(w.from), *to))) return;
   if (!to->process || is_cut(w.from, w.to)) return;
   int copies = 1;
   std::uint64_t delay = 100 * us + dice_.below(dice_.one_in(8) ? 5 * ms : 500 * us);
   if (!healing_) {
-    if (dice_.chance(dial(fault::loss))) return;
-    if (w.bulk && dice_.chance(dial(fault::chunk_loss))) return;
-    if (dice_.chance(dial(fault::duplicate))) copies = 2;
-    if (dice_.chance(dial(fault::delay)))
+    if (dice_.chance(probability(fault::loss))) return;
+    if (w.bulk && dice_.chance(probability(fault::chunk_loss))) return;
+    if (dice_.chance(probability(fault::duplicate))) copies = 2;
+    if (dice_.chance(probability(fault::delay)))
       delay = dice_.below(dice_.one_in(4) ? 1000 * ms : 300 * ms);
-    if (dice_.chance(dial(fault::reorder))) delay += dice_.below(20 * ms);
+    if (dice_.chance(probability(fault::reorder))) delay += dice_.below(20 * ms);
   }
   if (w.bulk) bulk_bytes_ += w.frame->body().size();
-  // What one connection carries much of stays in order, apart from these faults.
+  // Bulk frames on one connection stay in order, unless a fault above has delayed them.
   if (w.bulk && delay < 6 * ms) {
     auto& last = bulk_arrival_[{w.from, w.to}];
     delay = std::max(now_ + delay, last + 1) - now_;
     last = now_ + delay;
   }
   for (; copies > 0; --copies) {
-    // Moved in the last round. NOLINTNEXTLINE(bugprone-use-after-move)
+    // Only the last iteration moves `w`. NOLINTNEXTLINE(bugprone-use-after-move)
     later(delay, [this, w = copies > 1 ? w : std::move(w)]() mutable { arrive(std::move(w)); });
     delay += dice_.below(50 * ms);
   }
 }
 
-// The delayed may arrive after a restart of the receiver: nothing forbids it.
+// A delayed frame may arrive after its receiver has restarted, which Raft must tolerate.
 void world::arrive(wire&& w) {
   auto& m = members_.at(w.to);
   const auto from = w.from;
   const bool bulk = w.bulk;
-  if (!is_let_in(w, m.where)) return;
+  if (!passes_handshake(w, m.where)) return;
   guarded(m, m.incarnation, [w = std::move(w)](driver& d) { d.receive(w); });
   if (bulk) chunk_arrived(from, m.where.id);
 }
 
-// Frames come through connections, which begin with a handshake.
-bool world::is_let_in(const wire& w, const site& to) const {
+// Returns true if the receiver would accept a handshake from the frame's sender.
+bool world::passes_handshake(const wire& w, const site& to) const {
   const net::hello who{.role = net::peer_role::peer,
                        .cluster = clusters_[w.generation].id,
                        .node = w.from,
@@ -329,8 +334,9 @@ bool world::is_let_in(const wire& w, const site& to) const {
   const auto level = process == nullptr ? 0 : process->machine().inventory()->level;
   if (net::judge_dialler(who, {to.id, to.cluster, level})) return false;
   if (w.generation != to.generation)
-    throw failure("clusters stay apart", "node " + to_string(to.id) + " hears node " +
-                                             to_string(w.from) + " of another cluster");
+    throw failure("clusters stay apart", "node " + to_string(to.id) +
+                                             " receives a frame from node " + to_string(w.from) +
+                                             " of another cluster");
   return true;
 }
 
@@ -345,12 +351,12 @@ void world::run_client(std::uint32_t client) {
   }
   if (!a.send || !members_.contains(a.to)) return;
   trace("request", a.to, client, a.request.attempt);
-  if (!healing_ && dice_.chance(dial(fault::loss))) return;
+  if (!healing_ && dice_.chance(probability(fault::loss))) return;
   on_node(a.to, 50 * us + dice_.below(300 * us), [r = a.request](driver& d) { d.request(r); });
 }
 
 void world::reply(client_reply r) {
-  if (!healing_ && dice_.chance(dial(fault::loss))) return;
+  if (!healing_ && dice_.chance(probability(fault::loss))) return;
   later(50 * us + dice_.below(300 * us), [this, r = std::move(r)] {
     if (r.client == admission_client) return admission_answered(r);
     if (r.client == official_client) return official_answered(r);
@@ -362,64 +368,67 @@ void world::reply(client_reply r) {
   });
 }
 
-// ---------------------------------------------------------------- what drivers tell
+// ---------------------------------------------------------------- calls from drivers
 
 bool world::is_up(node_id id) const {
   const auto* m = members_.find(id);
   return m != nullptr && m->process;
 }
 
-void world::goes(node_id id) {
+void world::exits_as_removed(node_id id) {
   if (!removed_.contains(id))
-    throw failure("membership", "node " + to_string(id) + " goes, and nobody has removed it");
+    throw failure("membership",
+                  "node " + to_string(id) + " exits as removed, but was never removed");
 }
 
-// Some reigns end at once: after a few milliseconds, or with the first commit, before anybody hears
-// of it.
+// Sometimes deposes a new leader right away: after a few milliseconds, or on its first commit,
+// before any other node learns of that commit.
 void world::leads(node_id id) {
   ++counts_.elections;
-  if (members_.at(id).where.generation != generation()) return leads_former(members_.at(id));
-  if (healing_ || !dice_.chance(dial(fault::short_reign))) return;
+  if (members_.at(id).where.generation != generation()) return on_obsolete_leader(members_.at(id));
+  if (healing_ || !dice_.chance(probability(fault::short_reign))) return;
   auto& m = members_.at(id);
   if (dice_.one_in(2)) {
-    m.falls_behind = m.process->core().commit();
+    m.depose_after_index = m.process->core().commit();
     return;
   }
   later(dice_.below(dice_.one_in(2) ? 10 * ms : 100 * ms), [this, &m, incarnation = m.incarnation] {
-    if (!healing_ && m.incarnation == incarnation && m.process) fall(m);
+    if (!healing_ && m.incarnation == incarnation && m.process) depose(m);
   });
 }
 
-// Cut off, while those that were are back: so leaders return with what they could not commit and
-// others have not seen (Raft figure 8).
-void world::fall(member& m) {
+// Stops or isolates a leader. Isolating it reconnects all other nodes, so that earlier leaders
+// return with uncommitted entries that the others have not seen (Raft paper, figure 8).
+void world::depose(member& m) {
   if (dice_.one_in(4)) return stop(m, dice_.one_in(2));
   cuts_.clear();
   isolate(m.where.id);
 }
 
-void world::vm_is(const site& where, const pb::Vm& vm) {
-  if (vm.created_index() <= clusters_[where.generation].founded.value()) return;
-  const auto [birth, is_new] = vm_births_.try_emplace(vm.id(), vm.created_index());
+void world::on_vm_changed(const site& where, const pb::Vm& vm) {
+  if (vm.created_index() <= clusters_[where.generation].first_index.value()) return;
+  const auto [birth, is_new] = vm_created_at_.try_emplace(vm.id(), vm.created_index());
   if (birth->second != vm.created_index())
-    throw failure("no number comes again",
-                  "VM " + std::to_string(vm.id()) + " was another one in a former cluster");
+    throw failure(
+        "numbers are not reused",
+        "VM " + std::to_string(vm.id()) + " has the id of a different VM of a former cluster");
 }
 
 std::uint64_t world::vm_starts(const site& where, std::uint64_t vm) {
   ++counts_.vm_starts;
-  runs_alone(where, vm);
+  expect_single_instance(where, vm);
   return ++vm_runs_[vm];
 }
 
-void world::vm_goes_on(const site& where, std::uint64_t vm) {
-  runs_alone(where, vm);
+void world::vm_resumes(const site& where, std::uint64_t vm) {
+  expect_single_instance(where, vm);
   if (where.runs_of.at(vm).number != vm_runs_[vm])
-    throw failure("one node per VM", "VM " + std::to_string(vm) + " goes on on node " +
-                                         to_string(where.id) + " as it was before a later start");
+    throw failure("one node per VM", "VM " + std::to_string(vm) + " resumes on node " +
+                                         to_string(where.id) +
+                                         " although it has been started again since");
 }
 
-void world::runs_alone(const site& where, std::uint64_t vm) {
+void world::expect_single_instance(const site& where, std::uint64_t vm) {
   for (auto& [id, m] : members_) {
     m.where.expire(now_);
     if (id == where.id ? !where.orphans.contains(vm) : !m.where.runs(vm)) continue;
@@ -479,7 +488,7 @@ outcome simulate(const options& o) {
   set_check_handler([](const std::string& what) { throw failure("CHECK", what); });
   try {
     return std::make_unique<world>(o)->run();
-  } catch (const failure& f) {  // before the first event
+  } catch (const failure& f) {  // thrown before the first event
     return {.failed = true, .check = f.check(), .what = f.what()};
   }
 }

@@ -1,5 +1,5 @@
-# The simulation of a disk that no VM has most of the time, see README.md.
-blixard_library(detached_sim LINK blixard_replication blixard_state blixard_proto)  # with main()
+# The simulation of a detached disk, see README.md.
+blixard_library(detached_sim LINK blixard_replication blixard_state blixard_proto)  # includes main()
 add_executable(blixard-detached-sim ${BLIXARD_EMPTY_SOURCE})
 target_link_libraries(blixard-detached-sim PRIVATE blixard_detached_sim)
 blixard_sim_test(detached_sim_smoke 60 300 blixard-detached-sim)

@@ -1,4 +1,5 @@
-// blixard-detached-sim: runs seeds; a failing one tells what broke.
+// blixard-detached-sim: runs seeds. For a failing seed it prints the last events and the violated
+// invariant.
 #include <cstdio>
 #include <string>
 #include <string_view>
@@ -10,17 +11,17 @@ namespace {
 
 using namespace blixard::sim::detached;
 using blixard::sim::number;
-using blixard::sim::wrong;
+using blixard::sim::usage_error;
 
 constexpr const char* usage =
     "blixard-detached-sim [--seed N] [--seeds K] [--steps M] [--mutant NAME] [--hunt] [--quiet]\n"
-    "Simulates K disks that VMs use now and then, seeds N, N+1, ...; exit code 1 if an invariant\n"
-    "breaks. With --hunt: until one breaks; exit code 1 if none does. For planted bugs "
-    "(--mutant).\n";
+    "Simulates K disks that are detached most of the time, with seeds N, N+1, ...\n"
+    "Exits with 1 if an invariant is violated. --mutant injects a bug.\n"
+    "--hunt stops at the first failing seed, and exits with 1 if none fails.\n";
 
 void show(const options& o) {
   const auto again = world(o, true).run();
-  for (const auto& line : again.story) std::printf("  %s\n", line.c_str());
+  for (const auto& line : again.event_log) std::printf("  %s\n", line.c_str());
   std::printf("seed %llu FAILED: %s: %s\n", static_cast<unsigned long long>(o.seed),
               again.check.c_str(), again.what.c_str());
 }
@@ -38,7 +39,7 @@ int main(int argc, char** argv) {
       (name == "--quiet" ? quiet : hunts) = true;
       continue;
     }
-    if (i + 1 == argc) wrong("unknown or without a value: " + std::string{name}, usage);
+    if (i + 1 == argc) usage_error("unknown option or missing value: " + std::string{name}, usage);
     const char* value = argv[++i];
     if (name == "--seed")
       first.seed = number(value, usage);
@@ -47,7 +48,7 @@ int main(int argc, char** argv) {
     else if (name == "--steps")
       first.steps = number(value, usage);
     else if (name != "--mutant" || !inject_by_name(first, value))
-      wrong("unknown: " + std::string{name} + " " + value, usage);
+      usage_error("unknown option or value: " + std::string{name} + " " + value, usage);
   }
   blixard::inject(first.decisions);
   if (hunts)
@@ -58,7 +59,7 @@ int main(int argc, char** argv) {
     o.seed += n;
     const auto r = world(o, false).run();
     if (!quiet)
-      std::printf("seed %llu hash %016llx copies %llu runs %llu\n",
+      std::printf("seed %llu hash %016llx replicas %llu runs %llu\n",
                   static_cast<unsigned long long>(o.seed), static_cast<unsigned long long>(r.hash),
                   static_cast<unsigned long long>(r.made), static_cast<unsigned long long>(r.runs));
     if (!r.failed && r.runs != 0) continue;

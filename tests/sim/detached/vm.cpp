@@ -1,6 +1,6 @@
-// The time that a VM has the disk: its relay, as far as that matters for what rests afterwards
-// (tests/sim/disks has all of it). Nothing goes wrong while it starts or ends in order; it may also
-// end with its host.
+// The periods in which a VM uses the disk. The relay is modelled only as far as it affects the disk
+// after it is detached; tests/sim/disks simulates the real relay. No faults occur while the VM
+// starts or shuts down cleanly, but the VM can also die with its host.
 #include <algorithm>
 
 #include "messages/domain/vm_replicas.hpp"
@@ -25,17 +25,18 @@ void world::use() {
     ++counts_.runs;
     auto& writer = at(f_.vm("db").node());
     write();
-    if (chance_.one_in(2)) bring_up(writer);
+    if (chance_.one_in(2)) resynchronise(writer);
     if (chance_.one_in(2)) write();
     end(writer);
   }
   pb::Command c;
   c.mutable_disk_detach()->set_name("data");
   f_.run(c);
-  if (!disk()) throw failure("a disk can be taken from a VM that is stopped", "it cannot");
+  if (!disk()) throw failure("a stopped VM's disk can be detached", "the disk is still attached");
 }
 
-/// Where the cluster has it start, and from there to the next good copy.
+/// Starts the VM on the node that the cluster chooses, and fails over to other in-sync replicas if
+/// needed. Returns true if the VM runs.
 bool world::start() {
   pb::Command c;
   c.mutable_disk_attach()->set_name("data");
@@ -44,7 +45,7 @@ bool world::start() {
   const auto started = got.error() == 0 ? f_.act("db", pb::VM_START) : got;
   if (started.error() != 0) note("the VM does not start: " + started.message());
   if (started.error() != 0) return false;
-  for (std::size_t tries = 0; tries < hosts_.size(); ++tries) {
+  for (std::size_t attempts = 0; attempts < hosts_.size(); ++attempts) {
     auto vm = f_.vm("db");
     if (vm.node() == 0) {
       f_.place(vm.id(), vm.generation(), 0);
@@ -52,7 +53,7 @@ bool world::start() {
     }
     if (vm.node() == 0) return false;
     auto& on = at(vm.node());
-    if (!on.up) {  // the cluster has yet to learn that
+    if (!on.up) {  // the cluster has not noticed yet
       f_.node_down(on.id, on.incarnation);
       continue;
     }
@@ -62,9 +63,10 @@ bool world::start() {
   return false;
 }
 
-/// False: the file there is not good enough. The VM has left, where there is a better one.
+/// Opens the disk for the VM. Returns false if the file on this host is out of date; the VM then
+/// leaves the host if a better replica exists.
 bool world::open(host& writer) {
-  std::erase_if(under_way_, [&](const copying& c) { return c.from == writer.id; });
+  std::erase_if(transfers_, [&](const transfer& c) { return c.from == writer.id; });
   const auto vm = f_.vm("db");
   const auto known = replication::decision_of(vm, {});
   const auto own = std::ranges::find(known.copies, node_id{writer.id}, &replication::copy::node);
@@ -76,28 +78,28 @@ bool world::open(host& writer) {
   for (const auto& c : known.copies) {
     auto& h = at(c.node.value());
     if (h.id == writer.id || c.state != replication::copy_state::in_sync) continue;
-    const bool is_equal = h.up && proves(h, c.stamp) && h.now.says == writer.now.says;
+    const bool is_equal = h.up && proves(h, c.stamp) && h.now.file_stamp == writer.now.file_stamp;
     if (!is_equal && !known.open) (void)change(writer, change_kind::OUT, h.id, {});
   }
-  std::vector<std::uint64_t> in_step{writer.id};
+  std::vector<std::uint64_t> stamped_hosts{writer.id};
   if (!known.open)
-    for (const auto id : good_in_state())
-      if (id != writer.id) in_step.push_back(id);
+    for (const auto id : in_sync_in_state())
+      if (id != writer.id) stamped_hosts.push_back(id);
   const auto generation = f_.vm("db").copies_generation() + 1;
-  for (const auto id : in_step) stamp(at(id), generation, word::whole);
-  if (!change(writer, change_kind::OPEN, 0, in_step))
+  for (const auto id : stamped_hosts) stamp(at(id), generation, word::whole);
+  if (!change(writer, change_kind::OPEN, 0, stamped_hosts))
     throw failure("a VM opens its disks", "refused on host " + std::to_string(writer.id));
   note("the VM writes on host " + std::to_string(writer.id));
   if (!has_all(writer))
-    throw failure("what was written is there",
-                  "not all of it on host " + std::to_string(writer.id));
+    throw failure("a VM finds all its writes",
+                  "writes are missing on host " + std::to_string(writer.id));
   truth_ = writer.now.data;
   unsure_.clear();
   f_.observe("db", pb::PHASE_RUNNING);
   return true;
 }
 
-std::vector<std::uint64_t> world::good_in_state() const {
+std::vector<std::uint64_t> world::in_sync_in_state() const {
   const auto vm = f_.vm("db");
   std::vector<std::uint64_t> out;
   for (const auto& c : vm.disks(0).copies())
@@ -107,7 +109,7 @@ std::vector<std::uint64_t> world::good_in_state() const {
 
 void world::stamp(host& h, std::uint64_t generation, word is) {
   h.now.there = true;
-  h.now.says = {generation, is, 0};
+  h.now.file_stamp = {generation, is, 0};
   h.now.writer = generation;
   h.synced = h.now;
   h.writer = std::max(h.writer, generation);
@@ -117,29 +119,29 @@ bool world::change(const host& writer, change_kind::What what, std::uint64_t cop
                    const std::vector<std::uint64_t>& stamped) {
   const auto vm = f_.vm("db");
   pb::Command c;
-  auto& said = *c.mutable_copies_change();
-  said.set_vm(vm.id());
-  said.set_node(writer.id);
-  said.set_generation(vm.copies_generation());
-  said.set_what(what);
-  said.set_copy(copy);
-  said.set_opener(1 + chance_.below(1'000'000));
-  for (const auto id : stamped) said.add_stamped(id);
+  auto& request = *c.mutable_copies_change();
+  request.set_vm(vm.id());
+  request.set_node(writer.id);
+  request.set_generation(vm.copies_generation());
+  request.set_what(what);
+  request.set_copy(copy);
+  request.set_opener(1 + chance_.below(1'000'000));
+  for (const auto id : stamped) request.add_stamped(id);
   return f_.run(c).error() == 0;
 }
 
-/// Done when each good copy has it.
+/// Performs a few writes. A write is acknowledged once every in-sync replica has it.
 void world::write() {
-  const auto good = good_in_state();
+  const auto in_sync = in_sync_in_state();
   for (auto some = chance_.between(1, 5); some > 0; --some) {
     const auto cell = chance_.below(truth_.size());
     truth_.at(cell) = ++writes_;
-    for (const auto id : good) at(id).now.data.at(cell) = writes_;
+    for (const auto id : in_sync) at(id).now.data.at(cell) = writes_;
   }
-  for (const auto id : good) at(id).synced = at(id).now;
+  for (const auto id : in_sync) at(id).synced = at(id).now;
 }
 
-void world::bring_up(host& writer) {
+void world::resynchronise(host& writer) {
   const auto vm = f_.vm("db");
   for (const auto& c : vm.disks(0).copies()) {
     auto& h = at(c.node());
@@ -148,18 +150,19 @@ void world::bring_up(host& writer) {
     if (!change(writer, change_kind::REWRITE, h.id, {writer.id})) continue;
     h.now.data = writer.now.data;
     const auto generation = f_.vm("db").copies_generation() + 1;
-    auto in_step = good_in_state();
-    in_step.push_back(h.id);
-    for (const auto id : in_step) stamp(at(id), generation, word::whole);
-    (void)change(writer, change_kind::IN_SYNC, h.id, in_step);
+    auto stamped_hosts = in_sync_in_state();
+    stamped_hosts.push_back(h.id);
+    for (const auto id : stamped_hosts) stamp(at(id), generation, word::whole);
+    (void)change(writer, change_kind::IN_SYNC, h.id, stamped_hosts);
   }
 }
 
 void world::end(host& writer) {
-  if (chance_.one_in(4)) {  // what it wrote last, and nobody was told of, is on some copies
+  // the host dies, and only some replicas have the last, unacknowledged write
+  if (chance_.one_in(4)) {
     const auto cell = chance_.below(truth_.size());
     ++writes_;
-    for (const auto id : good_in_state())
+    for (const auto id : in_sync_in_state())
       if (chance_.one_in(2)) at(id).now.data.at(cell) = writes_;
     unsure_.insert(cell);
     go_down(writer, false);
@@ -167,10 +170,10 @@ void world::end(host& writer) {
     f_.act("db", pb::VM_STOP);
     return;
   }
-  const auto in_step = good_in_state();
+  const auto stamped_hosts = in_sync_in_state();
   const auto generation = f_.vm("db").copies_generation() + 1;
-  for (const auto id : in_step) stamp(at(id), generation, word::whole);
-  (void)change(writer, change_kind::CLOSE, 0, in_step);
+  for (const auto id : stamped_hosts) stamp(at(id), generation, word::whole);
+  (void)change(writer, change_kind::CLOSE, 0, stamped_hosts);
   f_.act("db", pb::VM_STOP);
   f_.observe("db", pb::PHASE_STOPPED);
 }

@@ -12,20 +12,20 @@ namespace blixard::sim::detached {
 namespace {
 
 constexpr std::uint64_t host_count = 4;
-constexpr std::uint64_t timeout = 40;  // steps that a host may be away before others get its copies
-constexpr std::uint64_t lease = 8;     // ... before the cluster knows that it is
-constexpr std::size_t story_lines = 80;
+constexpr std::uint64_t timeout = 40;  // steps until a down host's replicas are replaced
+constexpr std::uint64_t lease = 8;     // steps until the cluster declares a host down
+constexpr std::size_t event_log_lines = 80;
 using word = replication::stamp::word;
 
 constexpr std::array<std::string_view, 4> mutants{"none", "any_removal", "old_writer_stays",
                                                   "nobody_looks"};
 constexpr std::array<std::pair<std::string_view, replication_bug>, 2> bugs{
-    {{"resting_any_generation", replication_bug::detached_any_generation},
-     {"resting_unstamped", replication_bug::detached_unstamped}}};
+    {{"detached_any_generation", replication_bug::detached_any_generation},
+     {"detached_unstamped", replication_bug::detached_unstamped}}};
 
 }  // namespace
 
-std::vector<std::string_view> plantable() {
+std::vector<std::string_view> injectable_bugs() {
   std::vector<std::string_view> all{mutants.begin() + 1, mutants.end()};
   if (bugs_can_be_injected)
     for (const auto& [name, bug] : bugs) all.push_back(name);
@@ -37,7 +37,7 @@ bool inject_by_name(options& o, std::string_view name) {
   const auto inside =
       std::ranges::find(bugs, name, &std::pair<std::string_view, replication_bug>::first);
   if (around != mutants.end())
-    o.member_environment = static_cast<mutant>(around - mutants.begin());
+    o.environment_bug = static_cast<mutant>(around - mutants.begin());
   else if (inside != bugs.end() && bugs_can_be_injected)
     o.decisions = inside->second;
   else
@@ -46,14 +46,14 @@ bool inject_by_name(options& o, std::string_view name) {
 }
 
 std::string_view injected_in(const options& o) noexcept {
-  if (o.member_environment != mutant::none)
-    return mutants.at(static_cast<std::size_t>(o.member_environment));
+  if (o.environment_bug != mutant::none)
+    return mutants.at(static_cast<std::size_t>(o.environment_bug));
   for (const auto& [name, bug] : bugs)
     if (o.decisions == bug) return name;
   return {};
 }
 
-world::world(const options& o, bool tells) : chance_(o.seed), o_(o), tells_(tells) {
+world::world(const options& o, bool keeps_log) : chance_(o.seed), o_(o), keeps_log_(keeps_log) {
   for (std::uint64_t id = 1; id <= host_count; ++id) {
     hosts_.push_back({.id = id});
     auto n = state::testing::fixture::node_of(id);
@@ -75,9 +75,10 @@ world::world(const options& o, bool tells) : chance_(o.seed), o_(o), tells_(tell
 }
 
 void world::note(const std::string& what) {
-  if (!tells_) return;
-  if (counts_.story.size() == story_lines) counts_.story.erase(counts_.story.begin());
-  counts_.story.push_back(std::to_string(step_) + "  " + what);
+  if (!keeps_log_) return;
+  if (counts_.event_log.size() == event_log_lines)
+    counts_.event_log.erase(counts_.event_log.begin());
+  counts_.event_log.push_back(std::to_string(step_) + "  " + what);
 }
 
 outcome world::run() {
@@ -101,23 +102,23 @@ void world::step() {
   if (chance_.one_in(30) && h.up) h.backup = h.now;
   if (chance_.one_in(15)) use();
   lead();
-  look_for_work();
-  copy_some();
+  start_transfers();
+  advance_transfers();
   remove_files();
-  some_comes_late();
-  check_good_ones();
+  deliver_late_command();
+  check_proven_replicas();
   for (const auto& each : hosts_)
     for (const auto cell : each.now.data) counts_.hash = (counts_.hash ^ cell) * 0x100000001B3ULL;
 }
 
-// ---------------------------------------------------------------- what nodes do about it
+// ---------------------------------------------------------------- node behaviour
 
-void world::say(const pb::Command& c) {
-  if (!is_well_ && chance_.one_in(6)) late_.push_back(c);  // it comes, and comes again
-  if (is_well_ || !chance_.one_in(8)) f_.run(c);
+void world::submit(const pb::Command& c) {
+  if (!is_healed_ && chance_.one_in(6)) late_.push_back(c);  // a duplicate will arrive late
+  if (is_healed_ || !chance_.one_in(8)) f_.run(c);
 }
 
-void world::some_comes_late() {
+void world::deliver_late_command() {
   if (late_.empty() || !chance_.one_in(10)) return;
   const auto i = static_cast<std::ptrdiff_t>(chance_.below(late_.size()));
   f_.run(late_[static_cast<std::size_t>(i)]);
@@ -139,57 +140,58 @@ void world::lead() {
        std::to_string(wanted->drop()));
   pb::Command c;
   *c.mutable_copy_place() = *wanted;
-  say(c);
+  submit(c);
 }
 
-/// As actors/host/detached_disks.hpp and disks::resting_copies: who is to make copies begins with
-/// one.
-void world::look_for_work() {
+/// Models actors/host/detached_disks.hpp and runtime/disks/io/detached_replicator.hpp: the node
+/// that is responsible for the disk starts creating one missing replica.
+void world::start_transfers() {
   for (auto& h : hosts_)
-    if (h.up && h.looks) look_at_file(h);
+    if (h.up && h.must_check_file) check_file(h);
   const auto detached = disk();
   if (!detached || detached->node() == 0 || !at(detached->node()).up) return;
   auto& from = at(detached->node());
-  if (std::ranges::any_of(under_way_, [&](const copying& c) {
+  if (std::ranges::any_of(transfers_, [&](const transfer& c) {
         return c.from == from.id && c.generation == detached->generation();
       }))
     return;
   const auto& all = detached->disk().copies();
   const auto* own = copy_on(all, node_id{from.id});
-  const auto* why = replication::why_unfit(from.now.says, own == nullptr ? 0 : own->stamp());
+  const auto* why = replication::why_unfit(from.now.file_stamp, own == nullptr ? 0 : own->stamp());
   if ((why != nullptr || !from.now.there)) {
     const bool is_elsewhere =
         std::ranges::any_of(all, [&](const auto& c) { return is_good(c) && c.node() != from.id; });
     if (!is_elsewhere) return;
-    return give_up(from);
+    return report_out_of_date(from);
   }
   for (const auto& c : all) {
     if (is_good(c) || !at(c.node()).up) continue;
-    const auto made = std::ranges::find_if(made_, [&](const copying& m) {
+    const auto made = std::ranges::find_if(finished_, [&](const transfer& m) {
       return m.to == c.node() && m.from == from.id && m.generation == detached->generation() &&
              m.incarnation == from.incarnation;
     });
-    if (made != made_.end()) return say_made(*made);
-    under_way_.push_back({.from = from.id,
+    if (made != finished_.end()) return report_in_sync(*made);
+    transfers_.push_back({.from = from.id,
                           .to = c.node(),
                           .generation = detached->generation(),
-                          .mark = from.now.says,
+                          .mark = from.now.file_stamp,
                           .incarnation = from.incarnation});
     return;
   }
 }
 
-/// Once, when it has come back: maybe with another file than it had.
-void world::look_at_file(host& h) {
+/// Checks a host's file after a restart, because the host may have come back with a different one.
+void world::check_file(host& h) {
   const auto detached = disk();
-  if (!detached || o_.member_environment == mutant::nobody_looks) return;
+  if (!detached || o_.environment_bug == mutant::nobody_looks) return;
   const auto* own = copy_on(detached->disk().copies(), node_id{h.id});
-  h.looks = own != nullptr && is_good(*own) && own->stamp() != 0 && !proves(h, own->stamp());
-  if (h.looks) give_up(h);
+  h.must_check_file =
+      own != nullptr && is_good(*own) && own->stamp() != 0 && !proves(h, own->stamp());
+  if (h.must_check_file) report_out_of_date(h);
 }
 
-void world::give_up(const host& h) {
-  note("host " + std::to_string(h.id) + " has not what it is taken for");
+void world::report_out_of_date(const host& h) {
+  note("host " + std::to_string(h.id) + " reports that its replica is not in sync");
   const auto detached = disk();
   pb::Command c;
   auto& out = *c.mutable_copies_change();
@@ -199,24 +201,24 @@ void world::give_up(const host& h) {
   out.set_generation(detached->generation());
   out.set_what(pb::CopiesChange::OUT);
   out.set_incarnation(h.incarnation);
-  say(c);
+  submit(c);
 }
 
-void world::copy_some() {
+void world::advance_transfers() {
   const auto detached = disk();
-  std::erase_if(under_way_, [&](copying& c) {
+  std::erase_if(transfers_, [&](transfer& c) {
     auto& from = at(c.from);
     auto& to = at(c.to);
     if (!from.up || !to.up) return true;
-    // It hears a little later that it is not wanted any more.
+    // The node learns with some delay that the transfer is obsolete.
     const bool is_wanted = detached && detached->generation() == c.generation;
     if (!is_wanted && chance_.one_in(3)) return true;
     const bool is_first = !std::exchange(c.marked, true);
-    if (to.writer > c.generation && o_.member_environment != mutant::old_writer_stays) return true;
+    if (to.writer > c.generation && o_.environment_bug != mutant::old_writer_stays) return true;
     to.writer = std::max(to.writer, c.generation);
     to.now.there = true;
     if (is_first) {
-      to.now.says = {c.generation + 1, word::mixture, 0};
+      to.now.file_stamp = {c.generation + 1, word::mixture, 0};
       to.synced = to.now;
     }
     for (auto some = chance_.between(1, 4); some > 0 && c.next < to.now.data.size(); --some) {
@@ -224,18 +226,19 @@ void world::copy_some() {
       ++c.next;
     }
     if (c.next < to.now.data.size()) return false;
-    to.now.says = c.mark;
+    to.now.file_stamp = c.mark;
     to.now.writer = c.generation;
     to.synced = to.now;
     ++counts_.made;
-    note("host " + std::to_string(c.to) + " has what host " + std::to_string(c.from) + " has");
-    made_.push_back(c);
-    say_made(c);
+    note("host " + std::to_string(c.to) + " has received a replica from host " +
+         std::to_string(c.from));
+    finished_.push_back(c);
+    report_in_sync(c);
     return true;
   });
 }
 
-void world::say_made(const copying& c) {
+void world::report_in_sync(const transfer& c) {
   pb::Command done;
   auto& in = *done.mutable_copies_change();
   in.set_disk("default/data");
@@ -244,16 +247,16 @@ void world::say_made(const copying& c) {
   in.set_generation(c.generation);
   in.set_what(pb::CopiesChange::IN_SYNC);
   in.set_incarnation(c.incarnation);
-  say(done);
+  submit(done);
 }
 
 void world::remove_files() {
   for (auto& h : hosts_) {
     if (!h.up || !chance_.one_in(4)) continue;
-    // By what it knew a while ago.
+    // The node acts on the removal requests that it saw in an earlier step.
     const auto is_newer = [&](const std::string& removal) {
-      return o_.member_environment != mutant::any_removal &&
-             std::max(h.now.says.generation, h.now.writer) > newest_of_removal(removal);
+      return o_.environment_bug != mutant::any_removal &&
+             std::max(h.now.file_stamp.generation, h.now.writer) > newest_of_removal(removal);
     };
     for (const auto& removal : h.removals)
       if (h.now.there && removal.size() == copy_removal_bytes && !is_newer(removal)) {
@@ -265,56 +268,57 @@ void world::remove_files() {
   }
 }
 
-// ---------------------------------------------------------------- what goes wrong
+// ---------------------------------------------------------------- faults
 
 void world::go_down(host& h, bool loses_power) {
   note("host " + std::to_string(h.id) + (loses_power ? " loses power" : " is killed"));
   h.up = false;
   h.down_since = step_;
-  std::erase_if(under_way_, [&](const copying& c) { return c.from == h.id || c.to == h.id; });
+  std::erase_if(transfers_, [&](const transfer& c) { return c.from == h.id || c.to == h.id; });
   if (!loses_power) return;
   for (std::size_t i = 0; i < h.now.data.size(); ++i)
     if (chance_.one_in(2)) h.now.data.at(i) = h.synced.data.at(i);
-  h.now.says = h.synced.says;
+  h.now.file_stamp = h.synced.file_stamp;
 }
 
 void world::come_back(host& h) {
   note("host " + std::to_string(h.id) + " comes back");
-  if (!is_well_ && chance_.one_in(3)) put_back(h);
+  if (!is_healed_ && chance_.one_in(3)) revert_file(h);
   h.up = true;
-  h.looks = true;
+  h.must_check_file = true;
   auto n = state::testing::fixture::node_of(h.id);
   n.set_level(1);
   n.set_incarnation(++h.incarnation);
   f_.register_node(n);
 }
 
-/// An older file, or none, where another good copy is there: nobody survives the loss of all.
-void world::put_back(host& h) {
-  const auto others = good();
+/// Replaces the host's file with an older one or with none. This needs another in-sync replica,
+/// because no design survives the loss of all replicas.
+void world::revert_file(host& h) {
+  const auto others = proven_replicas();
   if (std::ranges::none_of(others, [&](std::uint64_t id) { return id != h.id && at(id).up; }))
     return;
   note("... with an older disk");
   h.now = h.backup && chance_.one_in(2) ? *h.backup : file{};
-  h.now.says = {};
+  h.now.file_stamp = {};
   h.synced = h.now;
 }
 
-// ---------------------------------------------------------------- what has to be true
+// ---------------------------------------------------------------- checks
 
 bool world::proves(const host& h, std::uint64_t stamp) const {
-  return h.now.there && h.now.says.is == word::whole && h.now.says.generation >= stamp;
+  return h.now.there && h.now.file_stamp.is == word::whole && h.now.file_stamp.generation >= stamp;
 }
 
-std::string world::situation() const {
+std::string world::describe_state() const {
   const auto detached = disk();
-  std::string out = ": generation " + std::to_string(detached->generation()) + ", made by host " +
+  std::string out = ": generation " + std::to_string(detached->generation()) + ", source host " +
                     std::to_string(detached->node()) + (detached->open() ? ", open" : "");
   for (const auto& c : detached->disk().copies()) {
-    const auto& says = hosts_[c.node() - 1].now.says;
+    const auto& file_stamp = hosts_[c.node() - 1].now.file_stamp;
     out += "; " + std::to_string(c.node()) + " " + pb::Disk::CopyState_Name(c.state()) + " " +
-           std::to_string(c.stamp()) + " says " + std::to_string(says.generation) + " " +
-           std::to_string(static_cast<int>(says.is));
+           std::to_string(c.stamp()) + " file stamp " + std::to_string(file_stamp.generation) +
+           " " + std::to_string(static_cast<int>(file_stamp.is));
   }
   return out;
 }
@@ -325,8 +329,8 @@ bool world::has_all(const host& h) const {
   return true;
 }
 
-/// Copies that the cluster has for good, and whose files prove it.
-std::vector<std::uint64_t> world::good() const {
+/// Returns the hosts whose replicas are in sync according to both the cluster and the file's stamp.
+std::vector<std::uint64_t> world::proven_replicas() const {
   std::vector<std::uint64_t> out;
   const auto detached = disk();
   if (!detached) return out;
@@ -335,34 +339,35 @@ std::vector<std::uint64_t> world::good() const {
   return out;
 }
 
-void world::check_good_ones() const {
-  for (const auto id : good())
+void world::check_proven_replicas() const {
+  for (const auto id : proven_replicas())
     if (!has_all(hosts_[id - 1]))
-      throw failure("a good copy has everything",
-                    "that of host " + std::to_string(id) + " has not" + situation());
+      throw failure("in-sync replicas are complete", "the replica on host " + std::to_string(id) +
+                                                         " lacks a write" + describe_state());
 }
 
 void world::heal() {
-  is_well_ = true;
-  note("everything is well again");
+  is_healed_ = true;
+  note("all faults are healed");
   late_.clear();
   for (auto& h : hosts_)
     if (!h.up) come_back(h);
-  const auto may_wait = [this] { return good().empty(); };
+  const auto may_wait = [this] { return proven_replicas().empty(); };
   constexpr int enough = 300;
   for (int i = 0; i < enough; ++i, ++step_) {
     lead();
-    look_for_work();
-    copy_some();
+    start_transfers();
+    advance_transfers();
     remove_files();
-    check_good_ones();
+    check_proven_replicas();
   }
-  if (may_wait()) return;  // no file is left that proves to be what it was: people decide
+  if (may_wait()) return;  // no file is provably up to date, so an operator must decide
   const auto detached = disk();
   const auto wanted = std::max<std::size_t>(detached->copies(), 1);
-  if (good().size() < wanted)
-    throw failure("copies come back", std::to_string(good().size()) + " good ones of " +
-                                          std::to_string(wanted) + situation());
+  if (proven_replicas().size() < wanted)
+    throw failure("lost replicas are replaced", std::to_string(proven_replicas().size()) +
+                                                    " in-sync replicas of " +
+                                                    std::to_string(wanted) + describe_state());
   use();
 }
 

@@ -1,7 +1,7 @@
-// One disk on four hosts, used by a VM now and then and resting in between, when the hosts make its
-// copies among themselves. The rules are the real ones: the state machine, what the leader asks
-// for, and whether a file may be copied. Files, processes and what goes wrong are simulated, step
-// by step.
+// Simulates one disk on four hosts. A VM uses the disk occasionally; the rest of the time the disk
+// is detached, and the hosts replicate it among themselves. The rules are product code: the state
+// machine, the leader's choice of replicas, and the test of whether a file may be copied. Files,
+// processes and faults are simulated in discrete steps.
 #pragma once
 
 #include <array>
@@ -20,21 +20,21 @@
 
 namespace blixard::sim::detached {
 
-/// Bugs of what surrounds the rules.
+/// Bugs that are injected into the simulated nodes rather than into product code.
 enum class mutant : std::uint8_t {
   none,
-  any_removal,       // a node removes what it has been given since it was told to
-  old_writer_stays,  // a copy takes what an earlier writer sends, too
-  nobody_looks,      // what has become of a file shows when somebody needs it
+  any_removal,       // an old removal request also deletes a file that the node received later
+  old_writer_stays,  // a replica also accepts data from an earlier writer
+  nobody_looks,      // a restarted node does not check its file until the file is needed
 };
 
 struct options {
   std::uint64_t seed = 1;
   std::uint64_t steps = 600;
-  mutant member_environment = mutant::none;
+  mutant environment_bug = mutant::none;
   replication_bug decisions = replication_bug::none;
 };
-[[nodiscard]] std::vector<std::string_view> plantable();
+[[nodiscard]] std::vector<std::string_view> injectable_bugs();
 [[nodiscard]] bool inject_by_name(options& o, std::string_view name);
 [[nodiscard]] std::string_view injected_in(const options& o) noexcept;
 
@@ -43,24 +43,24 @@ struct outcome {
   std::string check;
   std::string what;
   std::uint64_t hash = 0;
-  std::uint64_t made = 0;  // copies
-  std::uint64_t runs = 0;  // of the VM
-  std::vector<std::string> story;
+  std::uint64_t made = 0;  // replicas created
+  std::uint64_t runs = 0;  // runs of the VM
+  std::vector<std::string> event_log;
 };
 
-/// Each cell has the number of the write that it holds.
+/// The contents of a disk. Each cell holds the number of the write that last changed it.
 using cells = std::array<std::uint32_t, 8>;
 
 struct file {
   bool there = false;
   cells data{};
-  replication::stamp says;   // nothing, where the file is not the one that it was written for
-  std::uint64_t writer = 0;  // disks::last_written()
+  replication::stamp file_stamp;  // the file's stamp; empty if it was written for a different file
+  std::uint64_t writer = 0;       // the generation that last wrote to the file
 };
 
 class world {
  public:
-  world(const options& o, bool tells);
+  world(const options& o, bool keeps_log);
   outcome run();
 
  private:
@@ -71,19 +71,19 @@ class world {
     std::uint64_t incarnation = 1;
     file now, synced;
     std::optional<file> backup;
-    std::uint64_t writer = 0;           // generation of the last that has written to the copy here
-    bool looks = false;                 // at its file: it has just come back
-    std::vector<std::string> removals;  // as it has applied them
+    std::uint64_t writer = 0;           // generation of the last writer of this replica
+    bool must_check_file = false;       // it has just restarted and must check its file
+    std::vector<std::string> removals;  // the removal requests that it has applied
   };
-  /// The disk is copied from one host to another.
-  struct copying {
+  /// A transfer of the disk from one host to another.
+  struct transfer {
     std::uint64_t from = 0;
     std::uint64_t to = 0;
     std::uint64_t generation = 0;
-    std::size_t next = 0;  // cell
-    bool marked = false;   // as a mixture
+    std::size_t next = 0;  // the next cell to copy
+    bool marked = false;   // the target is stamped as partly rewritten
     replication::stamp mark;
-    std::uint64_t incarnation = 0;  // of who makes it
+    std::uint64_t incarnation = 0;  // the source node's incarnation
   };
 
   void step();
@@ -93,55 +93,55 @@ class world {
   }
   void note(const std::string& what);
 
-  // What nodes do about it
+  // Node behaviour
   void lead();
-  void look_for_work();
-  void look_at_file(host& h);
-  void give_up(const host& h);
-  void copy_some();
-  void say_made(const copying& c);
+  void start_transfers();
+  void check_file(host& h);
+  void report_out_of_date(const host& h);
+  void advance_transfers();
+  void report_in_sync(const transfer& c);
   void remove_files();
-  void say(const pb::Command& c);
-  void some_comes_late();
+  void submit(const pb::Command& c);
+  void deliver_late_command();
 
-  // What goes wrong
+  // Faults
   void go_down(host& h, bool loses_power);
   void come_back(host& h);
-  void put_back(host& h);
+  void revert_file(host& h);
 
-  // vm.cpp: a VM has it for a while
+  // vm.cpp: a VM uses the disk
   void use();
   [[nodiscard]] bool start();
   [[nodiscard]] bool open(host& writer);
   void write();
-  void bring_up(host& writer);
+  void resynchronise(host& writer);
   void end(host& writer);
   [[nodiscard]] bool change(const host& writer, pb::CopiesChange::What what, std::uint64_t copy,
                             const std::vector<std::uint64_t>& stamped);
-  [[nodiscard]] std::vector<std::uint64_t> good_in_state() const;
+  [[nodiscard]] std::vector<std::uint64_t> in_sync_in_state() const;
   void stamp(host& h, std::uint64_t generation, replication::stamp::word is);
 
-  // What has to be true
+  // Checks
   [[nodiscard]] bool proves(const host& h, std::uint64_t stamp) const;
-  [[nodiscard]] std::string situation() const;
+  [[nodiscard]] std::string describe_state() const;
   [[nodiscard]] bool has_all(const host& h) const;
-  [[nodiscard]] std::vector<std::uint64_t> good() const;
-  void check_good_ones() const;
+  [[nodiscard]] std::vector<std::uint64_t> proven_replicas() const;
+  void check_proven_replicas() const;
   void heal();
 
   dice chance_;
   const options& o_;
-  const bool tells_;
+  const bool keeps_log_;
   state::testing::fixture f_;
   std::vector<host> hosts_;
-  std::vector<copying> under_way_;
-  std::vector<copying> made_;
+  std::vector<transfer> transfers_;
+  std::vector<transfer> finished_;
   std::vector<pb::Command> late_;
-  cells truth_{};  // what a VM was told is written
+  cells truth_{};  // the acknowledged writes
   std::uint32_t writes_ = 0;
-  std::set<std::size_t> unsure_;  // cells that may have what nobody was told of
+  std::set<std::size_t> unsure_;  // cells that may hold an unacknowledged write
   std::uint64_t step_ = 0;
-  bool is_well_ = false;
+  bool is_healed_ = false;
   outcome counts_;
 };
 

@@ -1,5 +1,5 @@
-# The simulation of disks with copies on several hosts, see README.md.
-blixard_library(disks_sim LINK blixard_replication blixard_state blixard_proto)  # with main()
+# The simulation of replicated disks, see README.md.
+blixard_library(disks_sim LINK blixard_replication blixard_state blixard_proto)  # includes main()
 add_executable(blixard-disks-sim ${BLIXARD_EMPTY_SOURCE} ${sim_heap})
 target_link_libraries(blixard-disks-sim PRIVATE blixard_disks_sim)
 blixard_link_hot_first(blixard-disks-sim blixard_replication blixard_messages blixard_proto)
@@ -13,11 +13,11 @@ if(BLIXARD_PROFILE STREQUAL release)
   add_executable(blixard-disks-sim-mutants ${BLIXARD_EMPTY_SOURCE} ${sim_heap})
   target_link_libraries(blixard-disks-sim-mutants PRIVATE injected_disks_sim injected_cluster)
 
-  # Each must be found in 4,000 seeds (README.md has how many it took).
-  set(of_moves handed_over_early handed_over_open closed_while_it_may_run handed_to_old_copy
+  # Each bug must be found within 4,000 seeds. README.md lists how many seeds each one needed.
+  set(migration_bugs handed_over_early handed_over_open closed_while_it_may_run handed_to_old_copy
     handed_over_late source_goes_on_early source_of_another_stay source_keeps_locks goes_on_unopened
     any_memory_goes_on started_while_moving)
-  foreach(name ${of_moves}
+  foreach(name ${migration_bugs}
       copy_is_original begins_undecided any_opener old_file_starts started_early open_keeps_copies
       old_writer_starts lost_is_out wished_is_decided in_sync_wish_is_void unsynced_forgotten
       unanswered_forgotten word_believed compare_skipped no_pause remembered_too_late
@@ -30,13 +30,14 @@ if(BLIXARD_PROFILE STREQUAL release)
     if(name MATCHES ^verif)
       set(more --verify)
     endif()
-    if(name IN_LIST of_moves)
+    if(name IN_LIST migration_bugs)
       set(more --moves)
     endif()
-    if(name STREQUAL place_keeps_generation)  # few copies are taken away and come back where all else happens, too
+    # needs a replica that is removed and added again, which is rare among all faults
+    if(name STREQUAL place_keeps_generation)
       set(more --faults 60 --without refitted --without cluster_lost --without put_back --without moved)
     endif()
-    if(name STREQUAL back_after_use)  # few VMs stay frozen for so long where hosts also die
+    if(name STREQUAL back_after_use)  # needs a VM that stays frozen for long, which is rare if hosts also die
       foreach(fault daemon_killed host_killed power_lost put_back disk_error slow_disk guest_killed replaced refitted
           cluster_lost)
         list(APPEND more --without ${fault})

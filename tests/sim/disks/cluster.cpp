@@ -38,7 +38,7 @@ void cluster::begin(std::uint32_t copies) {
   if (!world_.has_disk) first->vm.clear_disks();
   first->vm.set_phase(pb::PHASE_RUNNING);
   views_.push_back(std::move(first));
-  look_after();
+  run_leader_work();
 }
 
 void cluster::follow(view& next) const {
@@ -68,7 +68,7 @@ host* cluster::leader() {
   return leader_;
 }
 
-bool cluster::is_in_touch(const host& h) {
+bool cluster::reaches_leader(const host& h) {
   const auto* const to = leader();
   return to != nullptr && h.is_up() && world_.reach(h, *to);
 }
@@ -76,9 +76,9 @@ bool cluster::is_in_touch(const host& h) {
 void cluster::propose(host& from, std::function<bool(view&)> change, std::uint64_t late_one_in) {
   const bool late = world_.chance.one_in(late_one_in);
   const auto delay = late ? world_.chance.between(50 * ms, 8 * second) : world_.takes(2 * ms);
-  // It has left its sender: that may be gone.
+  // The proposal has been sent, so it can arrive even if its sender has died.
   world_.after(delay, [this, &from, late, change = std::move(change)] {
-    if (leader() == nullptr || (!late && !is_in_touch(from))) {
+    if (leader() == nullptr || (!late && !reaches_leader(from))) {
       if (world_.chance.one_in(2)) propose(from, change);
       return;
     }
@@ -87,16 +87,16 @@ void cluster::propose(host& from, std::function<bool(view&)> change, std::uint64
   });
 }
 
-void cluster::propose(host& from, const replication::wish& wish) {
-  world_.check_found(wish);
-  if (wish.what == replication::change::hand_over) world_.contradict_hand_over();
-  world_.tempt(wish.copy ? world_.at(wish.copy) : from);
+void cluster::propose(host& from, const replication::wish& proposal) {
+  world_.check_found(proposal);
+  if (proposal.what == replication::change::hand_over) world_.contradict_hand_over();
+  world_.maybe_strike(proposal.copy ? world_.at(proposal.copy) : from);
   propose(
-      from, [this, entry = change_of(wish, {}, from.id)](view& v) { return carry_out(v, entry); },
-      // What a copy is taken for that is another one by then.
-      wish.what == replication::change::in_sync     ? 8
-      : wish.what == replication::change::hand_over ? 3
-                                                    : 40);
+      from, [this, entry = change_of(proposal, {}, from.id)](view& v) { return execute(v, entry); },
+      // Delay these more often: by the time they arrive, the replica may be a different one.
+      proposal.what == replication::change::in_sync     ? 8
+      : proposal.what == replication::change::hand_over ? 3
+                                                        : 40);
 }
 
 bool cluster::hand_over(view& v, const pb::CopiesChange& change) {
@@ -110,7 +110,7 @@ bool cluster::hand_over(view& v, const pb::CopiesChange& change) {
   return true;
 }
 
-bool cluster::carry_out(view& v, const pb::CopiesChange& change) {
+bool cluster::execute(view& v, const pb::CopiesChange& change) {
   if (change.what() == pb::CopiesChange::HAND_OVER) return hand_over(v, change);
   const auto name = pb::CopiesChange::What_Name(change.what());
   const auto done = state::change_copies(v.vm, change, 1);
@@ -120,21 +120,21 @@ bool cluster::carry_out(view& v, const pb::CopiesChange& change) {
                 done ? "done" : done.error().message.c_str());
   if (!done) return false;
   ++world_.counts.decisions;
-  if (change.what() == pb::CopiesChange::CLOSE) world_.told.closed();
+  if (change.what() == pb::CopiesChange::CLOSE) world_.acknowledged.closed();
   if (change.what() == pb::CopiesChange::OUT) ++world_.counts.outs;
   if (change.what() == pb::CopiesChange::IN_SYNC) ++world_.counts.caught_up;
   if (change.what() == pb::CopiesChange::OUT && change.copy() == change.node()) leaves_host(v);
   return true;
 }
 
-bool cluster::begin_again() {
-  const auto good = world_.good_copies();
+bool cluster::restore_older_state() {
+  const auto good = world_.proven_replicas();
   const auto from = world_.chance.below(views_.size());
   auto next = std::make_shared<view>(at(from));
   const bool any =
       std::ranges::any_of(good, [&](const host* h) { return copy_on(next->vm, h->id) != nullptr; });
   if (!any || is_unsure_of_copies(latest().vm)) return false;
-  world_.note("  cluster: it begins anew, as it was %d entries ago", int(index() - from));
+  world_.note("  cluster: restored from the state of %d entries ago", int(index() - from));
   state::doubt_copies(next->vm, latest().vm.copies_generation() + 1'000);
   next->vm.set_generation(latest().vm.generation());
   leaves_host(*next);
@@ -146,19 +146,19 @@ bool cluster::begin_again() {
   return true;
 }
 
-// --- what the leader sees to
+// --- the leader's periodic work
 
-void cluster::look_after() {
-  world_.after(100 * ms, [this] { look_after(); });
+void cluster::run_leader_work() {
+  world_.after(100 * ms, [this] { run_leader_work(); });
   if (leader() == nullptr) return;
   renew_leases();
   declare_down();
   start_somewhere();
-  cancel_hopeless_move();
-  if (world_.has_disk) place_copies();
+  cancel_migration_to_down_host();
+  if (world_.has_disk) place_replicas();
 }
 
-void cluster::cancel_hopeless_move() {
+void cluster::cancel_migration_to_down_host() {
   const auto to = latest().vm.move_to();
   if (to == 0 || lease_ends_[to - 1] > world_.now()) return;
   world_.note("  cluster: host %d is down, the VM stays", int(to));
@@ -171,9 +171,9 @@ void cluster::cancel_hopeless_move() {
 void cluster::renew_leases() {
   for (std::size_t i = 0; i < world_.hosts.size(); ++i) {
     auto& h = *world_.hosts[i];
-    if (!is_in_touch(h)) continue;
+    if (!reaches_leader(h)) continue;
     away_since_[i] = world_.now();
-    // Who was declared down has to know what it no longer owns.
+    // A host that was declared down gets a lease only after it has applied that entry.
     if (h.applied < down_at_[i] || h.lease_until > world_.now() + lease - second) continue;
     h.lease_until = world_.now() + lease;
     lease_ends_[i] = world_.now() + lease + lease_margin;
@@ -199,18 +199,18 @@ void cluster::start_somewhere() {
   if (latest().vm.node() != 0 || is_stopped_) return;
   std::vector<std::uint64_t> able;
   const auto offer = [&](std::uint64_t node) {
-    if (is_in_touch(world_.at(node_id{node})) && lease_ends_[node - 1] > world_.now())
+    if (reaches_leader(world_.at(node_id{node})) && lease_ends_[node - 1] > world_.now())
       able.push_back(node);
   };
   if (world_.has_disk) {
     for (const auto& c : latest().vm.disks(0).copies())
-      if (is_good(c) || world_.o.member_environment == mutant::started_anywhere) offer(c.node());
+      if (is_good(c) || world_.o.environment_bug == mutant::started_anywhere) offer(c.node());
   } else {
     for (const auto& h : world_.hosts) offer(h->id.value());
   }
   if (able.empty()) return;
   const auto node = able[world_.chance.below(able.size())];
-  world_.note("  cluster: the VM goes to host %d", int(node));
+  world_.note("  cluster: the VM is placed on host %d", int(node));
   (void)commit([node](view& v) {
     v.vm.set_node(node);
     v.vm.set_generation(v.vm.generation() + 1);
@@ -223,10 +223,10 @@ bool cluster::give_back(const host& h, std::uint64_t stay) {
   const auto& now = latest();
   const bool is_as_it_was = now.left_on == h.id.value() && now.left_as == stay &&
                             (!world_.has_disk || is_good_on(now.vm, h.id));
-  if (now.vm.node() != 0 || is_stopped_ || !h.is_still() ||
-      (!is_as_it_was && world_.o.member_environment != mutant::back_after_use))
+  if (now.vm.node() != 0 || is_stopped_ || !h.is_stalled() ||
+      (!is_as_it_was && world_.o.environment_bug != mutant::back_after_use))
     return false;
-  world_.note("  cluster: host %d has the VM back", int(h.id.value()));
+  world_.note("  cluster: host %d gets the VM back", int(h.id.value()));
   lease_ends_[h.id.value() - 1] = world_.now() + lease + lease_margin;
   return commit([&](view& v) {
     v.vm.set_node(h.id.value());
@@ -237,9 +237,9 @@ bool cluster::give_back(const host& h, std::uint64_t stay) {
   });
 }
 
-/// As many copies as are wanted, on hosts that are there. One that is gone is dropped when there is
-/// another in its place.
-void cluster::place_copies() {
+/// Keeps the requested number of replicas on live hosts. A replica on a lost host is dropped once
+/// it has a replacement.
+void cluster::place_replicas() {
   const auto& vm = latest().vm;
   if (is_unsure_of_copies(vm)) return;
   const auto& all = vm.disks(0).copies();
@@ -256,11 +256,11 @@ void cluster::place_copies() {
       place.set_drop(c.node());
   if (place.drop() == 0 && all.size() - int(copies_) < gone)
     for (const auto& h : world_.hosts)
-      if (copy_on(vm, h->id) == nullptr && is_in_touch(*h)) place.set_add(h->id.value());
+      if (copy_on(vm, h->id) == nullptr && reaches_leader(*h)) place.set_add(h->id.value());
   if (place.drop() == 0 && place.add() == 0) return;
   (void)commit([&](view& v) {
     const auto done = state::place_copy(v.vm, place, 1);
-    world_.note("  cluster: a copy for host %d, none for %d: %s", int(place.add()),
+    world_.note("  cluster: add a replica on host %d, drop the one on %d: %s", int(place.add()),
                 int(place.drop()), done ? "done" : done.error().message.c_str());
     return done.has_value();
   });

@@ -1,4 +1,4 @@
-// What goes wrong, one thing after another, and how it passes.
+// Injects the faults, one after another, and heals them.
 #include <algorithm>
 
 #include "messages/domain/newest_replica.hpp"
@@ -10,18 +10,18 @@
 
 namespace blixard::sim::disks {
 
-void world::problem() {
-  // Often the next thing goes wrong before the last one is over.
+void world::inject_next_fault() {
+  // Often the next fault starts before the previous one has ended.
   pass(chance.one_in(2) ? chance.between(1, 300) * ms : chance.between(300, 9'000) * ms);
   if (drawn_.empty()) return;
   auto& where = *hosts[chance.below(hosts.size())];
-  // The one that writes, and those that it writes to, matter most.
+  // Prefer the host that runs the VM, where faults matter most.
   const auto writer = state.latest().vm.node();
   strike(drawn_[chance.below(drawn_.size())],
          writer != 0 && chance.one_in(3) ? at(node_id{writer}) : where);
 }
 
-void world::tempt(host& where, std::uint64_t one_in) {
+void world::maybe_strike(host& where, std::uint64_t one_in) {
   if (drawn_.empty() || !chance.one_in(one_in)) return;
   after(takes(20 * ms), [this, &where] {
     if (!drawn_.empty()) strike(drawn_[chance.below(drawn_.size())], where);
@@ -33,7 +33,7 @@ void world::strike(fault what, host& where) {
   const auto lasts =
       chance.one_in(3) ? chance.between(1, 20) * second : chance.between(50, 3'000) * ms;
   const auto comes_back = [&](bool may_be_older) {
-    after(lasts, [this, &where, may_be_older] { bring_back(where, may_be_older); });
+    after(lasts, [this, &where, may_be_older] { restart_host(where, may_be_older); });
   };
   switch (what) {
     case fault::daemon_killed:
@@ -61,7 +61,7 @@ void world::strike(fault what, host& where) {
       where.slow_until = now_ + lasts;
       return;
     case fault::guest_killed:
-      if (where.vm && !where.is_still()) where.vm->kill_guest();
+      if (where.vm && !where.is_stalled()) where.vm->kill_guest();
       return;
     case fault::replaced:
       return replace(where);
@@ -72,7 +72,7 @@ void world::strike(fault what, host& where) {
       });
       return;
     case fault::refitted:
-      if (where.vm && !where.is_still()) where.vm->refit();
+      if (where.vm && !where.is_stalled()) where.vm->refit();
       return;
     case fault::verified:
       return ask_to_verify(chance.one_in(3));
@@ -81,22 +81,23 @@ void world::strike(fault what, host& where) {
     case fault::moved_live:
       return (void)move_to(*hosts[chance.below(hosts.size())]);
     case fault::told_to_stay:
-      return tell_to_stay();
+      return interrupt_migration();
     case fault::lags:
       where.lags_until = now_ + lasts;
       return;
     case fault::cluster_lost:
-      if (!state.begin_again()) return;
+      if (!state.restore_older_state()) return;
       for (const auto& h : hosts) {
         h->kill_all();
         h->lease_until = 0;
-        after(chance.between(0, 5'000) * ms, [this, &h = *h] { bring_back(h, false); });
+        after(chance.between(0, 5'000) * ms, [this, &h = *h] { restart_host(h, false); });
       }
       return;
   }
 }
 
-/// The copy of that host, or any. The node that runs the VM may hear of both at once.
+/// Drops the replica on this host, or a random one, and adds it again. The VM's node may apply both
+/// entries together.
 void world::replace(const host& where) {
   if (!has_disk) return;
   const auto& vm = state.latest().vm;
@@ -113,14 +114,14 @@ void world::replace(const host& where) {
       return state::place_copy(v.vm, p, 1).has_value();
     });
   };
-  if (vm.node() == 0 || !is_another_good(at(node_id{node})) || !place(0, node)) return;
-  note("  cluster: another copy for host %d", int(node));
+  if (vm.node() == 0 || !has_other_proven_replica(at(node_id{node})) || !place(0, node)) return;
+  note("  cluster: the replica on host %d is replaced", int(node));
   if (chance.one_in(2)) strike(fault::daemon_killed, at(node_id{vm.node()}));
   after(takes(50 * ms), [place, node] { (void)place(node, 0); });
 }
 
 void world::cut(host& where) {
-  const auto one = chance.below(2 * hosts.size());  // beyond the last: all of them
+  const auto one = chance.below(2 * hosts.size());  // an index past the last host cuts all links
   for (const auto& h : hosts)
     if (h.get() != &where && (one >= hosts.size() || h == hosts[one])) {
       const std::pair<std::uint64_t, std::uint64_t> pair =
@@ -130,34 +131,35 @@ void world::cut(host& where) {
     }
 }
 
-/// Another good copy proves itself: this one may go, or an older one take its place.
-bool world::is_another_good(const host& where) const {
-  if (is_unsure_of_copies(state.latest().vm)) return false;  // it could be the newest
-  return std::ranges::any_of(good_copies(), [&](const host* h) { return h != &where; });
+/// Returns true if another host has a provably in-sync replica, so that this host's replica may be
+/// lost or reverted.
+bool world::has_other_proven_replica(const host& where) const {
+  if (is_unsure_of_copies(state.latest().vm)) return false;  // this one could be the newest
+  return std::ranges::any_of(proven_replicas(), [&](const host* h) { return h != &where; });
 }
 
-void world::bring_back(host& where, bool may_be_older) {
+void world::restart_host(host& where, bool may_be_older) {
   where.powered = true;
   if (where.daemon != 0) return;
-  if (may_be_older && is_another_good(where) && !where.vm) {
+  if (may_be_older && has_other_proven_replica(where) && !where.vm) {
     const bool empty = chance.one_in(4);
     note("host %d comes back with %s", int(where.id.value()), empty ? "an empty disk" : "a backup");
     empty ? where.lose_directory() : where.put_back();
   }
-  // It knows again what it has written down.
+  // The node restarts from its persisted state, which may be up to 19 entries older.
   where.start_daemon(where.applied - std::min(where.applied, chance.below(20)));
 }
 
 void world::heal() {
-  note("everything is well again");
+  note("all faults are healed");
   drawn_.clear();
   is_healed = true;
   cuts_.clear();
-  pass(20 * second);  // what is to come back is back
+  pass(20 * second);  // let the scheduled restarts happen
   for (const auto& h : hosts) {
     h->resume();
     h->broken_until = h->slow_until = h->lags_until = 0;
-    bring_back(*h, false);
+    restart_host(*h, false);
   }
   cuts_.clear();
 }

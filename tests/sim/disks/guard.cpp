@@ -47,17 +47,17 @@ guard::guard(world& w, host& on, std::uint64_t assignment, std::uint64_t awaits)
 }
 
 std::optional<replication::wish> guard::wanted() const {
-  if (refit_) return refit_;
+  if (hot_plug_) return hot_plug_;
   return core_->wanted() ? core_->wanted() : source_.wanted();
 }
 
 bool guard::is_finished() const {
-  return !refitting_ && (!closing_ || is_dead_) && core_->is_finished();
+  return !hot_plugging_ && (!closing_ || is_dead_) && core_->is_finished();
 }
 
-/// Who stands still for a move does not hear it.
-void guard::end_in_order() {
-  if (!is_leaving() && !is_arriving() && !closing_) guest_.end_in_order();
+/// Shuts the guest down cleanly. A guest that is being migrated ignores the request.
+void guard::shut_down() {
+  if (!is_leaving() && !is_arriving() && !closing_) guest_.shut_down();
 }
 
 void guard::begin_relay() {
@@ -65,41 +65,43 @@ void guard::begin_relay() {
       .self = host_.id,
       .ranges = world_.cells / cells_per_range,
       .ops_max = 8,
-      .own = host_.file.says(world_.o.member_environment == mutant::copy_is_original),
+      .own = host_.file.trusted_stamp(world_.o.environment_bug == mutant::copy_is_original),
       .opener = world_.chance.next() | 1,
       .lag_ms = world_.lag / ms});
-  // The host knows this guard only when it is made.
+  // Deferred, because the host only refers to this guard after the constructor has returned.
   world_.after(0, [this, &on = host_, number = number_] {
     if (on.lives(number)) tick();
   });
 }
 
-// --- other disks for a guest that runs
+// --- disk hot-plug
 
 void guard::refit() {
   if (!world_.has_disk || !may_leave()) return;
-  refitting_ = true;
+  hot_plugging_ = true;
   core_->rest(now_ms());
   act();
 }
 
-/// The disks are closed: the cluster may give the VM others, or not, and the guest goes on with
-/// another relay.
-void guard::look_at_refit() {
-  if (!refitting_) return;
+/// Once the disks are closed, the cluster may or may not change them. The guest then continues with
+/// a new relay.
+void guard::advance_hot_plug() {
+  if (!hot_plugging_) return;
   if (!guest_.runs()) {
-    refitting_ = false;
-    return refit_.reset();
+    hot_plugging_ = false;
+    return hot_plug_.reset();
   }
-  if (!core_->is_finished()) return refit_.reset();  // also where it hears late that it had begun
-  if (!refit_) {
-    refit_ = {.what = replication::change::refit, .generation = core_->decided().generation};
-    refit_until_ = world_.now() + world_.chance.between(0, 1'500) * ms;
+  // also if the relay learns late that it had opened the disks
+  if (!core_->is_finished()) return hot_plug_.reset();
+  if (!hot_plug_) {
+    hot_plug_ = {.what = replication::change::refit, .generation = core_->decided().generation};
+    hot_plug_until_ = world_.now() + world_.chance.between(0, 1'500) * ms;
   }
-  if (core_->decided().generation == refit_->generation && world_.now() < refit_until_) return;
-  world_.note("host %d: another relay for the same guest", int(host_.id.value()));
-  refit_.reset();
-  refitting_ = false;
+  if (core_->decided().generation == hot_plug_->generation && world_.now() < hot_plug_until_)
+    return;
+  world_.note("host %d: the guest continues with a new relay", int(host_.id.value()));
+  hot_plug_.reset();
+  hot_plugging_ = false;
   change_relay();
 }
 
@@ -108,7 +110,7 @@ void guard::change_relay() {
   for (const auto& [node, c] : links_) c->is_open = false;
   links_.clear();
   late_.clear();
-  number_ = ++world_.last_process;  // nothing that was asked for before is heard
+  number_ = ++world_.last_process;  // discards the replies to earlier requests
   guest_.change_relay();
   begin_relay();
 }
@@ -121,7 +123,7 @@ void guard::tick() {
   host_.check_lease();
   later(50 * ms, [this] { tick(); });
   if (is_frozen()) return;
-  look_at_refit();
+  advance_hot_plug();
   watch_stream();
   if (core_->wake_ms() > now_ms()) return;
   core_->tick(now_ms());
@@ -138,7 +140,7 @@ void guard::decide(const replication::decision& d) {
   act();
 }
 
-// --- what the guest brings
+// --- calls from the guest
 
 void guard::write(std::uint32_t op, replication::stretch ranges) {
   core_->write(op, ranges, now_ms());
@@ -164,7 +166,7 @@ void guard::kill_guest() {
   if (!guest_.runs()) return;
   is_dead_ = true;
   guest_.die();
-  guest_.hand_in_rest();
+  guest_.submit_pending();
   ended(false);
 }
 
@@ -183,15 +185,15 @@ void guard::drop_links() {
   for (const auto& [node, c] : links_) drop(*c);
 }
 
-// --- what the relay wants
+// --- the relay's actions
 
 void guard::act() {
   for (core_->take(actions_); !actions_.empty(); core_->take(actions_))
-    for (const auto& a : std::exchange(actions_, {})) carry_out(a);
+    for (const auto& a : std::exchange(actions_, {})) execute(a);
   if (world_.o.moves) move();
 }
 
-void guard::carry_out(const replication::action& a) {
+void guard::execute(const replication::action& a) {
   switch (a.what) {
     case kind::forward:
       return forward(a);
@@ -202,8 +204,8 @@ void guard::carry_out(const replication::action& a) {
     case kind::hang_up:
       for (const auto& s : core_->standings())
         if (s.node == a.copy)
-          world_.note("host %d: hangs up on %d: %s", int(host_.id.value()), int(a.copy.value()),
-                      s.why.c_str());
+          world_.note("host %d: disconnects from %d: %s", int(host_.id.value()),
+                      int(a.copy.value()), s.why.c_str());
       if (const auto it = links_.find(a.copy); it != links_.end()) {
         it->second->is_open = false;
         links_.erase(it);
@@ -236,35 +238,34 @@ void guard::carry_out(const replication::action& a) {
           },
           [this, job = a.job](bool) { core_->finished(job, 0, now_ms()); });
     case kind::pause_guest:
-      check_nobody_is_held();
+      check_no_writes_held();
       lets_run_ = false;
-      return tell_qemu([this] { guest_.pause_guest(); });
+      return queue_qemu_command([this] { guest_.pause_guest(); });
     case kind::go_on:
       lets_run_ = true;
-      return tell_qemu([this] { guest_.go_on(); });
+      return queue_qemu_command([this] { guest_.go_on(); });
     case kind::begin:
       lets_run_ = true;
-      return tell_qemu(
-          [this] { guest_.runs() || target_ ? guest_.go_on_again() : guest_.begin(); });
+      return queue_qemu_command(
+          [this] { guest_.runs() || target_ ? guest_.resume_with_new_relay() : guest_.begin(); });
   }
 }
 
-/// QEMU would wait for a flush that waits for the cluster.
-void guard::check_nobody_is_held() const {
+/// Pausing QEMU now would block on a flush that is itself waiting for the cluster.
+void guard::check_no_writes_held() const {
   for (const auto& s : core_->standings())
     if (s.is == replication::standing::mode::held)
-      throw failure("no standstill while writes wait",
-                    "for host " + std::to_string(s.node.value()));
+      throw failure("no pause while writes wait", "for host " + std::to_string(s.node.value()));
 }
 
-/// One command after another.
-void guard::tell_qemu(task what) {
-  const us takes = world_.guest_hurries ? 500 : world_.takes(500);
-  qemu_listens_ = std::max(qemu_listens_, world_.now() + takes);
-  later(qemu_listens_ - world_.now(), std::move(what));
+/// QEMU executes its commands in order.
+void guard::queue_qemu_command(task what) {
+  const us takes = world_.guest_is_fast ? 500 : world_.takes(500);
+  qemu_busy_until_ = std::max(qemu_busy_until_, world_.now() + takes);
+  later(qemu_busy_until_ - world_.now(), std::move(what));
 }
 
-// --- links
+// --- connections
 
 void guard::dial(node_id to) {
   auto c = std::make_shared<connection>();
@@ -277,13 +278,14 @@ void guard::dial(node_id to) {
   };
   links_[to] = c;
   const auto welcome = [this, &w = world_, c, &on = host_, number = number_, to] {
-    const auto told = c->to->file.says(w.o.member_environment == mutant::copy_is_original);
-    send_back(w, c, [this, c, &on, number, to, told] {
+    const auto remote_stamp =
+        c->to->file.trusted_stamp(w.o.environment_bug == mutant::copy_is_original);
+    send_back(w, c, [this, c, &on, number, to, remote_stamp] {
       if (!on.lives(number) || !c->is_open) return;
       c->is_greeted = true;
       world_.note("host %d: connected to %d (stamp %d, %d)", int(on.id.value()), int(to.value()),
-                  int(told.generation), int(told.is));
-      core_->connected(to, told, now_ms());
+                  int(remote_stamp.generation), int(remote_stamp.is));
+      core_->connected(to, remote_stamp, now_ms());
       act();
     });
   };
@@ -309,13 +311,13 @@ void guard::ask(const link& c, us takes, There there, Back back, bool at_once) {
     host& h = *c->to;
     if (c->receiver != h.daemon) return send_back(w, c, c->lost);
     if (!c->is_taken) return;
-    ++h.under_way;
-    if (takes > second) say_alive(w, c, w.now() + takes);
-    // What overlaps takes effect in any order: at the beginning, or at the end.
+    ++h.in_flight;
+    if (takes > second) send_keep_alive(w, c, w.now() + takes);
+    // Overlapping requests take effect in any order: each one either at its start or at its end.
     std::optional<decltype(there(h))> early;
     if (at_once || w.chance.one_in(2)) early = there(h);
     h.later(h.daemon, takes, [this, &w, c, there, back, early] {
-      --c->to->under_way;
+      --c->to->in_flight;
       const bool breaks = w.now() < c->to->broken_until;
       auto result = early ? *early : there(*c->to);
       send_back(w, c, [this, c, back, breaks, result = std::move(result)] {
@@ -330,13 +332,13 @@ void guard::ask(const link& c, us takes, There there, Back back, bool at_once) {
   });
 }
 
-void guard::say_alive(world& w, const link& c, us until) {
+void guard::send_keep_alive(world& w, const link& c, us until) {
   c->to->later(c->receiver, 500 * ms, [this, &w, c, until] {
     if (w.now() >= until) return;
     send_back(w, c, [this, c] {
       if (c->from->lives(c->sender) && c->is_open) core_->heard(c->to->id, now_ms());
     });
-    say_alive(w, c, until);
+    send_keep_alive(w, c, until);
   });
 }
 
@@ -387,7 +389,7 @@ void guard::send_late(node_id to) {
   while (const auto next = late_[to].next()) (*next)();
 }
 
-/// Here and there are not read at the same moment.
+/// The local and the remote file are read at different moments.
 void guard::compare(const replication::action& a) {
   const bool reads_first = world_.chance.one_in(2);
   ask(
@@ -395,13 +397,13 @@ void guard::compare(const replication::action& a) {
       [ranges = a.ranges](host& h) { return read_on(h, ranges); },
       [this, a, reads_first, before = read(a.ranges)](const std::vector<record>& there) {
         core_->finished(a.job, differences(reads_first ? before : read(a.ranges), there), now_ms());
-        world_.tempt(world_.at(a.copy));
+        world_.maybe_strike(world_.at(a.copy));
       });
 }
 
-/// The same; the file here may take longer than any copy may be silent.
+/// Like compare(), but the local read may take longer than the timeout for a silent replica.
 void guard::verify(const replication::action& a) {
-  guest_.copies_while_still(a.ranges.count);
+  guest_.count_copied_ranges(a.ranges.count);
   const bool reads_first = world_.chance.one_in(2);
   const bool is_slow = world_.reads_slowly && world_.chance.one_in(8);
   const us takes_here = is_slow ? world_.chance.between(1, 25) * second : world_.takes(1 * ms);
@@ -420,15 +422,15 @@ void guard::verify(const replication::action& a) {
                          .unreadable_there = there.second},
                         now_ms());
           act();
-          world_.tempt(world_.at(a.copy));
+          world_.maybe_strike(world_.at(a.copy));
         });
       });
 }
 
-/// The guest may write while it is read: half of it is older than the other.
+/// The guest may write during the read, so the first half of the data is older than the second.
 void guard::copy(const replication::action& a) {
-  guest_.copies_while_still(a.ranges.count);
-  later(world_.takes(world_.guest_hurries ? 10 * ms : 500), [this, a, c = links_[a.copy],
+  guest_.count_copied_ranges(a.ranges.count);
+  later(world_.takes(world_.guest_is_fast ? 10 * ms : 500), [this, a, c = links_[a.copy],
                                                              before = read(a.ranges)] {
     if (!c->is_open) return;
     auto data = read(a.ranges);
@@ -437,7 +439,7 @@ void guard::copy(const replication::action& a) {
         c, world_.takes(1 * ms),
         [first = a.ranges.first * cells_per_range, data](host& h) {
           if (h.file.stamp.is == replication::stamp::word::whole)
-            throw failure("a mixture says so", "on host " + std::to_string(h.id.value()));
+            throw failure("partial replicas are marked", "on host " + std::to_string(h.id.value()));
           h.file.write(first, data);
           return true;
         },

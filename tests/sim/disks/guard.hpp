@@ -1,5 +1,6 @@
-// The guard of the running VM: carries out what the relay (runtime/disks/replication/relay.hpp)
-// decides, as the product's does with sockets, files and a thread.
+// The guard of the running VM. It executes the actions of the relay
+// (runtime/disks/replication/relay.hpp), as the product's guard does with sockets, files and a
+// thread.
 #pragma once
 
 #include <cstdint>
@@ -20,11 +21,11 @@ namespace blixard::sim::disks {
 
 class guard {
  public:
-  /// `awaits`: the try whose memory it waits for; 0: its guest boots.
+  /// `awaits` is the migration attempt whose memory the guard waits for, or 0 to boot the guest.
   guard(world& w, host& on, std::uint64_t assignment, std::uint64_t awaits = 0);
 
   [[nodiscard]] process number() const noexcept { return number_; }
-  /// The stay that it is of (pb::Vm.placed_index); 0: the VM has not come yet.
+  /// The VM's placement (pb::Vm.placed_index), or 0 while an incoming VM has not been handed over.
   [[nodiscard]] std::uint64_t assignment() const noexcept { return assignment_; }
   [[nodiscard]] std::optional<replication::wish> wanted() const;
   [[nodiscard]] bool is_finished() const;
@@ -32,20 +33,21 @@ class guard {
   [[nodiscard]] const guest& machine() const { return guest_; }
 
   void decide(const replication::decision& d);
-  void end_in_order();
-  /// Its guest is to get other disks: as they come and go while it runs.
+  void shut_down();
+  /// Models hot-plugging a disk: closes the disks and then continues with a new relay.
   void refit();
   void kill_guest();
-  /// As relay_shell::freeze: links are cut, and no time passes for the relay until the thaw.
+  /// Freezes the relay as the product's guard does: its connections are cut, and its clock stops
+  /// until thaw().
   void freeze();
   void thaw();
   [[nodiscard]] bool is_frozen() const noexcept { return frozen_at_.has_value(); }
-  /// Guard and QEMU are killed.
+  /// Called when the guard and QEMU are killed.
   void die() { guest_.die(); }
-  /// The host has no power: nothing more of it is sent.
+  /// Called on a power failure: drops all messages in flight.
   void drop_links();
 
-  // Live moves (guard_migration.cpp)
+  // Live migration (guard_migration.cpp)
   [[nodiscard]] bool is_leaving() const noexcept { return source_.is_under_way(); }
   [[nodiscard]] bool is_arriving() const noexcept { return target_ && !target_->still_ms(); }
   [[nodiscard]] bool has_arrived() const noexcept { return target_ && target_->still_ms(); }
@@ -53,13 +55,13 @@ class guard {
   [[nodiscard]] const replication::move_source& source() const noexcept { return source_; }
   [[nodiscard]] bool has_locks() const noexcept { return has_locks_; }
   [[nodiscard]] bool wants_locks() const noexcept { return wants_locks_; }
-  /// The VM is this host's: that is the stay of a guest that comes.
-  void learn_stay(const pb::Vm& vm);
-  /// The guard on that host waits for the memory of that try.
+  /// Called when the VM is assigned to this host. Records the placement of an incoming guest.
+  void learn_placement(const pb::Vm& vm);
+  /// Starts sending the memory to `target`, whose guard is waiting for attempt `generation`.
   void leave_for(host& target, std::uint64_t generation);
   void got_locks();
 
-  // For the guest
+  // Called by the guest
   void later(us delay, task what);
   void write(std::uint32_t op, replication::stretch ranges);
   void flush(std::uint32_t op);
@@ -68,10 +70,10 @@ class guard {
 
  private:
   using link = std::shared_ptr<connection>;
-  /// The way of the memory, through both nodes.
+  /// The memory stream of a migration, which passes through both node processes.
   struct stream {
     host* to = nullptr;
-    process target = 0;  // its guard
+    process target = 0;  // the target's guard
     process from_node = 0;
     process to_node = 0;
     std::uint64_t sent = 0;
@@ -82,13 +84,13 @@ class guard {
   [[nodiscard]] std::uint64_t now_ms() const;
   void change_relay();
   void begin_relay();
-  void look_at_refit();
+  void advance_hot_plug();
   void tick();
-  /// Does what the relay wants.
+  /// Executes the relay's pending actions.
   void act();
-  void carry_out(const replication::action& a);
-  void check_nobody_is_held() const;
-  void tell_qemu(task what);
+  void execute(const replication::action& a);
+  void check_no_writes_held() const;
+  void queue_qemu_command(task what);
   void dial(node_id to);
   void link_lost(node_id to, const connection* which, const std::string& why);
   void forward(const replication::action& a);
@@ -97,19 +99,21 @@ class guard {
   void verify(const replication::action& a);
   void copy(const replication::action& a);
   void write_own_stamp(const replication::action& a);
-  /// Has the receiver at the other end do something with its file that takes a while, and goes on
-  /// here with what that returns. `at_once`: before anything that comes later.
+  /// Runs `there` on the replica's host, which takes `takes`, and then runs `back` here with the
+  /// result. If `at_once` is true, the request takes effect before any later request.
   template <class There, class Back>
   void ask(const link& c, us takes, There there, Back back, bool at_once = false);
   [[nodiscard]] us sync_takes(const host& h);
-  /// Called at the other end, maybe when this is gone: as all of what ask() does there.
-  void say_alive(world& w, const link& c, us until);
+  /// Sends keep-alives during a slow request. Like the rest of the remote half of ask(), it runs on
+  /// the replica's host, possibly after this guard has been destroyed.
+  void send_keep_alive(world& w, const link& c, us until);
   [[nodiscard]] std::vector<record> read(replication::stretch ranges) const;
 
   // guard_migration.cpp
-  /// Tells the movers what the relay says, and does what they want.
+  /// Passes the relay's state to the migration's source and target state machines, and executes
+  /// their steps.
   void move();
-  void carry_out(replication::move_step step);
+  void execute(replication::move_step step);
   void let_go();
   void watch_stream();
   [[nodiscard]] bool is_broken(const stream& s) const;
@@ -125,24 +129,26 @@ class guard {
   std::map<node_id, link> links_;
   std::map<node_id, replication::send_order<task>> late_;
   std::vector<replication::action> actions_;
-  us qemu_listens_ = 0;
-  bool refitting_ = false;
-  std::optional<replication::wish> refit_;  // the disks are closed
-  us refit_until_ = 0;
+  us qemu_busy_until_ = 0;
+  bool hot_plugging_ = false;
+  /// The hot-plug proposal, set once the disks are closed.
+  std::optional<replication::wish> hot_plug_;
+  us hot_plug_until_ = 0;
   std::optional<us> frozen_at_;
-  us frozen_for_ = 0;  // all such times together
+  us frozen_for_ = 0;  // total time spent frozen
 
   replication::move_source source_;
   std::optional<replication::move_target> target_;
   std::uint64_t awaits_;
   std::shared_ptr<stream> out_;
   std::weak_ptr<stream> in_;
-  bool has_sent_ = false;  // all of it, in this try
-  bool lets_run_ = false;  // the relay does
-  bool closing_ = false;   // for a move, until there is another relay
+  bool has_sent_ = false;  // this attempt has sent all of the memory
+  bool lets_run_ = false;  // the relay allows the guest to run
+  /// the disks are closing or closed for a migration; cleared with the next relay
+  bool closing_ = false;
   bool has_locks_ = true;
   bool wants_locks_ = false;
-  bool is_dead_ = false;  // QEMU is
+  bool is_dead_ = false;  // QEMU has exited
 };
 
 }  // namespace blixard::sim::disks

@@ -1,5 +1,5 @@
-// The guard's part in a live move: carries out what the movers
-// (runtime/disks/replication/migration.hpp) decide, and plays QEMU's migration.
+// The guard's role in a live migration. It executes the steps of the source and target state
+// machines (runtime/disks/replication/migration.hpp) and simulates QEMU's memory transfer.
 #include <memory>
 #include <utility>
 
@@ -16,15 +16,15 @@ constexpr std::uint64_t memory_chunks = 8;
 }  // namespace
 
 bool guard::may_leave() const noexcept {
-  return guest_.runs() && !refitting_ && !closing_ && !is_leaving() && !is_arriving();
+  return guest_.runs() && !hot_plugging_ && !closing_ && !is_leaving() && !is_arriving();
 }
 
-void guard::learn_stay(const pb::Vm& vm) {
+void guard::learn_placement(const pb::Vm& vm) {
   if (assignment_ == 0 && vm.generation() > awaits_) assignment_ = vm.placed_index();
 }
 
 void guard::leave_for(host& target, std::uint64_t generation) {
-  // Some guests change their memory faster than it is sent.
+  // Some guests dirty their memory faster than it is sent.
   const auto needed =
       world_.chance.one_in(6) ? UINT64_MAX : world_.chance.between(1, 2) * memory_chunks;
   auto way = std::make_shared<stream>(stream{.to = &target,
@@ -34,7 +34,7 @@ void guard::leave_for(host& target, std::uint64_t generation) {
                                              .converges_at = needed});
   target.vm->in_ = way;
   if (!source_.begin(generation, now_ms())) return;
-  world_.note("host %d: its memory goes to host %d at %d", int(host_.id.value()),
+  world_.note("host %d: sends the memory to host %d, attempt %d", int(host_.id.value()),
               int(target.id.value()), int(generation));
   out_ = std::move(way);
   has_sent_ = false;
@@ -58,11 +58,11 @@ void guard::move() {
   }
   auto steps = source_.take();
   if (steps.empty() && target_) steps = target_->take();
-  for (const auto step : steps) carry_out(step);
+  for (const auto step : steps) execute(step);
   if (!steps.empty()) act();
 }
 
-void guard::carry_out(move_step step) {
+void guard::execute(move_step step) {
   switch (step) {
     case move_step::spare_guest:
       return core_->spare_guest(true, now_ms());
@@ -92,7 +92,7 @@ void guard::carry_out(move_step step) {
     case move_step::let_go:
       return let_go();
     case move_step::end:
-      world_.note("host %d: that memory is worth nothing", int(host_.id.value()));
+      world_.note("host %d: discards the obsolete memory", int(host_.id.value()));
       is_dead_ = true;
       guest_.die();
       return core_->ended(false, now_ms());
@@ -101,7 +101,7 @@ void guard::carry_out(move_step step) {
 
 void guard::let_go() {
   if (!out_) return guest_.arrive();
-  world_.note("host %d: the guest stays", int(host_.id.value()));
+  world_.note("host %d: the guest stays on the source", int(host_.id.value()));
   world_.counts.stays += has_sent_ ? 1 : 0;
   out_.reset();
   core_->spare_guest(false, now_ms());
@@ -115,7 +115,7 @@ bool guard::is_broken(const stream& s) const {
          host_.daemon != s.from_node || s.to->daemon != s.to_node || !world_.reach(host_, *s.to);
 }
 
-/// Each end notices by itself, or never, that the other one is gone.
+/// Each side detects the loss of the other independently, and possibly never.
 void guard::watch_stream() {
   if (!world_.o.moves) return;
   source_.tick(now_ms());
@@ -129,10 +129,10 @@ void guard::send_memory() {
     if (is_dead_ || !guest_.runs() || way != out_) return;
     auto& s = *out_;
     if (is_broken(s)) return end_sending(false);
-    // Who has loaded all of it says so, and that has to arrive, too.
+    // The target confirms that it has loaded all memory, and that confirmation can be lost too.
     if (s.is_loaded) return end_sending(true);
     send_memory();
-    if (s.to->is_still()) return;
+    if (s.to->is_stalled()) return;
     const bool is_last = s.sent >= (guest_.is_held() ? memory_chunks : s.converges_at);
     if (!is_last) {
       source_.sent(++s.sent, memory_chunks, now_ms());
@@ -151,9 +151,10 @@ void guard::send_memory() {
 }
 
 void guard::end_sending(bool completed) {
-  world_.note("host %d: QEMU says %s", int(host_.id.value()), completed ? "completed" : "failed");
+  world_.note("host %d: QEMU reports %s", int(host_.id.value()),
+              completed ? "completed" : "failed");
   has_sent_ = completed;
-  for (auto* h : {&host_, out_->to}) world_.tempt(*h, 4);
+  for (auto* h : {&host_, out_->to}) world_.maybe_strike(*h, 4);
   guest_.switch_over(false);
   if (completed) guest_.hold(true);
   completed ? source_.completed(now_ms()) : source_.failed("the stream has ended", now_ms());

@@ -9,34 +9,34 @@
 namespace blixard::sim::disks {
 
 void guest::begin() {
-  world_.note("host %d: the guest begins", int(host_.id.value()));
+  world_.note("host %d: the guest boots", int(host_.id.value()));
   ++world_.counts.starts;
   runs_ = true;
   check_alone();
   last_step_ = ++world_.last_step;
-  world_.told.check(host_.file, host_.power_lost, host_.id);
-  world_.told.restart(host_.file, world_.now(), host_.id);
+  world_.acknowledged.check(host_.file, host_.power_lost, host_.id);
+  world_.acknowledged.restart(host_.file, world_.now(), host_.id);
   next();
 }
 
 void guest::check_alone() const {
   for (const auto& h : world_.hosts)
     if (h.get() != &host_ && h->vm && h->vm->machine().runs() && !h->vm->machine().is_held() &&
-        !h->is_still())
+        !h->is_stalled())
       throw failure("one writer at a time", "hosts " + std::to_string(host_.id.value()) + " and " +
                                                 std::to_string(h->id.value()) + " run the VM");
 }
 
-// --- moves
+// --- live migration
 
 void guest::load(const guest& from) noexcept {
   last_step_ = from.last_step_;
   runs_ = held_ = true;
 }
 
-/// It knows of every write that was done, and has none under way.
+/// Resumes the guest on the target. It expects every acknowledged write, and has none in flight.
 void guest::arrive() {
-  world_.note("host %d: the guest goes on with its memory", int(host_.id.value()));
+  world_.note("host %d: the guest resumes from the migrated memory", int(host_.id.value()));
   ++world_.counts.arrivals;
   held_ = false;
   step();
@@ -44,22 +44,23 @@ void guest::arrive() {
   const auto& vm = world_.state.latest().vm;
   if (vm.node() == host_.id.value() && !vm.disks_open())
     throw failure("a guest runs on open disks", "on host " + std::to_string(host_.id.value()));
-  const auto done = world_.told.all_done();
+  const auto done = world_.acknowledged.all_done();
   for (std::size_t i = 0; i < done.size(); ++i)
     if (host_.file.cached[i] != done[i])
       throw failure("no write is lost", "cell " + std::to_string(i) + " has write " +
                                             std::to_string(host_.file.cached[i]) +
-                                            " after a live move, done was " +
+                                            " after a live migration, but the guest expects " +
                                             std::to_string(done[i]));
-  world_.told.restart(host_.file, world_.now(), host_.id);
+  world_.acknowledged.restart(host_.file, world_.now(), host_.id);
 }
 
-/// Whatever a guest does may reach the world: no other one must have done anything since its last.
+/// Any step of a guest may be visible outside, so no other instance of the guest may have taken a
+/// step since this one's last.
 void guest::step() {
   if (!world_.o.moves) return;
   check_alone();
   if (last_step_ != world_.last_step)
-    throw failure("no old memory goes on", "on host " + std::to_string(host_.id.value()));
+    throw failure("stale memory never resumes", "on host " + std::to_string(host_.id.value()));
   last_step_ = ++world_.last_step;
 }
 
@@ -80,8 +81,8 @@ replication::stretch guest::ranges_of(const request& r) const {
 }
 
 void guest::next() {
-  const bool pauses = !world_.guest_hurries && world_.chance.one_in(60);
-  const auto usual = world_.guest_hurries ? 500 : 6 * ms;
+  const bool pauses = !world_.guest_is_fast && world_.chance.one_in(60);
+  const auto usual = world_.guest_is_fast ? 500 : 6 * ms;
   guard_.later(pauses ? world_.chance.between(100, 1'500) * ms : world_.takes(usual), [this] {
     if (!runs_) return;
     issue();
@@ -90,7 +91,7 @@ void guest::next() {
 }
 
 void guest::issue() {
-  if (stands_ || held_ || switches_) return;
+  if (pausing_ || held_ || switches_) return;
   step();
   if (ends_ || !world_.guest_writes) return;
   const auto free = std::ranges::find(requests_, false, &request::used);
@@ -98,13 +99,13 @@ void guest::issue() {
   check_alone();
   request r{.used = true, .is_flush = world_.chance.one_in(5)};
   if (!r.is_flush) {
-    // Half of them where others were, as guests do.
-    const bool anywhere = world_.guest_hurries || world_.chance.one_in(2);
+    // Half of the writes go to a hot region, as in real guests.
+    const bool anywhere = world_.guest_is_fast || world_.chance.one_in(2);
     const auto span = anywhere ? world_.cells : world_.cells / 8;
-    r.count = world_.guest_hurries ? 1 : 1 + world_.chance.below(world_.chance.one_in(10) ? 24 : 3);
+    r.count = world_.guest_is_fast ? 1 : 1 + world_.chance.below(world_.chance.one_in(10) ? 24 : 3);
     r.first = world_.chance.below(std::max(span, r.count + 1) - r.count);
     if (is_written(r.first, r.count)) return;
-    r.what = world_.told.begins(r.first, r.count);
+    r.what = world_.acknowledged.begins(r.first, r.count);
     ++world_.counts.writes;
   }
   *free = std::move(r);
@@ -115,7 +116,7 @@ void guest::start(std::uint32_t op) {
   auto& r = requests_[op];
   r.number = ++last_;
   r.since = world_.now();
-  if (r.is_flush) r.covers = world_.told.all_done();
+  if (r.is_flush) r.covers = world_.acknowledged.all_done();
   const auto mine = [this, op, number = r.number] {
     return requests_[op].used && requests_[op].number == number;
   };
@@ -140,7 +141,7 @@ void guest::reach_file(std::uint32_t op) {
 void guest::reach_relay(std::uint32_t op) {
   auto& r = requests_[op];
   r.given = true;
-  world_.told.given(r.is_flush ? 0 : r.what);
+  world_.acknowledged.given(r.is_flush ? 0 : r.what);
   r.is_flush ? guard_.flush(op) : guard_.write(op, ranges_of(r));
 }
 
@@ -152,24 +153,24 @@ void guest::answered(std::uint32_t op) {
 void guest::end_if_done(std::uint32_t op) {
   auto& r = requests_[op];
   if (!r.used || !r.here || !r.there) return;
-  check_copies(r);
+  check_replicas(r);
   if (r.is_flush)
-    world_.told.synced(r.covers, world_.now());
+    world_.acknowledged.synced(r.covers, world_.now());
   else
-    world_.told.done(r.first, r.count, r.what, r.since, world_.now());
+    world_.acknowledged.done(r.first, r.count, r.what, r.since, world_.now());
   r.used = false;
-  if (is_idle()) come_to_rest();
+  if (is_idle()) finish_quiescing();
 }
 
-/// What the guest hears now is true of every copy that the cluster has for good.
-void guest::check_copies(const request& r) const {
-  if (world_.lag != 0) return;  // but they are seen when it starts from them
-  for (const auto* h : world_.good_copies()) {
-    const auto report_error = [&](std::size_t cell, record there, record told) {
-      throw failure("done means on all good copies", "host " + std::to_string(h->id.value()) +
-                                                         " has write " + std::to_string(there) +
-                                                         " in cell " + std::to_string(cell) +
-                                                         ", done is " + std::to_string(told));
+/// Checks that a request that is being acknowledged has reached every in-sync replica.
+void guest::check_replicas(const request& r) const {
+  if (world_.lag != 0) return;  // lagging replicas are checked when a VM starts from them
+  for (const auto* h : world_.proven_replicas()) {
+    const auto report_error = [&](std::size_t cell, record there, record acknowledged) {
+      throw failure("acknowledged writes are replicated",
+                    "host " + std::to_string(h->id.value()) + " has write " +
+                        std::to_string(there) + " in cell " + std::to_string(cell) +
+                        ", but the guest expects " + std::to_string(acknowledged));
     };
     for (std::size_t i = 0; i < r.covers.size(); ++i)
       if (h->file.durable[i] < r.covers[i]) report_error(i, h->file.durable[i], r.covers[i]);
@@ -179,33 +180,33 @@ void guest::check_copies(const request& r) const {
   }
 }
 
-// --- standing still, and the end
+// --- pausing and shutting down
 
 void guest::pause_guest() {
   copied_ = 0;
-  stands_ = true;
+  pausing_ = true;
   last_flush_ = false;
-  if (is_idle()) come_to_rest();
+  if (is_idle()) finish_quiescing();
 }
 
 void guest::go_on() {
-  stands_ = false;
-  is_still_ = false;
+  pausing_ = false;
+  is_paused_ = false;
 }
 
 void guest::change_relay() {
-  for (auto& r : requests_) r.used = false;  // but for a flush there is none
+  for (auto& r : requests_) r.used = false;  // only a flush can be pending
   last_flush_ = false;
 }
 
-void guest::go_on_again() {
-  world_.told.goes_on();
+void guest::resume_with_new_relay() {
+  world_.acknowledged.reopened();
   go_on();
   next();
-  if (ends_ && is_idle()) come_to_rest();
+  if (ends_ && is_idle()) finish_quiescing();
 }
 
-void guest::end_in_order() {
+void guest::shut_down() {
   if (!runs_ || ends_) {
     if (!runs_ && !ends_) guard_.ended(true);
     ends_ = true;
@@ -213,19 +214,19 @@ void guest::end_in_order() {
   }
   ends_ = true;
   last_flush_ = false;
-  if (is_idle()) come_to_rest();
+  if (is_idle()) finish_quiescing();
 }
 
-/// What is copied meanwhile is bounded by what the guest had under way, and a little.
-void guest::copies_while_still(std::uint64_t ranges) {
-  copied_ += is_still_ ? ranges : 0;
-  const auto widest = world_.guest_hurries ? 1 : 13;
+/// Checks that a pause copies little more than the guest had in flight.
+void guest::count_copied_ranges(std::uint64_t ranges) {
+  copied_ += is_paused_ ? ranges : 0;
+  const auto widest = world_.guest_is_fast ? 1 : 13;
   if (copied_ > 3 * (16 + 2 * requests_.size() * widest))
-    throw failure("standstills are short", std::to_string(copied_) + " ranges are copied in one");
+    throw failure("pauses are short", std::to_string(copied_) + " ranges are copied in one pause");
 }
 
-void guest::come_to_rest() {
-  if (!runs_ || (!stands_ && !ends_) || (is_still_ && !ends_)) return;
+void guest::finish_quiescing() {
+  if (!runs_ || (!pausing_ && !ends_) || (is_paused_ && !ends_)) return;
   if (!std::exchange(last_flush_, true)) {
     requests_[0] = {.used = true, .is_flush = true};
     return start(0);
@@ -234,7 +235,7 @@ void guest::come_to_rest() {
     runs_ = false;
     return guard_.ended(true);
   }
-  is_still_ = true;
+  is_paused_ = true;
   guard_.paused();
 }
 
@@ -245,7 +246,7 @@ void guest::die() {
   runs_ = false;
 }
 
-void guest::hand_in_rest() {
+void guest::submit_pending() {
   for (std::uint32_t op = 0; op < requests_.size(); ++op) {
     const auto& r = requests_[op];
     if (r.used && !r.given && world_.chance.one_in(2)) reach_relay(op);

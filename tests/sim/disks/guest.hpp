@@ -1,6 +1,7 @@
-// A guest and its QEMU: writes numbered records to cells of its disk, some at a time, syncs now and
-// then, and remembers what it was told is done. QEMU gives each write to the local file and to the
-// relay, in any order, and the guest hears "done" when both have it.
+// A guest and its QEMU. The guest writes numbered records to the cells of its disk, several at a
+// time, flushes occasionally, and records which requests were acknowledged. QEMU passes each write
+// to the local file and to the relay, in any order, and acknowledges it when both have completed
+// it.
 #pragma once
 
 #include <array>
@@ -21,15 +22,15 @@ class guest {
   struct request {
     bool used = false;
     bool is_flush = false;
-    bool here = false;   // the file has it
-    bool given = false;  // the relay was told
-    bool there = false;  // the relay has answered
+    bool here = false;   // the local file has completed it
+    bool given = false;  // the relay has received it
+    bool there = false;  // the relay has completed it
     std::uint64_t number = 0;
-    std::size_t first = 0;  // cells
+    std::size_t first = 0;  // the first cell
     std::size_t count = 0;
     record what = 0;
     us since = 0;
-    std::vector<record> covers;  // of a flush
+    std::vector<record> covers;  // for a flush: the writes that it makes durable
   };
 
   guest(world& w, host& on, guard& g) : world_(w), host_(on), guard_(g) {}
@@ -37,22 +38,22 @@ class guest {
   void begin();
   void pause_guest();
   void go_on();
-  /// While it stands still. It goes on when the new one lets it.
+  /// Called while the guest is paused. The guest resumes when the new relay allows it.
   void change_relay();
-  void go_on_again();
-  void copies_while_still(std::uint64_t ranges);
-  /// The relay has answered.
+  void resume_with_new_relay();
+  void count_copied_ranges(std::uint64_t ranges);
+  /// Called when the relay has completed a request.
   void answered(std::uint32_t op);
-  void end_in_order();
-  /// Killed: of its writes to the file here some arrive.
+  void shut_down();
+  /// Kills QEMU. Some of its pending writes still reach the local file.
   void die();
-  /// For a guard that lives on: gives the relay what QEMU had sent, or some of it.
-  void hand_in_rest();
-  /// For a move: it begins nothing new, whatever the relay says.
+  /// If the guard survives QEMU, gives the relay some of the requests that QEMU had already sent.
+  void submit_pending();
+  /// While held for a migration, the guest starts no requests, even if the relay allows them.
   void hold(bool held) noexcept { held_ = held; }
-  /// QEMU stops it by itself for the last of its memory, and lets it go on if that fails.
+  /// QEMU pauses the guest to send the last of its memory, and resumes it if that fails.
   void switch_over(bool switches) noexcept { switches_ = switches; }
-  /// With the memory of that one, and held.
+  /// Takes over the memory of another guest, and stays held.
   void load(const guest& from) noexcept;
   void arrive();
   [[nodiscard]] bool is_held() const noexcept { return held_; }
@@ -68,10 +69,11 @@ class guest {
   void reach_file(std::uint32_t op);
   void reach_relay(std::uint32_t op);
   void end_if_done(std::uint32_t op);
-  void check_copies(const request& r) const;
+  void check_replicas(const request& r) const;
   void check_alone() const;
-  /// Nothing is under way: syncs, then stands still or ends.
-  void come_to_rest();
+  /// Called when no request is in flight. If a pause or shutdown is pending, flushes and then
+  /// completes it.
+  void finish_quiescing();
   [[nodiscard]] bool is_written(std::size_t first, std::size_t count) const;
   [[nodiscard]] replication::stretch ranges_of(const request& r) const;
 
@@ -80,15 +82,15 @@ class guest {
   guard& guard_;
   std::array<request, 8> requests_;
   std::uint64_t last_ = 0;
-  std::uint64_t copied_ = 0;     // ranges, in this standstill
-  std::uint64_t last_step_ = 0;  // that its memory knows of
+  std::uint64_t copied_ = 0;     // ranges copied during the current pause
+  std::uint64_t last_step_ = 0;  // the last step that this guest's memory includes
   bool runs_ = false;
   bool held_ = false;
   bool switches_ = false;
-  bool stands_ = false;  // still, or about to
-  bool is_still_ = false;
+  bool pausing_ = false;  // paused, or about to be
+  bool is_paused_ = false;
   bool ends_ = false;
-  bool last_flush_ = false;  // the one before it rests
+  bool last_flush_ = false;  // the flush before a pause or shutdown has been issued
 };
 
 }  // namespace blixard::sim::disks

@@ -21,7 +21,7 @@ bool host::lives(process p) const {
 void host::later(process p, us delay, task what) {
   world_.after(delay, [this, p, what = std::move(what)]() mutable {
     if (!lives(p)) return;
-    if (p == daemon ? suspended : is_still())
+    if (p == daemon ? suspended : is_stalled())
       waiting_.push_back({p, std::move(what)});
     else
       what();
@@ -33,15 +33,15 @@ void host::start_daemon(std::size_t applied_at_most) {
   daemon = ++world_.last_process;
   applied = std::min(applied, applied_at_most);
   registered_ = 0;
-  carried_.reset();
+  forwarded_.reset();
   starting_ = false;
-  learn();
+  apply_log();
 }
 
 void host::kill_daemon() {
   if (daemon == 0) return;
   daemon = 0;
-  under_way = 0;
+  in_flight = 0;
   if (writer && writer->is_taken) send_back(world_, writer, writer->lost);
   writer.reset();
 }
@@ -55,16 +55,16 @@ void host::kill_all() {
 }
 
 void host::lose_power() {
-  const bool wrote = (vm && !vm->is_arriving()) || world_.told.ran_on() == id;
+  const bool wrote = (vm && !vm->is_arriving()) || world_.acknowledged.ran_on() == id;
   if (vm) vm->drop_links();
   writer.reset();
   kill_all();
   powered = false;
   power_lost = world_.now();
   file.lose_power(world_.chance);
-  const auto good = world_.good_copies();
+  const auto good = world_.proven_replicas();
   if (world_.lag != 0 && !wrote && std::ranges::count(good, this) != 0)
-    world_.told.check_late(file);
+    world_.acknowledged.check_late(file);
 }
 
 void host::suspend(us time) {
@@ -83,24 +83,24 @@ void host::resume() {
 void host::run_waiting() {
   for (auto& w : std::exchange(waiting_, {})) {
     if (!lives(w.who)) continue;
-    if (w.who != daemon && is_still())
+    if (w.who != daemon && is_stalled())
       waiting_.push_back(std::move(w));
     else
       w.what();
   }
 }
 
-bool host::is_still() const { return suspended || (vm && vm->is_frozen()); }
+bool host::is_stalled() const { return suspended || (vm && vm->is_frozen()); }
 
 void host::check_lease() {
   if (!vm || vm->is_frozen() || world_.now() < lease_until ||
-      world_.o.member_environment == mutant::lease_outlived)
+      world_.o.environment_bug == mutant::lease_outlived)
     return;
   world_.note("host %d: no lease, the VM is frozen", int(id.value()));
   vm->freeze();
 }
 
-// --- copies of its directory
+// --- backups of the data directory
 
 void host::back_up() { backup_ = {file, applied}; }
 
@@ -111,12 +111,12 @@ void host::put_back() {
   applied = std::min(applied, backup_->applied);
 }
 
-/// A copy that is none any more since that generation. What was written later is another one, which
-/// this node has yet to hear of.
+/// Removes a replica that was dropped in generation `since`. A file with a newer stamp is kept: it
+/// is a new replica that this node has not learned of yet.
 void host::remove_file(std::uint64_t since) {
   if (file.stamp.generation > since) return;
   if (writer && std::exchange(writer->is_taken, false)) send_back(world_, writer, writer->lost);
-  if (under_way != 0) return;  // not yet
+  if (in_flight != 0) return;  // try again later
   writer.reset();
   file = replica_file(world_.cells);
 }
@@ -126,10 +126,10 @@ void host::lose_directory() {
   applied = 0;
 }
 
-// --- the copy that another host's guard writes to
+// --- the replica, written by another host's guard
 
 void host::when_written(task then) {
-  if (under_way == 0) return then();
+  if (in_flight == 0) return then();
   later(daemon, 1 * ms, [this, then = std::move(then)] { when_written(then); });
 }
 
@@ -139,59 +139,60 @@ void host::accept(const std::shared_ptr<connection>& c, task accepted) {
     return send_back(world_, c, c->lost);
   const auto former = std::exchange(writer, c);
   c->receiver = daemon;
-  if (world_.o.member_environment == mutant::old_writer_stays) return accepted();
+  if (world_.o.environment_bug == mutant::old_writer_stays) return accepted();
   if (former && std::exchange(former->is_taken, false)) send_back(world_, former, former->lost);
   when_written(std::move(accepted));
 }
 
-// --- the daemon's part
+// --- the node process
 
-void host::learn() {
-  later(daemon, world_.chance.between(5, 60) * ms, [this] { learn(); });
-  if (!world_.state.is_in_touch(*this)) return;
+void host::apply_log() {
+  later(daemon, world_.chance.between(5, 60) * ms, [this] { apply_log(); });
+  if (!world_.state.reaches_leader(*this)) return;
   if (vm && world_.state.give_back(*this, vm->assignment())) registered_ = 0;
   const auto newest = world_.state.index();
   if (registered_ == 0) registered_ = newest;
   if (world_.now() >= lags_until)
     applied = world_.chance.one_in(8) ? world_.chance.between(applied, newest) : newest;
-  look();
+  reconcile();
 }
 
-void host::look() {
+void host::reconcile() {
   const auto& v = world_.state.at(applied);
   const bool is_sure = applied >= registered_;
   const bool is_mine = v.vm.node() == id.value();
   if (vm) {
-    if (is_mine) vm->learn_stay(v.vm);
-    // While a node has its lease it takes what runs for the VM that it is to run.
-    const bool is_left_to_mover =
+    if (is_mine) vm->learn_placement(v.vm);
+    // The migration state machines decide the outcome for a guest that is arriving, or that is
+    // leaving while the node has its lease.
+    const bool is_migration_pending =
         vm->assignment() == 0 || (is_mine && vm->is_leaving() && !vm->is_frozen());
-    if (is_sure && !is_left_to_mover && (!is_mine || v.vm.placed_index() != vm->assignment())) {
-      world_.note("host %d: the VM is not here any more", int(id.value()));
+    if (is_sure && !is_migration_pending && (!is_mine || v.vm.placed_index() != vm->assignment())) {
+      world_.note("host %d: the VM is no longer placed here", int(id.value()));
       vm->die();
       vm.reset();
       return;
     }
     if (vm->is_frozen()) {
       if (!is_sure || world_.now() >= lease_until) return;
-      world_.note("host %d: the VM goes on", int(id.value()));
+      world_.note("host %d: the VM resumes", int(id.value()));
       ++world_.counts.thaws;
       vm->thaw();
       run_waiting();
     }
-    return look_after_guard(v);
+    return supervise_guard(v);
   }
-  look_without_guard(v, is_sure);
+  reconcile_without_guard(v, is_sure);
 }
 
-void host::look_without_guard(const view& v, bool is_sure) {
+void host::reconcile_without_guard(const view& v, bool is_sure) {
   const bool is_mine = v.vm.node() == id.value();
   if (is_mine && is_sure) report_without_guest(v.vm);
   const bool waits =
       v.leaving || is_leaving(v.vm) ||
-      (may_be_handed_over(v.vm) && world_.o.member_environment != mutant::started_while_moving);
+      (may_be_handed_over(v.vm) && world_.o.environment_bug != mutant::started_while_moving);
   if (is_mine && !waits && world_.now() < lease_until &&
-      (is_sure || world_.o.member_environment == mutant::started_early))
+      (is_sure || world_.o.environment_bug == mutant::started_early))
     return start_guard(v.vm.placed_index());
   if (is_mine && v.leaving && is_sure)
     world_.state.propose(*this, [of = v.vm.generation()](view& next) {
@@ -203,16 +204,16 @@ void host::look_without_guard(const view& v, bool is_sure) {
   if (is_sure && copy_on(v.vm, id) == nullptr) remove_file(v.vm.copies_generation());
 }
 
-void host::look_after_guard(const view& v) {
+void host::supervise_guard(const view& v) {
   vm->decide(replication::decision_of(v.vm));
-  if (v.vm.node() == id.value() && (v.leaving || is_leaving(v.vm))) vm->end_in_order();
+  if (v.vm.node() == id.value() && (v.leaving || is_leaving(v.vm))) vm->shut_down();
   if (vm->is_finished()) {
     world_.note("host %d: the VM has ended", int(id.value()));
     vm.reset();
     return;
   }
-  carry_wish();
-  look_after_move(v.vm);
+  forward_proposal();
+  supervise_migration(v.vm);
 }
 
 void host::start_guard(std::uint64_t assignment) {
@@ -220,7 +221,7 @@ void host::start_guard(std::uint64_t assignment) {
     if (world_.now() >= lease_until) return;
     world_.note("host %d: starts the VM", int(id.value()));
     vm = std::make_shared<guard>(world_, *this, assignment);
-    look();
+    reconcile();
   });
 }
 
@@ -231,21 +232,21 @@ void host::claim_disk(task then) {
     starting_ = false;
     then();
   };
-  if (world_.o.member_environment == mutant::old_writer_starts) return claimed();
+  if (world_.o.environment_bug == mutant::old_writer_starts) return claimed();
   const auto former = std::exchange(writer, nullptr);
   if (former && std::exchange(former->is_taken, false)) send_back(world_, former, former->lost);
   when_written(claimed);
 }
 
-void host::carry_wish() {
-  const auto wish = vm->wanted();
-  if (!wish) return carried_.reset();
-  if (carried_ == wish &&
-      (replication::is_progress(*wish) || world_.now() < carried_at_ + 300 * ms))
+void host::forward_proposal() {
+  const auto proposal = vm->wanted();
+  if (!proposal) return forwarded_.reset();
+  if (forwarded_ == proposal &&
+      (replication::is_progress(*proposal) || world_.now() < forwarded_at_ + 300 * ms))
     return;
-  carried_ = wish;
-  carried_at_ = world_.now();
-  world_.state.propose(*this, *wish);
+  forwarded_ = proposal;
+  forwarded_at_ = world_.now();
+  world_.state.propose(*this, *proposal);
 }
 
 }  // namespace blixard::sim::disks

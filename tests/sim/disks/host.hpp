@@ -1,5 +1,6 @@
-// A host: its power, its processes, its copy of the disk, and the daemon's part in all this: takes
-// writes for the copy, starts and ends the VM, carries the relay's wishes to the cluster.
+// A host, with its power, its processes and its replica of the disk. The node process ("daemon")
+// accepts writes for the replica, starts and stops the VM, and forwards the relay's proposals to
+// the cluster.
 #pragma once
 
 #include <cstdint>
@@ -24,17 +25,17 @@ class host {
   node_id id;
   bool powered = true;
   bool suspended = false;
-  process daemon = 0;  // 0: none runs
+  process daemon = 0;  // 0 if the node process is not running
   std::shared_ptr<guard> vm;
   us lease_until = 0;
-  us power_lost = 0;                        // when it was last
-  us broken_until = 0;                      // its disk refuses writes
+  us power_lost = 0;                        // time of the last power failure
+  us broken_until = 0;                      // its disk rejects writes
   us slow_until = 0;                        // its syncs take seconds
-  us lags_until = 0;                        // it applies nothing
-  std::optional<std::uint64_t> unreadable;  // a range, for comparisons that somebody asks for
+  us lags_until = 0;                        // it applies no log entries
+  std::optional<std::uint64_t> unreadable;  // a range that verification cannot read
   replica_file file;
-  std::shared_ptr<connection> writer;  // who may write to the file
-  int under_way = 0;                   // requests of writers that are being carried out
+  std::shared_ptr<connection> writer;  // the connection that may write to the file
+  int in_flight = 0;                   // remote requests in progress
   std::size_t applied = 0;
 
   // Processes
@@ -45,25 +46,27 @@ class host {
   void suspend(us time);
   void resume();
   [[nodiscard]] bool lives(process p) const;
-  /// What a process does later, if it still lives then. A host that is suspended does it when it
-  /// goes on, and so does a VM that is frozen.
+  /// Runs `what` after a delay if process `p` is still alive. A suspended host or a frozen VM runs
+  /// it after resuming.
   void later(process p, us delay, task what);
   [[nodiscard]] bool is_up() const { return powered && !suspended && daemon != 0; }
 
-  // Copies of its directory
+  // Backups of its data directory
   void back_up();
   void put_back();
   void lose_directory();
   [[nodiscard]] bool has_backup() const { return backup_.has_value(); }
 
-  /// A connection for writing to the copy: then `accepted`, or lost() there.
+  /// Handles a connection that wants to write to the replica. Either calls `accepted` or makes the
+  /// sender call lost().
   void accept(const std::shared_ptr<connection>& c, task accepted);
-  /// Starts a guard that waits for the memory of that try. False: not now.
+  /// Starts a guard that waits for the memory of migration attempt `generation`. Returns false if
+  /// the host is not ready for it.
   [[nodiscard]] bool receive(std::uint64_t generation);
-  /// Freezes the VM where there is no lease.
+  /// Freezes the VM if the lease has expired.
   void check_lease();
-  /// Its VM does nothing: the host is suspended, or the VM is frozen.
-  [[nodiscard]] bool is_still() const;
+  /// Returns true if the VM cannot run, because the host is suspended or the VM is frozen.
+  [[nodiscard]] bool is_stalled() const;
 
  private:
   struct backup {
@@ -75,32 +78,33 @@ class host {
     task what;
   };
   void run_waiting();
-  void learn();
-  void look();
-  void look_after_guard(const view& v);
-  void look_without_guard(const view& v, bool is_sure);
+  void apply_log();
+  void reconcile();
+  void supervise_guard(const view& v);
+  void reconcile_without_guard(const view& v, bool is_sure);
   void start_guard(std::uint64_t assignment);
-  /// Nobody else writes to the disk from `then` on.
+  /// Disconnects the remote writer, and calls `then` once no other host writes to the disk.
   void claim_disk(task then);
-  /// When all that earlier writers have asked for has ended, whoever came in between.
+  /// Calls `then` once the requests of all earlier writers have finished, even if the writer
+  /// changes meanwhile.
   void when_written(task then);
-  void carry_wish();
+  void forward_proposal();
   void remove_file(std::uint64_t since);
   // migrations.cpp
-  void look_after_move(const pb::Vm& known);
+  void supervise_migration(const pb::Vm& known);
   void report_without_guest(const pb::Vm& known);
-  /// As VmReport: it counts for that generation alone.
+  /// Like pb::VmReport, the report only counts for the generation in `known`.
   void report(const pb::Vm& known, std::function<bool(pb::Vm&)> change);
 
   world& world_;
-  std::size_t registered_ = 0;  // the first entry that it must know before it judges VMs
+  std::size_t registered_ = 0;  // the entry that it must apply before it starts or stops VMs
   std::vector<waiting> waiting_;
   std::optional<backup> backup_;
   bool starting_ = false;
-  std::optional<replication::wish> carried_;
-  us carried_at_ = 0;
+  std::optional<replication::wish> forwarded_;
+  us forwarded_at_ = 0;
   us reported_at_ = 0;
-  std::uint64_t dialled_for_ = 0;  // the try
+  std::uint64_t dialled_for_ = 0;  // the migration attempt that it is connecting for
   us dials_until_ = 0;
 };
 

@@ -1,4 +1,5 @@
-// blixard-disks-sim: runs seeds; a failing one tells what broke and how to see it again.
+// blixard-disks-sim: runs seeds. For a failing seed it prints the violated invariant and a command
+// that reproduces the failure.
 #include <cstdio>
 #include <cstdlib>
 #include <string>
@@ -12,15 +13,16 @@ namespace {
 using namespace blixard::sim::disks;
 using blixard::sim::list;
 using blixard::sim::number;
-using blixard::sim::wrong;
+using blixard::sim::usage_error;
 
 constexpr const char* usage =
     "blixard-disks-sim [--seed N] [--seeds K] [--faults M] [--without FAULT]...\n"
     "                  [--verify] [--moves] [--mutant NAME] [--hunt] [--quiet] [--list]\n"
-    "Simulates K VMs whose disks have copies on several hosts, seeds N, N+1, ..., M faults each;\n"
-    "exit code 1 if an invariant breaks. With --hunt: until one breaks; exit code 1 if none does.\n"
-    "For planted bugs (--mutant). With --verify copies are compared, and their bytes rot.\n"
-    "With --moves the VMs move live.\n";
+    "Simulates K VMs with replicated disks, with seeds N, N+1, ... and M faults each.\n"
+    "Exits with 1 if an invariant is violated.\n"
+    "--verify adds replica verification and bit rot. --moves adds live migrations.\n"
+    "--mutant injects a bug. --hunt stops at the first failing seed, and exits with 1 if none "
+    "fails.\n";
 
 struct arguments {
   options run;
@@ -30,7 +32,7 @@ struct arguments {
 };
 
 bool is_switch(arguments& a, std::string_view name) {
-  if (name == "--list") list<fault>(fault_count, plantable());
+  if (name == "--list") list<fault>(fault_count, injectable_bugs());
   if (name == "--moves") return a.run.moves = true;
   if (name != "--quiet" && name != "--hunt" && name != "--verify") return false;
   (name == "--quiet" ? a.quiet : name == "--hunt" ? a.hunt : a.run.verifies) = true;
@@ -42,7 +44,7 @@ arguments parse(int argc, char** argv) {
   for (int i = 1; i < argc; ++i) {
     const std::string_view name{argv[i]};
     if (is_switch(a, name)) continue;
-    if (i + 1 == argc) wrong("unknown or without a value: " + std::string{name}, usage);
+    if (i + 1 == argc) usage_error("unknown option or missing value: " + std::string{name}, usage);
     const char* value = argv[++i];
     if (name == "--seed") {
       a.run.seed = number(value, usage);
@@ -51,11 +53,12 @@ arguments parse(int argc, char** argv) {
     } else if (name == "--faults") {
       a.run.faults = number(value, usage);
     } else if (name == "--without") {
-      if (!leave_out(a.run, value)) wrong(std::string{"not a fault: "} + value, usage);
+      if (!leave_out(a.run, value)) usage_error(std::string{"unknown fault: "} + value, usage);
     } else if (name == "--mutant") {
-      if (!inject_by_name(a.run, value)) wrong(std::string{"not a mutant here: "} + value, usage);
+      if (!inject_by_name(a.run, value))
+        usage_error(std::string{"this program cannot inject: "} + value, usage);
     } else {
-      wrong("unknown: " + std::string{name}, usage);
+      usage_error("unknown option: " + std::string{name}, usage);
     }
   }
   return a;
@@ -65,7 +68,7 @@ using count = unsigned long long;
 
 void show(const options& o) {
   const auto again = world(o, true).run();
-  for (const auto& line : again.story) std::printf("  %s\n", line.c_str());
+  for (const auto& line : again.event_log) std::printf("  %s\n", line.c_str());
   std::printf("seed %llu FAILED: %s: %s\nreplay: %s\n", count(o.seed), again.check.c_str(),
               again.what.c_str(), replay_command(o).c_str());
 }

@@ -26,7 +26,7 @@ void memory::given(record number) {
 }
 
 void memory::done(std::size_t first, std::size_t count, record number, us since, us now) {
-  last_told_ = now;
+  last_acknowledged_ = now;
   for (auto i = first; i < first + count; ++i) {
     cells_[i].done = number;
     cells_[i].done_since = since;
@@ -41,7 +41,7 @@ std::vector<record> memory::all_done() const {
 }
 
 void memory::synced(const std::vector<record>& what, us now) {
-  last_told_ = now;
+  last_acknowledged_ = now;
   for (std::size_t i = 0; i < cells_.size(); ++i) {
     auto& c = cells_[i];
     if (what[i] <= c.synced) continue;
@@ -51,14 +51,14 @@ void memory::synced(const std::vector<record>& what, us now) {
   }
 }
 
-/// How many flushes the relay had heard of before this write; what an earlier guest has left is
-/// older than all.
+/// Returns how many flushes the relay had received before this write. Writes of earlier guests
+/// count as epoch 0.
 std::uint64_t memory::epoch_of(record r) const {
   return r < first_ ? 0 : r < epochs_.size() ? epochs_[r] : UINT64_MAX;
 }
 
-/// A copy is as a disk after a loss of power, at a moment that is no longer ago than it may be
-/// behind: nothing is there that was written after a flush, unless all is that was written before.
+/// A lagging replica must look like a disk that lost power at most `lag_` ago: if it has a write
+/// from after a flush, it has all writes from before that flush.
 void memory::check_late(const replica_file& file) const {
   std::uint64_t newest = 0;
   for (const auto r : file.cached) newest = std::max(newest, epoch_of(r));
@@ -67,13 +67,14 @@ void memory::check_late(const replica_file& file) const {
     const auto text = "cell " + std::to_string(i) + " has write " + std::to_string(there);
     for (const auto r : cells_[i].written)
       if (r > there && epoch_of(r) < newest)
-        throw failure("a late copy is in order",
+        throw failure("lagging replicas keep write order",
                       text + ", not " + std::to_string(r) + ", which is from before a flush");
     for (const auto& s : cells_[i].was_synced)
-      if (s.number > there && s.at + lag_ < last_told_)
-        throw failure("no copy is later than it may be",
-                      text + ", not " + std::to_string(s.number) + ", told " +
-                          std::to_string((last_told_ - s.at) / 1'000) + " ms before the end");
+      if (s.number > there && s.at + lag_ < last_acknowledged_)
+        throw failure("replica lag is bounded",
+                      text + ", not " + std::to_string(s.number) + ", acknowledged " +
+                          std::to_string((last_acknowledged_ - s.at) / 1'000) +
+                          " ms before the end");
   }
 }
 
@@ -84,13 +85,15 @@ void memory::check(const replica_file& file, us power_lost, node_id on) const {
     const auto there = file.cached[i];
     const auto text = "cell " + std::to_string(i) + " has write " + std::to_string(there);
     if (there < c.synced || file.durable[i] < c.synced)
-      throw failure("no synced write is lost", text + " (on the disk " +
-                                                   std::to_string(file.durable[i]) +
-                                                   "), synced was " + std::to_string(c.synced));
+      throw failure("no synced write is lost",
+                    text + " (on the disk " + std::to_string(file.durable[i]) +
+                        "), but the last synced write is " + std::to_string(c.synced));
     if (there < c.done && power_lost < c.done_since)
-      throw failure("no write is lost", text + ", done was " + std::to_string(c.done));
+      throw failure("no write is lost",
+                    text + ", but the last acknowledged write is " + std::to_string(c.done));
     if (std::ranges::count(c.possible, there) == 0)
-      throw failure("no old write comes back", text + ", which was replaced or never there");
+      throw failure("no old write comes back",
+                    text + ", which was overwritten or never written there");
   }
 }
 
@@ -98,7 +101,7 @@ void memory::restart(const replica_file& file, us now, node_id on) {
   ran_on_ = on;
   closed_ = false;
   first_ = last_ + 1;
-  last_told_ = now;
+  last_acknowledged_ = now;
   for (std::size_t i = 0; i < cells_.size(); ++i) {
     auto& c = cells_[i];
     c.possible = {file.durable[i], file.cached[i]};
@@ -106,7 +109,7 @@ void memory::restart(const replica_file& file, us now, node_id on) {
     c.done_since = now;
     c.written.clear();
     c.was_synced.clear();
-    // What a late copy has not is gone, and comes no more.
+    // Writes that a lagging replica lacks are lost permanently.
     if (lag_ != 0) c.synced = std::min(c.synced, file.durable[i]);
   }
 }

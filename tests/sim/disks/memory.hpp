@@ -1,4 +1,5 @@
-// What the guests of a VM have written and were told: what has to be there wherever it starts.
+// Records what the VM's guests have written and which writes were acknowledged. Any replica that
+// the VM starts from is checked against this record.
 #pragma once
 
 #include <cstdint>
@@ -12,36 +13,36 @@ using us = std::uint64_t;  // virtual microseconds
 
 class memory {
  public:
-  /// `lag`: how far copies may be behind, but for the one that the guest runs on.
+  /// `lag` is how far replicas may lag behind the one that the guest runs on.
   memory(std::size_t cells, us lag) : cells_(cells), lag_(lag) {}
 
-  /// A write of `count` cells begins. Returns its number.
+  /// Records the start of a write of `count` cells. Returns the write's number.
   record begins(std::size_t first, std::size_t count);
-  /// The relay hears of a write, or of a flush (0).
+  /// Records that the relay has received a write, or a flush if `number` is 0.
   void given(record number);
-  /// The guest was told that it is done; it began at `since`.
+  /// Records that a write, which began at `since`, was acknowledged to the guest.
   void done(std::size_t first, std::size_t count, record number, us since, us now);
-  /// All that is done: what a sync that begins now makes durable.
+  /// Returns the last acknowledged write of each cell. A flush that begins now makes these durable.
   [[nodiscard]] std::vector<record> all_done() const;
   void synced(const std::vector<record>& what, us now);
 
-  /// Fails if a VM that starts from this file would miss what a guest was told, or find what is
-  /// none of its own. `power_lost`: when its host last was without, and may have lost what was not
-  /// synced.
+  /// Throws `failure` if a VM that starts from this file would miss an acknowledged write or find a
+  /// write that should not be there. `power_lost` is when the file's host last lost power, and with
+  /// it possibly unsynced writes.
   void check(const replica_file& file, us power_lost, node_id on) const;
-  /// Of a copy that may be behind, at any time.
+  /// Checks a lagging replica. Can be called at any time.
   void check_late(const replica_file& file) const;
-  /// The guest has ended in order, and all copies have everything.
+  /// Records that the disks were closed cleanly, so that all replicas have every write.
   void closed() noexcept { closed_ = true; }
-  /// It had only been closed for a moment.
-  void goes_on() noexcept { closed_ = false; }
-  /// A guest begins with this file: what else there was is gone.
+  /// Records that the same guest has reopened the disks.
+  void reopened() noexcept { closed_ = false; }
+  /// Records that a guest starts from this file. Writes that the file lacks are forgotten.
   void restart(const replica_file& file, us now, node_id on);
   [[nodiscard]] node_id ran_on() const noexcept { return ran_on_; }
   [[nodiscard]] record last() const noexcept { return last_; }
 
  private:
-  struct told {
+  struct synced_write {
     record number;
     us at;
   };
@@ -49,10 +50,10 @@ class memory {
     record synced = 0;
     record done = 0;
     us done_since = 0;
-    std::vector<record> possible{0};  // what it may hold
-    // With a lag
-    std::vector<record> written;  // by the guest that runs now, or ran last
-    std::vector<told> was_synced;
+    std::vector<record> possible{0};  // the writes that the cell may hold
+    // Used only with a lag:
+    std::vector<record> written;  // writes of the current or last guest
+    std::vector<synced_write> was_synced;
   };
   [[nodiscard]] std::uint64_t epoch_of(record r) const;
   std::vector<cell> cells_;
@@ -60,10 +61,10 @@ class memory {
   us lag_;
   node_id ran_on_;
   bool closed_ = false;
-  us last_told_ = 0;
-  record first_ = 1;                   // of the guest that runs now, or ran last
-  std::uint64_t flushes_ = 0;          // that the relay has heard of
-  std::vector<std::uint64_t> epochs_;  // by record: the flushes before it
+  us last_acknowledged_ = 0;
+  record first_ = 1;                   // the first write of the current or last guest
+  std::uint64_t flushes_ = 0;          // flushes that the relay has received
+  std::vector<std::uint64_t> epochs_;  // by write: the number of flushes before it
 };
 
 }  // namespace blixard::sim::disks

@@ -1,5 +1,5 @@
-// Live moves: who asks for them, what the nodes do for their guards, and what has to be true of
-// them when all is well again.
+// Live migrations: the operator's commands, the nodes' work on behalf of their guards, and the
+// checks after all faults are healed.
 #include <functional>
 #include <memory>
 #include <string>
@@ -16,7 +16,7 @@
 
 namespace blixard::sim::disks {
 
-// --- people
+// --- operator commands
 
 bool world::move_to(const host& target) {
   const bool verifies = chance.one_in(4);
@@ -31,7 +31,7 @@ bool world::move_to(const host& target) {
     place.set_add(target.id.value());
     if (has_disk && copy_on(vm, target.id) == nullptr && !state::place_copy(vm, place, 1))
       return false;
-    note("  cluster: the VM is to move to host %d", int(target.id.value()));
+    note("  cluster: the VM is to migrate to host %d", int(target.id.value()));
     vm.set_move_to(target.id.value());
     vm.mutable_moving()->set_live(true);
     vm.mutable_moving()->set_verify(verifies);
@@ -40,7 +40,7 @@ bool world::move_to(const host& target) {
   });
 }
 
-void world::tell_to_stay() {
+void world::interrupt_migration() {
   const auto how = chance.below(3);
   (void)state.commit([how](view& v) {
     if (!may_be_handed_over(v.vm)) return false;
@@ -52,16 +52,16 @@ void world::tell_to_stay() {
 }
 
 void world::contradict_hand_over() {
-  if (!is_healed && chance.one_in(4)) tell_to_stay();
+  if (!is_healed && chance.one_in(4)) interrupt_migration();
 }
 
 void world::follow_hand_over(host& source, host& target) {
-  // The target has to do without the source's knowing of it.
+  // Delay the source, because the target must succeed even if the source misses the handover.
   if (is_healed || chance.one_in(4)) source.lags_until = now_ + 3 * second;
-  tempt(source, 6);
-  tempt(target, 6);
+  maybe_strike(source, 6);
+  maybe_strike(target, 6);
   if (is_healed || !chance.one_in(4)) return;
-  // The VM may be back before the source knows that it has left.
+  // The VM may return to the source before the source has learned that it left.
   after(chance.between(1, 1'000) * ms, [this, &target] { strike(fault::moved, target); });
 }
 
@@ -85,7 +85,7 @@ void host::report(const pb::Vm& known, std::function<bool(pb::Vm&)> change) {
       });
 }
 
-void host::look_after_move(const pb::Vm& known) {
+void host::supervise_migration(const pb::Vm& known) {
   if (vm->wants_locks())
     claim_disk([this, number = vm->number()] {
       if (lives(number) && !vm->is_frozen()) vm->got_locks();
@@ -114,7 +114,7 @@ void host::look_after_move(const pb::Vm& known) {
     vm->leave_for(target, known.generation());
 }
 
-/// As report_taker (runtime/state/rules/vm/vm_reports.cpp).
+/// Models how the state machine applies VM reports (runtime/state/rules/vm/vm_reports.cpp).
 void host::report_without_guest(const pb::Vm& known) {
   if (may_be_handed_over(known))
     return report(known, [](pb::Vm& now) {
@@ -131,30 +131,32 @@ void host::report_without_guest(const pb::Vm& known) {
     });
 }
 
-// --- the end
+// --- final checks
 
-void world::check_moves() {
+void world::check_migrations() {
   const auto steps = last_step;
-  until([&] { return last_step > steps || may_wait(); }, 90 * second, "a guest runs again");
+  until([&] { return last_step > steps || needs_operator(); }, 90 * second, "a guest runs again");
   const auto is_settled = [this] {
     const auto& vm = state.latest().vm;
     const auto* const on = vm.node() == 0 ? nullptr : at(node_id{vm.node()}).vm.get();
     return vm.move_to() == 0 && !vm.has_arrival() && !state.latest().leaving && on != nullptr &&
-           on->may_leave() && (!has_disk || is_whole());
+           on->may_leave() && (!has_disk || is_healthy_and_in_sync());
   };
-  until([&] { return is_settled() || may_wait(); }, 300 * second, "a move has an end");
-  pass(10 * second);  // what is late arrives
-  until([&] { return is_settled() || may_wait(); }, 300 * second, "a move has an end");
-  if (may_wait()) return;
+  until([&] { return is_settled() || needs_operator(); }, 300 * second, "migrations end");
+  pass(10 * second);  // let delayed proposals arrive
+  until([&] { return is_settled() || needs_operator(); }, 300 * second, "migrations end");
+  if (needs_operator()) return;
   const auto before = counts;
   const auto& target = *hosts[state.latest().vm.node() % hosts.size()];
-  if (!move_to(target)) throw failure("a live move arrives", "it is refused: " + situation());
-  until(is_settled, 300 * second, "a live move arrives");
+  if (!move_to(target))
+    throw failure("a live migration succeeds", "the migration is rejected: " + describe_state());
+  until(is_settled, 300 * second, "a live migration succeeds");
   if (counts.arrivals != before.arrivals + 1 || counts.starts != before.starts)
-    throw failure("a live move arrives", "not with its memory: " + situation());
-  // One that may be behind also goes out where the guest is too fast for it.
+    throw failure("a live migration succeeds",
+                  "the guest did not keep its memory: " + describe_state());
+  // With a lag, a replica can also go out of sync because the guest writes too fast for it.
   if (lag == 0 && counts.outs != before.outs)
-    throw failure("a move takes no copy out", situation());
+    throw failure("migration keeps replicas in sync", describe_state());
 }
 
 }  // namespace blixard::sim::disks

@@ -37,9 +37,9 @@ constexpr std::array<std::string_view, replication_bug_count> bugs{
     "compared_in_cache",
     "compared_at_once",
     "rewrite_undecided",
-    "no_standstill",
+    "no_pause",
     "remembered_too_late",
-    "standstill_while_held",
+    "pause_while_held",
     "never_slower",
     "begins_undecided",
     "any_opener",
@@ -65,15 +65,15 @@ constexpr std::array<std::string_view, replication_bug_count> bugs{
     "source_keeps_locks",
     "goes_on_unopened",
     "any_memory_goes_on",
-    "resting_any_generation",
-    "resting_unstamped",
+    "detached_any_generation",
+    "detached_unstamped",
 };
 
 }  // namespace
 
 std::string_view to_string(fault f) noexcept { return faults[static_cast<std::size_t>(f)]; }
 
-std::vector<std::string_view> plantable() {
+std::vector<std::string_view> injectable_bugs() {
   std::vector<std::string_view> all{mutants.begin() + 1, mutants.end()};
   if (bugs_can_be_injected) all.insert(all.end(), bugs.begin() + 1, bugs.end());
   return all;
@@ -83,7 +83,7 @@ bool inject_by_name(options& o, std::string_view name) {
   const auto around = std::ranges::find(mutants, name);
   const auto inside = std::ranges::find(bugs, name);
   if (around != mutants.end())
-    o.member_environment = static_cast<mutant>(around - mutants.begin());
+    o.environment_bug = static_cast<mutant>(around - mutants.begin());
   else if (inside != bugs.end() && bugs_can_be_injected)
     o.decisions = static_cast<replication_bug>(inside - bugs.begin());
   else
@@ -99,8 +99,8 @@ bool leave_out(options& o, std::string_view name) {
 }
 
 std::string_view injected_in(const options& o) noexcept {
-  if (o.member_environment != mutant::none)
-    return mutants[static_cast<std::size_t>(o.member_environment)];
+  if (o.environment_bug != mutant::none)
+    return mutants[static_cast<std::size_t>(o.environment_bug)];
   if (o.decisions != replication_bug::none) return bugs[static_cast<std::size_t>(o.decisions)];
   return {};
 }

@@ -1,4 +1,4 @@
-// What a run is made of: its seed, its length, its faults, and the bug that is planted in it.
+// The options of a run: its seed, its length, its faults and the injected bug.
 #pragma once
 
 #include <array>
@@ -11,62 +11,62 @@
 
 namespace blixard::sim::disks {
 
-/// What goes wrong. A seed draws which of them it has.
+/// The kinds of fault. Each seed enables a random subset.
 enum class fault : std::uint8_t {
-  daemon_killed,  // the node's process ends; VMs go on
-  host_killed,    // all processes of a host end; what they had written stays
-  power_lost,     // so does any part of what was not synced
-  suspended,      // a host stands still, and goes on
-  cut_off,        // two hosts, or one and all others, do not hear each other
-  put_back,       // after one of the first: an older copy of the host's directory, or an empty one
-  disk_error,     // a host's disk refuses writes and syncs for a while
-  slow_disk,      // its syncs take seconds
-  guest_killed,   // QEMU ends without a word
-  moved,          // the VM ends in order, and starts elsewhere
-  replaced,       // a copy is taken from its host, and given to it anew
-  refitted,       // the VM gets other disks while it runs
-  cluster_lost,   // all hosts are killed, and the cluster is made anew of an older state
+  daemon_killed,  // the node process exits; VMs keep running
+  host_killed,    // all processes of a host exit; their writes survive
+  power_lost,     // the same, but only some unsynced writes survive
+  suspended,      // a host is suspended and later resumes
+  cut_off,        // a host is cut off from one other host, or from all
+  put_back,       // a host is killed and comes back with an older or empty data directory
+  disk_error,     // a host's disk temporarily rejects writes and syncs
+  slow_disk,      // a host's syncs take seconds
+  guest_killed,   // QEMU exits without warning
+  moved,          // the VM shuts down cleanly and is placed again
+  replaced,       // a replica is removed from its host and added there again
+  refitted,       // a disk is hot-plugged into the running VM
+  cluster_lost,   // all hosts are killed, and the cluster is restored from an older state
   // With options::verifies:
-  verified,  // somebody has the copies compared, or repaired
-  rotted,    // bytes of a file become others, or cannot be read
+  verified,  // an operator verifies or repairs the replicas
+  rotted,    // bytes of a file are corrupted or become unreadable
   // With options::moves:
-  moved_live,    // somebody moves the VM with its memory
-  told_to_stay,  // ... or cancels that, makes it cold, or gives the VM another command
-  lags,          // a host applies nothing for a while, and then all at once
+  moved_live,    // an operator starts a live migration
+  told_to_stay,  // an operator cancels the migration, makes it cold, or sends another command
+  lags,          // a host applies no entries for a while, and then catches up in one step
 };
 inline constexpr std::size_t fault_count = 18;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
-/// Bugs of what surrounds the decisions, which the simulation does itself.
+/// Bugs that are injected into the simulated hosts and cluster rather than into product code.
 enum class mutant : std::uint8_t {
   none,
-  copy_is_original,      // a file that was put back is taken for the one that the stamp is of
-  old_writer_stays,      // a copy takes writes of a connection that was replaced
+  copy_is_original,      // a file that was restored from a backup is trusted to match its stamp
+  old_writer_stays,      // a replica accepts writes from a connection that was replaced
   old_writer_starts,     // a VM starts while another host still writes to its disk
-  lease_outlived,        // a VM runs on when its host's lease has ended
-  started_anywhere,      // the cluster starts a VM from any copy
-  started_early,         // a node starts a VM before it knows what became of it meanwhile
-  back_after_use,        // a host gets a frozen VM back that has run on another one meanwhile
-  started_while_moving,  // a host starts another guest while a hand-over may be on its way
+  lease_outlived,        // a VM keeps running after its host's lease has expired
+  started_anywhere,      // the cluster starts a VM from any replica, even an out-of-date one
+  started_early,         // a restarted node starts a VM before it has caught up with the log
+  back_after_use,        // a host gets a frozen VM back although it has run elsewhere since
+  started_while_moving,  // a host starts a new guest while a handover may still be committed
 };
 inline constexpr std::size_t mutant_count = 9;
 
 struct options {
   std::uint64_t seed = 1;
-  std::uint64_t faults = 30;                // how many things go wrong
-  std::array<bool, fault_count> without{};  // faults that the caller leaves out
-  bool verifies = false;                    // copies are compared, and rot
-  bool moves = false;  // the VM moves live; in a third of the seeds it has no disk
-  mutant member_environment = mutant::none;
+  std::uint64_t faults = 30;                // the number of faults to inject
+  std::array<bool, fault_count> without{};  // faults disabled with --without
+  bool verifies = false;                    // enables verification and bit rot
+  bool moves = false;  // enables live migration; a third of the seeds then have no disk
+  mutant environment_bug = mutant::none;
   replication_bug decisions = replication_bug::none;
 };
 
-/// Names of all bugs that this program can plant.
-[[nodiscard]] std::vector<std::string_view> plantable();
-/// False: this program has no such bug, or fault.
+/// Returns the names of all bugs that this program can inject.
+[[nodiscard]] std::vector<std::string_view> injectable_bugs();
+/// These two return false if this program has no bug or fault of that name.
 [[nodiscard]] bool inject_by_name(options& o, std::string_view name);
 [[nodiscard]] bool leave_out(options& o, std::string_view name);
-/// Empty: none.
+/// Returns the name of the injected bug, or an empty string if there is none.
 [[nodiscard]] std::string_view injected_in(const options& o) noexcept;
 [[nodiscard]] std::string replay_command(const options& o);
 

@@ -1,6 +1,6 @@
-// A copy of a VM's disk as a host has it: what its cache says, what is on the disk, and the stamp
-// beside it. A disk has cells, two for each range, and a cell holds the number of the write that it
-// is from.
+// A host's replica of the VM's disk: the cached contents, the durable contents and the stamp. A
+// disk consists of cells, two per range, and each cell holds the number of the write that last
+// changed it.
 #pragma once
 
 #include <cstdint>
@@ -12,10 +12,10 @@
 
 namespace blixard::sim::disks {
 
-/// Numbers of writes grow; 0: never written.
+/// The number of a write. Numbers increase, and 0 means never written.
 using record = std::uint64_t;
 inline constexpr std::uint64_t cells_per_range = 2;
-inline constexpr unsigned noise_shift = 40;  // above all numbers of writes
+inline constexpr unsigned noise_shift = 40;  // noise is stored above the bits of any write number
 
 struct replica_file {
   explicit replica_file(std::size_t cells) : cached(cells), durable(cells) {}
@@ -23,9 +23,9 @@ struct replica_file {
   std::vector<record> cached;
   std::vector<record> durable;
   replication::stamp stamp;
-  bool is_original = true;  // the stamp was written for this very file
+  bool is_original = true;  // false if the file was restored, so that the stamp does not apply
 
-  /// Bytes that have rotted: a cell reads as something else for as long as it holds that write.
+  /// Bit rot: the cell reads back with `noise` for as long as it holds write `of`.
   struct flaw {
     record of = 0;
     std::uint64_t noise = 0;
@@ -39,7 +39,7 @@ struct replica_file {
       if (cached[f->first] == f->second.of) out[f->first - first] |= f->second.noise << noise_shift;
     return out;
   }
-  /// What was read elsewhere, as it was read.
+  /// Writes data that was read from another replica, including its bit rot.
   void write(std::size_t first, const std::vector<record>& what) {
     for (const auto r : what) {
       cached[first] = r & ((record{1} << noise_shift) - 1);
@@ -50,14 +50,14 @@ struct replica_file {
   }
 
   void sync() { durable = cached; }
-  /// Of what was not synced, any part is there.
+  /// Keeps a random subset of the unsynced writes.
   void lose_power(dice& chance) {
     for (std::size_t i = 0; i < cached.size(); ++i)
       if (cached[i] != durable[i] && chance.one_in(2)) cached[i] = durable[i];
     sync();
   }
-  [[nodiscard]] replication::stamp says(bool believes_copies) const {
-    return is_original || believes_copies ? stamp : replication::stamp{};
+  [[nodiscard]] replication::stamp trusted_stamp(bool trusts_restored) const {
+    return is_original || trusts_restored ? stamp : replication::stamp{};
   }
 };
 

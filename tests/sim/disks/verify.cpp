@@ -1,4 +1,4 @@
-// Comparisons of the copies (--verify): who asks for them, bytes that rot, and what they must find.
+// Replica verification (--verify): the operator's requests, bit rot, and checks of the results.
 #include <algorithm>
 #include <string>
 
@@ -11,8 +11,8 @@
 namespace blixard::sim::disks {
 namespace {
 
-constexpr const char* finds_all = "a comparison finds what has rotted";
-constexpr const char* only_reads = "a comparison changes nothing";
+constexpr const char* finds_all = "verification finds all bit rot";
+constexpr const char* only_reads = "verification changes nothing";
 
 std::uint64_t ranges_that_differ(const replica_file& a, const replica_file& b) {
   std::uint64_t count = 0;
@@ -32,7 +32,7 @@ void world::ask_to_verify(bool repair) {
   });
 }
 
-/// Mostly a few cells; now and then more than are counted.
+/// Usually corrupts a few cells, and occasionally more than a verification counts.
 void world::rot(host& where, bool unreadable) {
   for (auto left = chance.one_in(30) ? 4 * cells : chance.between(1, 6); left > 0; --left) {
     const auto cell = chance.below(cells);
@@ -50,26 +50,27 @@ void world::check_found(const replication::wish& w) const {
                                                      std::to_string(f.first) + " on");
 }
 
-/// To its end, while nothing else goes wrong.
+/// Runs a verification to its end, while no other faults occur.
 void world::verify_to_end(bool repair) {
   ask_to_verify(repair);
   until(
       [&] {
-        if (!repair && !is_whole()) throw failure(only_reads, situation());
-        return !state.latest().vm.has_verifying() && is_whole();
+        if (!repair && !is_healthy_and_in_sync()) throw failure(only_reads, describe_state());
+        return !state.latest().vm.has_verifying() && is_healthy_and_in_sync();
       },
-      600 * second, "a comparison ends");
+      600 * second, "verification ends");
 }
 
-void world::check_comparisons() {
-  // What the last faults have begun comes to its end.
+void world::check_verification() {
+  // Let the effects of the last faults settle.
   (void)state.commit([](view& v) { return v.vm.clear_verifying(), true; });
   pass(20 * second);
-  until([this] { return is_whole(); }, 300 * second, "a guest does not wait for ever");
+  until([this] { return is_healthy_and_in_sync(); }, 300 * second,
+        "the VM and its replicas recover");
   auto& writer = at(node_id{state.latest().vm.node()});
   rot(*hosts[chance.below(hosts.size())], chance.one_in(2));
   reads_slowly = chance.one_in(4);
-  verify_to_end(false);  // beside the guest
+  verify_to_end(false);  // while the guest writes
 
   guest_writes = reads_slowly = false;
   pass(lag + 3 * second);
@@ -78,7 +79,7 @@ void world::check_comparisons() {
   verify_to_end(false);
   const pb::Verified found = state.latest().vm.verified();
   if (found.copies_size() + 1 != state.latest().vm.disks(0).copies_size())
-    throw failure(finds_all, "a copy was left out: " + situation());
+    throw failure(finds_all, "a replica was skipped: " + describe_state());
   for (const auto& c : found.copies()) {
     const auto differ = ranges_that_differ(writer.file, at(node_id{c.node()}).file);
     if (c.more() ? c.differing() < replication::differences_max || c.differing() > differ
@@ -91,10 +92,10 @@ void world::check_comparisons() {
   verify_to_end(true);
   guest_writes = false;
   pass(lag + 3 * second);
-  for (const auto* h : good_copies())
+  for (const auto* h : proven_replicas())
     if (const auto left = ranges_that_differ(writer.file, h->file); left != 0)
-      throw failure("a repair makes copies equal", std::to_string(left) + " ranges of host " +
-                                                       std::to_string(h->id.value()) + " differ");
+      throw failure("a repair makes replicas equal", std::to_string(left) + " ranges of host " +
+                                                         std::to_string(h->id.value()) + " differ");
 }
 
 }  // namespace blixard::sim::disks

@@ -17,7 +17,7 @@ void move(world& w, const std::shared_ptr<connection>& c, bool there) {
   if (const auto due = lane.queue.front().time; due > w.now()) {
     wait = due - w.now();
   } else if (!w.reach(*c->from, *c->to) || (there ? c->to : c->from)->suspended) {
-    wait = 20 * ms;  // sent again
+    wait = 20 * ms;  // retransmission
   } else {
     const auto what = std::move(lane.queue.front().what);
     lane.queue.pop_front();

@@ -1,5 +1,6 @@
-// A connection from a VM's guard to a copy on another host. What was sent arrives in order, if at
-// all: also after the sender is gone, and after a cut, as TCP has it.
+// A connection from a VM's guard to a replica on another host. As with TCP, messages arrive in
+// order or not at all, and they can still arrive after the sender has died or a partition has
+// healed.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +12,7 @@ namespace blixard::sim::disks {
 
 class host;
 class world;
-using process = std::uint64_t;  // never used again
+using process = std::uint64_t;  // a process id; never reused
 using us = std::uint64_t;
 
 struct connection {
@@ -26,19 +27,19 @@ struct connection {
   host* from;
   host* to;
   process sender = 0;
-  process receiver = 0;          // that has accepted it; 0: none yet
-  std::uint64_t generation = 0;  // of the sender's decision when it dialled
-  bool is_greeted = false;       // the sender knows that it was accepted
-  bool is_open = true;           // for the sender
-  bool is_taken = true;          // by the receiver; false: another one has replaced it
-  std::function<void()> lost;    // for the sender, when the receiver has closed it
+  process receiver = 0;          // the process that accepted the connection; 0 if none yet
+  std::uint64_t generation = 0;  // the replica generation that the sender knew when it dialled
+  bool is_greeted = false;       // the sender knows that the connection was accepted
+  bool is_open = true;           // false once the sender has closed it
+  bool is_taken = true;          // false once the receiver has replaced it with another connection
+  std::function<void()> lost;    // runs on the sender when the receiver has closed the connection
   lane there;
   lane back;
 };
 
 void send_there(world& w, const std::shared_ptr<connection>& c, std::function<void()> what);
 void send_back(world& w, const std::shared_ptr<connection>& c, std::function<void()> what);
-/// The host of the sender has no power: nothing more leaves it.
+/// Drops all messages in flight, because the sender's host has lost power.
 void drop(connection& c);
 
 }  // namespace blixard::sim::disks

@@ -10,22 +10,22 @@
 namespace blixard::sim::disks {
 namespace {
 
-constexpr std::size_t story_lines = 60;
+constexpr std::size_t event_log_lines = 60;
 
 }  // namespace
 
-world::world(const options& opt, bool tells)
+world::world(const options& opt, bool keeps_log)
     : chance(opt.seed),
       o(opt),
       state(*this),
-      told(0, 0),
+      acknowledged(0, 0),
       cells(cells_per_range * chance.between(40, 300)),
-      tells_(tells) {
+      keeps_log_(keeps_log) {
   if (o.seed % 4 == 1) lag = (1 + o.seed / 4 % 5 * 2) * second;
   has_disk = !o.moves || o.seed % 3 != 0;
   guest_writes = has_disk;
-  told = memory(cells, lag);
-  guest_hurries = chance.one_in(12);
+  acknowledged = memory(cells, lag);
+  guest_is_fast = chance.one_in(12);
   for (std::uint64_t n = 1; n <= 3 + chance.below(2); ++n)
     hosts.push_back(std::make_unique<host>(*this, node_id{n}));
   for (std::size_t i = 0; i < fault_count; ++i) {
@@ -58,7 +58,7 @@ void world::step() {
   now_ = events_.top().time;
   events_.pop();
   ++counts.events;
-  counts.hash = (counts.hash ^ (now_ + told.last())) * 0x100000001B3ULL;
+  counts.hash = (counts.hash ^ (now_ + acknowledged.last())) * 0x100000001B3ULL;
   next();
 }
 
@@ -69,12 +69,13 @@ void world::pass(us time) {
 void world::until(const std::function<bool()>& is_true, us most, const char* claim) {
   for (const auto end = now_ + most; !is_true();) {
     if (now_ > end)
-      throw failure(claim, "not within " + std::to_string(most / second) + " s: " + situation());
+      throw failure(claim,
+                    "not within " + std::to_string(most / second) + " s: " + describe_state());
     pass(100 * ms);
   }
 }
 
-// --- what there is
+// --- state
 
 host& world::at(node_id node) const { return *hosts[node.value() - 1]; }
 
@@ -82,44 +83,45 @@ bool world::reach(const host& a, const host& b) const {
   return a.powered && b.powered && !cuts_.contains(std::minmax({a.id.value(), b.id.value()}));
 }
 
-std::vector<const host*> world::good_copies() const {
+std::vector<const host*> world::proven_replicas() const {
   std::vector<const host*> good;
   for (const auto& c : replication::decision_of(state.latest().vm).copies) {
     const auto& h = at(c.node);
-    const auto says = h.file.says(false);
-    const bool proves =
-        c.stamp == 0 || (says.is == replication::stamp::word::whole && says.generation >= c.stamp);
+    const auto trusted_stamp = h.file.trusted_stamp(false);
+    const bool proves = c.stamp == 0 || (trusted_stamp.is == replication::stamp::word::whole &&
+                                         trusted_stamp.generation >= c.stamp);
     if (c.state == replication::copy_state::in_sync && proves) good.push_back(&h);
   }
   return good;
 }
 
 void world::note(const char* format, ...) {
-  if (!tells_) return;
+  if (!keeps_log_) return;
   char text[300];
   std::va_list args;
   va_start(args, format);
   const int head = std::snprintf(text, sizeof text, "%9.3f  ", double(now_) / second);
   (void)std::vsnprintf(text + head, sizeof text - std::size_t(head), format, args);
   va_end(args);
-  if (counts.story.size() == story_lines) counts.story.erase(counts.story.begin());
-  counts.story.emplace_back(text);
+  if (counts.event_log.size() == event_log_lines) counts.event_log.erase(counts.event_log.begin());
+  counts.event_log.emplace_back(text);
 }
 
-std::string world::situation() const {
+std::string world::describe_state() const {
   const auto& vm = state.latest().vm;
   std::string text = "generation " + std::to_string(vm.copies_generation()) + ", VM on host " +
                      std::to_string(vm.node());
-  if (vm.move_to() != 0) text += ", moves to " + std::to_string(vm.move_to());
+  if (vm.move_to() != 0) text += ", migrating to " + std::to_string(vm.move_to());
   if (!has_disk) return text;
   for (const auto& c : vm.disks(0).copies())
     text += ", " + std::to_string(c.node()) + " " + pb::Disk::CopyState_Name(c.state());
   if (vm.node() == 0 || !at(node_id{vm.node()}).vm) return text;
   const auto& core = at(node_id{vm.node()}).vm->core();
-  text += core.wanted() ? "; wants " + std::to_string(int(core.wanted()->what)) : "; wants nothing";
-  text += "; wakes at " + std::to_string(core.wake_ms()) + ", it is " + std::to_string(now_ / ms);
+  text += core.wanted() ? "; proposes " + std::to_string(int(core.wanted()->what))
+                        : "; proposes nothing";
+  text += "; wakes at " + std::to_string(core.wake_ms()) + ", now " + std::to_string(now_ / ms);
   for (const auto& s : core.standings())
-    text += "; " + std::to_string(s.node.value()) + (s.connected ? " connected" : " away") +
+    text += "; " + std::to_string(s.node.value()) + (s.connected ? " connected" : " disconnected") +
             " mode " + std::to_string(int(s.is)) + " " + std::to_string(s.percent) + " % " + s.why;
   return text;
 }
@@ -131,7 +133,7 @@ outcome world::run() {
     state.begin(static_cast<std::uint32_t>(chance.between(2, 3)));
     for (const auto& h : hosts) h->start_daemon(0);
     pass(3 * second);
-    for (std::uint64_t n = 0; n < o.faults; ++n) problem();
+    for (std::uint64_t n = 0; n < o.faults; ++n) inject_next_fault();
     heal();
     check_end();
   } catch (const failure& f) {
@@ -143,9 +145,9 @@ outcome world::run() {
   return std::move(counts);
 }
 
-// --- the end
+// --- final checks
 
-bool world::is_whole() const {
+bool world::is_healthy_and_in_sync() const {
   const auto& copies = state.latest().vm.disks(0).copies();
   const bool all_good = std::ranges::all_of(
       copies, [](const auto& c) { return c.state() == pb::Disk::COPY_IN_SYNC; });
@@ -154,18 +156,18 @@ bool world::is_whole() const {
   return all_good && copies.size() > 1 && runs != nullptr && runs->machine().runs();
 }
 
-/// No file is left that proves to be as new as the cluster knows it: people have to decide.
-bool world::may_wait() const { return has_disk && good_copies().empty(); }
+/// Returns true if no file is provably up to date. The VM may then wait for an operator's decision.
+bool world::needs_operator() const { return has_disk && proven_replicas().empty(); }
 
 void world::check_equal(bool durable) const {
   const host* first = nullptr;
-  for (const auto* h : good_copies()) {
+  for (const auto* h : proven_replicas()) {
     if (first == nullptr) first = h;
     const auto& a = durable ? first->file.durable : first->file.cached;
     const auto& b = durable ? h->file.durable : h->file.cached;
     const auto [one, other] = std::ranges::mismatch(a, b);
     if (one == a.end()) continue;
-    throw failure("equal copies",
+    throw failure("equal replicas",
                   "cell " + std::to_string(one - a.begin()) + ": write " + std::to_string(*one) +
                       " on host " + std::to_string(first->id.value()) + ", " +
                       std::to_string(*other) + " on host " + std::to_string(h->id.value()));
@@ -173,27 +175,27 @@ void world::check_equal(bool durable) const {
 }
 
 void world::check_end() {
-  if (o.moves) check_moves();
+  if (o.moves) check_migrations();
   if (!has_disk) return;
-  const auto runs = [this] { return is_whole() || may_wait(); };
-  until(runs, 300 * second, "a guest does not wait for ever");
-  if (may_wait()) return;
-  if (o.verifies) check_comparisons();
+  const auto runs = [this] { return is_healthy_and_in_sync() || needs_operator(); };
+  until(runs, 300 * second, "the VM and its replicas recover");
+  if (needs_operator()) return;
+  if (o.verifies) check_verification();
   guest_writes = false;
   pass(3 * second);
   check_equal(false);
-  // It ends in order: then all are equal on their disks, too, and it starts anywhere.
+  // After a clean shutdown the replicas must also be equal on disk, and the VM must start again.
   state.stop(true);
   (void)state.commit([](view& v) { return v.leaving = true; });
-  until([this] { return state.latest().vm.node() == 0; }, 60 * second, "an end in order");
-  if (state.latest().vm.disks_open()) throw failure("an end in order", "the disks are open");
+  until([this] { return state.latest().vm.node() == 0; }, 60 * second, "clean shutdown");
+  if (state.latest().vm.disks_open()) throw failure("clean shutdown", "the disks are open");
   const auto begun = counts.starts;
   for (const auto& h : hosts) h->lose_power();
   check_equal(true);
-  for (const auto& h : hosts) bring_back(*h, false);
+  for (const auto& h : hosts) restart_host(*h, false);
   state.stop(false);
-  until([&] { return counts.starts > begun && is_whole(); }, 120 * second,
-        "a start after an end in order");
+  until([&] { return counts.starts > begun && is_healthy_and_in_sync(); }, 120 * second,
+        "start after a clean shutdown");
 }
 
 }  // namespace blixard::sim::disks

@@ -1,5 +1,5 @@
-// One VM whose disk has copies on several hosts, on one thread and in virtual time: what there is,
-// who hears whom, what goes wrong, and what has to be true at the end.
+// Simulates one VM whose disk is replicated on several hosts, on one thread and in virtual time.
+// The world holds the hosts and the network, injects the faults and runs the final checks.
 #pragma once
 
 #include <cstdarg>
@@ -28,66 +28,69 @@ struct outcome {
   bool failed = false;
   std::string check;
   std::string what;
-  std::uint64_t hash = 0;  // of the whole history
+  std::uint64_t hash = 0;  // hash of the whole history
   us virtual_us = 0;
   std::uint64_t events = 0;
   std::uint64_t writes = 0;
-  std::uint64_t starts = 0;     // guests that began
-  std::uint64_t thaws = 0;      // guests that went on after a time without a lease
-  std::uint64_t decisions = 0;  // entries about the copies
-  std::uint64_t caught_up = 0;  // "in sync"
-  std::uint64_t outs = 0;       // "out"
-  std::uint64_t arrivals = 0;   // guests that went on at the target of a live move
-  std::uint64_t stays =
-      0;  // guests that went on at its source, though all of their memory had gone
-  std::vector<std::string> story;
+  std::uint64_t starts = 0;     // guests that booted
+  std::uint64_t thaws = 0;      // guests that resumed after being frozen without a lease
+  std::uint64_t decisions = 0;  // committed entries about replicas
+  std::uint64_t caught_up = 0;  // replicas declared in sync
+  std::uint64_t outs = 0;       // replicas declared out of date
+  std::uint64_t arrivals = 0;   // guests that resumed on the target of a live migration
+  /// Guests that resumed on the source although all their memory had been sent.
+  std::uint64_t stays = 0;
+  std::vector<std::string> event_log;
 };
 
 class world {
  public:
-  /// `tells`: the outcome has a story.
-  world(const options& o, bool tells);
+  /// If `keeps_log` is true, the outcome includes a log of the last events.
+  world(const options& o, bool keeps_log);
   ~world();
   outcome run();
 
-  // Time and chance
+  // Time and randomness
   [[nodiscard]] us now() const noexcept { return now_; }
   void after(us delay, task what);
   dice chance;
-  /// Most things take about as long as they can, few take much longer.
+  /// Returns a random duration of up to `usual`, or, once in 50 calls, of up to 40 times as much.
   us takes(us usual);
 
-  // What there is
+  // Simulated state
   const options& o;
   std::vector<std::unique_ptr<host>> hosts;
   cluster state;
-  memory told;
+  memory acknowledged;
   std::size_t cells;
   bool guest_writes = true;
-  us lag = 0;                  // how far copies may be behind
-  bool guest_hurries = false;  // writes small pieces all over its disk, faster than they are copied
-  bool reads_slowly = false;   // for a comparison, where the VM runs
+  us lag = 0;  // how far replicas may lag behind
+  /// The guest makes small writes all over its disk, faster than they can be copied.
+  bool guest_is_fast = false;
+  bool reads_slowly = false;  // verification reads are slow on the VM's host
   bool has_disk = true;
   bool is_healed = false;
-  std::uint64_t last_step = 0;  // that any guest has made
+  std::uint64_t last_step = 0;  // the last step that any guest has taken
   std::uint64_t last_process = 0;
   outcome counts;
 
   [[nodiscard]] host& at(node_id node) const;
-  /// Something is about to happen that this host has a part in: a good moment for a fault.
-  void tempt(host& where, std::uint64_t one_in = 40);
-  /// The worst that can happen when a hand-over is wished for, and when it is applied.
+  /// Called just before a critical moment for this host. Injects a fault there with probability 1 /
+  /// `one_in`.
+  void maybe_strike(host& where, std::uint64_t one_in = 40);
+  /// Provoke the worst cases when a handover is proposed, and when it is applied.
   void contradict_hand_over();
   void follow_hand_over(host& source, host& target);
-  /// Whether two hosts hear each other.
+  /// Returns true if two hosts can reach each other.
   [[nodiscard]] bool reach(const host& a, const host& b) const;
-  /// All copies that the cluster has for good, and whose files prove it.
-  [[nodiscard]] std::vector<const host*> good_copies() const;
-  /// What a comparison says differs has rotted.
+  /// Returns the hosts whose replicas are in sync according to both the cluster and the file's
+  /// stamp.
+  [[nodiscard]] std::vector<const host*> proven_replicas() const;
+  /// Checks that every difference that a verification reports is due to bit rot.
   void check_found(const replication::wish& w) const;
 
-  /// For a failure: what is known of the copies.
-  [[nodiscard]] std::string situation() const;
+  /// Describes the state of the replicas, for a failure message.
+  [[nodiscard]] std::string describe_state() const;
   void note(const char* format, ...) __attribute__((format(printf, 2, 3)));
 
  private:
@@ -101,33 +104,33 @@ class world {
   };
   void step();
   void pass(us time);
-  /// Until it is true. Fails as `claim` if that takes longer than `most`.
+  /// Runs until `is_true` holds. Fails the check named `claim` if that takes longer than `most`.
   void until(const std::function<bool()>& is_true, us most, const char* claim);
 
-  // What goes wrong
-  void problem();
+  // Faults
+  void inject_next_fault();
   void strike(fault what, host& where);
   void cut(host& where);
   void replace(const host& where);
-  void bring_back(host& where, bool may_be_older);
-  [[nodiscard]] bool is_another_good(const host& where) const;
+  void restart_host(host& where, bool may_be_older);
+  [[nodiscard]] bool has_other_proven_replica(const host& where) const;
   void heal();
 
-  // Comparisons
+  // Verification
   void ask_to_verify(bool repair);
   void rot(host& where, bool unreadable);
   void verify_to_end(bool repair);
-  void check_comparisons();
+  void check_verification();
 
-  // Live moves
+  // Live migration
   bool move_to(const host& target);
-  void tell_to_stay();
-  void check_moves();
+  void interrupt_migration();
+  void check_migrations();
 
-  // The end
+  // Final checks
   void check_end();
-  [[nodiscard]] bool is_whole() const;
-  [[nodiscard]] bool may_wait() const;
+  [[nodiscard]] bool is_healthy_and_in_sync() const;
+  [[nodiscard]] bool needs_operator() const;
   void check_equal(bool durable) const;
 
   us now_ = 0;
@@ -135,9 +138,9 @@ class world {
   std::priority_queue<event> events_;
   std::set<std::pair<std::uint64_t, std::uint64_t>> cuts_;
   std::vector<fault> drawn_;
-  std::set<std::uint64_t> rotted_;  // ranges, on any host at any time
+  std::set<std::uint64_t> rotted_;  // ranges that have been corrupted on any host
   std::uint64_t last_noise_ = 0;
-  bool tells_;
+  bool keeps_log_;
 };
 
 }  // namespace blixard::sim::disks

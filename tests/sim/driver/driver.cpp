@@ -24,7 +24,7 @@ origin origin_of(const client_request& r) {
           .request = request_id{r.attempt}};
 }
 
-// As it arrives: the body in one piece.
+// Returns the frame as a receiver would get it, with a contiguous body.
 frame_ptr received(const frame_ptr& sent) {
   const auto pieces = sent->pieces();
   if (pieces.size() == 1) return sent;
@@ -68,11 +68,11 @@ void driver::tick() {
   member_->tick();
   keys_.leader_is(core().lead(), now_ns());
   create_vms();
-  if (!common_.as_foreseen) own_vms();
-  do_duties();
+  if (!common_.checks_forecast) manage_vms();
+  run_controllers();
   renew_lease();
   run_vms();
-  look_after_vms();
+  supervise_vms();
   work_on_hardware();
   work_on_policies();
   work_on_suspends();
@@ -92,7 +92,7 @@ void driver::receive(const wire& w) {
       granted(w.from, body);
       break;
     case frame_kind::command:
-      propose_as_it_is(body);
+      propose_unchanged(body);
       break;
     case frame_kind::lease: {
       std::uint64_t words[2];
@@ -107,7 +107,7 @@ void driver::receive(const wire& w) {
       member_->administer({{}, w.frame});
       break;
     default:
-      throw failure("frames", "nobody here expects such a one");
+      throw failure("frames", "unexpected kind of frame");
   }
   flush();
 }
@@ -191,14 +191,14 @@ void driver::probe_read() {
   flush();
 }
 
-void driver::propose_as_it_is(const slice& command) {
+void driver::propose_unchanged(const slice& command) {
   if (!is_leader()) return;
   consensus::proposals all;
   all.list.push_back({{}, frame::make({.kind = frame_kind::command}, command)});
   member_->propose(all);
 }
 
-// ---------------------------------------------------------------- what the member asks for
+// ---------------------------------------------------------------- calls from the member
 
 void driver::flush() {
   do {
@@ -233,7 +233,8 @@ void driver::send(consensus::to_peers&& frames) {
     const auto whole = received(f.frame);
     const auto& head = whole->header();
     if (head.kind == frame_kind::raft && head.cls == priority::critical) {
-      if (!raft::decode_into(whole->body(), sent_)) throw failure("codec", "own message");
+      if (!raft::decode_into(whole->body(), sent_))
+        throw failure("codec", "a node cannot decode its own message");
       const auto& m = sent_.msg;
       checks_.released({m.type, m.from, m.to, m.term, m.reject});
     }
@@ -243,7 +244,7 @@ void driver::send(consensus::to_peers&& frames) {
 
 void driver::post(node_id to, bool bulk, frame_ptr f) {
   const auto head = f->header();
-  // Refused is lost: whoever sent it sends it again.
+  // A full lane drops the frame, and the sender retries as for any lost message.
   (void)lane(to, bulk).push(head.cls, {where_.id, to, bulk, where_.generation, std::move(f)},
                             head.length, head.kind == frame_kind::raft ? head.request.value() : 0);
   world_.transmit(where_.id, to, bulk);
@@ -301,10 +302,10 @@ void driver::note(fact what, node_id who, std::uint64_t a, std::uint64_t b) {
 }
 
 void driver::end(int code, const std::string& why) {
-  if (code != static_cast<int>(exit_code::removed)) throw failure("the process ended", why);
+  if (code != static_cast<int>(exit_code::removed)) throw failure("unexpected exit", why);
   if (std::exchange(gone_, true)) return;
   world_.trace("gone", where_.id, 0, 0);
-  world_.goes(where_.id);
+  world_.exits_as_removed(where_.id);
 }
 
 }  // namespace blixard::sim

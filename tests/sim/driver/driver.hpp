@@ -1,9 +1,10 @@
-// One whole node: the product's member of the cluster (runtime/consensus/member/member.hpp), its
-// store on a simulated disk, lanes to its peers, its state machine, its VMs.
+// One simulated node: the product's cluster member (runtime/consensus/member/member.hpp), its store
+// on a simulated disk, the lanes to its peers, its state machine and its VMs.
 //
-// What is asynchronous in a running node (disk, state machine) is a turn that the world schedules
-// here; what is done in it is the product's, too (runtime/consensus/member/disk_writer.hpp,
-// state_replica.hpp). What the actors add is in here once more, and mutants (options.hpp) of it.
+// Work that is asynchronous in a real node (disk, state machine) runs here in "turns" that the
+// world schedules. The work itself is product code (runtime/consensus/member/disk_writer.hpp,
+// state_replica.hpp). The driver reimplements only the logic that the actors add, and the `mutant`
+// bugs of options.hpp are injected into that logic.
 //
 //   receive / request / tick --> member --> disk mail     -(turn::disk)---> persisted
 //                                      '--> state mail    -(turn::machine)-> applied, replies
@@ -34,53 +35,53 @@ class driver final : private consensus::member_environment,
                      private consensus::replica::listener,
                      private consensus::controllers::listener {
  public:
-  /// Starts the process from what the site's disk holds.
+  /// Starts the node's process from the contents of the site's disk.
   driver(site& where, host& world);
 
   void tick();
   void receive(const wire& w);
   void request(const client_request& r);
   void on_turn(turn what);
-  /// The nemesis, as an administrator.
+  /// Membership changes that the nemesis makes in the role of an administrator.
   void change_membership(const raft::conf_change& change);
   void remove(node_id id);
-  /// A node that has an empty disk wants a place; answered when it has one.
+  /// Handles the join request of a node with an empty disk. Replies once the node is admitted.
   void admit(const client_request& from, const site& who);
-  /// A member is somewhere else than the state says.
+  /// Corrects a member's address in the cluster state.
   void learn_address(const site& who);
   void transfer(node_id target);
-  /// It stops soon, and its VMs should outlive that.
+  /// Requests a longer lease, so that the node's VMs survive a planned stop.
   void ask_for_longer_lease();
   void set_failover(std::uint32_t seconds);
-  /// As a host that has shut down says it of itself.
-  void say_down(const pb::Node& node);
-  /// A read that nobody waits for: only whether it is confirmed rightly counts.
+  /// Reports a node as down, as that node would when its host shuts down.
+  void report_down(const pb::Node& node);
+  /// Starts a read that no client waits for, only to check the index at which it is confirmed.
   void probe_read();
-  /// Half a second without anything to write: the marks of what is durable are durable, too.
-  void settle_disk();
+  /// Flushes the hints that mark entries as durable, as half a second without writes would.
+  void flush_hints();
 
   [[nodiscard]] const raft::core& core() const noexcept { return member_->core(); }
   [[nodiscard]] const state::machine& machine() const noexcept { return state_->state(); }
   [[nodiscard]] link_lanes& lane(node_id to, bool bulk);
-  /// It found out that it was removed, and ended.
+  /// Returns true if the node has learned of its removal and wants to exit.
   [[nodiscard]] bool gone() const noexcept { return gone_; }
 
  private:
   struct repaired {};
-  /// For the disk, as in the WAL actor's mailbox. A snapshot is the node's own; an index says up to
-  /// where the log may go.
+  /// A message for the disk, as in the WAL actor's mailbox. A `snapshot` is one that this node has
+  /// taken, and a `log_index` allows compaction up to that index.
   using disk_mail = std::variant<consensus::persist_request, snapshot, consensus::snapshot_filing,
                                  consensus::keep_chunk, log_index, repaired>;
-  /// For the state machine, as in the node-state actor's. A snapshot is to be installed; a
-  /// configuration asks for one.
+  /// A message for the state machine, as in the node-state actor's mailbox. A `snapshot` is to be
+  /// installed, and a `conf_state` requests a new snapshot.
   using state_mail =
       std::variant<consensus::committed, consensus::ready_reads, snapshot, conf_state>;
 
-  // consensus::surroundings, driver.cpp
+  // consensus::member_environment, driver.cpp
   [[nodiscard]] std::uint64_t now_ns() const override { return where_.clock.at(world_.now()); }
   [[nodiscard]] std::uint64_t boottime_ns() const override { return now_ns(); }
   [[nodiscard]] std::int64_t unix_ms() const override { return 0; }
-  void flush_soon() override { flush_wanted_ = true; }  // it comes after each input
+  void flush_soon() override { flush_wanted_ = true; }  // flush() runs after every input
   void persist(consensus::persist_request&& request) override;
   void compact(log_index through) override { mail_.emplace_back(through); }
   void keep(consensus::keep_chunk&& chunk) override { mail_.emplace_back(std::move(chunk)); }
@@ -112,8 +113,8 @@ class driver final : private consensus::member_environment,
   void post(node_id to, bool bulk, frame_ptr f);
   void answer(const consensus::origin& to, reply_kind kind,
               std::shared_ptr<const pb::Answer> answer = nullptr, bool is_known = false);
-  void propose_own(const slice& command) { propose_as_it_is(signed_by_this_node(command)); }
-  void propose_as_it_is(const slice& command);
+  void propose_own(const slice& command) { propose_unchanged(signed_by_this_node(command)); }
+  void propose_unchanged(const slice& command);
 
   // permissions.cpp
   [[nodiscard]] slice signed_by_this_node(const slice& command) const;
@@ -168,62 +169,62 @@ class driver final : private consensus::member_environment,
   void evaluate(const consensus::ready_reads& r) override;
   void ask_elsewhere(consensus::read_request& r) override;
 
-  // consensus::duties::listener, driver_state.cpp
+  // consensus::controllers::listener, driver_state.cpp
   void propose(consensus::duty why, slice command) override;
   void place(std::vector<consensus::place_vm>&& vms) override;
 
-  // driver_vms.cpp: VMs, their lease, those with disks
+  // driver_state.cpp: running VMs, and the node's lease
   void run_vms();
-  void find_strangers();
+  void find_stale_vms();
   [[nodiscard]] consensus::registration::moment moment() const;
   void send_own(const slice& command);
   void renew_lease();
   void granted(node_id from, const slice& body);
-  void do_duties();
+  void run_controllers();
   [[nodiscard]] std::uint64_t any_ready_node();
   void create_vms();
 
-  // driver_vms.cpp: those with disks
-  void tell(const pb::Command& c);
+  // driver_vms.cpp: VMs with disks
+  void send_command(const pb::Command& c);
   [[nodiscard]] bool open_disk(std::uint64_t id);
   void remove_file(const std::string& disk);
-  void look_after_vms();
+  void supervise_vms();
   void carry_out_removals();
   [[nodiscard]] bool use_trash(const std::string& name, pb::Command& c);
-  void own_vms();
-  [[nodiscard]] bool is_disk_there(const pb::Vm& vm) const;
+  void manage_vms();
+  [[nodiscard]] bool is_disk_available(const pb::Vm& vm) const;
 
   // driver_policies.cpp
   struct run_work;
   void work_on_policies();
-  void own_roamer();
-  void look_after_roamer(const pb::Vm& vm);
+  void manage_migrating_vm();
+  void supervise_migrating_vm(const pb::Vm& vm);
 
   // driver_suspends.cpp
   void work_on_suspends();
-  void own_sleeper(const pb::Vm* vm);
-  void look_after_sleeper(const pb::Vm& vm);
+  void manage_suspendable_vm(const pb::Vm* vm);
+  void supervise_suspendable_vm(const pb::Vm& vm);
   [[nodiscard]] pb::MemoryReport::Step save_memory(const pb::Vm& vm);
-  void judge_memory(const pb::Vm& vm);
-  [[nodiscard]] bool wakes(std::uint64_t id);
+  void validate_saved_memory(const pb::Vm& vm);
+  [[nodiscard]] bool prepare_resume(std::uint64_t id);
 
   // driver_jobs.cpp
   void work_on_jobs();
-  void own_job(const pb::Vm* vm);
-  void look_after_job(const pb::Vm& vm);
-  void judge_job(const entry& e);
+  void manage_job(const pb::Vm* vm);
+  void supervise_job(const pb::Vm& vm);
+  void check_job_deletion(const entry& e);
 
   // driver_hardware.cpp
   [[nodiscard]] std::shared_ptr<const pb::Node> offered() const;
   void work_on_hardware();
-  void own_pc(const std::string& name);
-  void look_after_pc(const pb::Vm& vm);
+  void manage_pc(const std::string& name);
+  void supervise_pc(const pb::Vm& vm);
   [[nodiscard]] bool starts_pc(const pb::Vm& vm);
 
   // driver_tasks.cpp
   struct task_work;
   void work_on_tasks();
-  void hear_of_tasks(const entry& e);
+  void deliver_task_answers(const entry& e);
 
   site& where_;
   host& world_;
@@ -233,22 +234,23 @@ class driver final : private consensus::member_environment,
   std::unique_ptr<consensus::replica> state_;
   std::unique_ptr<consensus::controllers> controllers_;
   std::unique_ptr<consensus::member> member_;
-  std::map<std::uint64_t, log_index> needed_;  // by a read round, what anybody had committed
-  raft::decoded_message sent_;                 // scratch
-  routing::peer_keys keys_{600 * ms};          // two election timeouts
-  std::shared_ptr<task_work> tasks_;           // null: in this seed there are none
-  std::shared_ptr<run_work> run_;              // null: it has had none
-  std::shared_ptr<const pb::Vm> job_;          // as it was at job_index_
+  /// by read round: the highest commit index at its start
+  std::map<std::uint64_t, log_index> needed_;
+  raft::decoded_message sent_;         // scratch buffer
+  routing::peer_keys keys_{600 * ms};  // two election timeouts
+  std::shared_ptr<task_work> tasks_;   // null unless this seed tests tasks
+  std::shared_ptr<run_work> run_;      // null until the node gets a backup run
+  std::shared_ptr<const pb::Vm> job_;  // the job VM as of job_index_
   log_index job_index_;
   bool gone_ = false;
   std::uint64_t ticks_ = 0;
 
   bool flush_wanted_ = false;
   std::vector<disk_mail> mail_;
-  std::vector<disk_mail> reading_;  // scratch
+  std::vector<disk_mail> reading_;  // scratch buffer
   std::optional<consensus::snapshot_filing> filing_;
   bool writing_ = false;
-  std::uint64_t disk_due_ns_ = 0;  // it has something to do then, whatever comes
+  std::uint64_t disk_due_ns_ = 0;  // when the disk writer must run even without new mail
   bool disk_full_ = false;
   persist_seq newest_write_;
   std::vector<state_mail> state_mail_;
@@ -260,24 +262,24 @@ class driver final : private consensus::member_environment,
     link_lanes main;
     link_lanes bulk;
   };
-  std::vector<std::unique_ptr<link>> links_;  // by id
+  std::vector<std::unique_ptr<link>> links_;  // by node id
 
   consensus::local_lease lease_{{.usual_ns = lease_duration_ns, .renew_ns = lease_renew_ns}};
-  std::set<std::uint64_t> assigned_;   // VMs of this node
-  std::set<std::uint64_t> strangers_;  // that live here, and may run elsewhere
-  std::uint64_t strangers_end_ns_ = 0;
+  std::set<std::uint64_t> assigned_;   // VMs that are assigned to this node
+  std::set<std::uint64_t> stale_vms_;  // VMs frozen here that may have been started elsewhere
+  std::uint64_t stale_vms_stop_ns_ = 0;
 };
 
-/// As what a node registers.
+/// Returns the node description that a site registers.
 [[nodiscard]] std::shared_ptr<const pb::Node> described(const site& where);
 
-/// And whose state it is.
+/// Loads a snapshot. Returns its state and the cluster that it belongs to.
 [[nodiscard]] std::pair<state::machine, cluster_id> state_of(const snapshot& s);
 
-/// What the state machine learns with a change of members.
+/// Returns the context of a membership change, which gives the state machine the node's address.
 [[nodiscard]] slice context_of(node_id id);
 
-/// The same command without its operation id: a retry of it is another command.
+/// Returns the command without its operation id, so that a retry counts as a new command.
 [[nodiscard]] slice without_session(const slice& command);
 
 }  // namespace blixard::sim

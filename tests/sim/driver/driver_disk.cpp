@@ -1,4 +1,5 @@
-// The disk's side of a node: recovery, and what the WAL actor adds to consensus::disk_writer.
+// The driver's disk handling: startup recovery, and the logic that the WAL actor adds to
+// consensus::disk_writer.
 #include <algorithm>
 
 #include "messages/check.hpp"
@@ -9,13 +10,14 @@
 namespace blixard::sim {
 namespace {
 
-// As the product: after an error nothing is known about the disk, and the process ends (exit 12).
+// After a disk error the disk's state is unknown, so the process exits, as the product does (exit
+// code 12).
 template <class T>
 void expect_success(const storage::result<T>& r) {
   if (!r) throw process_ended{r.error().message};
 }
 
-// As a running node's, where a tenth of the time does as well.
+// A real node's intervals, scaled down to about a tenth.
 constexpr consensus::disk_writer::pace disk_pace{.retry_ns = 20 * ms,
                                                  .snapshot_wanted_ns = 200 * ms};
 
@@ -34,20 +36,21 @@ void driver::recover() {
                                       .segment_bytes = common_.segment_bytes,
                                       .reserve_bytes = common_.reserve_bytes});
   expect_success(opened);
-  consensus::disk_writer::listener& hears = *this;
-  disk_ = std::make_unique<consensus::disk_writer>(hears, std::move(opened->disk), disk_pace);
+  consensus::disk_writer::listener& disk_listener = *this;
+  disk_ =
+      std::make_unique<consensus::disk_writer>(disk_listener, std::move(opened->disk), disk_pace);
   auto& found = opened->found;
   if (found.owner.cluster == cluster_id{})
     first_start(found);
   else if (found.owner.cluster != where_.cluster)
-    throw failure("clusters stay apart", "a disk is not of the cluster that it was given to");
-  checks_.recovered(where_.id, found, where_.durable, where_.spoiled);
+    throw failure("clusters stay apart", "a disk belongs to a different cluster than its node");
+  checks_.recovered(where_.id, found, where_.durable, where_.corrupted);
   if (found.corrupt) expect_success(disk_->disk().accept_damage());
-  const bool is_whole = !found.corrupt && !found.repair_to;
-  world_.trace("recovered", where_.id, found.last_index.value(), is_whole ? 0 : 1);
-  // What recovery found counts as durable from here on.
+  const bool is_intact = !found.corrupt && !found.repair_to;
+  world_.trace("recovered", where_.id, found.last_index.value(), is_intact ? 0 : 1);
+  // Everything that recovery found counts as durable from here on.
   durable_log& durable = where_.durable;
-  if (!is_whole) durable.remember_lost();
+  if (!is_intact) durable.remember_lost();
   durable.hard = found.hard;
   durable.snap = found.snap.index;
   durable.untouched();
@@ -64,18 +67,19 @@ void driver::recover() {
   config.id = where_.id;
   config.seed = world_.chance().next();
   config.incarnation = where_.starts;
-  if (!is_whole) config.repair = world_.chance().next() | 1;
+  if (!is_intact) config.repair = world_.chance().next() | 1;
   if (where_.eager) config.election_max_ticks = config.election_min_ticks + 3;
   if (common_.ranks) config.election_rank = where_.id.value() % 3;
-  // Some do not read by lease themselves; what they promise is the same.
+  // Some nodes do not use lease reads themselves. They still make the same promises to the leader.
   if (config.reads == raft::read_mode::lease && where_.id.value() % 3 == 0)
     config.reads = raft::read_mode::safe;
   const auto applied = machine.applied_index();
-  consensus::replica::listener& told = *this;
-  state_ =
-      std::make_unique<consensus::replica>(told, std::move(machine), offered(), registration_pace);
-  consensus::controllers::listener& asked = *this;
-  controllers_ = std::make_unique<consensus::controllers>(asked, *state_, copy_timeout_ms);
+  consensus::replica::listener& replica_listener = *this;
+  state_ = std::make_unique<consensus::replica>(replica_listener, std::move(machine), offered(),
+                                                registration_pace);
+  consensus::controllers::listener& controller_listener = *this;
+  controllers_ =
+      std::make_unique<consensus::controllers>(controller_listener, *state_, copy_timeout_ms);
   if (const auto ok = raft::check_start(config, disk, applied); !ok)
     throw failure("recovery", ok.error());
   consensus::member_environment& here = *this;
@@ -105,7 +109,8 @@ consensus::options driver::member_options(storage::recovery& found) const {
           .silent_ns = common_.silent_ns};
 }
 
-// As apps/node/node_disk.cpp: of an id that was a member's nobody knows what its disk had promised.
+// Starts from an empty disk as apps/node/node_disk.cpp does. A former member must not vote right
+// away, because the votes and acknowledgements on its old disk are unknown.
 void driver::first_start(storage::recovery& found) {
   const auto ticket = std::exchange(where_.ticket, std::nullopt);
   if (!ticket) throw not_admitted{};
@@ -116,7 +121,7 @@ void driver::first_start(storage::recovery& found) {
   expect_success(disk_->disk().set_cluster(where_.cluster));
 }
 
-// As the WAL actor between two writes: whatever has come, then one write for all that was in it.
+// Like the WAL actor between two writes: handles all queued mail, then starts one write for it.
 void driver::read_mail() {
   if (writing_) return;
   std::swap(mail_, reading_);
@@ -154,9 +159,9 @@ void driver::on_disk(repaired) {
   if (disk_->forget_damage()) where_.lost = false;
 }
 
-void driver::settle_disk() { (void)disk_->disk().flush_hint(); }
+void driver::flush_hints() { (void)disk_->disk().flush_hint(); }
 
-// ---------------------------------------------------------------- what became of it
+// ---------------------------------------------------------------- write results
 
 void driver::written(const std::vector<consensus::persist_request>& /*what*/, persist_seq last,
                      bool synced) {

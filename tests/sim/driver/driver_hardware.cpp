@@ -1,7 +1,7 @@
-// Seeds with `hardware`: hosts differ in firmware, swtpm, devices and QEMU, and a few VMs ask for
-// these, for a CD, or to begin from a saved memory. Their owner gives commands without looking
-// whether they can work: it is for the state to refuse them. hardware_model.hpp checks the state;
-// here is checked what runs.
+// Seeds with the `hardware` fault. Hosts differ in firmware, swtpm, devices and QEMU version, and a
+// few VMs (pc0 to pc3) need some of these, a CD or a warm start. Their owner sends commands without
+// checking that they are valid, so the state machine must reject the invalid ones.
+// hardware_model.hpp checks the state, and this file checks the running VMs.
 #include <algorithm>
 #include <array>
 #include <string>
@@ -21,7 +21,7 @@ constexpr const char* cd_name = "setup";
 constexpr const char* template_name = "template";
 constexpr std::uint64_t disk_bytes = 1ULL << 20;
 
-/// 16 bytes
+/// Returns a random 16-byte name that starts with a 7-byte prefix.
 std::string drawn_name(const char* seven, dice& chance) {
   return seven + std::to_string(100'000'000 + chance.below(900'000'000));
 }
@@ -39,14 +39,14 @@ pb::VmSpec drawn_hardware(dice& chance) {
 
 void create_pc(const std::string& name, dice& chance, pb::VmCreate& out) {
   auto& spec = *out.mutable_spec();
-  const bool is_copy = chance.one_in(3);
-  if (is_copy)
+  const bool is_clone = chance.one_in(3);
+  if (is_clone)
     spec.set_image(template_name);
   else
     spec = drawn_hardware(chance);
   spec.set_name(name);
   spec.set_backend(pb::BACKEND_QEMU);
-  if (is_copy || chance.one_in(2)) spec.set_disk_bytes(disk_bytes);
+  if (is_clone || chance.one_in(2)) spec.set_disk_bytes(disk_bytes);
   if (spec.disk_bytes() != 0 || is_uefi(spec) || spec.tpm())
     spec.set_copies(chance.one_in(3) ? 1 : 2);
   out.set_uuid(drawn_name("machine", chance));
@@ -80,10 +80,11 @@ void act_on_pc(const pb::Vm& vm, dice& chance, pb::VmAction& out) {
   if (!chance.one_in(3)) return;
   out.set_action(pb::VM_DELETE);
   out.set_now(chance.one_in(4));
-  out.set_keep_disks(vm.spec().disk_bytes() == 0 && chance.one_in(4));  // else its name is taken
+  // a kept disk would block the VM's name
+  out.set_keep_disks(vm.spec().disk_bytes() == 0 && chance.one_in(4));
 }
 
-/// The image comes and goes, and is another file each time.
+/// Adds or deletes the CD image. Its file is different each time.
 pb::Command change_cd(node_id host, dice& chance) {
   pb::Command c;
   if (chance.one_in(3)) {
@@ -102,7 +103,7 @@ pb::Command change_cd(node_id host, dice& chance) {
   return c;
 }
 
-/// The snapshot with a memory comes and goes as the CD does. Its source is any VM that is there.
+/// Adds or deletes the template, a snapshot with memory. Any existing VM can be its source.
 pb::Command change_template(node_id host, const pb::Vm& source, dice& chance) {
   pb::Command c;
   if (chance.one_in(4)) {
@@ -127,8 +128,9 @@ pb::Command change_template(node_id host, const pb::Vm& source, dice& chance) {
   return c;
 }
 
-/// What the VM's guard says next about its copies; nothing: all is said.
-pb::Command word_of_guard(const pb::Vm& vm, bool ends) {
+/// Returns the next report of the VM's guard about its replicas, or an empty command if none is
+/// due.
+pb::Command next_guard_report(const pb::Vm& vm, bool ends) {
   if (!is_copied(vm)) return {};
   pb::Command c;
   auto& change = *c.mutable_copies_change();
@@ -165,7 +167,7 @@ std::shared_ptr<const pb::Node> driver::offered() const {
   return node;
 }
 
-/// Whether the VM starts now. Then it takes its devices.
+/// Returns true if the VM starts now. If so, the VM opens its devices.
 bool driver::starts_pc(const pb::Vm& vm) {
   if (vm.desired() != pb::DESIRED_RUNNING || is_leaving(vm)) return false;
   expect_equipment(where_.id, vm.spec());
@@ -181,7 +183,7 @@ bool driver::starts_pc(const pb::Vm& vm) {
   return true;
 }
 
-void driver::look_after_pc(const pb::Vm& vm) {
+void driver::supervise_pc(const pb::Vm& vm) {
   const bool is_deleted = vm.desired() == pb::DESIRED_DELETED;
   const bool ends = vm.desired() != pb::DESIRED_RUNNING || is_leaving(vm);
   const bool lingers =
@@ -189,7 +191,8 @@ void driver::look_after_pc(const pb::Vm& vm) {
   if (ends) where_.end_vm(vm.id());
   if (ends ? where_.runs(vm.id()) : !where_.running.contains(vm.id())) return;
   if (lingers) where_.orphans[vm.id()] = now_ns() + 500 * ms;
-  if (const auto word = word_of_guard(vm, ends); word.op_case() != 0 && !is_deleted) tell(word);
+  if (const auto report = next_guard_report(vm, ends); report.op_case() != 0 && !is_deleted)
+    send_command(report);
   const auto phase = ends ? pb::PHASE_STOPPED : pb::PHASE_RUNNING;
   if (vm.phase() == phase && !is_deleted && !is_leaving(vm)) return;
   if (is_deleted && !vm.has_trashing())
@@ -206,10 +209,10 @@ void driver::look_after_pc(const pb::Vm& vm) {
     one.mutable_warm()->set_planned_index(vm.warm().planned_index());
     one.mutable_warm()->set_warm(!world_.chance().one_in(4));
   }
-  tell(c);
+  send_command(c);
 }
 
-void driver::own_pc(const std::string& name) {
+void driver::manage_pc(const std::string& name) {
   auto& chance = world_.chance();
   const auto vm = machine().vm("default", name);
   pb::Command c;
@@ -242,13 +245,13 @@ void driver::work_on_hardware() {
     if (!is_pc(*vm)) continue;
     if (copy_on(*vm, where_.id) != nullptr && vm->desired() == pb::DESIRED_RUNNING)
       for (const auto& disk : vm->disks()) where_.files.emplace(disk.id(), 0);
-    if (vm->node() == where_.id.value()) look_after_pc(*vm);
+    if (vm->node() == where_.id.value()) supervise_pc(*vm);
   }
-  if (!is_leader() || common_.as_foreseen || world_.is_healing() ||
+  if (!is_leader() || common_.checks_forecast || world_.is_healing() ||
       machine().applied_index() < core().commit())
     return;
   if (world_.chance().one_in(4)) propose_own(to_slice(change_cd(where_.id, world_.chance())));
-  for (std::uint64_t i = 0; i < pcs; ++i) own_pc("pc" + std::to_string(i));
+  for (std::uint64_t i = 0; i < pcs; ++i) manage_pc("pc" + std::to_string(i));
 }
 
 }  // namespace blixard::sim

@@ -1,9 +1,10 @@
-// Seeds with policies: two of them back up the VMs with disks and the state of the cluster, and a
-// day has two seconds (driver::moment). A node does its run in steps while it has its lease, as
-// runtime/backups/targets/service.cpp does. The owner gives VMs the label and takes it away.
+// Seeds with the `policies` fault. Two policies back up the VMs that have disks and the cluster
+// state, and a day lasts two seconds (driver::moment). A node performs a backup run in steps while
+// it has its lease, as runtime/backups/targets/service.cpp does. The owner adds and removes the
+// label that selects VMs for backup.
 //
-// One more VM has two copies of its disk, and is moved from node to node. Only the cluster's word
-// about its copies is simulated here; their bytes are in tests/sim/disks.
+// One more VM has two replicas and migrates from node to node. Only the cluster's records of those
+// replicas are simulated here; tests/sim/disks simulates their data.
 #include <string>
 
 #include "messages/domain/vm_replicas.hpp"
@@ -33,8 +34,8 @@ pb::Command policy_at(const std::string& name, std::uint32_t minute) {
   return c;
 }
 
-/// What the owner does next; an empty command: nothing.
-pb::Command wish_of_owner(const state::machine& m, dice& chance) {
+/// Returns the owner's next command, or an empty command if there is none.
+pb::Command next_owner_command(const state::machine& m, dice& chance) {
   pb::Command c;
   if (m.policies().target("/near") == nullptr) return policy_at("near", 120);
   if (m.policies().target("/far") == nullptr) return policy_at("far", 180);
@@ -51,10 +52,10 @@ pb::Command wish_of_owner(const state::machine& m, dice& chance) {
   return c;
 }
 
-pb::Command new_roamer(dice& chance) {
+pb::Command create_migrating_vm(dice& chance) {
   pb::Command c;
   auto& create = *c.mutable_vm_create();
-  create.mutable_spec()->set_name(roamer_name);
+  create.mutable_spec()->set_name(migrating_vm_name);
   create.mutable_spec()->set_disk_bytes(1ULL << 20);
   create.mutable_spec()->set_copies(2);
   create.mutable_spec()->add_labels()->set_key(backed_up_label);
@@ -64,8 +65,9 @@ pb::Command new_roamer(dice& chance) {
   return c;
 }
 
-/// What the guard of a running VM says next about its copies: one falls behind, and catches up.
-pb::Command updates_of_copies(const pb::Vm& vm, dice& chance) {
+/// Returns the next report of a running VM's guard about its replicas. Occasionally a replica goes
+/// out of date and is resynchronised.
+pb::Command next_replica_report(const pb::Vm& vm, dice& chance) {
   pb::Command c;
   auto& change = *c.mutable_copies_change();
   change.set_vm(vm.id());
@@ -88,32 +90,32 @@ pb::Command updates_of_copies(const pb::Vm& vm, dice& chance) {
 
 }  // namespace
 
-/// One whose disk is out of reach is deleted after a while.
-void driver::own_roamer() {
+/// Creates and migrates the VM. If the VM cannot be placed, it is deleted after a while.
+void driver::manage_migrating_vm() {
   auto& chance = world_.chance();
-  const auto vm = machine().vm("default", roamer_name);
-  if (!vm) return tell(new_roamer(chance));
+  const auto vm = machine().vm("default", migrating_vm_name);
+  if (!vm) return send_command(create_migrating_vm(chance));
   pb::Command c;
   if (vm->node() != 0 && vm->move_to() == 0 && chance.one_in(6)) {
-    c.mutable_vm_move()->set_name(roamer_name);
+    c.mutable_vm_move()->set_name(migrating_vm_name);
     c.mutable_vm_move()->set_to(any_ready_node());
     c.mutable_vm_move()->set_cold(true);
-    tell(c);
+    send_command(c);
   } else if (vm->node() == 0 && chance.one_in(40)) {
-    c.mutable_vm_action()->set_name(roamer_name);
+    c.mutable_vm_action()->set_name(migrating_vm_name);
     c.mutable_vm_action()->set_action(pb::VM_DELETE);
     c.mutable_vm_action()->set_now(true);
-    tell(c);
+    send_command(c);
   }
 }
 
-void driver::look_after_roamer(const pb::Vm& vm) {
+void driver::supervise_migrating_vm(const pb::Vm& vm) {
   const bool is_deleted = vm.desired() == pb::DESIRED_DELETED;
   const bool ends = is_deleted || is_leaving(vm);
   if (ends) where_.end_vm(vm.id());
   if (ends ? where_.runs(vm.id()) : !where_.running.contains(vm.id())) return;
   if (!is_deleted && (ends ? vm.disks_open() : vm.phase() == pb::PHASE_RUNNING)) {
-    if (const auto c = updates_of_copies(vm, world_.chance()); c.op_case() != 0) tell(c);
+    if (const auto c = next_replica_report(vm, world_.chance()); c.op_case() != 0) send_command(c);
     return;
   }
   pb::Command c;
@@ -123,14 +125,14 @@ void driver::look_after_roamer(const pb::Vm& vm) {
   one.set_generation(vm.generation());
   one.set_phase(ends ? pb::PHASE_STOPPED : pb::PHASE_RUNNING);
   one.set_gone(is_deleted);
-  tell(c);
+  send_command(c);
 }
 
 struct driver::run_work {
   pb::Run run;
-  std::uint64_t steps = 0;  // that are left
+  std::uint64_t steps = 0;  // remaining steps
   pb::Command end;
-  pb::Command former_end;  // which comes again late
+  pb::Command former_end;  // the previous run's end, sent again as a late duplicate
 };
 
 void driver::work_on_policies() {
@@ -139,10 +141,11 @@ void driver::work_on_policies() {
     return;
   auto& chance = world_.chance();
   if (is_leader() && chance.one_in(3))
-    if (const auto c = wish_of_owner(machine(), chance); c.op_case() != 0) tell(c);
-  if (is_leader()) own_roamer();
-  const auto roamer = machine().vm("default", roamer_name);
-  if (roamer && roamer->node() == where_.id.value()) look_after_roamer(*roamer);
+    if (const auto c = next_owner_command(machine(), chance); c.op_case() != 0) send_command(c);
+  if (is_leader()) manage_migrating_vm();
+  const auto migrating_vm = machine().vm("default", migrating_vm_name);
+  if (migrating_vm && migrating_vm->node() == where_.id.value())
+    supervise_migrating_vm(*migrating_vm);
   const auto* given = machine().policies().run_on(where_.id);
   if (given == nullptr || given->incarnation() != state_->registration().incarnation()) return;
   if (!run_) run_ = std::make_shared<run_work>();
@@ -156,20 +159,21 @@ void driver::work_on_policies() {
     end.set_node(given->node());
     end.set_error(chance.chance(common_.policies) ? static_cast<std::uint32_t>(errc::internal) : 0);
   }
-  // A VM that runs on another node gives no snapshot here.
+  // The run fails if the lease has expired, or if the VM is now on another node and cannot be
+  // snapshotted here.
   const auto vm = machine().vm(vm_id{given->vm_id()});
   const bool is_left = vm && vm->node() != 0 && vm->node() != given->node();
   if (work.steps != 0 && (is_left || now_ns() >= where_.lease_end)) {
     work.steps = 0;
     work.end.mutable_run_end()->set_error(static_cast<std::uint32_t>(errc::unavailable));
   }
-  if (work.former_end.has_run_end() && chance.one_in(8)) tell(work.former_end);
+  if (work.former_end.has_run_end() && chance.one_in(8)) send_command(work.former_end);
   if (work.steps != 0) {
     --work.steps;
     return common_.policy_checks->works(work.run);
   }
   work.end.set_time_ms(moment().unix_ms);
-  tell(work.end);
+  send_command(work.end);
 }
 
 }  // namespace blixard::sim

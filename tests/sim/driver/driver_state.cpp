@@ -1,4 +1,5 @@
-// The state machine's side of a node: applying, reads, snapshots; its VMs and their lease.
+// The driver's state machine handling: applying entries, reads and snapshots. Also runs the node's
+// VMs and renews its lease.
 #include <algorithm>
 #include <cstring>
 
@@ -49,7 +50,7 @@ slice without_session(const slice& command) {
   return bytes_of(c);
 }
 
-// ---------------------------------------------------------------- what is applied
+// ---------------------------------------------------------------- applying entries
 
 void driver::put(state_mail m) {
   state_mail_.push_back(std::move(m));
@@ -100,8 +101,8 @@ void driver::entry_applied(const entry& e) {
   checks_.applied(where_.id, e.index, machine().digest());
   if (common_.hardware_checks && where_.generation == 0)
     common_.hardware_checks->applied(e, machine());
-  hear_of_tasks(e);
-  judge_job(e);
+  deliver_task_answers(e);
+  check_job_deletion(e);
 }
 
 void driver::answer(const consensus::origin& to, const entry&, pb::Answer& result) {
@@ -113,38 +114,38 @@ void driver::new_nodes(std::vector<state::leaseholder>&& holders, consensus::vot
   voters.wanted = common_.voters;
   member_->voter_set_is(std::move(voters));
   note_removals();
-  world_.peers_are(where_, machine());
-  world_.level_is(where_, machine().inventory()->level);
+  world_.on_peers_changed(where_, machine());
+  world_.on_feature_level(where_, machine().inventory()->level);
 }
 
 void driver::all_vms(consensus::vm_sync&& all) {
-  where_.said_level = where_.level;
+  where_.announced_level = where_.level;
   assigned_.clear();
   for (const auto& vm : all.list) assigned_.insert(vm->id());
   const bool same_incarnation = lease_.incarnation() == all.incarnation && !lease_.has_strangers();
   const bool still_runs = same_incarnation || now_ns() < where_.lease_end;
   lease_.usual_is(all.usual_lease_s * std::uint64_t{1000} * ms);
   lease_.begin(all.incarnation, still_runs);
-  strangers_.clear();
-  if (!still_runs) find_strangers();
+  stale_vms_.clear();
+  if (!still_runs) find_stale_vms();
   run_vms();
 }
 
-/// As the product's supervisor judges: what is of the same stay goes on, the rest ends, which takes
-/// a moment.
-void driver::find_strangers() {
+/// Decides as the product's supervisor does: a frozen VM continues if its placement is unchanged.
+/// All others are stale and are stopped, which takes a moment.
+void driver::find_stale_vms() {
   where_.expire(world_.now());
   for (const auto vm : where_.frozen) {
     const auto now = machine().vm(vm_id{vm});
     const auto placed = assigned_.contains(vm) ? now->placed_index() : 0;
-    if (placed == 0 || where_.runs_of[vm].placed != placed) strangers_.insert(vm);
+    if (placed == 0 || where_.runs_of[vm].placed != placed) stale_vms_.insert(vm);
   }
-  strangers_end_ns_ = now_ns() + (strangers_.empty() ? 0 : world_.chance().below(50 * ms));
+  stale_vms_stop_ns_ = now_ns() + (stale_vms_.empty() ? 0 : world_.chance().below(50 * ms));
 }
 
 void driver::some_vms(consensus::vm_update&& changed) {
   for (const auto& one : changed.list)
-    if (one.vm) world_.vm_is(where_, *one.vm);
+    if (one.vm) world_.on_vm_changed(where_, *one.vm);
   controllers_->changed(changed);
   if (changed.nodes) lease_.usual_is(changed.usual_lease_s * std::uint64_t{1000} * ms);
   if (!state_->registration().registered()) return;
@@ -191,19 +192,20 @@ void driver::run_vms() {
   where_.expire(world_.now());
   if (!state_->registration().registered()) return;
   const auto not_ours = [this](std::uint64_t vm) {
-    return !assigned_.contains(vm) && !strangers_.contains(vm);
+    return !assigned_.contains(vm) && !stale_vms_.contains(vm);
   };
   std::erase_if(where_.running, not_ours);
   std::erase_if(where_.frozen, not_ours);
-  if (lease_.has_strangers() && now_ns() >= strangers_end_ns_) {
-    for (const auto vm : std::exchange(strangers_, {})) where_.end_vm(vm);
+  if (lease_.has_strangers() && now_ns() >= stale_vms_stop_ns_) {
+    for (const auto vm : std::exchange(stale_vms_, {})) where_.end_vm(vm);
     lease_.strangers_are_gone();
   }
   if (now_ns() >= where_.lease_end) return;
   for (const auto vm : assigned_) {
     const auto placed = machine().vm(vm_id{vm})->placed_index();
     if (where_.running.contains(vm)) where_.runs_of[vm].placed = placed;
-    if (where_.running.contains(vm) || where_.frozen.contains(vm) || !open_disk(vm) || !wakes(vm))
+    if (where_.running.contains(vm) || where_.frozen.contains(vm) || !open_disk(vm) ||
+        !prepare_resume(vm))
       continue;
     where_.runs_of[vm] = {placed, world_.vm_starts(where_, vm)};
     where_.running.insert(vm);
@@ -213,10 +215,10 @@ void driver::run_vms() {
 
 consensus::registration::moment driver::moment() const {
   const auto now = now_ns();
-  const std::uint64_t haste = common_.policy_checks ? 43'200 : 1;  // a day in two seconds
+  const std::uint64_t speedup = common_.policy_checks ? 43'200 : 1;  // a day lasts two seconds
   return {.now_ns = now,
           .boottime_ns = now,
-          .unix_ms = static_cast<std::int64_t>(now / ms * haste),
+          .unix_ms = static_cast<std::int64_t>(now / ms * speedup),
           .lease_ends_ns = where_.lease_end,
           .disk_full = disk_full_,
           .guest_missing = {},
@@ -224,8 +226,8 @@ consensus::registration::moment driver::moment() const {
           .network_problems = {}};
 }
 
-void driver::do_duties() {
-  std::vector<std::uint64_t> vouched;  // witnesses all have today's program
+void driver::run_controllers() {
+  std::vector<std::uint64_t> vouched;  // witnesses always have the current program
   for (const node_id id : core().configuration().witnesses) vouched.push_back(id.value());
   if (has(mutant::absent_know_all))
     for (const node_id id : core().configuration().voters)
@@ -239,7 +241,7 @@ void driver::propose(consensus::duty why, slice command) {
   if (why == consensus::duty::registers) world_.registers(where_);
 }
 
-/// 0: there is none.
+/// Returns a random ready node, or 0 if there is none.
 std::uint64_t driver::any_ready_node() {
   std::vector<std::uint64_t> ready;
   machine().inventory()->nodes.for_each([&](const state::node_usage& n) {
@@ -248,9 +250,10 @@ std::uint64_t driver::any_ready_node() {
   return ready.empty() ? 0 : ready[world_.chance().below(ready.size())];
 }
 
-/// The planner's part. As a rule it names any node, so that apply has to check it.
+/// Acts as the planner. It normally picks a random node, so that the state machine has to validate
+/// the placement.
 void driver::place(std::vector<consensus::place_vm>&& vms) {
-  if (common_.as_foreseen) {
+  if (common_.checks_forecast) {
     for (const auto& c : consensus::place_commands(*machine().inventory(), vms))
       propose_own(bytes_of(c));
     return;
@@ -284,18 +287,18 @@ void driver::ask_for_longer_lease() {
   flush();
 }
 
-void driver::say_down(const pb::Node& node) {
+void driver::report_down(const pb::Node& node) {
   pb::Command c;
   c.mutable_node_down()->set_node(node.id());
   c.mutable_node_down()->set_incarnation(node.incarnation());
-  tell(c);
+  send_command(c);
   flush();
 }
 
 void driver::set_failover(std::uint32_t seconds) {
   pb::Command c;
   c.mutable_cluster_set()->set_failover_after_seconds(seconds);
-  tell(c);
+  send_command(c);
   flush();
 }
 
@@ -321,7 +324,8 @@ void driver::grant(const consensus::lease_request& asked, std::uint64_t lease_ns
        frame::make({.kind = frame_kind::lease_grant, .cls = priority::high}, body));
 }
 
-// As the page that the guards watch: it never goes back.
+// Handles a lease grant. Like the lease page that the guards watch, the expiry time never
+// decreases.
 void driver::granted(node_id from, const slice& body) {
   std::uint64_t words[3];
   std::memcpy(words, body.data(), sizeof words);
@@ -330,13 +334,13 @@ void driver::granted(node_id from, const slice& body) {
   if (!until || words[0] < where_.lease_incarnation || *until <= where_.lease_end) return;
   where_.lease_incarnation = words[0];
   where_.lease_end = *until;
-  if (now_ns() >= where_.lease_end) return;  // it came too late
+  if (now_ns() >= where_.lease_end) return;  // the grant arrived too late
   where_.running.merge(where_.frozen);
-  for (const auto vm : where_.running) world_.vm_goes_on(where_, vm);
+  for (const auto vm : where_.running) world_.vm_resumes(where_, vm);
   run_vms();
 }
 
-/// Clients' part: two VMs are wanted.
+/// Acts as a client that keeps two VMs without disks in existence.
 void driver::create_vms() {
   if (!is_leader() || machine().applied_index() < core().commit()) return;
   for (std::uint64_t i = 0; i < vms_wanted; ++i) {

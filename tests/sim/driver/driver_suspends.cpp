@@ -1,10 +1,10 @@
-// Seeds with `suspends`: one VM is suspended and resumed by its owner, and by its host, which tells
-// the cluster or not. Its node judges the saved memory by the product's rule, and reports as
-// runtime/vm/hooks/suspension_hook.cpp does. It has no disk, so it starts elsewhere whenever it
-// may.
+// Seeds with the `suspends` fault. One VM is suspended and resumed by its owner, and also by its
+// host, which does not always report that to the cluster. The VM's node validates the saved memory
+// with the product's rule and reports as runtime/vm/hooks/suspension_hook.cpp does. The VM has no
+// disk, so it starts on another node whenever that is allowed.
 //
-// A memory is a run that stands still, and is checked as one: it goes on only if the VM was never
-// started since, anywhere. Going on counts as a start, so no memory runs twice.
+// Saved memory is checked like a frozen run: it may resume only if the VM has not been started on
+// any node since. Resuming counts as a start, so the same memory cannot run twice.
 #include <algorithm>
 #include <array>
 
@@ -17,10 +17,10 @@
 namespace blixard::sim {
 namespace {
 
-constexpr const char* sleeper_name = "nap";
+constexpr const char* suspendable_vm_name = "nap";
 constexpr const char* memory_check = "saved memory";
 
-bool was_discarded_behind(const pb::Vm& vm, std::uint64_t index) {
+bool was_discarded_after(const pb::Vm& vm, std::uint64_t index) {
   return std::ranges::any_of(vm.events(), [index](const pb::VmEvent& e) {
     return e.index() > index && e.why().code() == pb::Why::MEMORY_DISCARDED;
   });
@@ -28,41 +28,43 @@ bool was_discarded_behind(const pb::Vm& vm, std::uint64_t index) {
 
 }  // namespace
 
-/// Removes a memory that is not the VM's any more.
-void driver::judge_memory(const pb::Vm& vm) {
-  auto& memory = where_.sleeper.memory;
+/// Removes saved memory from which the VM may no longer resume.
+void driver::validate_saved_memory(const pb::Vm& vm) {
+  auto& memory = where_.suspend_state.memory;
   if (!memory) return;
   const bool is_here = vm.node() == where_.id.value();
   if (is_here && goes_on_from(vm, {memory->of.placed, memory->restarts})) return;
   if (is_here && vm.has_suspension())
-    throw failure(memory_check, "the cluster keeps a VM for a memory that its node may not use");
+    throw failure(memory_check,
+                  "a VM is still suspended, but its node may not use the saved memory");
   memory.reset();
 }
 
-/// Whether the VM starts now. If it has a memory, that goes on.
-bool driver::wakes(std::uint64_t id) {
+/// Returns true if the VM starts now. If the VM has saved memory, it resumes from that.
+bool driver::prepare_resume(std::uint64_t id) {
   const auto vm = machine().vm(vm_id{id});
-  if (vm->spec().name() != sleeper_name) return true;
-  auto& here = where_.sleeper;
-  if (vm->desired() == pb::DESIRED_STOPPED || world_.now() < here.host_is_back) return false;
-  judge_memory(*vm);
+  if (vm->spec().name() != suspendable_vm_name) return true;
+  auto& here = where_.suspend_state;
+  if (vm->desired() == pb::DESIRED_STOPPED || world_.now() < here.host_returns_at) return false;
+  validate_saved_memory(*vm);
   here.restarts = vm->restarts();
   here.has_resumed = here.memory.has_value();
   if (!here.memory) return true;
-  if (was_discarded_behind(*vm, here.memory->index))
-    throw failure(memory_check, "a VM goes on with a memory that its owner has discarded");
+  if (was_discarded_after(*vm, here.memory->index))
+    throw failure(memory_check, "a VM resumes from memory that its owner has discarded");
   where_.runs_of[id] = here.memory->of;
-  world_.vm_goes_on(where_, id);
+  world_.vm_resumes(where_, id);
   world_.trace("vm_resume", where_.id, id, here.memory->of.number);
   if (!has(mutant::memory_used_twice)) here.memory.reset();
   return true;
 }
 
-/// One step of a guard whose guest runs. Returns what its node says of the memory.
+/// Performs one step of the guard of a running guest. Returns the memory state that the node
+/// reports.
 pb::MemoryReport::Step driver::save_memory(const pb::Vm& vm) {
   auto& chance = world_.chance();
-  auto& here = where_.sleeper;
-  const bool host_stops = !common_.as_foreseen && chance.one_in(12);
+  auto& here = where_.suspend_state;
+  const bool host_stops = !common_.checks_forecast && chance.one_in(12);
   if (!is_to_be_suspended(vm) && !host_stops)
     return here.has_resumed ? pb::MemoryReport::RESUMED : pb::MemoryReport::NONE;
   if (!where_.running.contains(vm.id()) || chance.one_in(3)) return pb::MemoryReport::SAVING;
@@ -71,15 +73,15 @@ pb::MemoryReport::Step driver::save_memory(const pb::Vm& vm) {
   where_.end_vm(vm.id());
   world_.trace("vm_suspend", where_.id, vm.id(), here.memory->of.number);
   if (host_stops) {
-    here.host_is_back = world_.now() + chance.below(1500 * ms);
-    here.is_unheard = chance.one_in(2);
+    here.host_returns_at = world_.now() + chance.below(1500 * ms);
+    here.is_silent = chance.one_in(2);
   }
   return pb::MemoryReport::SAVED;
 }
 
-void driver::look_after_sleeper(const pb::Vm& vm) {
-  auto& here = where_.sleeper;
-  judge_memory(vm);
+void driver::supervise_suspendable_vm(const pb::Vm& vm) {
+  auto& here = where_.suspend_state;
+  validate_saved_memory(vm);
   if (vm.node() != where_.id.value()) return;
   if (here.restarts != vm.restarts() ||
       (vm.desired() == pb::DESIRED_STOPPED && !vm.has_suspension()))
@@ -101,24 +103,25 @@ void driver::look_after_sleeper(const pb::Vm& vm) {
     one.set_phase(step == pb::MemoryReport::SAVING ? pb::PHASE_STOPPING : pb::PHASE_RUNNING);
   else
     one.set_phase(vm.desired() == pb::DESIRED_STOPPED ? pb::PHASE_STOPPED : pb::PHASE_SCHEDULED);
-  if (!here.is_unheard || world_.now() >= here.host_is_back) tell(c);
+  if (!here.is_silent || world_.now() >= here.host_returns_at) send_command(c);
 }
 
-void driver::own_sleeper(const pb::Vm* vm) {
-  if (!is_leader() || common_.as_foreseen || machine().applied_index() < core().commit()) return;
+void driver::manage_suspendable_vm(const pb::Vm* vm) {
+  if (!is_leader() || common_.checks_forecast || machine().applied_index() < core().commit())
+    return;
   auto& chance = world_.chance();
   if (vm != nullptr && !chance.chance(common_.suspends)) return;
   pb::Command c;
   if (vm == nullptr) {
     auto& spec = *c.mutable_vm_create()->mutable_spec();
-    spec.set_name(sleeper_name);
-    spec.set_backend(pb::BACKEND_PROCESS);  // which all nodes here offer
+    spec.set_name(suspendable_vm_name);
+    spec.set_backend(pb::BACKEND_PROCESS);  // the backend that all simulated nodes offer
     spec.mutable_process()->add_argv("/bin/true");
   } else {
     constexpr std::array actions{pb::VM_SUSPEND, pb::VM_SUSPEND, pb::VM_RESUME, pb::VM_START,
                                  pb::VM_START,   pb::VM_STOP,    pb::VM_RESTART};
     auto& action = *c.mutable_vm_action();
-    action.set_name(sleeper_name);
+    action.set_name(suspendable_vm_name);
     action.set_action(actions[chance.below(actions.size())]);
     action.set_force(chance.one_in(2));
     action.set_discard_memory(chance.one_in(3));
@@ -130,11 +133,11 @@ void driver::work_on_suspends() {
   if (common_.suspends == 0 || ticks_ % 10 != 0 || !state_->registration().registered() ||
       machine().inventory()->level < state::suspension_level)
     return;
-  const auto vm = machine().vm("default", sleeper_name);
+  const auto vm = machine().vm("default", suspendable_vm_name);
   if (vm && vm->has_suspension() && vm->node() == 0)
-    throw failure(memory_check, "a VM has saved memory, and no node");
-  if (vm) look_after_sleeper(*vm);
-  own_sleeper(vm.get());
+    throw failure(memory_check, "a VM has saved memory but no node");
+  if (vm) supervise_suspendable_vm(*vm);
+  manage_suspendable_vm(vm.get());
 }
 
 }  // namespace blixard::sim

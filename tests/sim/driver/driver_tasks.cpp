@@ -1,8 +1,8 @@
-// Seeds with tasks: nodes do jobs and tell the cluster of them by the product's local_tasks, as
-// runtime/images/jobs.cpp has it. Somebody at each node cancels what he sees, drains nodes,
-// and brings their VMs back.
+// Seeds with the `tasks` fault. Nodes run jobs and report them to the cluster through the product's
+// local_tasks, as runtime/images/jobs.cpp does. A simulated operator on each node cancels tasks,
+// drains nodes and brings their VMs back.
 //
-// A node hears the answer to a command when it applies that, or not at all.
+// A node receives the answer to a command when it applies that command, or the answer is lost.
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -17,7 +17,7 @@
 namespace blixard::sim {
 namespace {
 
-constexpr std::size_t jobs_at_once = 2;
+constexpr std::size_t parallel_jobs = 2;
 constexpr std::uint64_t job_steps = 8;
 constexpr images::local_tasks::timing task_timing{
     .answer_ns = 100 * ms, .pause_ns = 100 * ms, .slow_ns = 500 * ms};
@@ -42,12 +42,12 @@ struct driver::task_work {
   struct job {
     pb::Task what;
     std::uint64_t steps = 0;
-    std::optional<pb::Command> add;  // of its image, once that is proposed
+    std::optional<pb::Command> add;  // the command that adds its image, once proposed
   };
 
   task_work(node_id self, std::uint64_t drawn) : tasks(self, drawn, task_timing), chance(drawn) {}
 
-  /// Some make an image of a name that others want, too.
+  /// Starts a job. Some jobs compete for the same image name.
   void begin_job(node_id self) {
     job j;
     j.what.set_vm("job" + std::to_string(chance.next()));
@@ -64,13 +64,13 @@ struct driver::task_work {
     jobs.erase(number);
   }
 
-  /// One step of it. Returns what it proposes.
-  std::optional<pb::Command> go_on(std::uint64_t number, node_id self) {
+  /// Runs one step of a job. Returns the command to propose, if any.
+  std::optional<pb::Command> run_step(std::uint64_t number, node_id self) {
     auto& j = jobs.at(number);
-    const auto stands = tasks.standing_of(number);
+    const auto current = tasks.standing_of(number);
     if (j.add) return j.add;
-    if (stands.stop) {
-      end_job(number, *stands.stop);
+    if (current.stop) {
+      end_job(number, *current.stop);
       return std::nullopt;
     }
     if (j.steps < job_steps) {
@@ -81,8 +81,8 @@ struct driver::task_work {
     } else if (j.what.kind() == pb::Task::BACKUP) {
       end_job(number, make_error(errc::ok, {}));
       return std::nullopt;
-    } else if (stands.id != 0) {
-      j.add = image_of(j.what, stands.id, self);
+    } else if (current.id != 0) {
+      j.add = image_of(j.what, current.id, self);
     }
     return j.add;
   }
@@ -102,10 +102,10 @@ struct driver::task_work {
     return c;
   }
 
-  /// What somebody does who sees that state.
-  std::optional<pb::Command> meddle(const state::machine& m, node_id self) {
+  /// Returns a random operator command that suits the state, if any.
+  std::optional<pb::Command> next_operator_command(const state::machine& m, node_id self) {
     pb::Command c;
-    if (!m.settings().has_moves_at_once() && chance.one_in(2)) {  // fewer than there are VMs
+    if (!m.settings().has_moves_at_once() && chance.one_in(2)) {  // a limit below the number of VMs
       c.mutable_cluster_set()->set_moves_at_once(1);
       return c;
     }
@@ -124,9 +124,9 @@ struct driver::task_work {
 
   images::local_tasks tasks;
   dice chance;
-  std::map<std::uint64_t, job> jobs;  // by number
-  /// The last thing that was said of each, and its bytes.
-  std::map<std::uint64_t, std::pair<images::local_tasks::word, std::string>> said;
+  std::map<std::uint64_t, job> jobs;  // by job number
+  /// By job number: the last report that was sent, and its encoding.
+  std::map<std::uint64_t, std::pair<images::local_tasks::word, std::string>> last_sent;
 };
 
 void driver::work_on_tasks() {
@@ -135,31 +135,31 @@ void driver::work_on_tasks() {
     return;
   if (!tasks_) tasks_ = std::make_shared<task_work>(where_.id, world_.chance().next());
   auto& work = *tasks_;
-  if (work.jobs.size() < jobs_at_once && work.chance.chance(common_.tasks))
+  if (work.jobs.size() < parallel_jobs && work.chance.chance(common_.tasks))
     work.begin_job(where_.id);
   if (work.tasks.is_curious())
     work.tasks.learn(machine().applied_index(), tasks_in(machine(), where_.id));
   for (auto next = work.jobs.begin(); next != work.jobs.end();) {
-    auto add = work.go_on((next++)->first, where_.id);
+    auto add = work.run_step((next++)->first, where_.id);
     if (add && has(mutant::image_without_task)) add->mutable_image_add()->clear_task();
-    if (add) tell(*add);
+    if (add) send_command(*add);
   }
   for (auto& word : work.tasks.due(state_->registration().incarnation(), now_ns())) {
     auto bytes = to_slice(word.command);
     if (has(mutant::task_begun_twice)) bytes = without_session(bytes);
     send_own(bytes);
     const auto number = word.number;
-    work.said[number] = {std::move(word), std::string{bytes.text()}};
+    work.last_sent[number] = {std::move(word), std::string{bytes.text()}};
   }
   if (world_.is_healing() || !work.chance.chance(common_.tasks)) return;
-  if (const auto c = work.meddle(machine(), where_.id)) tell(*c);
+  if (const auto c = work.next_operator_command(machine(), where_.id)) send_command(*c);
 }
 
-void driver::hear_of_tasks(const entry& e) {
+void driver::deliver_task_answers(const entry& e) {
   if (!tasks_ || e.data.empty() || tasks_->chance.one_in(4)) return;
   auto& work = *tasks_;
   const auto& answer = *state_->result().answer;
-  std::erase_if(work.said, [&](const auto& each) {
+  std::erase_if(work.last_sent, [&](const auto& each) {
     const bool is_answer = each.second.second == e.data.text();
     if (is_answer) work.tasks.answered(each.second.first, answer, now_ns());
     return is_answer;

@@ -1,5 +1,5 @@
-// VMs with disks: what their node does with the files, and what their owner, who sits at the
-// leader, asks for. Those without a disk are placed and run in driver_state.cpp.
+// VMs with disks: how their node handles the files, and the commands that their owner sends through
+// the leader. driver_state.cpp places and runs the VMs without disks.
 #include <algorithm>
 
 #include "messages/domain/removals.hpp"
@@ -30,7 +30,8 @@ void act(const pb::Vm& vm, pb::VmActionKind what, pb::Command& out) {
   out.mutable_vm_action()->set_action(what);
 }
 
-/// Reports about its health come late, twice, and from nodes that it has left.
+/// Checks that a VM's health matches its phase, although health reports arrive late, twice, and
+/// from nodes that the VM has left.
 void check_health_of(const pb::Vm& vm) {
   const bool may_have_it = vm.health() == pb::HEALTH_UNWELL ? vm.phase() != pb::PHASE_STOPPED
                                                             : vm.phase() == pb::PHASE_RUNNING;
@@ -39,13 +40,13 @@ void check_health_of(const pb::Vm& vm) {
                                 " in " + pb::Phase_Name(vm.phase()));
 }
 
-/// In seeds with drains a VM without a disk says that it runs, and ends when it is to leave.
+/// In seeds with drains, reports a VM without a disk as running, or stops it if it has to migrate.
 void report_without_disk(const pb::Vm& vm, site& where, pb::VmReport& to) {
   if (is_leaving(vm))
     where.end_vm(vm.id());
   else if (!where.running.contains(vm.id()) || vm.phase() == pb::PHASE_RUNNING)
     return;
-  if (where.runs(vm.id()) == is_leaving(vm)) return;  // an orphan of it lives on
+  if (where.runs(vm.id()) == is_leaving(vm)) return;  // an orphaned instance is still running
   auto& one = *to.add_vms();
   one.set_vm(vm.id());
   one.set_generation(vm.generation());
@@ -54,16 +55,17 @@ void report_without_disk(const pb::Vm& vm, site& where, pb::VmReport& to) {
 
 }  // namespace
 
-/// At the leader, wherever that is; it may get lost.
-void driver::tell(const pb::Command& c) { send_own(slice::copy_of(c.SerializeAsString())); }
+/// Sends a command to the current leader. The command may be lost.
+void driver::send_command(const pb::Command& c) { send_own(slice::copy_of(c.SerializeAsString())); }
 
-/// Whether the VM can start: a disk that was used has to be here, and is never made anew.
+/// Returns true if the VM can start. A disk that has been used must exist here; it is never
+/// recreated.
 bool driver::open_disk(std::uint64_t id) {
   const auto vm = machine().vm(vm_id{id});
   if (is_pc(*vm)) return starts_pc(*vm);
   if (vm->disks().empty()) return common_.tasks == 0 || !is_leaving(*vm);
   if (vm->desired() != pb::DESIRED_RUNNING) return false;
-  if (vm->spec().name() == roamer_name) return !is_leaving(*vm);
+  if (vm->spec().name() == migrating_vm_name) return !is_leaving(*vm);
   const auto& disk = vm->disks(0);
   if (!disk.format().empty() && !where_.files.contains(disk.id())) {
     world_.misses_disk(where_, id, disk.id());
@@ -80,7 +82,7 @@ void driver::remove_file(const std::string& disk) {
   where_.files.erase(disk);
 }
 
-void driver::look_after_vms() {
+void driver::supervise_vms() {
   if (!state_->registration().registered() || ticks_ % 10 != 0) return;
   pb::Command c;
   auto& all = *c.mutable_vm_report();
@@ -92,10 +94,10 @@ void driver::look_after_vms() {
       if (common_.tasks != 0) report_without_disk(*vm, where_, all);
       continue;
     }
-    if (vm->spec().name() == roamer_name) continue;
+    if (vm->spec().name() == migrating_vm_name) continue;
     const auto& disk = vm->disks(0);
     const bool runs = where_.running.contains(vm->id()) || where_.frozen.contains(vm->id());
-    // The guest's writes count from when the cluster knows that there are any.
+    // The guest starts writing only once the cluster knows that the disk is in use.
     if (runs && !disk.format().empty()) where_.writing.insert(vm->id());
     pb::VmReport::One one;
     one.set_vm(vm->id());
@@ -116,7 +118,7 @@ void driver::look_after_vms() {
     }
     *all.add_vms() = one;
   }
-  if (!all.vms().empty()) tell(c);
+  if (!all.vms().empty()) send_command(c);
   carry_out_removals();
 }
 
@@ -137,11 +139,12 @@ void driver::carry_out_removals() {
     files.add_trash()->set_key(known.key());
     files.mutable_trash()->rbegin()->set_seen(seen);
   }
-  if (!files.removed().empty() || !files.trash().empty()) tell(c);
+  if (!files.removed().empty() || !files.trash().empty()) send_command(c);
 }
 
-/// About a VM in the trash: its owner takes it back or gives it up, or a node wants its room.
-/// False: there is none of that name.
+/// Fills `c` with a command that undeletes a VM in the trash or deletes it permanently. Sometimes
+/// the node also tries to reclaim the VM's space. Returns false if the trash has no VM of that
+/// name.
 bool driver::use_trash(const std::string& name, pb::Command& c) {
   auto& chance = world_.chance();
   const auto all = machine().trash_after({}, 100);
@@ -149,10 +152,10 @@ bool driver::use_trash(const std::string& name, pb::Command& c) {
     return deleted->vm().spec().name() == name;
   });
   if (found == all.rend()) return false;
-  pb::Command room;  // by another way, so that it may come before or behind
-  room.mutable_trash_expire()->set_key((*found)->key());
-  room.mutable_trash_expire()->set_room(where_.id.value());
-  if (chance.one_in(4)) tell(room);
+  pb::Command reclaim;  // sent separately, so that it races with `c`
+  reclaim.mutable_trash_expire()->set_key((*found)->key());
+  reclaim.mutable_trash_expire()->set_room(where_.id.value());
+  if (chance.one_in(4)) send_command(reclaim);
   const bool gives_up = chance.one_in(6);
   auto& which = gives_up ? *c.mutable_trash_delete() : *c.mutable_vm_undelete()->mutable_which();
   which.set_name(name);
@@ -161,9 +164,9 @@ bool driver::use_trash(const std::string& name, pb::Command& c) {
   return true;
 }
 
-/// The owner of two VMs with disks creates them, deletes one now and then, takes it back, and does
-/// without a disk that is away for long.
-void driver::own_vms() {
+/// Acts as the owner of two VMs with disks: creates them, occasionally deletes and undeletes one,
+/// and accepts the loss of a disk that stays unavailable.
+void driver::manage_vms() {
   if (!is_leader() || ticks_ % 20 != 0 || machine().applied_index() < core().commit() ||
       machine().inventory()->level == 0)
     return;
@@ -174,12 +177,12 @@ void driver::own_vms() {
     if (vm) check_health_of(*vm);
     pb::Command c;
     if (!vm && !chance.one_in(3) && use_trash(name, c)) {
-      // It has said what is to be done.
+      // use_trash() has filled in the command.
     } else if (!vm) {
       auto& spec = *c.mutable_vm_create()->mutable_spec();
       spec.set_name(name);
       spec.set_disk_bytes(1ULL << 20);
-      if (common_.policy_checks) {  // which take no process
+      if (common_.policy_checks) {  // policies do not back up process VMs
         spec.set_copies(1);
       } else {
         spec.set_backend(pb::BACKEND_PROCESS);
@@ -191,15 +194,15 @@ void driver::own_vms() {
       }
       c.mutable_vm_create()->set_uuid(drawn_id(chance));
       c.mutable_vm_create()->set_disk_id(drawn_id(chance));
-    } else if (vm->desired() == pb::DESIRED_STOPPED) {  // so it comes back from the trash
-      world_.data().is_back(vm->id(), vm->generation());
+    } else if (vm->desired() == pb::DESIRED_STOPPED) {  // an undeleted VM is stopped
+      world_.data().undeleted(vm->id(), vm->generation());
       act(*vm, pb::VM_START, c);
     } else if (chance.one_in(40)) {
       world_.data().deletes(vm->id(), vm->generation());
       act(*vm, pb::VM_DELETE, c);
       c.mutable_vm_action()->set_now(chance.one_in(4));
-    } else if (vm->phase() == pb::PHASE_PENDING && chance.one_in(8) && !is_disk_there(*vm)) {
-      world_.data().gives_up_disk(vm->id());
+    } else if (vm->phase() == pb::PHASE_PENDING && chance.one_in(8) && !is_disk_available(*vm)) {
+      world_.data().accepts_loss(vm->id());
       act(*vm, pb::VM_START, c);
       c.mutable_vm_action()->set_accept_loss(true);
     } else {
@@ -209,7 +212,7 @@ void driver::own_vms() {
   }
 }
 
-bool driver::is_disk_there(const pb::Vm& vm) const {
+bool driver::is_disk_available(const pb::Vm& vm) const {
   const auto locations = state::locations_of(vm, *machine().inventory());
   return vm.gave_up().empty() && std::ranges::any_of(locations, [this](std::uint64_t home) {
            const auto node = machine().node(node_id{home});

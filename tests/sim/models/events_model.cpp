@@ -9,7 +9,7 @@
 namespace blixard::sim {
 namespace {
 
-/// Without their sentences, which have the names that nodes have now.
+/// Lists events without their text, which depends on the nodes' current names.
 pb::EventItems events_of(const state::machine& m, std::uint64_t after, std::uint32_t limit = 0) {
   constexpr std::uint64_t never_removed = 1'000'000;
   pb::Query q;
@@ -29,7 +29,8 @@ bool is_same_event(const pb::Event& a, const pb::Event& b) {
 
 void events_model::applied(const entry& e, const pb::Answer& answer, const state::machine& after) {
   if (e.index > known_) take_new(e, answer, after);
-  // It asks whichever node is at work: one that replays its log, or has had a snapshot, too.
+  // The client queries the node that is applying, even one that is replaying its log or has just
+  // installed a snapshot.
   if (++calls_ % 13 == 0) follow(after);
 }
 
@@ -45,42 +46,43 @@ void events_model::take_new(const entry& e, const pb::Answer& answer, const stat
     throw failure("one event for each command", "entry " + to_string(e.index) + " " + what);
   };
   if (!operations_.emplace(c.client(), c.seq()).second) {
-    if (!fresh.items().empty()) fail("is a repeat, and leaves an event");
+    if (!fresh.items().empty()) fail("is a retry, but records an event");
     return;
   }
-  if (fresh.items().empty()) fail("leaves no event");
+  if (fresh.items().empty()) fail("records no event");
   const auto& first = fresh.items(0);
   if (first.who().name() != c.who().name() || first.who().node() != c.who().node() ||
       first.time_ms() != c.time_ms() || first.error() != answer.error())
-    fail("leaves an event with another name, time or error");
+    fail("records an event with the wrong caller, time or error");
 }
 
 void events_model::follow(const state::machine& at) {
-  if (calls_ % 1000 == 0) after_ = heard_ = 0;  // somebody else begins
+  if (calls_ % 1000 == 0) after_ = received_ = 0;  // a new client starts from the beginning
   const auto got = events_of(at, after_, static_cast<std::uint32_t>(1 + calls_ % 5));
   const auto fail = [&](const char* what) {
-    throw failure("no event is missed or comes twice",
-                  "behind index " + std::to_string(after_) + " " + what);
+    throw failure("no missed or duplicate events",
+                  "after index " + std::to_string(after_) + " " + what);
   };
   for (const auto& event : got.items())
-    if (heard_ == stream_.size() || !is_same_event(event, stream_[heard_++]))
-      fail("comes another event than the next one");
-  if (got.next() < after_ || got.kept_from() != 0) fail("the answer goes back, or has a gap");
-  if (heard_ != stream_.size() && stream_[heard_].index() <= got.next())
-    fail("an event is left out");
+    if (received_ == stream_.size() || !is_same_event(event, stream_[received_++]))
+      fail("an unexpected event is returned");
+  if (got.next() < after_ || got.kept_from() != 0)
+    fail("the cursor moves backwards or the answer has a gap");
+  if (received_ != stream_.size() && stream_[received_].index() <= got.next())
+    fail("an event is skipped");
   after_ = got.next();
 }
 
 void expect_events_kept(const state::machine& former, const state::machine& now) {
-  const auto fail = [](const char* what) { throw failure("a new cluster has the events", what); };
+  const auto fail = [](const char* what) { throw failure("recovery keeps the events", what); };
   const auto before = events_of(former, 0);
   const auto all = events_of(now, 0);
-  if (all.items_size() <= before.items_size()) fail("it has no more than the former one");
+  if (all.items_size() <= before.items_size()) fail("the new cluster has no additional event");
   for (int i = 0; i < before.items_size(); ++i)
-    if (!is_same_event(before.items(i), all.items(i))) fail("one of the former is not the same");
+    if (!is_same_event(before.items(i), all.items(i))) fail("an earlier event has changed");
   const auto& first = all.items(before.items_size());
   if (first.index() <= former.applied_index().value() || !first.kind().starts_with("cluster.re"))
-    fail("its first own one does not say what has happened");
+    fail("the first new event does not record the recovery or restore");
 }
 
 }  // namespace blixard::sim

@@ -1,5 +1,5 @@
-// The stream of events, as somebody sees it who follows it at one node after the other, and as the
-// log says that it has to be. Throws `failure`.
+// Checks the event stream against the log, and as seen by a client that follows the stream while
+// switching between nodes. Throws `failure` on a violation.
 #pragma once
 
 #include <cstddef>
@@ -20,22 +20,23 @@ namespace blixard::sim {
 
 class events_model {
  public:
-  /// A node with data has applied that entry. Whoever is first does so in the order of the log.
+  /// Called when a node with data has applied an entry. First calls for an index come in log order.
   void applied(const entry& e, const pb::Answer& answer, const state::machine& after);
 
  private:
   void take_new(const entry& e, const pb::Answer& answer, const state::machine& after);
   void follow(const state::machine& at);
 
-  std::vector<pb::Event> stream_;  // as the first node had each
-  log_index known_;                // up to there
+  std::vector<pb::Event> stream_;  // each event as the first node recorded it
+  log_index known_;                // stream_ is complete up to this index
   std::set<std::pair<std::string, std::uint64_t>> operations_;
   std::uint64_t calls_ = 0;
-  std::uint64_t after_ = 0;  // of the follower
-  std::size_t heard_ = 0;    // of stream_
+  std::uint64_t after_ = 0;   // the following client's cursor
+  std::size_t received_ = 0;  // how many events of stream_ that client has received
 };
 
-/// A cluster that is made of another one has its events, and then one that says so.
+/// Checks that a recovered or restored cluster has the former cluster's events, followed by an
+/// event for the recovery or restore.
 void expect_events_kept(const state::machine& former, const state::machine& now);
 
 }  // namespace blixard::sim

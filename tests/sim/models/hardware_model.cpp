@@ -19,7 +19,7 @@ bool is_on_the_same_nodes(const pb::Disk& a, const pb::Disk& b) {
   });
 }
 
-/// `users`: of each device of each node.
+/// `users` collects the VM that uses each device of each node.
 void check_host_of(const pb::Vm& vm,
                    std::map<std::pair<std::uint64_t, std::string>, std::string>& users) {
   const auto& name = vm.spec().name();
@@ -40,7 +40,7 @@ void check_drives_of(const pb::Vm& vm, const state::machine& now) {
     const auto found = now.answer(q).images().items();
     const auto in = std::ranges::find(vm.media(), name, &pb::Medium::image);
     if (in == vm.media().end() || found.empty() || found[0].files(0).hash() != in->hash())
-      throw failure("CDs exist", vm.spec().name() + " has a CD " + name + " that is no image");
+      throw failure("CDs exist", vm.spec().name() + " has a CD " + name + " that matches no image");
   }
 }
 
@@ -63,8 +63,8 @@ void expect_equipment(node_id host, const pb::VmSpec& vm) {
   const auto has = equipment_of(host);
   const auto expect = [&](bool is_there, const std::string& what) {
     if (!is_there)
-      throw failure("hosts have it",
-                    vm.name() + " is given to node " + to_string(host) + ", which has no " + what);
+      throw failure("host capabilities",
+                    vm.name() + " is placed on node " + to_string(host) + ", which has no " + what);
   };
   expect(vm.firmware() != pb::FIRMWARE_UEFI || has.uefi, "UEFI");
   expect(vm.firmware() != pb::FIRMWARE_SECURE || has.secure_boot, "secure boot");
@@ -75,7 +75,7 @@ void expect_equipment(node_id host, const pb::VmSpec& vm) {
 void hardware_model::applied(const entry& e, const state::machine& after) {
   if (e.index <= last_) return;
   last_ = e.index;
-  if (pb::Command c; parse(c, e.data) && c.has_snapshot_restore())  // all of its disks are new
+  if (pb::Command c; parse(c, e.data) && c.has_snapshot_restore())  // a restore replaces all disks
     if (const auto vm = after.vm("default", c.snapshot_restore().vm())) disks_.erase(vm->id());
   firmware_disks found;
   std::map<std::pair<std::uint64_t, std::string>, std::string> users;
@@ -87,7 +87,8 @@ void hardware_model::applied(const entry& e, const state::machine& after) {
   for (const auto& deleted : after.trash_after({}, SIZE_MAX))
     check_firmware_disk(deleted->vm(), found);
   for (const auto& detached : after.disks_after({}, SIZE_MAX))
-    if (is_firmware(detached->disk())) throw failure(firmware_check, "one has outlived its VM");
+    if (is_firmware(detached->disk()))
+      throw failure(firmware_check, "a firmware disk has outlived its VM");
   check_removals(e, after, found);
   disks_ = std::move(found);
 }
@@ -95,10 +96,10 @@ void hardware_model::applied(const entry& e, const state::machine& after) {
 void hardware_model::starts(node_id host, const pb::Vm& vm) {
   const auto wrong = [&](const std::string& how) {
     return failure("warm starts",
-                   vm.spec().name() + " is to start warm on node " + to_string(host) + how);
+                   vm.spec().name() + " is set to warm-start on node " + to_string(host) + how);
   };
   if (is_to_start_warm(vm) && vm.warm().memory().qemu() != equipment_of(host).qemu)
-    throw wrong(", with a memory of QEMU " + vm.warm().memory().qemu());
+    throw wrong(", with memory saved by QEMU " + vm.warm().memory().qemu());
   for (const auto& disk : vm.disks()) {
     auto& hosts = written_on_[disk.id()];
     hosts.insert(host);
@@ -113,17 +114,20 @@ void hardware_model::check_firmware_disk(const pb::Vm& vm, firmware_disks& found
   const auto* disk = firmware_disk_of(vm);
   const auto had = disks_.find(vm.id());
   if (disk == nullptr) {
-    if (had != disks_.end() || is_uefi(vm.spec()) || vm.spec().tpm()) throw wrong(" has none");
+    if (had != disks_.end() || is_uefi(vm.spec()) || vm.spec().tpm())
+      throw wrong(" has no firmware disk");
     return;
   }
-  if (had != disks_.end() && had->second.id() != disk->id()) throw wrong(" has another one");
+  if (had != disks_.end() && had->second.id() != disk->id())
+    throw wrong(" has a different firmware disk");
   if (std::ranges::count(vm.disks(), firmware_disk_name, &pb::Disk::name) != 1)
-    throw wrong(" has two");
-  if (!is_on_the_same_nodes(*disk, vm.disks(0))) throw wrong(" has it apart from its own disk");
+    throw wrong(" has several firmware disks");
+  if (!is_on_the_same_nodes(*disk, vm.disks(0)))
+    throw wrong(" has its firmware disk and its first disk on different nodes");
   found.emplace(vm.id(), *disk);
 }
 
-/// The node that says that a VM is gone has removed its files already.
+/// The node that reports a VM as gone is exempt, because it has already removed the files.
 void hardware_model::check_removals(const entry& e, const state::machine& after,
                                     const firmware_disks& left) const {
   for (const auto& [vm, disk] : disks_) {
@@ -133,7 +137,8 @@ void hardware_model::check_removals(const entry& e, const state::machine& after,
       const auto node = after.node(node_id{copy.node()});
       if (!node || node->state() == pb::NODE_LEFT || node->id() == c.vm_report().node()) continue;
       if (std::ranges::count(node->removals(), disk.id()) == 0)
-        throw failure(firmware_check, "that of VM " + std::to_string(vm) + " stays on node " +
+        throw failure(firmware_check, "the firmware disk of VM " + std::to_string(vm) +
+                                          " is not removed from node " +
                                           std::to_string(copy.node()));
     }
   }

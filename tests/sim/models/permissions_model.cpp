@@ -24,7 +24,7 @@ bool is_admin_of_each(const roles& has, const roles& tenants) {
       tenants, [&](const auto& grant) { return is_at_least(pb::ROLE_ADMIN, has, grant.first); });
 }
 
-bool says(errc code, const pb::Answer& answer) {
+bool has_code(errc code, const pb::Answer& answer) {
   return answer.error() == static_cast<std::uint32_t>(code);
 }
 
@@ -33,7 +33,7 @@ bool was_removed(const pb::Who& who, const state::machine& m) {
   return node && (node->removed() || node->state() == pb::NODE_LEFT);
 }
 
-/// What is the same wherever and whenever it is said.
+/// Summarises the parts of an answer that must be equal on every node and for every retry.
 std::string summary_of(const pb::Answer& answer) {
   auto out = "error " + std::to_string(answer.error()) + " at " + std::to_string(answer.index());
   for (const auto& t : answer.tokens().items()) out += ", host " + std::to_string(t.host());
@@ -68,10 +68,10 @@ void permissions_model::applied(const entry& e, const pb::Answer& answer,
   if (c.has_host_claim()) {
     claim(c, answer, after);
   } else if (c.client().starts_with(official)) {
-    if (!is_repeat(c, answer)) judge(c, answer, after);
+    if (!is_repeat(c, answer)) check_command(c, answer, after);
   } else {
-    if (says(errc::permission_denied, answer) && !was_removed(c.who(), after))
-      fail("nodes may do all", "a node's own command was refused: " + answer.message());
+    if (has_code(errc::permission_denied, answer) && !was_removed(c.who(), after))
+      fail("nodes are always permitted", "a node's own command was refused: " + answer.message());
     return;
   }
   answers_[e.index] = summary_of(answer);
@@ -81,10 +81,10 @@ void permissions_model::applied(const entry& e, const pb::Answer& answer,
 void permissions_model::answered(const pb::Answer& answer) const {
   const auto there = answers_.find(log_index{answer.index()});
   if (there == answers_.end() || there->second != summary_of(answer))
-    throw failure("answers are in the log", "a client has heard " + summary_of(answer));
+    throw failure("answers are in the log", "a client has received " + summary_of(answer));
 }
 
-// ---------------------------------------------------------------- rights
+// ---------------------------------------------------------------- permissions
 
 permissions_model::roles permissions_model::roles_of(const std::string& name) const {
   if (rows_.contains(name)) return rows_.at(name);
@@ -98,8 +98,8 @@ permissions_model::roles permissions_model::roles_of(const pb::Who& who,
   return roles_of(who.name());
 }
 
-bool permissions_model::speaks_for(const pb::Who& who, const roles& has,
-                                   const std::string& name) const {
+bool permissions_model::may_act_for(const pb::Who& who, const roles& has,
+                                    const std::string& name) const {
   if (is_at_least(pb::ROLE_ADMIN, has, "*")) return true;
   if (name.empty()) return false;
   if (name == who.name()) return !has.empty();
@@ -110,11 +110,12 @@ bool permissions_model::speaks_for(const pb::Who& who, const roles& has,
 bool permissions_model::may(const pb::Command& c, const roles& has) const {
   if (c.has_vm_action()) return is_at_least(pb::ROLE_OPERATOR, has, c.vm_action().tenant());
   if (c.has_node_drain() || c.has_node_cordon()) return is_at_least(pb::ROLE_OPERATOR, has, "*");
-  if (c.has_token_create()) return speaks_for(c.who(), has, c.token_create().name());
+  if (c.has_token_create()) return may_act_for(c.who(), has, c.token_create().name());
   if (c.has_token_revoke()) return !has.empty();
   const auto& set = c.access_set();
   if (set.forget() || set.tenant().empty()) return is_at_least(pb::ROLE_ADMIN, has, "*");
-  // A first row ends what the name had as anybody.
+  // A name's first row replaces the default roles (`*`), so the caller must be allowed to revoke
+  // those.
   return is_at_least(pb::ROLE_ADMIN, has, set.tenant()) &&
          (rows_.contains(set.name()) || is_admin_of_each(has, roles_of(set.name())));
 }
@@ -126,23 +127,23 @@ bool permissions_model::is_repeat(const pb::Command& c, const pb::Answer& answer
   if (is_new) return false;
   const auto& first = at->second;
   if (name && first.name && name != first.name) {
-    if (!says(errc::conflict, answer))
-      fail("repeats", "'" + *name + "' repeats a command of '" + *first.name + "', and hears " +
+    if (!has_code(errc::conflict, answer))
+      fail("retries", "'" + *name + "' repeats a command of '" + *first.name + "', and receives " +
                           summary_of(answer));
   } else if (summary_of(answer) != first.answer) {
-    fail("repeats", "a repeat hears " + summary_of(answer) + " instead of " + first.answer);
+    fail("retries", "a retry receives " + summary_of(answer) + " instead of " + first.answer);
   }
   return true;
 }
 
-void permissions_model::judge(const pb::Command& c, const pb::Answer& answer,
-                              const state::machine& m) {
+void permissions_model::check_command(const pb::Command& c, const pb::Answer& answer,
+                                      const state::machine& m) {
   const auto has = roles_of(c.who(), m);
   const bool is_allowed = may(c, has);
-  if (is_allowed == says(errc::permission_denied, answer))
-    fail("rights", std::string{is_allowed ? "refused" : "carried out"} + ": command " +
-                       std::to_string(c.op_case()) + " of '" + c.who().name() + "'" +
-                       (c.who().token().empty() ? "" : " with token " + c.who().token()));
+  if (is_allowed == has_code(errc::permission_denied, answer))
+    fail("permissions", std::string{is_allowed ? "refused" : "executed"} + ": command " +
+                            std::to_string(c.op_case()) + " of '" + c.who().name() + "'" +
+                            (c.who().token().empty() ? "" : " with token " + c.who().token()));
   if (is_allowed) carry_out(c, has);
 }
 
@@ -150,21 +151,22 @@ void permissions_model::make_token(const pb::Command& c, const roles& has) {
   const auto& wanted = c.token_create();
   const auto id = hex_of(wanted.hash().substr(0, 3));
   token made{wanted.name(), c.time_ms() + static_cast<std::int64_t>(wanted.lasts_seconds()) * 1000};
-  made.maker = c.who().name();
-  if (c.who().node() == 0) made.first_maker = made.maker;
+  made.creator = c.who().name();
+  if (c.who().node() == 0) made.first_creator = made.creator;
   if (const auto with = tokens_.find(c.who().token()); with != tokens_.end() &&
                                                        with->second.name == made.name &&
                                                        !is_at_least(pb::ROLE_ADMIN, has, "*")) {
     made.ends_ms = std::min(made.ends_ms, with->second.ends_ms);
-    made.line = with->second.line;
-    made.first_maker = with->second.first_maker;
+    made.lineage = with->second.lineage;
+    made.first_creator = with->second.first_creator;
   }
-  made.line.insert(id);
+  made.lineage.insert(id);
   tokens_[id] = std::move(made);
 }
 
-/// Whether somebody else would get the role by a token that he has made.
-bool permissions_model::gives_to_a_maker(const pb::Command& c) const {
+/// Returns true if another user would gain the role through a token that they created for this
+/// name.
+bool permissions_model::escalates_through_token(const pb::Command& c) const {
   const auto& set = c.access_set();
   const auto lacks_it = [&](const std::string& name) {
     return !is_at_least(set.role(), roles_of(name), set.tenant());
@@ -172,19 +174,19 @@ bool permissions_model::gives_to_a_maker(const pb::Command& c) const {
   return set.role() != pb::ROLE_NONE && !set.forget() && lacks_it(set.name()) &&
          std::ranges::any_of(tokens_, [&](const auto& one) {
            const auto& t = one.second;
-           return t.name == set.name() && t.ends_ms > c.time_ms() && t.first_maker &&
-                  t.first_maker != t.name && lacks_it(*t.first_maker);
+           return t.name == set.name() && t.ends_ms > c.time_ms() && t.first_creator &&
+                  t.first_creator != t.name && lacks_it(*t.first_creator);
          });
 }
 
 void permissions_model::carry_out(const pb::Command& c, const roles& has) {
   if (c.has_token_create()) make_token(c, has);
   if (const auto t = tokens_.find(c.token_revoke());
-      t != tokens_.end() && (speaks_for(c.who(), has, t->second.name) ||
-                             (!c.who().name().empty() && t->second.maker == c.who().name())))
+      t != tokens_.end() && (may_act_for(c.who(), has, t->second.name) ||
+                             (!c.who().name().empty() && t->second.creator == c.who().name())))
     std::erase_if(tokens_,
-                  [&](const auto& one) { return one.second.line.contains(c.token_revoke()); });
-  if (c.has_access_set() && gives_to_a_maker(c)) return;
+                  [&](const auto& one) { return one.second.lineage.contains(c.token_revoke()); });
+  if (c.has_access_set() && escalates_through_token(c)) return;
   if (!c.has_access_set()) return;
   const auto& set = c.access_set();
   if (set.forget())
@@ -204,12 +206,12 @@ void permissions_model::compare_tables(const state::machine& m) const {
     auto& row = rows[i.message->name()];
     for (const auto& grant : i.message->grants()) row[grant.tenant()] = grant.role();
   });
-  if (rows != rows_) fail("rights", "the state has other roles than the log gives");
+  if (rows != rows_) fail("permissions", "the roles in the state do not match the log");
   const auto is_there = [&](const auto& t) {
     return known.tokens.find(std::string_view{t.first}) != nullptr;
   };
   if (known.tokens.size() != tokens_.size() || !std::ranges::all_of(tokens_, is_there))
-    fail("rights", "the state has other tokens than the log gives");
+    fail("permissions", "the tokens in the state do not match the log");
 }
 
 // ---------------------------------------------------------------- hosts
@@ -218,24 +220,25 @@ void permissions_model::claim(const pb::Command& c, const pb::Answer& answer,
                               const state::machine& m) {
   const auto& key = c.host_claim().key();
   const auto at = tokens_.find(c.host_claim().token());
-  auto* const word = at != tokens_.end() && at->second.name.empty() ? &at->second : nullptr;
+  auto* const invitation = at != tokens_.end() && at->second.name.empty() ? &at->second : nullptr;
   auto expected = errc::unauthenticated;
-  if (word != nullptr && !word->key.empty())
-    expected = word->key == key ? errc::ok : errc::conflict;
-  else if (word != nullptr && c.time_ms() < word->ends_ms)
+  if (invitation != nullptr && !invitation->key.empty())
+    expected = invitation->key == key ? errc::ok : errc::conflict;
+  else if (invitation != nullptr && c.time_ms() < invitation->ends_ms)
     expected = errc::ok;
-  if (!says(expected, answer))
-    fail("one host per word", "a claim hears " + summary_of(answer) + " instead of error " +
-                                  std::to_string(static_cast<int>(expected)));
+  if (!has_code(expected, answer))
+    fail("one host per join token", "a claim receives " + summary_of(answer) +
+                                        " instead of error " +
+                                        std::to_string(static_cast<int>(expected)));
   if (expected != errc::ok) return;
   const auto id = answer.tokens().items(0).host();
-  if (word->host != 0 && word->host != id)
-    fail("one id per host",
-         "node " + std::to_string(word->host) + " claims again, and is " + std::to_string(id));
-  if (word->host == 0 && (!given_.insert(id).second || m.node(node_id{id})))
-    fail("no id comes again", "a host is given the id " + std::to_string(id));
-  word->key = key;
-  word->host = id;
+  if (invitation->host != 0 && invitation->host != id)
+    fail("one id per host", "node " + std::to_string(invitation->host) +
+                                " claims again and gets id " + std::to_string(id));
+  if (invitation->host == 0 && (!given_.insert(id).second || m.node(node_id{id})))
+    fail("node ids are not reused", "a host is given the id " + std::to_string(id));
+  invitation->key = key;
+  invitation->host = id;
 }
 
 }  // namespace blixard::sim

@@ -1,5 +1,5 @@
-// Who may do what, once more: a small model that reads the committed log, shares no code with
-// runtime/state, and says what each answer has to be. Throws `failure`.
+// An independent implementation of the permission rules. It reads the committed log, shares no code
+// with runtime/state, and checks each answer. Throws `failure` on a violation.
 #pragma once
 
 #include <cstdint>
@@ -19,52 +19,54 @@ class machine;
 
 namespace blixard::sim {
 
-/// How the operation ids of the commands begin that the model judges, beside claims.
+/// The client id prefix of the commands that the model checks. It also checks host claims.
 inline constexpr std::string_view official = "official ";
 
 class permissions_model {
  public:
-  /// A node with data has applied that entry. Whoever is first does so in the order of the log.
+  /// Called when a node with data has applied an entry. First calls for an index come in log order.
   void applied(const entry& e, const pb::Answer& answer, const state::machine& after);
-  /// What a client has heard is what the log says.
+  /// Checks that the answer a client received matches the log.
   void answered(const pb::Answer& answer) const;
 
  private:
   using roles = std::map<std::string, pb::Role>;  // by tenant
   struct token {
-    std::string name;  // empty: an invitation
+    std::string name;  // empty for a join token
     std::int64_t ends_ms = 0;
-    std::string key{};  // of the host that has claimed it
+    std::string key{};  // the key of the host that has claimed it
     std::uint64_t host = 0;
-    std::string maker{};
-    std::set<std::string> line{};  // its own id, and those of the tokens that it goes with
-    std::optional<std::string> first_maker{};  // of that line; nothing: a node
+    std::string creator{};
+    // its own id and those of its parents; revoking any of them revokes it
+    std::set<std::string> lineage{};
+    // who created the first token of `lineage`; nullopt for a node
+    std::optional<std::string> first_creator{};
   };
   struct first_time {
-    std::optional<std::string> name;  // nothing: nobody said who asked
+    std::optional<std::string> name;  // nullopt if the command named no caller
     std::string answer;
   };
 
   [[nodiscard]] roles roles_of(const std::string& name) const;
   [[nodiscard]] roles roles_of(const pb::Who& who, const state::machine& m) const;
-  [[nodiscard]] bool speaks_for(const pb::Who& who, const roles& has,
-                                const std::string& name) const;
+  [[nodiscard]] bool may_act_for(const pb::Who& who, const roles& has,
+                                 const std::string& name) const;
   [[nodiscard]] bool may(const pb::Command& c, const roles& has) const;
   [[nodiscard]] bool is_repeat(const pb::Command& c, const pb::Answer& answer);
-  void judge(const pb::Command& c, const pb::Answer& answer, const state::machine& m);
+  void check_command(const pb::Command& c, const pb::Answer& answer, const state::machine& m);
   void make_token(const pb::Command& c, const roles& has);
-  [[nodiscard]] bool gives_to_a_maker(const pb::Command& c) const;
+  [[nodiscard]] bool escalates_through_token(const pb::Command& c) const;
   void carry_out(const pb::Command& c, const roles& has);
   void claim(const pb::Command& c, const pb::Answer& answer, const state::machine& m);
   void compare_tables(const state::machine& m) const;
   [[noreturn]] void fail(const char* check, const std::string& what) const;
 
-  log_index read_;  // the log, up to here
+  log_index read_;  // the last log index that the model has read
   std::map<std::string, roles> rows_;
   std::map<std::string, token> tokens_;  // by id
-  std::set<std::uint64_t> given_;        // ids of hosts
+  std::set<std::uint64_t> given_;        // node ids assigned to hosts
   std::map<std::pair<std::string, std::uint64_t>, first_time> operations_;
-  std::map<log_index, std::string> answers_;  // of the entries that were judged
+  std::map<log_index, std::string> answers_;  // the answers to the checked entries
 };
 
 }  // namespace blixard::sim

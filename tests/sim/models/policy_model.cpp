@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::uint32_t attempts_of_a_date = 4;
 
-/// VM 0 is the state of the cluster.
+/// VM id 0 stands for the cluster state.
 bool is_backed_up(const state::machine& m, std::uint64_t id) {
   const auto vm = m.vm(vm_id{id});
   return id == 0 ||
@@ -25,16 +25,16 @@ std::string run_text(const pb::Run& run) {
          std::to_string(run.node());
 }
 
-/// Elsewhere than on its node a VM that runs has moved on.
+/// While the VM's node is ready, a run must start there: any other replica may lack recent writes.
 void check_place(const pb::Run& run, const state::machine& m) {
   const auto vm = m.vm(vm_id{run.vm_id()});
   if (!vm || vm->node() == run.node()) return;
   const auto home = m.node(node_id{vm->node()});
   if (home && home->state() == pb::NODE_READY)
     throw failure("a run has the disk",
-                  run_text(run) + " begins, and its VM is on node " + std::to_string(vm->node()));
+                  run_text(run) + " begins, but its VM is on node " + std::to_string(vm->node()));
   if (!is_good_on(*vm, node_id{run.node()}))
-    throw failure("a run has the disk", run_text(run) + " begins without a good copy there");
+    throw failure("a run has the disk", run_text(run) + " begins without an in-sync replica there");
 }
 
 bool is_state_owed(const state::machine& m, const std::string& policy) {
@@ -65,29 +65,31 @@ void policy_model::take_due(const pb::PolicyDue& due, log_index index) {
   if (due.date() == 0) return;
   if (due.date() <= last.date)
     throw failure("one backup a night", due.name() + " is due for " + std::to_string(due.date()) +
-                                            " behind " + std::to_string(last.date));
+                                            " after " + std::to_string(last.date));
   last = {due.date(), index.value()};
 }
 
 void policy_model::take_begin(const pb::Run& run, const state::machine& after) {
   for (const auto& [node, other] : running_)
     if (node == run.node() || other.vm_id() == run.vm_id())
-      throw failure("one run of a VM", run_text(run) + " begins beside " + run_text(other));
+      throw failure("one run per VM", run_text(run) + " begins during " + run_text(other));
   if (!is_backed_up(after, run.vm_id()))
-    throw failure("backups go on", run_text(run) + " is of a VM that the policy does not take");
+    throw failure("backups make progress",
+                  run_text(run) + " is for a VM that the policy does not select");
   check_place(run, after);
   const auto good = good_.find({run.policy(), run.vm_id()});
   if (run.is_owed() && good != good_.end() && good->second > nights_[run.policy()].index)
     throw failure("one backup a night",
-                  run_text(run) + " follows the good run " + std::to_string(good->second));
+                  run_text(run) + " follows the successful run " + std::to_string(good->second));
   running_[run.node()] = run;
 }
 
 void policy_model::take_end(const pb::RunEnd& end, bool was_taken) {
   const auto it = running_.find(end.node());
   if (was_taken != (it != running_.end() && it->second.id() == end.id()))
-    throw failure("runs as the log says", "the word of run " + std::to_string(end.id()) + " was " +
-                                              (was_taken ? "taken behind its end" : "refused"));
+    throw failure("runs match the log",
+                  "the report of run " + std::to_string(end.id()) + " was " +
+                      (was_taken ? "accepted after the run had ended" : "refused"));
   if (!was_taken) return;
   if (end.error() == 0) {
     good_[{it->second.policy(), it->second.vm_id()}] = end.id();
@@ -103,11 +105,11 @@ void policy_model::follow_nodes(const state::machine& after) {
     const bool is_lost = node->incarnation() != run.incarnation() ||
                          node->state() == pb::NODE_DOWN || node->state() == pb::NODE_LEFT;
     if (is_lost == (after.policies().run_on(node_id{run.node()}) != nullptr))
-      throw failure("runs as the log says",
+      throw failure("runs match the log",
                     run_text(run) + (is_lost ? " has outlived its node" : " has vanished"));
     if (is_lost && run.vm_id() == 0 && run.is_owed() && run.attempt() < attempts_of_a_date &&
         !is_state_owed(after, run.policy()))
-      throw failure("backups go on", "nothing follows the lost " + run_text(run));
+      throw failure("backups make progress", "no retry is owed for the lost " + run_text(run));
     return is_lost;
   });
 }
@@ -115,8 +117,8 @@ void policy_model::follow_nodes(const state::machine& after) {
 void policy_model::works(const pb::Run& run) {
   auto& latest = worked_[run.vm_id()];
   if (run.id() < latest)
-    throw failure("one run of a VM",
-                  run_text(run) + " goes on, and run " + std::to_string(latest) + " has begun");
+    throw failure("one run per VM", run_text(run) + " continues, although run " +
+                                        std::to_string(latest) + " has begun");
   latest = run.id();
 }
 

@@ -1,11 +1,13 @@
-// What has to become of the runs of policies, by the committed log and by what nodes really do. It
-// shares no code with the state's rules.
+// Invariants for the backup runs of policies, checked against the committed log and against what
+// the nodes really do. The model shares no code with the state machine.
 //
-//   one backup a night    no date is due twice, and none follows a good one of the same date
-//   one run of a VM       in the log, and at the nodes: no step of a run behind one of a later run
-//   runs as the log says  a run ends by its own word or with its node; another word is refused
-//   backups go on         a run whose node was lost is still owed; only VMs with the label have one
-//   a run has the disk    it begins where the VM is; only if that node is away, on a good copy
+//   one backup a night     no date is due twice, and no run follows a successful run of its date
+//   one run per VM         in the log and on the nodes: a run takes no step after a later run has
+//   runs match the log     a run ends by its own report or when its node is lost; other reports
+//                          are rejected
+//   backups make progress  a run whose node was lost is still owed; only labelled VMs get runs
+//   a run has the disk     it starts on the VM's node, or on an in-sync replica if that node is
+//   down
 #pragma once
 
 #include <cstdint>
@@ -19,21 +21,21 @@
 
 namespace blixard::sim {
 
-/// The label of the VMs that the policies take.
+/// The label that selects VMs for the policies.
 inline constexpr const char* backed_up_label = "kept";
-/// The one of them that has two copies of its disk, and moves.
-inline constexpr const char* roamer_name = "roam";
+/// The name of the backed-up VM that has two replicas and migrates.
+inline constexpr const char* migrating_vm_name = "roam";
 
 class policy_model {
  public:
-  /// Any node has applied that entry; the first one counts. Throws `failure`.
+  /// Called when any node has applied an entry; only the first call per index counts. Throws
+  /// `failure` on a violation.
   void applied(const entry& e, const pb::Answer& answer, const state::machine& after);
-  /// Its node does a step of it, and has its lease. Throws `failure`.
+  /// Called when a node that has its lease performs a step of a run. Throws `failure` on a
+  /// violation.
   void works(const pb::Run& run);
-  /// A backup that has begun since then is good.
-  [[nodiscard]] bool has_good_one_since(log_index then) const {
-    return newest_good_ > then.value();
-  }
+  /// Returns true if a backup that began after `then` has succeeded.
+  [[nodiscard]] bool has_success_since(log_index then) const { return newest_good_ > then.value(); }
 
  private:
   struct night {
@@ -47,12 +49,12 @@ class policy_model {
   void follow_nodes(const state::machine& after);
 
   log_index last_;
-  std::map<std::string, night> nights_;       // the last one of each policy
+  std::map<std::string, night> nights_;       // by policy: the last due date
   std::map<std::uint64_t, pb::Run> running_;  // by node
-  /// The id of the last good run, by policy and VM.
+  /// The id of the last successful run, by policy and VM.
   std::map<std::pair<std::string, std::uint64_t>, std::uint64_t> good_;
   std::uint64_t newest_good_ = 0;
-  std::map<std::uint64_t, std::uint64_t> worked_;  // by VM: the latest run that has done a step
+  std::map<std::uint64_t, std::uint64_t> worked_;  // by VM: the latest run that has taken a step
 };
 
 }  // namespace blixard::sim

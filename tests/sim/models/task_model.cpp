@@ -16,11 +16,11 @@ bool should_run_and_does_not(const state::machine& m, vm_id id) {
          vm->disks().empty();
 }
 
-constexpr std::size_t vms_max = 1000;  // more than a seed has
+constexpr std::size_t vms_max = 1000;  // more than any seed creates
 
 }  // namespace
 
-std::string vm_due_to_move(const state::machine& m) {
+std::string vm_due_to_migrate(const state::machine& m) {
   for (const auto& vm : m.vms_after({}, vms_max)) {
     const auto here = m.node(node_id{vm->node()});
     if (!here || !vm->disks().empty() || vm->has_suspension()) continue;
@@ -71,7 +71,7 @@ void task_model::take(const pb::Command& c, log_index index, const pb::Answer& a
     const auto it = running_.find(ids_[name]);
     if (it == running_.end() || it->second.cancelled)
       throw failure("cancel or end", "job " + name + " has added its image at index " +
-                                         to_string(index) + ", behind the end of its task");
+                                         to_string(index) + ", after its task had ended");
     running_.erase(it);
   }
 }
@@ -85,8 +85,9 @@ void task_model::check_drains(const state::machine& after) {
     if (node.evacuating() && node.state() != pb::NODE_CORDONED && node.lease_seconds() == 0)
       throw wrong(" has outlived the shutdown of its host");
     if (node.has_drain() && node.draining() == node.returning())
-      throw wrong(" is over, and a task");
-    if (node.returning() && node.drained().empty()) throw wrong(" brings nothing back");
+      throw wrong(" has finished, but is still listed as a task");
+    if (node.returning() && node.drained().empty())
+      throw wrong(" is returning VMs, but has none to return");
     check_bound(after, node);
     const auto here = after.vms_on(n.id);
     const bool is_empty = here.empty() && n.allocated.disk_bytes == 0;
@@ -97,7 +98,7 @@ void task_model::check_drains(const state::machine& after) {
       had.clear();
     } else if (!node.has_drain()) {
       if (!had.empty() && (!is_empty || is_awaited))
-        throw wrong(" is done, and a VM of it does not run elsewhere");
+        throw wrong(" is done, but one of its VMs is not running elsewhere");
       had.clear();
     } else if (node.drain().index() == last_.value()) {
       for (const auto& vm : here) had.insert(vm_id{vm->id()});
@@ -105,12 +106,12 @@ void task_model::check_drains(const state::machine& after) {
                  const auto vm = after.vm(vm_id{id});
                  return !vm || (vm->phase() == pb::PHASE_RUNNING && !vm->spec().has_health());
                })) {
-      throw wrong(" is over, and a task");
+      throw wrong(" has finished, but is still listed as a task");
     }
   });
 }
 
-/// Who lowers the bound ends no move.
+/// Lowering the limit cancels no migration, so only an increase beyond the limit is a violation.
 void task_model::check_bound(const state::machine& after, const pb::Node& node) {
   std::size_t moving = 0;
   if (node.has_drain())
@@ -119,7 +120,7 @@ void task_model::check_bound(const state::machine& after, const pb::Node& node) 
   const auto& set = after.settings();
   const std::size_t allowed = set.has_moves_at_once() ? set.moves_at_once() : 2;
   if (moving > std::max(allowed, std::exchange(moving_[node_id{node.id()}], moving)))
-    throw failure("drains are bounded", std::to_string(moving) + " VMs move for node " +
+    throw failure("drains are bounded", std::to_string(moving) + " VMs are migrating for node " +
                                             std::to_string(node.id()) + " at index " +
                                             to_string(last_));
 }
@@ -127,7 +128,7 @@ void task_model::check_bound(const state::machine& after, const pb::Node& node) 
 void task_model::compare(const state::machine& after) const {
   pb::Query q;
   q.mutable_task_list()->set_only_jobs(true);
-  after.inventory()->nodes.for_each([&](const state::node_usage& n) {  // as root on a member
+  after.inventory()->nodes.for_each([&](const state::node_usage& n) {  // query as root on a member
     if (!n.info->removed() && n.info->state() != pb::NODE_LEFT)
       q.mutable_who()->set_node(n.id.value());
   });
@@ -137,9 +138,9 @@ void task_model::compare(const state::machine& after) const {
   };
   const auto& tasks = listed.tasks().items();
   if (!std::equal(tasks.begin(), tasks.end(), running_.begin(), running_.end(), is_same))
-    throw failure("tasks as the log says", std::to_string(running_.size()) + " jobs run at index " +
-                                               to_string(last_) + ", and the state has " +
-                                               listed.tasks().ShortDebugString());
+    throw failure("tasks match the log", std::to_string(running_.size()) + " jobs run at index " +
+                                             to_string(last_) + ", but the state has " +
+                                             listed.tasks().ShortDebugString());
 }
 
 bool task_model::has_job_of(log_index then) const {

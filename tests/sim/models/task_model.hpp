@@ -1,13 +1,13 @@
-// What has to become of tasks, by the committed log alone. It shares no code with the state's
-// rules.
+// Invariants for tasks, checked against the committed log alone. The model shares no code with the
+// state machine.
 //
-//   one task per job      however often its beginning is said
-//   cancel or end         an image comes only of a task that runs and was not cancelled before
-//   tasks as the log says the state lists the jobs that have begun and not ended, and no others:
-//                         none of a node that is down, or has been started again
-//   drains end            when nothing is left on their node and its VMs run, and not before
-//   drains are bounded    no move of a drain begins while as many are under way as are allowed
-//   drains go on          when all is healed, each VM moves that a drain can move (ending.cpp)
+//   one task per job      even if the job's start is reported several times
+//   cancel or end         only a running task that was not cancelled adds an image
+//   tasks match the log   the state lists exactly the jobs that have begun and not ended, and none
+//                         of a node that is down or has restarted
+//   drains end            a drain ends when its node is empty and the VMs run, and not before
+//   drains are bounded    a drain starts no migration while the allowed number is in progress
+//   drains make progress  after healing, a drain migrates every VM that it can (ending.cpp)
 #pragma once
 
 #include <cstdint>
@@ -21,16 +21,18 @@
 
 namespace blixard::sim {
 
-/// A VM without a disk that is to leave its node or to go back to one, and has a node to go to.
-/// Empty: there is none.
-[[nodiscard]] std::string vm_due_to_move(const state::machine& m);
+/// Describes a VM without a disk that should leave a draining node or return to one, and that has a
+/// target. Returns an empty string if there is no such VM.
+[[nodiscard]] std::string vm_due_to_migrate(const state::machine& m);
 
-/// Each job has a name of its own: pb::Task.vm, and pb::ImageFile.disk of its image.
+/// Identifies each job by a unique name, stored in pb::Task.vm and in pb::ImageFile.disk of its
+/// image.
 class task_model {
  public:
-  /// Any node has applied that entry; the first one counts. Throws `failure`.
+  /// Called when any node has applied an entry; only the first call per index counts. Throws
+  /// `failure` on a violation.
   void applied(const entry& e, const pb::Answer& answer, const state::machine& after);
-  /// A job that had begun by then has not ended.
+  /// Returns true if a job that began at or before `then` is still running.
   [[nodiscard]] bool has_job_of(log_index then) const;
 
  private:
@@ -46,10 +48,10 @@ class task_model {
   void check_bound(const state::machine& after, const pb::Node& node);
 
   log_index last_;
-  std::map<node_id, std::set<vm_id>> drained_;  // that it had when its drain began
-  std::map<node_id, std::size_t> moving_;       // for its drain, behind the entry before
-  std::map<std::string, std::uint64_t> ids_;    // of all jobs that ever began, by their names
-  std::map<std::uint64_t, job> running_;        // by id
+  std::map<node_id, std::set<vm_id>> drained_;  // the VMs on each node when its drain began
+  std::map<node_id, std::size_t> moving_;       // each drain's migrations as of the previous entry
+  std::map<std::string, std::uint64_t> ids_;    // by name: the task id of every job so far
+  std::map<std::uint64_t, job> running_;        // by task id
 };
 
 }  // namespace blixard::sim
