@@ -1,4 +1,4 @@
-# The transcripts (*.txt) replayed through the raftlab program, and random clusters over its JSON.
+# The transcripts (*.txt), replayed through the raftlab program, and random clusters driven through its JSON protocol.
 blixard_test(scenario_test SOURCES scenario_test.cpp)
 target_compile_definitions(scenario_test PRIVATE
   SCENARIO_DIR="${CMAKE_CURRENT_SOURCE_DIR}" RAFTLAB="$<TARGET_FILE:raftlab>")

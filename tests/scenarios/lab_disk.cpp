@@ -8,13 +8,14 @@ void lab_disk::submit(const json& ready) {
   const auto seq = ready["seq"].get<std::uint64_t>();
   const bool writes =
       ready.contains("hard") || ready.contains("snapshot") || !ready["entries"].empty();
-  if ((seq != 0) != writes) throw std::runtime_error("seq is not 0 exactly where nothing is to do");
+  if ((seq != 0) != writes)
+    throw std::runtime_error("seq must be 0 exactly if there is nothing to write");
   if (seq == 0) return;
-  if (seq <= newest_) throw std::runtime_error("seq does not rise");
+  if (seq <= newest_) throw std::runtime_error("seq does not increase");
   newest_ = seq;
   write w{seq, ready["must_sync"].get<bool>(), {}};
   if (!w.must_sync && (ready.contains("snapshot") || !ready["entries"].empty()))
-    throw std::runtime_error("entries or a snapshot that need no sync");
+    throw std::runtime_error("entries or a snapshot without must_sync");
   if (ready.contains("snapshot")) w.steps.emplace_back("snapshot", ready["snapshot"]);
   for (const json& e : ready["entries"]) w.steps.emplace_back("entry", e);
   if (ready.contains("hard")) w.steps.emplace_back("hard", ready["hard"]);

@@ -1,6 +1,6 @@
-// The disk of one node under the raft lab, as R3 of README.md describes it: what an output asks
-// to keep is a queue of small steps (snapshot, each entry, hard state), and a crash leaves any
-// prefix of them. Also what the node itself may take for durable, to hold its promises against.
+// The disk of one raftlab node, as rule R3 of README.md describes it. Each write is a queue of
+// small steps (snapshot, each entry, hard state), and a crash keeps any prefix of those steps. The
+// oracle checks a node's messages against the durable contents of this disk.
 #pragma once
 
 #include <deque>
@@ -13,23 +13,22 @@ namespace blixard::raft::lab {
 
 class lab_disk {
  public:
-  /// A disk with a snapshot to boot from; null: empty.
+  /// `boot` is the snapshot to boot from, or null for an empty disk.
   explicit lab_disk(json boot = nullptr) : snapshot_(std::move(boot)) {}
 
-  /// What `ready` said goes into the queue; nothing is durable yet. Answers without a seq do
-  /// nothing.
+  /// Queues the writes of a `ready` answer; nothing is durable yet. Does nothing if its seq is 0.
   void submit(const json& ready);
-  /// The oldest write is durable from now on. Precondition: there is one.
+  /// Makes the oldest queued write durable and returns its seq. Precondition: !idle().
   std::uint64_t complete_one();
   [[nodiscard]] bool idle() const noexcept { return writing_.empty(); }
-  /// The newest sequence that was submitted.
+  /// The newest seq that was submitted.
   [[nodiscard]] std::uint64_t newest() const noexcept { return newest_; }
   /// True once everything up to `seq` is durable.
   [[nodiscard]] bool has(std::uint64_t seq) const noexcept {
     return writing_.empty() || seq < writing_.front().seq;
   }
-  /// Power is lost: `steps` of what was queued have reached the disk, the rest is gone. A write
-  /// that need not be synced may be gone as a whole, where `lose()` says so.
+  /// Simulates a power failure: the first `steps` queued steps reach the disk, and the rest are
+  /// lost. A write without must_sync is lost entirely if `lose()` returns true.
   template <class Lose>
   void crash(std::uint64_t steps, const Lose& lose) {
     for (const write& w : writing_) {
@@ -43,10 +42,10 @@ class lab_disk {
     writing_.clear();
     newest_ = 0;
   }
-  /// The node took a snapshot of its own and forgot the entries that it covers.
+  /// Stores a snapshot that the node took itself, and drops the entries that it covers.
   void store_snapshot(const json& snapshot) { apply({"snapshot", snapshot}); }
 
-  /// As `new` wants it.
+  /// Returns the disk in the format of the `new` request.
   [[nodiscard]] json to_json() const;
   [[nodiscard]] const json& snapshot() const noexcept { return snapshot_; }
   [[nodiscard]] std::uint64_t base() const;
@@ -54,8 +53,8 @@ class lab_disk {
   [[nodiscard]] std::uint64_t term() const noexcept { return hard_["term"]; }
   [[nodiscard]] std::uint64_t vote() const noexcept { return hard_["vote"]; }
   [[nodiscard]] std::uint64_t commit() const noexcept { return hard_["commit"]; }
-  /// The term of a durable entry; 0 if it is not there, or is covered by the snapshot and was not
-  /// its last.
+  /// Returns the term of a durable entry. Returns 0 if the entry does not exist or lies before the
+  /// snapshot's last entry.
   [[nodiscard]] std::uint64_t term_at(std::uint64_t index) const;
 
  private:

@@ -6,7 +6,7 @@
 namespace blixard::raft::lab {
 namespace {
 
-constexpr std::uint64_t nodes_max = 6;  // ids that ever take part
+constexpr std::uint64_t nodes_max = 6;  // the highest node id
 
 json boot_snapshot(std::uint64_t voters) {
   json ids = json::array();
@@ -59,7 +59,7 @@ void lab_world::run(int steps) {
   for (int i = 0; i < steps; ++i) step();
 }
 
-// ---------------------------------------------------------------- the dialogue
+// ---------------------------------------------------------------- requests
 
 json lab_world::ask(json request) {
   json full{{"id", requests_.size()}};
@@ -91,7 +91,7 @@ void lab_world::expect_reproducible() const {
   laboratory again;
   for (std::size_t i = 0; i < requests_.size(); ++i)
     if (again.answer(requests_[i]) != answers_[i])
-      throw std::runtime_error("another answer: " + requests_[i]);
+      throw std::runtime_error("a second lab answers differently: " + requests_[i]);
 }
 
 json lab_world::status(node id) { return ask_ok({{"op", "status"}, {"node", id}}); }
@@ -101,7 +101,7 @@ json lab_world::status(node id) { return ask_ok({{"op", "status"}, {"node", id}}
 void lab_world::start(node id) {
   member& m = members_[id];
   const lab_disk& disk = disks_[id];
-  // Anything that is committed may be applied already.
+  // Any prefix of the committed entries may already be applied.
   const std::uint64_t top =
       std::max(std::min({disk.commit(), disk.last(), oracle_.applied()}), disk.base());
   m = {};
@@ -127,7 +127,7 @@ void lab_world::ready(node id) {
   const json s = status(id);
   json log = {{"entries", json::array()}};
   if (r.contains("soft") && s["role"] == "leader") log = ask_ok({{"op", "log"}, {"node", id}});
-  oracle_.took(id, r, s, log, disks_);
+  oracle_.check_ready(id, r, s, log, disks_);
   disk.submit(r);
   if (r.contains("snapshot")) {
     m.to_apply.clear();
@@ -136,7 +136,7 @@ void lab_world::ready(node id) {
   }
   for (const json& e : r["committed"]) m.to_apply.push_back(e);
   if (!plan_.async) {
-    // Disk, persisted, applied, release (R5).
+    // The order is disk, persisted, applied, messages (R5).
     while (!disk.idle()) persist(id);
     while (!m.to_apply.empty()) apply_some(id);
   }
@@ -152,7 +152,7 @@ void lab_world::persist(node id) {
   do {
     seq = disk.complete_one();
     while (!gated.empty() && gated.front()["after"] <= seq) {
-      oracle_.leaves(gated.front(), disk);
+      oracle_.check_sent(gated.front(), disk);
       released.push_back(std::move(gated.front()));
       gated.pop_front();
     }
@@ -164,21 +164,22 @@ void lab_world::persist(node id) {
 
 void lab_world::release_or_hold(node id, const json& msg) {
   const auto after = msg["after"].get<std::uint64_t>();
-  if (after > disks_[id].newest()) throw std::runtime_error("R1: waits for what is not written");
+  if (after > disks_[id].newest())
+    throw std::runtime_error("R1: a message waits for a write that was never submitted");
   std::deque<json>& gated = members_[id].gated;
   if (!disks_[id].has(after)) {
-    // Ascending in `after`; equal ones keep their order.
+    // Keep the queue sorted by `after`; messages with equal values keep their order.
     const auto behind = std::ranges::upper_bound(
         gated, after, {}, [](const json& m) { return m["after"].get<std::uint64_t>(); });
     gated.insert(behind, msg);
     return;
   }
-  oracle_.leaves(msg, disks_[id]);
+  oracle_.check_sent(msg, disks_[id]);
   network_.push_back(msg);
 }
 
-// Applies a random part, ending at a configuration entry at the latest: what it changed is then
-// known by its index.
+// Applies a random number of entries, but stops after a configuration entry, so that the oracle can
+// attribute the new configuration to its index.
 void lab_world::apply_some(node id) {
   member& m = members_[id];
   if (m.to_apply.empty()) return;
@@ -189,15 +190,16 @@ void lab_world::apply_some(node id) {
     m.to_apply.pop_front();
   } while (--left > 0 && !m.to_apply.empty() && last["kind"] != "conf");
   m.applied = last["index"];
-  // Afterwards another quorum may count. What followers replaced is not known before `ready`.
-  if (const json s = status(id); s["role"] == "leader") oracle_.knows(id, s, disks_);
+  // Check the commit index first, because applying can change the quorum. Followers are skipped:
+  // the oracle sees their overwritten entries only with the next `ready`.
+  if (const json s = status(id); s["role"] == "leader") oracle_.check_commit(id, s, disks_);
   const json answer = ask_ok({{"op", "applied"}, {"node", id}, {"index", m.applied}});
   oracle_.applied(m.applied, answer);
-  if (answer.contains("conf")) took_conf(id, m.applied, last["term"]);
+  if (answer.contains("conf")) snapshot_after_conf_change(id, m.applied, last["term"]);
 }
 
-// A new snapshot after each change of the configuration, so that one can be sent to a new member.
-void lab_world::took_conf(node id, std::uint64_t index, std::uint64_t term) {
+// Takes a snapshot after each configuration change, so that one can be sent to a new member.
+void lab_world::snapshot_after_conf_change(node id, std::uint64_t index, std::uint64_t term) {
   const json snapshot = {{"index", index},
                          {"term", term},
                          {"conf", status(id)["conf"]},
@@ -239,7 +241,7 @@ void lab_world::crash(node id) {
   oracle_.stopped(id);
 }
 
-// ---------------------------------------------------------------- what happens next
+// ---------------------------------------------------------------- random steps
 
 lab_world::node lab_world::pick() {
   auto at = disks_.begin();
@@ -348,7 +350,7 @@ void lab_world::deliver(const json& msg, bool lost) {
   const bool arrives = !lost && members_[to].up;
   if (arrives) {
     const json answer = ask({{"op", "step"}, {"node", to}, {"msg", msg}});
-    // Answers to somebody who is no member any more.
+    // unknown_peer is expected if the sender is no longer a member.
     if (!answer["ok"].get<bool>() && answer["err"] != "unknown_peer")
       throw std::runtime_error("refused: " + requests_.back() + " -> " + answers_.back());
   }
@@ -362,7 +364,7 @@ void lab_world::deliver(const json& msg, bool lost) {
 
 // ---------------------------------------------------------------- the end
 
-// R8: without ticks and faults it falls quiet.
+// Checks R8: without ticks and faults, the cluster stops sending messages.
 void lab_world::settle() {
   for (int round = 0; round < 1000; ++round) {
     for (auto& [id, m] : members_) {
@@ -387,7 +389,7 @@ void lab_world::heal() {
     if (!members_[id].up) start(id);
 }
 
-void lab_world::be_led(int ticks) {
+void lab_world::run_ticks(int ticks) {
   for (int i = 0; i < ticks; ++i) {
     settle();
     for (const auto& [id, m] : members_) ask_ok({{"op", "tick"}, {"node", id}, {"n", 1}});
@@ -395,7 +397,8 @@ void lab_world::be_led(int ticks) {
   settle();
 }
 
-// Every member of the newest configuration follows one leader and has all of its log.
+// Returns true if every member of the newest configuration follows one leader and has its whole
+// log.
 bool lab_world::converged() {
   for (const auto& [id, disk] : disks_) {
     const json leader = status(id);
@@ -414,10 +417,10 @@ bool lab_world::converged() {
 
 void lab_world::finish() {
   heal();
-  be_led(60);
+  run_ticks(60);
   for (int attempt = 0; attempt < 6; ++attempt) {
-    // Whoever was removed and leads on (step_down_on_removal is false) must be stopped by people;
-    // an explicit joint configuration must be left by them.
+    // Act as the operator, who must stop a removed node that is still leader (if
+    // step_down_on_removal is false) and must leave an explicit joint configuration.
     for (auto& [id, disk] : disks_) {
       const json s = status(id);
       if (s["role"] != "leader") continue;
@@ -430,7 +433,7 @@ void lab_world::finish() {
         ask_ok({{"op", "propose"}, {"node", id}, {"data", "the end"}});
       }
     }
-    be_led(40);
+    run_ticks(40);
     if (converged()) {
       oracle_.check_empty_entries();
       return;

@@ -1,8 +1,9 @@
-// A random cluster that speaks nothing but the lab's JSON. This is network, disk, clock and
-// application, as README.md describes them, and as hostile as its rules allow: messages are lost,
-// doubled, delayed and reordered, links break in one direction or both, nodes crash after any
-// prefix of what they write, start with any part of their log applied, their clocks run at
-// different rates, members come and go. One seed decides everything; lab_oracle judges.
+// A random cluster that is driven only through raftlab's JSON protocol. This class plays the
+// network, disks, clocks and application, and is as hostile as the rules in README.md allow.
+// Messages are lost, duplicated, delayed and reordered. Links fail in one or both directions. Nodes
+// crash after any prefix of their writes, and restart with any part of their log applied. Clocks
+// run at different rates, and members join and leave. One seed determines everything, and
+// lab_oracle checks the result.
 #pragma once
 
 #include <deque>
@@ -19,7 +20,7 @@ namespace blixard::raft::lab {
 class dice {
  public:
   explicit dice(std::uint64_t seed) : state_(seed) {}
-  /// In [0, n).
+  /// Uniform in [0, n).
   std::uint64_t below(std::uint64_t n) {
     // splitmix64
     state_ += 0x9E3779B97F4A7C15ULL;
@@ -34,33 +35,35 @@ class dice {
   std::uint64_t state_;
 };
 
-/// What a seed has drawn.
+/// The parameters that a seed has chosen.
 struct lab_plan {
   explicit lab_plan(std::uint64_t seed);
 
-  std::uint64_t voters = 3;   // at the start
-  bool async = false;         // several writes outstanding
-  bool lease = false;         // then clocks differ by less than 10 %
-  bool membership = false;    // voters and learners come and go, also through joint ones
-  std::uint64_t loss = 20;    // one message in so many
-  std::uint64_t crash = 200;  // one step in so many
-  std::uint64_t linger = 4;   // how many messages may overtake one
-  json config;                // of `new`, without the seed
+  std::uint64_t voters = 3;   // initial number of voters
+  bool async = false;         // several writes can be outstanding
+  bool lease = false;         // lease reads; clocks then differ by less than 10 %
+  bool membership = false;    // voters and learners change, also by joint consensus
+  std::uint64_t loss = 20;    // one in this many messages is lost
+  std::uint64_t crash = 200;  // one in this many steps crashes a node
+  std::uint64_t linger = 4;   // any of the oldest `linger` messages can be delivered next
+  json config;                // for the `new` request, without the seed
 };
 
 class lab_world {
  public:
   explicit lab_world(std::uint64_t seed);
 
-  /// Throws what the oracle finds, and errors that the lab must not answer.
+  /// Runs random steps. Throws if the oracle finds a violation or the lab returns an unexpected
+  /// error.
   void run(int steps);
-  /// Heals everything: one leader, equal logs, a proposal commits, and silence without ticks (R8).
+  /// Heals all faults, then expects one leader, equal logs, a committed proposal, and no messages
+  /// without ticks (R8).
   void finish();
-  /// Another laboratory answers the same requests with the same bytes.
+  /// Checks that a second lab answers the same requests with the same bytes.
   void expect_reproducible() const;
 
   [[nodiscard]] const lab_oracle& oracle() const noexcept { return oracle_; }
-  /// The end of the dialogue, for people.
+  /// Returns the last requests and answers, for a failure message.
   [[nodiscard]] std::string transcript(std::size_t lines) const;
 
  private:
@@ -72,7 +75,7 @@ class lab_world {
     std::uint64_t applied = 0;
     std::uint64_t entry_terms_from = 0;
     json latest_snapshot;
-    std::uint64_t clock = 0;  // in ticks / 1000
+    std::uint64_t clock = 0;  // in thousandths of a tick
     std::uint64_t rate = 1000;
   };
 
@@ -85,7 +88,7 @@ class lab_world {
   void ready(node id);
   void persist(node id);
   void apply_some(node id);
-  void took_conf(node id, std::uint64_t index, std::uint64_t term);
+  void snapshot_after_conf_change(node id, std::uint64_t index, std::uint64_t term);
   void compact(node id);
   void release_or_hold(node id, const json& msg);
   void crash(node id);
@@ -101,7 +104,7 @@ class lab_world {
   void settle();
   void heal();
   [[nodiscard]] bool converged();
-  void be_led(int ticks);
+  void run_ticks(int ticks);
 
   std::uint64_t seed_;
   dice d_;

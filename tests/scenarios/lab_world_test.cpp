@@ -1,7 +1,8 @@
-// Random histories of a cluster that is driven through the lab's JSON, judged from outside: the
-// five properties of Raft figure 3 and the rules R1 to R8 of README.md.
+// Runs random histories of a cluster through raftlab's JSON protocol, and checks the five
+// properties of figure 3 of the Raft paper and the rules R1 to R8 of README.md.
 //
-//   LAB_SEEDS=first:count   other seeds than the few that run as a test; a single one tells all
+// LAB_SEEDS=first:count selects other seeds. With a count of 1, a failure prints the whole
+// transcript.
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -26,7 +27,7 @@ seeds chosen() {
   return {std::stoull(s), std::stoull(s.substr(s.find(':') + 1))};
 }
 
-TEST(lab_world, keeps_the_properties_and_the_rules_over_random_histories) {
+TEST(lab_world, random_histories_satisfy_raft_safety_and_the_driver_rules) {
   const seeds range = chosen();
   std::uint64_t reads = 0;
   std::uint64_t leaders = 0;
@@ -47,7 +48,7 @@ TEST(lab_world, keeps_the_properties_and_the_rules_over_random_histories) {
     confs += world.oracle().confs_seen();
     committed += world.oracle().committed();
   }
-  // The histories were eventful: otherwise nothing was tested.
+  // Check that enough happened for the histories to test something.
   EXPECT_GT(reads, range.count);
   EXPECT_GT(leaders, 2 * range.count);
   EXPECT_GT(confs, range.count / 2);

@@ -1,14 +1,14 @@
-// Replays the transcripts of this folder through the raftlab program.
+// Replays the transcripts in this directory through the raftlab program. Their lines are:
 //
-//   # text          what the scenario claims, with the section of the paper or thesis
-//   let NAME json   NAME stands for the JSON from here on, where $NAME is written
+//   # text          a comment; the first states the claim and cites the Raft paper or thesis
+//   let NAME json   defines $NAME for the following lines
 //   > json          a request
-//   < json          the answer contains this: objects at least these fields, lists exactly these
-//                   elements, each as far as given
-//   = json          the answer is exactly this, byte by byte
-//   ! field ...     the answer does not have these fields
+//   < json          the answer must contain this: objects need at least these fields, and lists
+//                   exactly these elements, each matched in the same way
+//   = json          the answer must be exactly these bytes
+//   ! field ...     the answer must not have these fields
 //
-// The whole file is run twice: the same input must give the same bytes.
+// Each file is run twice, because the same input must give the same bytes.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <spawn.h>
@@ -67,7 +67,7 @@ class scenario {
     else if (!exchanges.empty() && std::string("<=!").find(line[0]) != std::string::npos)
       exchanges.back().expected.push_back({number, line[0], text});
     else
-      ADD_FAILURE() << "line " << number << " is not understood: " << line;
+      ADD_FAILURE() << "line " << number << " cannot be parsed: " << line;
   }
 
   std::string expand(std::string text) const {
@@ -95,7 +95,7 @@ class temporary_directory {
   fs::path path;
 };
 
-// The answers of one run, line by line.
+// Runs the scenario once and returns the answers, one per line.
 std::vector<std::string> run(const scenario& s) {
   const temporary_directory directory;
   const std::string in = (directory.path / "in").string();
@@ -116,7 +116,8 @@ std::vector<std::string> run(const scenario& s) {
   EXPECT_EQ(spawned, 0) << RAFTLAB;
   int status = 0;
   if (spawned == 0) waitpid(pid, &status, 0);
-  EXPECT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == 0) << "raftlab ended with " << status;
+  EXPECT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == 0)
+      << "raftlab exited with status " << status;
   std::vector<std::string> answers;
   std::ifstream file(out);
   for (std::string line; std::getline(file, line);) answers.push_back(line);
@@ -145,7 +146,7 @@ void check(const expectation& e, const std::string& answer) {
   const json actual = json::parse(answer);
   if (e.kind == '<') {
     EXPECT_TRUE(contains(actual, json::parse(e.text)))
-        << "line " << e.line << "\n  wanted " << e.text << "\n  got    " << answer;
+        << "line " << e.line << "\n  expect " << e.text << "\n  got    " << answer;
     return;
   }
   std::istringstream fields(e.text);
@@ -155,9 +156,9 @@ void check(const expectation& e, const std::string& answer) {
 
 class transcript : public testing::TestWithParam<std::string> {};
 
-TEST_P(transcript, is_what_raftlab_says) {
+TEST_P(transcript, matches_the_answers_of_raftlab) {
   const scenario s(fs::path(SCENARIO_DIR) / (GetParam() + ".txt"));
-  ASSERT_TRUE(s.has_claim) << "a scenario says what it claims";
+  ASSERT_TRUE(s.has_claim) << "a scenario needs a comment that states its claim";
   ASSERT_FALSE(s.exchanges.empty());
   const auto answers = run(s);
   ASSERT_EQ(answers.size(), s.exchanges.size());
@@ -189,7 +190,7 @@ std::string head_of(const std::string& name) {
   return head;
 }
 
-TEST(table_of_claims, names_every_scenario_and_the_section_that_its_head_cites) {
+TEST(table_of_claims, lists_every_scenario_with_the_sections_that_its_header_cites) {
   // | claim | source | `file`, `file` |
   std::ifstream in(fs::path(SCENARIO_DIR) / "README.md");
   const std::regex row(R"(\|[^|]*\|([^|]*)\|(.*`.*)\|)");
@@ -210,7 +211,7 @@ TEST(table_of_claims, names_every_scenario_and_the_section_that_its_head_cites) 
     }
   }
   std::ranges::sort(named);
-  EXPECT_EQ(named, all()) << "each once, and no others";
+  EXPECT_EQ(named, all()) << "README.md must list each scenario exactly once, and no others";
 }
 
 INSTANTIATE_TEST_SUITE_P(scenarios, transcript, testing::ValuesIn(all()),
