@@ -1,5 +1,5 @@
-# Fuzz targets (libFuzzer), one per decoder; README.md says what each holds. Only in the asan build: they
-# need clang, and a fuzzer without sanitizers sees little.
+# Fuzz targets (libFuzzer), one per decoder; README.md lists what each one checks. They are built only in the asan
+# profile, because they need clang and a fuzzer finds little without sanitizers.
 set(fuzzable OFF)
 if(BLIXARD_PROFILE STREQUAL asan)
   set(fuzzable ON)
@@ -10,9 +10,10 @@ if(fuzzable)
   blixard_precompile(blixard_fuzz_pch OPTIONS -fsanitize=fuzzer-no-link)
 endif()
 
-# blixard_fuzz(NAME DECODER PATTERN ... [ALONE FILE ...] LINK lib ... RUNS n): NAME_fuzz.cpp. The sources of the decoder
-# are compiled in once more, as one but for those ALONE, so that the fuzzer sees which way its inputs went; all else is
-# linked as it is. Every build checks that the sources are there, so that a moved file is noticed without the sanitizers.
+# blixard_fuzz(NAME DECODER PATTERN ... [ALONE FILE ...] LINK lib ... RUNS n) builds NAME_fuzz.cpp. The decoder's
+# sources are compiled again with coverage instrumentation: the DECODER files as one translation unit, and each ALONE
+# file separately. Everything else is linked unchanged. Every profile checks that the sources exist, so that a renamed
+# file is noticed without an asan build.
 function(blixard_fuzz name)
   cmake_parse_arguments(arg "" "RUNS" "DECODER;ALONE;LINK" ${ARGN})
   set(decoder "#pragma GCC diagnostic ignored \"-Wshadow\"\n")
@@ -37,18 +38,18 @@ function(blixard_fuzz name)
   file(CONFIGURE OUTPUT with_${name}.cpp CONTENT "${decoder}" @ONLY)
   add_executable(fuzz_${name} ${target} ${CMAKE_CURRENT_BINARY_DIR}/with_${name}.cpp ${arg_ALONE})
   target_compile_options(fuzz_${name} PRIVATE -fsanitize=fuzzer-no-link)
-  # In the library a source of the decoder may stand with others that are needed: what comes first counts.
+  # A library object can define the decoder together with other code that is needed. The first definition wins.
   target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer -Wl,--allow-multiple-definition)
   target_link_libraries(fuzz_${name} PRIVATE blixard_fuzz ${arg_LINK} blixard_proto)
   blixard_use_precompiled(fuzz_${name} blixard_fuzz_pch)
-  # The same runs each time: what is found here is found everywhere.
+  # A fixed seed and number of runs make a failure reproducible everywhere.
   blixard_add_test(fuzz_${name} FULL COMMAND fuzz_${name} -seed=1 -runs=${arg_RUNS} -max_len=4096 -timeout=20
     -rss_limit_mb=2048 -verbosity=0 -artifact_prefix=${name}-)
 endfunction()
 
 set(raft runtime/consensus/raft/codec.cpp runtime/consensus/raft/confchange.cpp runtime/consensus/raft/wire.cpp)
 set(core runtime/consensus/raft/core*.cpp runtime/consensus/raft/log.cpp runtime/consensus/raft/tracker.cpp)
-# All of it, as the library has it together.
+# The whole state library, grouped into the same translation units.
 get_target_property(state blixard_state SOURCES)
 
 blixard_fuzz(frames DECODER messages/frame.cpp runtime/net/io/frame_reader.cpp LINK blixard_net RUNS 5000)

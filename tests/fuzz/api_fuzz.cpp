@@ -1,5 +1,5 @@
-// What the API reads behind the parser of HTTP: the members of each route as a query and as JSON,
-// credentials, and frames of a WebSocket.
+// Fuzzes what the API decodes after HTTP parsing: each route's parameters as a query string and as
+// JSON, credentials, and WebSocket frames.
 #include "runtime/api/caller.hpp"
 #include "runtime/api/routes.hpp"
 #include "runtime/api/websocket.hpp"

@@ -1,6 +1,6 @@
-// Entries of any content, applied: every replica gives the same answers and the same digest, which
-// is that of its objects; the quick way of a put and the ordinary one agree; a snapshot loses
-// nothing.
+// Applies log entries of arbitrary content. Two state machines must give the same answers and
+// digest, and the digest must match one computed from scratch. The fast decoder for puts must agree
+// with Protobuf, and a snapshot must lose nothing.
 #include <google/protobuf/stubs/logging.h>
 
 #include "messages/schema/cluster.pb.h"
@@ -14,7 +14,7 @@ namespace {
 
 const state::snapshot_context context{cluster_id{1}, {{node_id{1}}, {}, {}, {}, false}};
 
-void put_means_what_protobuf_says(const slice& data) {
+void check_put_matches_protobuf(const slice& data) {
   const auto put = state::view_kv_put(data);
   if (!put) return;
   pb::Command c;
@@ -28,8 +28,8 @@ void put_means_what_protobuf_says(const slice& data) {
   CHECK_EQ(c.kv_put().if_version(), put->if_version);
 }
 
-// Whatever a client may send is none of the nodes' own commands.
-void clients_are_clients(const slice& data) {
+// A command that is accepted from a client must not be one of the nodes' internal commands.
+void check_client_cannot_send_internal(const slice& data) {
   pb::Command c;
   if (state::judge_client_command(frame_kind::command, data, limits::level) != errc::ok ||
       !c.ParseFromArray(data.data(), static_cast<int>(data.size())))
@@ -50,8 +50,8 @@ void one(input in) {
     const std::uint32_t head = in.word();
     e.kind = head % 16 == 15 ? entry_kind::conf : entry_kind::normal;
     e.data = whole(in.text(head / 16));
-    put_means_what_protobuf_says(e.data);
-    clients_are_clients(e.data);
+    check_put_matches_protobuf(e.data);
+    check_client_cannot_send_internal(e.data);
     const auto first = a.apply(e);
     const auto second = b.apply(e);
     CHECK(first.answer->SerializeAsString() == second.answer->SerializeAsString());
@@ -66,7 +66,7 @@ void one(input in) {
 }
 
 std::vector<std::string> examples() {
-  // What does not parse is the fuzzer's daily bread, not news.
+  // Silence Protobuf's log, because parse errors are normal in fuzzing.
   google::protobuf::SetLogHandler(nullptr);
   std::vector<std::string> out;
   for (std::uint64_t seed = 0; seed < 12; ++seed) {

@@ -1,4 +1,5 @@
-// What a person types: words and commands; any word can be quoted; what completes is text.
+// Fuzzes command lines. Any word must survive quoting, and every rejected command must have an
+// error message.
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/commands.hpp"
 #include "tests/fuzz/fuzz.hpp"
@@ -7,7 +8,7 @@ namespace blixard::fuzz {
 
 void one(input in) {
   const std::string line{in.rest()};
-  // A line has no line end and no NUL: the terminal and the reader of lines see to that.
+  // The terminal and the line reader never pass on a newline or NUL.
   if (line.find_first_of(std::string_view{"\0\n", 2}) == std::string::npos) {
     for (const std::string& quoted : {cli::quote_word(line), cli::escape_word(line)}) {
       const auto back = cli::split_words(quoted);

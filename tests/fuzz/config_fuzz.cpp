@@ -1,5 +1,5 @@
-// A node's settings from a file and from arguments of any content: a mistake has an exit code of
-// the table and a message, and what is accepted is within its limits.
+// Fuzzes a node's configuration file, arguments and environment. An error must have a message and a
+// documented exit code, and accepted settings must be within their limits.
 #include "runtime/base/config/config.hpp"
 
 #include "tests/fuzz/fuzz.hpp"

@@ -1,4 +1,5 @@
-// What `vm import` reads of other hypervisors: descriptors, archives, the headers of disks, FAT.
+// Fuzzes the formats of other hypervisors that `vm import` reads: descriptors, archives, disk
+// headers and FAT.
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/imports/description.hpp"
 #include "runtime/imports/disk_format.hpp"
@@ -12,7 +13,8 @@
 namespace blixard::fuzz {
 namespace {
 
-/// Protobuf refuses a whole message for one text that is not UTF-8.
+/// All strings must be valid UTF-8, because Protobuf rejects a whole message for one invalid
+/// string.
 void check_descriptor(std::string_view bytes) {
   CHECK(is_utf8(imports::decoded(bytes)));
   const auto d = imports::describe(bytes);
@@ -39,7 +41,8 @@ void check_file(const imports::readable& file) {
   if (const auto loader = imports::find_loader(file)) CHECK(is_utf8(loader->path));
 }
 
-/// An EFI partition from the second sector on, whose FAT has the folder \EFI in itself.
+/// Returns a disk with an EFI partition at sector 1, whose FAT has a directory \EFI that contains
+/// itself.
 std::string smallest_disk() {
   std::string out(5 * 512, '\0');
   out[450] = '\xef';

@@ -1,5 +1,5 @@
-// What a guest asks by DHCPv6: whatever it says, it hears of its own address or of none, in options
-// that are whole.
+// Fuzzes a guest's DHCPv6 requests. The reply must have well-formed options, and no address other
+// than the guest's own.
 #include "runtime/network/services/dhcp6.hpp"
 
 #include "tests/fuzz/fuzz.hpp"
@@ -16,7 +16,7 @@ unsigned two_bytes(std::string_view from) {
          static_cast<std::uint8_t>(from[1]);
 }
 
-/// Options, one behind the other, whose addresses are all `mine`.
+/// Checks that `rest` is a sequence of complete options whose addresses all equal `mine`.
 void check_options(std::string_view rest, std::string_view mine) {
   while (!rest.empty()) {
     CHECK(rest.size() >= 4);

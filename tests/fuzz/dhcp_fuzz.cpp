@@ -1,5 +1,5 @@
-// What a guest asks by DHCP: whatever it says, it gets its own address or none, and nobody else
-// gets an answer.
+// Fuzzes a guest's DHCP requests. The guest must get its own address or none, and other senders
+// must get no reply.
 #include "runtime/network/services/dhcp.hpp"
 
 #include "tests/fuzz/fuzz.hpp"
@@ -20,7 +20,7 @@ network::lease offered() {
           .hostname = "db"};
 }
 
-/// Up to its end, each option is whole.
+/// Returns true if `rest` is a sequence of complete options followed by the end option.
 bool is_list_of_options(std::string_view rest) {
   while (!rest.empty() && rest.front() != '\xff') {
     if (rest.size() < 2) return false;

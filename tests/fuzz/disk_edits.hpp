@@ -1,5 +1,6 @@
-// Damage to files, as the bytes of an input say: bits that rot, sectors that are zeroed, moved or
-// cut off. It never repairs a checksum, so whatever is read from a damaged place has to be noticed.
+// Corrupts files as the fuzzer's input directs: flips bits, zeroes or misplaces sectors, and
+// truncates files. Checksums are never repaired, so the reader must detect any damage in what it
+// reads.
 #pragma once
 
 #include <string>
@@ -11,8 +12,8 @@
 
 namespace blixard::fuzz {
 
-/// Edits one of `files`; true if its content is another one now. `moves`: sectors of one place may
-/// appear at another, which is no forgery where every place knows its own.
+/// Corrupts one of `files`, and returns true if its content has changed. `moves` also allows
+/// copying a sector to another offset; use it only for formats that can detect misplaced data.
 inline bool edit(storage::sim_disk& disk, const std::vector<std::string>& files, bool moves,
                  input& in) {
   const std::uint8_t how = in.byte();

@@ -1,4 +1,4 @@
-// What a guest asks by DNS: a question that was understood comes back whole in its answer.
+// Fuzzes a guest's DNS queries. The answer must repeat the parsed question in full.
 #include "runtime/network/services/dns.hpp"
 
 #include "tests/fuzz/fuzz.hpp"
@@ -16,7 +16,7 @@ void one(input in) {
   CHECK(answer.substr(0, 2) == packet.substr(0, 2));
   CHECK(network::fitted(std::string(70'000, 'x'), packet, *question).size() <= question->size_max);
   (void)network::is_refusal(packet);
-  answer[2] = '\1';  // as if it were the question
+  answer[2] = '\1';  // change the flags so that the answer parses as a query
   answer[3] = '\0';
   const auto again = network::parse_question(answer);
   CHECK(again && again->name == question->name && again->type == question->type);

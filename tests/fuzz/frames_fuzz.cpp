@@ -1,5 +1,5 @@
-// Frames off a stream: however the bytes are cut into reads, the same frames come out, and written
-// again they are the bytes that came in.
+// Fuzzes the frame reader. Any split of the stream into reads must give the same frames, and
+// encoding those frames must reproduce the input.
 #include "runtime/net/io/frame_reader.hpp"
 
 #include <algorithm>
@@ -20,7 +20,7 @@ struct outcome {
 };
 
 outcome read(std::string_view stream, std::size_t most) {
-  // As small as can be: a pool is made for each reading.
+  // Use the smallest size, because each call creates a new pool.
   constexpr std::size_t chunk = net::read_arena::min_room_bytes;
   routing::buffer_pool pool{{{{1024, 0, 2}, {4096, 0, 2}, {chunk, 0, 2}}}};
   net::transport_counters counters;

@@ -1,9 +1,9 @@
-// Between libFuzzer and a target.
+// Connects libFuzzer to a target.
 #include "tests/fuzz/fuzz.hpp"
 
 #include <cstring>
 
-// libFuzzer's names. NOLINTBEGIN(readability-identifier-naming)
+// libFuzzer defines these names. NOLINTBEGIN(readability-identifier-naming)
 extern "C" std::size_t LLVMFuzzerMutate(std::uint8_t* data, std::size_t size, std::size_t max);
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
@@ -12,7 +12,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   return 0;
 }
 
-// Now and then an example takes the place of the input: no folder of files is needed to start from.
+// Occasionally replaces the input with an example, so that no corpus directory is needed.
 extern "C" std::size_t LLVMFuzzerCustomMutator(std::uint8_t* data, std::size_t size,
                                                std::size_t max, unsigned seed) {
   static const std::vector<std::string> examples = blixard::fuzz::examples();

@@ -1,11 +1,11 @@
-// What every fuzz target is made of: one function that takes an input, and examples to start from.
+// The interface of a fuzz target: one function that takes an input, and examples to start from.
 //
 //   examples() ──► mutated by libFuzzer, guided by the decoder's branches ──► one(input)
 //
-// A target fails by a CHECK that fires, by a sanitizer, by taking too long. It says more than "does
-// not crash" where that is cheap: what was accepted survives a round trip, what arrives in pieces
-// means what it means whole, what was damaged is not taken for the truth. No state may survive a
-// call: an input that was found must fail alone.
+// A target fails on a failed CHECK, a sanitizer report or a timeout. Where it is cheap, a target
+// checks more than the absence of crashes: accepted input survives a round trip, splitting the
+// input does not change its meaning, and corruption is detected. A target must keep no state
+// between calls, so that a failing input also fails when run alone.
 #pragma once
 
 #include <cstddef>
@@ -20,7 +20,7 @@
 
 namespace blixard::fuzz {
 
-/// The bytes of one run, taken from the front. Behind their end there are zeros.
+/// The bytes of one run, consumed from the front. Past the end, byte() and word() return zeros.
 class input {
  public:
   explicit input(std::string_view bytes) noexcept : rest_(bytes) {}
@@ -32,12 +32,12 @@ class input {
     rest_.remove_prefix(1);
     return b;
   }
-  /// Two bytes.
+  /// Consumes a 16-bit little-endian number.
   [[nodiscard]] std::uint32_t word() noexcept {
     const std::uint32_t low = byte();
     return low | std::uint32_t{byte()} << 8U;
   }
-  /// At most `size` bytes.
+  /// Consumes at most `size` bytes.
   [[nodiscard]] std::string_view text(std::size_t size) noexcept {
     const auto taken = rest_.substr(0, size);
     rest_.remove_prefix(taken.size());
@@ -49,12 +49,12 @@ class input {
   std::string_view rest_;
 };
 
-/// The target: defined by each.
+/// Runs the target on one input. Each target defines this function.
 void one(input in);
-/// Inputs that a decoder accepts, for a start. Made once.
+/// Returns valid inputs to start from. Each target defines this function; it is called once.
 [[nodiscard]] std::vector<std::string> examples();
 
-/// In a buffer of exactly that size: whoever reads on is seen.
+/// Copies `text` into a buffer of exactly its size, so that ASan detects a read past the end.
 [[nodiscard]] inline slice whole(std::string_view text) { return slice::copy_of(text); }
 [[nodiscard]] inline std::span<const std::byte> bytes_of(std::string_view text) noexcept {
   return std::as_bytes(std::span{text.data(), text.size()});

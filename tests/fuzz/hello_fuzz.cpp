@@ -1,5 +1,5 @@
-// The first frame of a stranger: what is accepted says the same after a round trip, and can be
-// judged.
+// Fuzzes the hello frame, the first frame from an unknown peer. An accepted frame must survive a
+// round trip, and validating it must not crash.
 #include "runtime/net/transport/handshake.hpp"
 
 #include <google/protobuf/stubs/logging.h>
@@ -19,9 +19,9 @@ void one(input in) {
   const net::local_identity us{node_id{1}, cluster_id{77}};
   (void)net::judge_listener(*h, us, node_id{2});
   const auto refused = net::judge_dialler(*h, us);
-  // Whom we let in as a peer has an id that is not ours.
+  // An accepted peer has a node id, and it differs from ours.
   if (!refused && h->role == net::peer_role::peer) CHECK(h->node && h->node != us.self);
-  // With TLS, only the node whose certificate it is; a client's is nobody's.
+  // With TLS, a peer is accepted only with its own node certificate, never with a client's.
   const net::certified client{.name = "ops"};
   const net::certified node{.as = net::certified::role::node, .node = node_id{2}};
   if (h->role == net::peer_role::client) return;
@@ -30,7 +30,7 @@ void one(input in) {
 }
 
 std::vector<std::string> examples() {
-  // Text that is not UTF-8 is the fuzzer's daily bread, not news.
+  // Silence Protobuf's log, because invalid UTF-8 is normal in fuzzing.
   google::protobuf::SetLogHandler(nullptr);
   net::hello h;
   h.role = net::peer_role::peer;

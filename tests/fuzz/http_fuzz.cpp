@@ -1,5 +1,5 @@
-// Requests of HTTP: what is taken lies within what came, fewer bytes never make a
-// request of it, and what comes behind it changes nothing.
+// Fuzzes the HTTP request parser. A parsed request must lie within the input, a shorter prefix must
+// be incomplete, and trailing bytes must change nothing.
 #include "messages/http.hpp"
 
 #include "tests/fuzz/fuzz.hpp"
@@ -7,13 +7,14 @@
 namespace blixard::fuzz {
 namespace {
 
-/// As it is read where it comes in pieces of that size; nothing: it is wrong, or not complete.
-std::optional<std::string> body_in(std::string_view bytes, std::size_t piece) {
+/// Decodes a chunked body that arrives in reads of `read_bytes` bytes. Returns nullopt if the body
+/// is invalid or incomplete.
+std::optional<std::string> body_in(std::string_view bytes, std::size_t read_bytes) {
   http_chunks chunks;
   std::string body;
   std::string waiting;
-  for (std::size_t at = 0; at < bytes.size() && !chunks.is_complete(); at += piece) {
-    waiting += bytes.substr(at, piece);
+  for (std::size_t at = 0; at < bytes.size() && !chunks.is_complete(); at += read_bytes) {
+    waiting += bytes.substr(at, read_bytes);
     const auto used = chunks.take(waiting, body);
     if (!used) return std::nullopt;
     waiting.erase(0, *used);

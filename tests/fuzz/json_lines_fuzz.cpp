@@ -1,5 +1,5 @@
-// JSON lines and plain ones, cut anywhere: every answer is one JSON object, and when the input has
-// ended and the node has answered, nothing is left open.
+// Fuzzes the JSON lines session with JSON and plain lines, split anywhere. Every answer must be one
+// JSON object, and the session must finish once the input has ended and the node has replied.
 #include "runtime/cli/shell/jsonl.hpp"
 
 #include <deque>
@@ -10,7 +10,7 @@
 namespace blixard::fuzz {
 namespace {
 
-// Refuses everything, when asked to.
+// Fails every request when process() is called.
 class refusing_port final : public client::port {
  public:
   client::call_id submit(const client::request&, client::reply_fn done) override {

@@ -1,5 +1,5 @@
-// Term and vote on a disk that rots: what is read is the newest that was written, or something is
-// said to be damaged.
+// Corrupts the file that stores the term and vote. Loading it must return the newest values or
+// report damage.
 #include "runtime/consensus/storage/meta.hpp"
 #include "tests/fuzz/disk_edits.hpp"
 
@@ -33,7 +33,7 @@ void one(input in) {
   sim_disk disk = written();
   const std::vector<std::string> files{"d/meta"};
   if (in.byte() % 4 == 0) {
-    // Any content at all.
+    // Replace the file with arbitrary content.
     disk.cut("d/meta", 0);
     auto f = disk.open("d/meta", open_mode::write);
     CHECK((*f)->pwrite(bytes_of(in.rest()), 0).has_value());

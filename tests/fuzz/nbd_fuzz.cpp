@@ -1,5 +1,5 @@
-// A disk's socket with anything on its other end: requests lie within the disk and come whole, and
-// they are the same however the stream was cut.
+// Sends arbitrary bytes to a disk's NBD socket. The parsed requests must be complete, lie within
+// the disk, and be the same for any split of the stream.
 #include "runtime/disks/io/nbd.hpp"
 
 #include <sys/socket.h>
@@ -21,8 +21,9 @@ std::string describe(const disks::nbd_request& r) {
          std::to_string(r.length) + " " + std::string{r.data.text()} + "\n";
 }
 
-/// What is asked for, when the stream comes in pieces of that size.
-std::string heard(std::string_view stream, std::size_t piece) {
+/// Returns the requests that the server parses if the stream arrives in chunks of `chunk_bytes`
+/// bytes.
+std::string parsed_requests(std::string_view stream, std::size_t chunk_bytes) {
   auto pair = disks::make_nbd_pair();
   CHECK(pair.has_value());
   routing::buffer_pool pool{{{{512, 0, 1}, {4096, 0, 1}, {1 << 20, 0, 1}}}};
@@ -30,7 +31,7 @@ std::string heard(std::string_view stream, std::size_t piece) {
   std::string all;
   std::array<char, 65536> answers;
   while (!stream.empty() && server.fd() >= 0) {
-    const auto now = stream.substr(0, piece);
+    const auto now = stream.substr(0, chunk_bytes);
     stream.remove_prefix(now.size());
     if (::send(pair->second.get(), now.data(), now.size(), MSG_NOSIGNAL) < 0) break;
     if (!server.read()) break;
@@ -46,7 +47,7 @@ std::string heard(std::string_view stream, std::size_t piece) {
 }
 
 template <class T>
-std::string number(T value) {  // in network order
+std::string number(T value) {  // in network byte order
   std::string out;
   for (std::size_t i = sizeof value; i > 0; --i)
     out.push_back(static_cast<char>(value >> (8 * (i - 1)) & 0xFF));
@@ -61,8 +62,8 @@ std::string request(std::uint16_t type, std::uint64_t offset, std::uint32_t leng
 }  // namespace
 
 void one(input in) {
-  const std::size_t piece = in.byte() % 64 + 1;
-  CHECK(heard(in.rest(), piece) == heard(in.rest(), SIZE_MAX));
+  const std::size_t chunk_bytes = in.byte() % 64 + 1;
+  CHECK(parsed_requests(in.rest(), chunk_bytes) == parsed_requests(in.rest(), SIZE_MAX));
 }
 
 std::vector<std::string> examples() {

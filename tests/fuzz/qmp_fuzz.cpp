@@ -1,4 +1,4 @@
-// What QEMU says, cut anywhere: the same messages come out as of the whole, whatever it is.
+// Fuzzes the parser of QEMU's QMP output. Any split of the stream must give the same messages.
 #include "runtime/guard/shared/qmp.hpp"
 
 #include "tests/fuzz/fuzz.hpp"

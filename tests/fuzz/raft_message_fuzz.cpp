@@ -1,5 +1,6 @@
-// Raft messages, entries, configurations and their changes off the wire: what the hand-written
-// decoder accepts, Protobuf accepts too, and it is the same after a round trip.
+// Fuzzes the wire format of Raft messages, entries, configurations and configuration changes.
+// Anything that the hand-written decoder accepts must survive a round trip, and Protobuf must
+// accept the same messages.
 #include "messages/schema/raft.pb.h"
 #include "runtime/consensus/raft/codec.hpp"
 #include "runtime/consensus/raft/confchange.hpp"
@@ -62,7 +63,7 @@ void change_round_trip(const slice& body) {
   const auto again = decode_conf_change(encode_conf_change(*got));
   CHECK(again.has_value());
   CHECK(*again == *got);
-  // Whatever it asks for, a sound configuration stays one.
+  // No change may turn a valid configuration into an invalid one.
   const conf_state from{{node_id{1}, node_id{2}}, {}, {node_id{3}}, {}, false};
   if (const auto next = apply_change(from, *got)) CHECK(check_conf(*next).has_value());
 }

@@ -1,5 +1,5 @@
-// Requests to the raft lab, line by line: each gets one JSON answer with its id, and another lab
-// says the same bytes to the same requests.
+// Fuzzes raftlab's requests, line by line. Each must get one JSON answer with an id, and a second
+// lab must answer with the same bytes.
 #include <nlohmann/json.hpp>
 
 #include "apps/raftlab/lab.hpp"
@@ -15,7 +15,7 @@ void one(input in) {
     const auto end = std::min(rest.find('\n'), rest.size());
     const std::string line{rest.substr(0, end)};
     rest.remove_prefix(std::min(end + 1, rest.size()));
-    // A million ticks are allowed, and take their time.
+    // Skip large numbers: a request for a million ticks is valid but slow.
     if (line.find("0000") != std::string::npos) continue;
     const std::string answer = a.answer(line);
     CHECK(b.answer(line) == answer);

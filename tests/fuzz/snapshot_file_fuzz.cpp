@@ -1,5 +1,5 @@
-// A snapshot file on a disk that rots is what was written, or is refused; so is a file of any
-// content.
+// Corrupts a snapshot file or replaces it with arbitrary content. Reading it must return the
+// original snapshot or fail.
 #include "runtime/consensus/storage/snapshots.hpp"
 #include "tests/fuzz/disk_edits.hpp"
 
@@ -10,7 +10,7 @@ using namespace storage;
 
 const blixard::snapshot& truth() {
   static const blixard::snapshot snap = [] {
-    std::string data(5000, 'a');  // some of it shrinks, some does not
+    std::string data(5000, 'a');  // partly compressible, partly random
     std::uint64_t x = 7;
     for (std::size_t i = 2000; i < data.size(); ++i) {
       x = x * 6364136223846793005ULL + 1442695040888963407ULL;

@@ -1,5 +1,5 @@
-// A snapshot of the state machine, of any content: it is loaded whole or not at all, and what was
-// loaded gives a snapshot that says the same.
+// Fuzzes the state machine's snapshot format. A snapshot must be loaded completely or not at all,
+// and a loaded state must survive a round trip.
 #include <google/protobuf/stubs/logging.h>
 
 #include "messages/schema/cluster.pb.h"
@@ -26,7 +26,7 @@ void one(input in) {
   CHECK(reloaded.has_value());
   CHECK(again.digest() == sm.digest());
   CHECK(again.view().encode(*reloaded) == first);
-  // It goes on from there.
+  // The loaded state must accept another entry.
   (void)sm.apply({sm.applied_term(), sm.applied_index().next(), entry_kind::normal, {}});
 }
 

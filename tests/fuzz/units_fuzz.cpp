@@ -1,5 +1,5 @@
-// Sizes, durations, numbers, addresses and fault points as people write them: what is accepted
-// reads back from how it is shown.
+// Fuzzes the parsers of sizes, durations, numbers, addresses and fault points. An accepted value
+// must be within its limits, and must parse back from its printed form.
 #include "runtime/base/text/units.hpp"
 
 #include "runtime/base/faults/fault.hpp"
@@ -13,7 +13,7 @@ void one(input in) {
   const std::string text{in.rest()};
   if (what == 0) {
     if (const auto size = parse_size(text)) {
-      // Where there is no exact text it has one decimal, and may be no whole number of bytes.
+      // A size without an exact form is printed with one decimal, and may not parse back.
       const std::string shown = format_size(*size);
       const auto again = parse_size(shown);
       if (shown.find('.') == std::string::npos) CHECK_EQ(again.value_or(*size + 1), *size);
@@ -35,7 +35,7 @@ void one(input in) {
       (void)is_loopback(e);
     }
   } else {
-    // Armed and never passed: nothing fires.
+    // The fault points are armed but never reached, so none fires.
     (void)fault::arm(text, 1);
     CHECK(fault::arm("", 1).has_value());
   }

@@ -1,4 +1,4 @@
-// A VM's records on disk and the guard's words: what is accepted is the same after a round trip.
+// Fuzzes a VM's records on disk and the guard's messages. Accepted input must survive a round trip.
 #include "runtime/guard/shared/record.hpp"
 
 #include "tests/fuzz/fuzz.hpp"

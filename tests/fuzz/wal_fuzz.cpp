@@ -1,6 +1,6 @@
-// The log on a disk that rots: what was acknowledged is found again, or is said to be lost, never
-// quietly missing or different. And a log of forged records, whose checksums are right and whose
-// content is not.
+// Fuzzes the write-ahead log in two ways. After corruption, acknowledged entries must be read back
+// or reported as lost, and never be silently missing or changed. With forged records, which have
+// valid checksums but arbitrary content, an accepted log must still be well-formed.
 #include <map>
 
 #include "runtime/consensus/storage/bytes.hpp"
@@ -22,7 +22,7 @@ std::string text_of(std::uint64_t index) {
   return "entry " + std::to_string(index) + std::string(index * 7 % 90, 'x');
 }
 
-// Forty entries over several segments, all of them acknowledged.
+// Returns a disk with forty acknowledged entries in several segments.
 const sim_disk& written() {
   static const sim_disk disk = [] {
     sim_disk d;
@@ -113,7 +113,7 @@ void one(input in) {
 
 std::vector<std::string> examples() {
   using namespace std::string_literals;
-  // The third one: records 1 and 2 of term 1, as they should be.
+  // The third example has two valid records, with indexes 1 and 2 in term 1.
   const std::string record = "\x04\1data\0\1\1"s;
   return {"\0\1\0\0\x40\2"s, "\0\1\3\1\0\2\0\1"s,
           "\1\0\0\0\0\0"s + record + "\1\1\0\0\0" + record + "\2\1\0\0\0"};
