@@ -28,9 +28,10 @@ tl::expected<address, error> address::parse(std::string_view text) {
     return from_bytes(family::v4, bytes.data(), parts->port);
   if (::inet_pton(AF_INET6, parts->host.c_str(), bytes.data()) == 1)
     return from_bytes(family::v6, bytes.data(), parts->port);
-  return tl::unexpected(make_error(
-      errc::invalid_argument, "\"" + std::string(text) + "\" does not name an IP address",
-      "host names are not resolved, except localhost: write 192.0.2.1:7001 or [2001:db8::1]:7001"));
+  return tl::unexpected(make_error(errc::invalid_argument,
+                                   "\"" + std::string(text) + "\" is not an IP address",
+                                   "host names are not resolved, except localhost; use an address "
+                                   "such as 192.0.2.1:7001 or [2001:db8::1]:7001"));
 }
 
 address address::loopback(std::uint16_t port) noexcept {

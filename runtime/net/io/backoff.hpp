@@ -1,5 +1,5 @@
-// How long to wait before the next attempt: doubling, with jitter, so that nodes that lost the same
-// peer do not all knock at once when it returns. Pure and seeded.
+// Exponential backoff with jitter. The jitter keeps nodes that lost the same peer from all
+// reconnecting at the same moment. Deterministic for a given seed.
 #pragma once
 
 #include <algorithm>
@@ -11,7 +11,7 @@ namespace blixard::net {
 class jitter {
  public:
   explicit jitter(std::uint64_t seed) noexcept : state_(seed) {}
-  /// In [0, bound]; precondition: bound < 2^64 - 1.
+  /// Returns a number in [0, bound]. Precondition: bound < 2^64 - 1.
   [[nodiscard]] std::uint64_t up_to(std::uint64_t bound) noexcept {
     std::uint64_t z = state_ += 0x9E3779B97F4A7C15ULL;
     z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9ULL;
@@ -28,8 +28,8 @@ struct backoff_range {
   std::uint64_t max_ms = 0;
 };
 
-/// The wait after `failures` attempts in a row (from 1) failed: between half of and the whole of
-/// min · 2^(failures - 1), at most max.
+/// Returns the delay after `failures` consecutive failures (1 or more): a random value between 50%
+/// and 100% of min(max_ms, min_ms · 2^(failures - 1)).
 [[nodiscard]] inline std::uint64_t backoff_ms(backoff_range range, std::uint32_t failures,
                                               jitter& random) noexcept {
   const std::uint32_t doublings = std::min<std::uint32_t>(failures == 0 ? 0 : failures - 1, 32);

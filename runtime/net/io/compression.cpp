@@ -10,10 +10,10 @@
 namespace blixard::net {
 namespace {
 
-// The fastest level that is not one of the negative ones.
+// The fastest zstd level, apart from the negative ones.
 constexpr int level = 1;
-constexpr std::uint32_t failures_max = 6;  // then 64 bodies are not tried
-constexpr std::size_t gain_part = 8;       // at least one eighth
+constexpr std::uint32_t failures_max = 6;  // 2^6 = 64 bodies are skipped at most
+constexpr std::size_t gain_part = 8;       // a body must shrink by at least 1/8
 
 void put(std::byte* at, std::uint32_t value) noexcept { std::memcpy(at, &value, sizeof value); }
 
@@ -63,7 +63,7 @@ frame_ptr packing::pack(frame_ptr f, std::size_t min_bytes) {
   return frame::make(header, slice{std::move(b), data, size});
 }
 
-// Returns 0 if it does not fit.
+// Returns the compressed size, or 0 if the output does not fit.
 std::size_t packing::compress(const frame& f, std::byte* to, std::size_t room) {
   if (!compressor_) compressor_.reset(ZSTD_createCCtx());
   auto* c = compressor_.get();
@@ -100,7 +100,7 @@ frame_ptr packing::unpack(const frame& f, std::size_t max_bytes) {
   if (!decompressor_) decompressor_.reset(ZSTD_createDCtx());
   if (!decompressor_) return {};
   auto b = pool_.acquire(raw);
-  // Into one buffer of the size that was claimed: never a byte more, and no window of its own.
+  // One-shot decompression cannot exceed the declared size and allocates no separate window.
   if (ZSTD_decompressDCtx(decompressor_.get(), b->data(), raw, from, packed) != raw) return {};
   counters_.unpacked_frames.add();
   auto header = f.header();

@@ -1,18 +1,18 @@
-// Large bodies between nodes, compressed where that shrinks them.
+// Compression of large frame bodies between nodes.
 //
 //   body of a frame with the flag `frame_packed`:
 //     0          4            8
-//     | raw size | zstd bytes | one zstd frame | zeros: a body is never shorter than raw size / 64
+//     | raw size | zstd bytes | one zstd frame | zero padding up to raw size / 64
 //
-// Only the classes normal and low (client commands, answers, snapshots), only from 64 KiB on, and
-// only what loses at least an eighth of its size: anything else leaves as it is, and after a body
-// that did not shrink the next ones of its class are not tried, twice as many each time, up to 64.
-// Votes, heartbeats and appends never wait for a compressor.
+// A body is compressed only if its class is normal or low (client commands, answers, snapshots), it
+// has at least 64 KiB, and it shrinks by at least an eighth. Votes, heartbeats and appends
+// therefore never wait for the compressor. After a body fails to shrink, the next bodies of its
+// class are skipped; their number doubles with each failure, up to 64.
 //
-// What comes in is not trusted: sizes are checked against the bound before memory is taken, a body
-// grows at most 64-fold (hence the zeros), and it must be exactly one zstd frame of exactly the
-// size that it claims. Limit: what one event reads, a few MiB, may become 64 times as much before
-// the lanes refuse it. Only peers are trusted that far; with TLS that takes a node's certificate.
+// Input is not trusted. Sizes are checked before memory is allocated, a body may expand at most
+// 64-fold (hence the padding), and it must be exactly one zstd frame of exactly the declared size.
+// Limitation: the few MiB read in one event can still expand 64-fold before the lanes reject them.
+// Only peers may send compressed frames; with TLS, that requires a node certificate.
 #pragma once
 
 #include <array>
@@ -35,22 +35,22 @@ class packing {
   static constexpr std::size_t header_bytes = 8;
   static constexpr std::size_t growth_max = 64;
 
-  /// Both must outlive it. Loop thread only, as the pool.
+  /// Both arguments must outlive this object. Loop thread only, like the pool.
   packing(routing::buffer_pool& pool, transport_counters& counters) noexcept
       : pool_(pool), counters_(counters) {}
 
-  /// `f` with a compressed body, or `f` itself: too small, too urgent, or it does not shrink.
-  /// `min_bytes`: bodies below that are left alone.
+  /// Returns `f` with a compressed body. Returns `f` unchanged if its body is smaller than
+  /// `min_bytes`, its class is urgent, or it does not shrink.
   [[nodiscard]] frame_ptr pack(frame_ptr f, std::size_t min_bytes);
 
-  /// The frame that pack() was given. Null: not one, or its body is above `max_bytes`.
-  /// Precondition: the flag is set.
+  /// Reverses pack(). Returns null if the body is malformed or would exceed `max_bytes`.
+  /// Precondition: `frame_packed` is set.
   [[nodiscard]] frame_ptr unpack(const frame& f, std::size_t max_bytes);
 
  private:
   struct timeout {
-    std::uint32_t skip = 0;      // bodies that are not tried now
-    std::uint32_t failures = 0;  // in a row
+    std::uint32_t skip = 0;      // bodies still to be skipped
+    std::uint32_t failures = 0;  // consecutive bodies that did not shrink
   };
   struct free_context {
     void operator()(ZSTD_CCtx_s* c) const noexcept;

@@ -11,11 +11,11 @@
 namespace blixard::net {
 namespace {
 
-// Read system calls for one connection before the others get their turn.
+// Maximum read calls per readiness event, so that one connection cannot starve the others.
 constexpr int reads_per_event = 4;
 
-// Written to a client in one turn of the loop, which takes some 50 us: others wait for no more of
-// an answer of megabytes.
+// Maximum bytes written to one client per turn. That takes about 50 us, which bounds how long a
+// large answer delays other connections.
 constexpr std::size_t client_turn_bytes = 128 * limits::KiB;
 
 // Sixteenths of the queue that a class may fill, from critical to low.
@@ -37,7 +37,7 @@ close_reason reason_of(io_status s) {
   return close_reason::io_error;
 }
 
-// The bytes are bounded by room(); the lanes bound the number of frames.
+// The lanes limit the number of frames; room() limits the bytes.
 routing::lanes_config lanes_of(const connection_bounds& b) {
   routing::lanes_config c;
   for (auto& lane : c.lane) lane = {.max_items = b.queue_max_items, .max_bytes = b.queue_max_bytes};
@@ -103,7 +103,7 @@ bool connection::send(frame_ptr f, std::uint64_t supersede_key) {
   const auto cls = f->header().cls;
   const auto size = f->wire_size();
   auto& c = shared_.counters.of(cls);
-  // An empty queue takes any frame: one that is larger than the share would never leave otherwise.
+  // An empty queue accepts any frame. Otherwise a frame larger than the share could never be sent.
   const bool fits = room(cls) >= size || (queued_bytes() == 0 && room(cls) > 0);
   const auto before = lanes_.bytes();
   const auto result = fits ? lanes_.push(cls, std::move(f), size, supersede_key).result
@@ -118,7 +118,9 @@ bool connection::send(frame_ptr f, std::uint64_t supersede_key) {
     case routing::push_result::accepted:
       break;
   }
-  c.queued_bytes.add(lanes_.bytes() - before);  // may wrap below zero and back: a shorter successor
+  // If a shorter frame superseded a longer one, the unsigned difference wraps; the sum is still
+  // right.
+  c.queued_bytes.add(lanes_.bytes() - before);
   if (state_ == state::open && !want_write_) mark_dirty();
   return true;
 }
@@ -145,7 +147,8 @@ void connection::flush() {
       close(reason_of(result.status));
       return;
     }
-    // A long answer takes its time also where the socket would take it at once.
+    // Spread a long answer to a client over several turns, even if the socket would accept all of
+    // it.
     if (!all || held_ != 0 || (!trusted_ && batch.full())) {
       want_write_ = !want_read_;
       break;
@@ -154,7 +157,7 @@ void connection::flush() {
   update_interest();
 }
 
-// A read has made TLS say something that the socket did not take yet.
+// Records TLS output that a read produced and the socket has not accepted yet.
 void connection::note_held(std::size_t bytes) {
   held_ = bytes;
   if (held_ == 0 || want_write_ || state_ == state::closed) return;
@@ -162,7 +165,7 @@ void connection::note_held(std::size_t bytes) {
   update_interest();
 }
 
-// Puts the next frames into the batch: first what was begun, then by class. False if there is
+// Fills the batch: first the partly sent frame, then frames by priority. Returns false if there is
 // nothing to send.
 bool connection::fill_batch() {
   auto& batch = shared_.batch;
@@ -186,8 +189,8 @@ bool connection::fill_batch() {
   return batch.bytes() > 0;
 }
 
-// The kernel took the first `bytes` of the batch. The frame in which they end becomes the head;
-// those behind it go back to their lanes.
+// Records that the first `bytes` of the batch were written. A partly written frame becomes the
+// head, and the frames after it go back to their lanes.
 void connection::account_sent(std::size_t bytes) {
   if (head_) {
     const auto left = head_->wire_size() - head_sent_;
@@ -233,7 +236,7 @@ void connection::finish(close_reason reason) {
   mark_dirty();
 }
 
-// Everything is with the kernel. A connection that is finishing says so to the other side.
+// Called when the queue is empty. If the connection is finishing, ends the output stream.
 void connection::note_flushed() {
   if (state_ != state::finishing) return;
   if (!std::exchange(end_sent_, true)) {
@@ -290,7 +293,7 @@ void connection::on_io(std::uint32_t events) noexcept {
     if (!half_closed_)
       read();
     else if ((events & (EPOLLHUP | EPOLLERR)) != 0)
-      return close(close_reason::peer_closed);  // both directions are gone
+      return close(close_reason::peer_closed);  // both directions are closed
   }
   if (((events & EPOLLOUT) != 0 || want_read_) && state_ != state::closed) flush();
 }
@@ -323,7 +326,7 @@ void connection::read() {
     close(*broken);
 }
 
-// One read system call. `peer_closed` stands for the end of the stream, wherever it came.
+// Performs one read. Returns `peer_closed` at the end of the stream, even in the middle of a frame.
 std::optional<close_reason> connection::read_some(bool& more) {
   frame_reader::regions regions;
   const auto n = reader_.prepare(regions);
@@ -358,8 +361,8 @@ void connection::on_end_of_stream() {
   owner_.on_half_closed(*this);
 }
 
-// Nobody wants the input any more, but unread input at close would make the kernel send a reset,
-// and that could destroy our last frames in the other side's receive buffer.
+// Reads and discards input. Closing with unread input would make the kernel send a reset, which
+// could destroy our last frames in the remote side's receive buffer.
 void connection::discard_input() {
   const auto room = shared_.arena.room();
   const iovec region{room.data(), room.size()};

@@ -1,20 +1,20 @@
-// One connection: frames in, frames out, nothing about what they mean.
+// One connection: sends and receives frames without interpreting them.
 //
 //   connecting ─► opening ─► open ─► finishing ─► closed
-//                 (hello      (all     (sends what is queued, then end of stream;
-//                  only)      frames)   what comes in is thrown away)
+//                 (hello      (all     (sends the queue, then ends the stream;
+//                  only)      frames)   input is discarded)
 //
-// Sending: frames wait in four strict-priority lanes and leave in gathered writes, at the end of a
-// loop turn or when the socket takes more. What a write did not begin goes back to its lane, so a
-// critical frame overtakes everything except the one frame that is half sent. A class may fill the
-// queue only up to its share, so that a more urgent one always finds room:
-//   critical 16/16 of the bound, high 15/16, normal 14/16, low 8/16.
+// Sending: frames wait in four strict-priority lanes and are sent in gathered writes, at the end of
+// a loop turn or when the socket becomes writable. Frames that a write did not start go back to
+// their lanes, so a critical frame overtakes everything except a partly sent frame. Each class may
+// fill the queue only up to its share, which leaves space for more urgent classes:
+//   critical 16/16 of the limit, high 15/16, normal 14/16, low 8/16.
 //
-// Half-closed: when the other side has sent everything (end of stream between two frames), reading
-// stops and sending goes on; the owner decides for how long.
+// Half-close: when the remote side ends its stream between two frames, reading stops but sending
+// continues. The owner decides for how long.
 //
-// Loop thread only. After `closed` the object is inert; the owner deletes it, but not from inside
-// one of its callbacks.
+// Loop thread only. A closed connection does nothing. The owner deletes it, but not from inside one
+// of its callbacks.
 #pragma once
 
 #include <cstdint>
@@ -37,25 +37,26 @@ class connection;
 
 class connection_owner {
  public:
-  /// An outgoing connect succeeded; the hello leaves now.
+  /// Called when an outgoing connect has succeeded; the hello is sent next.
   virtual void on_open(connection&) = 0;
-  /// All frames of one readiness event, at least one. The vector is scratch: the owner may take
-  /// frames out.
+  /// Delivers the frames of one readiness event (at least one). The owner may move frames out of
+  /// the vector.
   virtual void on_frames(connection&, std::vector<frame_ptr>&) = 0;
-  /// The other side will send nothing more. Only once, only between two frames.
+  /// Called once if the remote side ends its stream between two frames.
   virtual void on_half_closed(connection&) = 0;
-  /// The first bytes were TLS, and this connection has none: the owner says so and finishes.
+  /// Called if a plain connection receives a TLS handshake. The owner sends an error and calls
+  /// finish().
   virtual void on_tls_spoken(connection&) = 0;
-  /// Has something to flush: call flush() at the end of this turn. Called once until then.
+  /// Asks the owner to call flush() at the end of this turn. Not called again before that flush.
   virtual void on_dirty(connection&) = 0;
-  /// Closed, for `reason`. Called once.
+  /// Called once when the connection closes.
   virtual void on_closed(connection&, close_reason reason) = 0;
 
  protected:
   ~connection_owner() = default;
 };
 
-/// What all connections of one loop share: scratch space and counters.
+/// Scratch space and counters shared by all connections of one loop.
 struct connection_shared {
   connection_shared(loop& l, routing::buffer_pool& pool, routing::inbound_budget* of_clients = {})
       : io(l), arena(pool), packer(pool, counters), budget(of_clients) {}
@@ -65,9 +66,9 @@ struct connection_shared {
   transport_counters counters;
   packing packer;
   std::vector<frame_ptr> received;
-  routing::inbound_budget* budget;  // of all clients; null: no bound
-  // Read from clients in this turn. What is read waits for the turn's end outside of any bound, so
-  // beyond turn_read_max_bytes the rest stays in the kernel until the next turn.
+  routing::inbound_budget* budget;  // shared by all clients; null means unlimited
+  // Bytes read from clients in this turn. No other limit covers them until the turn ends, so input
+  // beyond turn_read_max_bytes stays in the kernel until the next turn.
   std::size_t turn_read_bytes = 0;
   static constexpr std::size_t turn_read_max_bytes = 16 * limits::MiB;
 };
@@ -82,7 +83,8 @@ class connection final : public io_handler {
  public:
   enum class state : std::uint8_t { connecting, opening, open, finishing, closed };
 
-  /// `already_connected`: accepted (or a socket pair); else the connect is still going on.
+  /// `already_connected` is true for an accepted socket or a socket pair, and false while a connect
+  /// is in progress.
   connection(connection_shared& shared, connection_owner& owner,
              std::unique_ptr<byte_stream> stream, const connection_bounds& bounds,
              bool already_connected);
@@ -90,45 +92,47 @@ class connection final : public io_handler {
   connection(const connection&) = delete;
   connection& operator=(const connection&) = delete;
 
-  /// Starts to watch the socket. False if the loop cannot (then the connection is useless).
+  /// Registers the socket with the loop. Returns false on failure; the connection is then unusable.
   [[nodiscard]] bool start();
 
-  /// The frame that leaves before all others, also before `set_open`. Once.
+  /// Queues the first frame, which is sent even before `set_open`. Call at most once.
   void send_hello(frame_ptr f);
-  /// The handshake is done: queued frames may leave.
+  /// Marks the handshake as complete, which allows queued frames to be sent.
   void set_open();
-  /// Queues a frame. False and counted as dropped: its class's share is full, or the connection is
-  /// finishing or closed.
+  /// Queues a frame. Returns false, and counts the frame as dropped, if its class's share of the
+  /// queue is full or the connection is finishing or closed.
   [[nodiscard]] bool send(frame_ptr f, std::uint64_t supersede_key = 0);
-  /// Writes as much as the socket takes.
+  /// Writes as much as the socket accepts.
   void flush();
-  /// Sends what is queued, then ends the stream; `reason` is reported when the other side closes.
+  /// Sends the queued frames, then ends the stream. `reason` is reported when the remote side
+  /// closes.
   void finish(close_reason reason);
-  /// At once; queued frames are lost and counted as dropped.
+  /// Closes immediately. Queued frames are counted as dropped.
   void close(close_reason reason);
 
-  /// Sends the hello and lets go of the stream, to go on without this loop: closed afterwards. Null
-  /// where that would lose bytes: more came behind the other side's hello, or ours did not leave.
+  /// Sends the hello, closes this connection and returns its stream for use outside the loop.
+  /// Returns null if bytes would be lost: data followed the remote hello, or our hello was not sent
+  /// completely.
   [[nodiscard]] std::unique_ptr<byte_stream> hand_over();
 
-  /// The other side is a peer: what it sends is in no bound that is made for clients.
+  /// Marks the remote side as a peer, which exempts it from the limits for clients.
   void trust() noexcept;
-  /// Which frame of the stream is half here, see frame_reader; 0: none.
+  /// Returns the sequence number of the partly received frame, or 0 if there is none.
   [[nodiscard]] std::uint64_t half_frame() const noexcept { return reader_.half_frame(); }
-  /// Which frame the other side takes next; 0: none waits for it.
+  /// Returns the sequence number of the next frame to be sent, or 0 if the queue is empty.
   [[nodiscard]] std::uint64_t waiting_frame() const noexcept {
     return queued_bytes() == 0 ? 0 : frames_sent_ + 1;
   }
 
   [[nodiscard]] state now() const noexcept { return state_; }
   [[nodiscard]] bool half_closed() const noexcept { return half_closed_; }
-  /// Accepted and not yet handed to the kernel, in bytes.
+  /// Returns the bytes that are queued and not yet passed to the kernel.
   [[nodiscard]] std::size_t queued_bytes() const noexcept {
     return lanes_.bytes() + (head_ ? head_->wire_size() - head_sent_ : 0) + held_;
   }
-  /// The same, of one class only, and without what TLS has sealed.
+  /// Returns the queued bytes of one class, excluding output that TLS has already encrypted.
   [[nodiscard]] std::size_t queued_bytes(priority cls) const noexcept;
-  /// How many bytes of that class may still be queued.
+  /// Returns how many more bytes of this class can be queued.
   [[nodiscard]] std::size_t room(priority cls) const noexcept;
 
   void on_io(std::uint32_t events) noexcept override;
@@ -156,17 +160,17 @@ class connection final : public io_handler {
   const connection_bounds bounds_;
   frame_reader reader_;
   queue lanes_;
-  frame_ptr head_;             // the frame that is being sent (or the hello), before the lanes
-  std::size_t head_sent_ = 0;  // bytes of it that the kernel has
-  std::size_t held_ = 0;       // sealed by TLS, and the kernel has not taken it
+  frame_ptr head_;             // the partly sent frame or the hello; precedes the lanes
+  std::size_t head_sent_ = 0;  // bytes of head_ already written
+  std::size_t held_ = 0;       // encrypted bytes that the kernel has not accepted yet
   std::uint64_t frames_sent_ = 0;
-  std::vector<queue::item> popped_;  // in the batch that is being written
+  std::vector<queue::item> popped_;  // frames in the batch being written
   state state_;
   close_reason finish_reason_ = close_reason::local;
   std::uint32_t interest_ = 0;
   bool watching_ = false;
   bool want_write_ = false;
-  bool want_read_ = false;  // before anything can be written: TLS is not through its handshake
+  bool want_read_ = false;  // writing must wait for a read (TLS handshake)
   bool dirty_ = false;
   bool trusted_ = false;
   bool half_closed_ = false;

@@ -9,7 +9,7 @@
 namespace blixard::net {
 namespace {
 
-/// A record of type handshake, version 3.something.
+/// Returns true for the start of a TLS record of type handshake, version 3.x.
 bool begins_tls(const std::byte* at) { return at[0] == std::byte{22} && at[1] == std::byte{3}; }
 
 }  // namespace
@@ -38,19 +38,19 @@ frame_reader::frame_reader(read_arena& arena, transport_counters& counters, boun
     : arena_(arena), counters_(counters), bounds_(b), budget_(budget) {}
 
 void frame_reader::stop_charging() noexcept {
-  give_back();
+  release_charge();
   budget_ = nullptr;
 }
 
 bool frame_reader::charge(std::size_t bytes) noexcept {
-  // Whose hello it is, is not known before it is whole; it is short.
+  // The hello is not charged: it is short, and the sender's role is unknown until it is complete.
   if (budget_ == nullptr || frames_ == 0) return true;
   if (!budget_->take(routing::inbound_use::half_frames, bytes)) return false;
   charged_ = bytes;
   return true;
 }
 
-void frame_reader::give_back() noexcept {
+void frame_reader::release_charge() noexcept {
   if (const auto bytes = std::exchange(charged_, 0); bytes > 0)
     budget_->give_back(routing::inbound_use::half_frames, bytes);
 }
@@ -76,7 +76,7 @@ std::optional<close_reason> frame_reader::consume(std::size_t bytes, std::vector
     body_.have += taken;
     bytes -= taken;
     if (body_.have == body_.header.length) {
-      give_back();
+      release_charge();
       emit(body_.header, slice{std::move(body_.owner), body_.begin, body_.have}, out);
       body_ = {};
     }
@@ -85,7 +85,7 @@ std::optional<close_reason> frame_reader::consume(std::size_t bytes, std::vector
   return parse(at, at + bytes, out);
 }
 
-// Of `bytes` that arrived, those that belong to a body without room.
+// Discards the newly read bytes that belong to a shed body, and returns their number.
 std::size_t frame_reader::throw_away(std::size_t bytes, std::vector<frame_ptr>& out) {
   const auto thrown = std::min(bytes, shed_left_);
   shed_left_ -= thrown;
@@ -105,7 +105,7 @@ std::optional<close_reason> frame_reader::parse(std::byte* at, std::byte* end,
       std::byte* const from = at;
       at += take_header({at, end});
       if (header_have_ < frame_header_bytes) {
-        arena_.take_until(from);  // those bytes are kept in header_
+        arena_.take_until(from);  // the remaining bytes were copied to header_
         return std::nullopt;
       }
       h = decode_header(header_);
@@ -128,7 +128,7 @@ std::optional<close_reason> frame_reader::parse(std::byte* at, std::byte* end,
       arena_.take_until(begin_body(*h, at, end));
       return std::nullopt;
     } else {
-      arena_.take_until(at);  // what follows may be overwritten
+      arena_.take_until(at);  // the bytes after `at` may be overwritten
       shed_left_ = h->length - static_cast<std::size_t>(end - at);
       shed_ = *h;
       shed_.flags |= frame_shed;
@@ -140,7 +140,7 @@ std::optional<close_reason> frame_reader::parse(std::byte* at, std::byte* end,
   return std::nullopt;
 }
 
-// Adds to the header that is being collected; returns how many bytes it took.
+// Appends to the partial header and returns the number of bytes consumed.
 std::size_t frame_reader::take_header(std::span<const std::byte> bytes) noexcept {
   const auto n = std::min(bytes.size(), frame_header_bytes - header_have_);
   std::memcpy(header_.data() + header_have_, bytes.data(), n);
@@ -148,8 +148,9 @@ std::size_t frame_reader::take_header(std::span<const std::byte> bytes) noexcept
   return n;
 }
 
-// Finds a place for a body of which [at, end) is here. Returns up to where the chunk is taken. A
-// client may leave it at that for long: its half frame keeps no chunk, but what it is charged.
+// Reserves space for a body whose first bytes are [at, end), and returns the end of the used part
+// of the chunk. A client may stall mid-frame, so its body gets a separate buffer and does not pin
+// the chunk.
 std::byte* frame_reader::begin_body(const frame_header& h, std::byte* at, std::byte* end) {
   const auto have = static_cast<std::size_t>(end - at);
   const bool is_client = budget_ != nullptr;

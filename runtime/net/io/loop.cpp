@@ -22,7 +22,7 @@ constexpr std::size_t events_per_turn = 128;
 constexpr std::size_t timers_per_turn = 256;
 constexpr std::uint64_t ns_per_s = 1'000'000'000;
 
-// The loop that this thread is inside, if any.
+// The loop that is running on this thread, if any.
 thread_local const loop* current_loop = nullptr;
 
 }  // namespace
@@ -49,8 +49,8 @@ struct loop::impl {
     ::close(epoll_fd);
   }
 
-  // Edge-triggered: every write to the one and every expiry of the other is an event of its own, so
-  // that neither has to be read.
+  // Watches the eventfd or the timerfd. Edge-triggered, so that every write and every expiry
+  // produces an event and neither descriptor has to be read.
   void watch_own(int fd, std::uint64_t token) const {
     epoll_event e{};
     e.events = EPOLLIN | EPOLLET;
@@ -58,8 +58,8 @@ struct loop::impl {
     CHECK_EQ(::epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &e), 0);
   }
 
-  // A descriptor's place in the table. `generation` tells a stale event (fetched before unwatch)
-  // from one of whoever got the same descriptor number since.
+  // A descriptor's entry in the table. `generation` distinguishes a stale event, fetched before
+  // unwatch, from an event for a new socket with the same descriptor number.
   struct watched {
     io_handler* handler = nullptr;
     std::uint32_t generation = 0;
@@ -95,25 +95,25 @@ struct loop::impl {
   int wake_fd = -1;
   int timer_fd = -1;
 
-  // Any thread writes these two; sequentially consistent, see sleep(). A stack, since it
-  // hands tasks over in less time than a ring, in a twentieth of that of a deque with a mutex
-  // (handover_bench.cpp), and is never full.
+  // Any thread may write `posted` and `asleep`, with sequential consistency; see sleep(). A stack
+  // is used because it is never full, is faster than a ring, and is 20 times faster than a deque
+  // with a mutex (handover_bench.cpp).
   alignas(64) std::atomic<loop_task*> posted{nullptr};  // newest first
   std::atomic<bool> asleep{false};
   std::atomic<bool> stopping{false};
   std::atomic<bool> running{false};
   std::atomic<std::uint64_t> wakes{0};
 
-  // Loop thread only from here on.
+  // The remaining members are used by the loop thread only.
   alignas(64) loop_task* local_head = nullptr;
   loop_task* local_tail = nullptr;
   std::array<epoll_event, events_per_turn> events{};
-  std::vector<watched> table;  // by descriptor
+  std::vector<watched> table;  // indexed by descriptor
   std::vector<turn_hook*> hooks;
   timer_queue timers;
   std::uint64_t now = 0;
-  std::uint64_t armed_ns = never;        // when timer_fd wakes us
-  std::uint64_t idle_gap_ns = ns_per_s;  // smoothed; starts as "idle for long"
+  std::uint64_t armed_ns = never;        // when timer_fd expires
+  std::uint64_t idle_gap_ns = ns_per_s;  // smoothed wait for work; starts high, meaning idle
   routing::tally turns, tasks, sleeps;
 };
 
@@ -134,7 +134,7 @@ void loop::impl::wake_if_asleep() noexcept {
   [[maybe_unused]] const auto n = ::write(wake_fd, &one, sizeof one);
 }
 
-// Moves what other threads posted behind the local tasks, oldest first.
+// Appends the tasks that other threads posted to the local queue, oldest first.
 void loop::impl::take_posted() noexcept {
   if (posted.load(std::memory_order_relaxed) == nullptr) return;
   loop_task* newest = posted.exchange(nullptr, std::memory_order_acquire);
@@ -178,8 +178,8 @@ void loop::impl::turn(bool may_sleep) {
   turns.add();
 }
 
-// Fetches events: at once if there is work, else after spinning for a while if that pays, else
-// asleep.
+// Fetches events. Does not block if work is pending; otherwise spins for a while, if that is
+// worthwhile, and then sleeps.
 int loop::impl::wait(bool may_sleep) {
   const std::uint64_t began = monotonic_ns();
   now = began;
@@ -207,9 +207,9 @@ int loop::impl::wait(bool may_sleep) {
   return count;
 }
 
-// Announces the sleep first and looks for work after that. A poster pushes first and looks for a
-// sleeper after that. With all four accesses sequentially consistent, at least one of the two sees
-// the other, so that no task is left behind in the stack while the loop sleeps.
+// The loop sets `asleep` and then checks for tasks; a posting thread pushes its task and then
+// checks `asleep`. All four accesses are sequentially consistent, so at least one side sees the
+// other's write, and the loop never sleeps with a task in the stack.
 int loop::impl::sleep() {
   arm_timer();
   asleep.store(true, std::memory_order_seq_cst);
@@ -225,13 +225,12 @@ int loop::impl::sleep() {
 
 int loop::impl::poll_events(int timeout_ms) {
   const int count = ::epoll_wait(epoll_fd, events.data(), events_per_turn, timeout_ms);
-  return std::max(count, 0);  // EINTR: nothing happened
+  return std::max(count, 0);  // treat EINTR as no events
 }
 
-// A timer descriptor instead of a timeout: setting up a timeout for every sleep costs the kernel
-// more than the rest of the wait (a fifth of the processor time of a round trip), and the next due
-// time rarely changes. A timer that became later or was cancelled leaves a wake-up that finds
-// nothing to do.
+// Uses a timerfd instead of an epoll timeout. Setting up a timeout for every sleep costs the kernel
+// more than the rest of the wait (a fifth of a round trip's CPU time), and the next due time rarely
+// changes. A postponed or cancelled timer causes one spurious wake-up.
 void loop::impl::arm_timer() noexcept {
   const auto due = timers.next_due();
   if (!due || *due >= armed_ns) return;
@@ -261,7 +260,7 @@ void loop::impl::dispatch(int count) noexcept {
   }
 }
 
-// Bounded, so that tasks that post each other for ever do not keep sockets waiting.
+// Limits the tasks per turn, so that tasks that keep posting each other cannot starve the sockets.
 void loop::impl::run_tasks() noexcept {
   std::size_t ran = 0;
   take_posted();
@@ -275,15 +274,15 @@ void loop::impl::run_tasks() noexcept {
   tasks.add(ran);
 }
 
-// By index: a hook may add or remove hooks.
+// Iterates by index because a hook may add or remove hooks.
 void loop::impl::run_hooks() noexcept {
   for (std::size_t i = 0; i < hooks.size(); ++i)
     if (hooks[i] != nullptr) hooks[i]->end_of_turn();
   std::erase(hooks, nullptr);
 }
 
-// How long work lets itself be waited for lately. One long pause ends the spinning at once; short
-// ones must come several times before it starts again.
+// Updates the smoothed wait for work. One long pause stops the spinning immediately; it takes
+// several short ones to start it again.
 void loop::impl::note_idle(std::uint64_t gap_ns) noexcept {
   idle_gap_ns = (idle_gap_ns * 7 + std::min(gap_ns, ns_per_s)) / 8;
 }
@@ -296,7 +295,7 @@ void loop::run() {
   CHECK(!impl_->running.exchange(true));
   CHECK(current_loop == nullptr);
   current_loop = this;
-  // First what was queued before: hooks may have something to flush.
+  // Run the tasks that were queued before the start; hooks may have output to flush.
   impl_->turn(false);
   while (!impl_->stopping.load(std::memory_order_acquire)) impl_->turn(true);
   impl_->turn(false);

@@ -1,17 +1,21 @@
-// The I/O loop: one per node, one thread, everything that touches a socket (README.md).
+// The event loop. Each node has one, on a single thread, and all socket I/O runs on it
+// (runtime/net/README.md). One iteration is called a turn:
 //
-//   one turn:  epoll ─► socket handlers ─► timers ─► posted and local tasks ─► end-of-turn hooks
-//                       (read frames)                (hosted actors)            (flush once)
+//   epoll ─► socket handlers ─► timers ─► posted and local tasks ─► end-of-turn hooks
+//             (read frames)                (hosted actors)            (flush once)
 //
-// A frame that is read in a turn goes through the hosted actors in the same turn, and what they
-// send leaves in one gathered write at its end: no thread hop, few system calls.
+// A frame passes through the hosted actors in the turn in which it is read, and their output is
+// sent in one gathered write at the end of that turn. This avoids thread switches and saves system
+// calls.
 //
-// Waking: other threads post tasks to a lock-free stack; only a loop that sleeps in epoll costs an
-// eventfd write, and only one per batch. Spinning: while work came at short intervals lately the
-// loop polls for up to `spin_ns` before it sleeps (a wake-up through the kernel costs 25–50 µs); a
-// loop that is idle does not spin at all, because its recent gaps are long.
+// Waking: other threads post tasks to a lock-free stack. They write to an eventfd only if the loop
+// is asleep in epoll, and only once per batch.
 //
-// The loop knows nothing of actors: an actor is hosted by wrapping it in a `loop_task`.
+// Spinning: if work has recently arrived at short intervals, the loop polls for up to `spin_ns`
+// before it sleeps, because a wake-up through the kernel costs 25–50 µs. An idle loop does not
+// spin.
+//
+// The loop does not depend on CAF: an actor is hosted by wrapping it in a `loop_task`.
 #pragma once
 
 #include <atomic>
@@ -27,11 +31,12 @@
 
 namespace blixard::net {
 
-/// One unit of work for the loop thread. Intrusive: queued without an allocation, in one queue at a
-/// time, not owned by the loop (it may delete itself in `run` or `drop`).
+/// A unit of work for the loop thread. Tasks are linked intrusively, so queuing does not allocate
+/// and a task can be in only one queue at a time. The loop does not own the task, which may delete
+/// itself in `run` or `drop`.
 class loop_task {
  public:
-  /// Loop thread. May post or run_later itself again.
+  /// Runs on the loop thread. The task may queue itself again.
   virtual void run() noexcept = 0;
   /// Called instead of `run` when the loop is destroyed first, on the destroying thread.
   virtual void drop() noexcept {}
@@ -40,14 +45,15 @@ class loop_task {
   loop_task(const loop_task&) = delete;
   loop_task& operator=(const loop_task&) = delete;
 
-  /// The link of the queue it waits in. The loop's alone.
+  /// The intrusive queue link. Only the loop may use it.
   loop_task* next_in_queue = nullptr;
 
  protected:
   ~loop_task() = default;
 };
 
-/// Gets the readiness events (EPOLLIN, EPOLLOUT, ...) of a watched descriptor. Loop thread.
+/// Receives the readiness events (EPOLLIN, EPOLLOUT, ...) of a watched descriptor, on the loop
+/// thread.
 class io_handler {
  public:
   virtual void on_io(std::uint32_t events) noexcept = 0;
@@ -66,46 +72,47 @@ class turn_hook {
 };
 
 struct loop_config {
-  // Longest time to poll before sleeping, while work comes at shorter intervals than this; 0:
-  // never. Pays only where a core is free for the loop: elsewhere a round trip takes 1.4 times as
-  // long with 20 us, 2.2 times with 50.
+  // Maximum time to poll before sleeping, used while work arrives at shorter intervals than this; 0
+  // disables spinning. Spinning helps only if the loop has a core to itself. Otherwise a round trip
+  // takes 1.4 times as long with 20 us, and 2.2 times as long with 50 us.
   std::uint64_t spin_ns = 0;
-  // Tasks run in one turn before sockets are looked at again.
+  // Maximum number of tasks to run before the sockets are polled again.
   std::size_t tasks_per_turn = 1024;
 };
 
-/// What the loop did. One writer (the loop), readable by any thread.
+/// A snapshot of the loop's counters.
 struct loop_stats {
   std::uint64_t turns = 0;
   std::uint64_t tasks = 0;   // posted and local
-  std::uint64_t sleeps = 0;  // times it blocked in epoll
+  std::uint64_t sleeps = 0;  // times the loop blocked in epoll
   std::uint64_t wakes = 0;   // eventfd writes by other threads
 };
 
 class loop {
  public:
   explicit loop(loop_config config = {});
-  /// Precondition: not running. Tasks that never ran are dropped.
+  /// Drops the tasks that never ran. Precondition: the loop is not running.
   ~loop();
   loop(const loop&) = delete;
   loop& operator=(const loop&) = delete;
 
-  /// Runs on the calling thread until `stop`. Before it returns, tasks that are queued by then are
-  /// run once and the hooks are called, so that what was sent is flushed. May be called again.
+  /// Runs the loop on the calling thread until `stop`. Before returning, it runs the queued tasks
+  /// and the hooks once more, so that pending output is flushed. May be called again.
   void run();
-  /// Any thread; also before `run` (which then returns after one turn).
+  /// Stops the loop. Any thread. If called before `run`, `run` returns without waiting for events.
   void stop() noexcept;
 
-  /// Any thread: runs `t` in the loop, in order of posting per thread. Never blocks, no allocation.
+  /// Queues `t` to run on the loop. Any thread; tasks from one thread run in order. Never blocks or
+  /// allocates.
   void post(loop_task& t) noexcept;
-  /// Any thread: like above, for a callable (one allocation). Destroyed unrun if the loop goes
-  /// first.
+  /// Posts a callable, with one allocation. Any thread. If the loop is destroyed first, the
+  /// callable is destroyed without being run.
   template <class F>
   requires std::is_invocable_v < std::decay_t<F>
   & > void post(F&& fn) { post(*new closure<std::decay_t<F>>(std::forward<F>(fn))); }
 
-  /// Loop thread: runs `t` later in this turn (or in the next one when this turn's share is used
-  /// up), before the end-of-turn hooks.
+  /// Runs `t` later in this turn, before the end-of-turn hooks, or in the next turn if
+  /// tasks_per_turn is reached. Loop thread only.
   void run_later(loop_task& t) noexcept;
   template <class F>
   requires std::is_invocable_v < std::decay_t<F>
@@ -116,27 +123,29 @@ class loop {
   /// True while some thread is inside `run`. Any thread.
   [[nodiscard]] bool running() const noexcept;
 
-  // The rest: loop thread, or any one thread while the loop does not run.
+  // Call the following on the loop thread, or from a single thread while the loop is not running.
 
-  /// Level-triggered readiness of `fd` (EPOLL* bits). The handler must stay until `unwatch`; after
-  /// that it gets no event any more, also none that this turn already fetched. Returns 0 or errno.
+  /// Watches `fd` for level-triggered events (EPOLL* bits). Returns 0 or errno. The handler must
+  /// live until `unwatch`; after that it receives no events, not even those already fetched in this
+  /// turn.
   int watch(int fd, std::uint32_t events, io_handler& handler);
   void change(int fd, std::uint32_t events) noexcept;
-  /// Before the descriptor is closed.
+  /// Must be called before the descriptor is closed.
   void unwatch(int fd) noexcept;
 
-  /// Runs `fn` once, `delay_ns` after now.
+  /// Runs `fn` once, after `delay_ns`.
   timer_id after(std::uint64_t delay_ns, std::function<void()> fn);
-  /// Runs `fn` every `period_ns` against absolute time, first after one period. Precondition: > 0.
+  /// Runs `fn` every `period_ns` without drift, starting one period from now. Precondition:
+  /// period_ns > 0.
   timer_id every(std::uint64_t period_ns, std::function<void()> fn);
-  /// False if it already fired or was cancelled.
+  /// Returns false if the timer has already fired or been cancelled.
   bool cancel(timer_id id) noexcept;
 
   /// Hooks run in the order they were added.
   void add_hook(turn_hook& hook);
   void remove_hook(turn_hook& hook) noexcept;
 
-  /// CLOCK_MONOTONIC, read once per turn (and afresh while the loop does not run).
+  /// Returns CLOCK_MONOTONIC. On the loop thread, the value is cached for the current turn.
   [[nodiscard]] std::uint64_t now_ns() const noexcept;
 
   /// Any thread.
@@ -163,7 +172,7 @@ class loop {
 
 /// CLOCK_MONOTONIC in nanoseconds.
 [[nodiscard]] std::uint64_t monotonic_ns() noexcept;
-/// The same, counting the time that the machine slept. Any thread.
+/// CLOCK_BOOTTIME in nanoseconds, which includes the time the host was suspended. Any thread.
 [[nodiscard]] std::uint64_t boottime_ns() noexcept;
 
 }  // namespace blixard::net

@@ -1,9 +1,9 @@
-// How long a round trip to a peer takes, estimated from samples, one a second.
+// Estimates the round-trip time to a peer from one sample per second.
 //
-// Smoothed as TCP does it (RFC 6298), but the first sample is no good start: it is a handshake,
-// while both processes have just begun and their loops are busy with other things. A round trip is
-// measured too long by such waiting and never too short, so the first few samples count by their
-// minimum; from there on each one moves the estimate by an eighth.
+// Samples are smoothed as in TCP (RFC 6298), with a weight of 1/8. The first sample is a poor
+// starting value, because it comes from the handshake, when both processes may have just started
+// and are busy. Such delays only make a sample too long, so the estimate starts as the minimum of
+// the first few samples.
 #pragma once
 
 #include <algorithm>
@@ -26,12 +26,12 @@ class round_trip {
     noted_ = std::min(noted_ + 1, first_samples);
   }
 
-  /// 0: nothing was measured.
+  /// Returns the estimate, or 0 if there is no sample yet.
   [[nodiscard]] std::uint64_t ns() const noexcept { return estimate_ns_; }
 
  private:
   std::uint64_t estimate_ns_ = 0;
-  std::uint32_t noted_ = 0;  // samples, up to first_samples
+  std::uint32_t noted_ = 0;  // number of samples, capped at first_samples
 };
 
 }  // namespace blixard::net

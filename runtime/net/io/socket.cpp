@@ -70,15 +70,16 @@ unique_fd stream_socket(const address& e) noexcept {
 }
 
 void set_option(int fd, int level, int name, int value) noexcept {
-  // Tuning only: a kernel without the option works, a little worse.
+  // Errors are ignored: these options only tune performance.
   ::setsockopt(fd, level, name, &value, sizeof value);
 }
 
 tl::unexpected<error> cannot_listen(const address& where, int code) {
   return tl::unexpected(make_error(
       errc::unavailable, "cannot listen on " + where.to_string() + ": " + system_text(code),
-      code == EADDRINUSE ? "another process listens there: choose another port, or 0 for any"
-                         : ""));
+      code == EADDRINUSE
+          ? "another process is using this port; choose a different port, or 0 for any free port"
+          : ""));
 }
 
 }  // namespace

@@ -1,4 +1,5 @@
-// The few socket calls that the transport needs: everything non-blocking and close-on-exec.
+// Wrappers for the socket calls that the transport needs. All sockets are non-blocking and
+// close-on-exec.
 #pragma once
 
 #include <cstdint>
@@ -10,26 +11,27 @@
 
 namespace blixard::net {
 
-/// A listening socket. Errors: unavailable, with the address and the system's reason.
+/// Opens a listening socket. Fails with `unavailable`, naming the address and the system error.
 [[nodiscard]] tl::expected<unique_fd, error> listen_on(const address& where);
 
-/// A socket whose connect has begun (it becomes writable when it is decided), or errno.
+/// Starts a connect and returns the socket, or errno. The socket becomes writable when the connect
+/// succeeds or fails.
 [[nodiscard]] tl::expected<unique_fd, int> start_connect(const address& to);
-/// 0 when the connect succeeded, else its errno.
+/// Returns 0 if the connect succeeded, or its errno.
 [[nodiscard]] int connect_result(int fd) noexcept;
 
 struct accepted {
   unique_fd fd;
   address remote;
 };
-/// The next connection of a listener, or errno (EAGAIN: none waits).
+/// Accepts one connection, or returns errno (EAGAIN if none is pending).
 [[nodiscard]] tl::expected<accepted, int> accept_one(int listener);
 
 [[nodiscard]] address local_endpoint(int fd) noexcept;
 
-/// No delay, keep-alive, little unsent data in the kernel (so that an urgent frame does not wait
-/// behind megabytes that were already handed over), and an error when sent data stays
-/// unacknowledged for `unacked_timeout_ms`.
+/// Enables TCP_NODELAY and keep-alive, and limits unsent data in the kernel so that an urgent frame
+/// does not wait behind megabytes. The socket fails if sent data stays unacknowledged for
+/// `unacked_timeout_ms`.
 void tune_stream_socket(int fd, std::uint32_t unacked_timeout_ms) noexcept;
 
 }  // namespace blixard::net

@@ -36,7 +36,8 @@ std::size_t timer_queue::run_due(std::uint64_t now_ns, std::size_t max) {
     if (s.due_ns > now_ns) break;
     dequeue(index);
     const std::uint32_t generation = s.generation;
-    // The callback may add timers (slots_ may move) and cancel this one: it runs outside its slot.
+    // Move the callback out of its slot: it may add timers, which reallocates slots_, or cancel
+    // itself.
     callback fn = std::move(s.fn);
     if (s.period_ns == 0) {
       retire(index);
@@ -109,7 +110,7 @@ void timer_queue::dequeue(std::uint32_t index) noexcept {
   sift_down(slots_[last].place);
 }
 
-// The slot is free again; ids that name its past are void. Generation 0 is never used.
+// Frees a slot and invalidates its earlier IDs. Generation 0 is never used.
 void timer_queue::retire(std::uint32_t index) noexcept {
   slot& s = slots_[index];
   s.fn = nullptr;

@@ -1,5 +1,5 @@
-// Timers of one loop: a binary heap that knows where each timer stands, so that cancelling is
-// O(log n) and leaves nothing behind. Pure: time is an argument.
+// The timers of one loop, in a binary heap that tracks each timer's position. Cancelling takes
+// O(log n) and leaves no stale entry. The caller supplies the time.
 #pragma once
 
 #include <cstddef>
@@ -10,10 +10,10 @@
 
 namespace blixard::net {
 
-/// Names a timer until it fired (one-shot) or was cancelled; never names another one afterwards.
+/// Identifies a timer until it fires (one-shot timers) or is cancelled. IDs are not reused.
 struct timer_id {
   std::uint32_t slot = 0;
-  std::uint32_t generation = 0;  // 0: no timer
+  std::uint32_t generation = 0;  // 0 means no timer
   [[nodiscard]] explicit operator bool() const noexcept { return generation != 0; }
   friend bool operator==(timer_id, timer_id) = default;
 };
@@ -22,14 +22,15 @@ class timer_queue {
  public:
   using callback = std::function<void()>;
 
-  /// Fires once at `due_ns`; with `period_ns` != 0 again every period, counted from `due_ns` and
-  /// not from when it ran (no drift; periods that were missed altogether are skipped).
+  /// Adds a timer that fires at `due_ns`. If `period_ns` is not 0, it repeats at multiples of the
+  /// period after `due_ns`, so it does not drift. Missed periods are skipped.
   timer_id add(std::uint64_t due_ns, std::uint64_t period_ns, callback fn);
-  /// False if it already fired or was cancelled. Allowed from inside a callback, also for itself.
+  /// Returns false if the timer has already fired or been cancelled. May be called from a callback,
+  /// even for the callback's own timer.
   bool cancel(timer_id id) noexcept;
-  /// Runs what is due at `now_ns`; at most `max` callbacks. Returns how many ran.
+  /// Runs up to `max` callbacks that are due at `now_ns`, and returns how many ran.
   std::size_t run_due(std::uint64_t now_ns, std::size_t max);
-  /// When the next one is due.
+  /// Returns the due time of the earliest timer, if any.
   [[nodiscard]] std::optional<std::uint64_t> next_due() const noexcept;
   [[nodiscard]] std::size_t size() const noexcept { return heap_.size(); }
 
@@ -40,7 +41,7 @@ class timer_queue {
     std::uint64_t period_ns = 0;
     callback fn;
     std::uint32_t generation = 1;
-    std::uint32_t place = 0;  // in heap_
+    std::uint32_t place = 0;  // position in heap_
     bool queued = false;
   };
 

@@ -1,5 +1,5 @@
-// What went over the wire, per class: plain counters with one writer (the loop) that a scrape
-// reads.
+// The transport's traffic counters, and the reasons why connections close or TLS fails. The loop
+// writes the counters and the metrics scrape reads them.
 #pragma once
 
 #include <array>
@@ -11,56 +11,56 @@
 
 namespace blixard::net {
 
-/// Flag of a frame as a handler gets it, never on the wire: there was no memory for its body, which
-/// was thrown away as it came (`length` is 0). Only requests of clients: they are to be answered.
+/// Marks a client request whose body was discarded for lack of memory (`length` is 0). The handler
+/// must still answer it. This flag is never sent on the wire.
 inline constexpr std::uint8_t frame_shed = 0x80;
 
 /// Why a connection was closed.
 enum class close_reason : std::uint8_t {
-  peer_closed,        // orderly end by the other side, between two frames
-  truncated,          // end of stream inside a frame; with TLS, also without its last word
-  io_error,           // reset, or another error of the socket
+  peer_closed,        // the remote side closed cleanly, between two frames
+  truncated,          // the stream ended mid-frame, or without TLS close_notify
+  io_error,           // reset or other socket error
   bad_frame,          // wrong magic, version, kind, class or flags
-  oversized,          // a length above the bound
-  bad_handshake,      // no hello, or one that does not parse
-  refused,            // hello refused: wrong cluster, wrong node, too many connections
-  handshake_timeout,  // no hello in time
-  unresponsive,       // pings stayed unanswered
-  send_queue_full,    // the other side does not read (clients only; to a peer, frames are refused)
-  idle,               // a bulk connection that was not used
-  replaced,           // the peer's address changed, or it was removed
+  oversized,          // a frame exceeded the size limit
+  bad_handshake,      // the hello was missing or malformed
+  refused,            // hello rejected: wrong cluster, wrong node, too many connections
+  handshake_timeout,  // no hello arrived in time
+  unresponsive,       // pings were not answered
+  send_queue_full,    // a client is not reading (for a peer, frames are dropped instead)
+  idle,               // an unused bulk connection
+  replaced,           // the peer's address changed, or the peer was removed
   local,              // closed by this node: close(), shutdown()
   connect_failed,     // never established
   tls_failed,         // see tls_failure
-  crowded_out,        // no hello yet, and too many others came that have none either
-  frame_timeout,      // a client's frame did not come to its end in time, or one for it
-  handed_over,        // not closed: another thread goes on with it (is_stream)
+  crowded_out,        // the oldest of too many connections without a hello
+  frame_timeout,      // a frame from or to a client was not completed in time
+  handed_over,        // still open, but passed to another thread (see is_stream)
 };
 inline constexpr std::size_t close_reason_count = 18;
 [[nodiscard]] std::string_view to_string(close_reason r) noexcept;
 
-/// Why a connection with TLS did not come about, or broke.
+/// Why a TLS connection could not be established, or broke.
 enum class tls_failure : std::uint8_t {
-  plaintext,       // one of the two speaks no TLS
-  closed,          // ended during the handshake
-  protocol,        // not TLS 1.3 as both know it, or bytes that were changed on the way
-  no_certificate,  // the other side has none
-  expired,         // its certificate, or it is not valid yet
-  untrusted,       // of another authority, or not for this use
-  wrong_identity,  // it is somebody else's than it should be
-  refused,         // the other side does not accept ours
+  plaintext,       // one side does not use TLS
+  closed,          // closed during the handshake
+  protocol,        // TLS 1.3 protocol error, or data corrupted in transit
+  no_certificate,  // the remote side has no certificate
+  expired,         // the remote certificate is expired or not yet valid
+  untrusted,       // the remote certificate is from another CA, or has the wrong purpose
+  wrong_identity,  // the remote certificate has an unexpected identity or key
+  refused,         // the remote side rejected our certificate
 };
 inline constexpr std::size_t tls_failure_count = 8;
 [[nodiscard]] std::string_view to_string(tls_failure f) noexcept;
 
 struct class_traffic {
-  routing::tally sent_frames;  // handed to the kernel (with TLS: sealed) completely
+  routing::tally sent_frames;  // completely passed to the kernel (with TLS: encrypted)
   routing::tally sent_bytes;
   routing::tally received_frames;
   routing::tally received_bytes;
-  routing::tally dropped_frames;     // refused at a bound, no connection, or lost with a connection
-  routing::tally superseded_frames;  // replaced by a newer one before they left
-  routing::tally queued_bytes;       // accepted and not yet handed to the kernel, nor sealed; exact
+  routing::tally dropped_frames;     // queue full, no connection, or lost when a connection closed
+  routing::tally superseded_frames;  // replaced by a newer frame before being sent
+  routing::tally queued_bytes;       // not yet passed to the kernel or encrypted; exact
 };
 
 /// Counters of one transport. Writer: the loop. Readers: any thread, relaxed.
@@ -68,21 +68,21 @@ struct transport_counters {
   std::array<class_traffic, priority_count> by_class;
   std::array<routing::tally, close_reason_count> closed;
   std::array<routing::tally, tls_failure_count> tls_failures;
-  routing::tally accepted;               // connections that came in
-  routing::tally dialled;                // connections that were tried
-  routing::tally established;            // handshakes that succeeded, both directions
-  routing::tally connections;            // open now, handshake done
-  routing::tally clients;                // of clients, open now
-  routing::tally clients_max;            // as configured
-  routing::tally accept_pauses;          // out of descriptors: nobody was let in for a while
-  routing::tally reads;                  // read system calls
-  routing::tally writes;                 // gathered write system calls
-  routing::tally copied_in_bytes;        // body bytes that had to be moved after the read
-  routing::tally staged_bytes;           // header and small-piece bytes copied for a gathered write
-  routing::tally packed_frames;          // large bodies that left compressed
-  routing::tally packed_saved_bytes;     // by that
-  routing::tally unpacked_frames;        // compressed bodies that came in
-  routing::tally incompressible_frames;  // large bodies that were tried and did not shrink
+  routing::tally accepted;         // incoming connections
+  routing::tally dialled;          // outgoing connection attempts
+  routing::tally established;      // successful handshakes, in both directions
+  routing::tally connections;      // open connections that completed the handshake
+  routing::tally clients;          // open client connections
+  routing::tally clients_max;      // the configured limit
+  routing::tally accept_pauses;    // times accepting paused for lack of descriptors or memory
+  routing::tally reads;            // read system calls
+  routing::tally writes;           // gathered write system calls
+  routing::tally copied_in_bytes;  // body bytes copied after the read
+  routing::tally staged_bytes;     // bytes of headers and small slices copied for gathered writes
+  routing::tally packed_frames;    // bodies sent compressed
+  routing::tally packed_saved_bytes;     // bytes saved by compression
+  routing::tally unpacked_frames;        // compressed bodies received
+  routing::tally incompressible_frames;  // bodies that compression did not shrink enough
 
   [[nodiscard]] class_traffic& of(priority p) noexcept {
     return by_class[static_cast<std::size_t>(p)];

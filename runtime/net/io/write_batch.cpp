@@ -41,7 +41,7 @@ std::size_t write_batch::add(const frame& f, std::size_t skip) {
 bool write_batch::add_piece(std::span<const std::byte> piece) {
   if (piece.size() <= copy_max_bytes) return stage(piece);
   if (regions_.size() == regions_max) return false;
-  regions_.push_back({const_cast<std::byte*>(piece.data()), piece.size()});  // only read
+  regions_.push_back({const_cast<std::byte*>(piece.data()), piece.size()});  // never written to
   return true;
 }
 

@@ -1,9 +1,10 @@
-// One gathered write: headers and small pieces copied side by side, large pieces referenced.
+// Builds one gathered write. Headers and small slices are copied into one buffer; large slices are
+// referenced.
 //
-// Sixty-four tiny regions cost the kernel more than copying them together, a copy of a large piece
-// costs more than a region (measured): the border is `copy_max_bytes`. The batch is
-// scratch space of one loop: nothing in it outlives the write, because what the socket did not take
-// is gathered again.
+// Many tiny regions cost the kernel more than copying them together, while copying a large slice
+// costs more than a region. The measured break-even size is `copy_max_bytes`. The batch is scratch
+// space of one loop and keeps nothing after the write: bytes that the socket did not accept are
+// gathered again.
 #pragma once
 
 #include <sys/uio.h>
@@ -27,10 +28,10 @@ class write_batch {
 
   write_batch();
 
-  /// `cut_bytes`: no more is taken, also of a frame that is longer.
+  /// Empties the batch. It then accepts at most `limit_bytes`, even if that splits a frame.
   void clear(std::size_t cut_bytes = SIZE_MAX) noexcept;
-  /// Adds the wire form of `f` from byte `skip` on, as far as there is room. Returns the number of
-  /// bytes added: fewer than wire_size() - skip when the batch is full.
+  /// Adds the wire form of `f`, starting at byte `skip`. Returns the number of bytes added, which
+  /// is less than wire_size() - skip if the batch is full.
   std::size_t add(const frame& f, std::size_t skip);
   [[nodiscard]] bool full() const noexcept { return full_; }
   [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }

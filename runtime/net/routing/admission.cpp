@@ -18,7 +18,8 @@ admission_result admission::admit(connection_id from, priority cls, std::uint64_
   if (c.outstanding >= class_max) return {false, retry_after(c, c.outstanding)};
   auto& a = accounts_[from];
   if (a.total >= config_.per_connection_max) return {false, retry_after(c, a.total)};
-  // The rate is measured only while there is work: a quiet hour must not look like a slow one.
+  // Measure the rate only while requests are outstanding, so that idle time does not count as
+  // slowness.
   if (c.outstanding == 0) c.last_release_ns = now_ns;
   ++a.total;
   ++a.by_class[static_cast<std::size_t>(cls)];
@@ -54,8 +55,8 @@ std::size_t admission::outstanding(priority cls) const noexcept {
   return classes_[static_cast<std::size_t>(cls)].outstanding;
 }
 
-// The backlog halves the time in which it is finished at the present rate: a caller that comes back
-// then finds room, and not all callers come back at the moment the last request is done.
+// Returns half the time needed to drain the backlog at the current rate. By then there are free
+// credits, and clients do not all retry at the moment the backlog is empty.
 std::uint32_t admission::retry_after(const class_state& c, std::size_t backlog) const noexcept {
   const std::uint64_t drain_ms = c.release_gap_ns * backlog / (2 * ns_per_ms);
   return static_cast<std::uint32_t>(

@@ -1,14 +1,13 @@
-// Who may start another request: credits per connection and per class, taken before anything is
-// sent to an actor.
+// Admission control: limits outstanding requests per connection and per priority class.
 //
-// Mailboxes are unbounded in CAF, so the bound is kept at the door: a request takes one credit
-// of its connection and one of its class, and gives both back when it is answered, its deadline
-// passes (the owner watches that: open_requests.hpp) or its connection goes. Without a credit the
-// request is answered `overloaded` at once, with the time after which trying again makes sense: the
-// backlog divided by the rate at which requests of the class were finished lately.
+// CAF mailboxes are unbounded, so the limit is enforced before a request reaches an actor. A
+// request takes one credit from its connection and one from its class. Both are released when it is
+// answered, when its deadline passes (the owner tracks that, see open_requests.hpp), or when its
+// connection closes. A request that gets no credit is answered with `overloaded` and a retry delay,
+// which is computed from the backlog and the recent completion rate of its class.
 //
-// Pure: time comes in as nanoseconds of a monotonic clock. O(1); no allocation after the first
-// request of a connection. Owner thread only.
+// The caller supplies monotonic time in nanoseconds. All operations are O(1), and only a
+// connection's first request allocates. Owner thread only.
 #pragma once
 
 #include <array>
@@ -23,9 +22,9 @@
 namespace blixard::routing {
 
 struct admission_config {
-  // Outstanding requests of one connection, over all classes.
+  // Maximum outstanding requests of one connection, across all classes.
   std::size_t per_connection_max = limits::client_outstanding_max;
-  // Outstanding requests of one class, over all connections.
+  // Maximum outstanding requests of one class, across all connections.
   std::array<std::size_t, priority_count> per_class_max = {
       limits::proposals_max, limits::proposals_max, limits::proposals_max, 64};
   std::uint32_t retry_after_min_ms = 5;
@@ -34,26 +33,26 @@ struct admission_config {
 
 struct admission_result {
   bool admitted = false;
-  std::uint32_t retry_after_ms = 0;  // only when refused
+  std::uint32_t retry_after_ms = 0;  // set only if the request was refused
 };
 
 class admission {
  public:
   explicit admission(const admission_config& config = {});
 
-  /// Takes one credit of the connection and one of the class, or none. `now_ns`: monotonic clock.
+  /// Takes one credit from the connection and one from the class, or neither.
   [[nodiscard]] admission_result admit(connection_id from, priority cls, std::uint64_t now_ns);
 
-  /// Gives back what `admit` took. Ignored for a connection that was dropped in between (its
-  /// credits went back then).
+  /// Releases the credits that `admit` took. Does nothing if the connection has been dropped,
+  /// because `drop` already released them.
   void release(connection_id from, priority cls, std::uint64_t now_ns) noexcept;
 
-  /// The connection is gone: all its credits go back.
+  /// Releases all credits of a closed connection.
   void drop(connection_id from, std::uint64_t now_ns) noexcept;
 
   [[nodiscard]] std::size_t outstanding(connection_id from) const noexcept;
   [[nodiscard]] std::size_t outstanding(priority cls) const noexcept;
-  /// Connections with at least one admitted request since they came.
+  /// Returns the number of open connections that have had a request admitted.
   [[nodiscard]] std::size_t connections() const noexcept { return accounts_.size(); }
 
  private:
@@ -64,7 +63,7 @@ class admission {
   struct class_state {
     std::size_t outstanding = 0;
     std::uint64_t last_release_ns = 0;
-    std::uint64_t release_gap_ns = 0;  // smoothed time between two finished requests; 0: unknown
+    std::uint64_t release_gap_ns = 0;  // smoothed time between completions; 0 if unknown
   };
 
   [[nodiscard]] class_state& state(priority cls) noexcept {

@@ -7,7 +7,7 @@
 namespace blixard::routing {
 namespace {
 
-// A free buffer's first bytes hold the next one of its list.
+// A free buffer stores the pointer to the next free buffer in its first bytes.
 buffer* next_of(buffer* b) noexcept {
   buffer* next = nullptr;
   std::memcpy(&next, b->data(), sizeof next);
@@ -26,7 +26,7 @@ buffer_classes default_buffer_classes() noexcept {
            {limits::large_buffer_bytes, limits::large_buffers, limits::large_buffers * 4}}};
 }
 
-// One size class. Lives until the pool is gone and its last buffer is home.
+// The buffers of one size class. Lives until the pool is destroyed and all buffers are returned.
 class buffer_pool::shelf final : public buffer::recycler {
  public:
   explicit shelf(const buffer_class& c) : class_(c) {
@@ -66,9 +66,9 @@ class buffer_pool::shelf final : public buffer::recycler {
     drop_reference();
   }
 
-  /// The pool lets go; the shelf goes with its last buffer.
+  /// Drops the reference of the pool or of one buffer. The last reference deletes the shelf.
   void drop_reference() noexcept {
-    // acq_rel: whoever is last must see every buffer that others put on the stack.
+    // acq_rel: the thread that deletes the shelf must see every buffer that others pushed.
     if (references_.fetch_sub(1, std::memory_order_acq_rel) == 1) delete this;
   }
 
@@ -94,11 +94,11 @@ class buffer_pool::shelf final : public buffer::recycler {
     link(b, local_);
     local_ = b;
   }
-  /// What came back goes before what has not been used yet, or not for long: the memory of those is
-  /// never touched, or is left alone. Each returned buffer is walked over once.
+  /// Puts the returned buffers at the front of the local list, so that unused or cold buffers stay
+  /// untouched. Visits each returned buffer once.
   void take_returned() noexcept {
-    // acquire: pairs with the release in recycle(), so that the links, and whatever other threads
-    // did with the bytes, happened before they are used again.
+    // acquire: pairs with the release in recycle(), so that other threads' writes to the links and
+    // the contents happen before the buffers are reused.
     buffer* const newest = returned_.exchange(nullptr, std::memory_order_acquire);
     buffer* oldest = newest;
     while (buffer* next = next_of(oldest)) oldest = next;
@@ -114,16 +114,16 @@ class buffer_pool::shelf final : public buffer::recycler {
   }
 
   const buffer_class class_;
-  // Small buffers come in numbers and are little memory: there an exchange with whoever returns
-  // them, for each buffer, costs more than it saves.
+  // Small buffers are numerous and use little memory, so an atomic exchange per acquire would cost
+  // more than it saves.
   const bool newest_first_ = class_.capacity_bytes >= newest_first_from_bytes;
   buffer* local_ = nullptr;              // owner only
   tally hits_;                           // writer: owner
   tally misses_;                         // writer: owner
   std::atomic<std::uint64_t> owned_{0};  // writer: owner
-  // Written by every thread that drops a last reference: away from the owner's line.
+  // Written by every thread that returns a buffer, so kept off the owner's cache line.
   alignas(64) std::atomic<buffer*> returned_{nullptr};
-  std::atomic<std::uint64_t> references_{1};  // 1 for the pool, 1 per buffer that is out
+  std::atomic<std::uint64_t> references_{1};  // 1 for the pool, plus 1 per buffer in use
 };
 
 buffer_pool::buffer_pool(const buffer_classes& classes) {

@@ -1,19 +1,20 @@
-// Buffers by size class, made once and used again (README.md, "Buffer classes").
+// A pool of reusable buffers in three size classes (README.md, "Buffer classes").
 //
 //             acquire (owner)                     last reference dropped (any thread)
 //   shelf:  [ local list ] <--- takes all --- [ returned: lock-free stack ] <--- push
 //
-// One thread acquires (the I/O loop), any thread gives back. The owner pops from a plain list; when
-// that is empty it takes the whole stack of returned buffers with one exchange. Because nobody ever
-// pops a single element from the shared stack, there is no ABA problem and no lock. Of 64 KiB and
-// more the owner puts what was returned on top of its list each time, so that the buffer that came
-// back last goes out first: memory that a quiet node does not need is not touched.
+// A shelf holds the buffers of one size class. One thread (the event loop) acquires buffers, and
+// any thread may return them. The owner pops from a plain list. When that list is empty, it takes
+// the whole stack of returned buffers with one exchange. No thread ever pops a single element from
+// the shared stack, so there is no ABA problem and no lock. For buffers of 64 KiB and more, the
+// owner takes the stack on every acquire, so that the most recently returned buffer is reused first
+// and a quiet node leaves the remaining memory untouched.
 //
-// A shelf owns at most `bound` buffers. When all of them are out, `acquire` still succeeds with a
-// buffer from the heap, which is freed and not kept when its last reference goes: the pool bounds
-// what is kept, not what is used (admission and queue bounds do that).
+// A shelf owns at most `bound` buffers. When all are in use, `acquire` returns a heap buffer, which
+// is freed after use. The pool thus limits the memory it retains; admission and queue limits bound
+// the memory in use.
 //
-// Buffers may outlive the pool: each shelf lives until its last buffer has come home.
+// Buffers may outlive the pool: each shelf lives until its last buffer is returned.
 #pragma once
 
 #include <array>
@@ -28,7 +29,7 @@ namespace blixard::routing {
 
 inline constexpr std::size_t buffer_class_count = 3;
 
-/// One size class. `made` buffers exist from the start, up to `bound` are kept.
+/// One size class. `made` buffers are preallocated, and up to `bound` are retained.
 struct buffer_class {
   std::size_t capacity_bytes = 0;
   std::size_t made = 0;
@@ -37,15 +38,16 @@ struct buffer_class {
 
 using buffer_classes = std::array<buffer_class, buffer_class_count>;
 
-/// Small, medium and large of limits.hpp; up to four times the initial number is kept.
+/// Returns the small, medium and large classes of limits.hpp. Each retains up to four times its
+/// preallocated number.
 [[nodiscard]] buffer_classes default_buffer_classes() noexcept;
 
-/// What a size class did so far. Numbers from one moment are not taken at one instant.
+/// Statistics of one size class. The fields are not read atomically as a group.
 struct buffer_class_stats {
   std::size_t capacity_bytes = 0;
   std::uint64_t hits = 0;    // served from the pool
   std::uint64_t misses = 0;  // served from the heap because the bound was reached
-  std::uint64_t in_use = 0;  // pooled buffers that are out now
+  std::uint64_t in_use = 0;  // pooled buffers currently in use
   std::uint64_t owned = 0;   // pooled buffers that exist, in use or free
 };
 
@@ -62,8 +64,8 @@ class buffer_pool {
   buffer_pool(const buffer_pool&) = delete;
   buffer_pool& operator=(const buffer_pool&) = delete;
 
-  /// A buffer with capacity >= `bytes`, unshared. Owner thread only. O(1); never fails (heap when
-  /// the bound is reached or `bytes` is above the largest class).
+  /// Returns an unshared buffer with a capacity of at least `bytes`. Owner thread only; O(1). Never
+  /// fails: it uses the heap if the bound is reached or `bytes` exceeds the largest class.
   [[nodiscard]] ref<buffer> acquire(std::size_t bytes);
 
   /// Any thread.

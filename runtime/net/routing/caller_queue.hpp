@@ -1,10 +1,11 @@
-// Requests that cannot be served yet, by who asked: askers have turns, requests of one keep order.
+// A fair queue for requests that cannot be served yet. Callers are served round-robin, and each
+// caller's requests stay in order.
 //
 //   add(a, 1) add(a, 2) add(b, 3) add(c, 4)      a: 1 2   b: 3   c: 4
-//   serve: a has no room, b has ──► 3, then c ──► 4; the next time it begins behind c
+//   serve: a is not ready; b ──► 3, then c ──► 4; the next call starts after c
 //
-// One that asks for much and reads slowly waits here alone; who asks for little goes past it.
-// Nothing is kept for who has nothing waiting. Pure; owner thread only.
+// A caller that requests a lot and reads slowly delays only itself. Callers without waiting
+// requests use no memory. Owner thread only.
 #pragma once
 
 #include <cstddef>
@@ -23,8 +24,8 @@ class caller_queue {
     ++size_;
   }
 
-  /// Hands the requests of each asker with room (`has_room(asker)`, asked once) to `take(T&&)`,
-  /// until that returns false: there is no time for more. Each asker is visited once at most.
+  /// Passes the requests of each ready caller to `take(T&&)`, until `take` returns false because
+  /// time is up. Visits each caller at most once, and calls `is_ready(caller)` once per visit.
   template <class Room, class Take>
   void serve(Room has_room, Take take) {
     bool more = true;
@@ -44,7 +45,7 @@ class caller_queue {
     }
   }
 
-  /// Forgets those that `gone(const T&)` is true for. Looks at all.
+  /// Removes the requests for which `should_drop(const T&)` is true. O(n).
   template <class P>
   void drop_if(P gone) {
     size_ = 0;
@@ -61,7 +62,7 @@ class caller_queue {
 
  private:
   std::map<Asker, std::deque<T>> waiting_;  // no list is empty
-  Asker last_{};                            // whose turn it was last
+  Asker last_{};                            // the caller visited last
   std::size_t size_ = 0;
 };
 

@@ -1,9 +1,8 @@
 // A counter with one writer and any number of readers.
 //
-// The writer is the thread that owns the object the tally sits in (the I/O loop). A load and a
-// store, both relaxed, are enough: there is no second writer to lose an update to, and readers (a
-// scrape) want a number that is true at some moment, not an order between numbers. Costs about as
-// much as a plain integer.
+// The writer is the thread that owns the enclosing object, usually the event loop. A relaxed load
+// and a relaxed store are enough: no second writer can lose an update, and readers (the metrics
+// scrape) need no ordering between counters. It costs about as much as a plain integer.
 #pragma once
 
 #include <atomic>

@@ -1,18 +1,18 @@
-// How much of this node's memory clients may hold with what they send, in bytes, over all
-// connections (half of --memory-cap; the other half is for what waits to be sent to them).
+// Limits the total memory held by client requests on this node. The budget is half of --memory-cap;
+// the other half is for output queues. It has three uses:
 //
-//   half frames   the first bytes of a body are here, and room is taken for all of it
-//   requests      admitted, and not answered yet: in the lanes, waiting for a leader, forwarded,
-//   ... held          requests that other nodes passed on, and that wait here for a leader
+//   half_frames   partly received bodies, charged at their full size
+//   requests      admitted and not yet answered: queued, waiting for a leader, or forwarded
+//   held          requests forwarded by other nodes that are waiting here for a leader
 //
-// Numbers of things are bounded elsewhere (credits, connections, lanes); but a thing may be some
-// bytes or some megabytes, and memory is lost in bytes. Half frames get half of the whole at most:
-// they bring the sender no answer, and must not crowd out what is complete. Where nothing is taken
-// for a use, one thing of any size is granted, so that nothing is refused for ever.
+// Credits, connection limits and lanes bound the number of items, but an item can be a few bytes or
+// several megabytes, so a limit in bytes is needed too. Partial frames may use at most half of the
+// budget, so that they cannot crowd out complete requests. A use that holds nothing is granted one
+// item of any size, so that no item is refused forever.
 //
-// What Raft sends is in no budget: a peer is never refused for a client's sake.
+// Raft traffic is not charged, so clients can never cause a peer to be refused.
 //
-// Two additions per request. Owner thread only; counters are readable by any thread.
+// Owner thread only; any thread may read the counters.
 #pragma once
 
 #include <array>
@@ -31,7 +31,7 @@ class inbound_budget {
  public:
   explicit inbound_budget(std::size_t max_bytes) noexcept : max_bytes_(max_bytes) {}
 
-  /// False, and counted as refused: there is no room for so many bytes.
+  /// Charges `bytes` to a use. Returns false, and counts a refusal, if they do not fit.
   [[nodiscard]] bool take(inbound_use use, std::size_t bytes) noexcept {
     auto& u = of(use);
     const auto own_max = use == inbound_use::half_frames ? max_bytes_ / 2 : max_bytes_;
@@ -45,7 +45,7 @@ class inbound_budget {
     used_ += bytes;
     return true;
   }
-  /// What was taken goes back, once.
+  /// Releases bytes charged by `take`. Call exactly once per successful `take`.
   void give_back(inbound_use use, std::size_t bytes) noexcept {
     CHECK_GE(of(use).bytes.get(), bytes);
     of(use).bytes.sub(bytes);

@@ -1,21 +1,20 @@
-// Four queues, served most urgent first, with a floor for the rest (README.md, "Priorities").
+// Four priority queues (lanes) with a guaranteed minimum share for the lower ones (README.md,
+// "Priorities").
 //
-//   critical  ####           strict order between classes: a critical item overtakes everything
-//   high      #########      that is queued below it, at once.
-//   normal    ############   Floor: a class that waits while `floor - 1` items of more urgent
-//   low       ##########...  classes pass it gets the next turn, so nothing starves.
+//   critical  ####           Strict priority: an item overtakes everything that is queued in
+//   high      #########      lower lanes.
+//   normal    ############   Floor: a class that has been passed over `floor - 1` times is
+//   low       ##########...  served next, so that no class starves.
 //
-// Every lane has a bound in items and in bytes. What happens at the bound is the caller's affair
-// (back-pressure, `overloaded`, drop): `push` only says `refused` and when to try again. Lanes do
-// not share their bounds, so a full lower lane never costs a critical item its place.
+// Each lane has its own limits in items and bytes, so a full lower lane never blocks a critical
+// item. At a limit, `push` returns `refused` and a retry delay. The caller decides whether to apply
+// back-pressure, answer `overloaded` or drop the item.
 //
-// Superseding: a critical item may carry a key (kind and peer). While an item with the same key
-// waits, a newer one takes its place in the queue and the older is dropped: a peer that does not
-// read for a while finds the newest heartbeat, not a thousand old ones, and the critical lane stays
-// as short as the number of keys.
+// Superseding: a critical item may have a key (message kind and peer). It then replaces a queued
+// item with the same key, in the same position. A peer that stops reading for a while thus receives
+// only the newest heartbeat, and the critical lane is no longer than the number of keys.
 //
-// All operations are O(1) (amortised where a ring grows). Not thread-safe; counters are readable by
-// any thread.
+// All operations are amortised O(1). Not thread-safe, but any thread may read the counters.
 #pragma once
 
 #include <array>
@@ -32,18 +31,18 @@
 
 namespace blixard::routing {
 
-/// Bounds of one lane. An empty lane accepts one item of any size, so that a single item larger
-/// than `max_bytes` is not refused for ever.
+/// The limits of one lane. An empty lane accepts one item of any size, so that an item larger than
+/// `max_bytes` is not refused forever.
 struct lane_limits {
   std::size_t max_items = 0;
   std::size_t max_bytes = 0;
-  std::uint32_t retry_after_ms = 0;  // what a refused sender is told
+  std::uint32_t retry_after_ms = 0;  // retry delay returned with a refusal
 };
 
 struct lanes_config {
   std::array<lane_limits, priority_count> lane;
-  // A class that waits is passed over at most floor - 1 times before its turn comes; where several
-  // wait for that, they take their turns one after the other. 0: strict order without a floor.
+  // A waiting class is passed over at most floor - 1 times before it is served. If several classes
+  // reach that count, they are served one after another. 0 means strict priority without a floor.
   std::uint32_t floor = 16;
 };
 
@@ -51,7 +50,7 @@ enum class push_result : std::uint8_t { accepted, superseded, refused };
 
 struct push_outcome {
   push_result result = push_result::accepted;
-  std::uint32_t retry_after_ms = 0;  // only with refused
+  std::uint32_t retry_after_ms = 0;  // set only with `refused`
 };
 
 /// Counters of one lane. One writer (the owner of the lanes), readers on any thread.
@@ -66,27 +65,27 @@ struct lane_counters {
 template <class T>
 class lanes {
  public:
-  /// What `pop` hands out; `restore` takes it back unchanged.
+  /// An item returned by `pop`. Pass it unchanged to `restore` to put it back.
   struct item {
     T value{};
     std::uint64_t key = 0;
     std::size_t bytes = 0;
     priority cls = priority::normal;
-    std::uint32_t passed = 0;  // turns that its class had waited for this one
+    std::uint32_t passed = 0;  // how often its class had been passed over
   };
 
   explicit lanes(const lanes_config& config) : config_(config) {}
 
-  /// Queues `value`. `key` != 0 and class critical: replaces a waiting item with the same key, in
-  /// its place (result `superseded`). Refused at the bound; `value` is then destroyed.
+  /// Queues `value`. A critical item with a non-zero `key` replaces a queued item with the same key
+  /// (`superseded`). If the lane is full, returns `refused` and destroys `value`.
   [[nodiscard]] push_outcome push(priority cls, T value, std::size_t bytes, std::uint64_t key = 0);
 
-  /// The next item by class and floor, or nothing.
+  /// Removes and returns the next item, by priority and floor. Returns nullopt if all lanes are
+  /// empty.
   [[nodiscard]] std::optional<item> pop();
 
-  /// Puts back an item that was popped last and not used, as if it had not been: it is the first of
-  /// its class again, and its turn is not counted. Bounds do not apply. Several items go back in
-  /// the reverse order of their pops.
+  /// Undoes the most recent `pop`: the item is first in its lane again, and the pop does not count
+  /// towards the floor. Limits do not apply. Restore several items in reverse order.
   void restore(item i);
 
   /// Drops everything (counted as dropped).
@@ -110,7 +109,7 @@ class lanes {
   struct one_lane {
     ring<slot> queue;
     std::size_t bytes = 0;
-    std::uint32_t passed = 0;  // turns given to more urgent classes while this one waited
+    std::uint32_t passed = 0;  // pops from more urgent lanes while this one waited
     lane_counters counters;
   };
 
@@ -213,8 +212,8 @@ void lanes<T>::account(one_lane& l, std::size_t added, std::size_t removed) noex
   l.counters.queued_items.set(l.queue.size());
 }
 
-// The most urgent waiting class, unless one below it has been passed over floor - 1 times. Of
-// several such the more urgent goes first; the other follows at the next turn.
+// Selects the most urgent non-empty lane, unless a lower one has been passed over floor - 1 times.
+// If several have, the most urgent of them goes first.
 template <class T>
 std::optional<std::size_t> lanes<T>::next_lane() noexcept {
   std::optional<std::size_t> chosen;

@@ -1,17 +1,17 @@
-// Requests that wait for an answer, each until its deadline at the latest.
+// Tracks requests until they are answered or reach their deadline.
 //
-//   add ──► open ──┬─ close (the answer is here) ──► its value, once
-//                  ├─ expire (its deadline is here) ──► its value, once
-//                  └─ drop_if (nobody waits any more)
+//   add ──► open ──┬─ close (answered) ──► returns the value
+//                  ├─ expire (deadline passed) ──► passes the value to a callback
+//                  └─ drop_if (the caller has disconnected)
 //
-// What is held for a request (a credit, a place in a map) must come back whatever becomes of it:
-// the node that works on it may hang, an actor may forget it. So whoever holds something keeps the
-// request here, and gives it back when the value comes out; that happens exactly once. A ticket
-// that comes later (the answer behind the deadline) finds nothing.
+// Resources held for a request, such as a credit or a map entry, must be released even if the node
+// that handles it hangs or an actor drops it. The owner therefore stores the request here and
+// releases the resources when the value is removed, which happens exactly once. An answer that
+// arrives after the deadline finds no entry for its ticket.
 //
-// Pure: time comes in as nanoseconds of a monotonic clock. A place is used again: no allocation
-// once there were as many requests at one time. `add` and `close` are O(1); `expire` looks at all
-// places, but only when the earliest deadline that was ever noted has passed. Owner thread only.
+// The caller supplies monotonic time in nanoseconds. Slots are reused, so the steady state does not
+// allocate. `add` and `close` are O(1). `expire` scans all slots, but only after the earliest
+// recorded deadline has passed. Owner thread only.
 #pragma once
 
 #include <algorithm>
@@ -26,7 +26,7 @@
 
 namespace blixard::routing {
 
-/// 0: none.
+/// Identifies an open request; 0 means none.
 using request_ticket = strong_id<struct request_ticket_tag>;
 
 template <class T>
@@ -48,18 +48,19 @@ class open_requests {
     return p.ticket;
   }
 
-  /// Takes it out; nothing if it was closed, expired or dropped before.
+  /// Removes the request and returns its value, or nullopt if it was already closed, expired or
+  /// dropped.
   std::optional<T> close(request_ticket ticket) {
     const auto index = ticket.value() & ((std::uint64_t{1} << place_bits) - 1);
     if (!ticket || index >= places_.size() || places_[index].ticket != ticket) return {};
     return take(index);
   }
 
-  /// Whether `expire` may have something to do.
+  /// Returns true if a request may have expired.
   [[nodiscard]] bool due(std::uint64_t now_ns) const noexcept { return now_ns >= earliest_ns_; }
 
-  /// Takes out all whose deadline is `now_ns` or earlier, and hands each to `tell(T)`, which must
-  /// not touch this object.
+  /// Removes all requests whose deadline is `now_ns` or earlier, and passes each to
+  /// `on_expired(T)`, which must not use this object.
   template <class F>
   void expire(std::uint64_t now_ns, F tell) {
     if (!due(now_ns)) return;
@@ -73,7 +74,7 @@ class open_requests {
     }
   }
 
-  /// Forgets those that `gone(const T&)` is true for. Looks at all.
+  /// Removes the requests for which `should_drop(const T&)` is true. O(n).
   template <class P>
   void drop_if(P gone) {
     for (std::size_t i = 0; i < places_.size(); ++i)
@@ -83,13 +84,14 @@ class open_requests {
   [[nodiscard]] std::size_t size() const noexcept { return places_.size() - free_.size(); }
 
  private:
-  static constexpr unsigned place_bits = 24;  // of a ticket: which place; the rest counts its uses
+  /// The low bits of a ticket are the slot index; the high bits count the uses of that slot.
+  static constexpr unsigned place_bits = 24;
 
   struct place {
     std::optional<T> value;
     std::uint64_t deadline_ns = 0;
     std::uint64_t uses = 0;
-    request_ticket ticket;  // 0: free
+    request_ticket ticket;  // 0 if the slot is free
   };
 
   std::optional<T> take(std::size_t index) {
@@ -101,7 +103,7 @@ class open_requests {
 
   std::vector<place> places_;
   std::vector<std::size_t> free_;
-  std::uint64_t earliest_ns_ = UINT64_MAX;  // no open request's deadline is before it
+  std::uint64_t earliest_ns_ = UINT64_MAX;  // lower bound of all open deadlines
 };
 
 }  // namespace blixard::routing

@@ -9,7 +9,7 @@
 
 namespace blixard::routing {
 
-// ---------------------------------------------------------------- what is known
+// ---------------------------------------------------------------- records
 
 void peer_keys::put(node_id id, note n, updates& out) {
   const auto [at, is_new] = notes_.try_emplace(id);
@@ -34,7 +34,7 @@ peer_keys::updates peer_keys::hear_all(log_index index, notes all) {
 
 peer_keys::updates peer_keys::hear(node_id about, note n) {
   updates out;
-  // A list that names members alone says nothing against a removal.
+  // A list that contains only members cannot contradict an older removal.
   if (n.as_of > whole_ || (n.removed && !notes_.contains(about))) put(about, std::move(n), out);
   return out;
 }
@@ -62,7 +62,7 @@ bool peer_keys::follows(node_id removed, node_id leader) const noexcept {
   return removed == leader || (is_out_of_timeout_ && !has_keys_);
 }
 
-// ---------------------------------------------------------------- asking
+// ---------------------------------------------------------------- lookups
 
 void peer_keys::doubt(node_id id) {
   doubts_.insert(id);
@@ -87,7 +87,7 @@ std::vector<peer_keys::question> peer_keys::ask(std::span<const node_id> connect
 
 // ---------------------------------------------------------------- the file
 
-// "CLUSTER INDEX COUNT", then "ID INDEX member|removed KEY|-" for each node.
+// The format is a line "CLUSTER INDEX COUNT", then "ID INDEX member|removed KEY|-" for each node.
 std::string peer_keys::encode(cluster_id of) const {
   std::ostringstream out;
   out << of.value() << ' ' << whole_.value() << ' ' << notes_.size() << '\n';

@@ -1,22 +1,24 @@
-// Which peers count.
+// Decides which peers are accepted, from the public key recorded for each node ID.
 //
-// In a cluster with its own authority every host that ever was a member can sign itself any id. So
-// a certificate says little: a peer counts with the key that the cluster has noted for its id, and
-// until it is removed. With the users' own certificates no key is noted, and only removals count.
+// With the cluster's own CA, every host that has ever been a member has the CA key and can sign a
+// certificate for any ID. A certificate therefore proves little: a peer is accepted only with the
+// key that the cluster has recorded for its ID, and only until it is removed. With user-supplied
+// certificates no keys are recorded, and only removals are checked.
 //
-// What this node knows of that may be old: it was off, it replays its log, it has just joined, or
-// it is a witness and has no state. So each note has the index of the log at which it was true, and
-// the newest one wins, wherever it is from:
+// This node's records may be out of date: it may have been offline, be replaying its log, have just
+// joined, or be a witness, which has no state. Each record therefore carries the log index at which
+// it was valid, and the newest record wins, whatever its source:
 //
-//   the node's own state ──────────┐
-//   the answer to its admission ───┼──► notes ──► a file, for its next start
-//   a member that counts, asked ───┘
+//   the node's own state ────────────┐
+//   the answer to its join request ──┼──► records ──► a file, for the next start
+//   a query to an accepted member ───┘
 //
-// One member's answer is enough. It could claim to lead and rewrite this node's state, so a
-// majority would protect from nothing; and a majority of the members that this node knew a year ago
-// may be gone. An answer from an older state counts for nothing, however many give it.
+// One member's answer is enough. That member could also claim to be the leader and rewrite this
+// node's state, so requiring a majority would add no protection. Besides, a majority of the members
+// that this node knew a year ago may no longer exist. An answer from an older state is ignored,
+// however many members give it.
 //
-// Limits: runtime/net/README.md, "Which peers count".
+// For the limitations, see runtime/net/README.md, "Which peers count".
 #pragma once
 
 #include <cstddef>
@@ -34,64 +36,67 @@
 namespace blixard::routing {
 
 enum class peer_standing : std::uint8_t {
-  stranger,  // no connection
-  removed,   // may connect, to hear that
+  stranger,  // unknown ID or wrong key; may not connect
+  removed,   // may connect, to learn that it was removed
   member
 };
 
 class peer_keys {
  public:
   static constexpr std::size_t doubts_max = 64;
-  static constexpr std::size_t asked_at_once = 2;  // members
+  static constexpr std::size_t asked_at_once = 2;  // members queried per round
   static constexpr std::uint64_t round_ns = 500'000'000;
   static constexpr std::uint64_t usual_timeout_ns = 10'000'000'000;
 
   struct note {
-    std::string key;  // pb::Node.key; empty: none is noted
+    std::string key;  // pb::Node.key; empty if none is recorded
     bool removed = false;
     log_index as_of{};
   };
   using notes = std::map<node_id, note>;
 
-  /// What has become different.
+  /// The changes that an update caused.
   struct updates {
     bool any = false;
-    std::vector<node_id> replaced;  // their former keys count no more
+    std::vector<node_id> replaced;  // nodes whose previous keys are now invalid
   };
   struct question {
     node_id to;
     node_id about;
   };
 
-  /// `timeout_ns`: see follows().
+  /// For `timeout_ns`, see follows().
   explicit peer_keys(std::uint64_t timeout_ns = usual_timeout_ns) : timeout_ns_(timeout_ns) {}
 
-  /// These were all nodes at that index; their own `as_of` is not looked at.
+  /// Applies the complete node list at log index `index`. The records' own `as_of` is ignored.
   updates hear_all(log_index index, notes all);
-  /// The answer of a peer that is a member.
+  /// Applies a member's answer about one node.
   updates hear(node_id about, note n);
-  /// Each tick. 0: there is none.
+  /// Reports the current leader, or 0 if there is none. Call on every tick.
   void leader_is(node_id leader, std::uint64_t now_ns) noexcept;
 
   [[nodiscard]] peer_standing standing_of(node_id id, std::string_view key) const;
-  /// Whether Raft hears a removed peer all the same: while it leads, so that it can hand over. And
-  /// with the users' own certificates after `timeout_ns` without a leader: the id may have joined
-  /// again, with nobody left to say so.
+  /// Returns true if Raft should accept messages from a removed peer. That is the case while the
+  /// peer is still the leader, so that it can hand over. With user-supplied certificates, it is
+  /// also the case after `timeout_ns` without a leader, because the ID may have rejoined and no
+  /// other node may be left to report that.
   [[nodiscard]] bool follows(node_id removed, node_id leader) const noexcept;
-  /// Null: nothing is known.
+  /// Returns null if there is no record for this ID.
   [[nodiscard]] const note* find(node_id id) const;
   [[nodiscard]] const notes& all() const noexcept { return notes_; }
 
-  /// Members are to be asked about that id. Of too many the lowest stay: ids are given in order,
-  /// and whoever is refused comes again.
+  /// Schedules a query to the members about this ID. Beyond lookups_max, the highest IDs are
+  /// dropped: IDs are assigned in order, and a refused peer retries anyway.
   void doubt(node_id id);
   [[nodiscard]] bool is_time_to_ask(std::uint64_t now_ns) const noexcept {
     return !doubts_.empty() && now_ns >= next_round_ns_;
   }
-  /// Each doubt, to a few of these members; to others next time. The doubts are forgotten.
+  /// Returns a query for each pending ID to a few of the `connected` members, and clears the
+  /// pending IDs. The next call picks other members.
   [[nodiscard]] std::vector<question> ask(std::span<const node_id> connected, std::uint64_t now_ns);
 
-  /// The file's text, and back. Nothing: it is damaged, or of another cluster.
+  /// Convert to and from the text of the file. `decode` returns nullopt if the text is damaged or
+  /// belongs to another cluster.
   [[nodiscard]] std::string encode(cluster_id of) const;
   [[nodiscard]] static std::optional<peer_keys> decode(const std::string& text, cluster_id of);
 
@@ -99,8 +104,9 @@ class peer_keys {
   void put(node_id id, note n, updates& out);
 
   notes notes_;
-  log_index whole_;        // whoever has no note was no member at this index
-  bool has_keys_ = false;  // the cluster notes them
+  /// index of the last complete list; nodes without a record were not members then
+  log_index whole_;
+  bool has_keys_ = false;  // the cluster records keys
   std::set<node_id> doubts_;
   std::uint64_t next_round_ns_ = 0;
   std::size_t asked_ = 0;
@@ -109,7 +115,7 @@ class peer_keys {
   bool is_out_of_timeout_ = false;
 };
 
-/// In the data directory.
+/// The file's path relative to the data directory.
 inline constexpr const char* peer_keys_file = "/peer-keys";
 
 }  // namespace blixard::routing

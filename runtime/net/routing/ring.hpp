@@ -1,7 +1,8 @@
-// A double-ended queue in one block that grows by doubling and never shrinks below what it grew to.
+// A double-ended queue in one block of memory, which doubles when it is full and never shrinks.
 //
-// Positions are running numbers: an element keeps its position while it waits, so that an index may
-// refer to it. `std::deque` allocates and frees blocks in the steady state and has no such names.
+// Positions are sequence numbers. An element keeps its position while it is queued, so an index can
+// refer to it. `std::deque` has no stable positions, and it allocates and frees blocks in the
+// steady state.
 #pragma once
 
 #include <cstddef>
@@ -13,7 +14,7 @@
 
 namespace blixard::routing {
 
-/// T must be default-constructible and movable; a popped place is overwritten with T{}.
+/// T must be default-constructible and movable. A popped slot is overwritten with T{}.
 template <class T>
 class ring {
  public:
@@ -39,7 +40,7 @@ class ring {
     CHECK(!empty());
     return std::exchange(place(first_++), T{});
   }
-  /// Precondition: `p` is the position of an element that waits.
+  /// Precondition: `p` is the position of a queued element.
   [[nodiscard]] T& at(position p) {
     CHECK_LT(p - first_, size());
     return place(p);
@@ -49,7 +50,7 @@ class ring {
   }
 
  private:
-  // Starts in the middle of the number space: push_front needs numbers below the first.
+  // Positions start far above 0, because push_front needs numbers below the first.
   static constexpr position origin = position{1} << 62;
   static constexpr std::size_t initial = 16;
 

@@ -6,12 +6,13 @@
 
 namespace blixard::routing {
 
-// Fibonacci mixing, high half: keys are often small or differ in few bits.
+// Fibonacci hashing, because keys are often small or differ in only a few bits.
 std::size_t supersede_index::home(std::uint64_t key) const noexcept {
   return static_cast<std::size_t>((key * 0x9E3779B97F4A7C15ULL) >> 32) & (cells_.size() - 1);
 }
 
-// The cell that holds `key`, or the empty one where it would go. Precondition: cells_ not empty.
+// Returns the cell that holds `key`, or the empty cell where it belongs. Precondition: cells_ is
+// not empty.
 std::size_t supersede_index::locate(std::uint64_t key) const noexcept {
   std::size_t at = home(key);
   while (cells_[at].key != 0 && cells_[at].key != key) at = (at + 1) & (cells_.size() - 1);
@@ -38,7 +39,7 @@ void supersede_index::remove(std::uint64_t key) noexcept {
   std::size_t hole = locate(key);
   if (cells_[hole].key == 0) return;
   --used_;
-  // Close the gap: whatever probed past the hole moves into it (Knuth 6.4, algorithm R).
+  // Shift back the entries that probed past the hole (Knuth 6.4, algorithm R).
   const std::size_t mask = cells_.size() - 1;
   for (std::size_t at = (hole + 1) & mask; cells_[at].key != 0; at = (at + 1) & mask) {
     const std::size_t distance = (at - home(cells_[at].key)) & mask;

@@ -1,7 +1,9 @@
-// Which waiting item a newer one replaces: a small hash table from key to queue position.
+// A small hash table from supersede key to queue position, used to find the item that a newer one
+// replaces (lanes.hpp).
 //
-// Linear probing with backward-shift deletion, at most half full, doubling; no allocation once it
-// has grown to the number of keys in use. Key 0 means "no key" and is never stored.
+// It uses linear probing with backward-shift deletion, and doubles to stay at most half full. It
+// does not allocate once it has grown to the number of keys in use. Key 0 means "no key" and is
+// never stored.
 #pragma once
 
 #include <cstddef>
@@ -16,7 +18,7 @@ class supersede_index {
   /// Adds or replaces. Precondition: key != 0.
   void put(std::uint64_t key, std::uint64_t position);
   [[nodiscard]] std::optional<std::uint64_t> find(std::uint64_t key) const noexcept;
-  /// Removes the key; nothing happens if it is not there.
+  /// Removes the key if it is present.
   void remove(std::uint64_t key) noexcept;
   void clear() noexcept;
   [[nodiscard]] std::size_t size() const noexcept { return used_; }

@@ -57,7 +57,7 @@ std::string der_of(const EVP_PKEY* key) {
   return written_by([&](BIO* to) { return i2d_PUBKEY_bio(to, key); });
 }
 
-/// Null: there is none.
+/// Returns null if the text contains no readable private key.
 owned_key key_in(std::string_view text) {
   const auto no_pass_phrase = [](char*, int, int, void*) { return -1; };
   owned_key out{PEM_read_bio_PrivateKey(reader_of(text).get(), nullptr, no_pass_phrase, nullptr),
@@ -102,7 +102,7 @@ holder as_node(node_id node, EVP_PKEY* key) {
            {NID_subject_alt_name, "URI:blixard://node/" + to_string(node)}}};
 }
 
-/// `issuer`: null where it signs for itself.
+/// Signs a certificate. `issuer` is null for a self-signed one.
 tl::expected<std::string, error> signed_for(holder who, X509* issuer, EVP_PKEY* with) {
   const owned_certificate made{X509_new(), X509_free};
   auto* c = made.get();
@@ -130,11 +130,11 @@ tl::expected<std::string, error> signed_for(holder who, X509* issuer, EVP_PKEY* 
   return pem_of(c);
 }
 
-/// With the chain of `by` behind it.
+/// Signs a certificate and appends the chain of `by`.
 tl::expected<std::string, error> signed_by(const authority& by, holder who) {
   const auto key = key_in(by.key);
   const auto chain = all_in(by.chain);
-  if (!key || chain.empty()) return unusable("the authority's key or certificate is damaged");
+  if (!key || chain.empty()) return unusable("the CA key or certificate is damaged");
   return signed_for(std::move(who), chain.front().get(), key.get()).map([&](const auto& own) {
     return own + by.chain;
   });
@@ -150,7 +150,7 @@ std::string new_key() {
 
 tl::expected<std::string, error> public_half(std::string_view key) {
   const auto whole = key_in(key);
-  if (!whole) return unusable("it holds no private key");
+  if (!whole) return unusable("no private key found");
   return der_of(whole.get());
 }
 
@@ -172,13 +172,13 @@ std::vector<std::string> authorities_in(std::string_view text) {
   const auto all = all_in(text);
   std::vector<std::string> out;
   out.reserve(all.size());
-  for (const auto& one : all) out.push_back(key_of(one.get()).substr(0, word::part_bytes));
+  for (const auto& one : all) out.push_back(key_of(one.get()).substr(0, token::part_bytes));
   return out;
 }
 
 tl::expected<authority, error> authority::first(const std::string& key) {
   const auto own = key_in(key);
-  if (!own) return unusable("an authority needs a private key");
+  if (!own) return unusable("a CA requires a private key");
   return signed_for(as_authority(own.get()), nullptr, own.get()).map([&](const auto& alone) {
     return authority{key, alone};
   });
@@ -186,7 +186,7 @@ tl::expected<authority, error> authority::first(const std::string& key) {
 
 tl::expected<authority, error> authority::next(const std::string& its_key) const {
   const auto own = key_in(its_key);
-  if (!own) return unusable("an authority needs a private key");
+  if (!own) return unusable("a CA requires a private key");
   return signed_by(*this, as_authority(own.get())).map([&](const auto& longer) {
     return authority{its_key, longer};
   });
@@ -196,7 +196,7 @@ tl::expected<authority, error> authority::parse(std::string_view text) {
   const auto key = key_in(text);
   const auto all = all_in(text);
   if (!key || all.empty() || X509_check_private_key(all.front().get(), key.get()) != 1)
-    return unusable("it does not hold an authority's key and certificate");
+    return unusable("no matching CA key and certificate found");
   authority out{pem_of(key.get()), {}};
   for (const auto& one : all) out.chain += pem_of(one.get());
   return out;
@@ -205,16 +205,16 @@ tl::expected<authority, error> authority::parse(std::string_view text) {
 tl::expected<std::string, error> authority::certify(node_id node,
                                                     std::string_view public_key) const {
   const owned_key its{d2i_PUBKEY_bio(reader_of(public_key).get(), nullptr), EVP_PKEY_free};
-  // In another encoding it would have another hash than the one that the state notes.
+  // Require the canonical encoding; any other would not match the hash recorded in the state.
   if (!its || !is_p256(its.get()) || der_of(its.get()) != public_key)
-    return unusable("a node needs a public key of the kind ECDSA P-256");
+    return unusable("a node's public key must be ECDSA P-256");
   return signed_by(*this, as_node(node, its.get()));
 }
 
 tl::expected<std::string, error> authority::certify_host(const std::vector<std::string>& names,
                                                          std::string_view public_key) const {
   const owned_key its{d2i_PUBKEY_bio(reader_of(public_key).get(), nullptr), EVP_PKEY_free};
-  if (!its) return unusable("a host needs a public key");
+  if (!its) return unusable("a host certificate requires a public key");
   std::string all;
   for (const auto& name : names) {
     const bool is_address = name.find(':') != std::string::npos ||

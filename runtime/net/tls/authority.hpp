@@ -1,11 +1,12 @@
-// The cluster's own authority: makes keys and signs certificates (ECDSA P-256). No file, no clock.
+// The cluster's own certificate authority (CA): generates keys and signs certificates (ECDSA
+// P-256). Uses no files and no clock.
 //
-//   first authority ── signs ──► the next ── signs ──► the newest ── signs ──► node 2
+//   first CA ── signs ──► next CA ── signs ──► newest CA ── signs ──► node 2
 //
-// A certificate is valid from 1970 to 9999: the replicated state says what it is worth
-// (runtime/state/rules/cluster/enrollment.hpp). A node shows the whole chain. So who knows any
-// authority of it accepts the node, and who knows only the newest accepts nothing that an older key
-// has signed.
+// Certificates are valid from 1970 to 9999; the replicated state decides whether a key is still
+// accepted (runtime/state/rules/cluster/enrollment.hpp). A node presents its whole chain. A party
+// that trusts any CA in the chain therefore accepts the node, and a party that trusts only the
+// newest CA accepts nothing signed by an older key.
 #pragma once
 
 #include <string>
@@ -18,37 +19,41 @@
 
 namespace blixard::net {
 
-/// A private key, as PEM.
+/// Generates a private key, as PEM.
 [[nodiscard]] std::string new_key();
-/// Its public half, as DER. invalid_argument: the text has no private key.
+/// Returns the public key (DER) of a PEM private key. Fails with invalid_argument if the text
+/// contains no private key.
 [[nodiscard]] tl::expected<std::string, error> public_half(std::string_view key);
-/// What key_of (tls_credentials.hpp) says of a certificate for that public key.
+/// Returns the SHA-256 of a DER public key: the value that key_of (tls_credentials.hpp) returns for
+/// a certificate with that key.
 [[nodiscard]] std::string hash_of_key(std::string_view public_key);
-/// The certificates in a text, each as PEM, up to the first that cannot be read.
+/// Returns the certificates in `text`, each as PEM. Stops at the first unreadable one.
 [[nodiscard]] std::vector<std::string> certificates_in(std::string_view text);
-/// What a word names each of them by (word::authority).
+/// Returns the key fingerprint of each certificate in `text`, in the form of token::authority.
 [[nodiscard]] std::vector<std::string> authorities_in(std::string_view text);
 
-/// Errors: invalid_argument, where a key or a certificate cannot be used.
+/// A CA's key and certificate chain. Functions fail with invalid_argument if a key or certificate
+/// is unusable.
 struct authority {
   std::string key;    // PEM
-  std::string chain;  // PEM: its certificate, then those of the former ones
+  std::string chain;  // PEM: this CA's certificate, then those of its predecessors
 
-  /// With that key, signed by itself.
+  /// Creates a self-signed CA with `key`.
   [[nodiscard]] static tl::expected<authority, error> first(const std::string& key);
-  /// With that key, signed by this one.
+  /// Creates a successor CA with `next_key`, signed by this CA.
   [[nodiscard]] tl::expected<authority, error> next(const std::string& its_key) const;
-  /// Of a text that has `key` and `chain`.
+  /// Parses a PEM text that contains both `key` and `chain`.
   [[nodiscard]] static tl::expected<authority, error> parse(std::string_view text);
 
-  /// The certificate of that node, with the chain behind it. `public_key`: DER, from anybody.
+  /// Signs a node certificate and returns it, followed by the chain. `public_key` is DER and may
+  /// come from an untrusted source.
   [[nodiscard]] tl::expected<std::string, error> certify(node_id node,
                                                          std::string_view public_key) const;
-  /// One for HTTPS, with the chain behind it. It names the host by these names and addresses, and
-  /// is nobody's among nodes and clients.
+  /// Signs an HTTPS server certificate for these host names and addresses, and returns it followed
+  /// by the chain. It carries no node or client identity.
   [[nodiscard]] tl::expected<std::string, error> certify_host(const std::vector<std::string>& names,
                                                               std::string_view public_key) const;
-  /// Whether that is the text of certify().
+  /// Returns true if `text` is what certify() returns for this node and key.
   [[nodiscard]] bool has_certified(std::string_view text, node_id node,
                                    std::string_view public_key) const;
 };

@@ -23,8 +23,8 @@ namespace blixard::net {
 namespace {
 
 constexpr std::uint64_t look_every_ns = 1'000'000'000;
-// What was refused may be good by now, with the same bytes: a certificate that was not valid yet, a
-// file that could not be opened.
+// Rejected files are retried even if unchanged: a certificate may have become valid, or a file
+// readable.
 constexpr std::uint64_t retry_every_ns = 30 * look_every_ns;
 constexpr long long file_max_bytes = 1 << 20;
 
@@ -43,11 +43,12 @@ using verify_ptr = std::unique_ptr<X509_STORE_CTX, freed_by<X509_STORE_CTX_free>
 using names_ptr = std::unique_ptr<GENERAL_NAMES, freed_by<GENERAL_NAMES_free>>;
 
 struct stack_free {
-  void operator()(STACK_OF(X509) * s) const noexcept { sk_X509_free(s); }  // not what is in it
+  void operator()(STACK_OF(X509) * s) const noexcept { sk_X509_free(s); }  // not the elements
 };
 using stack_ptr = std::unique_ptr<STACK_OF(X509), stack_free>;
 
-constexpr const char* make_new = "make a new one (`blixard certs` makes certificates for testing)";
+constexpr const char* make_new =
+    "issue a new certificate (`blixard certs` creates certificates for testing)";
 
 tl::unexpected<error> refuse(std::string message, std::string hint = {},
                              errc code = errc::invalid_argument) {
@@ -58,29 +59,28 @@ tl::unexpected<error> refuse(std::string message, std::string hint = {},
 tl::expected<std::string, error> text_of(const std::string& path, const char* flag) {
   const auto named = std::string(flag) + ": " + path;
   struct stat s {};
-  if (::stat(path.c_str(), &s) != 0)
-    return refuse(named + ": " + system_text(), "is the path right?");
+  if (::stat(path.c_str(), &s) != 0) return refuse(named + ": " + system_text(), "check the path");
   if (!S_ISREG(s.st_mode) || s.st_size > file_max_bytes)
-    return refuse(named + " is not a file of certificates or keys");
+    return refuse(named + " is not a certificate or key file");
   std::ifstream in(path, std::ios::binary);
   if (!in)
     return refuse(named + ": " + system_text(),
-                  "the user that this process runs as must be able to read it");
+                  "the file must be readable by the user that runs this process");
   return std::string(std::istreambuf_iterator<char>(in), {});
 }
 
-/// All certificates of a file, in their order; at least one.
+/// Returns all certificates in a file, in order. Fails if there is none.
 tl::expected<std::vector<x509_ptr>, error> certificates(const std::string& path, const char* flag) {
   const auto text = text_of(path, flag);
   if (!text) return tl::unexpected(text.error());
   const bio_ptr bio{BIO_new_mem_buf(text->data(), static_cast<int>(text->size()))};
   std::vector<x509_ptr> out;
   while (auto* one = PEM_read_bio_X509(bio.get(), nullptr, nullptr, nullptr)) out.emplace_back(one);
-  // The end is "no start line"; anything else is a certificate that is broken.
+  // "No start line" means end of file; any other error means a broken certificate.
   const bool at_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
   ERR_clear_error();
   if (out.empty() || !at_end)
-    return refuse(std::string(flag) + ": " + path + " holds " +
+    return refuse(std::string(flag) + ": " + path + " contains " +
                       (out.empty() ? "no certificate" : "a certificate that cannot be read"),
                   "a PEM file is expected: -----BEGIN CERTIFICATE-----");
   return out;
@@ -90,12 +90,12 @@ tl::expected<key_ptr, error> private_key(const std::string& path) {
   const auto text = text_of(path, "tls-key");
   if (!text) return tl::unexpected(text.error());
   const bio_ptr bio{BIO_new_mem_buf(text->data(), static_cast<int>(text->size()))};
-  // A server cannot ask for a pass phrase.
+  // A server cannot prompt for a passphrase.
   const auto none = [](char*, int, int, void*) { return -1; };
   key_ptr key{PEM_read_bio_PrivateKey(bio.get(), nullptr, none, nullptr)};
   if (!key)
-    return refuse("tls-key: " + path + " holds no private key that can be read",
-                  "a PEM file without a pass phrase is expected: -----BEGIN PRIVATE KEY-----");
+    return refuse("tls-key: " + path + " contains no readable private key",
+                  "a PEM file without a passphrase is expected: -----BEGIN PRIVATE KEY-----");
   return key;
 }
 
@@ -113,15 +113,15 @@ std::int64_t seconds_of(const ASN1_TIME* t) {
 
 tl::expected<void, error> check_dates(const X509* c, const std::string& named) {
   if (X509_cmp_current_time(X509_get0_notAfter(c)) < 0)
-    return refuse(named + " has expired on " + date_of(X509_get0_notAfter(c)), make_new,
+    return refuse(named + " expired on " + date_of(X509_get0_notAfter(c)), make_new,
                   errc::unauthenticated);
   if (X509_cmp_current_time(X509_get0_notBefore(c)) > 0)
-    return refuse(named + " is valid from " + date_of(X509_get0_notBefore(c)) + " only",
-                  "is the clock of this host right?", errc::unauthenticated);
+    return refuse(named + " is not valid before " + date_of(X509_get0_notBefore(c)),
+                  "check this host's clock", errc::unauthenticated);
   return {};
 }
 
-/// What the other side will check: a chain to the authority, for that use. Gives that chain.
+/// Verifies the chain for `purpose`, as the remote side will, and returns the verified chain.
 tl::expected<std::vector<x509_ptr>, error> check_chain(const tls_files& files, X509_STORE* store,
                                                        const std::vector<x509_ptr>& own,
                                                        int purpose) {
@@ -141,11 +141,11 @@ tl::expected<std::vector<x509_ptr>, error> check_chain(const tls_files& files, X
   }
   const auto why = X509_STORE_CTX_get_error(check.get());
   if (why == X509_V_ERR_CERT_HAS_EXPIRED)
-    return refuse("tls-ca: the authority in " + files.ca + " has expired", make_new,
+    return refuse("tls-ca: the CA certificate in " + files.ca + " has expired", make_new,
                   errc::unauthenticated);
-  return refuse("tls-cert: " + files.cert + " is not a valid certificate from the authority in " +
-                    files.ca + " for this use: " + X509_verify_cert_error_string(why),
-                "all nodes and clients of a cluster need certificates from the same authority",
+  return refuse("tls-cert: " + files.cert + " cannot be verified against the CA in " + files.ca +
+                    ": " + X509_verify_cert_error_string(why),
+                "all nodes and clients of a cluster need certificates from the same CA",
                 errc::unauthenticated);
 }
 
@@ -154,19 +154,21 @@ tl::expected<certified, error> check_identity(const tls_files& files, X509* own,
   const auto who = identity_of(own);
   if (!who)
     return refuse("tls-cert: " + files.cert + " does not name a node or a client",
-                  "its subject alternative name must be one URI:blixard://node/ID or "
+                  "the certificate needs exactly one subject alternative name of the form "
+                  "URI:blixard://node/ID or "
                   "URI:blixard://client/NAME",
                   errc::unauthenticated);
   if (self && (who->as != certified::role::node || who->node != *self))
     return refuse("tls-cert: " + files.cert + " is the certificate of " + to_string(*who) +
-                      ", and this is node " + to_string(*self),
-                  "give node " + to_string(*self) + " a certificate of its own, or the right --id",
+                      ", but this is node " + to_string(*self),
+                  "use the certificate of node " + to_string(*self) + ", or correct --id",
                   errc::unauthenticated);
   return *who;
 }
 
-/// It signs the certificates of nodes only: that of a client is of another one, which nodes know.
-/// An authority of scripts/certs signs both, and begins with a capital.
+/// Returns true for a cluster's own CA. It signs only node certificates, so a client's certificate
+/// cannot be checked against it. A CA from scripts/certs signs both kinds; its name starts with a
+/// capital letter.
 bool is_of_a_cluster(const x509_ptr& authority) {
   std::array<char, 80> name{};
   X509_NAME_get_text_by_NID(X509_get_subject_name(authority.get()), NID_commonName, name.data(),
@@ -174,12 +176,13 @@ bool is_of_a_cluster(const x509_ptr& authority) {
   return std::string_view{name.data()}.starts_with("blixard cluster");
 }
 
-// ---------------------------------------------------------------- whom a chain must end in
+// ---------------------------------------------------------------- chain verification
 
-/// Takes the place of X509_verify_cert for the other side's chain.
+/// Replaces X509_verify_cert for the remote side's chain.
 using verifier = std::function<bool(X509_STORE_CTX*)>;
 
-/// The context owns it: connections keep a context alive when these credentials have another one.
+/// Installs a verifier. The context owns it, because connections keep an old context alive after a
+/// reload.
 void verify_with(SSL_CTX* context, verifier how) {
   static const int place = SSL_CTX_get_ex_new_index(
       0, nullptr, nullptr, nullptr, [](void*, void* kept, CRYPTO_EX_DATA*, int, long, void*) {
@@ -193,7 +196,7 @@ void verify_with(SSL_CTX* context, verifier how) {
       kept);
 }
 
-/// Verifies up to one of these, whatever the context's own store has.
+/// Verifies the chain against `authorities` instead of the context's store.
 bool ends_in(X509_STORE_CTX* check, const std::vector<X509*>& authorities) {
   const stack_ptr trusted{sk_X509_new_null()};
   for (auto* a : authorities) sk_X509_push(trusted.get(), a);
@@ -204,7 +207,8 @@ bool ends_in(X509_STORE_CTX* check, const std::vector<X509*>& authorities) {
   return ok;
 }
 
-/// Whom a certificate names decides which authorities may have signed it.
+/// Verifies node certificates against the context's store, and client certificates against
+/// `theirs`.
 verifier apart_for_clients(std::vector<x509_ptr> theirs) {
   const auto kept = std::make_shared<const std::vector<x509_ptr>>(std::move(theirs));
   return [kept](X509_STORE_CTX* check) {
@@ -216,15 +220,16 @@ verifier apart_for_clients(std::vector<x509_ptr> theirs) {
   };
 }
 
-/// Anybody can send the authority's certificate along. It counts as the end of a chain of
-/// signatures only, and never as the node's own.
+/// Verifies the chain against the presented certificate whose key matches `authority`. Anyone can
+/// present the CA's certificate, so it is accepted only as the trust anchor, never as the node's
+/// own certificate.
 bool leads_up_to(X509_STORE_CTX* check, const std::string& authority) {
   const auto* sent = X509_STORE_CTX_get0_untrusted(check);
   std::vector<X509*> named;
   for (int i = 0; i < sk_X509_num(sent); ++i) {
     auto* one = sk_X509_value(sent, i);
     if (X509_cmp(one, X509_STORE_CTX_get0_cert(check)) != 0 &&
-        key_of(one).substr(0, word::part_bytes) == authority)
+        key_of(one).substr(0, token::part_bytes) == authority)
       named.push_back(one);
   }
   if (ends_in(check, named)) return true;
@@ -234,7 +239,8 @@ bool leads_up_to(X509_STORE_CTX* check, const std::string& authority) {
   return false;
 }
 
-/// The other side gets all of the chain, with its end: who has a word has no file to find that in.
+/// Configures the context to present the whole chain, including the root, because a client with a
+/// token has no CA file.
 bool show(SSL_CTX* context, EVP_PKEY* key, const std::vector<x509_ptr>& own,
           const std::vector<x509_ptr>& chain) {
   bool ok = SSL_CTX_use_certificate(context, own.front().get()) == 1 &&
@@ -254,18 +260,18 @@ std::shared_ptr<SSL_CTX> new_context() {
   auto* c = out.get();
   SSL_CTX_set_min_proto_version(c, TLS1_3_VERSION);
   SSL_CTX_set_max_proto_version(c, TLS1_3_VERSION);
-  // The strongest is not needed between machines of one owner, and costs a third more.
+  // Prefer AES-128: it is sufficient here, and AES-256 costs a third more.
   SSL_CTX_set_ciphersuites(
       c, "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256");
-  // Who dials may have a word instead of a certificate: its hello is judged (handshake.hpp).
+  // The certificate is optional, because a client may send a token in its hello (handshake.hpp).
   SSL_CTX_set_verify(c, SSL_VERIFY_PEER, nullptr);
-  // Connections are few and long: no resumption, no tickets, no early data.
+  // Connections are few and long-lived, so resumption, tickets and early data are disabled.
   SSL_CTX_set_session_cache_mode(c, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_num_tickets(c, 0);
   SSL_CTX_set_options(c, SSL_OP_NO_TICKET);
   SSL_CTX_set_mode(
       c, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_NO_AUTO_CHAIN);
-  SSL_CTX_set_max_cert_list(c, 32 * 1024);  // of a stranger
+  SSL_CTX_set_max_cert_list(c, 32 * 1024);  // limits unauthenticated input
   return out;
 }
 
@@ -306,7 +312,7 @@ tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_fil
   if (!key) return tl::unexpected(key.error());
   auto* first = own->front().get();
   if (X509_check_private_key(first, key->get()) != 1)
-    return refuse("tls-key: " + files.key + " is not the key of the certificate in " + files.cert,
+    return refuse("tls-key: " + files.key + " does not match the certificate in " + files.cert,
                   "use the key that was generated with this certificate");
   if (auto ok = check_dates(first, "tls-cert: the certificate in " + files.cert); !ok)
     return tl::unexpected(ok.error());
@@ -316,7 +322,7 @@ tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_fil
   auto context = new_context();
   store_ptr store{X509_STORE_new()};
   for (const auto& a : *authorities) X509_STORE_add_cert(store.get(), a.get());
-  // An authority that issues for this cluster is trusted as it is, whoever has signed it.
+  // Trust the configured CA even if it is an intermediate.
   X509_STORE_set_flags(store.get(), X509_V_FLAG_PARTIAL_CHAIN);
   const bool is_node = who->as == certified::role::node;
   tl::expected<std::vector<x509_ptr>, error> chain;
@@ -336,10 +342,10 @@ tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_fil
   if (!show(context.get(), key->get(), *own, *chain)) {
     const char* said = ERR_reason_error_string(ERR_peek_error());
     return refuse("tls-cert: " + files.cert + " cannot be used: " + (said != nullptr ? said : "?"),
-                  "ECDSA P-256 is what `blixard certs` makes");
+                  "use an ECDSA P-256 key, as `blixard certs` does");
   }
   return loaded{std::move(context), *who, end_of(first), key_of(first),
-                key_of(chain->size() > 1 ? (*chain)[1].get() : first).substr(0, word::part_bytes)};
+                key_of(chain->size() > 1 ? (*chain)[1].get() : first).substr(0, token::part_bytes)};
 }
 
 std::shared_ptr<tls_credentials> tls_credentials::trusting(std::string authority) {
@@ -401,8 +407,8 @@ void tls_credentials::renew(std::uint64_t now_ns) {
   const bool is_node = identity_.as == certified::role::node;
   auto fresh = read(files_, is_node ? std::optional{identity_.node} : std::nullopt);
   if (fresh && fresh->identity != identity_)
-    fresh = refuse("tls-cert: " + files_.cert + " belongs to " + to_string(fresh->identity) +
-                   " now, not to " + to_string(identity_));
+    fresh = refuse("tls-cert: " + files_.cert + " now belongs to " + to_string(fresh->identity) +
+                   " instead of " + to_string(identity_));
   refused_ns_ = fresh ? 0 : now_ns;
   if (fresh) current_ = std::move(*fresh);
   const bool told = !fresh && retries && fresh.error().message == refusal_;

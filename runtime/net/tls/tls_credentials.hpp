@@ -1,23 +1,23 @@
-// The three files of mutual TLS: the authority, a certificate, its key; checked before they are
-// used, and read again when they change.
+// Loads the three files for mutual TLS (CA, certificate and key), validates them, and reloads them
+// when they change.
 //
-// Every check that the other side would make at the first connection is made at the start, where a
-// message can name the file: PEM that can be read, a key that fits, an identity, a certificate of
-// the authority and within its dates.
+// Everything that the remote side would check is checked at load time, when an error can still name
+// the file: the PEM is readable, the key matches, and the certificate has an identity, is signed by
+// the CA and is within its validity period.
 //
-// Rotation: `context` looks at the files' times, at most once a second; it is called for every
-// connection that is about to be made, and by a node's transport with every tick. New files that
-// pass the same checks (and carry the same identity) serve later connections; others are told once,
-// and what was loaded goes on. Connections that are open stay as they are. Limit: no revocation
-// lists; who must be kept out at once needs a new authority.
+// Rotation: `context` checks the files' timestamps at most once per second. It is called for every
+// new connection, and on every tick of a node's transport. New files that pass the same checks and
+// have the same identity are used for later connections. Otherwise the problem is reported once and
+// the loaded files stay in use. Open connections are not affected. There are no revocation lists:
+// locking out a certificate immediately requires a new CA.
 //
-// Whom the other side's chain must end in:
+// Trust anchors for the remote side's chain:
 //
-//   the users' own files         `ca`, for nodes and clients alike
-//   the cluster's (of_cluster)   `ca` for a node, `clients_ca` for a client
-//   a word, and no files         the key that the word names, above a node's certificate
+//   user-supplied files              `ca`, for both nodes and clients
+//   the cluster's CA (of_cluster)    `ca` for nodes, `clients_ca` for clients
+//   a token and no files             the CA key that the token identifies
 //
-// Any thread.
+// Thread-safe.
 #pragma once
 
 #include <array>
@@ -38,46 +38,46 @@ struct x509_st;
 
 namespace blixard::net {
 
-/// The identity in a certificate's subject alternative names.
+/// Returns the identity in a certificate's subject alternative names.
 [[nodiscard]] std::optional<certified> identity_of(x509_st* certificate);
-/// The sha256 of its public key (DER), and its end in seconds since 1970.
+/// Return the SHA-256 of a certificate's public key (DER), and its expiry as Unix time in seconds.
 [[nodiscard]] std::string key_of(x509_st* certificate);
 [[nodiscard]] std::int64_t end_of(x509_st* certificate);
 
 class tls_credentials {
  public:
-  /// Rotated (ok), or why the new files were left alone. Called in the thread that asked for a
-  /// context.
+  /// Reports a successful reload (`ok`), or why changed files were rejected. Called on the thread
+  /// that called `context`.
   using event_fn = std::function<void(bool ok, const std::string& line)>;
 
-  /// Loads and checks the files. `self`: the certificate must be this node's; nothing: any
-  /// identity. Errors name the file and the remedy: invalid_argument where a file is missing or is
-  /// not what it should be, unauthenticated where nobody would accept it (expired, of another
-  /// authority, without an identity).
+  /// Loads and validates the files. If `self` is set, the certificate must belong to that node.
+  /// Errors name the file and a remedy: invalid_argument if a file is missing or malformed, and
+  /// unauthenticated if the remote side would reject it (expired, from another CA, no identity).
   [[nodiscard]] static tl::expected<std::shared_ptr<tls_credentials>, error> load(
       tls_files files, std::optional<node_id> self, event_fn on_event = {});
 
-  /// Of a client that has a word and no files: it shows no certificate, and talks only to nodes
-  /// whose chains lead up to the authority of that word (word::authority). It has no identity.
+  /// Returns credentials for a client that has a token instead of files. The client presents no
+  /// certificate, has no TLS identity, and accepts only nodes whose chain leads to the token's CA
+  /// (token::authority).
   [[nodiscard]] static std::shared_ptr<tls_credentials> trusting(std::string authority);
 
   tls_credentials(const tls_credentials&) = delete;
   tls_credentials& operator=(const tls_credentials&) = delete;
   ~tls_credentials() = default;
 
-  /// What the next connection uses.
+  /// Returns the context for the next connection, reloading the files if they have changed.
   [[nodiscard]] std::shared_ptr<ssl_ctx_st> context(std::uint64_t now_ns);
   [[nodiscard]] const certified& identity() const noexcept { return identity_; }
   [[nodiscard]] const tls_files& files() const noexcept { return files_; }
-  /// When the certificate in use ends, in seconds since 1970.
+  /// Returns the expiry of the current certificate, as Unix time in seconds.
   [[nodiscard]] std::int64_t not_after() const;
-  /// Of the certificate in use: the sha256 of its public key, and what a word names its authority
-  /// by (word::authority).
+  /// Return the SHA-256 of the current certificate's public key, and the fingerprint of its CA in
+  /// the form of token::authority.
   [[nodiscard]] std::string key() const;
   [[nodiscard]] std::string authority() const;
 
  private:
-  // Size, inode and time of change of each file.
+  // The size, inode and modification time of each file.
   using stamps = std::array<std::array<std::int64_t, 4>, 4>;
 
   struct loaded {
@@ -98,11 +98,11 @@ class tls_credentials {
   const certified identity_;
   const event_fn on_event_;
   mutable std::mutex lock_;
-  loaded current_;                // under lock_
-  stamps seen_;                   // under lock_; of what was loaded or refused last
-  std::uint64_t looked_ns_ = 0;   // under lock_
-  std::uint64_t refused_ns_ = 0;  // under lock_; when seen_ was refused; 0: it was not
-  std::string refusal_;           // under lock_; the last that was told
+  loaded current_;                // guarded by lock_
+  stamps seen_;                   // guarded by lock_; the files last loaded or rejected
+  std::uint64_t looked_ns_ = 0;   // guarded by lock_
+  std::uint64_t refused_ns_ = 0;  // guarded by lock_; when seen_ was rejected, or 0
+  std::string refusal_;           // guarded by lock_; the last error reported
 };
 
 }  // namespace blixard::net

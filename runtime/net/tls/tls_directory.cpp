@@ -89,11 +89,11 @@ tls_directory::done tls_directory::adopt(const authority& newest, node_id self) 
   return newest.certify(self, *key).and_then([&](const std::string& own) { return take(own); });
 }
 
-// The longer chain first: the certificate before stays good by it.
+// ca.pem is written first: the old certificate remains valid under the longer chain.
 tls_directory::done tls_directory::take(std::string_view certificate) const {
   const auto all = certificates_in(certificate);
   if (all.size() < 2)
-    return tl::unexpected(make_error(errc::invalid_argument, "a certificate without an authority"));
+    return tl::unexpected(make_error(errc::invalid_argument, "the certificate has no CA chain"));
   std::string chain;
   for (std::size_t i = 1; i < all.size(); ++i) chain += all[i];
   return put("ca.pem", chain).and_then([&] { return put("node.pem", all.front() + chain); });
@@ -114,7 +114,8 @@ tls_directory::done tls_directory::trust_newest() const {
   return all.empty() ? done{} : put("newest-ca.pem", all.front());
 }
 
-// Kept, because a browser remembers the very certificate that somebody has accepted.
+// The certificate is stored because a browser remembers the exact certificate that its user
+// accepted.
 tl::expected<std::string, error> tls_directory::host_certificate(
     const std::vector<std::string>& names) const {
   const auto by = signer();
@@ -128,14 +129,15 @@ tl::expected<std::string, error> tls_directory::host_certificate(
       certificates_in(kept).size() == certificates_in(by->chain).size() + 1)
     return kept;
   return by->certify_host(names, *key).map([&](const std::string& made) {
-    (void)put("host.pem", heading + made);  // on a full disk it is signed again, and works as well
+    // If the disk is full, the certificate still works and is signed again next time.
+    (void)put("host.pem", heading + made);
     return heading + made;
   });
 }
 
 std::string tls_directory::invitation() const {
   const auto secret = text_of("invitation");
-  return secret.size() == word::part_bytes ? secret : std::string{};
+  return secret.size() == token::part_bytes ? secret : std::string{};
 }
 
 tls_directory::done tls_directory::keep_invitation(std::string_view secret) const {

@@ -1,16 +1,16 @@
-// DIR/tls: what a node of a cluster with its own authority keeps there. All files are 0600, and
-// each is replaced whole.
+// Manages DIR/tls, where a node keeps its TLS files if the cluster has its own CA. All files have
+// mode 0600 and are replaced atomically.
 //
-//   node.key        this node's key. It never leaves the host
-//   authority.pem   the newest authority, key and chain: a copy of the state's. A witness has none
-//   ca.pem          that chain: whom this node trusts. Members that were off have older ones
-//   node.pem        this node's certificate, and the chain
-//   host.pem        for the same key, with the names of this host: what the API shows
-//   newest-ca.pem   the newest authority alone: whom commands on this host trust
-//   invitation      of `blixard init`: the secret of the first word, until the cluster knows it
+//   node.key        this node's private key; never leaves the host
+//   authority.pem   the newest CA's key and chain, copied from the state; absent on a witness
+//   ca.pem          the CA chain that this node trusts; members that were offline use older CAs
+//   node.pem        this node's certificate, followed by the chain
+//   host.pem        the HTTPS certificate of the API: the same key, with this host's names
+//   newest-ca.pem   only the newest CA; trusted by commands that run on this host
+//   invitation      the secret of the join token from `blixard init`, until the cluster stores it
 //
-// The first two are the source; ca.pem, node.pem and newest-ca.pem are made of them whenever they
-// do not fit. Errors name the file.
+// ca.pem, node.pem and newest-ca.pem are regenerated from the first two files whenever they do not
+// match. Errors name the file.
 #pragma once
 
 #include <string>
@@ -32,35 +32,38 @@ class tls_directory {
   explicit tls_directory(const std::string& data_dir) : path_(data_dir + "/tls") {}
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
-  /// For tls_credentials.
+  /// Returns the paths for tls_credentials::load.
   [[nodiscard]] tls_files files() const;
   [[nodiscard]] tl::expected<authority, error> signer() const;
   [[nodiscard]] tl::expected<std::string, error> public_key() const;
-  /// The text of ca.pem; empty: there is none.
+  /// Returns the text of ca.pem, or an empty string if it is missing.
   [[nodiscard]] std::string trusted() const;
 
-  /// For the first node of a cluster: makes an authority where there is none, and a key where
-  /// either is missing. By its new key a node sees that its state does not know these files.
+  /// Prepares the first node of a cluster. Creates a CA if there is none, and a new node key if the
+  /// CA or the key is missing. The new key lets the node detect that its state does not match these
+  /// files.
   [[nodiscard]] done found(node_id self) const;
-  /// Whether renew() would sign this node's certificate.
+  /// Returns true if renew() would sign this node's certificate.
   [[nodiscard]] bool is_due(node_id self) const;
-  /// Signs it where it is missing, damaged or of a former authority. Does nothing where the
-  /// authority or this node's key cannot be read.
+  /// Signs this node's certificate if it is missing, damaged or from a previous CA. Does nothing if
+  /// the CA or the node key cannot be read.
   [[nodiscard]] done renew(node_id self) const;
-  /// Keeps that authority, and signs with it.
+  /// Stores `newest` as the CA, and signs this node's certificate with it.
   [[nodiscard]] done adopt(const authority& newest, node_id self) const;
-  /// Keeps a certificate, with its chain, that a member has signed.
+  /// Stores a certificate and chain that a member has signed.
   [[nodiscard]] done take(std::string_view certificate) const;
-  /// The same for a host that joins, with its key. What another cluster has left here goes.
+  /// Stores the key and certificate of a joining host, and removes another cluster's leftover
+  /// files.
   [[nodiscard]] done enter(std::string_view key, const std::string& certificate) const;
-  /// Writes newest-ca.pem. Until the node shows its new certificate, commands need the former one.
+  /// Writes newest-ca.pem. Call it only after the node presents its new certificate; until then,
+  /// commands need the previous CA.
   [[nodiscard]] done trust_newest() const;
 
-  /// The text of host.pem, which is signed anew where it has other names or a former authority.
+  /// Returns the text of host.pem, after signing it again if the names or the CA have changed.
   [[nodiscard]] tl::expected<std::string, error> host_certificate(
       const std::vector<std::string>& names) const;
 
-  /// The secret of the first word; empty: there is none.
+  /// Returns the secret of the initial join token, or an empty string if there is none.
   [[nodiscard]] std::string invitation() const;
   [[nodiscard]] done keep_invitation(std::string_view secret) const;
   void drop_invitation() const;

@@ -18,19 +18,20 @@
 namespace blixard::net {
 namespace {
 
-// What a record adds to its plain text, and what OpenSSL may keep of one that is half here.
+// The overhead of one record, and the most that OpenSSL may buffer of a partial record.
 constexpr std::size_t record_overhead_bytes = 256;
 constexpr std::size_t half_record_bytes = tls_stream::record_max_bytes + 2 * record_overhead_bytes;
-// A read goes on while there is room for this much after a half record.
+// Reading continues while this much space is left, in addition to a partial record.
 constexpr std::size_t worth_reading_bytes = 16 * 1024;
-// More than this held means that somebody makes this side talk (key updates) and does not read.
+// More buffered output than this means that the remote side triggers TLS replies (key updates)
+// without reading them.
 constexpr std::size_t held_max_bytes = 2 * tls_stream::sealed_max_bytes;
-// Each key update costs a derivation of keys. Nobody who means well sends two of them in a row.
+// Each key update costs a key derivation. A well-behaved peer never sends two in a row.
 constexpr std::uint32_t talk_max = 32;
 static_assert(byte_stream::read_min_bytes >= half_record_bytes + worth_reading_bytes);
 
 constexpr const char* one_authority =
-    "all nodes and clients of a cluster need certificates from the same authority (tls-ca)";
+    "all nodes and clients of a cluster need certificates from the same CA (--tls-ca)";
 
 bool is_tls_record(std::byte first) {
   const auto type = std::to_integer<int>(first);  // change_cipher_spec to application_data
@@ -47,15 +48,15 @@ void tls_scratch::make() {
   sealed.reserve(tls_stream::sealed_max_bytes + 8 * record_overhead_bytes);
 }
 
-/// A walk over regions.
+/// A position in a list of regions.
 class tls_stream::cursor {
  public:
   explicit cursor(std::span<const iovec> regions) noexcept : regions_(regions) {
     for (const auto& r : regions) left_ += r.iov_len;
   }
   [[nodiscard]] std::size_t left() const noexcept { return left_; }
-  /// The bytes up to the end of the present region; not empty while there are any left.
-  [[nodiscard]] std::span<std::byte> piece() noexcept {
+  /// Returns the rest of the current region. Empty only if no bytes are left.
+  [[nodiscard]] std::span<std::byte> current() noexcept {
     while (!regions_.empty() && regions_.front().iov_len == at_) {
       regions_ = regions_.subspan(1);
       at_ = 0;
@@ -71,11 +72,11 @@ class tls_stream::cursor {
 
  private:
   std::span<const iovec> regions_;
-  std::size_t at_ = 0;  // in the first of them
+  std::size_t at_ = 0;  // offset in the first region
   std::size_t left_ = 0;
 };
 
-// What OpenSSL takes for the network: reads come from `incoming_`, writes go to the scratch space.
+// OpenSSL's view of the network: it reads from `incoming_` and writes to the scratch space.
 struct tls_stream::memory_bio {
   static int read(BIO* bio, char* to, int n) {
     auto& in = static_cast<tls_stream*>(BIO_get_data(bio))->incoming_;
@@ -137,8 +138,8 @@ tls_stream::tls_stream(unique_fd fd, const tls_stream_options& options, ssl_ctx_
     SSL_set_accept_state(ssl_);
 }
 
-// Without a bound one that sends nothing but key updates, each smaller than a frame, would keep the
-// loop deriving keys for as long as it likes.
+// Limits consecutive key updates. Otherwise a peer that sends nothing else could keep the loop busy
+// deriving keys indefinitely.
 void tls_stream::count_talk(int content_type, std::byte first) noexcept {
   if (!ready_ || content_type != SSL3_RT_HANDSHAKE) return;
   if (first != std::byte{SSL3_MT_KEY_UPDATE} || ++talk_ <= talk_max) return;
@@ -146,8 +147,8 @@ void tls_stream::count_talk(int content_type, std::byte first) noexcept {
   incoming_ = {};
 }
 
-// Closed by choice: said so, where it can be said at once. Frames that were cut are noticed by the
-// other side's framing.
+// Sends close_notify if that is possible without waiting. The remote side's framing detects any
+// truncated frame.
 tls_stream::~tls_stream() {
   if (!ending_ && held() == 0) (void)finish_writing();
   SSL_free(ssl_);
@@ -162,8 +163,9 @@ io_result tls_stream::read(std::span<const iovec> into) noexcept {
   cursor to{into};
   const auto room = to.left();
   auto status = io_status::would_block;
-  // Opened text never exceeds what was received and the half record before it, so everything that
-  // is received here can be handed over here: nothing is left inside that no event would announce.
+  // Decrypted data never exceeds the bytes received plus one partial record. Reading only this much
+  // ensures that everything fits into `into`, so no data is left in OpenSSL without a readiness
+  // event.
   while (to.left() >= half_record_bytes + worth_reading_bytes) {
     const auto wanted = std::min(scratch_->wire.size(), to.left() - half_record_bytes);
     const auto n = ::recv(fd_.get(), scratch_->wire.data(), wanted, 0);
@@ -177,7 +179,7 @@ io_result tls_stream::read(std::span<const iovec> into) noexcept {
     incoming_ = std::span{scratch_->wire}.first(static_cast<std::size_t>(n));
     const auto before = to.left();
     open_records(to);
-    // What brings nothing to hand over waits for its next turn like everybody.
+    // Stop if the input produced no application data, so that it cannot monopolise the loop.
     if (outcome_->problem || static_cast<std::size_t>(n) < wanted || to.left() == before) break;
   }
   const bool pushed = push();  // handshake, alerts, key updates
@@ -188,17 +190,15 @@ io_result tls_stream::read(std::span<const iovec> into) noexcept {
   return result(pushed ? status : io_status::failed);
 }
 
-// The TCP stream is over (`error_`: how), and TLS has not said so.
+// Handles the end of the TCP stream without close_notify. `error_` holds the errno, if any.
 io_result tls_stream::end_of_stream() {
   if (ready_) return result(error_ != 0 ? io_status::failed : io_status::cut);
   refuse(tls_failure::closed, "it closed the connection during the TLS handshake",
-         options_.dials
-             ? "is that a Blixard node with the flags --tls-ca, --tls-cert and --tls-key?"
-             : "");
+         options_.dials ? "check that the address belongs to a Blixard node that uses TLS" : "");
   return result(io_status::refused);
 }
 
-// Feeds `incoming_` to OpenSSL and hands out what it opens.
+// Feeds `incoming_` to OpenSSL and writes the decrypted data to `to`.
 void tls_stream::open_records(cursor& to) {
   if (!heard_) {
     heard_ = true;
@@ -206,19 +206,19 @@ void tls_stream::open_records(cursor& to) {
   }
   if (!ready_ && !shake()) return;
   for (;;) {
-    const auto piece = to.piece();
-    CHECK(!piece.empty());  // see read()
+    const auto region = to.current();
+    CHECK(!region.empty());  // see read()
     ERR_clear_error();
     std::size_t n = 0;
-    const int done = SSL_read_ex(ssl_, piece.data(), piece.size(), &n);
+    const int done = SSL_read_ex(ssl_, region.data(), region.size(), &n);
     if (done != 1) return note_error(done);
     to.advance(n);
     talk_ = 0;
   }
 }
 
-// One step of the handshake with what is here. True: it is done, and the other side is who it
-// should be.
+// Advances the handshake with the available input. Returns true once it is complete and the remote
+// identity is valid.
 bool tls_stream::shake() {
   ERR_clear_error();
   const int done = SSL_do_handshake(ssl_);
@@ -241,27 +241,28 @@ void tls_stream::check_identity() {
   outcome_->key = key_of(certificate);
   outcome_->certificate_ends = end_of(certificate);
   if (const auto* chain = SSL_get0_verified_chain(ssl_); sk_X509_num(chain) > 1)
-    outcome_->authority = key_of(sk_X509_value(chain, 1)).substr(0, word::part_bytes);
+    outcome_->authority = key_of(sk_X509_value(chain, 1)).substr(0, token::part_bytes);
   if (!who)
     return refuse(tls_failure::wrong_identity, "its certificate does not name a node or a client",
-                  "a subject alternative name URI:blixard://node/ID or URI:blixard://client/NAME "
-                  "is needed");
+                  "the certificate needs the subject alternative name URI:blixard://node/ID or "
+                  "URI:blixard://client/NAME");
   if (options_.dials && who->as != certified::role::node)
     return refuse(tls_failure::wrong_identity,
-                  "it answers with the certificate of " + to_string(*who) + ", not of a node",
+                  "it presented the certificate of " + to_string(*who) + ", not a node certificate",
                   "check which address belongs to which node");
   if (options_.meant && who->node != *options_.meant)
-    return refuse(tls_failure::wrong_identity,
-                  "it has the certificate of " + to_string(*who) + " where node " +
-                      to_string(*options_.meant) + " was expected",
-                  "check which address belongs to which node, and which files each was given");
+    return refuse(
+        tls_failure::wrong_identity,
+        "it presented the certificate of " + to_string(*who) + ", but node " +
+            to_string(*options_.meant) + " was expected",
+        "check which address belongs to which node, and which certificate each node uses");
   outcome_->other = std::move(who);
 }
 
 io_result tls_stream::write(std::span<const iovec> from) noexcept {
   if (outcome_->problem) return result(io_status::refused);
   if (!ready_ && !from.empty()) {
-    // Begins the handshake of a dialler; everything later comes with reads.
+    // Starts the dialler's handshake; reads drive the remaining steps.
     if (!shake()) {
       if (!push()) return result(io_status::failed);
       if (outcome_->problem) return result(io_status::refused);
@@ -284,19 +285,19 @@ io_result tls_stream::write(std::span<const iovec> from) noexcept {
   return result(io_status::ok, all - left.left());
 }
 
-// Up to sealed_max_bytes into records that are as full as can be. False: a message of TLS itself is
-// half here, and nothing can be sealed before the rest of it was read.
+// Encrypts up to sealed_max_bytes into records that are as full as possible. Returns false if a TLS
+// control message is partly received and must be read first.
 bool tls_stream::seal(cursor& from) {
   ERR_clear_error();
   for (std::size_t sealed = 0; sealed < sealed_max_bytes && from.left() > 0;) {
     cursor behind = from;
-    std::span<const std::byte> record = behind.piece();
+    std::span<const std::byte> record = behind.current();
     if (record.size() < record_max_bytes && record.size() < behind.left()) {
-      std::size_t n = 0;  // gathered
+      std::size_t n = 0;  // bytes gathered so far
       while (n < record_max_bytes && behind.left() > 0) {
-        const auto piece = behind.piece();
-        const auto some = std::min(piece.size(), record_max_bytes - n);
-        std::memcpy(scratch_->plain.data() + n, piece.data(), some);
+        const auto region = behind.current();
+        const auto some = std::min(region.size(), record_max_bytes - n);
+        std::memcpy(scratch_->plain.data() + n, region.data(), some);
         behind.advance(some);
         n += some;
       }
@@ -321,7 +322,8 @@ bool tls_stream::seal(cursor& from) {
   return true;
 }
 
-// Sends what is sealed; what the socket does not take is held. False: the socket is broken.
+// Sends the encrypted output and buffers what the socket does not accept. Returns false if the
+// socket has failed.
 bool tls_stream::push() {
   auto& sealed = scratch_->sealed;
   if (!held_.empty()) {
@@ -366,7 +368,7 @@ std::size_t tls_stream::finish_writing() noexcept {
   return error_ == 0 ? held() : 0;
 }
 
-// The socket takes nothing more: perhaps the other side has said why before it closed.
+// After a failed send, reads any alert that the remote side sent before closing.
 void tls_stream::take_last_words() {
   const auto n = ::recv(fd_.get(), scratch_->wire.data(), scratch_->wire.size(), 0);
   if (n <= 0) return;
@@ -378,28 +380,29 @@ void tls_stream::take_last_words() {
   while (to.left() > 0) {
     std::size_t got = 0;
     ERR_clear_error();
-    const int done = SSL_read_ex(ssl_, to.piece().data(), to.piece().size(), &got);
+    const int done = SSL_read_ex(ssl_, to.current().data(), to.current().size(), &got);
     if (done != 1) return note_error(done);
     to.advance(got);
   }
 }
 
-// ---------------------------------------------------------------- what went wrong
+// ---------------------------------------------------------------- errors
 
 void tls_stream::refuse(tls_failure what, std::string message, std::string hint) {
   if (!outcome_->problem)
     outcome_->problem = tls_problem{what, std::move(message), std::move(hint)};
 }
 
-// The first byte is not TLS's. One that speaks frames is told what is missing, in frames.
+// Handles input that is not TLS. A client that sends plain frames gets an explanation as a frame.
 void tls_stream::refuse_plaintext() {
   if (!is_frame(incoming_.front()))
-    return refuse(tls_failure::plaintext, "it speaks neither TLS nor Blixard's protocol");
+    return refuse(tls_failure::plaintext, "it uses neither TLS nor the Blixard protocol");
   if (!options_.dials)
     (void)::send(fd_.get(), options_.plain_answer.data(), options_.plain_answer.size(),
                  MSG_NOSIGNAL);
-  refuse(tls_failure::plaintext, "it does not use TLS, but this side does",
-         "all nodes and clients of a cluster need --tls-ca, --tls-cert and --tls-key, or none");
+  refuse(
+      tls_failure::plaintext, "it does not use TLS, but this side does",
+      "set --tls-ca, --tls-cert and --tls-key on all nodes and clients of a cluster, or on none");
 }
 
 void tls_stream::note_error(int result) {
@@ -410,7 +413,7 @@ void tls_stream::note_error(int result) {
     default:
       break;
   }
-  // The layers below complain, too; what TLS makes of it comes last.
+  // Lower layers queue errors too; use the last error from the SSL layer.
   unsigned long code = 0;
   while (const auto next = ERR_get_error())
     if (ERR_GET_LIB(next) == ERR_LIB_SSL || code == 0) code = next;
@@ -423,28 +426,29 @@ void tls_stream::note_error(int result) {
   if (reason > SSL_AD_REASON_OFFSET) return note_alert(reason - SSL_AD_REASON_OFFSET);
   const char* said = ERR_reason_error_string(code);
   refuse(tls_failure::protocol,
-         std::string("TLS 1.3 does not work with it: ") + (said != nullptr ? said : "unknown"));
+         std::string("TLS 1.3 protocol error: ") + (said != nullptr ? said : "unknown"));
 }
 
 void tls_stream::note_verification(long code) {
   switch (code) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
-      return refuse(
-          tls_failure::expired, "its certificate has expired",
-          "renew it (`blixard certs` makes certificates for testing), or set the clocks right");
+      return refuse(tls_failure::expired, "its certificate has expired",
+                    "renew the certificate (`blixard certs` creates certificates for testing), or "
+                    "check the clocks of both hosts");
     case X509_V_ERR_CERT_NOT_YET_VALID:
       return refuse(tls_failure::expired, "its certificate is not valid yet",
-                    "set the clocks of both hosts right");
-    case X509_V_ERR_CERT_REJECTED:  // tls_credentials::trusting
-      return refuse(tls_failure::untrusted, "it is not a node of the cluster that this word is for",
-                    "check the address, or ask an admin of that cluster for a new word");
+                    "check the clocks of both hosts");
+    case X509_V_ERR_CERT_REJECTED:  // set by tls_credentials::trusting
+      return refuse(tls_failure::untrusted,
+                    "it is not a node of the cluster that issued this token",
+                    "check the address, or ask an admin of that cluster for a new token");
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-      return refuse(tls_failure::untrusted, "its certificate is from another authority",
+      return refuse(tls_failure::untrusted, "its certificate is from a different CA",
                     one_authority);
     default:
       return refuse(
@@ -454,24 +458,24 @@ void tls_stream::note_verification(long code) {
   }
 }
 
-// The other side has said no, and TLS has a number for why.
+// Translates a TLS alert from the remote side.
 void tls_stream::note_alert(int alert) {
   switch (alert) {
     case SSL_AD_CERTIFICATE_EXPIRED:
-      return refuse(tls_failure::refused, "it says that the certificate of this side has expired",
-                    "renew the file of --tls-cert, or set the clocks right");
+      return refuse(tls_failure::refused, "it rejected the local certificate as expired",
+                    "renew the certificate in --tls-cert, or check the clocks of both hosts");
     case SSL_AD_UNKNOWN_CA:
     case SSL_AD_DECRYPT_ERROR:
       return refuse(tls_failure::refused,
-                    "it says that the certificate of this side is from another authority",
+                    "it rejected the local certificate because it is from a different CA",
                     one_authority);
     case TLS13_AD_CERTIFICATE_REQUIRED:
-      return refuse(tls_failure::refused, "it requires a certificate from this side",
-                    "give --tls-ca, --tls-cert and --tls-key");
+      return refuse(tls_failure::refused, "it requires a client certificate",
+                    "pass --tls-ca, --tls-cert and --tls-key");
     default: {
       const char* said = SSL_alert_desc_string_long(alert);
-      return refuse(tls_failure::refused, std::string("it has ended the TLS connection: ") +
-                                              (said != nullptr ? said : "?"));
+      return refuse(tls_failure::refused,
+                    std::string("it closed the TLS connection: ") + (said != nullptr ? said : "?"));
     }
   }
 }

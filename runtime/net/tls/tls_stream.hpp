@@ -1,26 +1,26 @@
-// Bytes through mutual TLS 1.3, over memory instead of over the socket.
+// A byte_stream with mutual TLS 1.3.
 //
-//   connection ─ write ─► records of up to 16 KiB ─► sealed ─► one send ─► socket
-//              ◄─ read ── plain text ◄─ opened ◄──── recv ◄────────────── socket
+//   connection ─ write ─► records of up to 16 KiB ─► encrypt ─► one send ─► socket
+//              ◄─ read ── plain text ◄─ decrypt ◄──── recv ◄─────────────── socket
 //
-// OpenSSL reads from and writes to memory (a BIO of two spans); the socket calls are here. So one
-// turn's frames, which come gathered, become few full records and one send, and nothing blocks or
-// calls back. At most `sealed_max_bytes` are sealed ahead of the socket: what is sealed can no
-// longer be overtaken by a critical frame, so that is kept far below what the kernel takes ahead
-// (256 KiB) anyway.
+// OpenSSL reads and writes memory through a custom BIO, and this class makes the socket calls. The
+// frames of one turn thus become a few full records and one send, and nothing blocks or calls back.
+// At most `sealed_max_bytes` are encrypted ("sealed") ahead of the socket. A critical frame cannot
+// overtake encrypted data, so this limit is far below the 256 KiB that the kernel buffers anyway.
 //
-// The handshake happens inside the first reads and writes. Nothing of the caller's leaves, and
-// nothing is handed to it, before the other side's certificate was verified: chain, dates, use, and
-// whose it is; only who dials may have none. `tls_outcome` then says who that is, or what was
-// wrong, in words for a person.
+// The handshake runs inside the first reads and writes. No application data is sent or delivered
+// until the remote certificate has been verified: chain, validity period, purpose and identity.
+// Only the dialling side may omit its certificate. `tls_outcome` then holds the remote identity or
+// a readable error.
 //
-// End: close_notify, then the end of the TCP stream. Without the first the stream was cut
-// (io_status::cut): whoever sits between could have done that. Each direction ends alone.
+// Each direction ends separately, with close_notify followed by the end of the TCP stream. A stream
+// that ends without close_notify is reported as io_status::cut, because an attacker could have
+// truncated it.
 //
-// Memory: scratch space is shared by all streams of a thread; a stream itself holds what the socket
-// did not take (at most sealed_max_bytes and the records' overhead) and OpenSSL's state (about
-// 40 KiB in the handshake, up to 190 where the other side announces a large message; less when
-// idle: buffers are let go).
+// Memory: all streams of a thread share their scratch space. A stream holds only unsent output (at
+// most sealed_max_bytes plus record overhead) and OpenSSL's state. That state is about 40 KiB
+// during the handshake, up to 190 KiB if the remote side announces a large message, and less when
+// idle.
 #pragma once
 
 #include <cstdint>
@@ -42,44 +42,46 @@ struct ssl_ctx_st;
 
 namespace blixard::net {
 
-/// Why two sides do not talk. Texts speak of the other side as "it".
+/// Why a TLS connection failed. Callers prefix the message with the remote side's name or address,
+/// so the message refers to the remote side as "it".
 struct tls_problem {
   tls_failure what = tls_failure::protocol;
-  std::string message;  // "its certificate has expired"
+  std::string message;  // for example "its certificate has expired"
   std::string hint;     // may be empty
 };
 
-/// What became of a handshake; outlives the stream.
+/// The result of a handshake. Outlives the stream.
 struct tls_outcome {
-  // Once the handshake is done. A dialler always has one then; a listener has none of a dialler
-  // without a certificate, whose hello must have a token.
+  // The remote identity, set when the handshake completes. On the accepting side it stays empty if
+  // the client has no certificate; that client's hello must then contain a token.
   std::optional<certified> other;
-  std::string key;                    // with `other`, as proof's
-  std::int64_t certificate_ends = 0;  // the same
-  std::string authority;  // with `other`: the key that has signed it, as word::authority
-  std::optional<tls_problem> problem;  // before `other`: refused; after: the stream broke
+  std::string key;                    // set with `other`; see proof::key
+  std::int64_t certificate_ends = 0;  // set with `other`; see proof::certificate_ends
+  std::string authority;  // set with `other`; the issuing CA's fingerprint, as in token::authority
+  std::optional<tls_problem> problem;  // why the handshake failed or, later, the stream broke
 };
 
-/// Space that the streams of one thread use in turn.
+/// Scratch buffers shared by all streams of one thread.
 struct tls_scratch {
-  /// Before the first stream.
+  /// Allocates the buffers. Call before creating the first stream.
   void make();
-  std::vector<std::byte> wire;    // from the socket
-  std::vector<std::byte> plain;   // small pieces of one record
-  std::vector<std::byte> sealed;  // for the socket; empty between calls
+  std::vector<std::byte> wire;    // bytes received from the socket
+  std::vector<std::byte> plain;   // small regions gathered into one record
+  std::vector<std::byte> sealed;  // encrypted output; empty between calls
 };
 
 struct tls_stream_options {
-  bool dials = false;  // else: accepts
-  // Of a dialler: the node that must answer; nothing: any node. Who accepts takes any certificate
-  // of the authority and judges the hello.
+  bool dials = false;  // true on the dialling side, false on the accepting side
+  // On the dialling side, the node that must answer; nullopt accepts any node. The accepting side
+  // allows any certificate from the CA and validates the hello instead.
   std::optional<node_id> meant;
-  // Who accepts says this to one that speaks frames without TLS, before it closes; outlives the
-  // stream.
+  // The reply that the accepting side sends, before closing, to a client that sends frames without
+  // TLS. Must outlive the stream.
   std::string_view plain_answer;
-  // A new key for what this side sends after so many records; RFC 8446 (5.5) allows AES-GCM 2^24.5.
+  // The sending key is updated after this many records. RFC 8446, section 5.5, allows 2^24.5 for
+  // AES-GCM.
   std::uint32_t records_per_key = 1U << 22;
-  // Sets up what differs from the context, before the handshake; empty: nothing does.
+  // Optional callback that configures the connection before the handshake.
   std::function<void(ssl_st*)> prepare;
 };
 
@@ -88,7 +90,7 @@ class tls_stream final : public byte_stream {
   static constexpr std::size_t record_max_bytes = 16 * 1024;
   static constexpr std::size_t sealed_max_bytes = 4 * record_max_bytes;
 
-  /// `context` is kept alive by OpenSSL's own count.
+  /// OpenSSL's reference count keeps `context` alive.
   tls_stream(unique_fd fd, const tls_stream_options& options, ssl_ctx_st* context,
              tls_scratch& scratch, std::shared_ptr<tls_outcome> outcome);
   ~tls_stream() override;
@@ -102,7 +104,7 @@ class tls_stream final : public byte_stream {
   [[nodiscard]] int fd() const noexcept override { return fd_.get(); }
 
  private:
-  struct memory_bio;  // the callbacks that OpenSSL gets
+  struct memory_bio;  // the BIO callbacks for OpenSSL
   class cursor;
 
   [[nodiscard]] bool shake();
@@ -126,14 +128,14 @@ class tls_stream final : public byte_stream {
   tls_scratch* scratch_;
   const std::shared_ptr<tls_outcome> outcome_;
   ssl_st* ssl_;
-  std::span<const std::byte> incoming_;  // what OpenSSL may read now
-  std::vector<std::byte> held_;          // sealed, and not taken by the socket
+  std::span<const std::byte> incoming_;  // received bytes that OpenSSL has not read yet
+  std::vector<std::byte> held_;          // encrypted output that the socket has not accepted
   std::size_t held_sent_ = 0;
-  std::uint32_t records_ = 0;  // sealed with the present key
-  std::uint32_t talk_ = 0;     // messages of TLS itself since the last that brought something
-  int error_ = 0;              // errno of a send that failed
+  std::uint32_t records_ = 0;  // records encrypted with the current key
+  std::uint32_t talk_ = 0;     // key updates received since the last application data
+  int error_ = 0;              // errno of a failed send
   bool heard_ = false;
-  bool ready_ = false;   // both sides are verified
+  bool ready_ = false;   // the handshake and the identity check succeeded
   bool ending_ = false;  // finish_writing was called
 };
 

@@ -1,5 +1,5 @@
-// See token.hpp. The second byte says how many addresses follow and which of them are IPv6, so the
-// length of a word is known from its beginning: one that is cut can be told from a mistyped one.
+// The second byte of a token holds the number of addresses and which of them are IPv6. The length
+// is therefore known from the start, so a truncated token can be distinguished from a mistyped one.
 #include "runtime/net/tls/token.hpp"
 
 #include <arpa/inet.h>
@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::string_view word_prefix = "blx1";
 constexpr std::string_view base32_digits = "abcdefghijklmnopqrstuvwxyz234567";  // RFC 4648
-constexpr std::size_t head_bytes = 2;  // kind; the number of addresses << 4 | a bit for each IPv6
+constexpr std::size_t head_bytes = 2;  // kind; address count << 4 | one bit per IPv6 address
 constexpr std::size_t sum_bytes = 4;
 constexpr std::size_t port_bytes = 2;
 
@@ -34,7 +34,7 @@ std::string to_base32(std::string_view bytes) {
   return out;
 }
 
-/// @pre all are base32_digits.
+/// @pre Every character is in base32_digits.
 std::string from_base32(std::string_view digits) {
   std::string out;
   unsigned held = 0;
@@ -51,7 +51,7 @@ std::string from_base32(std::string_view digits) {
 
 std::string check_sum(std::string_view bytes) { return hash_of_secret(bytes).substr(0, sum_bytes); }
 
-/// Without what terminals, mails and chats put around it and into it.
+/// Removes the whitespace and quotes that terminals, mail and chat add, and converts to lower case.
 std::string as_meant(std::string_view pasted) {
   // No-break space, and the typographic quotes.
   constexpr std::array<std::string_view, 5> wide{"\u00a0", "\u2018", "\u2019", "\u201c", "\u201d"};
@@ -67,7 +67,7 @@ std::string as_meant(std::string_view pasted) {
   return out;
 }
 
-/// 4 or 16 bytes; none of a name.
+/// Returns the 4 or 16 bytes of a numeric address, or an empty string for a host name.
 std::string numeric_host(const std::string& host) {
   std::array<char, 16> bytes{};
   if (::inet_pton(AF_INET, host == "localhost" ? "127.0.0.1" : host.c_str(), bytes.data()) == 1)
@@ -76,17 +76,17 @@ std::string numeric_host(const std::string& host) {
   return {};
 }
 
-/// The bytes of each host, by the second byte of a word.
+/// Returns the size of each address, given the second byte of a token.
 std::vector<std::size_t> host_sizes(char shape) {
   const unsigned bits = static_cast<unsigned char>(shape);
-  std::vector<std::size_t> out(std::min<std::size_t>(bits >> 4U, word::addresses_max));
+  std::vector<std::size_t> out(std::min<std::size_t>(bits >> 4U, token::addresses_max));
   for (std::size_t i = 0; i < out.size(); ++i) out[i] = (bits >> i & 1U) != 0 ? 16 : 4;
   return out;
 }
 
-/// How many digits a word has that begins with these bytes.
+/// Returns the number of base32 digits in a token that starts with these bytes.
 std::size_t digits_of(std::string_view bytes) {
-  auto size = head_bytes + 2 * word::part_bytes + sum_bytes;
+  auto size = head_bytes + 2 * token::part_bytes + sum_bytes;
   if (bytes.size() >= head_bytes)
     for (const auto host : host_sizes(bytes[1])) size += host + port_bytes;
   return (size * 8 + 4) / 5;
@@ -100,13 +100,13 @@ endpoint endpoint_from(std::string_view bytes) {
   return {text.data(), static_cast<std::uint16_t>(at(host) << 8U | at(host + 1))};
 }
 
-tl::unexpected<error> no_word(std::string why, std::string hint = "copy all of it again") {
+tl::unexpected<error> no_word(std::string why, std::string hint = "copy the whole token again") {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(why), std::move(hint)));
 }
 
 }  // namespace
 
-std::string word::text() const {
+std::string token::text() const {
   CHECK_EQ(authority.size(), part_bytes);
   CHECK_EQ(secret.size(), part_bytes);
   std::string where;
@@ -126,28 +126,30 @@ std::string word::text() const {
   return std::string(word_prefix) + to_base32(bytes + check_sum(bytes));
 }
 
-tl::expected<word, error> word::parse(std::string_view text) {
+tl::expected<token, error> token::parse(std::string_view text) {
   const auto meant = as_meant(text);
   if (meant.empty() || !word_prefix.starts_with(meant.substr(0, word_prefix.size())))
-    return no_word("this is not a word: a word begins with " + std::string(word_prefix),
-                   "`token create NAME` makes one for a person, `node invite` one for a host");
+    return no_word(
+        "this is not a token: a token starts with " + std::string(word_prefix),
+        "create an access token with `token create NAME`, or a join token with `node invite`");
   const auto digits = std::string_view{meant}.substr(std::min(meant.size(), word_prefix.size()));
   if (const auto at = digits.find_first_not_of(base32_digits); at != std::string_view::npos)
     return no_word("character " + std::to_string(word_prefix.size() + at + 1) +
-                   " of the word is wrong");
+                   " of the token is invalid");
   const auto bytes = from_base32(digits);
   if (digits.size() < digits_of(bytes))
-    return no_word("the word is cut: it ends after " + std::to_string(meant.size()) +
+    return no_word("the token is truncated: it ends after " + std::to_string(meant.size()) +
                    " characters");
   if (digits.size() > digits_of(bytes))
-    return no_word("the word has more characters than it should", "copy the word alone");
+    return no_word("the token is too long", "copy only the token");
   const auto body = bytes.substr(0, bytes.size() - sum_bytes);
   if (to_base32(body + check_sum(body)) != digits)
-    return no_word("a character of the word is wrong");
-  word out;
+    return no_word("the token contains a wrong character");
+  token out;
   out.is = static_cast<kind>(body[0]);
   if (out.is != kind::invitation && out.is != kind::token)
-    return no_word("a later version of Blixard has made this word", "update Blixard on this host");
+    return no_word("this token was created by a newer version of Blixard",
+                   "update Blixard on this host");
   std::string_view rest = body;
   const auto take = [&rest](std::size_t n) {
     return std::exchange(rest, rest.substr(n)).substr(0, n);
@@ -161,8 +163,8 @@ tl::expected<word, error> word::parse(std::string_view text) {
 }
 
 std::string draw_secret() {
-  std::string out(word::part_bytes, '\0');
-  // So few bytes come whole, once the kernel has any.
+  std::string out(token::part_bytes, '\0');
+  // A request this small is never partly filled.
   while (::getrandom(out.data(), out.size(), 0) < 0) CHECK_EQ(errno, EINTR);
   return out;
 }

@@ -1,10 +1,11 @@
-// A word: all that a host needs to join a cluster, or a person to log in to it.
+// A token: everything that a host needs to join a cluster, or a user needs to log in to it.
 //
-//   blx1 + base32 of | kind | authority, 16 bytes | secret, 16 | up to 4 addresses | check sum |
+//   blx1 + base32 of | kind | CA fingerprint, 16 bytes | secret, 16 | up to 4 addresses | checksum
+//   |
 //
-// Lower-case letters and digits only, so that a double click takes all of it. The authority proves
-// the cluster to who has the word, the secret proves them to the cluster; the log has only the
-// secret's hash. Pure.
+// The text has only lower-case letters and digits, so that a double click selects all of it. The CA
+// fingerprint authenticates the cluster to the token's holder, and the secret authenticates the
+// holder to the cluster. The Raft log stores only the secret's hash.
 #pragma once
 
 #include <cstddef>
@@ -19,25 +20,26 @@
 
 namespace blixard::net {
 
-struct word {
+struct token {
   enum class kind : std::uint8_t { invitation = 1, token = 2 };
   static constexpr std::size_t part_bytes = 16;
   static constexpr std::size_t addresses_max = 4;
 
   kind is = kind::token;
-  std::string authority;  // the first part_bytes of the hash of its key (tls_identity.hpp)
-  std::string secret;     // part_bytes
-  std::vector<endpoint> addresses;  // numeric; those beyond addresses_max are left out
+  std::string authority;            // first part_bytes of the SHA-256 of the CA's public key
+  std::string secret;               // part_bytes long
+  std::vector<endpoint> addresses;  // numeric; only the first addresses_max are encoded
 
   [[nodiscard]] std::string text() const;
-  /// As people paste it: blanks, line ends and quotes around or in it, and capitals, do not matter.
-  /// invalid_argument: it is no word, is cut, or has a wrong character. No message repeats it.
-  [[nodiscard]] static tl::expected<word, error> parse(std::string_view text);
+  /// Parses a pasted token, ignoring whitespace, quotes and letter case. Fails with
+  /// invalid_argument if the text is not a token, is truncated, or has a wrong character. Error
+  /// messages never quote the text.
+  [[nodiscard]] static tl::expected<token, error> parse(std::string_view text);
 };
 
-/// For word::secret, from the kernel.
+/// Returns a random secret from the kernel, for token::secret.
 [[nodiscard]] std::string draw_secret();
-/// pb::Token.hash of it.
+/// Returns the hash of a secret, as stored in pb::Token.hash.
 [[nodiscard]] std::string hash_of_secret(std::string_view secret);
 
 }  // namespace blixard::net

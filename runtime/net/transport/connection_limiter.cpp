@@ -6,19 +6,19 @@
 namespace blixard::net {
 namespace {
 
-// Without a hello, and refused without having read why: so many each where many clients are
-// allowed, and `few_strangers` where few are.
+// Limits for connections without a hello, and for refused connections that have not closed yet.
+// With a small clients_max, both shrink, down to `few_strangers`.
 constexpr std::size_t greeting_max = 256;
 constexpr std::size_t refusals_at_once = 64;
 constexpr std::size_t few_strangers = 16;
-// A peer whose connection was lost may know that before this node does.
+// Two, because a peer may notice a lost connection and redial before this node notices.
 constexpr std::size_t connections_per_peer_and_channel = 2;
-// Peers that are not members as far as this node knows: new ones, and those that were removed.
+// Limit for peers that are not members according to this node: new and removed nodes.
 constexpr std::size_t unknown_peers_max = 64;
-// A client with less than this queued is not blamed when all queues together are too long, as long
-// as all clients may have so much.
+// When the send queues are too large in total, a client with less than this queued is not closed,
+// provided that every client could have this much.
 constexpr std::size_t blameless_queue_bytes = 1 * limits::MiB;
-// Of the room for answers that is left, one connection may have this part waiting.
+// One connection may queue this fraction (1/16) of the remaining space for answers.
 constexpr std::size_t answers_share = 16;
 constexpr std::uint64_t telling_period_ns = 10'000'000'000;
 constexpr unsigned told_per_period = 5;
@@ -33,8 +33,7 @@ connection_limiter::connection_limiter(connection_shared& shared, const transpor
                                        transport_handler& handler, const dialler& peers)
     : shared_(shared), config_(config), handler_(handler), members_(peers) {}
 
-// A peer says hello as soon as it is connected: of those that have not, the one that has had the
-// most time for it goes.
+// A real peer sends its hello immediately, so at the limit the oldest silent connection is closed.
 void connection_limiter::came(session& s) {
   if (greeting_.size() >= strangers_max(config_, greeting_max))
     greeting_.front()->close(close_reason::crowded_out);
@@ -86,7 +85,7 @@ void connection_limiter::count_as(session& s, standing next) {
   if (next == standing::peer) peers_.push_back(&s);
   if (next == standing::client) shared_.counters.clients.add(1);
   if (next == standing::refused) ++refused_;
-  s.set_standing(next);
+  s.set_counted_as(next);
 }
 
 void connection_limiter::refused(const session& s, const error& why) {
@@ -103,8 +102,8 @@ void connection_limiter::refused(const session& s, const error& why) {
   handler_.on_stranger(s.info().remote, why, std::exchange(untold_, 0));
 }
 
-// Beyond half of the bound for all queues, a client may have no more than its share of the other
-// half: then all of them together stay within the bound.
+// Once the queues exceed half of the total limit, each client is limited to an equal share of the
+// other half. That keeps the sum within the limit.
 bool connection_limiter::has_too_much(const session& s) const {
   if (s.info().role != peer_role::client) return false;
   const auto half = config_.send_total_max_bytes / 2;
@@ -115,7 +114,8 @@ bool connection_limiter::has_too_much(const session& s) const {
   return s.conn().queued_bytes() > std::min<std::size_t>(blameless_queue_bytes, half / clients);
 }
 
-// Who reads all that it gets is served, whatever others leave lying: has_too_much bounds the sum.
+// A connection with an empty queue is always served, however much others have queued. has_too_much
+// bounds the total.
 bool connection_limiter::takes_answers(const session& s) const {
   if (!s.open()) return false;
   const auto own = s.conn().queued_bytes(priority::normal);

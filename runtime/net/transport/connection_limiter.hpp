@@ -1,14 +1,13 @@
-// Which accepted connections may stay, and how much may wait for each to be sent.
+// Limits the number of accepted connections and the size of their send queues.
 //
 //   accepted ─► greeting ─► client     at most clients_max
-//                  │    ├─► peer       a member: two per channel; all that are no members: 64
-//                  │    └─► refused    until it has read why, if few others are doing that
-//                  └─► closed, when it is the oldest of too many that say nothing
+//                  │    ├─► peer       two per channel for each member; 64 for all non-members
+//                  │    └─► refused    kept open to read the reason, unless there are too many
+//                  └─► closed          the oldest, if too many have not sent a hello
 //
-// Each kind is counted apart: no number of clients, nor of strangers that say nothing, keeps a peer
-// out.
+// Each kind is counted separately, so neither clients nor silent connections can lock out a peer.
 //
-// The loop's thread only.
+// Loop thread only.
 #pragma once
 
 #include <cstddef>
@@ -22,23 +21,23 @@ namespace blixard::net {
 
 class connection_limiter {
  public:
-  /// `peers` says who is a member.
+  /// `peers` determines which nodes are members.
   connection_limiter(connection_shared& shared, const transport_config& config,
                      transport_handler& handler, const dialler& peers);
 
-  /// Was accepted, and has not said hello.
+  /// Counts a new connection that has not sent its hello yet.
   void came(session& s);
-  /// Has said a hello that is right: whether there is room for it. From then on it counts as what
-  /// it is; a member's oldest connection makes room.
+  /// Called after a valid hello. Returns false if the limit for the connection's role is reached. A
+  /// member is always admitted; its oldest connection is closed if necessary.
   [[nodiscard]] bool let_in(session& s);
-  /// Whether one that is refused may stay until it has read why.
+  /// Returns true if a refused connection may stay open until it has read the reason.
   [[nodiscard]] bool may_wait_until_told(session& s);
-  /// Tells the handler why somebody was not let in; a few of many only.
+  /// Reports a refused connection to the handler. Rate-limited.
   void refused(const session& s, const error& why);
-  /// Was closed.
+  /// Stops counting a closed connection.
   void left(session& s);
 
-  /// All queues together are too long, and this client has more than its share of them.
+  /// Returns true if the send queues are too large in total and this client exceeds its share.
   [[nodiscard]] bool has_too_much(const session& s) const;
   /// See transport::takes_answers.
   [[nodiscard]] bool takes_answers(const session& s) const;
@@ -51,14 +50,14 @@ class connection_limiter {
   const transport_config& config_;
   transport_handler& handler_;
   const dialler& members_;
-  std::vector<session*> greeting_;  // the oldest first
+  std::vector<session*> greeting_;  // oldest first
   std::vector<session*> peers_;
   std::size_t refused_ = 0;
 
-  // What a stranger can cause as often as it likes is told a few times per period.
+  // Anyone can provoke a refusal, so only a few are reported per period.
   std::uint64_t period_begin_ns_ = 0;
-  unsigned told_ = 0;         // in this period
-  std::uint64_t untold_ = 0;  // since the last that was told
+  unsigned told_ = 0;         // refusals reported in this period
+  std::uint64_t untold_ = 0;  // refusals suppressed since the last report
 };
 
 }  // namespace blixard::net

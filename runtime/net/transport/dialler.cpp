@@ -10,10 +10,10 @@ namespace blixard::net {
 namespace {
 
 constexpr std::uint64_t same_refusal_ns = 60'000 * ns_per_ms;
-// Trying soon again does not help one that is refused, but a person may repair it.
+// After a refusal, retry at the longest backoff: only an operator can fix the cause.
 constexpr std::uint32_t failures_when_refused = 16;
 
-/// The peer of that id, if it is a member.
+/// Returns the peer with this ID, or null if it is not a member.
 template <class Peers>
 auto* member(Peers& peers, node_id id) {
   const auto found = peers.find(id);
@@ -30,12 +30,12 @@ dialler::dialler(connection_shared& shared, const transport_config& config,
       open_(std::move(open)),
       random_(config.seed) {}
 
-// ---------------------------------------------------------------- who is a peer, and where
+// ---------------------------------------------------------------- peers and their addresses
 
 void dialler::set_peer(node_id id, const address& where) {
   if (id == config_.self || !id) return;
   auto& p = peers_[id];
-  const bool moved = p.at.know(where, is_up(p)) && !p.override_;
+  const bool moved = p.at.set_recorded(where, is_up(p)) && !p.override_;
   const bool added = !p.member;
   p.id = id;
   p.member = true;
@@ -45,7 +45,7 @@ void dialler::set_peer(node_id id, const address& where) {
 void dialler::hear_of(node_id id, const address& where) {
   auto* p = member(peers_, id);
   if (p == nullptr || !can_be_dialled(where)) return;
-  if (p->at.hear(where, is_up(*p)) && !p->override_) redial(*p);
+  if (p->at.set_reported(where, is_up(*p)) && !p->override_) redial(*p);
 }
 
 bool dialler::is_up(const peer& p) {
@@ -121,7 +121,8 @@ void dialler::redial(peer& p) {
   dial(p, channel::main);
 }
 
-// Closes without the retry that follows a loss: the links know nothing of their sessions any more.
+// Closes both links without scheduling a retry. lost() ignores the sessions, because they are
+// detached first.
 void dialler::hang_up(peer& p) {
   for (auto& l : p.links) {
     shared_.io.cancel(l.retry);
@@ -131,7 +132,7 @@ void dialler::hang_up(peer& p) {
   }
 }
 
-// Nothing where there is a link already.
+// Does nothing if the link already has a session.
 void dialler::dial(peer& p, channel c) {
   link& l = p.of(c);
   if (stopped_ || l.via != nullptr) return;
@@ -154,7 +155,7 @@ void dialler::lost(const session& s) {
   const auto c = s.info().chan;
   peer& p = peers_.at(s.info().node);
   link& l = p.of(c);
-  if (l.via != &s) return;  // hung up on purpose
+  if (l.via != &s) return;  // closed by close_links
   l.via = nullptr;
   const auto why = s.why_closed();
   if (why == close_reason::idle) return;

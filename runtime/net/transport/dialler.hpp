@@ -1,12 +1,13 @@
-// The links to the peers: dialled, and dialled again when they are lost.
+// Opens the outgoing connections (links) to peers, and reconnects when they are lost.
 //
-// A peer has two. MAIN is dialled as soon as the peer is known, BULK by the first frame for it;
-// BULK is closed when it was idle. One attempt at a time per link.
+// Each peer has two links. MAIN is dialled as soon as the peer is known. BULK is dialled when the
+// first frame is sent on it, and closed when idle. Each link has at most one attempt in progress.
 //
-// After a loss or a failure a link waits: 20 ms, doubled up to 1 s, half of it jitter. It does not
-// wait any longer once the peer itself has dialled this node: it is back.
+// After a loss or a failed attempt, a link backs off for 20 ms, doubling up to 1 s; half of the
+// delay is jitter. The backoff ends early if the peer dials this node, which shows that it is up
+// again.
 //
-// The loop's thread only.
+// Loop thread only.
 #pragma once
 
 #include <array>
@@ -27,7 +28,7 @@ namespace blixard::net {
 
 class dialler {
  public:
-  /// Makes a session of a socket that is being connected.
+  /// Creates a session for a socket whose connect is in progress.
   using opener = std::function<session&(const connection_info&, unique_fd)>;
 
   dialler(connection_shared& shared, const transport_config& config, transport_handler& handler,
@@ -41,39 +42,40 @@ class dialler {
   [[nodiscard]] std::optional<peer_status> status(node_id id) const;
   [[nodiscard]] std::vector<peer_status> peers() const;
 
-  /// set_peer was called for it, and remove_peer was not.
+  /// Returns true between set_peer and remove_peer.
   [[nodiscard]] bool is_member(node_id id) const;
-  /// The session that takes frames for a peer, perhaps one that is being connected; null: none.
+  /// Returns the session for sending to a peer, which may still be connecting, or null if there is
+  /// none.
   [[nodiscard]] const session* find(node_id id, channel c) const;
-  /// The same, and a link that is neither there nor waiting is dialled for it.
+  /// Like find(), but first dials the link if it has no session and is not backing off.
   [[nodiscard]] session* reach(node_id id, channel c);
 
-  /// Of a session that was dialled: its handshake is done; it was closed; it was refused, or the
-  /// peer was. The handler hears the same reason again after a while only.
+  /// Events of an outgoing session: the handshake completed, the session closed, or one side
+  /// refused the other. The same refusal is reported to the handler at most once a minute.
   void came_up(const session& s);
   void lost(const session& s);
   void refused(const session& s, const error& why);
-  /// The peer has dialled this node.
+  /// Ends the backoff, because the peer has dialled this node.
   void is_back(node_id id);
 
-  /// Dials no more. The links that are up stay.
+  /// Stops dialling. Established links stay open.
   void stop();
 
  private:
   struct link {
-    session* via = nullptr;  // from the first attempt on
-    bool waiting = false;    // the last attempt failed, and the back-off is not over
+    session* via = nullptr;  // set from the start of an attempt
+    bool waiting = false;    // backing off after a failure
     timer_id retry;
-    std::uint32_t failures = 0;  // attempts in a row
-    std::string refusal;         // as it was told last
+    std::uint32_t failures = 0;  // consecutive failed attempts
+    std::string refusal;         // the refusal last reported
     std::uint64_t refusal_ns = 0;
   };
   struct peer {
     node_id id;
-    peer_address at;                   // from set_peer and hear_of
+    peer_address at;                   // from set_peer and add_address_hint
     std::optional<address> override_;  // from set_override
     bool member = false;
-    std::array<link, 2> links;  // by channel
+    std::array<link, 2> links;  // indexed by channel
     [[nodiscard]] const address& where() const noexcept {
       return override_ ? *override_ : at.now();
     }

@@ -18,21 +18,23 @@ static_assert(static_cast<int>(channel::bulk) == pb::Hello::BULK);
 std::optional<error> judge_cluster(const hello& theirs, const local_identity& us) {
   if (may_be_one(theirs.cluster, us.cluster) || injected(recovery_bug::strangers_let_in))
     return std::nullopt;
-  auto why = "cluster " + hex_digits(us.cluster.value()) + " does not talk to members of cluster " +
+  auto why = "cluster " + hex_digits(us.cluster.value()) + " does not accept members of cluster " +
              hex_digits(theirs.cluster.value());
-  // No hint: the other side hears the message alone.
+  // The advice is part of the message, because hints are not sent to the remote side.
   if (are_generations(theirs.cluster, us.cluster))
     return make_error(errc::permission_denied, why + ": " + how_to_come_over);
-  return make_error(errc::permission_denied, std::move(why),
-                    "check the addresses and the data directories: they belong to two clusters");
+  return make_error(
+      errc::permission_denied, std::move(why),
+      "check the addresses and the data directories: these nodes belong to different clusters");
 }
 
 std::optional<error> judge_level(const hello& theirs, const local_identity& us) {
-  // A guard is as old as its VM, and the nodes go on without it: it only writes disks.
+  // Disk connections are exempt: a guard runs the version that its VM was started with, and it only
+  // writes disks.
   if (theirs.role == peer_role::client || theirs.chan == channel::disk) return std::nullopt;
   if (theirs.level >= us.level) return std::nullopt;
   return make_error(errc::unsupported,
-                    "the version on node " + to_string(theirs.node) + " supports level " +
+                    "the version on node " + to_string(theirs.node) + " supports feature level " +
                         std::to_string(theirs.level) + ", but the cluster is at level " +
                         std::to_string(us.level),
                     "update Blixard on that node to the version of the other members");
@@ -84,7 +86,7 @@ std::optional<hello> decode_hello(std::span<const std::byte> bytes) {
   h.packs = m.packs();
   h.level = m.level();
   h.token = m.token();
-  // A code of a later version still refuses.
+  // An unknown code from a newer version still counts as a refusal.
   h.refusal = m.error() < errc_count ? static_cast<errc>(m.error()) : errc::internal;
   h.refusal_message = m.error_message();
   return h;
@@ -102,16 +104,16 @@ std::optional<error> judge_dialler(const hello& theirs, const local_identity& us
         "this is node " + to_string(us.self) + ", not node " + to_string(theirs.expected_node),
         "check which address belongs to which node");
   if (theirs.role == peer_role::client) return std::nullopt;
-  if (!theirs.node) return make_error(errc::invalid_argument, "a peer must say its node id");
+  if (!theirs.node) return make_error(errc::invalid_argument, "a peer must send its node ID");
   if (theirs.node == us.self)
-    return make_error(errc::invalid_argument,
-                      "node " + to_string(us.self) + " is this node: two nodes have the same id",
+    return make_error(errc::invalid_argument, "two nodes have the same ID: " + to_string(us.self),
                       "give every node its own --id");
   return judge_level(theirs, us);
 }
 
 bool misses_us(const hello& theirs, const local_identity& us) {
-  // Guards of VMs dial for copies of disks, and may outlive the cluster for a while.
+  // Only MAIN connections count. Guards dial for disk replication, and may briefly outlive their
+  // cluster.
   const bool is_member = theirs.role == peer_role::peer && theirs.chan == channel::main;
   return is_member && theirs.expected_node == us.self && !may_be_one(theirs.cluster, us.cluster) &&
          !are_generations(theirs.cluster, us.cluster);
@@ -128,14 +130,14 @@ std::optional<error> judge_listener(const hello& theirs, const local_identity& u
   if (auto wrong = judge_cluster(theirs, us)) return wrong;
   if (meant && theirs.node != meant)
     return make_error(errc::not_found,
-                      "node " + to_string(theirs.node) + " answered where node " +
-                          to_string(meant) + " was expected",
+                      "node " + to_string(theirs.node) + " answered, but node " + to_string(meant) +
+                          " was expected",
                       "check which address belongs to which node");
   return judge_level(theirs, us);
 }
 
 bool has_token(const hello& theirs) noexcept {
-  return theirs.role == peer_role::client && theirs.token.size() == word::part_bytes;
+  return theirs.role == peer_role::client && theirs.token.size() == token::part_bytes;
 }
 
 std::optional<error> judge_certificate(const hello& theirs, const certified& by) {
@@ -144,14 +146,14 @@ std::optional<error> judge_certificate(const hello& theirs, const certified& by)
   return make_error(
       errc::permission_denied,
       "the certificate of " + to_string(by) + " is not valid for node " + to_string(theirs.node),
-      "every node needs a certificate of its own: URI:blixard://node/ID");
+      "every node needs its own certificate, with URI:blixard://node/ID");
 }
 
 error unknown_key_error(node_id self, node_id peer) {
   return make_error(
       errc::unauthenticated,
-      "node " + to_string(self) + " does not know node " + to_string(peer) + " by this key",
-      "if it has just joined, it gets in as soon as a member confirms the key");
+      "node " + to_string(self) + " does not recognise the key of node " + to_string(peer),
+      "a node that has just joined is accepted as soon as a member confirms its key");
 }
 
 std::optional<listener_rejection> verify_listener(const hello& theirs, const local_identity& us,
@@ -160,7 +162,7 @@ std::optional<listener_rejection> verify_listener(const hello& theirs, const loc
   auto wrong = judge_listener(theirs, us, meant);
   auto forged = certificate != nullptr ? judge_certificate(theirs, *certificate) : std::nullopt;
   if (!forged && status == peer_standing::stranger) forged = unknown_key_error(us.self, meant);
-  // A conflict shuts this node down, so it counts only from a member with the right certificate.
+  // A conflict shuts this node down, so it is accepted only from a member with a valid certificate.
   if (wrong && wrong->code == errc::conflict && status == peer_standing::removed)
     wrong->code = errc::permission_denied;
   if (wrong && !(forged && wrong->code == errc::conflict)) return listener_rejection{*wrong};

@@ -1,5 +1,5 @@
-// Who is on the other side: pb::Hello without Protobuf in the header, and the rules that accept or
-// refuse one. Pure functions.
+// The hello message (pb::Hello as a plain struct), and the pure functions that decide whether to
+// accept the remote side.
 #pragma once
 
 #include <cstdint>
@@ -25,63 +25,66 @@ inline constexpr std::size_t hello_max_bytes = 4 * limits::KiB;
 struct hello {
   peer_role role = peer_role::client;
   channel chan = channel::main;
-  cluster_id cluster;     // 0: not known
-  node_id node;           // of the sender; 0 for a client
-  node_id expected_node;  // whom the dialler means; 0: anyone
+  cluster_id cluster;     // 0 if unknown
+  node_id node;           // the sender; 0 for a client
+  node_id expected_node;  // the node that the dialler wants to reach; 0 for any
   std::string advertise;
   std::string version;
-  bool packs = false;       // understands frames with compressed bodies
-  std::uint32_t level = 0;  // which rules the program knows (runtime/state/core/level.hpp)
-  errc refusal = errc::ok;  // in an answer: why the connection is closed now
+  bool packs = false;       // the sender accepts compressed bodies
+  std::uint32_t level = 0;  // highest feature level that the sender supports (state/core/level.hpp)
+  errc refusal = errc::ok;  // in a reply: why the connection is being closed
   std::string refusal_message;
-  std::string token;  // of a client: the secret of its word (token.hpp)
+  std::string token;  // from a client: its token's secret (token.hpp)
 
   friend bool operator==(const hello&, const hello&) = default;
 };
 
-/// A frame of kind hello, class critical.
+/// Encodes a hello as a frame of kind hello and class critical.
 [[nodiscard]] frame_ptr encode_hello(const hello& h);
-/// The same with its header, for a stream that has no frames.
+/// Returns the wire bytes of that frame, including its header, for use on a raw stream.
 [[nodiscard]] std::string bytes_of_hello(const hello& h);
-/// Nothing if the bytes are not a pb::Hello with values this version knows.
+/// Returns nullopt unless the bytes are a pb::Hello with a known role and channel.
 [[nodiscard]] std::optional<hello> decode_hello(std::span<const std::byte> bytes);
 
 struct local_identity {
   node_id self;
   cluster_id cluster;
-  std::uint32_t level = 0;  // the cluster's: no peer may know less
-  /// Clusters that must not go on: `blixard recover` made this one of what was left of them.
+  std::uint32_t level = 0;  // the cluster's feature level; peers must support it
+  /// The clusters that `blixard recover` replaced with this one. Their nodes must stop.
   std::span<const cluster_id> ended = {};
 };
 
-/// The listener's side: why this dialler is not let in, or nothing.
-/// permission_denied: another cluster; not_found: it means another node; invalid_argument: a peer
-/// without an id, or with ours; unsupported: its program is too old for the cluster; conflict: its
-/// cluster has ended (local_identity::ended), and so must it.
+/// Validates a dialler's hello on the listening side. Returns the reason for refusing it, if any:
+/// - permission_denied: the dialler belongs to another cluster
+/// - not_found: the dialler wants a different node
+/// - invalid_argument: the dialler is a peer with no ID, or with this node's ID
+/// - unsupported: the dialler does not support the cluster's feature level
+/// - conflict: the dialler's cluster was replaced (local_identity::ended), so the dialler must stop
 [[nodiscard]] std::optional<error> judge_dialler(const hello& theirs, const local_identity& us);
 
-/// Whether the dialler takes this node for a member of its own cluster, and we are of another one:
-/// as where a node has lost its data directory and made a cluster anew. Not where one was made of
-/// the other (messages/generation.hpp): then a person has chosen.
+/// Returns true if the dialler expects this node to be a member of its cluster, but this node
+/// belongs to a different one. That happens when a node loses its data directory and bootstraps a
+/// new cluster. Returns false if one cluster was recovered from the other
+/// (messages/generation.hpp), which is a deliberate act.
 [[nodiscard]] bool misses_us(const hello& theirs, const local_identity& us);
 
-/// The dialler's side: why the one that answered is not the one that was meant, or nothing.
-/// conflict: our cluster has ended. Believed only from the very member that was meant, and of a
-/// cluster whose id is of the same line.
+/// Validates the listener's reply on the dialling side. Returns an error if the listener refused
+/// the connection or is not the expected node. `conflict` means that our cluster was replaced. It
+/// is accepted only from the expected member, and only if the two cluster IDs are related.
 [[nodiscard]] std::optional<error> judge_listener(const hello& theirs, const local_identity& us,
                                                   node_id meant);
 
-/// Whether it is a client with the secret of a word: nobody else gets in without a certificate.
-/// What the secret is worth is the door's to say (actors/routing/authenticator.hpp).
+/// Returns true if the hello is from a client with a token secret, which is the only way to connect
+/// without a certificate. The authenticator checks the secret (actors/routing/authenticator.hpp).
 [[nodiscard]] bool has_token(const hello& theirs) noexcept;
 
-/// Either side, with TLS: why a hello does not go with the certificate that it came with, or
-/// nothing. A node speaks as itself only; a client never as a node; a node also as a client (it
-/// asks for admission before it is a member, and `blixard ctl` on its host needs no other files).
-/// permission_denied.
+/// Checks that a hello matches the certificate it came with, and returns permission_denied if not.
+/// A peer needs its own node certificate. A client may also use a node certificate: a node asks to
+/// join as a client, and `blixard ctl` on a node's host then needs no other files.
 [[nodiscard]] std::optional<error> judge_certificate(const hello& theirs, const certified& by);
 
-/// The error for a peer whose key this node does not know. Both nodes may read it.
+/// Returns the error for a peer whose key this node does not recognise. The text makes sense in the
+/// logs of both nodes.
 [[nodiscard]] error unknown_key_error(node_id self, node_id peer);
 
 struct listener_rejection {
@@ -89,8 +92,8 @@ struct listener_rejection {
   bool is_wrong_identity = false;  // the certificate is the cause, not the hello
 };
 
-/// All checks that a dialler makes on the answer to its hello, on every channel. `certificate` is
-/// null without TLS. `status` is what this node knows about the listener's key.
+/// Runs all of a dialler's checks on the reply to its hello, for any channel. `certificate` is null
+/// without TLS. `status` is this node's trust in the listener's key.
 [[nodiscard]] std::optional<listener_rejection> verify_listener(
     const hello& theirs, const local_identity& us, node_id meant, const certified* certificate,
     peer_standing status = peer_standing::member);

@@ -1,10 +1,12 @@
-// Where a peer is dialled: where the cluster's state says that it is, or where it says itself.
+// Chooses where to dial a peer: at the address recorded in the cluster state, or at the address
+// that the peer reported.
 //
-// The state may be old. A node that has moved has it changed, but that takes a leader, and to elect
-// one may take the vote of just this node. So what a peer tells in its hello counts, too, and what
-// somebody found out who asked there. Both may be wrong: behind a proxy a node does not know how
-// others reach it, and a former life of it may still tell its own address. The handshake shows who
-// answers; where that is nobody, or somebody else, the next attempt goes to the other address.
+// The recorded address may be out of date. A node whose address has changed updates the state, but
+// that needs a leader, and electing one may need this very node's vote. An address from the peer's
+// hello, or one at which the peer answered a query, is therefore tried too. That address may also
+// be wrong: a node behind a proxy does not know how others reach it, and an earlier incarnation may
+// still report its old address. If nothing answers, or the handshake shows a different node, the
+// next attempt uses the other address.
 #pragma once
 
 #include <optional>
@@ -18,17 +20,19 @@ class peer_address {
  public:
   [[nodiscard]] const address& now() const noexcept { return by_word_ ? *told_ : known_; }
 
-  /// The state has it there. True: it is to be dialled there at once. `connected`: to now(); where
-  /// only the peer has told that, it stays, since the log may tell of older days.
-  [[nodiscard]] bool know(const address& where, bool connected) {
+  /// Sets the address from the state. Returns true if the peer should be redialled immediately. An
+  /// established connection (`connected`) to the reported address is kept, because the log may be
+  /// replaying an older address.
+  [[nodiscard]] bool set_recorded(const address& where, bool connected) {
     if (known_ == where) return false;
     known_ = where;
     if (connected && by_word_) return false;
     by_word_ = false;
     return true;
   }
-  /// The peer was heard of there. True: as above.
-  [[nodiscard]] bool hear(const address& where, bool connected) {
+  /// Sets the address that the peer reported. Returns true if the peer should be redialled
+  /// immediately.
+  [[nodiscard]] bool set_reported(const address& where, bool connected) {
     if (injected(recovery_bug::moved_peer_unheard)) return false;
     const address before = now();
     told_ = where;
@@ -36,7 +40,7 @@ class peer_address {
     by_word_ = where != known_;
     return now() != before;
   }
-  /// Nobody was there, or somebody else.
+  /// Switches to the other address, if there is one, after a failed attempt.
   void failed() noexcept { by_word_ = told_ && *told_ != known_ && !by_word_; }
 
  private:

@@ -36,7 +36,7 @@ tl::expected<std::unique_ptr<byte_stream>, error> peer_dial::connect(
   ::setsockopt(fd->get(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &no_low_water, sizeof no_low_water);
   if (tls == nullptr) return make_socket_stream(std::move(*fd));
   tls_ = std::make_shared<tls_outcome>();
-  const tls_stream_options options{.dials = true, .meant = ends_.peer, .plain_answer = {}};
+  const tls_stream_options options{.dials = true, .expected_node = ends_.peer, .plain_answer = {}};
   return std::make_unique<tls_stream>(std::move(*fd), options, tls->context(monotonic_ns()).get(),
                                       scratch, tls_);
 }
@@ -51,7 +51,7 @@ std::string peer_dial::hello_bytes() const {
 }
 
 tl::expected<std::size_t, error> peer_dial::verify(std::span<const std::byte> received) const {
-  constexpr auto not_blixard = "it does not speak Blixard's protocol";
+  constexpr auto not_blixard = "it does not use the Blixard protocol";
   if (received.size() < frame_header_bytes) return 0;
   const auto header = decode_header(received);
   if (!header || header->kind != frame_kind::hello || header->length > hello_max_bytes)

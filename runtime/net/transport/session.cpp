@@ -10,10 +10,10 @@
 namespace blixard::net {
 namespace {
 
-constexpr std::uint64_t ping_key = 1;  // a newer ping or its answer replaces a waiting one
+constexpr std::uint64_t ping_key = 1;  // supersede key: a newer ping or reply replaces a queued one
 constexpr std::uint64_t half_closed_max_ns = 30'000 * ns_per_ms;
 
-// Fault points net.send.KIND and net.recv.KIND: an armed error loses the frame.
+// The fault points net.send.KIND and net.recv.KIND drop the frame when an error is armed.
 struct fault_names {
   std::string_view send;
   std::string_view recv;
@@ -75,14 +75,15 @@ local_identity configured_identity(const transport_config& c) {
 }
 
 std::shared_ptr<const proof> shown_by(const tls_outcome& tls, const hello& theirs) {
-  // With a secret of another length it is nobody, and not who its certificate says.
+  // Any token takes precedence over the certificate, even a token of the wrong length, which then
+  // authenticates nobody.
   const bool by_word = theirs.role == peer_role::client && !theirs.token.empty();
   return std::make_shared<const proof>(
       proof{tls.other, tls.key, tls.certificate_ends, by_word ? hash_of_secret(theirs.token) : ""});
 }
 
-// A ping is an empty hello on an open connection; the request id carries the sender's clock and
-// comes back. A deadline marks the question, no deadline the answer.
+// A ping is an empty hello on an open connection. Its request ID is the sender's timestamp, which
+// the reply echoes. A ping has a deadline; a reply has none.
 frame_ptr ping_frame(request_id stamp, bool question) {
   frame_header h;
   h.kind = frame_kind::hello;
@@ -123,7 +124,7 @@ bool session::send(frame_ptr f, std::uint64_t supersede_key) {
   if (info_.outgoing) used_ns_ = shared_.io.now_ns();
   if (packs_) f = shared_.packer.pack(std::move(f), config_.pack_min_bytes);
   const bool accepted = lost_in_sending(*f) || conn_.send(std::move(f), supersede_key);
-  // It asked, ended its stream, and has all its answers now.
+  // Close a half-closed client once all its requests are answered.
   if (half_closed_ns_ != 0 && outstanding_ == 0) finish(close_reason::peer_closed);
   return accepted;
 }
@@ -171,10 +172,9 @@ void session::on_half_closed(connection&) {
 
 void session::on_tls_spoken(connection&) {
   if (info_.outgoing) return conn_.close(close_reason::bad_handshake);
-  const auto why =
-      make_error(errc::unauthenticated, "it uses TLS, but this node does not",
-                 "all nodes and clients of a cluster need --tls-ca, --tls-cert and --tls-key, or "
-                 "none");
+  const auto why = make_error(
+      errc::unauthenticated, "it uses TLS, but this node does not",
+      "set --tls-ca, --tls-cert and --tls-key on all nodes and clients of a cluster, or on none");
   note_tls_failure(tls_failure::plaintext, why);
   refuse(make_error(errc::unauthenticated, "this node does not use TLS"));
 }
@@ -190,8 +190,8 @@ void session::on_closed(connection&, close_reason reason) {
   owner_.on_closed(*this);
 }
 
-// Gives compressed bodies their own form back. False: one is not what it claims, or nothing said
-// that this side compresses.
+// Decompresses packed frames in place. Returns false if one is malformed, or if compression was not
+// negotiated.
 bool session::unpack(std::vector<frame_ptr>& frames) {
   for (auto& f : frames) {
     if ((f->header().flags & frame_packed) == 0) continue;
@@ -218,8 +218,8 @@ void session::greet_dialler(const hello& theirs) {
   if (tls_ && !is_certified && !has_token(theirs)) {
     note_tls_failure(tls_failure::no_certificate,
                      make_error(errc::unauthenticated, "it has no certificate",
-                                "clients need a word, or --tls-ca, --tls-cert and --tls-key"));
-    return refuse(make_error(errc::unauthenticated, "it requires a certificate from this side"));
+                                "clients need a token, or --tls-ca, --tls-cert and --tls-key"));
+    return refuse(make_error(errc::unauthenticated, "it requires a client certificate"));
   }
   if (const auto wrong = is_certified ? judge_certificate(theirs, *tls_->other) : std::nullopt) {
     note_tls_failure(tls_failure::wrong_identity, *wrong);
@@ -253,7 +253,7 @@ void session::greet_dialler(const hello& theirs) {
   announce();
 }
 
-/// Without TLS, and of a client, there is nothing to ask.
+/// Keys are checked only for peers, and only with TLS.
 peer_standing session::standing_of(node_id peer) {
   return tls_ && peer ? owner_.standing_of(peer, tls_->key) : peer_standing::member;
 }
@@ -305,7 +305,7 @@ void session::announce() {
   owner_.on_ready(*this);
 }
 
-// Answers pings and takes their answers; what is left is for the handler.
+// Answers pings, processes ping replies, and removes both from `frames`.
 void session::take_pings(std::vector<frame_ptr>& frames) {
   const auto is_ping = [this](const frame_ptr& f) {
     const auto& h = f->header();
@@ -313,7 +313,7 @@ void session::take_pings(std::vector<frame_ptr>& frames) {
     if (h.length != 0) {
       conn_.close(close_reason::bad_frame);  // a second handshake
     } else if (h.deadline_ms != 0) {
-      // Refused only when the queue is full: then the other side has worse to worry about.
+      // This fails only if the queue is full, and then a lost ping reply is harmless.
       (void)conn_.send(ping_frame(h.request, false), ping_key);
     } else if (h.request.value() == ping_ns_ && ping_ns_ != 0) {
       round_trip_.note(heard_ns_ - ping_ns_);
@@ -328,8 +328,8 @@ void session::ping(std::uint64_t now_ns) {
   if (conn_.send(ping_frame(request_id{now_ns}, true), ping_key)) ping_ns_ = now_ns;
 }
 
-// A frame that does not come to its end takes memory and brings nothing, on its way in as on its
-// way out. Counted from the tick that saw it first.
+// Returns true if an incoming or outgoing frame has been unfinished for too long, which ties up
+// memory. The time counts from the first tick that saw the frame.
 bool session::is_too_slow(std::uint64_t now_ns) {
   const auto max_ns = config_.frame_timeout_ms * ns_per_ms;
   const auto lasts = [&](slow_frame& seen, std::uint64_t frame) {
@@ -356,7 +356,7 @@ void session::tick(std::uint64_t now_ns) {
         conn_.queued_bytes() == 0 && now_ns - used_ns_ > config_.bulk_idle_ms * ns_per_ms;
     if (idle) conn_.close(close_reason::idle);
   } else if (info_.role == peer_role::peer && info_.chan == channel::main) {
-    // The peer pings us; twice its patience, because its interval need not be ours.
+    // The peer pings us. Allow twice the timeout, because its interval may differ from ours.
     if (now_ns - heard_ns_ > 2 * silence_max_ns) conn_.close(close_reason::unresponsive);
   } else if (half_closed_ns_ != 0 && now_ns - half_closed_ns_ > half_closed_max_ns) {
     conn_.close(close_reason::peer_closed);

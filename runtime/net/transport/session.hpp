@@ -1,7 +1,7 @@
-// One connection to a node or a client: its handshake, its pings, its deadlines.
+// A session adds the handshake, pings and deadlines to one connection with a node or a client.
 //
-// Turns the events of a connection into those that its owner wants to hear of. What frames mean is
-// not its business; nor who may come, nor who is dialled when.
+// It translates the connection's events for its owner, the transport. It does not interpret other
+// frames, limit connections (connection_limiter.hpp) or decide when to dial (dialler.hpp).
 #pragma once
 
 #include <cstdint>
@@ -18,41 +18,41 @@
 
 namespace blixard::net {
 
-/// What a connection counts as (connection_limiter.hpp).
+/// The limit that a connection counts towards (connection_limiter.hpp).
 enum class standing : std::uint8_t {
-  uncounted,  // dialled by this node, or closed
-  greeting,   // accepted, and has not said hello
+  uncounted,  // outgoing, or closed
+  greeting,   // accepted; no hello yet
   client,
   peer,
-  refused,  // told so, and not gone yet
+  refused,  // refused, but not closed yet
 };
 
 class session;
 
-/// What a session wants from whoever opened it. It must not be deleted from inside these.
+/// The callbacks of a session. The owner must not delete the session from inside them.
 class session_owner {
  public:
-  /// Of a peer whose certificate has that id and that key.
+  /// Returns the trust in a peer whose certificate has this ID and key.
   [[nodiscard]] virtual routing::peer_standing standing_of(node_id, const std::string& key) = 0;
-  /// It was accepted, and its hello is right: whether there is room for it.
+  /// Called for an incoming session with a valid hello. Returns false if its limit is reached.
   [[nodiscard]] virtual bool let_in(session&) = 0;
-  /// Whether one that is refused may stay until it has read why.
+  /// Returns true if a refused session may stay open until the remote side has read the reason.
   [[nodiscard]] virtual bool may_wait_until_told(session&) = 0;
-  /// A member of that cluster, which is not ours, looks for this node as another member of it.
+  /// Called when a member of the foreign cluster `by` expects this node to be a member too.
   virtual void on_missed(session&, cluster_id by) = 0;
-  /// Why no client is served; nothing: they are.
+  /// Returns why clients are currently refused, or nullopt if they are served.
   [[nodiscard]] virtual std::optional<error> why_no_clients() const = 0;
-  /// The two sides do not talk to each other, and the other one may not know why.
+  /// Reports a refused connection, whose cause the remote side may not know.
   virtual void on_refused(session&, const error& why) = 0;
-  /// The handshake is done.
+  /// Called when the handshake is complete.
   virtual void on_ready(session&) = 0;
-  /// As transport_handler::on_stream; for the loop it is closed already.
+  /// See transport_handler::on_stream. The session is already closed at this point.
   virtual void on_stream(session&, std::unique_ptr<byte_stream>) = 0;
-  /// As transport_handler::on_frames.
+  /// See transport_handler::on_frames.
   virtual void on_frames(session&, std::span<const frame_ptr> frames) = 0;
-  /// Has something to flush: call flush() at the end of this turn. Called once until then.
+  /// Asks the owner to call flush() at the end of this turn. Not called again before that flush.
   virtual void on_dirty(session&) = 0;
-  /// Closed, see why_closed(). Called once.
+  /// Called once when the session closes; see why_closed().
   virtual void on_closed(session&) = 0;
 
  protected:
@@ -61,35 +61,36 @@ class session_owner {
 
 class session final : public connection_owner {
  public:
-  /// `config` may change its cluster and level. `tls`: what the stream finds out about the other
-  /// side; null without TLS.
+  /// The cluster ID and level in `config` may change during the session. The stream writes its
+  /// handshake result to `tls`, which is null without TLS.
   session(session_owner& owner, connection_shared& shared, const transport_config& config,
           const connection_info& about, std::unique_ptr<byte_stream> stream,
           std::shared_ptr<const tls_outcome> tls);
   ~session() = default;
 
-  /// Watches the socket and arms the handshake's deadline. False: the loop cannot watch it.
+  /// Watches the socket and starts the handshake deadline. Returns false if the loop cannot watch
+  /// the socket.
   [[nodiscard]] bool start(std::uint32_t deadline_ms);
   [[nodiscard]] bool send(frame_ptr f, std::uint64_t supersede_key);
   void close(close_reason reason) { conn_.close(reason); }
-  /// Sends what is queued, then closes; at the latest after the handshake timeout.
+  /// Sends the queued frames and closes, within the handshake timeout.
   void finish(close_reason reason);
   void flush() { conn_.flush(); }
-  /// Once per ping interval.
+  /// Sends pings and checks timeouts. Call once per ping interval.
   void tick(std::uint64_t now_ns);
 
   [[nodiscard]] const connection_info& info() const noexcept { return info_; }
   [[nodiscard]] const connection& conn() const noexcept { return conn_; }
   [[nodiscard]] bool open() const noexcept { return conn_.now() == connection::state::open; }
-  /// The handshake was done; stays true once it is closed.
+  /// Returns true once the handshake has completed, even after the session has closed.
   [[nodiscard]] bool announced() const noexcept { return announced_; }
   [[nodiscard]] std::uint64_t rtt_ns() const noexcept { return round_trip_.ns(); }
-  /// For how long the other side has owed the answer to a ping.
+  /// Returns how long the current ping has been unanswered, or 0 if none is outstanding.
   [[nodiscard]] std::uint64_t silent_for_ns(std::uint64_t now_ns) const noexcept {
     return ping_ns_ == 0 ? 0 : now_ns - ping_ns_;
   }
   [[nodiscard]] standing counts_as() const noexcept { return standing_; }
-  void set_standing(standing s) noexcept { standing_ = s; }  // the doorkeeper's
+  void set_counted_as(standing s) noexcept { standing_ = s; }  // for the limiter
   [[nodiscard]] close_reason why_closed() const noexcept { return why_closed_; }
 
   void on_open(connection&) override;
@@ -121,23 +122,23 @@ class session final : public connection_owner {
   connection conn_;
   const std::shared_ptr<const tls_outcome> tls_;
   timer_id deadline_;
-  std::uint64_t hello_ns_ = 0;  // when ours left (dialler)
-  std::uint64_t heard_ns_ = 0;  // last read with a frame
-  std::uint64_t used_ns_ = 0;   // last frame for the other side (dialler)
-  std::uint64_t ping_ns_ = 0;   // the ping that is unanswered; 0: none
+  std::uint64_t hello_ns_ = 0;  // when our hello was sent (dialler only)
+  std::uint64_t heard_ns_ = 0;  // when a frame was last received
+  std::uint64_t used_ns_ = 0;   // when a frame was last queued (dialler only)
+  std::uint64_t ping_ns_ = 0;   // when the unanswered ping was sent; 0 if none
   round_trip round_trip_;
-  std::uint64_t half_closed_ns_ = 0;  // when the other side stopped sending; 0: it did not
-  struct slow_frame {                 // as of the last tick, and since when
+  std::uint64_t half_closed_ns_ = 0;  // when the remote side ended its stream; 0 if it has not
+  struct slow_frame {                 // the unfinished frame at the last tick
     std::uint64_t frame = 0;
     std::uint64_t since_ns = 0;
   };
   slow_frame coming_;
   slow_frame leaving_;
-  std::uint32_t outstanding_ = 0;  // requests of a client that have no answer yet
+  std::uint32_t outstanding_ = 0;  // client requests not yet answered
   close_reason why_closed_ = close_reason::local;
   standing standing_ = standing::uncounted;
   bool announced_ = false;
-  bool packs_ = false;  // a peer that has said so
+  bool packs_ = false;  // the peer supports compression
 };
 
 }  // namespace blixard::net

@@ -18,20 +18,20 @@ namespace blixard::net {
 namespace {
 
 constexpr int accepts_per_turn = 64;
-// A handshake costs as much as some thousand frames: strangers get that many of a turn, not more.
+// A TLS handshake costs as much as several thousand frames, so fewer are accepted per turn.
 constexpr int tls_accepts_per_turn = 8;
 constexpr std::uint64_t accept_pause_ns = 100 * ns_per_ms;
-// Who looks for a member tries again within backoff_max_ms.
+// How long a foreign cluster's attempt is remembered. Its members redial within backoff_max_ms.
 constexpr std::uint64_t missed_for_ns = 10'000 * ns_per_ms;
 
-// What a node with TLS answers to one that speaks without: nothing about the cluster.
+// Returns the reply to a client that connects without TLS. It reveals nothing about the cluster.
 std::string plain_answer_of(node_id self) {
   hello refusal;
   refusal.role = peer_role::peer;
   refusal.node = self;
   refusal.refusal = errc::unauthenticated;
   refusal.refusal_message =
-      "node " + to_string(self) + " speaks TLS only: --tls-ca, --tls-cert and --tls-key are needed";
+      "node " + to_string(self) + " requires TLS: pass --tls-ca, --tls-cert and --tls-key";
   const auto frame = encode_hello(refusal);
   const auto header = encode(frame->header());
   std::string out(reinterpret_cast<const char*>(header.data()), header.size());
@@ -107,8 +107,8 @@ void transport::on_io(std::uint32_t) noexcept {
   }
 }
 
-// Out of descriptors or memory: the listener stays readable, and without a pause the loop would
-// turn for nothing.
+// Called when descriptors or memory run out. The listener stays readable, so without a pause the
+// loop would spin.
 void transport::pause_accepting() {
   shared_.counters.accept_pauses.add();
   loop_.unwatch(listener_.get());
@@ -156,7 +156,7 @@ session* transport::find(connection_id id) const noexcept {
   return table_[at].get();
 }
 
-// Also those that are opened meanwhile.
+// Also visits sessions that are opened during the iteration.
 template <class F>
 void transport::for_each_session(F&& f) {
   for (std::size_t i = 0; i < table_.size(); ++i)
@@ -171,12 +171,13 @@ cluster_id transport::missed_by() const {
 std::optional<error> transport::why_no_clients() const {
   const auto by = missed_by();
   if (!by) return std::nullopt;
-  return make_error(
-      errc::unavailable,
-      "members of cluster " + hex_digits(by.value()) + " look for node " + to_string(config_.self) +
-          " here, but this node is the only member of a different cluster. Was its data directory "
-          "not mounted when it started? To keep this new cluster, run `cluster remove " +
-          to_string(config_.self) + "` on the other nodes");
+  return make_error(errc::unavailable,
+                    "members of cluster " + hex_digits(by.value()) + " expect node " +
+                        to_string(config_.self) +
+                        " at this address, but this node is the only member of a different "
+                        "cluster. Check that its data directory was mounted when it started. To "
+                        "keep this new cluster, run `cluster remove " +
+                        to_string(config_.self) + "` on the other nodes");
 }
 
 void transport::on_missed(session& s, cluster_id by) {
@@ -186,7 +187,7 @@ void transport::on_missed(session& s, cluster_id by) {
   const auto why = why_no_clients();
   if (!why || is_known) return;
   limiter_.refused(s, *why);
-  // Clients that came a moment before go now, not at their next tick.
+  // Disconnect existing clients now instead of at the next tick.
   for_each_session([&](session& other) {
     if (&other != &s && other.info().role == peer_role::client) other.tick(missed_ns_);
   });
@@ -319,13 +320,14 @@ void transport::set_level(std::uint32_t level) {
 
 void transport::tick() {
   const auto now = loop_.now_ns();
-  // Also where nobody connects: whoever has put a wrong file there wants to hear of it soon.
+  // Check the TLS files even without new connections, so that an invalid file is reported promptly.
   if (config_.tls) (void)config_.tls->context(now);
   for_each_session([now](session& s) { s.tick(now); });
 }
 
-// What was queued in this turn leaves; what was closed in it is reported and deleted. A report may
-// queue and close more, hence the loop; it ends because every round deletes connections.
+// Flushes the frames queued in this turn, then reports and deletes the closed sessions. A report
+// may queue frames or close more sessions, hence the loop. It terminates because every round
+// deletes sessions.
 void transport::end_of_turn() noexcept {
   while (!dirty_.empty() || !closed_.empty()) {
     scratch_.swap(dirty_);

@@ -1,4 +1,4 @@
-// The transport: a listener, the connections that came in, and the connections to the peers.
+// The transport: owns the listener, the incoming connections and the outgoing connections to peers.
 //
 //   node 1                                     node 2
 //   dialled MAIN  ───── frames 1 -> 2 ─────►   accepted
@@ -6,23 +6,24 @@
 //   accepted      ◄──── frames 2 -> 1 ──────   dialled MAIN
 //   accepted      ◄───► requests, answers      client
 //
-// Each node dials its own connections for what it sends, and reads what came in. So two nodes that
-// dial each other never have to agree on which connection is the one. Frames on a dialled
-// connection are delivered, too, and one that was accepted takes frames: so a node answers a peer
-// that it cannot dial, since that joined or moved while it was away.
+// Each node sends on the connections that it dialled and reads from those that it accepted, so two
+// nodes never have to agree on which connection to keep. Every connection still works in both
+// directions. A node can therefore answer a peer that it cannot dial, for example one that joined
+// or changed its address while this node was offline.
 //
-// Handshake: the dialler sends a pb::Hello, the listener answers with its own, or with one that
-// carries an error and closes. Checked: cluster id (where both know one), the node that was meant,
-// that the sender is not the receiver. Frames may be queued behind the hello at once.
+// Handshake: the dialler sends a pb::Hello. The listener replies with its own hello, or with one
+// that carries an error and then closes. Both sides check the cluster ID (if both have one) and the
+// node IDs (handshake.hpp). Frames may be queued before the handshake completes.
 //
-// Its parts: session.hpp (one connection, its handshake), dialler.hpp (links to peers),
-// connection_limiter.hpp (who may come, and how much may wait for each).
+// The work is split between session.hpp (one connection and its handshake), dialler.hpp (links to
+// peers) and connection_limiter.hpp (limits on connections and queues).
 //
-// Delivery: at most once, in order within a class and a connection, never between classes. A frame
-// that `send` accepted may be lost with its connection. A ping once a second measures the round
-// trip and finds peers that vanished without a word.
+// Delivery is at most once. Frames stay in order within one class on one connection, but not across
+// classes. A frame that `send` accepted may still be lost with its connection. A ping every second
+// measures the round-trip time and detects peers that disappeared without closing.
 //
-// Thread: the loop's (or one thread while the loop does not run), except where stated.
+// Unless stated otherwise, call only on the loop thread, or from a single thread while the loop is
+// not running.
 #pragma once
 
 #include <cstdint>
@@ -47,103 +48,109 @@ namespace blixard::net {
 
 class transport final : io_handler, turn_hook, session_owner {
  public:
-  /// `l`, `pool` and `handler` must outlive the transport. Nothing is opened yet. The pool must be
-  /// used by the loop's thread only.
+  /// `l`, `pool` and `handler` must outlive the transport, and only the loop thread may use the
+  /// pool. Opens no socket.
   transport(loop& l, routing::buffer_pool& pool, transport_handler& handler,
             transport_config config);
-  /// Closes everything without a word; `shutdown` first for an orderly end.
+  /// Closes all connections abruptly. Call `shutdown` first to close them cleanly.
   ~transport();
   transport(const transport&) = delete;
   transport& operator=(const transport&) = delete;
 
-  /// Binds and listens. Returns where (with the real port). Errors: unavailable with the address
-  /// and the reason (in use, not ours, not permitted).
+  /// Binds and listens, and returns the address with the actual port. Fails with `unavailable`,
+  /// naming the address and the reason (in use, not local, not permitted).
   [[nodiscard]] tl::expected<address, error> listen();
 
-  /// The id from the first handshake or bootstrap on; connections that were made without it stay.
+  /// Sets the cluster ID once a handshake or bootstrap has provided it. Existing connections stay
+  /// open.
   void set_cluster(cluster_id id) { config_.cluster = id; }
-  /// Peers whose program knows only the rules of lower levels are not let in from here on, and
-  /// those that are connected are cut off (runtime/state/core/level.hpp).
+  /// Sets the cluster's feature level (runtime/state/core/level.hpp). Peers that do not support it
+  /// are disconnected and refused from then on.
   void set_level(std::uint32_t level);
-  /// Members of these clusters are told that they must end (handshake.hpp).
+  /// Sets the clusters that this one has replaced. Their members are refused with `conflict`, which
+  /// makes them stop (handshake.hpp).
   void set_ended(std::vector<cluster_id> clusters) { config_.ended = std::move(clusters); }
 
-  /// With TLS: asked at each handshake with a peer, in and out. A stranger gets no connection, and
-  /// only a member's word ends this node. Until this is called all are members.
+  /// With TLS, this callback is consulted in every handshake with a peer, incoming or outgoing. An
+  /// unknown peer is refused, and only a member's `conflict` can stop this node. Without a
+  /// callback, every peer counts as a member.
   using peer_judge = std::function<routing::peer_standing(node_id, const std::string& key)>;
   void judge_peers_by(peer_judge judge) { judge_ = std::move(judge); }
-  /// Ends that peer's connections and streams: they were let in with a key that counts no more.
+  /// Closes the peer's connections and streams, because they were authenticated with its old key.
   void key_replaced(node_id id);
 
-  /// Adds a peer or changes its address; dials MAIN. Nothing happens for the node itself or where
-  /// nothing changed.
+  /// Adds a peer or changes its address, and dials MAIN. Does nothing for this node's own ID, or if
+  /// nothing has changed.
   void set_peer(node_id id, const address& where) { dialler_.set_peer(id, where); }
-  /// It may be there, too: it said so, or answered there (peer_address.hpp). Nothing for others.
+  /// Adds an alternative address that a member reported or answered at (peer_address.hpp). Ignored
+  /// for non-members.
   void hear_of(node_id id, const address& where) { dialler_.hear_of(id, where); }
-  /// Closes the connections to it. An override for it stays.
+  /// Closes the outgoing connections to the peer. Its dial override is kept.
   void remove_peer(node_id id) { dialler_.remove_peer(id); }
-  /// set_peer was called for it, and remove_peer was not.
+  /// Returns true between set_peer and remove_peer.
   [[nodiscard]] bool is_member(node_id id) const { return dialler_.is_member(id); }
-  /// Where this process dials that peer, whatever set_peer says (proxies, NAT).
+  /// Makes this process dial the peer at `where`, regardless of set_peer (for proxies and NAT).
   void set_dial_override(node_id id, const address& where) { dialler_.set_override(id, where); }
 
-  /// Queues a frame on a connection (an answer to a client; also valid for a peer's). False: gone,
-  /// closing or its queue is full (a client that is full is closed, because it does not read).
+  /// Queues a frame on a connection, usually an answer to a client. Returns false if the connection
+  /// is closed or closing, or its queue is full. A client whose queue is full is not reading, so it
+  /// is disconnected.
   [[nodiscard]] bool send(connection_id to, frame_ptr f, std::uint64_t supersede_key = 0);
 
-  /// Queues a frame for a peer. False, and counted as dropped: not a peer, not connected (BULK is
-  /// then being dialled where possible and takes frames as soon as the attempt has begun), or the
-  /// class's queue is full. `supersede_key` != 0 on a critical frame replaces a waiting one with
-  /// the same key to the same peer.
+  /// Queues a frame for a peer. Returns false, and counts the frame as dropped, if the node is not
+  /// a peer, there is no connection, or the class's queue is full. BULK is dialled on demand and
+  /// accepts frames as soon as the attempt starts. A critical frame with a non-zero `supersede_key`
+  /// replaces a queued frame with the same key.
   [[nodiscard]] bool send_to(node_id to, channel c, frame_ptr f, std::uint64_t supersede_key = 0);
 
-  /// Room in the queue towards a peer, in bytes: what a sender of bulk data may still hand over.
-  /// 0 when not connected.
+  /// Returns how many more bytes can be queued for a peer, or 0 if it is not connected. Senders of
+  /// bulk data use this for flow control.
   [[nodiscard]] std::size_t room(node_id to, channel c, priority cls) const;
 
-  /// Whether more answers should be made for this connection, or for what this peer passed on:
-  /// what waits for it is little beside what all answers together may still take
-  /// (answers_max_bytes). So no reader fills the queues, however many there are, and one that has
-  /// nothing waiting is served until they are full. It changes when something is sent: at the end
-  /// of a turn.
+  /// Returns true if more answers should be produced for this connection, or for requests that this
+  /// peer forwarded. That is the case if its queue is empty, or small compared with what is left of
+  /// answers_max_bytes. Slow readers thus cannot fill the queues, however many there are. The
+  /// result changes when data is sent, at the end of a turn.
   [[nodiscard]] bool takes_answers(connection_id to) const;
   [[nodiscard]] bool takes_answers(node_id to) const;
 
-  /// A connection without a socket, for a client at `remote` that has shown that. Who calls this
-  /// bounds their number. It lasts until `close`.
+  /// Opens a connection without a socket, for a client at `remote` that presented the credentials
+  /// `shown`. It stays open until `close`. The caller must limit the number of such connections.
   [[nodiscard]] connection_id open_inner(const address& remote, std::shared_ptr<const proof> shown,
                                          std::shared_ptr<inner_client> client);
-  /// As if that request had been read from it. Errors: unavailable, and nobody has seen it.
+  /// Delivers a request as if it had been read from that connection. Fails with `unavailable`, in
+  /// which case the request was not delivered.
   [[nodiscard]] tl::expected<void, error> receive_inner(connection_id from, const frame_ptr& f);
 
   void close(connection_id id);
 
-  /// Stops listening and dialling, sends what is queued for at most `linger_ms`, closes, then calls
-  /// `done` (on the loop).
+  /// Stops listening and dialling, sends queued frames for at most `linger_ms`, closes all
+  /// connections, and then calls `done` on the loop.
   void shutdown(std::uint32_t linger_ms, std::function<void()> done);
 
-  /// True when frames for the peer's MAIN channel leave at once.
+  /// Returns true if the MAIN connection to the peer has completed its handshake.
   [[nodiscard]] bool connected(node_id id) const;
   [[nodiscard]] std::optional<connection_info> info(connection_id id) const;
   [[nodiscard]] std::optional<peer_status> status(node_id id) const { return dialler_.status(id); }
   [[nodiscard]] std::vector<peer_status> peers() const { return dialler_.peers(); }
 
-  /// The cluster whose members look for this node as one of theirs, while it is the only member of
-  /// its own: then it serves no clients. 0: there is none.
+  /// Returns the foreign cluster whose members expect this node to be one of them, or 0. Set only
+  /// while this node is the sole member of its own cluster; it then refuses all clients.
   [[nodiscard]] cluster_id missed_by() const;
 
-  /// Of a body, as peers take it.
+  /// Returns the maximum body size that peers accept.
   [[nodiscard]] std::size_t frame_max_bytes() const noexcept { return config_.frame_max_bytes; }
 
   /// Any thread.
   [[nodiscard]] const transport_counters& counters() const noexcept { return shared_.counters; }
 
  private:
-  // A connection id is a serial number and the place in the table: found in O(1), never reused.
+  // A connection ID combines a serial number and a table index, so lookup is O(1) and IDs are never
+  // reused.
   static constexpr unsigned place_bits = 20;
   static constexpr std::uint64_t place_mask = (std::uint64_t{1} << place_bits) - 1;
 
-  // What sessions tell and ask.
+  // session_owner
   routing::peer_standing standing_of(node_id id, const std::string& key) override {
     return judge_ ? judge_(id, key) : routing::peer_standing::member;
   }
@@ -160,7 +167,7 @@ class transport final : io_handler, turn_hook, session_owner {
   void on_dirty(session& s) override { dirty_.push_back(&s); }
   void on_closed(session& s) override;
 
-  // The listener and the loop.
+  // Listener and loop events.
   void on_io(std::uint32_t events) noexcept override;
   void pause_accepting();
   void tick();
@@ -181,11 +188,11 @@ class transport final : io_handler, turn_hook, session_owner {
   connection_limiter limiter_;
   peer_judge judge_;
   tls_scratch tls_scratch_;       // empty without TLS
-  std::string tls_plain_answer_;  // to one that speaks without TLS
-  cluster_id missed_by_;          // last, see missed_by()
+  std::string tls_plain_answer_;  // the reply to a client without TLS
+  cluster_id missed_by_;          // the most recent one; see expected_by_cluster()
   std::uint64_t missed_ns_ = 0;
   unique_fd listener_;
-  bool listening_ = false;  // the loop watches it
+  bool listening_ = false;  // the loop is watching listener_
   timer_id tick_;
   timer_id resume_accepting_;
   timer_id linger_;
@@ -200,7 +207,7 @@ class transport final : io_handler, turn_hook, session_owner {
   std::vector<session*> dirty_;   // to be flushed at the end of the turn
   std::vector<session*> closed_;  // to be reported and deleted at the end of the turn
   std::vector<session*> scratch_;
-  std::function<void()> stopped_;  // while shutting down
+  std::function<void()> stopped_;  // set while shutting down
 };
 
 }  // namespace blixard::net

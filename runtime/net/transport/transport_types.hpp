@@ -1,4 +1,5 @@
-// What those who use the transport see of it: connections, what comes in, the configuration.
+// The types that users of the transport need: connection info, the handler interface and the
+// configuration.
 #pragma once
 
 #include <cstdint>
@@ -23,109 +24,116 @@ class tls_credentials;
 
 enum class peer_role : std::uint8_t { client = 0, peer = 1 };
 enum class channel : std::uint8_t { main = 0, bulk = 1, disk = 2, memory = 3 };
-/// Its connections carry no frames: they are handed to other threads (`on_stream`).
+/// Returns true for channels that carry raw bytes instead of frames. Their connections are handed
+/// to other threads (`on_stream`).
 [[nodiscard]] constexpr bool is_stream(channel c) noexcept {
   return c == channel::disk || c == channel::memory;
 }
 
-/// A connection whose handshake is done. Stays the same for the connection's life.
+/// Describes a connection whose handshake is complete. Does not change while the connection is
+/// open.
 struct connection_info {
   connection_id id;
-  peer_role role = peer_role::client;  // of the other side
+  peer_role role = peer_role::client;  // the remote side's role
   channel chan = channel::main;
-  node_id node;           // of the other side; 0 for a client
+  node_id node;           // the remote node; 0 for a client
   bool outgoing = false;  // dialled by this node
   address remote;
-  address listens;          // of a peer that has dialled: where it says that it can be reached
-  std::uint32_t level = 0;  // of a peer: which rules its program knows
-  std::shared_ptr<const proof> shown;  // null: without TLS
+  address listens;                     // the address that a dialling peer advertised
+  std::uint32_t level = 0;             // highest feature level that the peer supports
+  std::shared_ptr<const proof> shown;  // the remote side's credentials; null without TLS
 };
 
-/// Gets what comes in. All calls on the loop thread. Calling `transport::send*` and `close` from
-/// inside is allowed; destroying the transport is not.
+/// Receives the transport's events, always on the loop thread. A handler may call
+/// `transport::send*` and `close`, but must not destroy the transport.
 class transport_handler {
  public:
-  /// All frames of one socket read, at most once per read, in order of arrival. The span is valid
-  /// during the call; the frames may be kept. Kind hello never appears.
+  /// Delivers the frames of one socket read, in order of arrival. The span is valid only during the
+  /// call, but the frames may be kept. Hello frames are never delivered.
   virtual void on_frames(const connection_info& from, std::span<const frame_ptr> frames) = 0;
   virtual void on_connected(const connection_info&) {}
-  /// After this no frame of the connection comes, and `send` to it returns false.
+  /// After this call, the connection delivers no more frames and `send` to it returns false.
   virtual void on_disconnected(const connection_info&, close_reason) {}
-  /// A peer refused this node's hello (wrong cluster, wrong node), or one of the two the other's
-  /// certificate: worth a line in the log. The transport keeps trying, at the slowest back-off, and
-  /// tells the same reason once a minute. errc::conflict: this node's cluster has ended, so must
-  /// it.
+  /// Reports, for the log, that an outgoing connection was refused: wrong cluster, wrong node, or a
+  /// certificate rejected by either side. The transport keeps retrying at the longest backoff, and
+  /// repeats the same reason once a minute. errc::conflict means that this node's cluster has been
+  /// replaced and the node must stop.
   virtual void on_refused(node_id /*peer*/, const error&) {}
-  /// Somebody was not let in, because of TLS: worth a line in the log. Called for a few of them
-  /// only; `untold` more since the last call.
-  virtual void on_stranger(const address& /*from*/, const error&, std::uint64_t /*untold*/) {}
-  /// A peer has dialled for a stream and was greeted: the loop is done with the connection, and
-  /// whoever takes it goes on, in a thread of its own (byte_stream::move_to). Dropped: closed.
+  /// Reports, for the log, that an incoming connection was refused because of TLS. Rate-limited:
+  /// `suppressed` is the number of refusals skipped since the last call.
+  virtual void on_stranger(const address& /*from*/, const error&, std::uint64_t /*suppressed*/) {}
+  /// Hands over an incoming stream connection after its handshake. The loop no longer watches it;
+  /// the handler continues on another thread (byte_stream::move_to). Destroying the stream closes
+  /// it.
   virtual void on_stream(const connection_info&, std::unique_ptr<byte_stream>) {}
-  /// The streams that this peer has dialled so far count no more (transport::key_replaced).
+  /// Reports that the peer's existing streams must be closed (transport::key_replaced).
   virtual void on_streams_void(node_id /*peer*/) {}
-  /// The first attempt to reach a peer failed; the transport keeps trying. Not called for a peer
-  /// that was reached before: that one was lost.
+  /// Reports that the first attempt to reach a peer failed; the transport keeps trying. Not called
+  /// when an established connection is lost.
   virtual void on_unreachable(node_id /*peer*/, const address&) {}
 
  protected:
   ~transport_handler() = default;
 };
 
-/// A client whose socket another part of this process has, as the HTTP server does. To the
-/// transport's handler it is a connection like any other. All calls on the loop thread.
+/// A client whose socket belongs to another component of this process, such as the HTTP server. The
+/// transport's handler sees it as an ordinary connection. All calls are on the loop thread.
 class inner_client {
  public:
   virtual ~inner_client() = default;
   virtual void take(frame_ptr answer) = 0;
-  /// As transport::takes_answers.
+  /// See transport::takes_answers.
   [[nodiscard]] virtual bool takes_answers() const = 0;
-  /// Nothing comes after this.
+  /// The last call that the client receives.
   virtual void on_closed() = 0;
 };
 
 struct transport_config {
   node_id self;
-  cluster_id cluster;             // 0: not known yet, see set_cluster
-  address bind;                   // port 0: any free one
-  std::string advertise;          // told to others in the hello; empty: where it listens
-  std::string version;            // of the program, told to others
-  std::uint32_t level = 0;        // of the cluster, see set_level
+  cluster_id cluster;             // 0 until known; see set_cluster
+  address bind;                   // port 0 means any free port
+  std::string advertise;          // sent in the hello; defaults to the listen address
+  std::string version;            // program version, sent in the hello
+  std::uint32_t level = 0;        // the cluster's feature level; see set_level
   std::vector<cluster_id> ended;  // see set_ended
-  std::uint64_t seed = 1;         // of the back-off's jitter
+  std::uint64_t seed = 1;         // for the backoff jitter
 
-  std::size_t frame_max_bytes = limits::frame_max_bytes;  // body; longer: connection closed
-  std::size_t pack_min_bytes = 64 * limits::KiB;  // compress bodies to peers from there on; 0: none
+  /// A frame with a larger body closes the connection.
+  std::size_t frame_max_bytes = limits::frame_max_bytes;
+  /// Bodies of at least this size are compressed for peers; 0 disables compression.
+  std::size_t pack_min_bytes = 64 * limits::KiB;
   std::size_t send_queue_max_bytes = limits::send_queue_max_bytes;  // per connection
-  std::size_t send_total_max_bytes = 512 * limits::MiB;             // all queues; clients make room
-  std::size_t answers_max_bytes = 64 * limits::MiB;   // of those, class normal; see takes_answers
-  std::size_t clients_max = limits::connections_max;  // connections of clients
+  /// Limit for all send queues together, enforced by closing clients.
+  std::size_t send_total_max_bytes = 512 * limits::MiB;
+  /// Limit for class normal in all send queues; see transport::takes_answers.
+  std::size_t answers_max_bytes = 64 * limits::MiB;
+  std::size_t clients_max = limits::connections_max;  // client connections
 
   std::uint32_t handshake_timeout_ms = 5'000;
   std::uint32_t connect_timeout_ms = 3'000;
   std::uint32_t backoff_min_ms = 20;
   std::uint32_t backoff_max_ms = 1'000;
   std::uint32_t ping_interval_ms = 1'000;
-  std::uint32_t ping_timeout_ms = 5'000;  // unanswered that long: closed as unresponsive
+  std::uint32_t ping_timeout_ms = 5'000;  // an unanswered ping closes the connection after this
   std::uint32_t bulk_idle_ms = 30'000;
-  std::uint32_t frame_timeout_ms = 20'000;  // for a client's frame to come, and to be taken
+  std::uint32_t frame_timeout_ms = 20'000;  // to receive or send one frame of a client
 
-  // What half frames of clients are charged to; outlives the transport. Null: no bound.
+  // The budget for clients' partial frames. Must outlive the transport; null means unlimited.
   routing::inbound_budget* inbound = nullptr;
 
-  // Mutual TLS on all connections, in and out; null: on none.
+  // Credentials for mutual TLS on all connections; null disables TLS.
   std::shared_ptr<tls_credentials> tls;
 };
 
 struct peer_status {
   node_id node;
-  address where;  // dialled there (the override where there is one)
+  address where;  // the address being dialled (the override, if any)
   bool connected = false;
-  bool silent = false;                // its answer to a ping is overdue
-  std::uint32_t rtt_us = 0;           // smoothed; 0: not measured yet
+  bool silent = false;                // a ping reply is overdue
+  std::uint32_t rtt_us = 0;           // smoothed; 0 until measured
   std::uint64_t queued_bytes = 0;     // both channels
-  std::uint32_t level = 0;            // which rules its program knows; while connected
-  std::int64_t certificate_ends = 0;  // as proof's; while connected
+  std::uint32_t level = 0;            // highest supported feature level; set while connected
+  std::int64_t certificate_ends = 0;  // see proof::certificate_ends; set while connected
 };
 
 }  // namespace blixard::net
