@@ -18,78 +18,80 @@ namespace blixard::client {
 namespace {
 
 constexpr std::uint64_t never = UINT64_MAX;
-// How long to believe that a node leads. Then a request finds out anew, so that nobody hangs on to
-// one that was cut off from the others.
+// How long a leader hint is used. It then expires, so that the client does not stick to a leader
+// that has been partitioned from the cluster.
 constexpr std::uint64_t leader_believed_ns = 1'000 * ns_per_ms;
 constexpr std::uint64_t look_for_leader_every_ns = 5'000 * ns_per_ms;
-// A node that owes an answer and says nothing for so long is pinged; one that does not answer that
-// for as long again hangs.
+// A node with outstanding requests is pinged after this much silence, and counts as hung if the
+// ping is unanswered for as long again.
 constexpr std::uint64_t silence_ns = 500 * ns_per_ms;
 constexpr std::uint32_t who_leads_timeout_ms = 1'000;
 constexpr std::uint64_t ask_again_ns = 200 * ns_per_ms;
-// Requests at once on the leader's connection: the node refuses what is beyond its own bound.
+// Maximum outstanding requests on the leader's connection, safely below the node's own limit.
 constexpr std::size_t leader_outstanding_max =
     limits::client_outstanding_max - limits::client_outstanding_max / 8;
-// A leader that stops refuses until another one leads. Who was refused by all asks again, for
-// longer than a node takes to stop.
+// A stopping leader refuses requests until another node takes over. A request that all nodes
+// refused is retried after this pause, in total for longer than a node takes to stop.
 constexpr std::uint64_t refused_pause_ns = 100 * ns_per_ms;
 constexpr std::size_t refused_rounds_max = 15;
-constexpr std::size_t rounds_max = 12;   // that double the patience: more than an hour
-constexpr std::uint64_t slot_bits = 24;  // of a call id: which slot; the rest counts its uses
+constexpr std::size_t rounds_max = 12;  // each round doubles the timeout, up to over an hour
+// low bits of a call ID: the slot; high bits: its use count
+constexpr std::uint64_t slot_bits = 24;
 
 struct slot {
-  call_id id = 0;  // 0: free
+  call_id id = 0;  // 0 if the slot is free
   std::uint64_t uses = 0;
   request request;
   reply_fn done;
   std::size_t lane = 0;
   std::uint64_t deadline_ns = never;
-  bool is_own = false;               // the client itself asks
-  std::size_t refusals = 0;          // by nodes that did nothing with it
-  std::uint64_t rests_until_ns = 0;  // since all of them did; 0: it does not
-  bool appended = false;             // its bytes are in a connection's stream
-  std::size_t link = 0;              // in which
-  std::uint64_t stream_start = 0;    // where
-  std::uint64_t heard_before = 0;    // what had come in on it by then
+  bool is_own = false;               // submitted by the client itself
+  std::size_t refusals = 0;          // refusals by nodes that did not process it
+  std::uint64_t rests_until_ns = 0;  // paused after all nodes refused; 0 if not
+  bool appended = false;             // its bytes are in a link's output stream
+  std::size_t link = 0;              // that link
+  std::uint64_t stream_start = 0;    // its offset in that stream
+  std::uint64_t heard_before = 0;    // bytes received on that link by then
 };
 
-/// A connection, and what it is for.
+/// A connection and its bookkeeping.
 struct link {
   link(int epoll_fd, std::uint32_t index, const options& how, net::tls_scratch& scratch)
       : io(epoll_fd, index, how, scratch) {}
 
   client_lane io;
-  std::size_t lane = 0;         // whose requests it carries
-  std::size_t address = 0;      // of its node
-  std::size_t outstanding = 0;  // of these, in its stream and not answered
-  bool retired = false;         // the lane has left it: closed when nothing is outstanding
+  std::size_t lane = 0;         // the lane that it belongs to
+  std::size_t address = 0;      // index of its node's address
+  std::size_t outstanding = 0;  // unanswered requests in its stream
+  bool retired = false;         // abandoned by its lane; closed when nothing is outstanding
 
-  // While something is outstanding, and there are other addresses:
-  std::uint64_t heard_ns = 0;   // when something came in, or the first of it was sent
-  std::uint64_t pinged_ns = 0;  // 0: not since then
-  std::uint64_t ask_ns = 0;     // when to ask others who leads, once it hangs
-  call_id question = 0;         // that is open; 0: none
+  // Hang detection, used while requests are outstanding and there are other addresses:
+  std::uint64_t heard_ns = 0;   // time of the last input, or of the first outstanding request
+  std::uint64_t pinged_ns = 0;  // 0 if no ping was sent since then
+  std::uint64_t ask_ns = 0;     // when to ask another node for the leader, once hung
+  call_id question = 0;         // the outstanding leader query, or 0
 };
 
-/// A node that stops did nothing with the request. An answer that is an error begins with its code.
+/// Returns true if an encoded pb::Answer has the error `unavailable`, which a stopping node returns
+/// without processing the request. The error code is the first field, so no parsing is needed.
 bool says_unavailable(std::span<const std::byte> answer) noexcept {
   constexpr auto code = std::byte{static_cast<std::uint8_t>(errc::unavailable)};
   static_assert(pb::Answer::kErrorFieldNumber == 1 && code < std::byte{0x80});
   return answer.size() >= 2 && answer[0] == std::byte{1 << 3} && answer[1] == code;
 }
 
-/// What a lane does besides moving bytes: which address, and who waits for it.
+/// The connection state of a lane: its current address, and the requests waiting for it.
 struct route {
-  std::size_t link = 0;               // the connection that new requests take
-  std::size_t address = 0;            // that is tried, or connected
-  std::size_t tries_left = 0;         // in this round
-  std::size_t rounds = 0;             // before this one, in which nobody was reached
-  bool silent = false;                // in this round, an address gave no answer: it may yet
-  std::uint64_t deadline_ns = never;  // of the connect and the hello
-  std::deque<call_id> waiting;        // not in the stream yet
-  std::string failures;               // of this round, for the message
-  std::string failures_before;        // of the round before
-  error refusal{.code = errc::ok};    // of this round, because of TLS; ok: there is none
+  std::size_t link = 0;               // the connection for new requests
+  std::size_t address = 0;            // the address being tried or in use
+  std::size_t tries_left = 0;         // addresses left in this round
+  std::size_t rounds = 0;             // earlier rounds that reached no node
+  bool silent = false;                // an address timed out in this round
+  std::uint64_t deadline_ns = never;  // for the connect and the hello
+  std::deque<call_id> waiting;        // requests not yet appended to a stream
+  std::string failures;               // this round's errors, for the message
+  std::string failures_before;        // the previous round's errors
+  error refusal{.code = errc::ok};    // this round's TLS rejection; `ok` if none
 };
 
 }  // namespace
@@ -136,7 +138,7 @@ class client::impl {
     if (auto* s = find(id)) free_slot(*s);
   }
 
-  /// Serves what is ready, after waiting for it at most so long (-1: no limit).
+  /// Waits up to `wait_ms` (-1 for no limit) for events, and processes them.
   void process(int wait_ms) {
     std::array<epoll_event, 64> events;
     const int n =
@@ -149,7 +151,7 @@ class client::impl {
     call_back();
   }
 
-  /// Milliseconds until process() is due; -1: only when something is readable.
+  /// Returns the milliseconds until process() is due, or -1 if only input can make it due.
   [[nodiscard]] int wait_ms() const {
     if (!finished_.empty()) return 0;
     for (std::size_t i = 0; i < routes_.size(); ++i) {
@@ -158,7 +160,7 @@ class client::impl {
       if ((state == lane_state::idle || state == lane_state::ready) && !routes_[i].waiting.empty())
         return 0;
     }
-    if (links_[in_order_link_].io.wants_flush()) return 0;  // which a lane may have left
+    if (links_[in_order_link_].io.wants_flush()) return 0;  // may be a retired link
     if (next_deadline_ns_ == never) return -1;
     const auto now = monotonic_ns();
     if (now >= next_deadline_ns_) return 0;
@@ -177,7 +179,7 @@ class client::impl {
     return links_[routes_[route].link].io;
   }
 
-  /// A connection that is idle and no other lane's.
+  /// Returns an unused link, assigned to `lane`.
   std::size_t take_link(std::size_t lane) {
     if (free_links_.empty()) {
       free_links_.push_back(links_.size());
@@ -218,7 +220,7 @@ class client::impl {
     return std::exchange(s.done, {});
   }
 
-  /// It is in no stream any more.
+  /// Removes a request from the accounting of the link that it was appended to.
   void take_back(slot& s) {
     if (!std::exchange(s.appended, false)) return;
     --links_[s.link].outstanding;
@@ -252,9 +254,9 @@ class client::impl {
     ++to.outstanding;
   }
 
-  /// The lane's own connection, or the leader's where the request would end there anyway. The first
-  /// that is connected to it takes all it may: one connection with much to say is cheaper for both
-  /// sides than several with little.
+  /// Selects the lane's own link, or a link to the leader if the request would be forwarded there
+  /// anyway. The first link to the leader is filled up to its limit, because one busy connection is
+  /// cheaper for both sides than several quiet ones.
   [[nodiscard]] std::size_t link_for(const slot& s, std::uint64_t now) const {
     const auto own = routes_[s.lane].link;
     if (s.request.in_order && in_order_ > 0 &&
@@ -286,11 +288,11 @@ class client::impl {
       if (lane_of(i).state() == lane_state::idle) connect(i);
   }
 
-  /// Ends a request with an error; its callback runs at the end of process().
+  /// Fails a request. Its callback runs at the end of process().
   void fail(slot& s, error e) { finished_.push_back({free_slot(s), std::move(e)}); }
 
   void call_back() {
-    // Callbacks may submit, and those may fail at once: only what is here now is called.
+    // Callbacks may submit requests that fail immediately, so run only the current batch.
     auto batch = std::exchange(finished_, {});
     for (auto& [done, e] : batch)
       if (done) done(tl::unexpected(std::move(e)));
@@ -326,8 +328,9 @@ class client::impl {
     }
   }
 
-  /// To the lane's next node, as what is new from now on; after each round it rests. False: it is
-  /// not for any node, would overtake others, or was refused for too long.
+  /// Requeues a refused request for the lane's next node, which also gets all new requests. Pauses
+  /// after each full round. Returns false if the request targets a specific node, would overtake
+  /// ordered requests, or has been refused too often.
   bool goes_elsewhere(slot& s) {
     const auto round = options_.addresses.size();
     if (!has_choice() || s.request.target || (s.request.in_order && in_order_ > 1) ||
@@ -346,8 +349,8 @@ class client::impl {
     return true;
   }
 
-  /// Takes off a connection what `goes_again(slot&)` is true for: it waits for the lane's next one,
-  /// in order and ahead of what is new.
+  /// Removes the requests for which `goes_again(slot&)` is true from a link. They wait for the
+  /// lane's next connection, in their original order and ahead of new requests.
   template <class F>
   void take_off(std::size_t i, F goes_again) {
     std::vector<const slot*> again;
@@ -360,7 +363,8 @@ class client::impl {
     for (const auto* s : again) routes_[s->lane].waiting.push_front(s->id);
   }
 
-  /// The connection is gone: what may have left fails, the rest waits for the next address.
+  /// Handles a lost connection. Requests that may have been sent fail; the others wait for the next
+  /// address.
   void lose(std::size_t i, const error& reason) {
     const auto& why = reason.message;
     auto& k = links_[i];
@@ -368,7 +372,7 @@ class client::impl {
     const auto& address = options_.addresses[k.address];
     const bool was_ready = k.io.state() == lane_state::ready;
     take_off(i, [&](slot& s) {
-      if (s.stream_start >= k.io.written()) return true;  // surely not sent
+      if (s.stream_start >= k.io.written()) return true;  // definitely not sent
       fail(s, make_error(errc::connection_lost,
                          "the connection to " + to_string(address) + " was lost: " + why));
       return false;
@@ -385,7 +389,7 @@ class client::impl {
     if (!std::exchange(r.silent, false)) give_up(k.lane);
   }
 
-  /// Every address was tried, and all said no: what waits fails, surely unsent.
+  /// Called when every address has refused. Fails the waiting requests, none of which was sent.
   void give_up(std::size_t i) {
     auto& r = routes_[i];
     for (const auto id : std::exchange(r.waiting, {}))
@@ -393,16 +397,18 @@ class client::impl {
     forget_failures(r);
   }
 
-  /// Why nothing was sent: where a node was reached and TLS said no, that is what can be mended.
+  /// Builds the error for a request that was never sent. A TLS rejection takes precedence, because
+  /// the user can fix it.
   [[nodiscard]] error unreachable(const route& r, std::string what) const {
     const auto& why = r.failures.empty() ? r.failures_before : r.failures;
     if (!why.empty()) what += " (" + why + ")";
     if (r.refusal.code != errc::ok)
       return make_error(r.refusal.code, std::move(what), r.refusal.hint);
-    return make_error(errc::unavailable, std::move(what),
-                      options_.hint_if_unreached.empty()
-                          ? "is a node running there? --connect HOST:PORT names others"
-                          : options_.hint_if_unreached);
+    return make_error(
+        errc::unavailable, std::move(what),
+        options_.hint_if_unreached.empty()
+            ? "check that a node is running there, or choose another with --connect HOST:PORT"
+            : options_.hint_if_unreached);
   }
 
   static void forget_failures(route& r) {
@@ -410,7 +416,7 @@ class client::impl {
     r.refusal = {.code = errc::ok};
   }
 
-  /// Starts, continues or flushes a lane, as its state asks for.
+  /// Connects or flushes a lane, depending on its state.
   void advance(std::size_t i) {
     auto& lane = lane_of(i);
     auto& r = routes_[i];
@@ -444,7 +450,7 @@ class client::impl {
     }
   }
 
-  /// The node hangs, or stops: what is new goes to the next address.
+  /// Abandons the link to a hung or stopping node. New requests go to the next address.
   void retire(std::size_t link) {
     auto& k = links_[link];
     k.retired = true;
@@ -452,7 +458,7 @@ class client::impl {
     auto& r = routes_[k.lane];
     r.link = take_link(k.lane);
     r.address = (r.address + 1) % options_.addresses.size();
-    r.tries_left = 0;  // a whole round, which ends with the address of the node that hangs
+    r.tries_left = 0;  // start a new round, in which the hung node comes last
   }
 
   void serve_retired() {
@@ -470,7 +476,8 @@ class client::impl {
     }
   }
 
-  /// Nothing at all came from its node since this request was sent, and there are other nodes.
+  /// Returns true if the node has sent nothing since this request was sent, and there are other
+  /// addresses to try.
   [[nodiscard]] bool hangs(const slot& s) const {
     const auto& k = links_[s.link];
     return has_choice() && !k.retired && k.io.heard() == s.heard_before;
@@ -478,7 +485,7 @@ class client::impl {
 
   [[nodiscard]] bool has_choice() const noexcept { return options_.addresses.size() > 1; }
 
-  /// Looks after a node that owes an answer. @returns when to look again.
+  /// Checks whether a node with outstanding requests is hung. Returns the time of the next check.
   std::uint64_t watch(std::size_t i, std::uint64_t now) {
     auto& k = links_[i];
     if (k.outstanding == 0 || k.io.state() != lane_state::ready) return never;
@@ -492,13 +499,14 @@ class client::impl {
       if (leader_ == k.io.peer()) leader_ = {};
       retire(i);
     }
-    if (k.question != 0) return never;  // has a deadline of its own
+    if (k.question != 0) return never;  // the query has its own deadline
     if (now < k.ask_ns) return k.ask_ns;
     ask_who_leads(i);
     return never;
   }
 
-  /// Asks the lane's next node, on behalf of what is outstanding at one that hangs.
+  /// Asks the lane's next node who the leader is, to resolve the requests outstanding on hung link
+  /// `i`.
   void ask_who_leads(std::size_t i) {
     pb::Query query;
     query.set_stale(true);
@@ -518,9 +526,10 @@ class client::impl {
     --outstanding_;
   }
 
-  /// 0: nobody knows. What a leader has it may still do. Where another node leads, reads are asked
-  /// again, and of commands nobody will say what became of them: also those that the kernel has not
-  /// taken yet may leave when the node wakes. What any node can answer stays.
+  /// Handles the reply to that query; the ID is 0 if the leader is unknown. If the hung node is
+  /// still the leader, it may yet complete its requests. Otherwise reads are resent and commands
+  /// fail with an unknown outcome, because even unsent bytes may be delivered when the node
+  /// resumes. Local requests keep waiting.
   void hear_who_leads(std::size_t i, node_id who) {
     auto& k = links_[i];
     const auto hung = k.io.peer();
@@ -534,15 +543,16 @@ class client::impl {
       const auto kind = s.request.kind;
       if (kind != frame_kind::query && kind != frame_kind::local)
         fail(s, make_error(errc::leadership_lost,
-                           "node " + to_string(hung) + " does not answer, and node " +
-                               to_string(who) + " leads",
+                           "node " + to_string(hung) + " is not responding, and node " +
+                               to_string(who) + " is now the leader",
                            "the command may or may not have been applied"));
       return kind == frame_kind::query;
     });
   }
 
-  /// How long one address may take: never so long that a waiting request misses the other ones, and
-  /// longer in each round, for nodes that are slow. The only one has all the time there is.
+  /// Returns the timeout for one address. It doubles with each round, for slow nodes, but always
+  /// leaves waiting requests time for the remaining addresses. A single address gets all the time
+  /// available.
   [[nodiscard]] std::uint64_t timeout_ns(const route& r) {
     const auto now = monotonic_ns();
     const bool only = options_.addresses.size() == 1 && !r.waiting.empty();
@@ -554,7 +564,7 @@ class client::impl {
     return out;
   }
 
-  /// Ends what is late, and finds the next time to look.
+  /// Fails the connects and requests that have timed out, and computes the next deadline.
   void expire(std::uint64_t now) {
     for (auto& r : routes_) {
       const auto state = links_[r.link].io.state();
@@ -571,7 +581,8 @@ class client::impl {
           fail(s, make_error(errc::timeout,
                              "no answer within " + std::to_string(s.request.timeout_ms) + " ms"));
         } else if (s.rests_until_ns != 0) {
-          fail(s, make_error(errc::unavailable, "every node refused it: they are stopping"));
+          fail(s, make_error(errc::unavailable,
+                             "all nodes refused the request because they are stopping"));
         } else {
           fail(s, unreachable(routes_[s.lane], "no node was reached within " +
                                                    std::to_string(s.request.timeout_ms) + " ms"));
@@ -605,18 +616,18 @@ class client::impl {
   options options_;
   net::tls_scratch scratch_;  // empty without TLS
   unique_fd epoll_;           // outlives the links
-  std::deque<link> links_;    // never moves: its index is in epoll
+  std::deque<link> links_;    // stable indexes, which epoll events refer to
   std::vector<std::size_t> free_links_;
   std::size_t retired_ = 0;
   std::vector<route> routes_;
-  std::deque<slot> slots_;  // never moves: callbacks may submit
+  std::deque<slot> slots_;  // stable references, because callbacks may submit
   std::vector<std::uint64_t> free_;
   std::vector<finished> finished_;
   std::size_t outstanding_ = 0;
-  std::size_t in_order_ = 0;  // outstanding requests that must keep their order, all on one link
+  std::size_t in_order_ = 0;  // outstanding ordered requests, all on in_order_link_
   std::size_t in_order_link_ = 0;
   std::uint64_t next_deadline_ns_ = never;
-  node_id leader_;  // as the last one said that had to ask it; 0: nobody did
+  node_id leader_;  // the leader named in the last forwarded answer, or 0
   std::uint64_t leader_until_ns_ = 0;
   std::uint64_t look_again_ns_ = 0;
 };

@@ -1,32 +1,32 @@
-// The client's side of the protocol: a few connections, many requests in flight, one thread.
+// The native protocol client: a few connections, many requests in flight, one thread.
 //
-// Each lane is one connection: TCP, our hello, the node's hello, then frames, pipelined. Answers
-// come back in any order and are matched by request id. Frames of one turn are gathered into one
-// write.
+// Each lane is one connection: TCP, an exchange of hellos, then pipelined frames. Answers arrive in
+// any order and are matched by request ID. The frames of one turn are gathered into one write.
 //
-// When a node is gone (refused, silent, hello refused, connection lost) the lane goes to the next
-// address; each address is tried once per round. A request moves with the lane only while none of
-// its bytes was given to the kernel; after that its outcome is unknown and it fails with
-// errc::connection_lost. No command is sent twice, but for one that a node which stops has refused:
-// that goes on to the next address, once to each. When a round fails, what waits fails with
-// errc::unavailable: surely not sent. Where an address neither took nor refused the connection, or
-// did not greet, another round begins, with more patience, as long as somebody has time to wait.
+// Unreachable nodes: if a connection is refused, times out, is rejected in the hello or is lost,
+// the lane moves to the next address. Each address is tried once per round. A request moves with
+// the lane only if none of its bytes was written; otherwise its outcome is unknown and it fails
+// with errc::connection_lost. A command is never sent twice, unless a node that is stopping has
+// refused it; it then goes to the next address. If a whole round fails, the waiting requests fail
+// with errc::unavailable, which guarantees that they were not sent. If an address timed out instead
+// of refusing, another round starts with a longer timeout, as long as a request has time left.
 //
-// A node may also hang with its connections open. When it owes an answer and has said nothing for a
-// second, not even to a ping, or when a request gets no answer in time and nothing at all came on
-// its connection since it was sent, the lane goes to the next address with what is new (back to the
-// same one only when no other can be reached). The old connection stays for what is outstanding
-// there. The next node is asked who leads: is it another one than the node that hangs, then
-// commands fail with errc::leadership_lost and linearizable reads are asked again. What any node
-// can answer waits until it is answered or late. With one address nothing of this happens.
+// Hung nodes: a node may hang with its connections open. It counts as hung if it has outstanding
+// requests and is silent for a second, even after a ping, or if a request times out and nothing has
+// arrived on its connection since it was sent. New requests then go to the next address, and return
+// to the hung node only if no other is reachable. The old connection stays open for its outstanding
+// requests, and the next node is asked who the leader is. If the leader is not the hung node,
+// outstanding commands fail with errc::leadership_lost and linearizable reads are resent. Local
+// requests keep waiting until they are answered or time out. None of this applies with a single
+// address.
 //
-// A node that does not lead passes commands and linearizable reads on, and its answer says to whom.
-// From then on such requests take a lane that is connected to that node, where there is one, and
-// save a hop; lanes that have nothing to do yet connect for that. What any node can answer, and
-// what would be too much for one connection, stays on its own lane.
+// Leader shortcut: a follower forwards commands and linearizable reads, and its answer names the
+// leader. Later requests of those kinds use a lane that is connected to the leader, if there is
+// one, which saves a hop; idle lanes connect for that purpose. Local requests, and requests that
+// would overload the leader's connection, stay on their own lane.
 //
-// With TLS the other side must have a node's certificate; which node is up to the address. What the
-// two hold against each other is told as errc::unauthenticated, with the remedy.
+// With TLS, the remote side must present a node certificate, of any node. A rejection by either
+// side is reported as errc::unauthenticated, with a hint.
 //
 // Not thread-safe: one thread submits and processes.
 #pragma once
@@ -46,30 +46,32 @@ class tls_credentials;
 
 namespace blixard::client {
 
-/// Who says hello. With TLS its certificate says so, too.
+/// The identity in a node's hello. With TLS, its certificate confirms the node ID.
 struct greeting {
-  node_id node;           // 0: nobody has said hello
-  cluster_id cluster;     // 0: of none yet, or it does not tell
-  std::string authority;  // that has signed its certificate, as a word has it; empty: no TLS
+  node_id node;        // 0 if no hello has been received
+  cluster_id cluster;  // 0 if the node has no cluster yet, or did not send the ID
+  /// Fingerprint of the issuing CA, as in token::authority; empty without TLS.
+  std::string authority;
 };
 
 struct options {
   std::vector<endpoint> addresses;          // at least one
   std::size_t lanes = 1;                    // connections; lane i starts at address i mod n
-  std::uint32_t connect_timeout_ms = 1000;  // per address until the node's hello, at first
+  std::uint32_t connect_timeout_ms = 1000;  // per address, up to the node's hello; first round
   std::size_t max_frame_bytes = limits::frame_max_bytes;
-  cluster_id cluster;                         // whose nodes alone may answer; 0: any
-  std::shared_ptr<net::tls_credentials> tls;  // null: without TLS
-  std::string token;  // the secret of a word, which says who this is; empty: the certificate does
-  /// With `tls`: a node on a loopback address that has no TLS is asked without, and without
-  /// `token`.
+  cluster_id cluster;                         // accept only nodes of this cluster; 0 for any
+  std::shared_ptr<net::tls_credentials> tls;  // null disables TLS
+  std::string token;  // a token's secret; if empty, the certificate identifies the client
+  /// With `tls`: if a node on a loopback address does not use TLS, connect to it without TLS and
+  /// without `token`.
   bool plain_on_loopback = false;
-  std::function<void(const greeting&)> on_greeting;  // of each node that takes this client
-  std::string hint_if_tls;                           // without `tls`, for where a node wants it
-  std::string hint_if_unreached;                     // empty: the usual one
+  /// called for each node that accepts this client
+  std::function<void(const greeting&)> on_greeting;
+  std::string hint_if_tls;        // error hint for when `tls` is null but the node requires TLS
+  std::string hint_if_unreached;  // error hint if no node is reachable; empty for the default
 };
 
-/// Why an address was given up where nothing came back: nobody can tell what is there.
+/// The failure reason for an address that timed out, which leaves open whether a node is there.
 inline constexpr const char* no_answer = "no answer in time";
 
 class client final : public port {
@@ -79,22 +81,23 @@ class client final : public port {
   client(const client&) = delete;
   client& operator=(const client&) = delete;
 
-  /// On lane 0.
+  /// Submits on lane 0.
   call_id submit(const request& r, reply_fn done) override;
-  /// On a given lane (modulo their number).
+  /// Submits on the given lane, modulo the number of lanes.
   call_id submit(const request& r, std::size_t lane, reply_fn done);
   void cancel(call_id id) override;
   [[nodiscard]] int wait_fd() const override;
   [[nodiscard]] int wait_ms() const override;
   void process() override;
-  /// Waits at most `timeout_ms` (-1: no limit) for something to do and does it.
+  /// Waits up to `timeout_ms` (-1 for no limit) for events, and processes them.
   void poll(int timeout_ms);
 
-  /// Requests that wait for an answer.
+  /// Returns the number of unanswered requests.
   [[nodiscard]] std::size_t outstanding() const noexcept;
-  /// The node that lane 0 is connected to, from its hello; 0: not connected.
+  /// Returns the node that lane 0 is connected to, or 0 if it is not connected.
   [[nodiscard]] node_id connected_node() const noexcept;
-  /// Who answered on lane 0 last, also where it refused this client: it may have too many.
+  /// Returns the last hello on lane 0, even one that refused this client, for example because the
+  /// node has too many connections.
   [[nodiscard]] greeting last_greeting() const noexcept;
 
  private:

@@ -79,13 +79,13 @@ bool client_lane::met_no_tls() const noexcept {
 error client_lane::broken(const net::io_result& by) const {
   if (by.status == net::io_status::refused) {
     const auto& why = *tls_->problem;
-    // A node that dies just then ends a handshake, too: that is no verdict.
+    // A handshake also breaks off if the node crashes, so that does not count as a rejection.
     const auto code =
         why.what == net::tls_failure::closed ? errc::unavailable : errc::unauthenticated;
     return make_error(code, why.message, why.hint);
   }
   if (by.status == net::io_status::cut)
-    return make_error(errc::unavailable, "the connection was cut");
+    return make_error(errc::unavailable, "the connection was closed unexpectedly");
   return make_error(errc::unavailable, system_text(by.error));
 }
 
@@ -158,8 +158,8 @@ tl::expected<void, error> client_lane::flush() {
 tl::expected<void, error> client_lane::greet() {
   pb::Hello hello;
   hello.set_role(pb::Hello::CLIENT);
-  hello.set_cluster_id(options_.cluster.value());  // a node of another one refuses
-  // TLS takes nothing before the node is proven.
+  hello.set_cluster_id(options_.cluster.value());  // nodes of other clusters refuse
+  // The TLS stream sends nothing until the node is verified, so the secret is safe.
   if (tls_) hello.set_token(options_.token);
   const auto bytes = hello.SerializeAsString();
   append({.kind = frame_kind::hello, .length = static_cast<std::uint32_t>(bytes.size())},
@@ -185,7 +185,7 @@ void client_lane::make_room() {
     in_begin_ = 0;
   }
   std::size_t wanted = in_end_ + read_bytes;
-  if (in_end_ >= frame_header_bytes)  // a frame that is known to be larger than one read
+  if (in_end_ >= frame_header_bytes)  // the frame may be larger than one read
     if (const auto h = decode_header({in_.data(), in_end_});
         h && h->length <= options_.max_frame_bytes)
       wanted = std::max(wanted, frame_header_bytes + h->length);
@@ -205,7 +205,7 @@ tl::expected<void, error> client_lane::readable() {
     case net::io_status::needs_read:
       break;
     case net::io_status::end:
-      peer_closed_ = true;  // what it sent before is still read
+      peer_closed_ = true;  // buffered frames are still delivered
       return {};
     case net::io_status::cut:
     case net::io_status::failed:
@@ -218,7 +218,7 @@ tl::expected<void, error> client_lane::readable() {
 tl::expected<void, error> client_lane::accept_hello(std::span<const std::byte> body) {
   pb::Hello hello;
   if (!hello.ParseFromArray(body.data(), static_cast<int>(body.size())))
-    return failed("it does not speak Blixard's protocol");
+    return failed("it does not use the Blixard protocol");
   const node_id who{hello.node_id()};
   if (!tls_ || tls_->other->node == who)
     greeted_ = {who, cluster_id{hello.cluster_id()}, tls_ ? tls_->authority : ""};
@@ -236,8 +236,8 @@ tl::expected<void, error> client_lane::accept_hello(std::span<const std::byte> b
   peer_ = who;
   if (tls_ && tls_->other->node != peer_)
     return tl::unexpected(make_error(errc::unauthenticated,
-                                     "it says that it is node " + to_string(peer_) +
-                                         " and has the certificate of " + to_string(*tls_->other)));
+                                     "it claims to be node " + to_string(peer_) +
+                                         " but has the certificate of " + to_string(*tls_->other)));
   state_ = lane_state::ready;
   if (options_.on_greeting) options_.on_greeting(greeted_);
   return {};
@@ -247,14 +247,14 @@ tl::expected<std::optional<client_lane::received>, error> client_lane::next_fram
   while (in_end_ - in_begin_ >= frame_header_bytes) {
     const std::span<const std::byte> bytes(in_.data() + in_begin_, in_end_ - in_begin_);
     const auto h = decode_header(bytes);
-    if (!h) return failed("it does not speak Blixard's protocol");
+    if (!h) return failed("it does not use the Blixard protocol");
     if (h->length > options_.max_frame_bytes)
-      return failed("it sent a frame of " + std::to_string(h->length) + " bytes");
+      return failed("it sent an oversized frame of " + std::to_string(h->length) + " bytes");
     if (bytes.size() < frame_header_bytes + h->length) break;
     in_begin_ += frame_header_bytes + h->length;
     const auto body = bytes.subspan(frame_header_bytes, h->length);
     if (state_ == lane_state::ready) return received{*h, body};
-    if (h->kind != frame_kind::hello) return failed("it sent no greeting");
+    if (h->kind != frame_kind::hello) return failed("it did not start with a hello message");
     if (auto ok = accept_hello(body); !ok) return tl::unexpected(ok.error());
   }
   if (peer_closed_) return failed("the node closed the connection");

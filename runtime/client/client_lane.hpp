@@ -1,13 +1,13 @@
-// One connection of a client (INTERNAL to the client): bytes out, frames in, nothing about
-// requests.
+// One connection of the client: writes bytes and reads frames, without tracking requests. Internal
+// to client.cpp.
 //
 //   idle ── start ──► connecting ── hello out ──► greeting ── hello in ──► ready
-//     ▲                   │        (TLS: behind      │                       │
-//     │                   │         the handshake)   │                       │
+//     ▲                   │        (after the TLS    │                       │
+//     │                   │         handshake)       │                       │
 //     └────────────────── any failure: close() ◄─────┴───────────────────────┘
 //
-// Errors are errc::unavailable with the reason in words, or errc::unauthenticated where TLS is the
-// reason.
+// Errors are errc::unauthenticated if TLS is the cause, and errc::unavailable otherwise. Their
+// messages follow the node's address, and refer to the node as "it".
 #pragma once
 
 #include <cstdint>
@@ -30,7 +30,7 @@ enum class lane_state : std::uint8_t { idle, connecting, greeting, ready };
 
 class client_lane {
  public:
-  /// `how` and `scratch` (used with TLS only) outlive the lane.
+  /// `how` and `scratch` must outlive the lane. `scratch` is used only with TLS.
   client_lane(int epoll_fd, std::uint32_t index, const options& how, net::tls_scratch& scratch)
       : epoll_(epoll_fd), index_(index), options_(how), scratch_(scratch) {}
   client_lane(const client_lane&) = delete;
@@ -39,41 +39,40 @@ class client_lane {
 
   [[nodiscard]] lane_state state() const noexcept { return state_; }
   [[nodiscard]] node_id peer() const noexcept { return peer_; }
-  /// Of the last hello, also one that refused; stays when the connection is closed.
+  /// Returns the last hello received, even a refusal. It is kept after the connection closes.
   [[nodiscard]] const greeting& greeted() const noexcept { return greeted_; }
 
   enum security : std::uint8_t { as_in_options, without_tls };
-  /// Begins to connect. Errors: the address cannot be dialled (text for a person).
+  /// Starts connecting. Fails if the address cannot be resolved or dialled.
   tl::expected<void, error> start(const endpoint& to, security how = as_in_options);
-  /// This side has spoken TLS, and the other one something else.
+  /// Returns true if this side used TLS and the remote side did not.
   [[nodiscard]] bool met_no_tls() const noexcept;
-  /// Closes the socket and forgets all bytes; idle afterwards.
+  /// Closes the socket, discards all buffered bytes and returns to `idle`.
   void close() noexcept;
 
-  /// Adds a frame to what is to be sent. @returns its first byte's position in the stream.
+  /// Appends a frame to the output, and returns the stream offset of its first byte.
   std::uint64_t append(const frame_header& h, std::span<const std::byte> body);
-  /// Bytes that were given to the kernel (or to TLS, which may hold some) since the connection
-  /// began.
+  /// Returns the bytes passed to the kernel or to TLS on this connection.
   [[nodiscard]] std::uint64_t written() const noexcept { return written_; }
-  /// Bytes that came in since the connection began.
+  /// Returns the bytes received on this connection.
   [[nodiscard]] std::uint64_t heard() const noexcept { return heard_; }
   [[nodiscard]] bool wants_flush() const noexcept {
     return state_ == lane_state::ready && sent_ < out_.size() && !blocked_;
   }
-  /// Sends what the kernel takes. Errors: the connection is broken.
+  /// Sends as much as the kernel accepts. Fails if the connection is broken.
   tl::expected<void, error> flush();
 
-  /// The socket can be written: finishes the connect, or goes on sending.
+  /// Handles a writable socket: completes the connect, or continues sending.
   tl::expected<void, error> writable();
-  /// Reads what is there, in one go; call next_frame() until it is empty.
+  /// Performs one read. Afterwards, call next_frame() until it returns nullopt.
   tl::expected<void, error> readable();
 
   struct received {
     frame_header header;
-    std::span<const std::byte> body;  // valid until the next call of this lane
+    std::span<const std::byte> body;  // valid until the next call on this lane
   };
-  /// The next whole frame; a hello is consumed here and makes the lane ready. Errors: bytes that
-  /// are no frame, or a hello that refuses us.
+  /// Returns the next complete frame. The hello is consumed internally and makes the lane ready.
+  /// Fails on malformed input, or if the hello refuses this client.
   tl::expected<std::optional<received>, error> next_frame();
 
  private:
@@ -90,13 +89,13 @@ class client_lane {
   net::tls_scratch& scratch_;
   lane_state state_ = lane_state::idle;
   std::unique_ptr<net::byte_stream> stream_;
-  std::shared_ptr<net::tls_outcome> tls_;  // of the stream; null without TLS
-  bool blocked_ = false;                   // the kernel's buffer is full: EPOLLOUT will tell
-  bool want_read_ = false;  // nothing can be sent before TLS is through its handshake
+  std::shared_ptr<net::tls_outcome> tls_;  // handshake result; null without TLS
+  bool blocked_ = false;                   // the kernel's buffer is full; waiting for EPOLLOUT
+  bool want_read_ = false;                 // sending must wait for the TLS handshake
   node_id peer_;
   greeting greeted_;
   std::string out_;
-  std::size_t sent_ = 0;  // of out_
+  std::size_t sent_ = 0;  // bytes of out_ already written
   std::uint64_t written_ = 0;
   std::uint64_t appended_ = 0;
   std::uint64_t heard_ = 0;

@@ -1,14 +1,15 @@
-// What the command line speaks through: one request out, one answer back.
+// The interface through which CLI commands send requests and receive answers.
 //
-// The same commands run in `blixard ctl`, in a remote shell and inside a node. They see a `port`:
-// `client::client` behind a socket outside, the REPL actor behind a mailbox inside.
+// The same commands run in `blixard ctl`, in a remote shell and inside a node. Outside a node, the
+// port is `client::client`, which uses sockets. Inside a node, it is the REPL actor or the HTTP
+// API's node_port.
 //
 //     runner ── submit(request, done) ──► port ──► node
 //        ▲                                  │
 //        └────── process() calls done ◄─────┘     poll(wait_fd, wait_ms), then process()
 //
-// A port belongs to one thread: submit, cancel and process are called there, and `done` is called
-// there, from inside process (or never, after cancel).
+// A port belongs to one thread, which calls submit, cancel and process. `done` is called from
+// inside process(), unless the request was cancelled.
 #pragma once
 
 #include <cstddef>
@@ -23,39 +24,41 @@
 
 namespace blixard::client {
 
-/// One request as it goes on the wire: the body is encoded (pb::Command, pb::Query or
-/// pb::AdminRequest, by kind) and is never encoded again.
+/// A request in wire form. The body is an encoded pb::Command, pb::Query or pb::AdminRequest,
+/// depending on `kind`, and is never re-encoded.
 struct request {
   frame_kind kind = frame_kind::query;
   slice body;
-  node_id target;                    // 0: whoever is responsible
-  std::uint32_t timeout_ms = 10000;  // how long the asker waits; also the frame's deadline
-  bool in_order = false;  // behind all such requests that are outstanding, on their connection
+  node_id target;                    // 0 means whichever node is responsible
+  std::uint32_t timeout_ms = 10000;  // how long the caller waits; also the frame's deadline
+  bool in_order = false;  // sent after the outstanding in_order requests, on the same connection
 };
 
-/// The bytes of a pb::Answer, or why there is none. A local error with outcome_of(code) == fail
-/// means that no byte of the request left; connection_lost and timeout mean that some may have. The
-/// bytes are valid during the callback only.
+/// The bytes of a pb::Answer, valid only during the callback, or a local error. If outcome_of(code)
+/// is `fail`, no byte of the request was sent. With connection_lost or timeout, it may have been
+/// sent.
 using reply = tl::expected<std::span<const std::byte>, error>;
 using reply_fn = std::function<void(const reply&)>;
 
-/// Names a submitted request of one port; never 0, never reused.
+/// Identifies a submitted request within one port. Never 0 and never reused.
 using call_id = std::uint64_t;
 
 class port {
  public:
   virtual ~port() = default;
 
-  /// Starts a request; never blocks. `done` is called exactly once, later, by process(), at the
-  /// latest shortly after request.timeout_ms (within 50 ms of process being called on time).
+  /// Starts a request without blocking. A later process() calls `done` exactly once, no more than
+  /// 50 ms after request.timeout_ms if process() is called on time.
   virtual call_id submit(const request& r, reply_fn done) = 0;
-  /// Forgets a request: its `done` is not called any more. What was sent stays sent.
+  /// Ensures that the request's `done` is not called. If the request was already sent, it may still
+  /// take effect.
   virtual void cancel(call_id id) = 0;
-  /// Readable when process() has something to do.
+  /// Returns a descriptor that is readable when process() has work to do.
   [[nodiscard]] virtual int wait_fd() const = 0;
-  /// Milliseconds until process() must be called even if nothing is readable; -1: no limit.
+  /// Returns the milliseconds until process() must be called even without input, or -1 for no
+  /// limit.
   [[nodiscard]] virtual int wait_ms() const = 0;
-  /// Does what can be done without blocking, and calls what is done.
+  /// Performs pending I/O without blocking, and runs the callbacks of completed requests.
   virtual void process() = 0;
 };
 
