@@ -47,17 +47,17 @@ class call final : public exchange {
     if (work_ && !plan_.wanted.dry_run && work_->what_goes_on().empty())
       for (const auto& r : work_->last_words()) node_.cancel(node_.submit(r, {}));
     const auto lost = result_of(make_error(errc::connection_lost,
-                                           "the client went away before this request had ended",
-                                           "it may have been carried out in part"));
+                                           "the client disconnected before this request completed",
+                                           "the request may have been partly applied"));
     auto answer = failure(lost.failure);
     if (plan_.on_end) plan_.on_end(lost, answer);
   }
 
   void turn() override {
-    // No stranger's file is looked at.
+    // Authenticate before claiming a key or reading a file.
     if (!std::exchange(has_begun_, true)) return plan_.claim || file_ ? ask_door() : begin();
     if (!timer_ms_) return;
-    // The destructor takes away what was begun.
+    // The destructor cleans up the partial upload.
     if (file_ && file_->is_silent()) return client_.answer(body_is_late("nothing was changed"));
     if (client_.now().mono_ms < *timer_ms_ && !(file_ && file_->has_moved())) return;
     timer_ms_.reset();
@@ -96,8 +96,8 @@ class call final : public exchange {
         [this](const client::request& r, client::reply_fn done) { ask(r, std::move(done)); },
         [this](const tl::expected<void, error>& ok) {
           if (!ok) return end(result_of(ok.error()));
-          // Who drains a node on the command line waits until it is empty, who has copies compared
-          // until they are.
+          // Run as an interactive caller, for whom commands such as `node drain` and `disk verify`
+          // wait until they complete.
           const bool stays = command().spec->group != "vm" && waits();
           run(task(command(), plan_.op, usual_timeout_ms,
                    stays ? cli::caller::person : cli::caller::program));
@@ -108,8 +108,9 @@ class call final : public exchange {
 
   void run(task work) {
     if (work.endless())
-      return end(result_of(make_error(errc::unsupported, "this command gives more than one answer",
-                                      "ask for one at a time")));
+      return end(
+          result_of(make_error(errc::unsupported, "this command returns more than one answer",
+                               "request one answer at a time")));
     work_.emplace(std::move(work));
     sent_ = 0;
     take(work_->start(client_.now()));
@@ -129,7 +130,8 @@ class call final : public exchange {
     const bool is_dry_run = plan_.wanted.dry_run && is_for_the_log(r);
     ask(is_dry_run ? dry_run_of(r) : r,
         [this, is_dry_run, which = sent_++](const client::reply& answer) {
-          // What a command does after its entry would look at a state in which nothing has changed.
+          // Stop after the dry-run entry: later steps would see a state in which nothing has
+          // changed.
           if (is_dry_run && command().spec->act != cli::action::several &&
               !cli::creates_several(command()))
             if (auto tried = result_of(answer); tried.ok()) return end(tried);
@@ -158,7 +160,7 @@ class call final : public exchange {
       take_phase(std::move(r));
     } else if (r.ok() && waits() && command().spec->group == "vm") {
       vms_ = r.each ? *r.each : std::vector{r};
-      if (!r.each)  // `vm undelete` may give it another name
+      if (!r.each)  // `vm undelete --as` renames the VM
         vms_.front().about = command().value("--as").value_or(std::string(command().arg(0)));
       done_ = std::move(r);
     } else {
@@ -172,7 +174,7 @@ class call final : public exchange {
     end(*done_);
   }
 
-  /// One after the other: they get there side by side all the same.
+  /// Waits for one VM. Waiting in sequence costs no time, because the VMs progress in parallel.
   void wait_for(const std::string& vm) {
     const auto now_ms = client_.now().mono_ms;
     constexpr std::uint64_t one_look_ms = 100;
@@ -187,11 +189,11 @@ class call final : public exchange {
   void take_phase(command_result r) {
     auto& vm = vms_[next_vm_++];
     vm.failure = std::move(r.failure);
-    if (!vm.ok()) vm.failure.message = "the command was carried out, but " + vm.failure.message;
+    if (!vm.ok()) vm.failure.message = "the command was applied, but " + vm.failure.message;
     if (r.answer && r.answer->has_vm()) vm.answer = std::move(r.answer);
   }
 
-  // ---------------------------------------------------------------- the answer
+  // ---------------------------------------------------------------- the response
 
   void end(const command_result& r) {
     cancel_all();
@@ -202,15 +204,16 @@ class call final : public exchange {
     client_.answer(answer);
   }
 
-  /// Where a session refuses, it names a client that the caller has never heard of.
+  /// Builds the response. Session errors name an internal client ID, so they are reworded in terms
+  /// of the Idempotency-Key.
   [[nodiscard]] http_answer answer_for(const command_result& r) const {
     const auto& session = plan_.op.client;
     if (session.empty() || r.failure.message.find(session) == std::string::npos)
       return answer_to(*plan_.by, plan_.wanted, r);
     if (r.failure.code == errc::conflict) return key_of_another_request();
     return failure(make_error(r.failure.code,
-                              "this Idempotency-Key is too old: its answer is forgotten",
-                              "nothing was done now; a new request needs a new key"));
+                              "this Idempotency-Key has expired: its response is no longer stored",
+                              "this request changed nothing; use a new key for a new request"));
   }
 
   call_plan plan_;
@@ -220,11 +223,11 @@ class call final : public exchange {
   bool has_ended_ = false;
   std::optional<http_file> file_;
   std::optional<task> work_;
-  std::size_t sent_ = 0;  // by work_
+  std::size_t sent_ = 0;  // requests sent by work_
   std::optional<std::uint64_t> timer_ms_;
   std::uint64_t asked_ = 0;
   std::map<std::uint64_t, client::call_id> open_;
-  std::optional<command_result> done_;  // of the command, while its VMs are waited for
+  std::optional<command_result> done_;  // the command's result, while waiting for its VMs
   std::vector<command_result> vms_;
   std::size_t next_vm_ = 0;
   std::uint64_t wait_until_ms_ = 0;

@@ -1,10 +1,10 @@
-// One command for one request: the same cli::task that `ctl` runs, with what the API adds to it.
+// Runs one command for one HTTP request. It uses the same cli::task as `ctl`, plus the API's `wait`
+// and `dry_run` parameters.
 //
-//   names of nodes ─► the command ─► `wait vm` for each VM ─► the answer
-//                          └─ dry_run: what would go into the log goes to the leader as a question
+//   resolve node names ─► run the command ─► `wait vm` for each VM ─► respond
+//                              └─ dry_run: the log entry is sent to the leader as a query instead
 //
-// Where its route has a file, the command reads the body of the request, or writes that of the
-// answer.
+// On a route with a file, the command reads the request body or writes the response body.
 #pragma once
 
 #include <functional>
@@ -25,24 +25,24 @@ struct call_plan {
 
   const route* by = nullptr;
   order wanted;
-  cli::operation_id op;  // made of an idempotency key
-  /// Sees the answer first, and may change it; may be empty. Called exactly once: also if the
-  /// client goes away, with an answer that says that the outcome is unknown.
+  cli::operation_id op;  // derived from the idempotency key
+  /// Optional hook that may change the response before it is sent. Called exactly once; if the
+  /// client disconnects, it is called with an "outcome unknown" error.
   end_fn on_end;
-  /// Takes a key that this node keeps: gives `on_end`, or what to answer instead of the command.
-  /// May be empty. Called only once the door has let the caller in: a revoked token gets no kept
-  /// answer, and a stranger pushes none out.
+  /// Optional. Claims an idempotency key in this node's cache, and returns either `on_end` or a
+  /// response to send instead of running the command. Called only after authentication, so a
+  /// revoked token cannot read a cached response and an unauthenticated client cannot evict one.
   std::function<claimed()> claim;
-  bool has_shown_something = false;  // without TLS the door lets everybody in
-  announced_body body;               // of an upload
+  bool has_shown_something = false;  // false without TLS, where there is no authentication
+  announced_body body;               // for uploads
 };
 
-/// `node` and `client` outlive it.
+/// `node` and `client` must outlive the exchange.
 [[nodiscard]] std::unique_ptr<exchange> make_call(call_plan plan, client::port& node,
                                                   client_end& client);
 
-/// Puts numbers in the place of the names of nodes in `command`, and then calls `done`: at once
-/// where it has none. `ask` sends a request.
+/// number_nodes() replaces the node names in `command` with node IDs and then calls `done`,
+/// immediately if there are no names. It sends its query through `ask`.
 using ask_fn = std::function<void(const client::request&, client::reply_fn)>;
 void number_nodes(cli::invocation& command, const ask_fn& ask,
                   const std::function<void(tl::expected<void, error>)>& done,

@@ -7,7 +7,7 @@
 namespace blixard::api {
 namespace {
 
-// With this prefix a browser takes it only from this very host, and only with TLS.
+// Browsers accept a __Host- cookie only from this exact host, and only over TLS.
 constexpr std::string_view cookie_begins = "__Host-blixard=";
 constexpr int cookie_lasts_s = 7 * 24 * 3600;
 
@@ -19,7 +19,7 @@ std::string set_cookie(const std::string& value, int lasts_s) {
 tl::unexpected<error> nobody(std::string why) {
   return tl::unexpected(
       make_error(errc::unauthenticated, std::move(why),
-                 "send `Authorization: Bearer WORD`; `token create NAME` makes a word"));
+                 "send `Authorization: Bearer TOKEN`; create a token with `token create NAME`"));
 }
 
 std::optional<std::string_view> cookie_in(const http_request& request) {
@@ -32,12 +32,13 @@ std::optional<std::string_view> cookie_in(const http_request& request) {
 
 std::optional<error> why_not_this_host(const http_request& request) {
   const auto host = request.header("host");
-  if (!host) return std::nullopt;  // no browser
+  if (!host) return std::nullopt;  // not a browser
   const auto name = host->substr(0, host->ends_with(']') ? host->size() : host->rfind(':'));
   const auto where = net::address::parse(std::string(name) + ":0");
   if (where && net::is_loopback(*where)) return std::nullopt;
-  return make_error(errc::invalid_argument, "without TLS, Host must be a loopback address",
-                    "ask for 127.0.0.1 or localhost");
+  return make_error(errc::invalid_argument,
+                    "without TLS, the Host header must be a loopback address",
+                    "use 127.0.0.1 or localhost in the URL");
 }
 
 std::optional<error> why_foreign(const http_request& request, bool has_tls) {
@@ -49,12 +50,12 @@ std::optional<error> why_foreign(const http_request& request, bool has_tls) {
   if ((site == "none" || site == "same-origin") &&
       (!origin || is_from("https://") || (!has_tls && is_from("http://"))))
     return std::nullopt;
-  return make_error(errc::permission_denied, "the request comes from a page of another origin",
-                    "a proxy must pass the header Host on");
+  return make_error(errc::permission_denied, "cross-origin requests are not allowed",
+                    "a proxy must forward the Host header");
 }
 
-tl::expected<net::word, error> word_in(std::string_view text) {
-  return net::word::parse(text).map_error([](error why) {
+tl::expected<net::token, error> parse_token(std::string_view text) {
+  return net::token::parse(text).map_error([](error why) {
     why.code = errc::unauthenticated;
     return why;
   });
@@ -65,18 +66,18 @@ tl::expected<net::proof, error> proof_in(const http_request& request, net::proof
   if (const auto header = request.header("authorization")) {
     constexpr std::string_view scheme = "bearer ";
     if (!equal_ignoring_case(header->substr(0, scheme.size()), scheme))
-      return nobody("Authorization has no Bearer token");
+      return nobody("the Authorization header has no Bearer token");
     text = header->substr(scheme.size());
   }
   if (!text && of_connection.holder) return of_connection;
   if (!text) return nobody("the request has no token, cookie or client certificate");
-  return word_in(*text).map([&](const net::word& token) {
+  return parse_token(*text).map([&](const net::token& token) {
     of_connection.token = net::hash_of_secret(token.secret);
     return of_connection;
   });
 }
 
-std::string cookie_for(const net::word& token) { return set_cookie(token.text(), cookie_lasts_s); }
+std::string cookie_for(const net::token& token) { return set_cookie(token.text(), cookie_lasts_s); }
 
 std::string end_of_cookie() { return set_cookie("", 0); }
 

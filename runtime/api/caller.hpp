@@ -1,8 +1,9 @@
-// What a request shows of who sends it, and whether a browser may have been tricked into it.
+// Extracts the credentials from an HTTP request, and rejects requests that a browser may have been
+// tricked into sending.
 //
-// Nothing is judged here that the door judges (actors/routing/authenticator.hpp): a token goes on
-// as its hash, as that of a native client does. The cookie is the token's word, so that every node
-// knows it without a table of sessions. Pure.
+// Credentials are not validated here. The token's hash is passed to the authenticator
+// (actors/routing/authenticator.hpp), as for a native client. The cookie contains the token itself,
+// so every node accepts it without a session table.
 #pragma once
 
 #include <optional>
@@ -17,21 +18,22 @@
 
 namespace blixard::api {
 
-/// Without TLS: the page of a name that somebody has pointed at 127.0.0.1 is of the same origin as
-/// the API, and only `Host` tells.
+/// Returns an error unless `Host` is a loopback address. Without TLS, this prevents DNS rebinding:
+/// a page whose name points at 127.0.0.1 has the API's origin, and only `Host` reveals it.
 [[nodiscard]] std::optional<error> why_not_this_host(const http_request& request);
-/// It comes from a page that this node has not served.
+/// Returns an error if the request comes from a page that this node did not serve.
 [[nodiscard]] std::optional<error> why_foreign(const http_request& request, bool has_tls);
 
-/// The connection's certificate, if any, with the token of `Authorization`, or else of the cookie.
-/// Errors: unauthenticated, where there is none of the three, or what is there is no word.
+/// Returns the connection's certificate, if any, together with the token from `Authorization` or,
+/// failing that, from the cookie. Fails with `unauthenticated` if there are no credentials or the
+/// token is malformed.
 [[nodiscard]] tl::expected<net::proof, error> proof_in(const http_request& request,
                                                        net::proof of_connection);
-/// Errors: unauthenticated.
-[[nodiscard]] tl::expected<net::word, error> word_in(std::string_view text);
+/// Parses a token. Fails with `unauthenticated`.
+[[nodiscard]] tl::expected<net::token, error> parse_token(std::string_view text);
 
-/// Lines for the head of an answer.
-[[nodiscard]] std::string cookie_for(const net::word& token);
+/// Return the Set-Cookie header lines that set and clear the login cookie.
+[[nodiscard]] std::string cookie_for(const net::token& token);
 [[nodiscard]] std::string end_of_cookie();
 
 }  // namespace blixard::api

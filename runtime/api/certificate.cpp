@@ -56,10 +56,10 @@ tl::expected<void, error> web_certificate::renew() {
   if (!fits && !(texts->chain.empty() && texts->key.empty()))
     return tl::unexpected(
         make_error(errc::invalid_argument,
-                   !fresh->own   ? "http-cert holds no certificate"
-                   : !fresh->key ? "http-key holds no private key that can be read"
-                                 : "http-key is not the key of the certificate in http-cert",
-                   "both are PEM files, the key without a pass phrase"));
+                   !fresh->own   ? "http-cert contains no certificate"
+                   : !fresh->key ? "http-key contains no readable private key"
+                                 : "http-key does not match the certificate in http-cert",
+                   "both must be PEM files, and the key must not have a passphrase"));
   texts_ = std::move(*texts);
   parsed_ = std::move(fresh);
   return {};

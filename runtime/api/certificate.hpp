@@ -1,5 +1,6 @@
-// The certificate that browsers and curl are shown. That of a node names no host, and they insist
-// on one. Whose client certificates count stays as it is for the node (net::tls_credentials).
+// The HTTPS server certificate. Browsers and curl require a host name, which a node certificate
+// does not contain. Client certificates are still verified with the node's settings
+// (net::tls_credentials).
 #pragma once
 
 #include <cstdint>
@@ -14,11 +15,11 @@ struct ssl_st;
 
 namespace blixard::api {
 
-/// All of it as PEM.
+/// The certificate files, as PEM.
 struct certificate_texts {
-  std::string chain;  // empty: the node's own certificate is shown
+  std::string chain;  // if empty, the node certificate is used
   std::string key;
-  std::string of_clients;  // authorities: a browser offers only the certificates that they signed
+  std::string of_clients;  // client CAs; a browser offers only certificates that they signed
 
   friend bool operator==(const certificate_texts&, const certificate_texts&) = default;
 };
@@ -32,9 +33,9 @@ class web_certificate {
   web_certificate(const web_certificate&) = delete;
   web_certificate& operator=(const web_certificate&) = delete;
 
-  /// Reads it again. After an error the one before stays in use.
+  /// Reloads the files. On error, the previous certificate stays in use.
   [[nodiscard]] tl::expected<void, error> renew();
-  /// For tls_stream_options::prepare.
+  /// Installs the certificate on a new connection. Call from tls_stream_options::prepare.
   void show_on(ssl_st* connection) const;
 
  private:

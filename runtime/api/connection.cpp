@@ -16,7 +16,7 @@ namespace blixard::api {
 namespace {
 
 constexpr std::uint64_t drain_ms = 2'000;
-/// No more is read while so much waits behind a request.
+/// Reading pauses while this much input is buffered after the current request.
 constexpr std::size_t ahead_max_bytes = websocket::frame_max_bytes;
 
 error bad_request(std::string message, std::string hint = {}) {
@@ -24,7 +24,7 @@ error bad_request(std::string message, std::string hint = {}) {
 }
 
 error too_busy(std::string message) {
-  auto out = make_error(errc::overloaded, std::move(message), "try again, or ask another node");
+  auto out = make_error(errc::overloaded, std::move(message), "try again, or use another node");
   out.retry_after_ms = 1000;
   return out;
 }
@@ -93,7 +93,7 @@ bool connection::go_on() {
   return true;
 }
 
-/// One step. True: there may be another one.
+/// Performs one step. Returns true if another step may be possible.
 bool connection::advance() {
   if (exchange_ && !is_exchanging()) let_go_of_request();
   const auto before = phase_;
@@ -105,7 +105,7 @@ bool connection::advance() {
       break;
     case phase::body:
       if (read_body()) return true;
-      if (input_ended_) refuse(bad_request("the request ends before its body does"));
+      if (input_ended_) refuse(bad_request("the request body is incomplete"));
       break;
     case phase::exchange:
     case phase::stream: {
@@ -156,9 +156,10 @@ void connection::read() {
     if (phase_ == phase::exchange) since_ms_ = now().mono_ms;
   } else if (got.status != net::io_status::would_block) {
     if (tls_ && tls_->problem && tls_->problem->what == net::tls_failure::plaintext) {
-      const auto text = encode_http_answer(
-          failure(bad_request("this address speaks HTTPS", "begin the URL with https://")), false,
-          false);
+      const auto text =
+          encode_http_answer(failure(bad_request("this address requires HTTPS",
+                                                 "use a URL that starts with https://")),
+                             false, false);
       (void)::send(stream_->fd(), text.data(), text.size(), MSG_NOSIGNAL);
     }
     enter(phase::closed);
@@ -207,7 +208,7 @@ void connection::tick() {
     ++with_.counters.dropped;
     return enter(phase::closed);
   }
-  // Who has closed its side may still wait for the answer, but not for long.
+  // A client that has half-closed still gets its response, but only within answer_ms.
   if ((phase_ == phase::head && !is_half && for_ms > (is_new_ ? most.head_ms : most.idle_ms)) ||
       (phase_ == phase::exchange && input_ended_ && for_ms > most.answer_ms) ||
       (phase_ == phase::draining && for_ms > drain_ms))
@@ -221,9 +222,10 @@ bool connection::read_head() {
   const auto end = std::string_view(in_).substr(0, most).find("\r\n\r\n");
   if (end == std::string_view::npos) {
     if (is_new_ && !tls_ && in_.starts_with("\x16\x03"))
-      refuse(bad_request("this address speaks HTTP without TLS", "begin the URL with http://"));
+      refuse(bad_request("this address serves HTTP without TLS",
+                         "use a URL that starts with http://"));
     else if (in_.size() >= most)
-      refuse(bad_request("the head of the request has more than " + format_size(most)), 431);
+      refuse(bad_request("the request headers are larger than " + format_size(most)), 431);
     return phase_ != phase::head;
   }
   ++with_.counters.requests;
@@ -233,7 +235,7 @@ bool connection::read_head() {
   in_.erase(0, end + 4);
   auto parsed = parse_http_request(arriving_->head);
   if (!parsed || !*parsed) {
-    refuse(bad_request("the request is not HTTP/1.1 as this node reads it"),
+    refuse(bad_request("the request is not valid HTTP/1.1, or uses an unsupported feature"),
            parsed ? 400 : parsed.error());
     return true;
   }
@@ -248,7 +250,7 @@ bool connection::read_head() {
   }
   arriving_->admitted = std::move(*admitted);
   if (arriving_->admitted.uploads()) {
-    keeps_alive_ = false;  // the answer may come before all of the body
+    keeps_alive_ = false;  // the response may be sent before the whole body is read
     begin_exchange();
     return true;
   }
@@ -271,13 +273,13 @@ bool connection::read_body() {
   with_.body_bytes += a.body.size() - before;
   const auto most = with_.limits.body_max_bytes;
   if (!used)
-    refuse(bad_request("the chunks of the body cannot be read"));
+    refuse(bad_request("the chunked request body is malformed"));
   else if (std::max<std::uint64_t>(a.request.body_bytes, a.body.size()) > most)
-    refuse(make_error(errc::too_large, "the body has more than " + format_size(most)));
+    refuse(make_error(errc::too_large, "the request body is larger than " + format_size(most)));
   else if (a.request.is_chunked ? a.chunks.is_complete() : a.body.size() == a.request.body_bytes)
     begin_exchange();
   else if (with_.body_bytes > with_.limits.bodies_max_bytes && a.body.size() > ahead_max_bytes)
-    drop(too_busy("too many large requests are on their way to this node"));
+    drop(too_busy("this node is receiving too many large requests"));
   return phase_ != phase::body;
 }
 
@@ -285,7 +287,8 @@ void connection::begin_exchange() {
   auto& a = *arriving_;
   const bool streams = a.admitted.streams();
   if (streams && with_.streams >= with_.limits.streams_max())
-    return refuse(too_busy("this node has as many streams, consoles and transfers open as it can"));
+    return refuse(
+        too_busy("this node has reached its limit of open streams, consoles and transfers"));
   auto begun = with_.requests.begin(
       a.request, std::move(a.admitted), a.body,
       [this](const auto& shown) -> client::port& { return port_for(shown); }, *this);
@@ -310,7 +313,8 @@ std::optional<net::proof> connection::certificate() const {
   return net::proof{tls_->other, tls_->key, tls_->certificate_ends, {}};
 }
 
-/// A proxy sends the requests of many over one connection.
+/// Returns the port for these credentials. A proxy may send several users' requests on one
+/// connection, so the port is reopened when the token changes.
 client::port& connection::port_for(const std::optional<net::proof>& shown) {
   const auto token = shown ? shown->token : std::string{};
   if (!port_ || token != port_token_) port_.emplace(with_.door, remote_, shown, [this] { wake(); });
@@ -318,11 +322,12 @@ client::port& connection::port_for(const std::optional<net::proof>& shown) {
   return *port_;
 }
 
-// ---------------------------------------------------------------- answers
+// ---------------------------------------------------------------- responses
 
 void connection::answer(const http_answer& whole) {
   write(encode_http_answer(whole, keeps_alive_, std::exchange(wants_head_only_, false)));
-  if (arriving_) let_go_of_request();  // an exchange may be the caller, and goes in advance()
+  // An exchange may be the caller, so it is destroyed later, in advance().
+  if (arriving_) let_go_of_request();
   enter(keeps_alive_ ? phase::head : phase::closing);
 }
 

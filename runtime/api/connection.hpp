@@ -1,14 +1,14 @@
-// One connection to the server: requests one after the other, each with its deadline.
+// One HTTP connection. It handles requests one at a time, with a deadline for each phase.
 //
 //    ┌────────────────────────────────────┐
 //    └─► head ─► body ─► exchange ─► answer ─► closing
 //                            └─► stream ────────┘
 //
-// The next request is not looked at before the client has taken the answer to the last one, so a
-// connection holds one request and one answer at most. One that closes first reads what still
-// comes: to close a socket with unread bytes would reset it, and take the answer back.
+// The next request is not parsed until the previous response has been sent, so a connection holds
+// at most one request and one response. Before closing, it drains its input: closing a socket with
+// unread bytes would reset the connection and could destroy the response.
 //
-// The server's thread only.
+// Server thread only.
 #pragma once
 
 #include <cstddef>
@@ -28,41 +28,41 @@
 
 namespace blixard::api {
 
-/// What the connections of a server share.
+/// State shared by all connections of a server.
 struct common {
   const server_limits limits;
   node_door& door;
   service& requests;
   server_counters& counters;
   std::function<void(std::uint64_t id)>
-      wake;  // calls go_on() of that connection, later in this turn
+      wake;  // calls go_on() on that connection later in this turn
   std::vector<char> scratch = std::vector<char>(net::byte_stream::read_min_bytes);
-  std::size_t body_bytes = 0;  // of all requests that are not complete
+  std::size_t body_bytes = 0;  // total size of incomplete request bodies
   std::size_t streams = 0;
 };
 
 class connection final : net::io_handler, client_end {
  public:
-  /// `tls`: what the stream finds out about the other side; null without TLS.
+  /// The stream writes its handshake result to `tls`, which is null without TLS.
   connection(common& with, std::uint64_t id, const net::address& remote,
              std::unique_ptr<net::byte_stream> stream, std::shared_ptr<const net::tls_outcome> tls);
   ~connection();
   connection(const connection&) = delete;
   connection& operator=(const connection&) = delete;
 
-  /// Does all that can be done now. False: it is over.
+  /// Makes as much progress as possible. Returns false once the connection is closed.
   [[nodiscard]] bool go_on();
-  /// Looks at the deadlines.
+  /// Checks the deadlines.
   void tick();
 
-  /// Since when it has been without a request that the node works on; nothing: it has one.
+  /// Returns when the connection became idle, or nullopt if the node is working on a request.
   [[nodiscard]] std::optional<std::uint64_t> idle_since_ms() const;
   [[nodiscard]] std::size_t unsent() const override { return out_.size() - sent_ + held_; }
   [[nodiscard]] std::uint64_t unsent_since_ms() const noexcept { return unsent_since_ms_; }
 
  private:
   enum class phase : std::uint8_t { head, body, exchange, stream, closing, draining, closed };
-  /// A request until it is complete.
+  /// A request that is still being received.
   struct arriving {
     std::string head;  // `request` points into it
     http_request request;
@@ -90,7 +90,7 @@ class connection final : net::io_handler, client_end {
   void begin_exchange();
   void let_go_of_request();
   void refuse(const error& why, int status = 0);
-  void drop(const error& why, int status = 0);  // the same, and counted
+  void drop(const error& why, int status = 0);  // refuses, and counts the connection as dropped
   void watch();
   [[nodiscard]] bool is_exchanging() const noexcept;
   [[nodiscard]] std::optional<net::proof> certificate() const;
@@ -103,19 +103,19 @@ class connection final : net::io_handler, client_end {
   const std::unique_ptr<net::byte_stream> stream_;
   const std::shared_ptr<const net::tls_outcome> tls_;
   std::optional<node_port> port_;
-  std::string port_token_;  // as proof's
+  std::string port_token_;  // the token hash that port_ was opened with
   std::unique_ptr<arriving> arriving_;
-  std::unique_ptr<exchange> exchange_;  // after port_: it goes first
+  std::unique_ptr<exchange> exchange_;  // declared after port_, so destroyed first
   std::string in_;
   std::string out_;
-  std::size_t sent_ = 0;  // of out_
-  std::size_t held_ = 0;  // taken by TLS, and not by the socket
+  std::size_t sent_ = 0;  // bytes of out_ already written
+  std::size_t held_ = 0;  // bytes buffered in TLS, not yet accepted by the socket
   net::timer_id timer_;
-  std::uint64_t since_ms_ = 0;  // of the phase; of a head, its first byte
+  std::uint64_t since_ms_ = 0;  // start of the phase; for a head, its first byte
   std::uint64_t unsent_since_ms_ = 0;
   std::uint32_t watched_ = 0;
   phase phase_ = phase::head;
-  bool is_new_ = true;  // it has had no request yet
+  bool is_new_ = true;  // no request received yet
   bool keeps_alive_ = false;
   bool wants_head_only_ = false;
   bool counts_as_stream_ = false;

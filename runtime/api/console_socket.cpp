@@ -18,7 +18,8 @@ namespace {
 using websocket::close_code;
 using websocket::opcode;
 
-constexpr std::uint64_t ping_every_ms = 20'000;  // proxies close what is silent for a minute
+// proxies close connections that are idle for a minute
+constexpr std::uint64_t ping_every_ms = 20'000;
 
 class console_socket final : public exchange, shell::console_link::listener {
  public:
@@ -62,7 +63,7 @@ class console_socket final : public exchange, shell::console_link::listener {
     });
   }
 
-  /// What is typed is a stream of bytes: where one message ends does not matter.
+  /// Console input is a byte stream, so message boundaries are ignored.
   void read_frames() {
     auto& bytes = client_.received();
     std::size_t used = 0;
@@ -92,7 +93,7 @@ class console_socket final : public exchange, shell::console_link::listener {
   }
   void on_keys_lost(const cli::command_result& why) override {
     const bool is_sure = outcome_of(why.failure.code) == outcome::fail;
-    on_note((is_sure ? "nothing was typed: " : "what was typed last may be lost: ") +
+    on_note((is_sure ? "your input was not delivered: " : "your last input may have been lost: ") +
                 why.failure.message,
             0);
   }
@@ -118,7 +119,7 @@ class console_socket final : public exchange, shell::console_link::listener {
   client::port& node_;
   client_end& client_;
   std::optional<client::call_id> looking_;
-  std::optional<shell::console_link> link_;  // once the socket is open
+  std::optional<shell::console_link> link_;  // set once the WebSocket is open
   std::uint64_t ping_at_ms_ = 0;
   bool has_ended_ = false;
 };

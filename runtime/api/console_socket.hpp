@@ -1,6 +1,6 @@
-// `vm console` over a WebSocket. The link to the VM is that of the command line
-// (runtime/cli/shell/console_link.hpp): it asks for the next piece when the client has taken the
-// one before, so a client that never reads costs one piece.
+// `vm console` over a WebSocket. It uses the same link to the VM as the command line
+// (runtime/cli/shell/console_link.hpp). The next chunk of output is requested only after the client
+// has read the previous one, so a client that never reads costs one chunk of memory.
 #pragma once
 
 #include <memory>
@@ -11,8 +11,8 @@
 
 namespace blixard::api {
 
-/// `accepted`: the answer to the handshake, which is sent once the VM is known to be there.
-/// `node` and `client` outlive it.
+/// `accepted` is the handshake response, which is sent once the VM has been found. `node` and
+/// `client` must outlive the exchange.
 [[nodiscard]] std::unique_ptr<exchange> make_console_socket(cli::invocation console,
                                                             http_answer accepted,
                                                             client::port& node, client_end& client);

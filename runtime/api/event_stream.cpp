@@ -13,9 +13,9 @@
 namespace blixard::api {
 namespace {
 
-constexpr std::uint32_t pulse_ms = 1'900;   // that a question waits for events
-constexpr std::uint32_t gathers_ms = 50;    // between two questions, unless there is more already
-constexpr std::uint32_t page_events = 256;  // with the rest of the last entry
+constexpr std::uint32_t pulse_ms = 1'900;   // how long a query waits for events
+constexpr std::uint32_t gathers_ms = 50;    // pause between queries, unless more events are ready
+constexpr std::uint32_t page_events = 256;  // a page also includes the rest of its last log entry
 
 class event_stream final : public exchange {
  public:
@@ -59,7 +59,7 @@ class event_stream final : public exchange {
   }
 
   void take(const cli::command_result& r) {
-    if (question_.stale()) self_ = r.node;  // else the leader has answered
+    if (question_.stale()) self_ = r.node;  // otherwise the leader answered
     if (r.failure.code == errc::overloaded && is_open_)
       return pause(std::max(gathers_ms, r.failure.retry_after_ms));
     if (r.failure.code == errc::invalid_state && question_.stale()) {  // a witness has no events
@@ -72,8 +72,8 @@ class event_stream final : public exchange {
     if (wanted.after() != 0 && got.kept_from() != 0)
       return fail(make_error(errc::not_found,
                              "the events before index " + std::to_string(got.kept_from()) +
-                                 " are not kept any more",
-                             "take the list again, and follow from its index"),
+                                 " are no longer stored",
+                             "fetch the list again, and follow from its index"),
                   410);
     if (!std::exchange(is_open_, true))
       client_.open_stream({.content_type = "text/event-stream",
@@ -88,7 +88,8 @@ class event_stream final : public exchange {
     pause(has_more ? 0 : gathers_ms);
   }
 
-  /// A client that goes on behind an id has all of that entry.
+  /// Only the last event of a log entry gets an ID, so a client that resumes after an ID has the
+  /// whole entry.
   void write_events(const cli::command_result& r) {
     const auto whole = nlohmann::ordered_json::parse(cli::render_json(r, &plan_.list));
     const auto& all = whole.at("result").at("events");

@@ -1,8 +1,8 @@
 // `event follow` as server-sent events.
 //
-// The stream is a question to this node for the events behind an index, asked again whenever the
-// client has taken the answer before. So it holds one page at most, rights are judged with each,
-// and a stream that another node has begun goes on here by its last id.
+// The stream repeatedly queries this node for the events after an index, each time the client has
+// read the previous page. It therefore buffers at most one page and checks permissions for every
+// page. A stream that started on another node can resume here from its last event ID.
 #pragma once
 
 #include <cstdint>
@@ -18,11 +18,11 @@ namespace blixard::api {
 
 struct event_plan {
   cli::invocation list;                 // `event list`, with the filters
-  std::optional<std::uint64_t> resume;  // Last-Event-ID
-  std::function<node_id()> leader;      // as this node knows it; 0: none
+  std::optional<std::uint64_t> resume;  // from Last-Event-ID
+  std::function<node_id()> leader;      // returns the known leader, or 0
 };
 
-/// `node` and `client` outlive it.
+/// `node` and `client` must outlive the exchange.
 [[nodiscard]] std::unique_ptr<exchange> make_event_stream(event_plan plan, client::port& node,
                                                           client_end& client);
 

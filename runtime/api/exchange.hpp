@@ -1,8 +1,8 @@
-// A request that takes time, and what it sees of its connection.
+// An exchange handles one long-running HTTP request; client_end is its view of the connection.
 //
-// An exchange has no socket, clock or thread: it asks the node through a port, and is given a turn
-// whenever something has happened. That is an answer of the node, bytes from the client, room to
-// write, or the time that it has asked for.
+// An exchange has no socket, clock or thread. It sends requests to the node through a port, and its
+// turn() is called whenever something happens: the node answers, the client sends data, the output
+// drains, or a requested time is reached.
 #pragma once
 
 #include <cstddef>
@@ -17,18 +17,20 @@ namespace blixard::api {
 
 class client_end {
  public:
-  /// The whole answer. The exchange gets no more turns.
+  /// Sends a complete response. The exchange gets no further turns.
   virtual void answer(const http_answer& whole) = 0;
-  /// Instead: its head, then bytes, then the end, which is that of the connection.
+  /// The alternative to answer(): send the head, then write() the body. end_stream() closes the
+  /// connection.
   virtual void open_stream(const http_answer& head) = 0;
   virtual void write(std::string_view bytes) = 0;
   virtual void end_stream() = 0;
 
-  /// Written, and not taken by the client yet. Who streams asks the node for more only at 0.
+  /// Returns the bytes written but not yet sent. A stream asks the node for more only when this is
+  /// 0.
   [[nodiscard]] virtual std::size_t unsent() const = 0;
-  /// What the client has sent behind its request. No more is read while much is left in here.
+  /// Returns the input received after the request. Reading pauses while this buffer is large.
   [[nodiscard]] virtual std::string& received() = 0;
-  /// A turn at that time (task_clock::mono_ms), in the place of the one asked for before.
+  /// Requests a turn at that time (task_clock::mono_ms), replacing any earlier request.
   virtual void wake_at(std::uint64_t mono_ms) = 0;
   [[nodiscard]] virtual cli::task_clock now() const = 0;
 
@@ -39,12 +41,12 @@ class client_end {
 class exchange {
  public:
   exchange() = default;
-  /// Cancels what it has asked of the node. It may be destroyed between any two turns.
+  /// Cancels the outstanding node requests. An exchange may be destroyed between any two turns.
   virtual ~exchange() = default;
   exchange(const exchange&) = delete;
   exchange& operator=(const exchange&) = delete;
 
-  /// The first one begins it.
+  /// Makes progress. The first call starts the exchange.
   virtual void turn() = 0;
 };
 

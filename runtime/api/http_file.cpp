@@ -9,7 +9,7 @@
 namespace blixard::api {
 namespace {
 
-/// A guest's file may be called anything.
+/// Sanitises a file name for Content-Disposition; a guest's file name may contain any character.
 std::string name_for_header(std::string_view name) {
   constexpr std::size_t name_max_bytes = 200;
   const auto is_odd = [](char c) {
@@ -53,7 +53,7 @@ bool http_file::has_room() {
 }
 
 void http_file::write(std::string_view bytes) {
-  if (bytes.empty()) return;  // such a chunk is the last one
+  if (bytes.empty()) return;  // an empty chunk would end the body
   if (!is_chunked_) return client_.write(bytes);
   std::ostringstream size;
   size << std::hex << bytes.size() << "\r\n";

@@ -1,4 +1,4 @@
-// The body of a request, or of its answer, as the file of a command.
+// Presents an HTTP request body or response body as the file argument of a command.
 #pragma once
 
 #include <cstddef>
@@ -12,7 +12,7 @@
 
 namespace blixard::api {
 
-/// What the head of a request says of its body, which comes by client_end::received().
+/// What the request headers declare about the body, which arrives through client_end::received().
 struct announced_body {
   std::uint64_t bytes = 0;
   bool waits_to_continue = false;  // `Expect: 100-continue`
@@ -20,23 +20,24 @@ struct announced_body {
 
 class http_file final : public cli::file_stream {
  public:
-  static constexpr std::uint64_t silence_max_ms = 20'000;  // of who uploads
+  static constexpr std::uint64_t silence_max_ms = 20'000;  // idle timeout of an upload
   static constexpr const char* any_type = "application/octet-stream";
 
-  /// `client` outlives it. `type`: of what goes to it.
+  /// `client` must outlive this object. `type` is the Content-Type of a download.
   explicit http_file(client_end& client, announced_body body = {}, const char* type = any_type)
       : client_(client), body_(body), type_(type) {}
 
   [[nodiscard]] std::uint64_t unread() const override { return body_.bytes; }
   [[nodiscard]] std::optional<std::string> take(std::size_t bytes) override;
-  /// Without a size the answer comes in chunks. Either way no client takes a part for the whole.
+  /// Starts a download. Without a size, it uses chunked encoding. Either way, the client can detect
+  /// truncation.
   void open(std::string_view name, std::optional<std::uint64_t> bytes) override;
   [[nodiscard]] bool has_room() override;
   void write(std::string_view bytes) override;
 
-  /// take() or has_room() has said "not yet", and is worth asking again.
+  /// Returns true if take() or has_room() had to wait and can now make progress.
   [[nodiscard]] bool has_moved() const;
-  /// take() has waited for silence_max_ms, and nothing has come.
+  /// Returns true if take() has received nothing for silence_max_ms.
   [[nodiscard]] bool is_silent() const;
   [[nodiscard]] bool is_open() const noexcept { return is_open_; }
   /// @pre is_open()
@@ -48,14 +49,14 @@ class http_file final : public cli::file_stream {
   client_end& client_;
   announced_body body_;
   const char* type_;
-  std::string gathered_;  // for the next take()
+  std::string gathered_;  // collected for the next take()
   awaits awaits_ = awaits::nothing;
   std::uint64_t heard_ms_ = 0;
   bool is_open_ = false;
   bool is_chunked_ = false;
 };
 
-/// The answer to who has fallen silent. `hint`: what was not done.
+/// Returns the 408 response for a stalled upload. `hint` states what was not done.
 [[nodiscard]] http_answer body_is_late(std::string hint);
 
 }  // namespace blixard::api

@@ -7,8 +7,8 @@
 namespace blixard::api {
 
 http_answer key_of_another_request() {
-  return failure(make_error(errc::conflict, "this Idempotency-Key belongs to another request",
-                            "nothing was done now; each request needs a key of its own"),
+  return failure(make_error(errc::conflict, "this Idempotency-Key was used for a different request",
+                            "this request changed nothing; use a new key for each request"),
                  422);
 }
 
@@ -18,8 +18,9 @@ std::optional<http_answer> idempotency_cache::begin(const std::string& key,
   if (is_new) return std::nullopt;
   if (at->second.request != request) return key_of_another_request();
   if (at->second.answer) return at->second.answer;
-  return failure(make_error(errc::conflict, "the request with this Idempotency-Key still runs",
-                            "repeat it later, for its answer"));
+  return failure(make_error(errc::conflict,
+                            "the request with this Idempotency-Key is still running",
+                            "retry later to get its response"));
 }
 
 void idempotency_cache::end(const std::string& key, std::optional<http_answer> answer) {

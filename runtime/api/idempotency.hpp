@@ -1,6 +1,6 @@
-// Idempotency keys of the requests that the cluster's sessions cannot remember, because they are
-// several entries of the log, or none. This node keeps their answers in memory; the oldest go
-// first. Pure.
+// Caches responses by idempotency key, for requests that the cluster's client sessions cannot
+// deduplicate because they produce several log entries or none. The cache is in this node's memory,
+// and evicts the oldest responses first.
 #pragma once
 
 #include <cstddef>
@@ -13,28 +13,30 @@
 
 namespace blixard::api {
 
-/// 422.
+/// Returns the 422 response for a key that was used with a different request.
 [[nodiscard]] http_answer key_of_another_request();
 
 class idempotency_cache {
  public:
   static constexpr std::size_t answers_max = 1024;
-  static constexpr std::size_t bytes_max = std::size_t{16} << 20U;  // the newest always stays
+  /// the newest response is kept even if larger
+  static constexpr std::size_t bytes_max = std::size_t{16} << 20U;
 
-  /// What to answer instead of running the request. Nothing: the key is new, and end() is due.
-  /// `request`: a hash of what is asked for.
+  /// Returns the response to send instead of running the request, or nullopt if the key is new; the
+  /// caller must then call end(). `request` is a hash of the request.
   [[nodiscard]] std::optional<http_answer> begin(const std::string& key,
                                                  const std::string& request);
-  /// Nothing: it has not got far enough to count, and the key is free again.
+  /// Stores the response. Pass nullopt if the request was refused before it could have an effect;
+  /// that frees the key.
   void end(const std::string& key, std::optional<http_answer> answer);
 
  private:
   struct entry {
     std::string request;
-    std::optional<http_answer> answer;  // nothing: it runs
+    std::optional<http_answer> answer;  // nullopt while the request is running
   };
   std::unordered_map<std::string, entry> by_key_;
-  std::list<std::string> answered_;  // the oldest first
+  std::list<std::string> answered_;  // oldest first
   std::size_t bytes_ = 0;
 };
 

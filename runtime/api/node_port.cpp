@@ -7,7 +7,7 @@
 
 namespace blixard::api {
 
-/// The server's side: its thread only.
+/// The server's half of a port. Server thread only.
 struct node_port::calls {
   struct open_call {
     client::reply_fn done;
@@ -42,8 +42,8 @@ struct node_port::calls {
   client::call_id last = 0;
 };
 
-/// The node's side: the I/O loop's thread only. It connects with the first request, and again after
-/// the node has closed.
+/// The node's half of a port. I/O loop thread only. It connects on the first request, and again
+/// after the node has closed the connection.
 class node_port::link final : public net::inner_client, public std::enable_shared_from_this<link> {
  public:
   link(node_door& door, const net::address& remote, std::shared_ptr<const net::proof> shown,
@@ -108,7 +108,7 @@ node_port::~node_port() {
 }
 
 client::call_id node_port::submit(const client::request& r, client::reply_fn done) {
-  constexpr std::uint64_t grace_ms = 1000;  // the router answers at the deadline, by its ticks
+  constexpr std::uint64_t grace_ms = 1000;  // the router reports timeouts on its next tick
   const auto id = ++calls_->last;
   calls_->open[id] = {std::move(done), door_.own.now_ns() + (r.timeout_ms + grace_ms) * 1'000'000};
   const frame_header header{

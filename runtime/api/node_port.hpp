@@ -1,10 +1,11 @@
-// The way from the server's thread into the node, for one caller.
+// Carries one caller's requests from the HTTP server's thread into the node.
 //
-//   server's loop ── request ──► I/O loop: transport::receive_inner ─► the router's door
+//   server's loop ── request ──► I/O loop: transport::receive_inner ─► the router's authenticator
 //                 ◄── answer ───           inner_client::take
 //
-// To the node it is a client's connection with that address and that proof. So rights, credits and
-// the slow lane are those of every client, and nothing here speaks as the node.
+// The node sees an ordinary client connection with the caller's address and credentials. The same
+// permissions, credits and slow lane apply as for any client; the API never acts with the node's
+// identity.
 #pragma once
 
 #include <atomic>
@@ -20,20 +21,21 @@
 
 namespace blixard::api {
 
-/// What all ports of a server share. It and `own` outlive `io`.
+/// State shared by all ports of a server. This object and the server's loop must outlive `io`.
 struct node_door {
   net::loop& own;
   net::loop& of_io;
   net::transport& io;
-  const std::size_t waiting_max_bytes;  // beyond it the node makes no more answers to reads
-  /// Of answers between the two loops, and in the server's connections. Both threads add.
+  const std::size_t waiting_max_bytes;  // above this, the node stops answering reads
+  /// Bytes of answers in transit between the two loops or buffered in connections. Both threads
+  /// update it.
   std::atomic<std::size_t> waiting_bytes{0};
 };
 
-/// Lives on the server's loop, which calls what is done: it needs no polling.
+/// Lives on the server's loop, which runs the callbacks, so this port needs no polling.
 class node_port final : public client::port {
  public:
-  /// `on_answered`: after each `done`.
+  /// `on_answered` is called after each `done`.
   node_port(node_door& door, const net::address& remote, const std::optional<net::proof>& shown,
             std::function<void()> on_answered);
   ~node_port() override;
@@ -44,7 +46,8 @@ class node_port final : public client::port {
   void cancel(client::call_id id) override;
   [[nodiscard]] int wait_fd() const override { return -1; }
   [[nodiscard]] int wait_ms() const override { return -1; }
-  /// Ends what the node should have answered long ago: its loop hangs.
+  /// Fails the requests that are long past their deadline, which means that the node's loop is
+  /// stuck.
   void process() override;
 
  private:

@@ -13,25 +13,25 @@ namespace {
 
 using json = nlohmann::ordered_json;
 
-/// What does not follow from the command table.
+/// The parts of the document that are not derived from the command table.
 constexpr std::string_view frame_of_document = R"json({
   "openapi": "3.0.3",
-  "info": {"title": "Blixard", "description": "Every command of Blixard, at any node of a cluster."},
+  "info": {"title": "Blixard", "description": "Blixard's commands over HTTP. Any node serves the whole cluster."},
   "servers": [{"url": "/"}],
   "security": [{"token": []}, {"cookie": []}],
   "paths": {},
   "components": {
     "securitySchemes": {
-      "token": {"type": "http", "scheme": "bearer", "description": "the word of `token create NAME`"},
+      "token": {"type": "http", "scheme": "bearer", "description": "a token from `token create NAME`"},
       "cookie": {"type": "apiKey", "in": "cookie", "name": "__Host-blixard"}},
     "parameters": {
       "IdempotencyKey": {"name": "Idempotency-Key", "in": "header",
-        "description": "the same request with the same key gets the first answer again",
+        "description": "repeating a request with the same key returns the first response",
         "schema": {"type": "string", "minLength": 1, "maxLength": 255}},
       "LastEventId": {"name": "Last-Event-ID", "in": "header",
-        "description": "continue behind this index", "schema": {"type": "string"}}},
+        "description": "resume after this log index", "schema": {"type": "string"}}},
     "responses": {
-      "Failed": {"description": "it was not done (op: fail), or nobody can tell (op: info)",
+      "Failed": {"description": "the command failed (op: fail), or its outcome is unknown (op: info)",
         "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Failure"}}}}},
     "schemas": {
       "Error": {"type": "object", "required": ["code", "message"], "properties": {
@@ -75,7 +75,7 @@ json body_of(const std::vector<member>& members) {
   return {{"required", true}, {"content", json_content(std::move(schema))}};
 }
 
-/// What stands around every result. Null for `result`: that of a failure.
+/// Returns the schema of the envelope around `result`, or of a failure if `result` is null.
 json envelope_of(const json& result) {
   const json number{{"type", "integer"}, {"format", "int64"}};
   const bool failed = result.is_null();
@@ -94,14 +94,15 @@ json envelope_of(const json& result) {
 json responses_of(route::kind is, const json& result) {
   auto out = json::object();
   if (is == route::kind::console)
-    out["101"] = {{"description", "a WebSocket: binary frames are bytes, text frames JSON"}};
+    out["101"] = {
+        {"description", "a WebSocket: binary frames carry console data, text frames carry JSON"}};
   else if (is == route::kind::events)
     out["200"] = {{"description", "server-sent events: event, pulse, failure"},
                   {"content", {{"text/event-stream", {{"schema", {{"type", "string"}}}}}}}};
   else if (is == route::kind::download)
     out["200"] = {{"description", "the file"}, {"content", file_content()}};
   else
-    out["200"] = {{"description", "done"}, {"content", json_content(envelope_of(result))}};
+    out["200"] = {{"description", "success"}, {"content", json_content(envelope_of(result))}};
   out["default"] = reference_to("responses/Failed");
   return out;
 }
@@ -114,7 +115,7 @@ json operation_of(const route& r, const result_schemas& results) {
   if (uploads && r.spec->group == "image") id = "image";
   json out{{"operationId", uploads ? id + "_upload" : id},
            {"tags", json::array({r.spec->group.empty() ? "tools" : r.spec->group})},
-           {"summary", follows ? "follow the events as they come" : r.spec->summary}};
+           {"summary", follows ? "stream events as they occur" : r.spec->summary}};
   if (!follows) out["x-usage"] = cli::usage_of(*r.spec);
   if (r.has_file()) out["x-file-argument"] = r.file_at;
   out["parameters"] = r.reads || uploads ? parameters_of(r)
@@ -126,7 +127,7 @@ json operation_of(const route& r, const result_schemas& results) {
   if (cli::is_vm_screen(*r.spec)) {
     auto& content = out["responses"]["200"]["content"];
     content = json{{"image/png", content.front()}};
-    out["responses"]["101"] = {{"description", "asked as a WebSocket: the live screen, in VNC"}};
+    out["responses"]["101"] = {{"description", "for a WebSocket request: the live screen, as VNC"}};
   }
   return out;
 }
@@ -147,10 +148,11 @@ std::string openapi_text(std::string_view version) {
   const result_schemas results;
   auto paths = json::object();
   for (const auto& r : routes()) paths[r.path][r.method()] = operation_of(r, results);
-  paths["/v1/login"]["post"] =
-      cookie_operation("login", "get a cookie for a token", {{.name = "token", .required = true}},
-                       results.of(*find_route("/v1/whoami").value()->spec));
-  paths["/v1/logout"]["post"] = cookie_operation("logout", "remove the cookie", {}, any_object());
+  paths["/v1/login"]["post"] = cookie_operation(
+      "login", "exchange a token for a login cookie", {{.name = "token", .required = true}},
+      results.of(*find_route("/v1/whoami").value()->spec));
+  paths["/v1/logout"]["post"] =
+      cookie_operation("logout", "clear the login cookie", {}, any_object());
 
   auto out = json::parse(frame_of_document);
   out["info"]["version"] = version;

@@ -1,4 +1,4 @@
-// The description of the API in OpenAPI 3.0, made of its routes. Pure.
+// Generates the OpenAPI 3.0 description of the API from its routes.
 #pragma once
 
 #include <string>
@@ -6,7 +6,7 @@
 
 namespace blixard::api {
 
-/// JSON, without a line end behind it. `version`: of the program.
+/// Returns the JSON document, without a trailing newline. `version` is the program's version.
 [[nodiscard]] std::string openapi_text(std::string_view version);
 
 }  // namespace blixard::api

@@ -11,7 +11,7 @@ namespace {
 
 using json = nlohmann::ordered_json;
 
-/// Why a request was refused may have to be said in a header, too.
+/// Adds the headers that some errors require.
 void add_headers_of(const error& e, http_answer& to) {
   if (e.code == errc::unauthenticated) to.headers += "WWW-Authenticate: Bearer\r\n";
   if (e.code == errc::overloaded)
@@ -19,13 +19,14 @@ void add_headers_of(const error& e, http_answer& to) {
         "Retry-After: " + std::to_string(std::max(1U, (e.retry_after_ms + 999) / 1000)) + "\r\n";
 }
 
-/// Takes the keys that were not asked for out of objects, and notes all that it has seen.
+/// Implements `fields`: removes unrequested keys from objects, and records all keys that it sees.
 class selection {
  public:
   explicit selection(const std::vector<std::string>& fields)
       : wanted_(fields.begin(), fields.end()) {}
 
-  /// A list begins with its items. Of several VMs each has a result of its own.
+  /// In a list result, the first value holds the items. For several VMs, each item has its own
+  /// result.
   void apply(json& result, bool is_of_several) {
     if (result.empty() || !result.front().is_array()) return keep_wanted(result);
     for (auto& item : result.front())
@@ -40,9 +41,9 @@ class selection {
         std::ranges::find_if(wanted_, [&](const auto& field) { return !seen_.contains(field); });
     if (seen_.empty() || unknown == wanted_.end()) return std::nullopt;
     std::string known;
-    for (const auto& key : seen_) known += (known.empty() ? "it has " : ", ") + key;
+    for (const auto& key : seen_) known += (known.empty() ? "available fields: " : ", ") + key;
     return make_error(errc::invalid_argument,
-                      "fields: the result has no " + cli::build::quoted(*unknown), known);
+                      "fields: the result has no field " + cli::build::quoted(*unknown), known);
   }
 
  private:

@@ -1,4 +1,4 @@
-// What came of a command, as an answer of HTTP: the JSON of `ctl -o json`, and a status. Pure.
+// Converts a command's result to an HTTP response: the JSON of `ctl -o json`, and a status code.
 #pragma once
 
 #include <string>
@@ -13,14 +13,15 @@ namespace blixard::api {
 
 [[nodiscard]] int status_of(errc code) noexcept;
 
-/// With the headers that all answers of the API have.
+/// Returns a JSON response with the headers common to all API responses.
 [[nodiscard]] http_answer json_answer(int status, std::string body);
-/// `status`: 0 for that of the code.
+/// If `status` is 0, it is derived from the error code.
 [[nodiscard]] http_answer failure(const error& e, int status = 0);
-/// A field that no item of the result has is refused, unless the command has changed something.
+/// Returns the response for a command's result. For a read, naming an unknown key in `fields` is an
+/// error; for a change, which has already happened, it is ignored.
 [[nodiscard]] http_answer answer_to(const route& r, const order& o, const cli::command_result& end);
 
-/// One line of JSON, for streams.
+/// Returns an error as one line of JSON, for streams.
 [[nodiscard]] std::string failure_json(const error& e);
 
 }  // namespace blixard::api

@@ -15,14 +15,14 @@ using json = nlohmann::ordered_json;
 using google::protobuf::FieldDescriptor;
 using google::protobuf::Message;
 
-/// Which result a command has is the one thing that its row does not say.
+/// Maps commands to their result type, which the command table does not record.
 struct kind_of_result {
   std::string_view name;
-  std::string_view field;     // of pb::Answer
-  std::string_view commands;  // the first one shows it
+  std::string_view field;     // the field of pb::Answer
+  std::string_view commands;  // the first one renders the samples
 };
 
-// What is an item of a list stands before that list.
+// An item type must come before the list that contains it.
 constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Vm", "vm",
      "vm show|vm create|vm set|vm migrate|wait vm|disk attach|snapshot restore|vm undelete|"
@@ -70,7 +70,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Caches", "caches", "cache stats"},
 });
 
-constexpr std::string_view any_text = "any";  // as the key of an object: it is a map
+constexpr std::string_view any_text = "any";  // an object with this key is a map
 constexpr int sample_depth_max = 6;
 
 void fill(Message& m, int depth);
@@ -109,8 +109,8 @@ void fill(Message& m, int depth) {
   for (int i = 0; i < type->field_count(); ++i) fill_field(m, type->field(i), depth);
 }
 
-/// Lists get one item each, in which nothing is set but its own lists. So a thing has the same
-/// sample by itself and as an item.
+/// Adds one empty item to each list, recursively, so that an object has the same sample on its own
+/// and as a list item.
 void add_empty_items(Message& m, int depth) {
   const auto* type = m.GetDescriptor();
   for (int i = 0; depth < sample_depth_max && i < type->field_count(); ++i)
@@ -127,7 +127,8 @@ json sample_of(const kind_of_result& kind, const cli::invocation& shown_by, bool
   return json::parse(cli::render_json({.answer = answer}, &shown_by)).at("result");
 }
 
-/// Of a value as it is with all set, and with nothing; null: the other sample has no such value.
+/// Derives a schema from a value in the full sample and in the empty sample. Either pointer is null
+/// if that sample lacks the value.
 json schema_from(const json* full, const json* empty) {
   const auto has_value = [](const json* v) { return v != nullptr && !v->is_null(); };
   const auto part = [&](const json* v, const auto& key) { return &v->at(key); };
@@ -156,7 +157,8 @@ json schema_from(const json* full, const json* empty) {
   return out;
 }
 
-/// The keys of these come and go with the values: a sample has only some.
+/// Allows any key in objects whose keys depend on the values, since a sample shows only some of
+/// them.
 void open_up(json& schema) {
   if (schema.contains("items")) open_up(schema["items"]);
   if (!schema.contains("properties")) return;
@@ -206,19 +208,19 @@ result_schemas::result_schemas() {
 void result_schemas::add_what_no_sample_shows() {
   const json text{{"type", "string"}};
   const json number{{"type", "integer"}, {"format", "int64"}};
-  named_["Vm"]["properties"]["cpu"]["nullable"] = true;  // of a process
+  named_["Vm"]["properties"]["cpu"]["nullable"] = true;  // null for a process VM
   json exit_code = number;
   exit_code["nullable"] = true;
   named_["Vm"]["properties"]["job"]["properties"]["exit_code"] = exit_code;
   auto& event = named_["EventList"]["properties"]["events"]["items"]["properties"];
   event["exit_code"] = exit_code;
   event["output"] = array_of(text);
-  // Only of what is not UTF-8.
+  // These keys appear only for data that is not UTF-8.
   for (const auto* key : {"stdout_base64", "stderr_base64"})
     named_["Output"]["properties"][key] = text;
   for (const auto* key : {"key_base64", "value_base64"}) named_["Key"]["properties"][key] = text;
   named_["KeyList"]["properties"]["next_base64"] = text;
-  // Lists that are put together from several answers, or leave some of one out.
+  // These lists are assembled from several answers, or filter one.
   const auto add_list = [&](const char* command, const char* key, std::string_view name) {
     const auto item = "schemas/" + std::string(name.substr(0, name.rfind("List")));
     named_[std::string(name)] = object_with({{key, array_of(reference_to(item))},

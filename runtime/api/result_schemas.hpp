@@ -1,10 +1,11 @@
-// The schemas of results, read off the code that writes them.
+// Derives the JSON schemas of command results from the code that renders them. Internal to
+// openapi.cpp.
 //
 //   a pb::Answer with every field set ─► cli::render_json ─► keys and types
-//   the same with none set            ─► cli::render_json ─► which of them may be null
+//   the same with no field set        ─► cli::render_json ─► which keys may be null
 //
-// So a new key of an answer is in the description without a word about it here. No key is
-// `required`: `fields` leaves out any. Pure. (INTERNAL to the description.)
+// A new key in a result therefore appears in the OpenAPI document automatically. No key is
+// `required`, because `fields` can omit any of them.
 #pragma once
 
 #include <map>
@@ -16,7 +17,7 @@
 
 namespace blixard::api {
 
-/// `what`: "schemas/Vm".
+/// Returns a $ref to a component such as "schemas/Vm".
 [[nodiscard]] nlohmann::ordered_json reference_to(std::string_view what);
 [[nodiscard]] nlohmann::ordered_json any_object();
 
@@ -24,9 +25,9 @@ class result_schemas {
  public:
   result_schemas();
 
-  /// Any object, for a command of which nothing is known.
+  /// Returns the schema of a command's result, or a generic object if it is not known.
   [[nodiscard]] nlohmann::ordered_json of(const cli::command_spec& command) const;
-  /// What these refer to, by name.
+  /// Returns the named schemas that of() refers to.
   [[nodiscard]] const nlohmann::ordered_json& named() const noexcept { return named_; }
 
  private:

@@ -22,18 +22,18 @@ using cli::command_spec;
 using cli::completes;
 using cli::build::refuse;
 
-// ---------------------------------------------------------------- from the rows
+// ---------------------------------------------------------------- building routes
 
 constexpr auto verbs_that_read =
     std::to_array<std::string_view>({"list", "show", "status", "get", "logs", "explain", "top",
                                      "plan", "digest", "stats", "whoami", "metrics", "hotpaths"});
 constexpr auto flags_of_terminals =
     std::to_array<std::string_view>({"-o", "--yes", "--wide", "--follow", "--once", "--open"});
-/// Of `event list`, and no filters.
+/// Flags of `event list` that are not filters.
 constexpr auto flags_of_pages =
     std::to_array<std::string_view>({"-n", "--since", "--wait", "--stale", "--timeout"});
 
-/// Where a file comes from that is not in the request.
+/// Flags that name a source other than the request body.
 constexpr auto flags_of_other_sources =
     std::to_array<std::string_view>({"--on-node", "--from", "--taken"});
 
@@ -56,7 +56,7 @@ bool is_among(std::span<const std::string_view> all, std::string_view one) {
   return std::ranges::find(all, one) != all.end();
 }
 
-/// "--stop-timeout": "stop_timeout"; "HOST:PORT": "host_port".
+/// Converts "--stop-timeout" to "stop_timeout", and "HOST:PORT" to "host_port".
 std::string member_name(std::string_view word) {
   std::string out(word.substr(word.find_first_not_of('-')));
   for (char& c : out) {
@@ -69,7 +69,8 @@ std::string member_name(std::string_view word) {
 bool takes_url(const cli::arg_spec& a) { return a.name.ends_with("|URL"); }
 
 member member_of(const cli::arg_spec& a) {
-  const bool is_list = a.several && a.kind != completes::name;  // new names: one text, with braces
+  // new names are one string with braces
+  const bool is_list = a.several && a.kind != completes::name;
   return {.name = takes_url(a) ? "url" : member_name(a.name),
           .to = member::goes::argument,
           .is = takes_url(a) ? member::value::url : member::value::text,
@@ -88,7 +89,7 @@ member member_of(const cli::flag_spec& f) {
   if (f.value == "N" || f.value == "INDEX") out.is = member::value::number;
   if (f.kind == completes::file) {
     out.is = member::value::text_of_file;
-    out.help = "the text of a " + out.help;
+    out.help = "the text of a " + out.help;  // the web UI recognises this prefix
   }
   return out;
 }
@@ -100,7 +101,7 @@ const command_spec& row_of(std::string_view name) {
   return *found;
 }
 
-/// The row's example says so: it makes a command for the log, and takes an operation id.
+/// Returns true if the command's example builds a single log entry and accepts an operation ID.
 bool is_one_entry(const command_spec& c) {
   auto example = cli::split_words(c.example).and_then(
       [](const auto& words) { return cli::parse_command(words); });
@@ -132,19 +133,20 @@ void add_members_of_the_api(route& r) {
   };
   add(r, {.name = "fields",
           .to = member::goes::fields,
-          .help = "only these keys of the result, or of the items of a list, with commas between"});
+          .help = "comma-separated keys to return, of the result or of each list item"});
   if (!r.is_one_entry) return;
   if (c.group == "vm")
-    wait("answer when the VM is in this phase",
+    wait("respond when the VM reaches this phase",
          std::ranges::find(row_of("wait vm").flags, "--for", &cli::flag_spec::name)->choices);
-  if (c.name() == "disk verify") wait("answer when the copies have been compared", "compared");
-  if (c.name() == "node drain") wait("answer when the node is empty", "empty");
-  if (c.name() == "node undrain") wait("with back: answer when its VMs are back", "back");
+  if (c.name() == "disk verify") wait("respond when the replicas have been compared", "compared");
+  if (c.name() == "node drain") wait("respond when the node is empty", "empty");
+  if (c.name() == "node undrain")
+    wait("with back=true: respond when the VMs have returned to the node", "back");
   if (c.group != "kv")
     add(r, {.name = "dry_run",
             .to = member::goes::dry_run,
             .is = member::value::toggle,
-            .help = "answer as the command would be answered now, and change nothing"});
+            .help = "return the result that the command would have, without changing anything"});
 }
 
 bool is_local_file(const cli::arg_spec& a) { return a.kind == completes::file && !takes_url(a); }
@@ -159,7 +161,7 @@ route bare_route(const command_spec& c, route::kind is) {
   return {.spec = &c, .path = path_of(c.name()), .is = is};
 }
 
-/// Without a file among its arguments, and so without those behind one.
+/// Builds the route without a file: it omits the first local file argument and all later arguments.
 route route_of(const command_spec& c) {
   auto r = bare_route(c, c.act == action::console     ? route::kind::console
                          : c.name() == "event follow" ? route::kind::events
@@ -167,7 +169,7 @@ route route_of(const command_spec& c) {
   const bool streams = r.is != route::kind::call;
   r.reads = streams || c.group == "wait" || is_among(verbs_that_read, c.verb);
   r.is_one_entry = !r.reads && std::ranges::none_of(c.args, is_local_file) && is_one_entry(c);
-  if (r.is == route::kind::events) r.spec = &row_of("event list");  // again and again
+  if (r.is == route::kind::events) r.spec = &row_of("event list");  // polled repeatedly
   for (const auto& a : r.spec->args) {
     if (is_local_file(a)) break;
     add(r, member_of(a));
@@ -180,7 +182,8 @@ route route_of(const command_spec& c) {
   return r;
 }
 
-/// Without what names another file. A transfer takes as long as its caller does.
+/// Builds an upload or download route. It omits flags that name other files, and --timeout, because
+/// the caller determines how long a transfer takes.
 route route_of(const with_file& how) {
   auto r = bare_route(row_of(how.command), how.is);
   r.reads = how.is == route::kind::download;
@@ -202,9 +205,9 @@ bool has_route_without_file(const command_spec& c) {
          std::ranges::none_of(c.args, needs_file);
 }
 
-// ---------------------------------------------------------------- from a request
+// ---------------------------------------------------------------- parsing requests
 
-/// The values of each member of a route, by its place; a switch that is on has one.
+/// The values of each parameter of a route, by index. An enabled switch has one value.
 using given_values = std::vector<std::vector<std::string>>;
 
 tl::expected<std::size_t, error> place_of(const route& r, const std::string& name) {
@@ -214,19 +217,19 @@ tl::expected<std::size_t, error> place_of(const route& r, const std::string& nam
     known.push_back(m.name);
   }
   std::string hint = name.size() < 64 ? did_you_mean(name, known) : "";
-  hint += hint.empty() ? "it takes " : " It takes ";
+  hint += hint.empty() ? "valid parameters: " : " Valid parameters: ";
   for (const auto& one : known) hint += one + (&one == &known.back() ? "" : ", ");
-  return refuse(r.path + " has no member " + cli::build::quoted(name), hint);
+  return refuse(r.path + " has no parameter " + cli::build::quoted(name), hint);
 }
 
 tl::expected<void, error> take_text(const member& m, std::string text,
                                     std::vector<std::string>& values) {
   if (m.is == member::value::toggle) {
     if (text == "false") return {};
-    if (text != "true" && !text.empty()) return refuse(m.name + " is neither true nor false");
+    if (text != "true" && !text.empty()) return refuse(m.name + " must be true or false");
   }
   if (!values.empty() && !m.repeated && m.to != member::goes::fields)
-    return refuse(m.name + " takes one value");
+    return refuse(m.name + " accepts only one value");
   values.push_back(std::move(text));
   return {};
 }
@@ -236,12 +239,13 @@ tl::expected<void, error> take_json(const member& m, const nlohmann::json& value
   if (value.is_null()) return {};
   if (m.is == member::value::toggle)
     return value.is_boolean() ? take_text(m, value.dump(), values)
-                              : refuse(m.name + " is neither true nor false");
+                              : refuse(m.name + " must be true or false");
   const auto take_one = [&](const nlohmann::json& one) -> tl::expected<void, error> {
     if (one.is_string()) return take_text(m, one.get<std::string>(), values);
     if (one.is_number()) return take_text(m, one.dump(), values);
     return refuse(
-        m.name + (m.repeated ? " must be an array of texts" : " must be text or a number"), m.help);
+        m.name + (m.repeated ? " must be an array of strings" : " must be a string or a number"),
+        m.help);
   };
   if (!value.is_array()) return take_one(value);
   for (const auto& one : value)
@@ -249,7 +253,7 @@ tl::expected<void, error> take_json(const member& m, const nlohmann::json& value
   return {};
 }
 
-/// The words of a command line, and what the API keeps for itself.
+/// Builds a command line from the parameters, and collects the API's own parameters separately.
 class order_maker {
  public:
   explicit order_maker(const route& r) : by_(r) {
@@ -260,7 +264,7 @@ class order_maker {
   tl::expected<void, error> add(const member& m, std::vector<std::string>& values) {
     if (values.empty() && m.required) return refuse(m.name + " is missing");
     if (m.to == member::goes::argument && !values.empty() && left_out_ != nullptr)
-      return refuse(m.name + " needs " + left_out_->name);
+      return refuse(m.name + " requires " + left_out_->name);
     if (m.to == member::goes::argument && values.empty()) left_out_ = &m;
     for (auto& value : values)
       if (auto ok = add_one(m, std::move(value)); !ok) return ok;
@@ -285,8 +289,8 @@ class order_maker {
       case member::goes::argument:
         if (m.is == member::value::url && !value.starts_with("http://") &&
             !value.starts_with("https://"))
-          return refuse("url must begin with http:// or https://",
-                        "PUT /v1/image/add?image=NAME uploads a file of your machine");
+          return refuse("url must start with http:// or https://",
+                        "to upload a local file, use PUT /v1/image/add?image=NAME");
         args_.push_back(std::move(value));
         break;
       case member::goes::flag:
@@ -299,8 +303,8 @@ class order_maker {
         break;
       case member::goes::wait:
         if (const auto all = cli::split_choices(m.choices); std::ranges::count(all, value) == 0)
-          return refuse("wait: " + cli::build::quoted(value) + " is not known",
-                        "one of " + std::string(m.choices));
+          return refuse("wait: " + cli::build::quoted(value) + " is not valid",
+                        "use one of " + std::string(m.choices));
         out_.wait = std::move(value);
         break;
       case member::goes::dry_run:
@@ -310,7 +314,7 @@ class order_maker {
     return {};
   }
 
-  /// As errors about it then call it.
+  /// Stores a file's content and returns its placeholder name, which appears in error messages.
   std::string name_for(std::string text) {
     auto& texts = out_.command.texts;
     auto name = texts.empty() ? "the text" : "text " + std::to_string(texts.size() + 1);
@@ -321,7 +325,7 @@ class order_maker {
   const route& by_;
   std::vector<std::string> words_;
   std::vector<std::string> args_;
-  const member* left_out_ = nullptr;  // an argument
+  const member* left_out_ = nullptr;  // an earlier argument that was omitted
   order out_;
 };
 
@@ -332,15 +336,15 @@ tl::expected<order, error> order_of(const route& r, given_values given) {
   return maker.finish();
 }
 
-/// Not ordered: that kind looks through all keys for each new one.
+/// Does not use ordered_json, whose insertion time is linear in the number of keys.
 tl::expected<nlohmann::json, error> object_in(std::string_view body) {
   if (body.empty()) return nlohmann::json::object();
   if (!is_utf8(body)) return refuse("the body is not UTF-8", "send it as UTF-8");
-  if (nests_too_deeply(body)) return refuse("the body nests too deeply");
+  if (nests_too_deeply(body)) return refuse("the body is nested too deeply");
   auto parsed = nlohmann::json::parse(body, nullptr, false);
   if (!parsed.is_object())
     return refuse(parsed.is_discarded() ? "the body is not JSON" : "the body is not a JSON object",
-                  R"(such as {"name": "web"})");
+                  R"(for example {"name": "web"})");
   return parsed;
 }
 
@@ -369,7 +373,7 @@ tl::expected<const route*, error> find_route(std::string_view path, std::string_
   std::vector<std::string> paths(all.size());
   std::ranges::transform(all, paths.begin(), &route::path);
   const auto hint = path.size() < 64 ? did_you_mean(path, paths) : "";
-  return refuse("there is no " + excerpt(path),
+  return refuse("there is no path " + excerpt(path),
                 hint.empty() ? "/v1/openapi.json lists all paths" : hint, errc::not_found);
 }
 
@@ -403,7 +407,8 @@ tl::expected<std::string, error> token_in_body(std::string_view body) {
   const auto object = object_in(body);
   if (!object || object->size() != 1 || !object->contains("token") ||
       !object->at("token").is_string())
-    return refuse(R"(a login is {"token": "WORD"})", "`token create NAME` makes a word");
+    return refuse(R"(the login body must be {"token": "TOKEN"})",
+                  "create a token with `token create NAME`");
   return object->at("token").get<std::string>();
 }
 

@@ -1,11 +1,11 @@
-// The command table as the API has it: a path for each row, a member for each argument and flag.
+// Maps the command table to HTTP: one path per command, and one parameter per argument or flag.
 //
 //   POST /v1/vm/stop {"name":["a","b"],"force":true} ─► vm stop --force -- a b ─► cli::invocation
 //
-// All of it follows from the rows, and what a row does not say is taken the safe way: a verb that
-// is not known to read needs POST, and an argument that is a file is the body of the request or of
-// the answer, where routes.cpp says which. Otherwise it is not offered. The caller never names a
-// file of this side: a flag that takes one gets the text under a made-up name. Pure.
+// Routes are derived from the table, with safe defaults. A verb that is not known to be read-only
+// requires POST. A file argument becomes the request or response body if routes.cpp lists it, and
+// is otherwise not offered. The caller can never name a file on the node: a flag that takes a file
+// receives the file's content under a placeholder name.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +20,7 @@
 
 namespace blixard::api {
 
-/// In the place of the path of a file that is the body of a request, or of its answer.
+/// The placeholder path of a file that is the request or response body.
 inline constexpr std::string_view the_body = "the body";
 
 struct member {
@@ -30,9 +30,9 @@ struct member {
   std::string name;
   goes to = goes::flag;
   value is = value::text;
-  std::string_view flag;  // with its dashes
+  std::string_view flag;  // including the dashes
   std::string help;
-  std::string_view choices;  // "a|b"; empty: anything
+  std::string_view choices;  // "a|b"; empty allows any value
   bool required = false;
   bool repeated = false;
 };
@@ -43,37 +43,38 @@ struct route {
   const cli::command_spec* spec = nullptr;
   std::string path;  // "/v1/vm/stop"
   kind is = kind::call;
-  bool reads = false;         // GET; else POST, or PUT for an upload
-  bool is_one_entry = false;  // of the log, which has an operation id: unless it is for several VMs
-  std::size_t file_at = 0;    // of an upload or a download: the argument that is the_body
+  bool reads = false;         // GET; otherwise POST, or PUT for an upload
+  bool is_one_entry = false;  // one log entry with an operation ID, unless for several VMs
+  std::size_t file_at = 0;    // for uploads and downloads: index of the file argument
   std::vector<member> members;
 
   [[nodiscard]] bool has_file() const { return is == kind::upload || is == kind::download; }
-  /// As OpenAPI has it: "get".
+  /// Returns the method in lower case, as OpenAPI spells it.
   [[nodiscard]] const char* method() const {
     return is == kind::upload ? "put" : reads ? "get" : "post";
   }
 };
 
-/// In the order of the command table, then those with a file. Words of the shell, such as `help`,
-/// have none.
+/// Returns all routes: first in the order of the command table, then those with a file, then
+/// aliases. Shell-only commands such as `help` have no route.
 [[nodiscard]] std::span<const route> routes();
-/// Of several of one path the one for that method. Errors: not_found, with the nearest path.
+/// Finds the route for a path; if there are several, prefers the one for `method`. Fails with
+/// not_found, suggesting the closest path.
 [[nodiscard]] tl::expected<const route*, error> find_route(std::string_view path,
                                                            std::string_view method = {});
 
-/// What a request asks for.
+/// A parsed API request: the command and the API's own parameters.
 struct order {
   cli::invocation command;
-  std::vector<std::string> fields;  // empty: all
-  std::string wait;                 // empty: for nothing
+  std::vector<std::string> fields;  // empty for all
+  std::string wait;                 // the state to wait for; empty for no waiting
   bool dry_run = false;
 };
 
-/// Errors: invalid_argument.
+/// Parse a query string or a JSON body. Both fail with invalid_argument.
 [[nodiscard]] tl::expected<order, error> order_in_query(const route& r, std::string_view query);
 [[nodiscard]] tl::expected<order, error> order_in_body(const route& r, std::string_view body);
-/// The word in the body of a login. Errors: invalid_argument; none repeats the body.
+/// Returns the token in a login body. Fails with invalid_argument, without quoting the body.
 [[nodiscard]] tl::expected<std::string, error> token_in_body(std::string_view body);
 
 }  // namespace blixard::api

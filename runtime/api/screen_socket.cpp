@@ -28,7 +28,7 @@ class screen_socket final : public exchange {
     if (has_ended_) return;
     link_.go_on(now_ms, client_.unsent() == 0);
     if (const auto& why = link_.end()) return end(*why);
-    // What it has said before it left goes to the VM first.
+    // Deliver the client's remaining input to the VM before closing.
     if (is_left_ && !link_.has_input()) return close(websocket::encode_close(close_code::normal));
     if (is_open_) client_.wake_at(std::min(ping_at_ms_, link_.due_ms(now_ms)));
   }
@@ -36,7 +36,8 @@ class screen_socket final : public exchange {
  private:
   using close_code = websocket::close_code;
   using opcode = websocket::opcode;
-  static constexpr std::uint64_t ping_ms = 20'000;  // proxies close what is silent for a minute
+  // proxies close connections that are idle for a minute
+  static constexpr std::uint64_t ping_ms = 20'000;
 
   void pass_on(std::uint64_t now_ms) {
     if (!std::exchange(is_open_, true)) {
@@ -52,8 +53,8 @@ class screen_socket final : public exchange {
     read_frames();
   }
 
-  /// VNC is a stream of bytes: where one message ends does not matter. Keys go on while a piece of
-  /// the picture waits for the client.
+  /// VNC is a byte stream, so message boundaries are ignored. Input is still forwarded while a
+  /// chunk of output waits for the client.
   void read_frames() {
     auto& bytes = client_.received();
     std::size_t used = 0;
@@ -73,10 +74,10 @@ class screen_socket final : public exchange {
     bytes.erase(0, used);
   }
 
-  /// A browser tells a page nothing about a handshake that was refused. So the one refusal that a
-  /// picture would not get, too, comes as the reason of a close.
+  /// A browser does not show a page why a WebSocket handshake failed. Other errors can be learned
+  /// by requesting a screenshot, but "too many viewers" cannot, so it is sent as a close reason.
   void end(const error& why) {
-    constexpr std::size_t reason_max_bytes = 120;        // a control frame has 125
+    constexpr std::size_t reason_max_bytes = 120;        // a control frame holds 125 bytes
     constexpr std::string_view going_away = "\x03\xe9";  // 1001
     constexpr std::string_view try_later = "\x03\xf5";   // 1013
     const bool is_full = why.code == errc::overloaded;
@@ -102,7 +103,7 @@ class screen_socket final : public exchange {
   shell::screen_link link_;
   std::uint64_t ping_at_ms_ = 0;
   bool is_open_ = false;
-  bool is_left_ = false;  // the client has said so
+  bool is_left_ = false;  // the client sent a close frame
   bool has_ended_ = false;
 };
 

@@ -1,6 +1,6 @@
-// A VM's screen over a WebSocket: binary frames are the bytes of VNC, as noVNC speaks it. The link
-// to the VM is that of the command line (runtime/cli/shell/screen_link.hpp): a client that never
-// reads costs one piece.
+// A VM's screen over a WebSocket. Binary frames carry the VNC byte stream, as noVNC expects. It
+// uses the same link to the VM as the command line (runtime/cli/shell/screen_link.hpp), so a client
+// that never reads costs one chunk of memory.
 #pragma once
 
 #include <memory>
@@ -11,8 +11,8 @@
 
 namespace blixard::api {
 
-/// `accepted`: the answer to the handshake, which is sent once the VM's node has taken the viewer.
-/// `node` and `client` outlive it.
+/// `accepted` is the handshake response, which is sent once the VM's node has accepted the viewer.
+/// `node` and `client` must outlive the exchange.
 [[nodiscard]] std::unique_ptr<exchange> make_screen_socket(pb::ScreenCall vm, http_answer accepted,
                                                            client::port& node, client_end& client);
 

@@ -61,7 +61,8 @@ class server::listener final : net::io_handler {
 
  private:
   static constexpr std::uint64_t ms_ns = 1'000'000;
-  static constexpr int accepts_per_turn = 16;  // who is let in is heard before the next ones are
+  // so that new connections are read before more arrive
+  static constexpr int accepts_per_turn = 16;
   static constexpr std::uint64_t accept_pause_ms = 100;
   static constexpr std::uint64_t renew_every_ms = 1000;
   static constexpr std::uint64_t slow_reader_ms = 2000;
@@ -76,7 +77,7 @@ class server::listener final : net::io_handler {
       } else if (next.error() == EAGAIN) {
         return;
       } else if (next.error() != ECONNABORTED && next.error() != EINTR) {
-        loop_.change(fd_.get(), 0);  // out of descriptors: the listener would stay readable
+        loop_.change(fd_.get(), 0);  // out of descriptors; pause, or the loop would spin
         loop_.after(accept_pause_ms * ms_ns, [this] { loop_.change(fd_.get(), EPOLLIN); });
         return;
       }
@@ -123,7 +124,7 @@ class server::listener final : net::io_handler {
     if (door_.waiting_bytes > 2 * door_.waiting_max_bytes) drop_slow_readers(0);
   }
 
-  /// A node that nobody is connected to does not wake up.
+  /// Runs only while there are connections, so an idle node does not wake up.
   void tick() {
     for (const auto& [id, c] : connections_) c->tick();
     drop_slow_readers(slow_reader_ms);
@@ -151,7 +152,8 @@ class server::listener final : net::io_handler {
         [](const connection& c) { return UINT64_MAX - c.idle_since_ms().value_or(UINT64_MAX); });
   }
 
-  /// While answers take all their room, the node makes none for anybody.
+  /// Closes the slowest readers while unsent responses fill their budget, because the node then
+  /// answers no reads for any caller.
   void drop_slow_readers(std::uint64_t for_ms) {
     const auto now_ms = loop_.now_ns() / ms_ns;
     const auto backlog = [&](const connection& c) {
@@ -175,7 +177,7 @@ class server::listener final : net::io_handler {
   std::uint64_t last_id_ = 0;
   net::timer_id ticks_;
   std::uint64_t renew_at_ns_ = 0;
-  std::string certificate_problem_;  // that was told last
+  std::string certificate_problem_;  // the last one logged
   std::thread thread_;
 };
 

@@ -1,7 +1,7 @@
-// The HTTP server of a node: the listener and its connections, on a thread and a loop of their own.
+// A node's HTTP server: the listener and its connections, on their own thread and event loop.
 //
-// Handshakes, JSON and slow clients cost that thread's time, never that of the I/O loop, which has
-// Raft. What reaches the I/O loop are the frames that a native client would have sent.
+// TLS handshakes, JSON and slow clients use that thread's time, not the time of the I/O loop, which
+// runs Raft. The I/O loop receives only the frames that a native client would have sent.
 #pragma once
 
 #include <functional>
@@ -25,11 +25,11 @@ class transport;
 
 namespace blixard::api {
 
-/// The functions are called on the server's thread.
+/// The callbacks run on the server thread.
 struct server_options {
   net::address bind;
-  std::shared_ptr<net::tls_credentials> tls;  // the node's; null: plain HTTP
-  web_certificate::read_fn certificate;       // with `tls`
+  std::shared_ptr<net::tls_credentials> tls;  // the node's credentials; null for plain HTTP
+  web_certificate::read_fn certificate;       // used with `tls`
   std::vector<page_file> page;
   std::string page_dir;
   std::string version;
@@ -40,22 +40,22 @@ struct server_options {
 
 class server {
  public:
-  /// Listens; connections wait in the kernel until start(). The server has to outlive `io` and its
-  /// loop, which may still have answers for it. Errors: unavailable (the address), invalid_argument
-  /// (the certificate).
+  /// Starts listening; connections wait in the kernel until start(). The server must outlive `io`
+  /// and its loop, which may still deliver answers to it. Fails with unavailable (address) or
+  /// invalid_argument (certificate).
   [[nodiscard]] static tl::expected<std::unique_ptr<server>, error> open(server_options options,
                                                                          net::loop& of_io,
                                                                          net::transport& io);
-  /// @pre it was not started, or was stopped.
+  /// @pre The server was never started, or has been stopped.
   ~server();
   server(const server&) = delete;
   server& operator=(const server&) = delete;
 
   void start();
-  /// Closes every connection and joins the thread, while `io` is still there.
+  /// Closes every connection and joins the thread. Call before `io` is destroyed.
   void stop();
 
-  /// With the port that it got.
+  /// Returns the listen address, with the actual port.
   [[nodiscard]] const net::address& address() const noexcept;
   [[nodiscard]] const server_counters& counters() const noexcept;
 

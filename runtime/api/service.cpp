@@ -35,24 +35,28 @@ tl::unexpected<http_answer> wrong(int status, std::string message, std::string h
   return tl::unexpected(std::move(out));
 }
 
-/// GET changes nothing, and no form of another page can send JSON.
+/// Checks the method and content type. This prevents CSRF: GET changes nothing, and a form on
+/// another site cannot send JSON.
 tl::expected<void, http_answer> check_form(const http_request& request, bool reads, bool streams) {
   if (reads) {
     if (request.method != "GET" && (streams || request.method != "HEAD"))
-      return wrong(405, "this path only reads", "ask with GET, and put the members in the query",
+      return wrong(405, "this path is read-only",
+                   "use GET, and put the parameters in the query string",
                    streams ? "Allow: GET\r\n" : "Allow: GET, HEAD\r\n");
     if (request.has_body())
-      return wrong(400, "a GET request has no body", "put the members in the query");
+      return wrong(400, "a GET request must not have a body",
+                   "put the parameters in the query string");
     return {};
   }
   if (request.method != "POST")
-    return wrong(405, "this path changes something", "send it a JSON object with POST",
+    return wrong(405, "this path requires POST", "send the parameters as a JSON object",
                  "Allow: POST\r\n");
   const auto type = http_list(request.header("content-type").value_or(""), ';');
   if (type.empty() || !equal_ignoring_case(type.front(), "application/json"))
     return wrong(415, "the body must be JSON", "send Content-Type: application/json");
   if (!request.query.empty())
-    return wrong(400, "a POST request has no query", "put the members in the JSON object");
+    return wrong(400, "a POST request must not have a query string",
+                 "put the parameters in the JSON object");
   return {};
 }
 
@@ -65,7 +69,7 @@ std::string hash_of_parts(std::initializer_list<std::string_view> parts) {
   return hex_of(hash.end().substr(0, 16));
 }
 
-/// The same for all ways to write one command.
+/// Returns a hash that is the same for all spellings of one command.
 std::string hash_of_command(const cli::invocation& command) {
   auto out = hash_of_parts({command.spec->name()});
   for (const auto& arg : command.args) out = hash_of_parts({out, arg});
@@ -76,14 +80,16 @@ std::string hash_of_command(const cli::invocation& command) {
   return out;
 }
 
-/// Nobody's key is in the way of another's.
+/// Returns the session name for an idempotency key. It includes the caller, so different callers'
+/// keys never collide.
 std::string session_of(const std::optional<net::proof>& shown, std::string_view key) {
   std::string owner = shown ? shown->token : "";
   if (owner.empty() && shown && shown->holder) owner = net::to_string(*shown->holder);
   return "http-" + hash_of_parts({owner, key});
 }
 
-/// It was refused before anything could happen, for a reason that may pass.
+/// Returns true if the request was refused before it had any effect, for a reason that may be
+/// temporary.
 bool is_worth_repeating(const cli::command_result& r) {
   const int status = status_of(r.failure.code);
   return !r.each && (status == 401 || status == 429 || status == 503);
@@ -119,11 +125,11 @@ tl::expected<service::admitted, http_answer> service::admit(
   out.by = *by;
   if (out.uploads()) {
     if (request.method != "PUT")
-      return wrong(405, "this path takes a file", "send it with PUT: curl -T FILE",
+      return wrong(405, "this path requires PUT", "upload the file with curl -T FILE",
                    "Allow: PUT\r\n");
     const bool may_be_empty = out.by->spec->group == "vm" && request.header("content-length");
     if (request.body_bytes != 0 || (may_be_empty && !request.is_chunked)) return out;
-    return wrong(411, "the body must be the file, with its Content-Length",
+    return wrong(411, "an upload requires the file as the body, and a Content-Length header",
                  "curl -T FILE sends both");
   }
   if (auto ok = check_form(request, out.by->reads && !is_about_cookie, out.streams()); !ok)
@@ -140,7 +146,7 @@ service::begun service::begin(const http_request& request, admitted a, std::stri
     out.headers += end_of_cookie();
     return tl::unexpected(std::move(out));
   }
-  // The door says whether a token counts; also without a majority, by what this node knows.
+  // The authenticator checks the token. A stale `whoami` query works even without a quorum.
   call_plan plan{.by = a.by, .wanted = order_in_query(*a.by, "stale").value()};
   if (a.is == admitted::kind::description) {
     if (!a.shown) return tl::unexpected(json_answer(200, description()));
@@ -148,7 +154,7 @@ service::begun service::begin(const http_request& request, admitted a, std::stri
       if (who.ok()) answer = json_answer(200, description());
     };
   } else if (a.shown) {
-    const auto token = token_in_body(body).and_then(word_in);
+    const auto token = token_in_body(body).and_then(parse_token);
     if (!token) return refused(token.error());
     a.shown->token = net::hash_of_secret(token->secret);
     plan.on_end = [cookie = cookie_for(*token)](const cli::command_result& who,
@@ -171,7 +177,7 @@ service::begun service::begin_command(const http_request& request, const admitte
     if (!vm) return refused(vm.error());
     return make_screen_socket(std::move(*vm), std::move(*accepted), node, client);
   }
-  // Images and the cluster's state have ways of their own.
+  // Image uploads and cluster backups have their own exchanges (transfers.hpp).
   const bool is_call =
       !a.streams() || (by.has_file() && by.spec->group != "image" && by.spec->group != "cluster");
   if (!is_call) return begin_stream(request, by, std::move(*wanted), node, client);
@@ -183,7 +189,7 @@ service::begun service::begin_command(const http_request& request, const admitte
   if (!key || by.reads || by.has_file() || plan.wanted.dry_run)
     return make_call(std::move(plan), node, client);
   if (key->empty() || key->size() > key_max_bytes)
-    return wrong(400, "Idempotency-Key must have 1 to 255 characters", "a UUID is a good one");
+    return wrong(400, "Idempotency-Key must have 1 to 255 characters", "use a UUID, for example");
   const auto session = session_of(a.shown, *key);
   const auto& command = plan.wanted.command;
   const bool is_several =
@@ -212,7 +218,8 @@ service::begun service::begin_stream(const http_request& request, const route& b
   if (by.is == route::kind::console) {
     auto accepted = websocket::accept(request);
     if (!accepted)
-      return wrong(426, "a console is a WebSocket", "/v1/vm/logs has its last lines",
+      return wrong(426, "the console requires a WebSocket",
+                   "to read recent output without one, use /v1/vm/logs",
                    "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n");
     return make_console_socket(std::move(wanted.command), std::move(*accepted), node, client);
   }
@@ -220,7 +227,8 @@ service::begun service::begin_stream(const http_request& request, const route& b
   if (const auto last = request.header("last-event-id").value_or(""); !last.empty()) {
     const auto index = parse_unsigned(last);
     if (!index)
-      return wrong(400, "Last-Event-ID is not an index", "it is the last id of the stream");
+      return wrong(400, "Last-Event-ID is not a log index",
+                   "send the last id that you received from the stream");
     plan.resume = *index;
   }
   return make_event_stream(std::move(plan), node, client);

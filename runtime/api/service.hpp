@@ -1,8 +1,9 @@
-// What a request means: a file of the page, a login, a command, a stream; or why it is refused.
+// Dispatches an HTTP request to a web UI file, a login, a command or a stream, or refuses it.
 //
 //   head ─► host, origin ─► token, cookie or certificate ─► path, method, type ─► body ─► exchange
 //
-// All that the head decides is decided before the body is read. One thread; no socket, no clock.
+// Every check that needs only the headers runs before the body is read. Single-threaded; uses no
+// socket or clock.
 #pragma once
 
 #include <cstdint>
@@ -25,28 +26,28 @@ namespace blixard::api {
 
 class service {
  public:
-  /// A request whose head is in order.
+  /// A request whose headers passed all checks.
   struct admitted {
     enum class kind : std::uint8_t { command, login, logout, description };
     kind is = kind::command;
-    const route* by = nullptr;        // `whoami`, unless it is a command
-    std::optional<net::proof> shown;  // nothing: without TLS
+    const route* by = nullptr;        // `whoami` if the request is not a command
+    std::optional<net::proof> shown;  // nullopt without TLS
 
     [[nodiscard]] bool streams() const { return by->is != route::kind::call; }
-    /// Its exchange reads the body, as that comes.
+    /// Returns true if the exchange reads the body itself, as it arrives.
     [[nodiscard]] bool uploads() const { return by->is == route::kind::upload; }
   };
-  /// The node, as who has shown that reaches it. The port outlives the exchange.
+  /// Returns a port to the node for these credentials. The port must outlive the exchange.
   using port_fn = std::function<client::port&(const std::optional<net::proof>&)>;
 
-  /// `leader`: as this node knows it.
+  /// `leader` returns the leader known to this node.
   service(page_files files, std::string version, std::function<node_id()> leader);
 
-  /// Or the answer, where it takes neither the body nor the node. `of_connection`: nothing without
-  /// TLS.
+  /// Checks a request's headers. Returns a response instead if neither the body nor the node is
+  /// needed: a refusal or a web UI file. `of_connection` is nullopt without TLS.
   [[nodiscard]] tl::expected<admitted, http_answer> admit(
       const http_request& request, const std::optional<net::proof>& of_connection) const;
-  /// The same with its body.
+  /// Starts the exchange for an admitted request and its body, or returns an immediate response.
   [[nodiscard]] tl::expected<std::unique_ptr<exchange>, http_answer> begin(
       const http_request& request, admitted a, std::string_view body, const port_fn& node,
       client_end& client);
@@ -63,7 +64,7 @@ class service {
   const std::string version_;
   const std::function<node_id()> leader_;
   idempotency_cache kept_;
-  std::string description_;  // made when it is first asked for
+  std::string description_;  // the OpenAPI document, generated on first use
 };
 
 }  // namespace blixard::api

@@ -22,7 +22,7 @@ constexpr std::uint32_t chunk_timeout_ms = 10'000;
 constexpr std::uint64_t chunk_again_ms = 1'000;
 constexpr int chunk_tries_max = 30;
 
-/// An exchange that has one request to the node under way at most.
+/// An exchange with at most one outstanding request to the node.
 class transfer : public exchange {
  public:
   transfer(client::port& node, client_end& client) : node_(node), client_(client) {}
@@ -40,8 +40,8 @@ class transfer : public exchange {
     });
   }
   void ask_cluster(const pb::Query& q) { ask(cli::build::make_request(frame_kind::query, q, {})); }
-  /// Nobody waits for the answer.
-  void tell(const client::request& r) { node_.cancel(node_.submit(r, {})); }
+  /// Sends a request without waiting for its answer.
+  void notify(const client::request& r) { node_.cancel(node_.submit(r, {})); }
 
  private:
   virtual void take(const client::reply& answer) = 0;
@@ -58,14 +58,14 @@ class image_upload final : public transfer {
         plan_(std::move(plan)),
         job_("image " + plan_.wanted.command.args[0], chunk_timeout_ms) {}
 
-  /// Nothing stays of half a file. An import that has become a task goes on.
+  /// Discards a partial upload. An import that has already become a task continues.
   ~image_upload() override {
     if (doing_ == work::upload) {
-      tell(cli::end_on_node(image_.upload(), {}));
-      tell(job_.end_before_start({}));
+      notify(cli::end_on_node(image_.upload(), {}));
+      notify(job_.end_before_start({}));
     }
     if (doing_ == work::job && job_.what_goes_on().empty())
-      for (const auto& r : job_.last_words()) tell(r);
+      for (const auto& r : job_.last_words()) notify(r);
   }
 
   void turn() override {
@@ -84,7 +84,7 @@ class image_upload final : public transfer {
     image_ = std::move(*image);
     image_.set_upload(random_bits());
     if (image_.tenant().empty()) return ask_name();
-    doing_ = work::level;  // an older member would make it everybody's
+    doing_ = work::level;  // an older member would ignore the tenant and share the image
     ask(cli::build::local_status(chunk_timeout_ms));
   }
 
@@ -100,7 +100,7 @@ class image_upload final : public transfer {
       const auto next = job_.on_reply(answer);
       if (next) return go_on(*next);
       doing_ = work::ended;
-      auto made = job_.end();  // the commands in its hint go on saying FILE
+      auto made = job_.end();  // the commands in its hint keep the placeholder FILE
       made.failure.message = cli::in_words_of(made, std::string{the_body}).failure.message;
       return end(made);
     }
@@ -113,12 +113,12 @@ class image_upload final : public transfer {
     ask_name();
   }
 
-  /// The first piece has no data: what the node would refuse is not sent at all.
+  /// The first chunk has no data, so that the node can refuse the upload before any is sent.
   void take_name(const cli::command_result& got) {
     if (got.ok())
       return end(cli::result_of(
           make_error(errc::already_exists, "image '" + image_.name() + "' already exists",
-                     "choose another name, or `image delete " + image_.name() + "` first")));
+                     "choose another name, or run `image delete " + image_.name() + "` first")));
     if (got.failure.code != errc::not_found) return end(got);
     doing_ = work::upload;
     chunk_.set_id(image_.upload());
@@ -151,7 +151,7 @@ class image_upload final : public transfer {
     const auto done = chunk_.offset() + chunk_.data().size();
     if (got.answer->job().done_bytes() != done)
       return end(cli::result_of(
-          make_error(errc::unavailable, "the node has lost a part of the upload", "try again")));
+          make_error(errc::unavailable, "the node lost part of the upload", "try again")));
     if (std::exchange(plan_.waits_to_continue, false))
       other_end().write("HTTP/1.1 100 Continue\r\n\r\n");
     tries_ = 0;
@@ -182,7 +182,7 @@ class image_upload final : public transfer {
   upload_plan plan_;
   cli::node_job job_;
   pb::ImageImport image_;
-  pb::Upload chunk_;  // that is under way, or the next one without its data
+  pb::Upload chunk_;  // the chunk in flight, or the next one without its data
   work doing_ = work::nothing;
   int tries_ = 0;
   std::uint64_t ask_at_ms_ = 0;
@@ -205,7 +205,7 @@ class backup_download final : public transfer {
     auto got = cli::result_of(answer);
     if (got.ok() &&
         (got.answer->backup().offset() != bytes_ || got.answer->backup().data().empty()))
-      got.failure = make_error(errc::unsupported, "a piece of the backup is missing");
+      got.failure = make_error(errc::unsupported, "a chunk of the backup is missing");
     if (!got.ok())
       return bytes_ == 0 ? other_end().answer(failure(got.failure)) : file_.close(false);
     if (bytes_ == 0) file_.open("cluster.backup", std::nullopt);

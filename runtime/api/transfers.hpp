@@ -1,7 +1,7 @@
-// Files of the caller's machine: an image on its way to the node, a backup on its way out.
+// File transfers with the caller's machine: image uploads and cluster backup downloads.
 //
-// Both go piece by piece, one at a time, so a transfer holds one piece however large the file is.
-// The API itself opens no file. Other commands with a file are calls (call.hpp, http_file.hpp).
+// Both send one chunk at a time, so a transfer buffers one chunk regardless of the file's size. The
+// API never opens a file itself. Other commands with a file run as calls (call.hpp, http_file.hpp).
 #pragma once
 
 #include <cstdint>
@@ -16,16 +16,17 @@ namespace blixard::api {
 struct upload_plan {
   const route* by = nullptr;
   order wanted;
-  std::uint64_t bytes = 0;         // of the body, which comes by client_end::received()
+  std::uint64_t bytes = 0;         // size of the body, read from client_end::received()
   bool waits_to_continue = false;  // `Expect: 100-continue`
 };
 
-/// `image add` of the request's body. `node` and `client` outlive it.
+/// Runs `image add` with the request body as the file. `node` and `client` must outlive the
+/// exchange.
 [[nodiscard]] std::unique_ptr<exchange> make_image_upload(upload_plan plan, client::port& node,
                                                           client_end& client);
 
-/// `cluster backup` into the answer's body. That comes in chunks, and lacks the last one if the
-/// backup breaks off: no client takes a part for the whole.
+/// Runs `cluster backup` into the response body. The response is chunked, and the final chunk is
+/// omitted if the backup fails, so the client can detect truncation.
 [[nodiscard]] std::unique_ptr<exchange> make_backup_download(client::port& node,
                                                              client_end& client);
 

@@ -20,10 +20,9 @@ constexpr std::string_view page_headers =
     "Referrer-Policy: same-origin\r\n"
     "Cross-Origin-Opener-Policy: same-origin\r\n"
     "Cross-Origin-Resource-Policy: same-origin\r\n"
-    "Cache-Control: no-cache\r\n";  // it is asked for each time, by its tag: an update shows at
-                                    // once
+    "Cache-Control: no-cache\r\n";  // revalidate by ETag on every load
 
-/// Leads neither out of a folder nor to a hidden file.
+/// Returns true if the path can neither escape the directory nor name a hidden file.
 bool is_plain_path(std::string_view path) {
   constexpr std::string_view allowed =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./";
@@ -42,7 +41,7 @@ page_files::page_files(std::span<const page_file> files, std::string directory)
   }
 }
 
-/// Only kinds of files that the page has.
+/// Serves only files with an extension that a built-in file also has.
 std::optional<http_answer> page_files::from_directory(std::string_view path) const {
   const auto dot = path.rfind('.');
   if (directory_.empty() || dot == std::string_view::npos || !is_plain_path(path))
@@ -62,8 +61,8 @@ http_answer page_files::answer(const http_request& request) const {
   if (auto changed = from_directory(path)) return std::move(*changed);
   const auto found = files_.find(path);
   if (found == files_.end())
-    return failure(make_error(errc::not_found, "the page has no such file",
-                              "the page is at /, and the API below /v1"));
+    return failure(make_error(errc::not_found, "the web UI has no such file",
+                              "the web UI is at /, and the API is under /v1"));
   const auto& [file, tag] = found->second;
   auto headers = std::string(page_headers) + "ETag: " + tag + "\r\n";
   if (request.lists("if-none-match", tag))

@@ -1,4 +1,4 @@
-// The files of the web page, with the headers that keep a browser from doing more with them.
+// Serves the web UI's files, with restrictive security headers.
 #pragma once
 
 #include <map>
@@ -19,8 +19,8 @@ struct page_file {
 
 class page_files {
  public:
-  /// The files' bytes outlive this. `folder`: has files that take their places, and is read for
-  /// each request; empty: there is none.
+  /// The files' bytes must outlive this object. Files in `directory`, if it is not empty, override
+  /// the built-in ones and are read on every request.
   page_files(std::span<const page_file> files, std::string directory);
 
   [[nodiscard]] http_answer answer(const http_request& request) const;

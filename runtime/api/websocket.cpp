@@ -9,8 +9,8 @@
 namespace blixard::api::websocket {
 namespace {
 
-constexpr unsigned last_bit = 0x80;  // of the first byte: the message ends with this frame
-constexpr unsigned mask_bit = 0x80;  // of the second
+constexpr unsigned last_bit = 0x80;  // FIN, in the first byte
+constexpr unsigned mask_bit = 0x80;  // MASK, in the second byte
 constexpr unsigned short_max = 125;  // longer lengths follow in 2 bytes (126) or in 8 (127)
 
 void append_number(std::string& to, std::uint64_t n, int bytes) {
@@ -37,7 +37,7 @@ std::optional<http_answer> accept(const http_request& request) {
 tl::expected<std::optional<client_frame>, close_code> parse(std::string_view bytes) {
   const auto at = [&](std::size_t i) -> unsigned { return static_cast<unsigned char>(bytes[i]); };
   if (bytes.size() < 2) return std::optional<client_frame>{};
-  const unsigned code = at(0) & ~last_bit;  // with the bits that no extension was given
+  const unsigned code = at(0) & ~last_bit;  // includes the reserved bits, which must be 0
   const bool is_control = code >= 8 && code <= 10;
   std::uint64_t length = at(1) & ~mask_bit;
   if ((code > 2 && !is_control) || (at(1) & mask_bit) == 0 ||
