@@ -32,7 +32,7 @@ double is_well(const measured_vm& m) {
   return m.vm->health() == pb::HEALTH_UNWELL ? 0 : unknown;
 }
 
-/// A disk that was never used has no copy, and lacks none.
+/// A disk that was never used has no replicas, and does not count as missing any.
 bool has_copies(const pb::Vm& vm) { return can_be_copied(vm) && !vm.disks(0).copies().empty(); }
 
 double copies_wanted(const measured_vm& m) {
@@ -45,37 +45,39 @@ double copies_in_sync(const measured_vm& m) {
 }
 
 struct vm_family {
-  std::string_view name;  // a counter ends in _total
+  std::string_view name;  // names ending in _total are counters
   double (*value)(const measured_vm&);
   std::string_view help;
 };
 constexpr std::array vm_families{
-    vm_family{"blixard_vm_running", is_running, "1 while the VM is in the phase running."},
-    vm_family{"blixard_vm_well", is_well,
-              "1: it passes its health check. 0: it has failed it, and not passed it since."},
-    vm_family{"blixard_vm_vcpus", vcpus_given, "Processors that the VM was given."},
+    vm_family{"blixard_vm_running", is_running, "1 if the VM is running, otherwise 0."},
+    vm_family{
+        "blixard_vm_well", is_well,
+        "1 if the VM is healthy, 0 if it has failed its health check and not passed it since."},
+    vm_family{"blixard_vm_vcpus", vcpus_given, "Number of vCPUs assigned to the VM."},
     vm_family{"blixard_vm_cpu_seconds_total", measured<pb::Figure::CPU>,
-              "Processor time that the VM has used."},
-    vm_family{"blixard_vm_memory_size_bytes", memory_given, "Memory that the VM was given."},
+              "CPU time used by the VM."},
+    vm_family{"blixard_vm_memory_size_bytes", memory_given, "Memory assigned to the VM."},
     vm_family{"blixard_vm_host_memory_bytes", measured<pb::Figure::HOST_MEMORY>,
-              "Memory of the host that the VM takes."},
-    vm_family{"blixard_vm_guest_memory_bytes", measured<pb::Figure::GUEST_MEMORY>,
-              "Memory that the guest uses and could not free, as it says itself."},
-    vm_family{"blixard_vm_disk_size_bytes", disk_given, "Size of all disks of the VM."},
+              "Host memory used by the VM."},
+    vm_family{
+        "blixard_vm_guest_memory_bytes", measured<pb::Figure::GUEST_MEMORY>,
+        "Memory in use in the guest, excluding reclaimable memory, as reported by the guest."},
+    vm_family{"blixard_vm_disk_size_bytes", disk_given, "Total size of the VM's disks."},
     vm_family{"blixard_vm_disk_stored_bytes", measured<pb::Figure::DISK_STORED>,
-              "Space that the disks of the VM take on its host."},
+              "Host storage used by the VM's disks."},
     vm_family{"blixard_vm_disk_read_bytes_total", measured<pb::Figure::DISK_READ>,
-              "Bytes that the host has read from its storage for the VM."},
+              "Bytes read from host storage for the VM."},
     vm_family{"blixard_vm_disk_written_bytes_total", measured<pb::Figure::DISK_WRITE>,
-              "Bytes that the host has written to its storage for the VM."},
+              "Bytes written to host storage for the VM."},
     vm_family{"blixard_vm_disk_copies_wanted", copies_wanted,
-              "Nodes that are to have the disks of the VM."},
+              "Configured number of replicas of the VM's disks."},
     vm_family{"blixard_vm_disk_copies_in_sync", copies_in_sync,
-              "Nodes that have the disks of the VM with every write."},
+              "Number of in-sync replicas of the VM's disks."},
     vm_family{"blixard_vm_network_received_bytes_total", measured<pb::Figure::NETWORK_IN>,
-              "Bytes that the VM has received on all its links."},
+              "Bytes received by the VM on all network interfaces."},
     vm_family{"blixard_vm_network_sent_bytes_total", measured<pb::Figure::NETWORK_OUT>,
-              "Bytes that the VM has sent on all its links."}};
+              "Bytes sent by the VM on all network interfaces."}};
 
 struct file_system_family {
   std::string_view name;
@@ -84,9 +86,9 @@ struct file_system_family {
 };
 constexpr std::array file_system_families{
     file_system_family{"blixard_vm_filesystem_used_bytes", &pb::GuestFileSystem::used_bytes,
-                       "Used space of a file system in the guest, as its agent says."},
+                       "Used space of a guest file system, as reported by the guest agent."},
     file_system_family{"blixard_vm_filesystem_size_bytes", &pb::GuestFileSystem::size_bytes,
-                       "Used and available space of a file system in the guest."}};
+                       "Size of a guest file system: used plus available space."}};
 
 void add_head(std::string& out, std::string_view name, std::string_view help) {
   out.append("# HELP ").append(name).append(" ").append(help).append("\n# TYPE ").append(name);
@@ -102,7 +104,7 @@ void add_label(std::string& out, std::string_view name, std::string_view value) 
   out += '"';
 }
 
-/// `mount`: empty where it is about the whole VM.
+/// `mount` is empty for a metric about the whole VM.
 void add_sample(std::string& out, std::string_view name, const pb::VmFigures& vm,
                 std::string_view mount, double value) {
   add_label(out.append(name), "{tenant", vm.tenant());

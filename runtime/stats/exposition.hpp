@@ -1,7 +1,7 @@
-// /metrics/vms: the VMs of this node by name and tenant, as Prometheus reads them.
+// Renders /metrics/vms: Prometheus metrics for this node's VMs, labelled by VM name and tenant.
 //
-// A page of its own, since it grows with the VMs and names them, and /metrics does neither. What is
-// not known has no series. Pure.
+// It is separate from /metrics because it grows with the number of VMs and reveals their names.
+// Unknown values have no series.
 #pragma once
 
 #include <string>

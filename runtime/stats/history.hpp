@@ -1,6 +1,6 @@
-// The past of a VM's figures in memory that never grows: a ring of averages over equal steps.
+// A VM's statistics history in constant memory: a ring of averages over equal time steps.
 //
-// A step without a known value is a gap, and stays one. Pure.
+// A step without a known value is a gap, and is never filled in.
 #pragma once
 
 #include <array>
@@ -13,8 +13,8 @@
 namespace blixard::stats {
 
 struct moment {
-  std::uint64_t steady_ms = 0;  // never goes back: steps are counted by it
-  std::int64_t unix_ms = 0;     // the same instant, for people
+  std::uint64_t steady_ms = 0;  // monotonic; determines the step
+  std::int64_t unix_ms = 0;     // the same instant as wall-clock time, for display
 };
 
 class history {
@@ -29,9 +29,9 @@ class history {
   explicit history(span of) noexcept : span_(of) {}
 
   void add(const values& now, std::uint64_t steady_ms);
-  /// All steps up to the one of `now`; nothing: all of them are gaps.
+  /// Returns all steps up to the one that contains `now`, or nullopt if all of them are gaps.
   [[nodiscard]] std::optional<pb::Figure::Series> series(kind k, moment now) const;
-  /// What the ring takes: nothing before the first add(), then always the same.
+  /// Returns the ring's memory use: 0 before the first add(), constant afterwards.
   [[nodiscard]] std::size_t bytes() const noexcept { return rows_.capacity() * sizeof(row); }
 
  private:
@@ -40,8 +40,8 @@ class history {
 
   span span_;
   std::vector<row> rows_;   // step n is at n % steps
-  std::uint64_t last_ = 0;  // the step that was added to last
-  values sums_{};           // of that one
+  std::uint64_t last_ = 0;  // the most recent step with a sample
+  values sums_{};           // sums for that step
   values counts_{};
 };
 

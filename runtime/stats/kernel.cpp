@@ -19,10 +19,10 @@ namespace {
 using statistic = pb::Figure;
 
 constexpr std::size_t chunk_bytes = 4096;
-constexpr std::size_t text_max_bytes = std::size_t{4} << 20U;  // some 30,000 links
+constexpr std::size_t text_max_bytes = std::size_t{4} << 20U;  // enough for about 30,000 interfaces
 constexpr double stat_block_bytes = 512;
 
-/// Takes the next word off `text`; empty: there is none.
+/// Removes and returns the next whitespace-separated field; empty at the end of `text`.
 std::string_view next_word(std::string_view& text) {
   const auto is_blank = [](char c) { return c == ' ' || c == '\n'; };
   const auto* begin = std::find_if_not(text.begin(), text.end(), is_blank);
@@ -52,13 +52,14 @@ double number_behind(std::string_view text, std::string_view key) {
 double seconds_of(double ticks) { return ticks / static_cast<double>(::sysconf(_SC_CLK_TCK)); }
 
 struct process {
-  double ticks = 0;  // with those of the children that it has waited for
+  double ticks = 0;  // includes reaped children
   double threads = 0;
   double start = 0;
   double pages = 0;
 };
 
-/// Of /proc/PID/stat, whose fields proc(5) counts from 1. The second is a name with anything in it.
+/// Parses /proc/PID/stat; proc(5) numbers its fields from 1. The second field is the command name,
+/// which may contain any character.
 std::optional<process> process_in(std::string_view stat) {
   const auto name_end = stat.rfind(')');
   if (name_end == std::string_view::npos) return std::nullopt;
@@ -100,8 +101,8 @@ values kernel::read(const source& vm) {
   return out;
 }
 
-/// Parents are read before their children. So one that is waited for meanwhile is missed for once,
-/// and never counted twice.
+/// Parents are read before their children, so a child that is reaped in between is missed in this
+/// round but never counted twice.
 void kernel::read_processes(const source& vm, values& out) {
   std::vector<std::uint64_t> pids;
   if (vm.ancestor != 0) add_children(vm.ancestor, false, pids);
@@ -130,7 +131,7 @@ void kernel::read_processes(const source& vm, values& out) {
   out[statistic::DISK_WRITE] = written_bytes;
 }
 
-/// A child is listed under the thread that has started it.
+/// The kernel lists a child under the thread that started it.
 void kernel::add_children(std::uint64_t pid, bool has_threads, std::vector<std::uint64_t>& to) {
   const auto tasks = std::to_string(pid) + "/task/";
   const auto add = [&](const std::string& thread) {
@@ -148,7 +149,7 @@ void kernel::add_children(std::uint64_t pid, bool has_threads, std::vector<std::
     add(it->path().filename().string());
 }
 
-/// What the host sends into a tap, the guest receives.
+/// Directions are swapped: bytes that the host sends on a tap are received by the guest.
 void kernel::read_links(const source& vm, values& out) {
   if (vm.links.empty()) return;
   const auto& all = links_in(vm.network_space);
@@ -168,7 +169,7 @@ const kernel::links& kernel::links_in(const std::string& space) {
   if (!is_new) return found->second;
   const auto holder = std::filesystem::path{space}.parent_path().parent_path().filename().string();
   auto text = text_of((space.empty() ? "self" : holder) + "/net/dev");
-  // "NAME: " and eight numbers for each direction, of which the first is bytes.
+  // Each line is "NAME: " followed by eight numbers per direction, of which the first is bytes.
   for (auto colon = text.find(':'); colon != std::string_view::npos; colon = text.find(':')) {
     const auto head = text.substr(0, colon);
     text.remove_prefix(colon + 1);
@@ -194,7 +195,7 @@ host_reading kernel::read_host(const std::string& data_dir) {
   struct statvfs disk {};
   if (::statvfs(data_dir.c_str(), &disk) != 0 || disk.f_blocks == 0) return out;
   const auto used = (disk.f_blocks - disk.f_bfree) * disk.f_frsize;
-  out.disk_bytes = used + disk.f_bavail * disk.f_frsize;  // as df(1) counts
+  out.disk_bytes = used + disk.f_bavail * disk.f_frsize;  // the same calculation as df(1)
   out.used[statistic::DISK_STORED] = static_cast<double>(used);
   out.used[statistic::DISK_FULL] =
       100 * static_cast<double>(used) / static_cast<double>(out.disk_bytes);

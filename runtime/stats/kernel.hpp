@@ -1,7 +1,7 @@
-// What the kernel has counted of a VM and of the host, out of /proc. QEMU is not asked: a question
-// to it costs ten times as much, and one that hangs is just the one to look at.
+// Reads the kernel's counters for a VM and for the host from /proc. QEMU is not queried: a query
+// costs ten times as much, and a hung QEMU is exactly when statistics are needed.
 //
-// Readings are as meter::take() wants them. What cannot be read is not known.
+// Readings have the form that meter::take() expects. Values that cannot be read are unknown.
 #pragma once
 
 #include <cstdint>
@@ -14,38 +14,39 @@
 
 namespace blixard::stats {
 
-/// Where the counters of one run of a VM are.
+/// Identifies the processes, files and interfaces of one run of a VM.
 struct source {
   std::uint64_t pid = 0;
-  std::uint64_t pid_start = 0;  // as process_start_time()
-  /// Its guard, of which all that the VM starts descends; 0: it is `pid` alone, as QEMU is.
+  std::uint64_t pid_start = 0;  // see process_start_time()
+  /// The guard's PID; all of its descendants count towards the VM. If 0, only `pid` counts, as for
+  /// QEMU.
   std::uint64_t ancestor = 0;
-  std::vector<std::string> disks;  // files
-  std::vector<std::string> links;  // taps
-  std::string network_space;       // of these, "/proc/PID/ns/net"; empty: the host's
+  std::vector<std::string> disks;  // file paths
+  std::vector<std::string> links;  // tap device names
+  std::string network_space;       // the taps' namespace, "/proc/PID/ns/net"; empty for the host's
 
   friend bool operator==(const source&, const source&) = default;
 };
 
 struct host_reading {
   values used = nothing_known;
-  // What it has; 0: not known.
+  // The host's capacity; 0 if unknown.
   std::uint32_t cpus = 0;
   std::uint64_t memory_bytes = 0;
   std::uint64_t disk_bytes = 0;
 };
 
-/// One round of looks: what several VMs share is read once.
+/// One measurement round. Files that several VMs share are read only once.
 class kernel {
  public:
-  /// Of a VM with more threads than this, processor, memory and I/O are not known.
+  /// CPU, memory and I/O are reported as unknown for a VM with more threads than this.
   static constexpr std::size_t threads_max = 4096;
 
-  /// `proc` is another folder in tests.
+  /// Tests pass a different directory as `proc`.
   explicit kernel(std::string proc = "/proc") : proc_(std::move(proc)) {}
 
   [[nodiscard]] values read(const source& vm);
-  /// Its disk is the file system of `data_dir`.
+  /// Reads the host's counters. Disk usage is that of the file system containing `data_dir`.
   [[nodiscard]] host_reading read_host(const std::string& data_dir);
 
  private:
@@ -59,7 +60,7 @@ class kernel {
   void add_children(std::uint64_t pid, bool has_threads, std::vector<std::uint64_t>& to);
   void read_links(const source& vm, values& out);
   [[nodiscard]] const links& links_in(const std::string& space);
-  /// Valid until the next call; empty: it cannot be read.
+  /// Returns a file's text, valid until the next call, or an empty view if it cannot be read.
   [[nodiscard]] std::string_view text_of(const std::string& name);
 
   std::string proc_;

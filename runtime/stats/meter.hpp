@@ -1,7 +1,7 @@
-// From what the kernel has counted to figures: rates are the differences of two readings.
+// Converts kernel counters to statistics. A rate is computed from the difference of two readings.
 //
-// A rate is not known before the second reading, nor where its counter has gone back: a process has
-// ended and taken its part along, or a link was made anew. Pure.
+// A rate is unknown before the second reading, and when its counter decreases, for example because
+// a process exited or an interface was recreated.
 #pragma once
 
 #include <cstdint>
@@ -12,14 +12,15 @@ namespace blixard::stats {
 
 class meter {
  public:
-  /// `reading`: levels as they are, rates as their counters (seconds, bytes). `now_ms`: of a clock
-  /// that never goes back.
+  /// Takes a reading, which holds current values for gauges and cumulative counters (seconds,
+  /// bytes) for rates. `now_ms` must be monotonic.
   void take(const values& reading, std::uint64_t now_ms) noexcept;
-  /// What was read has ended: the next reading is of other counters.
+  /// Discards the last reading, because the next one comes from different counters.
   void interrupt() noexcept { last_ = now_ = nothing_known; }
 
   [[nodiscard]] const values& now() const noexcept { return now_; }
-  /// Of rates: what came since their first reading. It never falls, also across interruptions.
+  /// Returns the total of each rate's counter since its first reading. Totals never decrease, even
+  /// across interruptions.
   [[nodiscard]] const values& totals() const noexcept { return totals_; }
 
  private:

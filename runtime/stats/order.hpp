@@ -1,5 +1,5 @@
-// Who is at the top of `vm top`: each node cuts its list by this order, and the client the sum of
-// them.
+// The sort order of `vm top`. Each node truncates its own list in this order, and the client
+// truncates the merged list.
 #pragma once
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 
 namespace blixard::stats {
 
-/// The heavier one comes first; what is not known weighs less than nothing.
+/// Returns the sort key; higher values come first. An unknown value sorts below 0.
 template <class Subject>
 [[nodiscard]] double weight_of(const Subject& s, pb::Top::Order order) noexcept {
   using f = pb::Figure;
@@ -25,7 +25,7 @@ template <class Subject>
   return is_known(weight) ? weight : -1;
 }
 
-/// Sorts the VMs, equal ones by tenant and name, and keeps the first `limit`.
+/// Sorts the VMs, breaking ties by tenant and name, and keeps the first `limit`.
 inline void keep_top(pb::TopItems& items, pb::Top::Order order, std::size_t limit) {
   auto& vms = *items.mutable_vms();
   std::sort(vms.pointer_begin(), vms.pointer_end(),

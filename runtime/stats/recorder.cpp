@@ -30,7 +30,7 @@ pb::VmFigures head_of(const pb::Vm& vm) {
   return out;
 }
 
-void add_figures(const values& now, const values& totals, stat_list& to) {
+void add_stats(const values& now, const values& totals, stat_list& to) {
   for (std::size_t k = 0; k < kind_count; ++k) {
     if (!is_known(now[k]) && !is_known(totals[k])) continue;
     auto& one = *to.Add();
@@ -71,7 +71,7 @@ void recorder::start() {
 }
 
 void recorder::run() {
-  ::prctl(PR_SET_NAME, "blixard-figures");
+  ::prctl(PR_SET_NAME, "blixard-stats");
   for (;;) {
     measure(this_moment());
     std::unique_lock hold{mutex_};
@@ -115,7 +115,7 @@ void recorder::take(record& r, values reading, std::uint64_t now_ms) {
   r.day.add(r.used.now(), now_ms);
 }
 
-// ---------------------------------------------------------------- what it is told
+// ---------------------------------------------------------------- input
 
 void recorder::track(std::shared_ptr<const pb::Vm> vm, std::optional<source> where) {
   const std::scoped_lock hold{mutex_};
@@ -125,7 +125,7 @@ void recorder::track(std::shared_ptr<const pb::Vm> vm, std::optional<source> whe
   const bool goes_on =
       where && r.where && where->pid == r.where->pid && where->pid_start == r.where->pid_start;
   r.where = where ? std::make_shared<const source>(std::move(*where)) : nullptr;
-  if (goes_on) return;  // with other disks
+  if (goes_on) return;  // only its disks or interfaces changed
   r.used.interrupt();
   r.guest_memory = unknown;
   r.file_systems.clear();
@@ -152,7 +152,7 @@ void recorder::guest_has(vm_id id, std::vector<pb::GuestFileSystem> file_systems
   it->second.file_systems_until_ms = now.steady_ms + fresh_for_turns * guest_files_every_ms;
 }
 
-// ---------------------------------------------------------------- answers
+// ---------------------------------------------------------------- queries
 
 bool recorder::is_fresh(moment now) const noexcept {
   return now.steady_ms < measured_ms_ + fresh_for_turns * measure_every_ms;
@@ -161,7 +161,7 @@ bool recorder::is_fresh(moment now) const noexcept {
 pb::VmFigures recorder::stats_of(const record& r, moment now) const {
   auto out = head_of(*r.vm);
   if (!r.where || !is_fresh(now)) return out;
-  add_figures(r.used.now(), r.used.totals(), *out.mutable_figures());
+  add_stats(r.used.now(), r.used.totals(), *out.mutable_figures());
   out.mutable_file_systems()->Add(r.file_systems.begin(), r.file_systems.end());
   return out;
 }
@@ -179,7 +179,7 @@ pb::NodeFigures recorder::host_stats(moment now) const {
                          pb::Figure::NETWORK_OUT})
       used[k] = sum_of_known(used[k], r.used.now()[k]);
   }
-  if (is_fresh(now)) add_figures(used, nothing_known, *out.mutable_figures());
+  if (is_fresh(now)) add_stats(used, nothing_known, *out.mutable_figures());
   return out;
 }
 
@@ -197,7 +197,8 @@ pb::TopItems recorder::top(const pb::Top& wanted, const std::function<bool(std::
     }
   }
   keep_top(out, wanted.order(), std::min<std::size_t>(wanted.limit(), limits::list_max_items));
-  for (auto& vm : *out.mutable_vms()) vm.clear_file_systems();  // the fullest is a figure
+  // DISK_FULL already covers the fullest
+  for (auto& vm : *out.mutable_vms()) vm.clear_file_systems();
   return out;
 }
 

@@ -1,11 +1,11 @@
-// Keeps the figures of this node's VMs and of its host.
+// Records the statistics of this node's VMs and of its host.
 //
-//   supervisor ── which VMs, where they run, what their guests say ──► recorder ──► answers,
-//                                    its thread ── every 5 s, /proc ──►             /metrics/vms
+//   supervisor ── VMs, their processes, guest reports ──► recorder ──► query answers,
+//                  recorder thread ── /proc, every 5 s ──►             /metrics/vms
 //
-// Everything is in memory, for as long as the VM is this node's and the process lives: 8 KiB a VM.
-// Any thread may call anything. The lock is not held while files are read, so a disk that hangs
-// holds up nobody else; figures that are not fresh any more are then not known.
+// All data is in memory, 8 KiB per VM, and is lost when the VM leaves this node or the process
+// exits. Thread-safe. The lock is not held while files are read, so a hung disk blocks no caller;
+// stale values are then reported as unknown.
 #pragma once
 
 #include <condition_variable>
@@ -32,16 +32,17 @@ class Vm;
 namespace blixard::stats {
 
 inline constexpr std::uint64_t measure_every_ms = 5'000;
-/// Guests are asked less often: each question wakes QEMU and the guest, for half a millisecond.
+/// Guests are polled less often, because each query wakes QEMU and the guest for half a
+/// millisecond.
 inline constexpr std::uint64_t guest_memory_every_ms = 60'000;
 inline constexpr std::uint64_t guest_files_every_ms = 120'000;
-/// What was not heard again within so many of its turns is not known any more.
+/// A value becomes unknown if it is not refreshed within this many polling intervals.
 inline constexpr std::uint64_t fresh_for_turns = 3;
 
-/// By the clock that the recorder's thread goes by.
+/// Returns the current time on the clock that the recorder's thread uses.
 [[nodiscard]] moment this_moment() noexcept;
 
-/// A VM of this node as the cluster knows it, and what it uses now.
+/// A VM on this node: its record in the cluster state, and its current usage.
 struct measured_vm {
   std::shared_ptr<const pb::Vm> vm;
   pb::VmFigures stats;
@@ -54,30 +55,30 @@ class recorder {
   recorder(const recorder&) = delete;
   recorder& operator=(const recorder&) = delete;
 
-  /// From now on a thread calls measure(). Once.
+  /// Starts the thread that calls measure(). Call at most once.
   void start();
   void measure(moment now);
 
-  /// The VM is this node's. `where` it runs; nothing: it does not.
+  /// Adds or updates a VM of this node. `where` is nullopt if the VM is not running.
   void track(std::shared_ptr<const pb::Vm> vm, std::optional<source> where);
-  /// With its history.
+  /// Removes a VM and its history.
   void forget(vm_id id);
   void guest_uses(vm_id id, std::uint64_t memory_bytes, moment now);
   void guest_has(vm_id id, std::vector<pb::GuestFileSystem> file_systems, moment now);
 
-  /// The host, and those VMs that run, of the tenants that `sees` is true of.
+  /// Returns the host's statistics, and those of the running VMs whose tenant passes `sees`.
   [[nodiscard]] pb::TopItems top(const pb::Top& wanted,
                                  const std::function<bool(std::string_view)>& sees,
                                  moment now) const;
-  /// With their history; none where the VM is not known here.
+  /// Returns a VM's statistics with their history; empty if the VM is not tracked here.
   [[nodiscard]] pb::VmFigures of(const pb::Vm& vm, moment now) const;
-  /// Also those that do not run.
+  /// Returns all tracked VMs, including those that are not running.
   [[nodiscard]] std::vector<measured_vm> all(moment now) const;
 
  private:
   struct record {
     std::shared_ptr<const pb::Vm> vm;
-    std::shared_ptr<const source> where;  // null: it does not run; another one for each change
+    std::shared_ptr<const source> where;  // null if not running; replaced on every change
     meter used;
     history hour{history::hour};
     history day{history::day};
@@ -96,7 +97,7 @@ class recorder {
   const std::string data_dir_;
   const std::string proc_;
 
-  mutable std::mutex mutex_;  // protects what follows
+  mutable std::mutex mutex_;  // guards the members below
   std::map<vm_id, record> vms_;
   host_reading host_;
   meter host_used_;

@@ -1,7 +1,7 @@
-// One number for each thing that is measured (pb::Figure::Kind).
+// An array with one number for each kind of statistic (pb::Figure::Kind).
 //
-// What is not known is NaN. It stays that in every sum and difference, so that nothing unknown can
-// turn into 0 on its way.
+// Unknown values are NaN. NaN propagates through sums and differences, so an unknown value never
+// turns into 0.
 #pragma once
 
 #include <array>
@@ -26,18 +26,18 @@ inline constexpr values nothing_known = [] {
   return out;
 }();
 
-/// The kernel counts it up, and the figure is how fast. The others are levels.
+/// Returns true if the statistic is the rate of a kernel counter. The other kinds are gauges.
 [[nodiscard]] constexpr bool is_rate(std::size_t k) noexcept {
   return k == pb::Figure::CPU || k == pb::Figure::DISK_READ || k == pb::Figure::DISK_WRITE ||
          k == pb::Figure::NETWORK_IN || k == pb::Figure::NETWORK_OUT;
 }
 
-/// Of those that are known; unknown where none is.
+/// Returns the sum of the known operands, or unknown if neither is known.
 [[nodiscard]] inline double sum_of_known(double a, double b) noexcept {
   return is_known(a) && is_known(b) ? a + b : is_known(a) ? a : b;
 }
 
-/// What an answer says of now. `Subject`: pb::VmFigures or pb::NodeFigures.
+/// Returns the current value of a statistic in a pb::VmFigures or pb::NodeFigures.
 template <class Subject>
 [[nodiscard]] double now_of(const Subject& subject, kind k) noexcept {
   for (const auto& statistic : subject.figures())
@@ -45,7 +45,8 @@ template <class Subject>
   return unknown;
 }
 
-/// The memory that it uses: the guest knows that better than its host.
+/// Returns the memory in use, preferring the guest's own report, which is more accurate than the
+/// host's.
 template <class Subject>
 [[nodiscard]] double memory_of(const Subject& subject) noexcept {
   const auto inside = now_of(subject, pb::Figure::GUEST_MEMORY);
