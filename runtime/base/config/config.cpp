@@ -18,17 +18,17 @@
 namespace blixard {
 namespace {
 
-/// The folder that a service manager keeps for a service (systemd: StateDirectory=): there the data
-/// is where nobody names another one.
+/// The variable in which systemd passes StateDirectory=. It is the default data directory.
 constexpr std::string_view service_directory = "STATE_DIRECTORY";
 
-/// Values of one setting from one source, and how an error names that place.
+/// One setting's values from one source, and that source's name for error messages.
 struct given {
   std::vector<std::string> values;
   std::string where;  // "--memory", "BLIXARD_MEMORY", "/etc/blixard.toml:3: memory"
   exit_code code = exit_code::configuration;
 };
-using given_map = std::map<std::string_view, given>;  // by setting name; a later source replaces
+// by setting name; a later source replaces an earlier one
+using given_map = std::map<std::string_view, given>;
 
 tl::unexpected<config_error> stop(exit_code code, std::string message, std::string hint = {}) {
   return tl::unexpected(config_error{code, std::move(message), std::move(hint)});
@@ -44,7 +44,8 @@ struct parsed_flags {
 
 tl::unexpected<config_error> unknown_flag(const std::string& word) {
   if (!word.starts_with("-"))
-    return stop(exit_code::usage, "unexpected word \"" + word + "\"", "see blixard node --help");
+    return stop(exit_code::usage, "unexpected argument \"" + word + "\"",
+                "see blixard node --help");
   std::vector<std::string> names{"--config", "--check", "--help"};
   for (const auto& s : setting_table()) names.push_back("--" + std::string(s.name));
   const auto flag = word.substr(0, word.find('='));
@@ -83,7 +84,7 @@ tl::expected<parsed_flags, config_error> parse_flags(std::span<const std::string
 
 // ---------------------------------------------------------------- variables
 
-/// Both sides of "KEY = VALUE".
+/// Strips blanks and quotes from both sides of "KEY = VALUE".
 std::string bare_pair(std::string_view text) {
   const auto equals = text.find('=');
   if (equals == std::string_view::npos) return std::string(text);
@@ -91,11 +92,12 @@ std::string bare_pair(std::string_view text) {
          std::string(bare(text.substr(equals + 1)));
 }
 
-/// Where file and variable differ, a person who has just changed the file wants to hear of it.
+/// Returns the warning for a variable that overrides a different value in the file, which would
+/// surprise a user who has just edited the file.
 std::string overridden(const given& by, const given& in_file) {
   std::string value;
   for (const auto& v : by.values) value += (value.empty() ? "" : ",") + v;
-  return "the variable " + by.where + " wins over " + in_file.where + ": it is \"" + value + "\"";
+  return "the variable " + by.where + " overrides " + in_file.where + " with \"" + value + "\"";
 }
 
 void read_variables(const config_sources& sources, given_map& out,
@@ -122,8 +124,8 @@ void read_variables(const config_sources& sources, given_map& out,
   }
 }
 
-/// One line for each variable that nothing reads: most likely a slip of the pen. Not an error, as
-/// an environment is shared with programs that are not ours.
+/// Returns a warning for each unknown variable, which is probably a typo. It is not an error,
+/// because other programs share the environment.
 std::vector<std::string> unknown_variables(const config_sources& sources) {
   std::vector<std::string> known;
   for (const auto& s : setting_table()) {
@@ -132,14 +134,14 @@ std::vector<std::string> unknown_variables(const config_sources& sources) {
   }
   for (const char* other :
        {"ACCEL", "CONFIG", "CONNECT", "FAULTS", "GUEST_DIR", "HISTORY", "OVMF_DIR", "QEMU", "TOKEN",
-        "RUN_DIR", "RUN_PROFILE", "VIEWER", "VM"})  // what else reads one: README.md of this folder
+        "RUN_DIR", "RUN_PROFILE", "VIEWER", "VM"})  // variables that other components read
     known.push_back("BLIXARD_" + std::string(other));
   std::vector<std::string> out;
   for (const auto& [name, value] : sources.variables) {
     if (name == service_directory) continue;
     if (std::ranges::find(known, name) != known.end()) continue;
     const auto hint = did_you_mean(name, known);
-    out.push_back("the variable " + name + " is not known and was ignored" +
+    out.push_back("the variable " + name + " is unknown and was ignored" +
                   (hint.empty() ? "" : ": " + hint));
   }
   return out;
@@ -151,7 +153,7 @@ std::string position(const std::string& file, const toml::source_region& at) {
   return file + ":" + std::to_string(at.begin.line) + ": ";
 }
 
-/// The text of a plain value; nothing for other types.
+/// Returns the text of a string, integer or boolean, or nullopt for other types.
 std::optional<std::string> scalar_text(const toml::node& node) {
   if (const auto* s = node.as_string()) return s->get();
   if (const auto* i = node.as_integer()) return std::to_string(i->get());
@@ -159,7 +161,7 @@ std::optional<std::string> scalar_text(const toml::node& node) {
   return std::nullopt;
 }
 
-/// The values of one key, or nothing where the type does not fit the setting.
+/// Returns the values of one key, or nullopt if its type does not fit the setting.
 std::optional<std::vector<std::string>> file_values(const setting& s, const toml::node& node) {
   std::vector<std::string> out;
   if (auto one = scalar_text(node)) return std::vector{std::move(*one)};
@@ -205,7 +207,8 @@ tl::expected<void, config_error> take_key(const std::string& file, const toml::k
   return {};
 }
 
-/// Whether the text looks like UTF-16: a byte-order mark of it, or every other byte 0.
+/// Returns true if the text looks like UTF-16: it has a byte-order mark, or one of its first two
+/// bytes is 0.
 bool is_utf16(std::string_view text) {
   return text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff") ||
          (text.size() >= 2 && (text[0] == '\0') != (text[1] == '\0'));
@@ -216,7 +219,7 @@ tl::expected<given_map, config_error> settings_in(const std::string& path,
   const auto text = sources.read_file(path);
   if (!text)
     return stop(exit_code::configuration, path + ": " + text.error().message,
-                "--config names a TOML file");
+                "--config expects the path of a TOML file");
   if (is_utf16(*text))
     return stop(exit_code::configuration, path + " is UTF-16 text", "save it as UTF-8");
   given_map out;
@@ -231,7 +234,7 @@ tl::expected<given_map, config_error> settings_in(const std::string& path,
   return out;
 }
 
-// ---------------------------------------------------------------- all together
+// ---------------------------------------------------------------- combining the sources
 
 tl::expected<void, config_error> apply_given(const given_map& all, const std::string& home,
                                              node_config& config) {
@@ -246,7 +249,8 @@ tl::expected<void, config_error> apply_given(const given_map& all, const std::st
   return {};
 }
 
-/// The users' own certificate wins. Without one, their authority speaks for clients only.
+/// Uses the cluster's TLS files, unless the user supplied a certificate. A user-supplied CA is then
+/// trusted for clients only.
 void take_own_tls(const config_sources& sources, node_config& config) {
   auto& tls = config.tls;
   if (!tls.cert.empty() || !tls.key.empty() || !has_own_tls(config.data_dir, sources)) return;
@@ -300,7 +304,7 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
     if (!file) return tl::unexpected(file.error());
     all = std::move(*file);
   }
-  std::map<std::string_view, std::string> won;  // by variables, over the file
+  std::map<std::string_view, std::string> won;  // warnings for variables that override the file
   read_variables(sources, all, won);
   out.warnings = unknown_variables(sources);
   for (auto& [name, g] : flags->values) {
@@ -314,23 +318,23 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
       out.config.data_dir.empty() && at != sources.variables.end())
     out.config.data_dir = at->second;
   take_own_tls(sources, out.config);
-  // Who lets the kernel choose the port of metrics has several nodes on this host.
+  // Metrics port 0 suggests several nodes on this host, so let the API pick a free port too.
   if (auto& http = out.config.http; !http.is_chosen && http.address && out.config.metrics.port == 0)
     http.address->port = 0;
   if (auto ok = check_config(out.config); !ok) return tl::unexpected(ok.error());
-  // Prometheus usually asks from another host, so this is for the operator to decide.
+  // Only a warning, because Prometheus usually scrapes from another host.
   if (!is_loopback(out.config.metrics))
     out.warnings.push_back("metrics: " + to_string(out.config.metrics) +
-                           " is not a loopback address: whoever reaches it reads this node's "
-                           "metrics and health, without TLS or a password");
+                           " is not a loopback address: anyone who can reach it can read this "
+                           "node's metrics and health, without TLS or a password");
   const auto number = to_string(out.config.id);
   auto& called = out.config.name;
   if (called.empty()) called = "node-" + number;
   if (reads_as_node_number(called) && called != number && called != "node-" + number)
-    out.warnings.push_back(
-        "name: \"" + called +
-        "\" looks like the id of another node, so commands and answers refer to this one as node " +
-        number);
+    out.warnings.push_back("name: \"" + called +
+                           "\" looks like the ID of another node, so commands and their output "
+                           "refer to this node as node " +
+                           number);
   return out;
 }
 
@@ -338,13 +342,14 @@ std::string node_usage() {
   std::string out =
       "usage: blixard node --id N --data-dir DIR [--bootstrap | --join HOST:PORT[,HOST:PORT...]]\n"
       "                    [FLAG...]\n\n"
-      "Runs one node until SIGTERM. Flags win over variables, and variables win over the file.\n\n";
+      "Runs one node until SIGTERM. Flags override environment variables, which override the "
+      "file.\n\n";
   const auto row = [&out](const std::string& left, std::string_view right) {
     out += "  " + left + std::string(left.size() < 28 ? 28 - left.size() : 1, ' ') +
            std::string(right) + "\n";
   };
   row("--config FILE", "read settings from a TOML file (BLIXARD_CONFIG)");
-  row("--check", "check the settings and start nothing");
+  row("--check", "validate the settings without starting the node");
   for (const auto& s : setting_table()) {
     if (const auto heading = heading_before(s); !heading.empty())
       out += "\n" + std::string(heading) + "\n";
@@ -356,8 +361,8 @@ std::string node_usage() {
   out +=
       "\nThe variable for --data-dir is BLIXARD_DATA_DIR, and its key in the file is data_dir. "
       "The\n"
-      "others are named in the same way. Flags with ... take several values: repeat the flag,\n"
-      "separate them by commas in a variable, or write an array in the file.\n";
+      "others are named in the same way. Flags with ... accept several values: repeat the flag,\n"
+      "separate the values with commas in a variable, or use an array in the file.\n";
   return out;
 }
 

@@ -41,7 +41,7 @@ void flag_parser::option(const std::string& names, repeats may,
         for (const auto& value : values) take(value);
       });
   added->expected(1);
-  added->allow_extra_args(false);  // one value per flag, also where it may be repeated
+  added->allow_extra_args(false);  // one value per occurrence, even for repeatable flags
   added->multi_option_policy(may == repeats::yes ? CLI::MultiOptionPolicy::TakeAll
                                                  : CLI::MultiOptionPolicy::Throw);
 }

@@ -19,7 +19,7 @@ tl::unexpected<error> invalid_setting(std::string message, std::string hint = {}
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
-/// Stores the value of a parse, or passes its error on.
+/// Stores a parsed value, or returns the parse error.
 template <class To, class From>
 applied store(To& to, tl::expected<From, error>&& from) {
   if (!from) return tl::unexpected(std::move(from.error()));
@@ -39,7 +39,7 @@ applied store_bool(bool& to, const std::string& v) {
   constexpr std::array no{"false", "no", "off", "0"};
   const bool is_yes = std::ranges::find(yes, word) != yes.end();
   if (!is_yes && std::ranges::find(no, word) == no.end())
-    return invalid_setting("\"" + v + "\" is neither true nor false");
+    return invalid_setting("\"" + v + "\" must be true or false");
   to = is_yes;
   return {};
 }
@@ -54,7 +54,7 @@ applied store_milliseconds(std::uint32_t& to, const std::string& v) {
   return store(to, parse_unsigned(v, 600'000));
 }
 
-/// One of a few words, in any case; the error names the nearest.
+/// Stores one of `choices`, ignoring case. The error suggests the closest choice.
 applied store_choice(std::string& to, const std::string& v, std::vector<std::string> choices) {
   auto word = in_small_letters(v);
   if (std::ranges::find(choices, word) != choices.end()) {
@@ -66,7 +66,7 @@ applied store_choice(std::string& to, const std::string& v, std::vector<std::str
   return invalid_setting("\"" + v + "\" is not one of " + all, did_you_mean(v, choices));
 }
 
-/// Also by the names that the log itself has for them.
+/// Also accepts the level names that appear in the log output.
 applied set_log_level(node_config& c, const std::string& v) {
   auto word = in_small_letters(v);
   if (word == "warning") word = "warn";
@@ -79,7 +79,7 @@ applied append_endpoints(std::vector<endpoint>& to, const std::string& v) {
   auto some = parse_endpoints(v);
   if (!some) return tl::unexpected(std::move(some.error()));
   for (auto& e : *some) {
-    if (e.port == 0) return invalid_setting("\"" + v + "\": port 0 cannot be dialled");
+    if (e.port == 0) return invalid_setting("\"" + v + "\": cannot connect to port 0");
     to.push_back(std::move(e));
   }
   return {};
@@ -88,7 +88,7 @@ applied append_endpoints(std::vector<endpoint>& to, const std::string& v) {
 applied set_advertise(node_config& c, const std::string& v) {
   auto e = parse_endpoint(v);
   if (!e) return tl::unexpected(std::move(e.error()));
-  if (e->port == 0) return invalid_setting("others cannot dial port 0");
+  if (e->port == 0) return invalid_setting("other nodes cannot connect to port 0");
   c.advertise = std::move(*e);
   return {};
 }
@@ -103,15 +103,15 @@ applied set_http(node_config& c, const std::string& v) {
 applied add_http_name(node_config& c, const std::string& v) {
   const auto name = in_small_letters(v);
   if (!is_host_name(name))
-    return invalid_setting("\"" + v + "\" is not the name or the address of a host",
-                           "such as cloud.example.org or 192.168.1.10");
+    return invalid_setting("\"" + v + "\" is not a host name or IP address",
+                           "for example cloud.example.org or 192.168.1.10");
   c.http.names.push_back(name);
   return {};
 }
 
 applied set_name(node_config& c, const std::string& v) {
   if (!is_dns_label(v))
-    return invalid_setting("\"" + v + "\" is not a name", std::string(dns_label_hint));
+    return invalid_setting("\"" + v + "\" is not a valid name", std::string(dns_label_hint));
   c.name = v;
   return {};
 }
@@ -119,11 +119,11 @@ applied set_name(node_config& c, const std::string& v) {
 applied add_label(node_config& c, const std::string& v) {
   const auto equals = v.find('=');
   if (equals == std::string::npos || equals == 0)
-    return invalid_setting("\"" + v + "\" is not a label", "write KEY=VALUE, such as zone=a");
+    return invalid_setting("\"" + v + "\" is not a label", "use KEY=VALUE, for example zone=a");
   if (!is_utf8(v)) return invalid_setting("the label " + v.substr(0, equals) + " is not UTF-8");
   const auto key = v.substr(0, equals);
   if (key.size() > limits::name_max_bytes || v.size() - equals - 1 > limits::name_max_bytes)
-    return invalid_setting("\"" + v + "\": key and value of a label have at most 63 bytes");
+    return invalid_setting("\"" + v + "\": a label's key and value must be at most 63 bytes each");
   if (!c.labels.emplace(key, v.substr(equals + 1)).second)
     return invalid_setting("label " + key + " is given twice");
   return {};
@@ -133,14 +133,14 @@ applied add_host_device(node_config& c, const std::string& v) {
   const auto equals = v.find('=');
   const auto name = v.substr(0, equals);
   if (equals == std::string::npos || !is_dns_label(name))
-    return invalid_setting("\"" + v + "\" is not NAME=ADDRESS", "such as dongle=usb:0529:0001");
+    return invalid_setting("\"" + v + "\" is not NAME=ADDRESS", "for example dongle=usb:0529:0001");
   const auto address = parse_device_address(std::string_view{v}.substr(equals + 1));
   if (!address) return tl::unexpected(address.error());
   if (c.devices.contains(name)) return invalid_setting("device " + name + " is given twice");
   for (const auto& [other, text] : c.devices)
     if (const auto has = parse_device_address(text); has && overlap(*has, *address))
-      return invalid_setting("devices " + other + " and " + name + " are the same one",
-                             "name USB devices of one kind by their ports, such as usb:1-2");
+      return invalid_setting("devices " + other + " and " + name + " refer to the same device",
+                             "identify USB devices of the same model by port, for example usb:1-2");
   c.devices.emplace(name, to_string(*address));
   return {};
 }
@@ -156,10 +156,10 @@ applied add_dial(node_config& c, const std::string& v) {
   const auto equals = v.find('=');
   const auto id = parse_unsigned(std::string_view(v).substr(0, equals));
   if (equals == std::string::npos || !id || *id == 0)
-    return invalid_setting("\"" + v + "\" is not ID=HOST:PORT", "such as 2=127.0.0.1:7102");
+    return invalid_setting("\"" + v + "\" is not ID=HOST:PORT", "for example 2=127.0.0.1:7102");
   auto e = parse_endpoint(std::string_view(v).substr(equals + 1));
   if (!e) return tl::unexpected(std::move(e.error()));
-  if (e->port == 0) return invalid_setting("\"" + v + "\": port 0 cannot be dialled");
+  if (e->port == 0) return invalid_setting("\"" + v + "\": cannot connect to port 0");
   if (!c.dial.emplace(node_id{*id}, std::move(*e)).second)
     return invalid_setting("node " + std::to_string(*id) + " is given twice");
   return {};
@@ -168,7 +168,7 @@ applied add_dial(node_config& c, const std::string& v) {
 applied set_id(node_config& c, const std::string& v) {
   auto n = parse_unsigned(v);
   if (!n) return tl::unexpected(std::move(n.error()));
-  if (*n == 0) return invalid_setting("node ids begin at 1");
+  if (*n == 0) return invalid_setting("node IDs start at 1");
   c.id = node_id{*n};
   return {};
 }
@@ -181,94 +181,100 @@ constexpr auto list = setting_kind::list;
 constexpr auto table = setting_kind::table;
 
 constexpr std::array settings{
-    setting{"id", "N", single, "id of this node, 1 or more (required)", set_id},
+    setting{"id", "N", single, "this node's ID, 1 or more (required)", set_id},
     setting{"data-dir", "DIR", single,
-            "folder for the log, the snapshots and the disks of VMs (required)",
+            "directory for the Raft log, snapshots and VM disks (required)",
             [](cfg& c, str v) { return store_text(c.data_dir, v); }},
     setting{"bind", "HOST:PORT", single,
-            "address to listen on, for nodes and clients [127.0.0.1:7001]",
+            "listen address for other nodes and clients [127.0.0.1:7001]",
             [](cfg& c, str v) { return store(c.bind, parse_endpoint(v)); }},
-    setting{"advertise", "HOST:PORT", single, "address that others should use [the one of --bind]",
-            set_advertise},
-    setting{"bootstrap", "", toggle, "make a new cluster with this node",
+    setting{"advertise", "HOST:PORT", single,
+            "address that other nodes connect to [same as --bind]", set_advertise},
+    setting{"bootstrap", "", toggle, "create a new cluster with this node as its first member",
             [](cfg& c, str v) { return store_bool(c.bootstrap, v); }},
     setting{"join", "HOST:PORT", list,
-            "members of the cluster to join, or to find again after a move",
+            "members to join through, or to contact after addresses have changed",
             [](cfg& c, str v) { return append_endpoints(c.join, v); }},
-    setting{"witness", "", toggle, "join as a voter that has no data and runs no VMs",
+    setting{"witness", "", toggle, "join as a witness: a voter that stores no data and runs no VMs",
             [](cfg& c, str v) { return store_bool(c.witness, v); }},
     setting{"metrics", "HOST:PORT", single,
-            "address of the HTTP server for Prometheus [127.0.0.1:9464]",
+            "listen address for Prometheus metrics [127.0.0.1:9464]",
             [](cfg& c, str v) { return store(c.metrics, parse_endpoint(v)); }},
     setting{"vm-metrics", "auto|on|off", single,
-            "name VMs on /metrics/vms [auto: only without TLS, on loopback]",
+            "serve per-VM metrics [auto: only on loopback and without TLS]",
             [](cfg& c, str v) {
               return store_choice(c.vm_metrics, v, {"auto", "on", "off"});
             }},
     setting{"http", "HOST:PORT", single,
-            "address of the API and the web page, or off [127.0.0.1:7080]", set_http},
-    setting{"name", "NAME", single, "name of this node, for people [node-ID]", set_name},
-    setting{"vcpus", "N", single, "processors to offer to VMs [four times the host's]",
+            "listen address for the API and the web UI, or off [127.0.0.1:7080]", set_http},
+    setting{"name", "NAME", single, "name of this node [node-ID]", set_name},
+    setting{"vcpus", "N", single, "vCPUs to offer to VMs [four per host CPU]",
             [](cfg& c, str v) { return store(c.vcpus, parse_unsigned(v, 1'000'000)); }},
-    setting{"memory", "SIZE", single, "memory to offer to VMs [nine tenths of the host's]",
+    setting{"memory", "SIZE", single, "memory to offer to VMs [90% of the host's memory]",
             [](cfg& c, str v) { return store(c.memory_bytes, parse_amount(v)); }},
-    setting{"disk", "SIZE", single, "disk space to offer to VMs [what the file system has]",
+    setting{"disk", "SIZE", single, "disk space to offer to VMs [derived from the file system]",
             [](cfg& c, str v) { return store(c.disk_bytes, parse_amount(v)); }},
-    setting{"overcommit", "HOW", single,
-            "how much of the host to offer: conservative, moderate or aggressive",
+    setting{"overcommit", "HOW", single, "overcommit preset: conservative, moderate or aggressive",
             [](cfg& c, str v) {
               return store_choice(c.overcommit, v, {"conservative", "moderate", "aggressive"});
             }},
     setting{"replicas-after", "DURATION", single,
-            "copy the disks of a node elsewhere after it is down this long [10m]",
+            "replace a node's disk replicas after it has been down this long [10m]",
             [](cfg& c, str v) { return store(c.copies_after_ms, parse_duration_ms(v)); },
             "copies-after"},
-    setting{"label", "K=V", table, "a label of this node, which VMs can require", add_label},
+    setting{"label", "K=V", table, "label for this node, which VMs can require", add_label},
     setting{"device", "NAME=ADDRESS", table,
-            "a device for VMs, such as dongle=usb:0529:0001 or gpu=pci:03:00.0", add_host_device},
-    setting{"backend", "qemu|process", list,
-            "backends that VMs may use on this node [all that work]", add_backend},
-    setting{"guest-kernel", "FILE", single, "kernel for VMs that name none [that of blixard guest]",
+            "host device for VMs, such as dongle=usb:0529:0001 or gpu=pci:03:00.0",
+            add_host_device},
+    setting{"backend", "qemu|process", list, "VM backends to enable on this node [all available]",
+            add_backend},
+    setting{"guest-kernel", "FILE", single,
+            "default kernel for VMs [the one built by `blixard guest`]",
             [](cfg& c, str v) { return store_text(c.guest_kernel, v); }},
-    setting{"guest-initrd", "FILE", single, "initrd for VMs that name none [that of blixard guest]",
+    setting{"guest-initrd", "FILE", single,
+            "default initrd for VMs [the one built by `blixard guest`]",
             [](cfg& c, str v) { return store_text(c.guest_initrd, v); }},
     setting{"network", "auto|routed|nat|off", single,
-            "whether VMs get addresses [auto: if other hosts reach this one]",
+            "VM network mode [auto: routed if other hosts can reach this node]",
             [](cfg& c, str v) {
               return store_choice(c.network, v, {"auto", "routed", "nat", "off"});
             }},
-    setting{"repl", "", toggle, "open a shell on this terminal",
+    setting{"repl", "", toggle, "open an interactive shell on this terminal",
             [](cfg& c, str v) { return store_bool(c.repl, v); }},
-    setting{"tls-ca", "FILE", single, "TLS: your own authority; alone: one for clients only",
+    setting{"tls-ca", "FILE", single,
+            "your own CA certificate; without --tls-cert, used for clients only",
             [](cfg& c, str v) { return store_text(c.tls.ca, v); }},
-    setting{"tls-cert", "FILE", single, "TLS: certificate of this node, for URI:blixard://node/ID",
+    setting{"tls-cert", "FILE", single,
+            "this node's TLS certificate, issued for URI:blixard://node/ID",
             [](cfg& c, str v) { return store_text(c.tls.cert, v); }},
-    setting{"tls-key", "FILE", single, "TLS: private key of this node",
+    setting{"tls-key", "FILE", single, "private key for --tls-cert",
             [](cfg& c, str v) { return store_text(c.tls.key, v); }},
-    setting{"http-name", "NAME", list, "TLS: one more name of this host, for the API's certificate",
+    setting{"http-name", "NAME", list, "additional host name or address for the API's certificate",
             add_http_name},
-    setting{"http-cert", "FILE", single, "TLS: your own certificate for the API and the web page",
+    setting{"http-cert", "FILE", single, "your own TLS certificate for the API and the web UI",
             [](cfg& c, str v) { return store_text(c.http.cert, v); }},
-    setting{"http-key", "FILE", single, "TLS: private key of that certificate",
+    setting{"http-key", "FILE", single, "private key for --http-cert",
             [](cfg& c, str v) { return store_text(c.http.key, v); }},
     setting{"log-level", "LEVEL", single,
-            "what to log: trace, debug, info, warn, error, critical, off [info]", set_log_level},
+            "log level: trace, debug, info, warn, error, critical or off [info]", set_log_level},
     setting{"dial", "ID=HOST:PORT", table,
-            "connect to node ID at this address, not at the advertised one", add_dial},
-    setting{"tick-ms", "N", single, "unit of Raft's time, in milliseconds [10]",
+            "connect to node ID at this address instead of its advertised one", add_dial},
+    setting{"tick-ms", "N", single, "resolution of Raft's timers, in milliseconds [10]",
             [](cfg& c, str v) { return store_milliseconds(c.tick_ms, v); }},
-    setting{"heartbeat-ms", "N", single, "time between the heartbeats of a leader [50]",
+    setting{"heartbeat-ms", "N", single,
+            "interval between the leader's heartbeats, in milliseconds [50]",
             [](cfg& c, str v) { return store_milliseconds(c.heartbeat_ms, v); }},
-    setting{"election-min-ms", "N", single, "shortest election timeout [150]",
+    setting{"election-min-ms", "N", single, "shortest election timeout, in milliseconds [150]",
             [](cfg& c, str v) { return store_milliseconds(c.election_min_ms, v); }},
-    setting{"election-max-ms", "N", single, "longest election timeout [300]",
+    setting{"election-max-ms", "N", single, "longest election timeout, in milliseconds [300]",
             [](cfg& c, str v) { return store_milliseconds(c.election_max_ms, v); }},
-    setting{"election-rank", "N", single, "who should lead: 0 before 1, and so on up to 15 [0]",
+    setting{"election-rank", "N", single,
+            "leader preference from 0 to 15; the lowest rank is preferred [0]",
             [](cfg& c, str v) {
               return store(c.election_rank, parse_unsigned(v, limits::election_rank_max));
             }},
     setting{"window", "HOW", single,
-            "how much to send ahead to a follower: adaptive or fixed [adaptive]",
+            "flow control for log replication: adaptive or fixed [adaptive]",
             [](cfg& c, str v) {
               std::string how;
               auto ok = store_choice(how, v, {"adaptive", "fixed"});
@@ -276,7 +282,7 @@ constexpr std::array settings{
               return ok;
             }},
     setting{"reads", "HOW", single,
-            "how a leader confirms reads: quorum, or lease (trusts clocks) [quorum]",
+            "how the leader confirms reads: quorum, or lease (clock-based) [quorum]",
             [](cfg& c, str v) {
               std::string how;
               auto ok = store_choice(how, v, {"quorum", "lease"});
@@ -284,26 +290,26 @@ constexpr std::array settings{
               return ok;
             }},
     setting{"clock-drift-percent", "N", single,
-            "how far clocks may drift apart, for --reads lease [10]",
+            "maximum clock drift between nodes, for --reads lease [10]",
             [](cfg& c, str v) {
               return store(c.clock_drift_percent,
                            parse_unsigned(v, limits::clock_drift_max_percent));
             }},
-    setting{"snapshot-entries", "N", single, "log entries between two snapshots [100000]",
+    setting{"snapshot-entries", "N", single, "log entries between two Raft snapshots [100000]",
             [](cfg& c, str v) { return store(c.snapshot_entries, parse_unsigned(v)); }},
     setting{"snapshot-rate", "SIZE", single,
-            "how fast to send snapshots, per second; 0: no limit [64M]",
+            "bytes per second for sending Raft snapshots; 0 for no limit [64M]",
             [](cfg& c, str v) { return store(c.snapshot_rate, parse_size(v)); }},
-    setting{"segment-bytes", "SIZE", single, "size of a file of the log [64M]",
+    setting{"segment-bytes", "SIZE", single, "size of each Raft log segment file [64M]",
             [](cfg& c, str v) { return store(c.segment_bytes, parse_size(v)); }},
-    setting{"max-frame-bytes", "SIZE", single, "largest message to accept [8M]",
+    setting{"max-frame-bytes", "SIZE", single, "largest network message to accept [8M]",
             [](cfg& c, str v) { return store(c.max_frame_bytes, parse_size(v)); }},
     setting{"memory-cap", "SIZE", single,
-            "memory for clients, half for requests, half for answers [512M]",
+            "memory limit for client requests and answers, half for each [512M]",
             [](cfg& c, str v) { return store(c.memory_cap_bytes, parse_size(v)); }},
-    setting{"page-dir", "DIR", single, "serve the web page from this folder, to work on it",
+    setting{"page-dir", "DIR", single, "serve the web UI from this directory, for development",
             [](cfg& c, str v) { return store_text(c.http.page_dir, v); }},
-    setting{"seed", "N", single, "seed for random choices, for tests [from the kernel]",
+    setting{"seed", "N", single, "random seed, for tests [from the kernel]",
             [](cfg& c, str v) { return store(c.seed, parse_unsigned(v)); }},
 };
 
@@ -313,18 +319,18 @@ tl::unexpected<config_error> setting_error(exit_code code, std::string message,
 }
 
 tl::expected<void, config_error> check_membership(const node_config& c) {
-  if (!c.id) return setting_error(exit_code::usage, "id is missing", "give --id N (1 or more)");
+  if (!c.id) return setting_error(exit_code::usage, "id is missing", "pass --id N (1 or more)");
   if (c.data_dir.empty())
-    return setting_error(exit_code::usage, "data-dir is missing", "give --data-dir DIR");
+    return setting_error(exit_code::usage, "data-dir is missing", "pass --data-dir DIR");
   if (c.bootstrap && !c.join.empty())
-    return setting_error(exit_code::usage, "bootstrap and join exclude each other",
-                         "--bootstrap makes a new cluster, --join enters an existing one");
+    return setting_error(exit_code::usage, "bootstrap and join cannot be used together",
+                         "--bootstrap creates a new cluster; --join joins an existing one");
   if (c.bootstrap && c.witness)
-    return setting_error(exit_code::usage, "bootstrap and witness exclude each other",
-                         "a cluster begins with a node that has data");
+    return setting_error(exit_code::usage, "bootstrap and witness cannot be used together",
+                         "the first node of a cluster must store data");
   if (c.dial.contains(c.id))
-    return setting_error(exit_code::configuration, "dial names this node itself",
-                         "dial is for the other nodes");
+    return setting_error(exit_code::configuration, "dial contains this node's own ID",
+                         "dial only applies to other nodes");
   return {};
 }
 
@@ -335,38 +341,40 @@ tl::expected<void, config_error> check_network(const node_config& c) {
   if (!c.tls.configured() && !is_loopback(c.bind))
     return setting_error(
         exit_code::configuration,
-        "bind: " + to_string(c.bind) + " is not a loopback address and there is no TLS",
-        "an open port without mutual TLS is refused: `blixard init` and `blixard join` set "
-        "it up. Or give tls-ca, tls-cert and tls-key, or bind to 127.0.0.1 or [::1]");
+        "bind: " + to_string(c.bind) + " is not a loopback address, and TLS is not configured",
+        "other addresses require mutual TLS, which `blixard init` and `blixard join` set up. "
+        "Alternatively, set tls-ca, tls-cert and tls-key, or bind to 127.0.0.1 or [::1]");
   if ((c.bind.host == "0.0.0.0" || c.bind.host == "::") && !c.advertise)
     return setting_error(
         exit_code::configuration,
         "bind: " + to_string(c.bind) + " is not an address that others can connect to",
-        "set advertise to the address at which they reach this node, such as 192.168.1.10:7001");
+        "set advertise to the address at which other nodes reach this node, for example "
+        "192.168.1.10:7001");
   return {};
 }
 
 tl::expected<void, config_error> check_http(const node_config& c) {
   if (c.http.cert.empty() != c.http.key.empty())
-    return setting_error(exit_code::configuration, "http-cert and http-key are needed together");
+    return setting_error(exit_code::configuration, "http-cert and http-key must be set together");
   if (c.tls.configured()) return {};
   constexpr const char* get_tls =
-      "without TLS a cluster cannot know who asks: `blixard init` sets up one with TLS";
+      "without TLS, a cluster cannot authenticate users; `blixard init` creates a cluster with TLS";
   if (c.http.address && !is_loopback(*c.http.address))
-    return setting_error(
-        exit_code::configuration,
-        "http: " + to_string(*c.http.address) + " is not a loopback address and there is no TLS",
-        get_tls);
+    return setting_error(exit_code::configuration,
+                         "http: " + to_string(*c.http.address) +
+                             " is not a loopback address, and TLS is not configured",
+                         get_tls);
   if (!c.http.cert.empty())
-    return setting_error(exit_code::configuration, "http-cert is for a cluster with TLS", get_tls);
+    return setting_error(exit_code::configuration, "http-cert requires a cluster with TLS",
+                         get_tls);
   return {};
 }
 
 tl::expected<void, config_error> check_timing(const node_config& c) {
   const auto wrong = [](std::string what) {
-    return setting_error(
-        exit_code::configuration, std::move(what),
-        "tick <= heartbeat, 2 x heartbeat <= shortest election timeout < longest one");
+    return setting_error(exit_code::configuration, std::move(what),
+                         "required: tick-ms <= heartbeat-ms, and 2 x heartbeat-ms <= "
+                         "election-min-ms < election-max-ms");
   };
   if (c.tick_ms == 0) return wrong("tick-ms is 0");
   if (c.heartbeat_ms < c.tick_ms) return wrong("heartbeat-ms is shorter than tick-ms");
@@ -377,8 +385,9 @@ tl::expected<void, config_error> check_timing(const node_config& c) {
   return {};
 }
 
-// What nodes send each other must fit, or a member never gets it: the longest are lists on their
-// way through a follower and appends full of short entries.
+// The frame limit must fit everything that nodes send each other, or a member could never receive
+// it. The largest messages are list answers forwarded by a follower, and appends with many short
+// entries.
 constexpr std::uint64_t frame_min_bytes = 6 * limits::MiB;
 static_assert(limits::list_max_bytes + limits::value_max_bytes < frame_min_bytes);
 static_assert(frame_min_bytes <= limits::frame_max_bytes);
@@ -388,7 +397,8 @@ tl::expected<void, config_error> check_sizes(const node_config& c) {
     std::string_view name;
     std::uint64_t value, min, max;
   };
-  // A cluster registers no node with more. A preset offers more than it is given.
+  // The cluster refuses to register a node above these limits. An overcommit preset offers more
+  // than the given amount, so the limit is halved.
   constexpr std::uint64_t labels_max = 64;
   const auto offered_max = std::uint64_t{1} << (c.overcommit.empty() ? 50 : 49);
   const std::array bounds{
@@ -403,9 +413,10 @@ tl::expected<void, config_error> check_sizes(const node_config& c) {
   };
   for (const auto& b : bounds)
     if (b.value < b.min || b.value > b.max)
-      return setting_error(exit_code::configuration,
-                           std::string(b.name) + ": " + std::to_string(b.value) + " is not from " +
-                               format_size(b.min) + " to " + format_size(b.max));
+      return setting_error(exit_code::configuration, std::string(b.name) + ": " +
+                                                         std::to_string(b.value) +
+                                                         " is not between " + format_size(b.min) +
+                                                         " and " + format_size(b.max));
   return {};
 }
 
@@ -424,9 +435,9 @@ const setting* find_setting(std::string_view key) {
 
 std::string_view heading_before(const setting& s) {
   constexpr std::array<std::pair<std::string_view, std::string_view>, 4> headings{
-      {{"id", "The node and its cluster"},
-       {"vcpus", "What the node offers to VMs"},
-       {"repl", "Shell, TLS and log"},
+      {{"id", "Node and cluster"},
+       {"vcpus", "Resources for VMs"},
+       {"repl", "Shell, TLS and logging"},
        {"dial", "Tuning and tests"}}};
   for (const auto& [first, heading] : headings)
     if (s.name == first) return heading;

@@ -1,5 +1,4 @@
-// The table of a node's settings (INTERNAL to config): one row feeds flag, variable, file key and
-// help.
+// The table of node settings. Each row defines a setting's flag, variable, file key and help text.
 #pragma once
 
 #include <span>
@@ -14,40 +13,42 @@ namespace blixard {
 
 enum class setting_kind : std::uint8_t {
   single,  // one value
-  toggle,  // a switch: true | false where a value is written
-  list,    // several values; in a variable separated by commas
-  table,   // several KEY=VALUE; in the file a table, too
+  toggle,  // a switch; true or false in a variable or the file
+  list,    // several values; comma-separated in a variable
+  table,   // several KEY=VALUE pairs; may be a table in the file
 };
 
 struct setting {
   std::string_view name;   // "data-dir": --data-dir, BLIXARD_DATA_DIR, data_dir
-  std::string_view value;  // "DIR", for help; that and "FILE" are paths
+  std::string_view value;  // placeholder in the help; "DIR" and "FILE" mark paths
   setting_kind kind = setting_kind::single;
   std::string_view help;
-  /// Stores one value. For lists and tables it is called once per value, on an empty list.
+  /// Stores one value. For lists and tables, it is called once per value, starting from an empty
+  /// list.
   tl::expected<void, error> (*apply)(node_config&, const std::string& value) = nullptr;
   /// An earlier name that keeps working as a flag, a variable and a key; empty if there is none.
   std::string_view alias = {};
 };
 
-/// All settings, in the order of the help text.
+/// Returns all settings, in the order of the help text.
 [[nodiscard]] std::span<const setting> setting_table();
-/// The setting of that name with '_' read as '-', or nullptr.
+/// Returns the setting with this name or alias, treating '_' as '-', or nullptr.
 [[nodiscard]] const setting* find_setting(std::string_view key);
-/// Help and the page of settings have a heading in front of some: "TLS", or nothing.
+/// Returns the section heading that precedes this setting in the help and the manual, or an empty
+/// string.
 [[nodiscard]] std::string_view heading_before(const setting& s);
 /// Returns the environment variable for a setting's name or alias: "BLIXARD_DATA_DIR".
 [[nodiscard]] std::string variable_of(std::string_view name);
 /// Returns the description of a setting, with its alias.
 [[nodiscard]] std::string help_of(const setting& s);
-/// "data_dir".
+/// Returns the setting's key in the file, such as "data_dir".
 [[nodiscard]] std::string key_of(const setting& s);
 
-/// Whether that data directory has certificates of a cluster's own
-/// (runtime/net/tls/tls_directory.hpp), or what is left of them.
+/// Returns true if the data directory contains the cluster's own TLS files, even an incomplete set
+/// (runtime/net/tls/tls_directory.hpp).
 [[nodiscard]] bool has_own_tls(const std::string& data_dir, const config_sources& sources);
 
-/// Limits and relations between settings; called when all are applied.
+/// Checks limits and the relations between settings. Call after all settings are applied.
 [[nodiscard]] tl::expected<void, config_error> check_config(const node_config& c);
 
 }  // namespace blixard

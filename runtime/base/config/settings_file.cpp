@@ -11,7 +11,7 @@
 namespace blixard {
 namespace {
 
-/// Where that line begins; they count from 1.
+/// Returns the offset of a line; lines are numbered from 1.
 std::size_t begin_of_line(const std::string& text, std::size_t line) {
   std::size_t at = 0;
   for (; line > 1 && at < text.size(); --line) at = text.find('\n', at) + 1;
@@ -26,8 +26,8 @@ std::size_t last_line_of(const toml::node& node) {
   return last;
 }
 
-/// Takes the first lines that give the setting out, and says where they were, if a plain key may
-/// stand there.
+/// Removes the lines of the setting's first definition. Returns an offset at which a plain key can
+/// replace it, or nullopt if the setting was absent.
 std::optional<std::size_t> take_out(std::string& text, std::string_view name) {
   const toml::table root = toml::parse(text);
   for (const auto& [key, node] : root) {
@@ -39,7 +39,8 @@ std::optional<std::size_t> take_out(std::string& text, std::string_view name) {
   return std::nullopt;
 }
 
-/// Behind the last plain key: further down it would belong to a table.
+/// Returns the offset after the last plain key. Any further down, a new key would belong to a
+/// table.
 std::size_t place_for_new(const std::string& text) {
   const toml::table root = toml::parse(text);
   std::size_t last = 0;
@@ -64,7 +65,8 @@ std::string as_toml(const setting& s, const std::string& value) {
 }  // namespace
 
 tl::expected<settings_file, error> settings_file::parse(std::string text, const std::string& path) {
-  if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);  // it may only stand in front
+  // a byte-order mark is valid only at the start
+  if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);
   if (!text.empty() && text.back() != '\n') text += '\n';
   try {
     (void)toml::parse(text);

@@ -1,5 +1,5 @@
-// A node's TOML file as a text that a program changes and a person owns: only the lines of the
-// settings that are set or erased are touched. Comments and everything else stay. Pure.
+// Edits a node's TOML file while preserving the user's formatting. Only the lines of settings that
+// are set or erased change; comments and everything else stay. Does no I/O.
 #pragma once
 
 #include <optional>
@@ -13,18 +13,18 @@
 
 namespace blixard {
 
-/// Settings go by their names (settings.hpp), which must exist.
+/// Settings are identified by name (settings.hpp). The name must exist.
 class settings_file {
  public:
   settings_file() = default;
-  /// invalid_argument, with `path` and the line: it is not TOML.
+  /// Fails with invalid_argument, naming `path` and the line, if the text is not TOML.
   [[nodiscard]] static tl::expected<settings_file, error> parse(std::string text,
                                                                 const std::string& path);
 
-  /// A text or a number; nothing: the file does not have it, or as something else.
+  /// Returns a string or integer value, or nullopt if the setting is absent or has another type.
   [[nodiscard]] std::optional<std::string> get(std::string_view name) const;
-  /// In the place of what was there. A setting that takes one value gets the last. Precondition:
-  /// there is one, and they are UTF-8.
+  /// Replaces the setting in place, or adds it. A single-valued setting gets the last value.
+  /// Precondition: `values` is not empty, and all are UTF-8.
   void set(std::string_view name, const std::vector<std::string>& values);
   void erase(std::string_view name);
 
@@ -33,7 +33,7 @@ class settings_file {
  private:
   explicit settings_file(std::string text) : text_(std::move(text)) {}
 
-  std::string text_;  // always TOML, of whole lines
+  std::string text_;  // always valid TOML, in complete lines
 };
 
 }  // namespace blixard
