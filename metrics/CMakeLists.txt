@@ -1,3 +1,3 @@
-# prometheus-cpp for its data model and its text format; the HTTP side is our own (README.md says why).
+# prometheus-cpp provides the data model and the text format. The HTTP server is our own (see README.md).
 blixard_library(metrics HOT instruments.cpp LINK blixard_messages prometheus-cpp::core)
 target_link_libraries(blixard_metrics PRIVATE nlohmann_json::nlohmann_json)

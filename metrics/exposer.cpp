@@ -1,9 +1,9 @@
-// The poll loop of the metrics address.
+// The poll loop of the metrics server.
 //
-// A connection collects a request (bytes in `in`), gives an answer (bytes in `out`), or, once it
-// has said its last, drains: it discards what still comes until the client closes, because closing
-// a socket with unread bytes would reset the connection and take the answer back. While it gives an
-// answer it does not read, so that a client that never takes its answers costs one answer and is
+// A connection is either receiving a request (into `in`), sending a response (from `out`), or
+// draining after its last response. Draining discards input until the client closes, because
+// closing a socket with unread bytes would reset the connection and could destroy the response. A
+// connection does not read while it sends, so a client that never reads costs one response and is
 // closed at its deadline.
 #include "metrics/exposer.hpp"
 
@@ -46,8 +46,8 @@ std::optional<host_port> split(const std::string& address) {
   if (out.host.front() == '[' && out.host.back() == ']' && out.host.size() > 2)
     out.host = out.host.substr(1, out.host.size() - 2);
   else if (out.host.find(':') != std::string::npos)
-    return std::nullopt;  // an IPv6 address without brackets: which colon is the port's?
-  if (out.host == "localhost") out.host = "127.0.0.1";  // as for --bind, whatever /etc/hosts says
+    return std::nullopt;  // an IPv6 address without brackets is ambiguous
+  if (out.host == "localhost") out.host = "127.0.0.1";  // as for --bind; ignores /etc/hosts
   const bool is_number =
       !out.port.empty() && out.port.size() <= 5 &&
       std::all_of(out.port.begin(), out.port.end(), [](char c) { return c >= '0' && c <= '9'; });
@@ -55,7 +55,7 @@ std::optional<host_port> split(const std::string& address) {
   return out;
 }
 
-/// "127.0.0.1:9464" of a bound socket.
+/// Returns a bound socket's address, such as "127.0.0.1:9464".
 std::string bound_address(int fd) {
   sockaddr_storage storage{};
   socklen_t size = sizeof storage;
@@ -75,7 +75,7 @@ tl::expected<unique_fd, error> listen_on(const std::string& address) {
   if (!parts)
     return tl::unexpected(make_error(errc::invalid_argument,
                                      "metrics address '" + address + "' is not HOST:PORT",
-                                     "for example 127.0.0.1:9464, or port 0 for any free one"));
+                                     "for example 127.0.0.1:9464, or port 0 for any free port"));
   addrinfo hints{};
   hints.ai_socktype = SOCK_STREAM;
   hints.ai_flags = AI_PASSIVE | AI_NUMERICSERV;
@@ -93,11 +93,11 @@ tl::expected<unique_fd, error> listen_on(const std::string& address) {
   if (::bind(fd.get(), found->ai_addr, found->ai_addrlen) != 0 || ::listen(fd.get(), 64) != 0)
     return tl::unexpected(
         make_error(errc::unavailable, "cannot listen on " + address + ": " + reason_of(errno),
-                   "choose another address with --metrics, port 0 for any free one"));
+                   "choose another address with --metrics, or port 0 for any free port"));
   return fd;
 }
 
-/// Ready or live: 200 or 503, with the reasons.
+/// Returns the response for /livez or /readyz: 200 or 503, with the reasons.
 http_answer health_answer(const char* what, const std::function<readiness()>& source) {
   const auto state = source ? source() : readiness{};
   http_answer out;
@@ -110,7 +110,9 @@ http_answer health_answer(const char* what, const std::function<readiness()>& so
 
 http_answer answer_to(const http_request& request, const exposer_sources& sources) try {
   if (request.method != "GET" && request.method != "HEAD")
-    return {.status = 405, .headers = "Allow: GET, HEAD\r\n", .body = "only GET and HEAD\n"};
+    return {.status = 405,
+            .headers = "Allow: GET, HEAD\r\n",
+            .body = "only GET and HEAD are supported\n"};
   constexpr std::string_view samples = "text/plain; version=0.0.4; charset=utf-8";
   if (request.path == "/metrics") return {.content_type = samples, .body = sources.metrics()};
   if (request.path == "/metrics/vms" && sources.vms) {
@@ -120,7 +122,9 @@ http_answer answer_to(const http_request& request, const exposer_sources& source
   }
   if (request.path == "/livez") return health_answer("live", sources.live);
   if (request.path == "/readyz") return health_answer("ready", sources.ready);
-  return {.status = 404, .body = "there are /metrics, /metrics/vms, /livez and /readyz\n"};
+  return {
+      .status = 404,
+      .body = "not found; the available paths are /metrics, /metrics/vms, /livez and /readyz\n"};
 } catch (const std::exception& failure) {
   return {.status = 500, .body = std::string(failure.what()) + "\n"};
 }
@@ -177,8 +181,8 @@ class exposer::server {
   exposer_limits limits_;
   std::string address_;
   std::vector<connection> connections_;
-  clock::time_point accept_again_{};  // out of descriptors: no accept before
-  std::thread thread_;                // last: it uses all of the above
+  clock::time_point accept_again_{};  // accepting is paused until then (out of descriptors)
+  std::thread thread_;                // last, because it uses all other members
 };
 
 int exposer::server::wait_ms(clock::time_point now) const {
@@ -211,8 +215,8 @@ void exposer::server::run() {
   }
 }
 
-// Who comes to ask does so at once, and is heard before the next ones are let in. So a few at a
-// time: no crowd takes all places between two looks at them.
+// Accepts only a few connections per iteration. A real scraper sends its request immediately, so it
+// is served before a flood of new connections can evict it.
 void exposer::server::accept_some(clock::time_point now) {
   for (std::size_t left = std::max<std::size_t>(1, limits_.connections_max / 4); left > 0; --left) {
     unique_fd fd(::accept4(listener_.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
@@ -229,8 +233,8 @@ void exposer::server::accept_some(clock::time_point now) {
   }
 }
 
-// The oldest connection without an answer under way goes: half a request, or the pause between two.
-// A scraper that finds its connection closed makes another one.
+// Closes the oldest connection that is not sending a response: one that is idle or has a partial
+// request. A scraper simply reconnects.
 void exposer::server::make_room() {
   const auto idle = std::ranges::find_if_not(connections_, &connection::is_answering);
   connections_.erase(idle != connections_.end() ? idle : connections_.begin());
@@ -260,7 +264,7 @@ void exposer::server::receive(connection& c, clock::time_point now) {
   c.in.append(buffer.data(), static_cast<std::size_t>(got));
 }
 
-/// Answers the requests that have come, as long as the client takes the answers.
+/// Answers the buffered requests for as long as the client accepts the responses.
 void exposer::server::answer_all(connection& c, clock::time_point now) {
   while (!c.closed && !c.is_draining && !c.is_answering() && !c.in.empty()) {
     const auto parsed = parse_http_request(c.in);

@@ -1,9 +1,9 @@
-// The HTTP side of a node's metrics address: /metrics (Prometheus's text), /livez (the process
-// turns over) and /readyz (200, or 503 with the reasons).
+// The HTTP server on a node's metrics address. It serves /metrics and /metrics/vms (Prometheus
+// text), /livez (the process is responsive) and /readyz (200, or 503 with the reasons).
 //
-// One thread with a poll loop, GET and HEAD only. Everything is bounded: connections, bytes of a
-// request, time to send one, time to take an answer, idle time between two. It never asks an actor:
-// the callbacks read atomics.
+// It runs one thread with a poll loop, and supports only GET and HEAD. The number of connections,
+// the request size, the time to send a request or read a response, and the idle time are all
+// limited. It never waits for an actor.
 #pragma once
 
 #include <chrono>
@@ -18,38 +18,39 @@
 
 namespace blixard::metrics {
 
-/// Whether the node can serve, and if not, why: short lower-case phrases for a person and a script.
-/// Ready exactly if there is no reason against it.
+/// The reasons why the node cannot serve, as short lower-case phrases for people and scripts. The
+/// node is ready if there are none.
 struct readiness {
   std::vector<std::string> reasons;
 };
 
 struct exposer_limits {
-  std::size_t connections_max = 64;  // one more takes the place of the oldest that asks nothing
-  std::size_t request_max_bytes = 8 * 1024;  // line and headers; more is answered with 431
-  std::chrono::milliseconds request_timeout = std::chrono::seconds(5);  // to send a whole request
-  std::chrono::milliseconds answer_timeout = std::chrono::seconds(10);  // to take the answer
+  std::size_t connections_max = 64;          // at the limit, the oldest idle connection is closed
+  std::size_t request_max_bytes = 8 * 1024;  // request line and headers; 431 if exceeded
+  std::chrono::milliseconds request_timeout = std::chrono::seconds(5);  // to receive a request
+  std::chrono::milliseconds answer_timeout = std::chrono::seconds(10);  // to send the response
   std::chrono::milliseconds idle_timeout = std::chrono::minutes(1);     // between two requests
   std::chrono::milliseconds drain_timeout =
-      std::chrono::seconds(1);  // to close after the last answer
+      std::chrono::seconds(1);  // to close after the last response
 };
 
-/// What the exposer shows. Called on its thread only; must be quick and take no lock for long.
+/// The callbacks that supply the content. They run on the exposer's thread and must not block.
 struct exposer_sources {
-  /// Reasons to take the process for hung (it never depends on a quorum). Empty function: never
-  /// hung as long as this thread answers.
+  /// Returns the reasons why the process counts as hung; never depends on a quorum. If unset, the
+  /// process is live as long as this thread responds.
   std::function<readiness()> live;
-  std::function<std::string()> metrics;  // Prometheus text: registry::text
+  std::function<std::string()> metrics;  // Prometheus text, from registry::text
   std::function<readiness()> ready;
-  /// The text of /metrics/vms, or for a person why it is not shown. Empty function: no such page.
+  /// Returns the text of /metrics/vms, or a message that explains why it is disabled. If unset, the
+  /// path does not exist.
   std::function<tl::expected<std::string, std::string>()> vms = {};
 };
 
 class exposer {
  public:
-  /// Listens on "HOST:PORT" ("[::1]:0"; port 0: any free one) and starts the thread.
-  /// Errors: invalid_argument (not an address), unavailable (taken or not ours; the message says
-  /// which), internal (out of descriptors).
+  /// Listens on "HOST:PORT", such as "[::1]:0" (port 0 for any free port), and starts the thread.
+  /// Fails with invalid_argument (malformed address), unavailable (in use or not local) or internal
+  /// (out of descriptors).
   [[nodiscard]] static tl::expected<std::unique_ptr<exposer>, error> start(
       const std::string& address, exposer_sources sources, exposer_limits limits = {});
   /// Stops listening, closes every connection and joins the thread.
@@ -57,7 +58,7 @@ class exposer {
   exposer(const exposer&) = delete;
   exposer& operator=(const exposer&) = delete;
 
-  /// Where it listens, with the port that was really bound: "127.0.0.1:9464".
+  /// Returns the listen address with the actual port, such as "127.0.0.1:9464".
   [[nodiscard]] const std::string& address() const noexcept;
 
  private:

@@ -1,5 +1,5 @@
-// Which thread owns which slot. The table is the process's, like thread ids are: a slot belongs to
-// a thread, not to a registry.
+// Assigns slots to threads. The table is process-wide: a slot belongs to a thread, not to a
+// registry.
 #include "metrics/instruments.hpp"
 
 #include <array>
@@ -9,8 +9,8 @@ namespace {
 
 std::array<std::atomic<bool>, exclusive_slots> taken{};
 
-/// Gives the slot back when its thread ends. What later thread-local destructors of that thread
-/// count goes to the shared slot.
+/// Releases the slot when its thread exits. Events from later thread-local destructors go to the
+/// shared slot.
 struct slot_owner {
   std::uint32_t slot = unassigned_slot;
   ~slot_owner() {

@@ -1,20 +1,21 @@
-// What hot paths hold: counters, gauges and histograms that cost a few instructions per event.
+// Counters, gauges and histograms for hot paths. Recording an event costs a few instructions.
 //
-// A registry keeps one block of 64-bit cells per thread, each on cache lines of its own. A counter
-// or a histogram is a position in the block; a thread adds in its own block, a scrape sums the
-// position over all blocks:
+// A registry has one block of 64-bit cells per thread, on separate cache lines. A counter or
+// histogram is a position within the block. Each thread adds to its own block, and a scrape sums
+// that position over all blocks:
 //
-//   slot 0 (say the I/O loop)     | cell 0 | cell 1 | ... |
-//   slot 1 (say the WAL thread)   | cell 0 | cell 1 | ... |
+//   slot 0 (e.g. the I/O loop)    | cell 0 | cell 1 | ... |
+//   slot 1 (e.g. the WAL thread)  | cell 0 | cell 1 | ... |
 //   ...
 //   slot 32 (shared by the rest)  | cell 0 | cell 1 | ... |
 //
-// A thread owns its slot alone until it ends, so that adding is a load and a store, not a locked
-// instruction; threads beyond `exclusive_slots` share the last slot and use fetch_add there. All
-// accesses of cells are relaxed: they are independent statistics, nothing is published through
-// them. An event takes no lock, allocates nothing and touches no string. Handles are resolved once
-// (registry.hpp), are one to three words, trivially copyable, and valid as long as the registry
-// lives.
+// A thread owns its slot until it exits, so adding is a plain load and store instead of a locked
+// instruction. Threads beyond `exclusive_slots` share the last slot and use fetch_add. All cell
+// accesses are relaxed, because the cells are independent statistics and publish no other data.
+//
+// Recording takes no lock, allocates nothing and touches no string. Handles are resolved once
+// (registry.hpp). They are one to three machine words, trivially copyable, and valid for the
+// registry's lifetime.
 #pragma once
 
 #include <atomic>
@@ -33,11 +34,11 @@ using cell = std::atomic<std::uint64_t>;
 
 namespace detail {
 inline constexpr std::uint32_t unassigned_slot = 0xFFFFFFFF;
-/// The calling thread's slot. constinit: read without a guard or a wrapper call.
+/// The calling thread's slot. constinit avoids an initialisation guard and a wrapper call.
 extern constinit thread_local std::uint32_t thread_slot;
-/// First event of a thread: takes a free slot, given back when the thread ends.
+/// Assigns a free slot on a thread's first event. The slot is released when the thread exits.
 std::uint32_t assign_slot() noexcept;
-/// Slots that are owned now.
+/// Returns the number of slots that threads currently own.
 [[nodiscard]] std::size_t owned_slots() noexcept;
 
 [[nodiscard]] inline std::uint32_t this_slot() noexcept {
@@ -52,7 +53,7 @@ inline void add(cell& c, std::uint64_t n, bool exclusive) noexcept {
 }
 }  // namespace detail
 
-/// A count of events since the start, for any number of threads. Monotonic.
+/// A monotonic count of events. Any thread may add to it.
 class counter {
  public:
   void add(std::uint64_t n = 1) const noexcept {
@@ -67,13 +68,13 @@ class counter {
   std::size_t stride_;  // cells per slot
 };
 
-/// A value that goes up and down. It is set to what is true, never adjusted by differences, so that
-/// it cannot drift. Any thread may set it; the last one wins.
+/// A value that can go up and down. It is always set to an absolute value, never adjusted, so it
+/// cannot drift. Any thread may set it; the last write wins.
 class gauge {
  public:
   void set(double value) const noexcept {
-    // release, for a peer's gauge: its place may be given to another peer, and a scrape that reads
-    // the other's value must then see the other's id too.
+    // release: a peer's slot may be reused, and a scrape that reads the new peer's value must also
+    // see the new peer's ID.
     value_->store(value, std::memory_order_release);
   }
   template <class T>
@@ -93,7 +94,7 @@ struct bucket_layout {
   unsigned max_log2;
   unsigned sub_log2;
 
-  /// Buckets including the one for infinity.
+  /// Returns the number of buckets, including the one for infinity.
   [[nodiscard]] constexpr std::size_t count() const noexcept {
     return ((max_log2 - min_log2) << sub_log2) + 2;
   }
@@ -105,7 +106,7 @@ struct bucket_layout {
     const auto step = (below >> (power - sub_log2)) & ((std::uint64_t{1} << sub_log2) - 1);
     return 1 + ((power - min_log2) << sub_log2) + step;
   }
-  /// Upper bound of bucket `i`, which is not the last.
+  /// Returns the upper bound of bucket `i`, which must not be the last.
   [[nodiscard]] constexpr std::uint64_t bound(std::size_t i) const noexcept {
     if (i == 0) return std::uint64_t{1} << min_log2;
     const auto power = min_log2 + static_cast<unsigned>((i - 1) >> sub_log2);
@@ -118,11 +119,11 @@ inline constexpr bucket_layout duration_buckets{13, 36, 1};
 /// Counts: 1 to 65,536, one step per power of two.
 inline constexpr bucket_layout size_buckets{0, 16, 0};
 
-/// A distribution, for any number of threads. Count and sum are those of the same cells, so a
-/// scrape in the middle of an observation may see it in one and not yet in the other, never twice.
+/// A distribution. Any thread may record to it. The buckets and the sum are updated separately, so
+/// a concurrent scrape may see an observation in only one of them, but never twice.
 class histogram {
  public:
-  /// `value` in nanoseconds (kind::durations) or units (kind::sizes).
+  /// `value` is in nanoseconds (kind::durations) or a plain count (kind::sizes).
   void observe(std::uint64_t value) const noexcept {
     const auto slot = detail::this_slot();
     cell* mine = first_ + slot * stride_;

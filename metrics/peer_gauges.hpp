@@ -1,12 +1,12 @@
-// The handles of the one label whose values are not known at start, `peer`, as one thread keeps
-// them: at most `peers_max`, found without a string, a lock or a question to the registry.
+// Caches the gauge handles for `peer`, the only label whose values are not known at startup. It
+// holds at most `peers_max` peers, and a lookup needs no string, lock or registry call.
 //
-//   round n:    of(2) of(3) of(5)        who is set in a round is kept
-//   end_round:  4 was not set: its series ends, its place is free
+//   round n:    of(2) of(3) of(5)        peers that are used in a round are kept
+//   end_round:  4 was not used: its series are removed and its slot is freed
 //
-// Whoever sets the gauges walks the members in one order, so the search begins behind what was
-// found last and mostly ends there. At the bound the peer that was set longest ago gives way. One
-// thread sets them, the raft actor's.
+// The caller visits the members in a fixed order, so each search starts at the last hit and usually
+// ends at or right after it. At the limit, the least recently used peer is evicted. Only the Raft
+// actor's thread uses this class.
 #pragma once
 
 #include <algorithm>
@@ -29,21 +29,22 @@ inline constexpr auto peer_metrics = [] {
 
 class peer_gauges {
  public:
-  /// The registry must outlive this; no other owner of peers' series in it.
+  /// The registry must outlive this object, and nothing else may manage its peer series.
   explicit peer_gauges(registry& home) : home_(&home) { known_.reserve(peers_max); }
 
-  /// A gauge of the peer; resolved if the peer is not known here. Good until the round after next.
+  /// Returns a peer's gauge, creating its series if necessary. The handle is valid through the next
+  /// round.
   [[nodiscard]] gauge of(node_id peer, metric which = metric::raft_follower_lag) {
     return entry_of(peer).handles[peer_place(which)];
   }
-  /// Ends the series of the peers that were not asked for since the last call.
+  /// Removes the series of peers that were not used since the last call.
   void end_round() {
     for (const auto& e : known_)
       if (e.round != round_) home_->remove_peer(e.peer);
     std::erase_if(known_, [this](const entry& e) { return e.round != round_; });
     ++round_;
   }
-  /// Ends all series.
+  /// Removes all series.
   void clear() {
     home_->clear_peers();
     known_.clear();
@@ -53,7 +54,7 @@ class peer_gauges {
  private:
   struct entry {
     node_id peer;
-    std::uint64_t round;  // in which it was asked for last
+    std::uint64_t round;  // the last round in which it was used
     std::array<gauge, peer_metric_count> handles;
   };
 

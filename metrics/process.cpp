@@ -19,7 +19,7 @@ std::string read_file(const char* path) {
   return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
 }
 
-/// When the machine booted, in seconds since the epoch: "btime" of /proc/stat.
+/// Returns the host's boot time as Unix time in seconds: "btime" in /proc/stat.
 double boot_time_seconds() {
   std::istringstream lines(read_file("/proc/stat"));
   for (std::string word; lines >> word;) {
@@ -29,7 +29,8 @@ double boot_time_seconds() {
   return 0;
 }
 
-/// Fields 14 (utime), 15, 20 (threads), 22 (start), 23 (virtual), 24 (resident pages).
+/// Reads fields 14 (utime), 15 (stime), 20 (threads), 22 (start), 23 (virtual), 24 (resident
+/// pages).
 void read_stat(process_stats& out) {
   static const double boot = boot_time_seconds();
   const auto text = read_file("/proc/self/stat");
@@ -58,7 +59,7 @@ std::uint64_t count_open_fds() {
   for (std::filesystem::directory_iterator it("/proc/self/fd", failed), end; !failed && it != end;
        it.increment(failed))
     ++count;
-  return count > 0 ? count - 1 : 0;  // one of them was the listing itself
+  return count > 0 ? count - 1 : 0;  // exclude the directory iterator's own descriptor
 }
 
 }  // namespace

@@ -1,11 +1,12 @@
-// What the kernel knows of this process, for the process_* metrics. Read at each scrape.
+// Reads this process's resource usage from the kernel, for the process_* metrics. Called on each
+// scrape.
 #pragma once
 
 #include <cstdint>
 
 namespace blixard::metrics {
 
-/// Zero where the kernel would not say.
+/// Values that cannot be read are 0.
 struct process_stats {
   double cpu_seconds = 0;  // user and system
   std::uint64_t resident_bytes = 0;
@@ -16,7 +17,7 @@ struct process_stats {
   double start_time_seconds = 0;  // since the Unix epoch
 };
 
-/// Any thread. Some system calls, about 20 us.
+/// Any thread. Makes a few system calls and takes about 20 us.
 [[nodiscard]] process_stats read_process_stats();
 
 }  // namespace blixard::metrics

@@ -1,9 +1,9 @@
-// Where each series lives, and how a scrape adds it up.
+// The memory layout of the series, and how a scrape sums them.
 //
-// The layout is computed from the catalogue at compile time: a counter takes one cell, a histogram
-// one per bucket and one for the sum, a gauge one double (each gauge metric on cache lines of its
-// own, for different actors set different metrics). The names and labels of all series are built
-// once, at construction; a scrape copies that skeleton and fills in the numbers.
+// The layout is computed from the catalogue at compile time. A counter uses one cell, a histogram
+// one per bucket plus one for the sum, and a gauge one double. Each gauge metric has its own cache
+// lines, because different actors set different metrics. The names and labels of all series are
+// built once, in the constructor; a scrape copies that skeleton and fills in the numbers.
 #include "metrics/registry.hpp"
 
 #include <prometheus/metric_family.h>
@@ -25,7 +25,7 @@ constexpr std::size_t words_per_line = cache_line_bytes / sizeof(cell);
 [[nodiscard]] constexpr const bucket_layout& buckets_of(kind k) noexcept {
   return k == kind::sizes ? size_buckets : duration_buckets;
 }
-/// Cells of one series in a slot.
+/// Returns the number of cells that one series uses in a slot.
 [[nodiscard]] constexpr std::size_t cells_of(kind k) noexcept {
   switch (k) {
     case kind::counter:
@@ -42,10 +42,10 @@ constexpr std::size_t words_per_line = cache_line_bytes / sizeof(cell);
   return (n + words_per_line - 1) / words_per_line * words_per_line;
 }
 
-/// Where the series of each metric start. Series are numbered through all metrics.
+/// Where each metric's series start. Series are numbered consecutively across all metrics.
 struct layout {
-  std::array<std::size_t, metric_count> series{};  // number of the first
-  std::array<std::size_t, metric_count> place{};   // its cell in a slot, or its gauge
+  std::array<std::size_t, metric_count> series{};  // number of its first series
+  std::array<std::size_t, metric_count> place{};   // index of its first cell or gauge
   std::size_t series_count = 0;
   std::size_t cells = 0;
   std::size_t gauges = 0;
@@ -69,7 +69,7 @@ struct layout {
 constexpr layout plan = make_layout();
 constexpr std::size_t slot_cells = round_up(plan.cells);
 
-/// The metric that a series belongs to. Linear: at start only.
+/// Returns the metric that a series belongs to. Linear time; used only at startup.
 [[nodiscard]] std::size_t metric_of(std::size_t series) noexcept {
   std::size_t m = metric_count - 1;
   while (plan.series[m] > series) --m;
@@ -87,7 +87,7 @@ struct alignas(cache_line_bytes) gauge_line {
   std::array<std::atomic<double>, words_per_line> values{};
 };
 struct alignas(cache_line_bytes) peer_slot {
-  std::atomic<std::uint64_t> id{0};  // 0: free
+  std::atomic<std::uint64_t> id{0};  // 0 if the slot is free
   std::array<std::atomic<double>, peer_metric_count> values{};
 };
 
@@ -104,7 +104,7 @@ prometheus::MetricType type_of(kind k) noexcept {
   return prometheus::MetricType::Untyped;
 }
 
-/// Everything of a family but its numbers.
+/// Returns a family with its names, labels and buckets, but no values.
 prometheus::MetricFamily make_skeleton(const metric_info& m) {
   prometheus::MetricFamily family;
   family.name = m.name;
@@ -118,7 +118,7 @@ prometheus::MetricFamily make_skeleton(const metric_info& m) {
       series.label.push_back({std::string(domain.name), std::string(domain.values[i])});
     if (!is_histogram(m.kind)) continue;
     const auto& layout = buckets_of(m.kind);
-    // Divided, not multiplied by 1e-9: so that 8192 ns is exactly the 8.192e-06 that it reads as.
+    // Divide instead of multiplying by 1e-9, so that 8192 ns prints as exactly 8.192e-06.
     const double per_unit = m.kind == kind::durations ? 1e9 : 1.0;
     series.histogram.bucket.resize(layout.count());
     for (std::size_t b = 0; b + 1 < layout.count(); ++b)
@@ -177,16 +177,16 @@ struct registry::impl {
   std::vector<cell_line> lines;    // slots x slot_cells
   std::vector<gauge_line> gauges;  // plan.gauges
   std::array<peer_slot, peers_max> peers;
-  std::atomic<double> unexposed{0};  // what peers beyond peers_max set
+  std::atomic<double> unexposed{0};  // shared by the peers beyond peers_max
   std::vector<prometheus::MetricFamily> skeleton;
 
-  // Taken by bind, unbind and scrapes, never by an event: a binding that ends waits for a scrape
-  // that may be calling it.
+  // Locked by bind, unbind and scrapes, never by events. Unbinding thus waits for a scrape that may
+  // be calling the function.
   mutable std::mutex mutex;
   std::vector<std::function<double()>> bound{plan.series_count};
-  process_stats process;  // as of the running scrape
+  process_stats process;  // read at the start of the current scrape
   std::atomic<std::uint64_t> scrapes{0};
-  std::atomic<std::uint64_t> handles{0};  // resolved
+  std::atomic<std::uint64_t> handles{0};  // handles resolved so far
   void note_handle() noexcept { handles.fetch_add(1, std::memory_order_relaxed); }
   std::vector<binding> own_bindings;
 };
@@ -208,7 +208,7 @@ void registry::impl::fill_peers(prometheus::MetricFamily& out, std::size_t which
   for (const auto& peer : peers) {
     const auto id = peer.id.load(std::memory_order_acquire);
     const double value = peer.values[which].load(std::memory_order_acquire);
-    // The place went to another peer meanwhile: neither is shown this time.
+    // Skip a free slot, or one that was reassigned during the read.
     if (id == 0 || peer.id.load(std::memory_order_relaxed) != id) continue;
     prometheus::ClientMetric series;
     series.label.push_back({std::string(info(label::peer).name), std::to_string(id)});
@@ -291,7 +291,7 @@ metrics::gauge registry::add_peer(node_id peer, metric which) {
   }
   if (free == nullptr) return metrics::gauge(&impl_->unexposed);
   for (auto& v : free->values) v.store(0, std::memory_order_relaxed);
-  // release: whoever sees the id sees the 0.
+  // release: a scrape that sees the ID also sees the zeroed values.
   free->id.store(peer.value(), std::memory_order_release);
   return metrics::gauge(&free->values[place]);
 }

@@ -1,8 +1,9 @@
-// The one collection of a node's instruments: hands out handles at start, sums them at a scrape.
+// The registry of a node's metrics. It hands out handles at startup and sums their cells on each
+// scrape.
 //
-// It is a prometheus::Collectable of our own (prometheus-cpp's Family looks labels up and locks per
-// event; see README.md for the figures). A scrape reads atomics, and functions that read atomics;
-// it asks no actor, so it answers while the actor system hangs.
+// It implements prometheus::Collectable directly, because prometheus-cpp's Family looks up labels
+// and takes a lock for each event (measurements are in README.md). A scrape only reads atomics and
+// never waits for an actor, so it works even if the actor system hangs.
 #pragma once
 
 #include <prometheus/collectable.h>
@@ -22,27 +23,29 @@
 
 namespace blixard::metrics {
 
-/// Index of a label value: an enumerator of the label's enum (catalogue.hpp, label), or its number.
+/// The index of a label value: an enumerator of the label's enum (see `label` in catalogue.hpp), or
+/// its number.
 template <class T>
 concept label_value = std::is_enum_v<T> || std::is_unsigned_v<T>;
 
 class registry final : public prometheus::Collectable {
  public:
-  /// `version` becomes the label of blixard_build_info. Process metrics are bound here too.
+  /// `version` becomes a label of blixard_build_info. The constructor also binds the process
+  /// metrics.
   explicit registry(std::string_view version);
   ~registry() override;
   registry(const registry&) = delete;
   registry& operator=(const registry&) = delete;
 
-  // --- handles; any thread, constant time, valid as long as the registry
+  // --- handles: any thread, constant time, valid for the registry's lifetime
 
-  /// Counter of metric M, which has no label. The kind is checked by the compiler.
+  /// Returns the counter of metric M, which has no label. The compiler checks the kind.
   template <metric M>
   [[nodiscard]] metrics::counter counter() {
     static_assert(info(M).label == label::none, "this metric has a label");
     return counter_at<M>(0);
   }
-  /// Counter of metric M for one value of its label. Programmer's error (CHECK): not such a value.
+  /// Returns the counter of metric M for one label value. CHECKs that the value is in range.
   template <metric M, label_value L>
   [[nodiscard]] metrics::counter counter(L value) {
     static_assert(info(M).label != label::none, "this metric has no label");
@@ -70,21 +73,19 @@ class registry final : public prometheus::Collectable {
     return histogram_at<M>(static_cast<std::size_t>(value));
   }
 
-  // --- per peer (the metrics with label::peer); called at membership changes, by one thread at a
-  // time
+  // --- per-peer metrics (label::peer): called on membership changes, by one thread at a time
 
-  /// A gauge of a peer; all of the peer's are made, at 0, if they are not there. Beyond peers_max,
-  /// one that is not exposed.
+  /// Returns one of a peer's gauges, creating all of them at 0 if the peer is new. Beyond
+  /// peers_max, returns a gauge that is not exposed.
   metrics::gauge add_peer(node_id peer, metric which = metric::raft_follower_lag);
-  /// The series ends. Handles of the peer must not be used any more: its place may go to another.
+  /// Removes a peer's series. Its handles become invalid, because its slot may be reused.
   void remove_peer(node_id peer);
-  /// Ends all series of peers (this node stepped down: it knows nobody's lag any more).
+  /// Removes all peer series. Called when this node steps down and stops tracking followers.
   void clear_peers();
 
-  // --- numbers that others keep
+  // --- values stored elsewhere
 
-  /// Ends a binding when destroyed; then the function is not called any more. Must be destroyed
-  /// before the registry.
+  /// Unbinds the function when destroyed. Must be destroyed before the registry.
   class [[nodiscard]] binding {
    public:
     binding() noexcept = default;
@@ -98,25 +99,25 @@ class registry final : public prometheus::Collectable {
     registry* home_ = nullptr;
     std::size_t series_ = 0;
   };
-  /// From now on the value of a counter or gauge is what `read` returns, called at each scrape on
-  /// the scraping thread. `read` must be quick, take no lock and not call this registry. A series
-  /// is bound once at a time (CHECK).
+  /// Makes `read` the source of a counter or gauge. It is called on each scrape, on the scraping
+  /// thread, and must be quick, take no lock and not call this registry. CHECKs that the series is
+  /// not already bound.
   template <metric M, label_value L = unsigned>
   binding bind(std::function<double()> read, L value = L{}) {
     static_assert(!is_histogram(info(M).kind) && info(M).label != label::peer);
     return bind_series(series_at<M>(static_cast<std::size_t>(value)), std::move(read));
   }
-  /// The same for an atomic integer that outlives the binding.
+  /// Binds an atomic integer, which must outlive the binding.
   template <metric M, label_value L = unsigned>
   binding bind(const std::atomic<std::uint64_t>& source, L value = L{}) {
     return bind<M>(
         [&source] { return static_cast<double>(source.load(std::memory_order_relaxed)); }, value);
   }
 
-  // --- scrape; any thread
+  // --- scraping: any thread
 
   [[nodiscard]] std::vector<prometheus::MetricFamily> Collect() const override;
-  /// Prometheus text format 0.0.4. With a filter, only the families whose name contains it.
+  /// Returns Prometheus text format 0.0.4, limited to the families whose name contains `filter`.
   [[nodiscard]] std::string text(std::string_view filter = {}) const;
 
  private:

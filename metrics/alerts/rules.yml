@@ -1,5 +1,5 @@
-# Alerts for Prometheus (rule_files). Each says what has happened (summary) and what to do (description).
-# The label `cluster` (external_labels, or of the scrape) keeps several clusters apart; one needs none.
+# Prometheus alert rules (rule_files). The summary states what happened, and the description what to do.
+# To monitor several clusters, set the label `cluster` in external_labels or in the scrape configuration.
 groups:
   - name: blixard
     rules:
@@ -9,32 +9,33 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer on /metrics"
+          summary: "{{ $labels.instance }} is not responding on /metrics"
           description: >-
-            The node's process has ended, or its host or the network is down. `systemctl status blixard` and
-            `journalctl -u blixard` on that host say which. If the node is back within a minute after a restart, its
-            VMs go on. Otherwise they start on other hosts, except those whose disk is only on that host.
+            The node process has exited, or its host or the network is down. Check `systemctl status blixard` and
+            `journalctl -u blixard` on that host. If the node is back within a minute after a restart, its VMs keep
+            running. Otherwise they are restarted on other nodes, except those whose disk exists only on that node.
       - alert: BlixardNoLeader
         expr: >-
           max by (cluster) (blixard_raft_has_leader) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "no node knows a leader: nothing can be changed"
+          summary: "the cluster has no leader and accepts no changes"
           description: >-
-            Too few voting nodes run, or they do not reach each other. The VMs are frozen until there is a leader
-            again. Bring hosts and network back: nothing else is needed. If a majority is lost for good, run `blixard
-            recover --dry-run` on each host that is left: it shows which one knows most.
+            Too few voting nodes are running, or they cannot reach each other. VMs are frozen until there is a leader
+            again. Restore the hosts and the network; the cluster then recovers automatically. If a majority is
+            permanently lost, run `blixard recover --dry-run` on each remaining host to find the one with the most
+            recent state.
       - alert: BlixardNodeCutOff
         expr: >-
           blixard_raft_has_leader == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} knows no leader: its VMs are frozen"
+          summary: "{{ $labels.instance }} has no leader, so its VMs are frozen"
           description: >-
-            This node does not reach the others, although Prometheus reaches it. Look at its /readyz and at the
-            network between the hosts, and with TLS at certificates and clocks.
+            Prometheus can reach this node, but the node cannot reach the other nodes. Check its /readyz and the network
+            between the hosts. With TLS, also check the certificates and clocks.
       - alert: BlixardNodeDown
         expr: >-
           max by (cluster) (blixard_cluster_nodes{state="down"} and on (instance) blixard_raft_has_leader == 1) > 0
@@ -43,50 +44,51 @@ groups:
         annotations:
           summary: "{{ $value }} node(s) lost their lease; their VMs were placed elsewhere"
           description: >-
-            `blixard node list` shows which. When the host is well, start the node again: it finds its data and takes
-            part at once. If the host will not come back, remove the node with `blixard cluster remove ID`.
+            `blixard node list` shows which nodes are down. Once the host is working, start the node again; it rejoins
+            with its existing data. If the host will not come back, remove the node with `blixard cluster remove ID`.
       - alert: BlixardNoSpareNode
         expr: >-
           max by (cluster) (blixard_raft_spare_voters == 0 and on (instance) blixard_raft_is_leader == 1 and on (instance) sum by (instance) (blixard_raft_members{kind=~"voter|witness"}) > 2)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "one more lost node stops the cluster"
+          summary: "one more node failure will stop the cluster"
           description: >-
-            So many voting nodes do not answer that the cluster cannot lose another one. Bring one back before you
-            restart or update anything else. Or let a new host join, and remove the lost one. `blixard cluster status`
-            shows which nodes do not answer.
+            The cluster has only the minimum number of voting nodes that it needs for a majority. Bring a node back
+            before you restart or update any other, or add a new node and remove the lost one. `blixard cluster status`
+            shows which nodes are not responding.
       - alert: BlixardNodeDiskFull
         expr: >-
           max by (cluster) (blixard_cluster_nodes{state=~"disk_full|read_only"} and on (instance) blixard_raft_has_leader == 1) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "the log of {{ $value }} node(s) finds no space"
+          summary: "{{ $value }} node(s) have no disk space for the Raft log"
           description: >-
-            Such a node neither votes nor takes new VMs. Free space in the file system of its data directory: `blixard
-            disk list` shows disks that nobody needs, `blixard image list` images. The node then goes on by itself.
+            Such a node does not vote or accept new VMs. Free some space on the file system of its data directory; use
+            `blixard disk list` and `blixard image list` to find unused disks and images. The node then recovers
+            automatically.
       - alert: BlixardDataDirectoryFillsUp
         expr: >-
           blixard_data_free_bytes < 0.1 * blixard_data_size_bytes
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B free for its log and the disks of VMs"
+          summary: "{{ $labels.instance }} has only {{ $value | humanize1024 }}B free in its data directory"
           description: >-
-            Disks of VMs are sparse: they grow while guests write, and may need more than was free when they were
-            made. Delete images and disks that nobody needs, move VMs away (`blixard vm move`), or make the file
-            system larger.
+            VM disks are sparse: they grow as guests write, and can need more space than was free when they were
+            created. Delete unused images and disks, migrate VMs to other nodes (`blixard vm migrate`), or enlarge the
+            file system.
       - alert: BlixardVmsWithoutPlace
         expr: >-
           max by (cluster) (blixard_cluster_vms{phase="pending"} and on (instance) blixard_raft_has_leader == 1) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} VM(s) fit nowhere"
+          summary: "{{ $value }} VM(s) cannot be placed on any node"
           description: >-
-            `blixard vm list` shows which. `blixard vm explain NAME` says for every node why it cannot take the VM,
-            and suggests the cheapest way out.
+            `blixard vm list` shows the pending VMs. `blixard vm explain NAME` shows why each node cannot take the VM,
+            and suggests the smallest fix.
       - alert: BlixardVmsWithoutReserve
         expr: >-
           max by (cluster) (blixard_vms_without_reserve and on (instance) blixard_raft_is_leader == 1
@@ -94,59 +96,59 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} VM(s) would not start again if their host failed"
+          summary: "{{ $value }} VM(s) could not be restarted if their node failed"
           description: >-
-            `blixard cluster status` names the host, and `blixard cluster plan --fail NODE` says what each VM would
-            lack. Add a node, or make room; `--add vcpus=16,memory=64G` tries a new node out.
+            `blixard cluster status` names the node, and `blixard cluster plan --fail NODE` shows what each VM would
+            lack. Add a node or free some capacity. To simulate a new node, add `--add vcpus=16,memory=64G`.
       - alert: BlixardVmsFailed
         expr: >-
           max by (cluster) (blixard_cluster_vms{phase="failed"} and on (instance) blixard_raft_has_leader == 1) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} VM(s) do not come up"
+          summary: "{{ $value }} VM(s) are failing to start"
           description: >-
-            `blixard vm show NAME` has the reason and the time of the next try, `blixard vm logs NAME` the last lines
-            of the guest.
+            `blixard vm show NAME` shows the reason and the time of the next attempt. `blixard vm logs NAME` shows the
+            guest's last output.
       - alert: BlixardVmsCrash
         expr: >-
           increase(blixard_vm_crashes_total[15m]) > 3
         labels: {severity: warning}
         annotations:
-          summary: "VMs on {{ $labels.instance }} ended {{ $value | humanize }} times in 15 min"
+          summary: "VMs on {{ $labels.instance }} crashed {{ $value | humanize }} times in 15 min"
           description: >-
-            Nobody asked them to end. They are started again, after longer and longer pauses. If it is always the same
-            VM, look for a fault in it (`blixard vm logs NAME`). If many VMs crash at one time, check the memory
-            (`dmesg`) and the disk of the host.
+            VMs exited unexpectedly. They are restarted with increasing delays. If it is always the same VM, look for a
+            fault in that VM (`blixard vm logs NAME`). If many VMs crash at the same time, check the host's memory
+            (`dmesg`) and disk.
       - alert: BlixardVmsLostToLease
         expr: >-
           increase(blixard_vm_lease_kills_total[10m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} killed VMs because its lease ran out"
+          summary: "{{ $labels.instance }} killed VMs because its lease expired"
           description: >-
-            When a node loses its lease, its VMs are frozen. These were killed instead: they could not be frozen in
-            time, their host shut down meanwhile, or the node was removed from the cluster. Look for a host without
-            processor time, or one that was paused.
+            When a node loses its lease, its VMs are normally frozen. These VMs were killed instead, because they could
+            not be frozen in time, their host shut down, or the node was removed from the cluster. Check whether the
+            host was starved of CPU time or was paused.
       - alert: BlixardMemoryNearlyAllocated
         expr: >-
           max by (cluster) (blixard_cluster_allocated_memory_bytes / (blixard_cluster_capacity_memory_bytes > 0)) > 0.9
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the memory is given to VMs"
+          summary: "{{ $value | humanizePercentage }} of the cluster's memory is allocated to VMs"
           description: >-
-            If a host is lost, its VMs may find no place. Add a host, or stop VMs that nobody needs.
+            If a node fails, there may be no capacity for its VMs. Add a node, or stop unused VMs.
       - alert: BlixardSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (cluster, instance, le) (rate(blixard_wal_fsync_duration_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "1 of 100 syncs on {{ $labels.instance }} takes more than {{ $value | humanizeDuration }}"
+          summary: "1% of log syncs on {{ $labels.instance }} take more than {{ $value | humanizeDuration }}"
           description: >-
-            Each change waits until a majority of the nodes has synced it. Find out who else writes to that disk
-            (`iostat -x 1`, VMs included), or give the data directory a disk of its own.
+            Every change waits until a majority of the nodes has synced it to disk. Find out what else writes to that
+            disk, including VMs (`iostat -x 1`), or put the data directory on a dedicated disk.
       - alert: BlixardLeaderUnstable
         expr: >-
           max by (cluster) (increase(blixard_raft_leader_changes_total[15m])) > 5
@@ -154,29 +156,30 @@ groups:
         annotations:
           summary: "the leader changed {{ $value | humanize }} times in 15 min"
           description: >-
-            Heartbeats arrive late: the network loses packets, or a host has no processor time left for its node.
-            `blixard cluster status --wide` shows the links, and the alert BlixardSlowDisk a slow disk. Between
-            distant hosts, raise heartbeat-ms, election-min-ms and election-max-ms on all nodes.
+            Heartbeats are arriving late, because the network is losing packets or a node is starved of CPU time.
+            `blixard cluster status --wide` shows the connections between nodes, and the alert BlixardSlowDisk indicates
+            a slow disk. If the hosts are far apart, raise heartbeat-ms, election-min-ms and election-max-ms on all
+            nodes.
       - alert: BlixardOverloaded
         expr: >-
           rate(blixard_router_overloaded_total[5m]) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests/s"
+          summary: "{{ $labels.instance }} is refusing {{ $value | humanize }} requests/s"
           description: >-
-            Clients ask for more than the cluster can write. They are told when to try again, and nothing is lost.
-            Find out who asks so much; `blixard hotpaths` shows where the time goes.
+            Clients are sending more requests than the cluster can write. Refused clients get a retry delay, and no data
+            is lost. Find out which client causes the load. `blixard hotpaths` shows where the node spends its time.
       - alert: BlixardCopiesDiffer
         expr: >-
           blixard_vm_copies_differing > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "the copies of {{ $value }} VM(s) on {{ $labels.instance }} differ or cannot be read"
+          summary: "the disk replicas of {{ $value }} VM(s) on {{ $labels.instance }} differ or cannot be read"
           description: >-
-            A comparison of the copies of a disk has found it, and nothing was overwritten. `blixard event list` names
-            the VM, and `blixard disk show` says what to do.
+            A replica verification found the problem, and nothing was overwritten. `blixard event list` names the VM,
+            and `blixard disk show` explains what to do.
       - alert: BlixardBackupsMissing
         expr: >-
           max by (cluster, state) (blixard_backup_vms{state="late"} or min_over_time(blixard_backup_vms{state="failing"}[150m])) > 0
@@ -185,41 +188,41 @@ groups:
         annotations:
           summary: "the backups of {{ $value }} VM(s) are {{ $labels.state }}"
           description: >-
-            `blixard policy list` names the VMs and says why. Once that is mended, `blixard policy run NAME` makes the
-            backups at once.
+            `blixard policy list` shows the affected VMs and the reason. After fixing the cause, run
+            `blixard policy run NAME` to back them up immediately.
       - alert: BlixardPolicyNeedsHelp
         expr: >-
           max by (cluster) (blixard_policies_troubled + blixard_backup_failed_tests) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "a policy needs help"
+          summary: "a policy needs attention"
           description: >-
-            It waits for its secrets, a backup has failed its test, or snapshots or the backups of the cluster's state
-            are late. `blixard policy list` says which.
+            A policy is waiting for its secrets, a backup has failed its restore test, or snapshots or cluster state
+            backups are late. `blixard policy list` shows the details.
       - alert: BlixardCertificateExpires
         expr: >-
           (blixard_net_tls_certificate_expires_timestamp_seconds > 0) - time() < 14 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "the certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "the certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: >-
-            Replace the files of the certificate and its key. The node notices that, and needs no restart. Without a
-            new certificate, other nodes refuse its next connections.
+            Replace the certificate and key files. The node reloads them without a restart. After the certificate
+            expires, other nodes refuse new connections from this node.
       - alert: BlixardLogRepair
         expr: >-
           blixard_raft_recovering == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} repairs its damaged log and does not vote"
+          summary: "{{ $labels.instance }} is repairing its damaged log and cannot vote"
           description: >-
-            It gets the lost part from the other nodes, which takes minutes at most. If that does not end, the others
-            are away or their logs do not reach back far enough: `journalctl -u blixard` says so. Check the disk that
-            lost the data.
-  # These need /metrics/vms. A VM's series end on one node and begin on another when it moves, and pause while its node
-  # restarts: max_over_time bridges that.
+            The node fetches the lost entries from other nodes, which normally takes a few minutes at most. If the
+            repair does not finish, the other nodes are down or their logs do not go back far enough; see
+            `journalctl -u blixard`. Also check the disk that lost the data.
+  # These rules need /metrics/vms. A VM's series moves to another node when the VM migrates, and has a gap while its
+  # node restarts. max_over_time bridges both.
   - name: blixard-vms
     rules:
       - alert: BlixardVmUnwell
@@ -228,10 +231,10 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} fails its health check"
+          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} is failing its health check"
           description: >-
-            It has not passed its check for five minutes, and gets no clients by its name or its published ports.
-            `blixard vm show NAME --tenant T` says what the check has found.
+            The VM has been unhealthy for five minutes, and receives no traffic through its DNS name or its published
+            ports. `blixard vm show NAME --tenant T` shows the result of the check.
       - alert: BlixardVmDiskFillsUp
         expr: >-
           max by (cluster, tenant, vm, mountpoint) (blixard_vm_filesystem_used_bytes / blixard_vm_filesystem_size_bytes) > 0.9
@@ -240,35 +243,36 @@ groups:
         annotations:
           summary: "{{ $labels.mountpoint }} in VM {{ $labels.tenant }}/{{ $labels.vm }} is {{ $value | humanizePercentage }} full"
           description: >-
-            `blixard vm figures NAME --tenant T` shows how fast it has grown. Delete files in the guest, or make the
-            disk larger and then the file system on it: `blixard vm set NAME --disk SIZE` for its own disk, and
-            `blixard disk set DISK --size SIZE` for an attached one.
+            `blixard vm stats NAME --tenant T` shows how fast usage has grown. Delete files in the guest, or enlarge the
+            disk and then its file system. Use `blixard vm set NAME --disk SIZE` for the VM's own disk, and
+            `blixard disk set DISK --size SIZE` for an attached disk.
       - alert: BlixardVmLacksCopy
         expr: >-
           max by (cluster, tenant, vm) (max_over_time(blixard_vm_disk_copies_in_sync[5m])) < min by (cluster, tenant, vm) (min_over_time(blixard_vm_disk_copies_wanted[5m])) unless on (cluster) max by (cluster) (sum by (cluster, instance) (blixard_cluster_nodes{state!="left"})) == 1
         for: 55m
         labels: {severity: warning}
         annotations:
-          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} has had too few copies of its disks for an hour: {{ $value }}"
+          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} has had only {{ $value }} in-sync replica(s) for an hour"
           description: >-
-            With one copy, the loss of that host loses the data. `blixard vm show NAME --tenant T` says which copy is
-            behind, or that no node has room for one. Bring its node back, or free disk space on another one.
+            The VM has fewer in-sync replicas than configured. With a single replica, losing that node loses the data.
+            `blixard vm show NAME --tenant T` shows which replica is out of date, or that no node has space for one.
+            Bring the replica's node back, or free disk space on another node.
       - alert: BlixardVmWithoutBackup
         expr: >-
           time() - min by (cluster, tenant, vm, policy) (min_over_time(blixard_vm_backup_missing_since_timestamp_seconds[5m]))
         for: 30m
         labels: {severity: critical}
         annotations:
-          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} has had no good backup by {{ $labels.policy }} for {{ $value | humanizeDuration }}"
+          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} has had no good backup from policy {{ $labels.policy }} for {{ $value | humanizeDuration }}"
           description: >-
-            `blixard vm show NAME --tenant T` says why. Once that is mended, `blixard backup run NAME --tenant T` makes
-            a backup at once.
+            `blixard vm show NAME --tenant T` shows the reason. After fixing the cause, run
+            `blixard backup run NAME --tenant T` to back up the VM immediately.
       - alert: BlixardVmBackupFailsTest
         expr: >-
           max by (cluster, tenant, vm) (max_over_time(blixard_vm_backup_test_passed[5m])) == 0
         labels: {severity: critical}
         annotations:
-          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} has not come up from its backup"
+          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} failed its restore test"
           description: >-
-            `blixard vm show NAME --tenant T` says what the test has found. If the guest has booted and only shows no
-            login prompt, give its policy another text with --expect.
+            `blixard vm show NAME --tenant T` shows the result of the test. If the guest booted but prints no login
+            prompt, set a different text to wait for with the policy's --expect flag.
