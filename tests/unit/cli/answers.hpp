@@ -1,4 +1,5 @@
-// Answers of nodes as tests of formatting need them, and what is shown of them.
+// Helpers for the formatting tests: they build sample answers from a node and render them as text
+// or JSON.
 #pragma once
 
 #include <nlohmann/json.hpp>

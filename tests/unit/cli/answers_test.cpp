@@ -1,4 +1,5 @@
-// Claims about what README.md says of answers: of each noun, and what is really printed.
+// Checks that the "Answers" section of apps/manual/reference/cli.md matches the JSON that the
+// commands print.
 #include <google/protobuf/descriptor.h>
 #include <gtest/gtest.h>
 
@@ -13,7 +14,7 @@ namespace {
 
 using google::protobuf::FieldDescriptor;
 
-/// One of everything.
+/// Fills `m` with sample values, down to `depth` levels of nested messages.
 void fill(google::protobuf::Message& m, int depth) {
   const auto& r = *m.GetReflection();
   for (int i = 0; i < m.GetDescriptor()->field_count(); ++i) {
@@ -40,7 +41,7 @@ void fill(google::protobuf::Message& m, int depth) {
   }
 }
 
-/// All that a noun can print, as text.
+/// Returns the JSON that the commands of a resource print for fully populated answers.
 std::string printed_by(const resource& n) {
   std::string out;
   for (const auto& shown : n.views)
@@ -60,7 +61,8 @@ std::string printed_by(const resource& n) {
   return out;
 }
 
-/// Rows of the section's tables: the second cell, by the noun that the first one names.
+/// Reads the tables of the section. Maps the resource named in the first cell of each row to the
+/// second cell.
 std::multimap<std::string, std::string> documented() {
   std::ifstream in(BLIXARD_SOURCES "/apps/manual/reference/cli.md");
   std::multimap<std::string, std::string> out;
@@ -74,13 +76,13 @@ std::multimap<std::string, std::string> documented() {
   return out;
 }
 
-TEST(answers, of_each_noun_are_documented_as_they_are_printed) {
+TEST(answers, documented_keys_of_each_resource_are_printed) {
   const auto all = documented();
   for (const auto* n : resources()) {
     const std::string group{n->commands.front().group};
-    if (group.empty()) continue;  // what is made for people
+    if (group.empty()) continue;  // these commands print only human-readable output
     const auto [first, last] = all.equal_range(group);
-    EXPECT_NE(first, last) << "apps/manual/reference/cli.md says nothing of what `" << group
+    EXPECT_NE(first, last) << "apps/manual/reference/cli.md does not document what `" << group
                            << "` prints";
     std::string printed;
     for (const auto* part : resources())
@@ -94,7 +96,7 @@ TEST(answers, of_each_noun_are_documented_as_they_are_printed) {
   }
 }
 
-TEST(answers, of_each_command_are_documented) {
+TEST(answers, every_command_is_documented) {
   std::ifstream in(BLIXARD_SOURCES "/apps/manual/reference/cli.md");
   const std::string page{std::istreambuf_iterator<char>(in), {}};
   const auto begin = page.find("\n## Answers");

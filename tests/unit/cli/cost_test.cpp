@@ -1,4 +1,5 @@
-// What a command for many VMs costs grows with their number, not with its square.
+// Checks that the cost of a command on many VMs grows linearly with the number of VMs, not
+// quadratically.
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -18,7 +19,8 @@ void* operator new(std::size_t bytes) {
   if (void* p = std::malloc(bytes)) return p;
   throw std::bad_alloc{};
 }
-// Not inline: a compiler that has put in only one of the two warns of memory freed the wrong way.
+// Not inlined: if the compiler inlines only one of new and delete, it warns about a mismatched
+// deallocation.
 [[gnu::noinline]] void operator delete(void* p) noexcept { std::free(p); }
 [[gnu::noinline]] void operator delete(void* p, std::size_t /*bytes*/) noexcept { std::free(p); }
 
@@ -27,7 +29,7 @@ namespace {
 
 using kind = task::step::kind;
 
-/// Bytes that are allocated while so many VMs are stopped by their names.
+/// Returns the number of bytes allocated while `vms` VMs are stopped by name.
 std::uint64_t cost_of(std::size_t vms) {
   std::vector<std::string> line{"vm", "stop"};
   for (std::size_t i = 0; i < vms; ++i) line.push_back("v" + std::to_string(i));
@@ -49,7 +51,7 @@ std::uint64_t cost_of(std::size_t vms) {
   return allocated_bytes - before;
 }
 
-TEST(several_vms, cost_four_times_as_much_where_there_are_four_times_as_many) {
+TEST(several_vms, allocation_grows_linearly_with_the_number_of_vms) {
   const auto few = cost_of(500);
   EXPECT_LT(cost_of(2000), 5 * few);
 }

@@ -1,4 +1,4 @@
-// Claims about the load generator's arithmetic: quantiles within half a percent.
+// Tests the load generator's histogram, whose quantiles must be accurate to half a percent.
 #include "apps/cli/histogram.hpp"
 
 #include <algorithm>
@@ -17,11 +17,11 @@ TEST(histogram, small_values_are_exact) {
   EXPECT_DOUBLE_EQ(h.mean(), 127.5);
 }
 
-TEST(histogram, every_value_comes_back_within_half_a_percent) {
+TEST(histogram, every_value_is_recorded_within_half_a_percent) {
   for (std::uint64_t v = 1; v < histogram::value_max; v += v / 97 + 1) {
     histogram h;
     h.add(v);
-    h.add(histogram::value_max);  // so that the maximum does not correct the middle
+    h.add(histogram::value_max);  // keeps the median from being clamped to the maximum
     const auto got = static_cast<double>(h.quantile(0.5));
     EXPECT_NEAR(got, static_cast<double>(v), static_cast<double>(v) * 0.004) << v;
   }
@@ -45,7 +45,7 @@ TEST(histogram, quantiles_match_those_of_the_sorted_values) {
   EXPECT_EQ(h.max(), all.back());
 }
 
-TEST(histogram, an_empty_one_and_the_largest_value) {
+TEST(histogram, handles_no_values_and_clamps_the_largest_value) {
   histogram h;
   EXPECT_EQ(h.quantile(0.99), 0u);
   EXPECT_EQ(h.mean(), 0.0);
@@ -53,7 +53,7 @@ TEST(histogram, an_empty_one_and_the_largest_value) {
   EXPECT_EQ(h.max(), histogram::value_max);
 }
 
-TEST(histogram, merging_adds_up) {
+TEST(histogram, merge_combines_the_samples) {
   histogram a;
   histogram b;
   a.add(10);

@@ -1,4 +1,4 @@
-// Runs a command of several requests against a node that a test plays.
+// A fixture that runs a multi-request command against a fake node.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -16,12 +16,33 @@
 
 namespace blixard::cli {
 
-/// A task and a node that answers it: `answers` makes the answer to each request.
+inline pb::Query query_of(const request& r) {
+  pb::Query q;
+  EXPECT_TRUE(q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
+  return q;
+}
+
+/// Adds a running VM with the label tier=`tier` to the VM list in `a`.
+inline void add_vm(pb::Answer& a, const std::string& name, const std::string& tier = "web",
+                   std::uint64_t node = 1) {
+  auto& vm = *a.mutable_vms()->add_vms();
+  vm.mutable_spec()->set_name(name);
+  vm.mutable_spec()->set_tenant("default");
+  auto& label = *vm.mutable_spec()->add_labels();
+  label.set_key("tier");
+  label.set_value(tier);
+  vm.set_node(node);
+  vm.set_phase(pb::PHASE_RUNNING);
+}
+
+/// Drives a CLI task. The test supplies an `answer_fn` that returns the node's answer to each
+/// request.
 class procedure_test : public testing::Test {
  protected:
   using answer_fn = std::function<pb::Answer(const request&)>;
 
-  /// Runs `line` to its end; a question is answered with `yes`, after `thinks_ms`.
+  /// Runs `line` to completion. A confirmation prompt is answered with `yes` after
+  /// `prompt_delay_ms`.
   command_result run(const std::string& line, const answer_fn& answer, bool yes = true,
                      caller who = caller::person) {
     using kind = task::step::kind;

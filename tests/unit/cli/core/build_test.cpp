@@ -1,4 +1,4 @@
-// Claims about the requests that command lines become.
+// Tests the translation of command lines into requests.
 #include "runtime/cli/core/build.hpp"
 
 #include "messages/schema/cluster.pb.h"
@@ -74,7 +74,7 @@ TEST(build, reads_are_linearizable_unless_stale_is_given) {
   }
 }
 
-TEST(build, what_is_about_one_node_is_asked_of_that_node) {
+TEST(build, node_local_queries_are_sent_as_local_requests) {
   EXPECT_EQ(query_of_line("cluster digest --at 42", frame_kind::local).digest().index(), 42u);
   EXPECT_EQ(query_of_line("metrics raft", frame_kind::local).metrics().filter(), "raft");
   EXPECT_TRUE(query_of_line("cache stats", frame_kind::local).has_cache_stats());
@@ -130,7 +130,7 @@ TEST(build, a_plain_vm_leaves_the_defaults_to_the_state_machine) {
   EXPECT_FALSE(spec.restart().has_max_restarts());
 }
 
-TEST(build, restart_and_stop_policy_and_what_a_disk_image_is_based_on) {
+TEST(build, restart_policy_stop_timeout_and_backing_images) {
   const auto spec = command_of(
                         "vm create web --restart always --stop-timeout 5m --disk-image /a.qcow2 "
                         "--backing-image /b.raw --backing-image /c.raw",
@@ -143,7 +143,7 @@ TEST(build, restart_and_stop_policy_and_what_a_disk_image_is_based_on) {
   EXPECT_EQ(spec.qemu().backing_images(1), "/c.raw");
 }
 
-TEST(build, lists_are_filtered_and_go_on_where_the_answer_before_ended) {
+TEST(build, lists_accept_filters_and_pagination) {
   const auto vms =
       query_of_line(
           "vm list --label tier=web --label !old --node 2 --phase running --phase failed --limit 7 "
@@ -164,7 +164,7 @@ TEST(build, lists_are_filtered_and_go_on_where_the_answer_before_ended) {
   EXPECT_EQ(query_of_line("kv list a/ --after a/7", frame_kind::query).kv_list().after(), "a/7");
 }
 
-TEST(build, a_disk_is_given_up_by_its_id_as_it_is_shown) {
+TEST(build, a_disk_is_deleted_by_its_displayed_id) {
   const std::string id = "0b9f2c1e-5d4a-4c1b-9e77-3a6f0d2b8c15";
   const auto remove = command_of("disk delete " + id + " --node 2").disk_remove();
   EXPECT_EQ(remove.id().size(), 16u);
@@ -172,7 +172,7 @@ TEST(build, a_disk_is_given_up_by_its_id_as_it_is_shown) {
   EXPECT_EQ(remove.node(), 2u);
 }
 
-TEST(build, disks_have_names) {
+TEST(build, disk_commands_take_disk_names) {
   const auto made = command_of("disk create data --size 50G --tenant acme").disk_create();
   EXPECT_EQ(made.name(), "data");
   EXPECT_EQ(made.tenant(), "acme");
@@ -197,7 +197,7 @@ TEST(build, a_priority_and_restarts_of_zero_are_values_and_not_the_default) {
   EXPECT_EQ(spec.restart().max_restarts(), 0u);
 }
 
-TEST(build, a_command_makes_a_process_vm_of_its_words) {
+TEST(build, the_command_flag_is_split_into_the_argv_of_a_process_vm) {
   const auto spec =
       command_of("vm create p --command \"sh -c 'sleep 5'\" --env A=b=c", frame_kind::planned)
           .vm_create()
@@ -224,7 +224,7 @@ TEST(build, vm_actions) {
   EXPECT_TRUE(command_of("vm start web --accept-loss").vm_action().accept_loss());
 }
 
-TEST(build, what_is_between_two_vms_is_asked_by_name_and_port) {
+TEST(build, reach_takes_a_vm_name_port_and_protocol) {
   const auto reach = [](const std::string& to) {
     return query_of_line("vm explain web --reach " + to, frame_kind::query).vm_reach();
   };
@@ -253,7 +253,7 @@ struct refusal {
   errc code = errc::invalid_argument;
 };
 
-TEST(build, bad_values_never_leave) {
+TEST(build, invalid_values_are_rejected_by_the_client) {
   const std::vector<refusal> cases{
       {"vm create web.1", "vm: \"web.1\" is not a name"},
       {"vm create -- -web", "is not a name"},
@@ -314,7 +314,7 @@ TEST(build, bad_values_never_leave) {
   }
 }
 
-TEST(build, names_are_taken_in_capitals_and_kept_in_lower_case) {
+TEST(build, names_are_converted_to_lower_case) {
   const auto spec = command_of(
                         "vm create Web --tenant ACME --image Debian12 --network Lab "
                         "--network bridge:Br0",
@@ -325,18 +325,19 @@ TEST(build, names_are_taken_in_capitals_and_kept_in_lower_case) {
   EXPECT_EQ(spec.tenant(), "acme");
   EXPECT_EQ(spec.image(), "debian12");
   EXPECT_EQ(spec.nics(0).network(), "lab");
-  EXPECT_EQ(spec.nics(1).network(), "bridge:Br0") << "a link of the hosts has its own name";
+  EXPECT_EQ(spec.nics(1).network(), "bridge:Br0")
+      << "the name of a host network interface keeps its case";
   EXPECT_EQ(command_of("disk attach Data WEB").disk_attach().vm(), "web");
   EXPECT_EQ(command_of("kv put Key Value").kv_put().key(), "Key");
 }
 
-TEST(build, a_vlan_is_said_in_a_way_that_older_programs_refuse) {
+TEST(build, a_vlan_is_encoded_so_that_older_releases_reject_it) {
   const auto made = command_of("network create dmz --bridge br0 --vlan 20").network_create();
   EXPECT_EQ(made.bridge(), "br0/20");
   EXPECT_FALSE(build_line("network create dmz --subnet 10.88.0.0/24 --vlan 20"));
 }
 
-TEST(build, a_name_with_dots_or_underscores_is_answered_with_one_that_would_do) {
+TEST(build, an_invalid_name_gets_a_valid_suggestion) {
   for (const auto& [typed, near] : std::vector<std::pair<std::string, std::string>>{
            {"web.1", "web-1"}, {"My_VM", "my-vm"}, {"a..b_", "a-b"}, {"'web 1'", "web-1"}}) {
     const auto r = build_line("vm create " + typed);
@@ -351,28 +352,29 @@ std::vector<std::uint32_t> numbers(const google::protobuf::RepeatedField<std::ui
   return {all.begin(), all.end()};
 }
 
-TEST(build, vm_set_says_what_it_gives_anew_and_what_goes) {
+TEST(build, vm_set_sends_replaced_and_removed_settings) {
   const auto one = set_of("--no-label tier --no-port 8080 --no-publish 53/udp --label a=b");
   EXPECT_EQ(one.without().labels(0).key(), "tier");
   EXPECT_EQ(one.without().ports(0).host(), 8080u);
   EXPECT_TRUE(one.without().publish(0).udp());
   EXPECT_EQ(one.spec().labels(0).value(), "b");
   EXPECT_TRUE(one.fields().empty());
-  EXPECT_FALSE(one.spec().has_placement()) << "nothing was said of that";
+  EXPECT_FALSE(one.spec().has_placement()) << "no placement flag was given";
 
   const auto placed = set_of("--node any --require zone=a --require zone!=b");
   EXPECT_EQ(numbers(placed.placement()), (std::vector<std::uint32_t>{3}));
   EXPECT_EQ(placed.spec().placement().node(), 0u);
   EXPECT_EQ(placed.spec().placement().constraints_size(), 2);
-  EXPECT_EQ(placed.without().placement().constraints(0).key(), "zone") << "what it asked before";
+  EXPECT_EQ(placed.without().placement().constraints(0).key(), "zone")
+      << "the previous constraint on this label is removed";
 
   const auto connected = set_of("--ip 10.77.0.9 --ip 10.88.0.9");
   EXPECT_EQ(connected.spec().nics_size(), 2);
-  EXPECT_TRUE(connected.fields().empty()) << "its networks stay";
+  EXPECT_TRUE(connected.fields().empty()) << "the VM keeps its networks";
   EXPECT_EQ(numbers(set_of("--network lab").fields()), (std::vector<std::uint32_t>{22}));
   EXPECT_EQ(numbers(set_of("--copies 1").fields()), (std::vector<std::uint32_t>{17}));
   EXPECT_EQ(numbers(set_of("--user me").first_boot()), (std::vector<std::uint32_t>{2, 5}))
-      << "its own user data said who may log in";
+      << "custom user data is cleared too, because it defines the logins";
   EXPECT_FALSE(build_line("vm set db"));
   EXPECT_FALSE(build_line("vm set db --no-port x"));
 }

@@ -1,4 +1,5 @@
-// Claims about lists as people see them: what has room in 80 columns, and what gives way.
+// Tests list output: what fits into 80 columns, and what is shortened or dropped when space runs
+// out.
 #include <gmock/gmock.h>
 
 #include <sstream>
@@ -13,7 +14,7 @@ namespace {
 using namespace test;
 using ::testing::HasSubstr;
 
-/// Columns of the longest line.
+/// Returns the width of the longest line, in columns.
 std::size_t widest(const std::string& text) {
   std::size_t out = 0;
   std::istringstream lines(text);
@@ -21,7 +22,7 @@ std::size_t widest(const std::string& text) {
   return out;
 }
 
-TEST(text, a_list_of_nodes_has_a_column_of_labels_where_one_has_any) {
+TEST(text, node_list_has_a_labels_column_only_if_a_node_has_labels) {
   auto a = good();
   auto& n = *a.mutable_nodes()->add_nodes();
   n.set_id(1);
@@ -52,7 +53,7 @@ TEST(text, lists_of_ordinary_nodes_and_caches_fit_into_80_columns) {
   const auto list = text_of(a, "node list");
   EXPECT_LE(widest(list), 80U) << list;
   EXPECT_THAT(list, HasSubstr("12/16  1536/8035M  105/221G  qemu/tcg,process\n"));
-  EXPECT_EQ(list.find("NAME"), std::string::npos) << "which says no more than the id";
+  EXPECT_EQ(list.find("NAME"), std::string::npos) << "default names add nothing to the ID";
   n.set_name("rack-a");
   EXPECT_THAT(text_of(a, "node list"), HasSubstr("12  rack-a  127"));
 
@@ -82,7 +83,7 @@ TEST(text, lists_of_ordinary_nodes_and_caches_fit_into_80_columns) {
   EXPECT_LE(widest(text_of(c, "cache stats")), 80U) << text_of(c, "cache stats");
 }
 
-TEST(text, a_list_of_vms_shows_both_ends_of_a_long_reason_and_vm_show_all_of_it) {
+TEST(text, vm_list_abridges_a_long_reason_and_vm_show_prints_it_in_full) {
   auto a = good();
   auto& vm = *a.mutable_vms()->add_vms();
   vm.mutable_spec()->set_name("web");
@@ -97,7 +98,7 @@ TEST(text, a_list_of_vms_shows_both_ends_of_a_long_reason_and_vm_show_all_of_it)
   EXPECT_THAT(text_of(b, "vm show web"), HasSubstr(why));
 }
 
-TEST(text, a_row_of_a_list_of_vms_has_one_line_of_eighty_columns_whatever_happened_to_it) {
+TEST(text, a_vm_list_row_always_fits_into_80_columns) {
   auto a = good();
   auto& vm = *a.mutable_vms()->add_vms() = sample_vm();
   EXPECT_THAT(text_of(a, "vm list"),
@@ -117,7 +118,7 @@ TEST(text, a_row_of_a_list_of_vms_has_one_line_of_eighty_columns_whatever_happen
   EXPECT_THAT(render_text(result_from(a), inv, 200), HasSubstr("down since 2026-11-24 01:57:03Z"));
 }
 
-TEST(text, a_list_that_no_screen_shows_has_the_same_columns_whatever_happened) {
+TEST(text, a_list_without_a_width_limit_keeps_all_columns_and_full_values) {
   auto a = good();
   *a.mutable_vms()->add_vms() = sample_vm();
   auto& vm = *a.mutable_vms()->add_vms() = sample_vm();
@@ -135,7 +136,7 @@ TEST(text, a_list_that_no_screen_shows_has_the_same_columns_whatever_happened) {
               HasSubstr("  " + item.value() + "\n"));
 }
 
-TEST(text, a_list_of_vms_is_in_the_order_that_people_count_in_and_json_in_that_of_bytes) {
+TEST(text, vm_list_uses_natural_order_for_text_and_byte_order_for_json) {
   auto a = good();
   for (const auto& [tenant, name] :
        {std::pair{"acme", "a"}, {"default", "p1"}, {"default", "p10"}, {"default", "p2"}}) {
@@ -160,7 +161,7 @@ TEST(text, a_list_of_vms_is_in_the_order_that_people_count_in_and_json_in_that_o
   EXPECT_EQ(shown(a, "vm list")["result"]["next"], "default/p2");
 }
 
-TEST(text, a_list_of_keys_shows_as_much_of_each_value_as_has_room) {
+TEST(text, kv_list_shows_as_much_of_each_value_as_fits) {
   auto a = good();
   auto& item = *a.mutable_kv_items()->add_items();
   item.set_key("key");
@@ -180,7 +181,7 @@ TEST(text, a_list_of_keys_shows_as_much_of_each_value_as_has_room) {
   EXPECT_EQ(first_columns("gr", 3), "gr");
 }
 
-TEST(text, a_list_that_ends_at_a_key_which_is_no_text_says_how_it_goes_on) {
+TEST(text, a_list_that_ends_at_a_binary_key_explains_how_to_continue) {
   auto a = good();
   a.mutable_kv_items()->add_items()->set_key("a\xff");
   a.mutable_kv_items()->set_truncated(true);
@@ -189,7 +190,7 @@ TEST(text, a_list_that_ends_at_a_key_which_is_no_text_says_how_it_goes_on) {
   EXPECT_EQ(shown(a, "kv list")["result"]["next_base64"], "Yf8=");
 }
 
-TEST(text, who_asked_for_more_lines_than_an_answer_has_room_for_is_told) {
+TEST(text, logs_are_marked_truncated_if_they_exceed_the_answer_size) {
   auto a = good();
   auto& lines = *a.mutable_lines();
   lines.set_next("p");
@@ -197,7 +198,8 @@ TEST(text, who_asked_for_more_lines_than_an_answer_has_room_for_is_told) {
   EXPECT_EQ(shown(a, "vm logs web -n 100000")["result"]["truncated"], false);
   for (int i = 0; i < 1'920; ++i) lines.add_lines(std::string(68, 'x'));
   EXPECT_EQ(shown(a, "vm logs web -n 100000")["result"]["truncated"], true);
-  EXPECT_EQ(shown(a, "vm logs web --after o")["result"]["truncated"], false) << "next has more";
+  EXPECT_EQ(shown(a, "vm logs web --after o")["result"]["truncated"], false)
+      << "with --after, the next page has the remaining lines";
 }
 
 }  // namespace

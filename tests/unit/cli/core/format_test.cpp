@@ -1,4 +1,4 @@
-// Claims about what programs and people are shown; the JSON shapes are those of the documentation.
+// Tests the JSON and text output of commands. The expected JSON shapes are the documented ones.
 #include "runtime/cli/core/format.hpp"
 
 #include <gmock/gmock.h>
@@ -23,7 +23,7 @@ TEST(json_answer, ok_has_index_term_node_and_result) {
   EXPECT_EQ(shown(a, "kv cas k a b")["result"], unordered_json::parse(R"({"version":3})"));
 }
 
-TEST(json_answer, fields_stand_in_the_documented_order_on_one_line) {
+TEST(json_answer, fields_are_in_the_documented_order_on_one_line) {
   auto a = good();
   a.mutable_kv()->set_version(3);
   const auto inv = command("kv put k v");
@@ -44,13 +44,13 @@ TEST(json_answer, a_failure_that_observed_the_state_has_an_index) {
   EXPECT_FALSE(shown(failed(errc::no_leader), "kv get k").contains("index"));
 }
 
-TEST(json_answer, overloaded_says_when_to_come_back) {
+TEST(json_answer, overloaded_includes_the_retry_delay) {
   auto a = failed(errc::overloaded);
   a.set_retry_after_ms(120);
   EXPECT_EQ(shown(a, "kv put k v")["error"]["retry_after_ms"], 120);
 }
 
-TEST(json_answer, op_is_what_the_code_means_for_the_command) {
+TEST(json_answer, op_reflects_the_outcome_of_the_error_code) {
   for (int i = 1; i < errc_count; ++i) {
     const auto code = static_cast<errc>(i);
     const auto op = shown(failed(code), "kv put k v")["op"];
@@ -60,7 +60,7 @@ TEST(json_answer, op_is_what_the_code_means_for_the_command) {
   EXPECT_EQ(unordered_json::parse(lost)["op"], "info");
 }
 
-TEST(json_answer, a_code_of_a_newer_node_and_bytes_that_are_no_answer_are_unknown_outcomes) {
+TEST(json_answer, an_unknown_error_code_or_unparsable_answer_is_an_unknown_outcome) {
   pb::Answer newer;
   newer.set_error(200);
   EXPECT_EQ(shown(newer, "kv put k v")["op"], "info");
@@ -82,14 +82,15 @@ TEST(json_shape, kv) {
   done.set_message("a snapshot is taken");
   EXPECT_EQ(shown(done, "cluster snapshot")["result"]["text"], "a snapshot is taken");
   EXPECT_EQ(text_of(done, "cluster snapshot"), "a snapshot is taken\n");
-  EXPECT_EQ(result_from(done).failure.message, "") << "nothing has failed";
+  EXPECT_EQ(result_from(done).failure.message, "")
+      << "the message of a successful answer is not an error";
   auto list = good();
   *list.mutable_kv_items()->add_items() = a.kv();
   EXPECT_EQ(shown(list, "kv list")["result"]["items"],
             unordered_json::parse(R"([{"key":"k","value":"v","version":3}])"));
 }
 
-TEST(json_shape, bytes_that_are_not_text_come_as_base64_too) {
+TEST(json_shape, binary_values_are_also_given_as_base64) {
   auto a = good();
   a.mutable_kv()->set_key("k");
   a.mutable_kv()->set_value("\xff\x00x", 3);
@@ -203,7 +204,7 @@ TEST(json_shape, digest_caches_and_lines) {
   EXPECT_EQ(shown(l, "vm logs web")["result"], unordered_json::parse(R"({"lines":["one"]})"));
 }
 
-TEST(json_answer, a_refused_create_still_says_why_per_node) {
+TEST(json_answer, a_rejected_create_still_includes_the_result) {
   auto a = failed(errc::unplaceable, 5);
   *a.mutable_vm() = sample_vm();
   const auto out = shown(a, "vm create web");
@@ -211,7 +212,7 @@ TEST(json_answer, a_refused_create_still_says_why_per_node) {
   EXPECT_EQ(out["result"]["name"], "web");
 }
 
-// ---------------------------------------------------------------- for people
+// ---------------------------------------------------------------- text output
 
 TEST(text, kv_get_prints_the_value_alone) {
   auto a = good();
@@ -221,7 +222,7 @@ TEST(text, kv_get_prints_the_value_alone) {
   EXPECT_EQ(text_of(a, "kv put k v"), "ok, version 3 (index 91)\n");
 }
 
-TEST(text, a_vm_that_does_not_run_says_why) {
+TEST(text, a_vm_that_is_not_running_shows_the_reason) {
   auto a = good();
   *a.mutable_vm() = sample_vm();
   EXPECT_EQ(text_of(a, "vm show web").find("why"), std::string::npos);
@@ -258,7 +259,7 @@ invocation command_with_placement() {
       "--require disk!=hdd --anti-affinity db --max-per-node 2 --soft --priority 700 --no-preempt");
 }
 
-TEST(text, a_vm_shows_the_placement_that_was_asked_for_and_json_all_of_it) {
+TEST(text, text_shows_non_default_placement_and_json_shows_all_of_it) {
   auto a = good();
   auto& spec = *a.mutable_vm()->mutable_spec();
   spec.set_name("web");
@@ -307,7 +308,7 @@ pb::Vm vm_with_a_past() {
   return vm;
 }
 
-TEST(text, a_vm_shows_its_history_and_when_it_is_tried_again) {
+TEST(text, a_vm_shows_its_history_and_retry_time) {
   auto a = good();
   *a.mutable_vm() = vm_with_a_past();
   const auto text = text_of(a, "vm show web");
@@ -338,13 +339,13 @@ std::string failure_of(errc code, const std::string& message, const std::string&
   return render_failure(result_of(make_error(code, message, hint)), &*inv);
 }
 
-TEST(text, errors_say_what_whether_and_what_next) {
+TEST(text, errors_show_message_code_and_hint) {
   EXPECT_EQ(failure_of(errc::conflict, "version is 3", "read it again", "kv cas k a b"),
             "error: version is 3 (conflict)\nhint: read it again\n");
   EXPECT_EQ(failure_of(errc::not_found, "", "", "kv get k"), "error: not_found (not_found)\n");
 }
 
-TEST(text, what_an_error_quotes_has_room_in_a_line) {
+TEST(text, long_quoted_values_in_errors_are_shortened) {
   const std::string given(1000, 'x');
   for (const std::string quote : {"'", "\""}) {
     const auto text = failure_of(
@@ -358,7 +359,7 @@ TEST(text, what_an_error_quotes_has_room_in_a_line) {
   EXPECT_THAT(failure_of(errc::not_found, two, "", "vm show a"), HasSubstr(two));
 }
 
-TEST(text, an_unknown_outcome_matters_only_where_something_may_have_changed) {
+TEST(text, an_unknown_outcome_is_mentioned_only_for_commands_that_change_state) {
   for (const std::string line :
        {"kv put a b", "vm stop web", "vm stop --label x", "cluster remove 3", "vm create web"})
     EXPECT_THAT(failure_of(errc::timeout, "no answer", "", line),
@@ -368,7 +369,7 @@ TEST(text, an_unknown_outcome_matters_only_where_something_may_have_changed) {
     EXPECT_EQ(failure_of(errc::timeout, "no answer", "", line), "error: no answer (timeout)\n");
 }
 
-TEST(text, a_refused_create_says_why_each_node_refused_and_then_what_to_do) {
+TEST(text, a_rejected_create_lists_reasons_per_node_and_then_the_hint) {
   auto a = failed(errc::unplaceable, 5);
   auto* r = a.mutable_decision()->add_rejected();
   r->set_node(2);
@@ -379,7 +380,7 @@ TEST(text, a_refused_create_says_why_each_node_refused_and_then_what_to_do) {
       "error: what happened (unplaceable)\n  node 2: cordoned; too small\nhint: what to do\n");
 }
 
-TEST(text, a_command_says_what_is_still_to_come) {
+TEST(text, a_command_reports_the_pending_state_change) {
   auto a = good();
   auto& vm = *a.mutable_vm() = sample_vm();
   vm.set_desired(pb::DESIRED_RUNNING);
@@ -402,7 +403,7 @@ TEST(text, a_command_says_what_is_still_to_come) {
   EXPECT_EQ(text_of(a, "vm resume web"), "web: paused on node 2, to be resumed\n");
 }
 
-TEST(text, explain_tells_where_it_is_from_where_it_would_go) {
+TEST(text, explain_distinguishes_the_current_node_from_the_best_node) {
   auto a = good();
   auto& d = *a.mutable_decision();
   d.set_node(1);
@@ -449,7 +450,7 @@ TEST(text, a_disk_that_cannot_be_written_has_no_free_space) {
   }
 }
 
-TEST(text, cluster_status_names_nodes_and_says_whose_certificate_ends) {
+TEST(text, cluster_status_shows_node_names_and_certificate_expiry) {
   auto a = good();
   auto& s = *a.mutable_status();
   s.set_leader(2);
@@ -463,9 +464,9 @@ TEST(text, cluster_status_names_nodes_and_says_whose_certificate_ends) {
   EXPECT_THAT(text_of(a, "cluster status"), Not(HasSubstr("certificate")));
   s.mutable_members(1)->set_certificate_ends(1'800'000'000);
   const auto text = text_of(a, "cluster status");
-  EXPECT_THAT(text, HasSubstr("node rack-7\n")) << "which leads";
+  EXPECT_THAT(text, HasSubstr("node rack-7\n")) << "the leader should be shown by name";
   EXPECT_THAT(text, HasSubstr("of node rack-7 expires 2027-01-15"));
-  EXPECT_THAT(text, Not(HasSubstr("MATCH"))) << "for who looks for a fault:";
+  EXPECT_THAT(text, Not(HasSubstr("MATCH"))) << "diagnostic columns need --wide";
   const auto wide = text_of(a, "cluster status --wide");
   EXPECT_THAT(wide, HasSubstr("MATCH"));
   EXPECT_EQ(render_text(result_from(a), command("cluster status"), any_width), wide);
@@ -474,7 +475,7 @@ TEST(text, cluster_status_names_nodes_and_says_whose_certificate_ends) {
   EXPECT_EQ(member["certificate_ends"], 1'800'000'000);
 }
 
-TEST(text, cluster_status_sums_up_what_there_is_and_what_is_used_of_it) {
+TEST(text, cluster_status_summarises_capacity_and_usage) {
   auto a = good();
   auto& s = *a.mutable_status()->mutable_summary();
   s.set_nodes_total(3);
@@ -495,14 +496,14 @@ TEST(text, cluster_status_sums_up_what_there_is_and_what_is_used_of_it) {
   EXPECT_EQ(shown(a, "cluster status")["result"]["summary"]["nodes_leaving"], 1);
 }
 
-TEST(text, a_filter_that_no_metric_matches_is_told) {
+TEST(text, a_filter_that_matches_no_metric_is_reported) {
   auto a = good();
   a.mutable_lines();
   EXPECT_EQ(text_of(a, "metrics rfat"), "no metric's name contains rfat\n");
   EXPECT_EQ(text_of(a, "vm logs web"), "");
 }
 
-TEST(text, values_cannot_command_the_terminal_or_spoil_a_column) {
+TEST(text, control_characters_in_values_are_escaped) {
   EXPECT_EQ(printable("a\x1b[2J\nb\tc\x7f"), "a\\x1b[2J\\nb\\tc\\x7f");
   EXPECT_EQ(printable("\xc2\x9b"
                       "2J"),
@@ -511,7 +512,7 @@ TEST(text, values_cannot_command_the_terminal_or_spoil_a_column) {
   EXPECT_EQ(printable("\xff"
                       "a\xc3"),
             "\\xffa\\xc3")
-      << "bytes that are no text";
+      << "invalid UTF-8";
   EXPECT_EQ(printable("größe 東京 🙂"), "größe 東京 🙂");
   EXPECT_EQ(for_terminal("a\n\tb\x1b]0;x\x07\n"), "a\n\tb\\x1b]0;x\\x07\n");
   auto a = good();
@@ -523,7 +524,7 @@ TEST(text, values_cannot_command_the_terminal_or_spoil_a_column) {
             "error: key '\\x1b[2J' is not there (not_found)\n");
 }
 
-TEST(text_table, a_text_that_is_too_wide_loses_its_middle) {
+TEST(text_table, text_that_is_too_wide_is_shortened_in_the_middle) {
   EXPECT_EQ(abridged("short", 8), "short");
   EXPECT_EQ(abridged("12345678", 8), "12345678");
   EXPECT_EQ(abridged("123456789", 8), "12 ... 9");
@@ -535,16 +536,17 @@ TEST(text_table, a_text_that_is_too_wide_loses_its_middle) {
             "\xC3\xA4\xC3\xB6 ... 9");
 }
 
-TEST(text_table, what_a_screen_has_no_room_for_is_counted_in_its_last_row) {
+TEST(text_table, the_last_row_counts_the_lines_that_do_not_fit) {
   const std::string five = "1\n2\n3\n4\n5\n";
-  EXPECT_EQ(first_rows(five, 6, 80), five) << "the cursor stands in the sixth row";
+  EXPECT_EQ(first_rows(five, 6, 80), five) << "the cursor occupies the sixth row";
   EXPECT_EQ(first_rows(five, 5, 80), "1\n2\n3\n... 2 more lines\n");
   EXPECT_EQ(first_rows(five, 3, 80), "1\n... 4 more lines\n");
-  EXPECT_EQ(first_rows("12345678\n2\n3\n", 4, 4), "12345678\n... 2 more lines\n") << "two rows";
+  EXPECT_EQ(first_rows("12345678\n2\n3\n", 4, 4), "12345678\n... 2 more lines\n")
+      << "the first line wraps to two rows";
   EXPECT_EQ(first_rows("", 5, 80), "");
 }
 
-TEST(columns, are_as_many_as_fit) {
+TEST(columns, uses_as_many_columns_as_fit) {
   EXPECT_EQ(in_columns({}, 80), "");
   EXPECT_EQ(in_columns({"a", "bb", "c"}, 80), "a   bb  c\n");
   EXPECT_EQ(in_columns({"a", "bb", "c", "d"}, 6), "a   c\nbb  d\n");
@@ -561,18 +563,18 @@ TEST(text, columns_are_aligned_and_lines_have_no_trailing_blanks) {
             "längst  1000  y\n");
 }
 
-TEST(text, a_leader_with_the_released_program_is_who_the_level_waits_for) {
+TEST(text, a_leader_on_the_first_release_is_shown_as_blocking_the_feature_level) {
   auto a = good();
   a.set_node(2);
   a.mutable_status()->set_leader(2);
   EXPECT_THAT(text_of(a, "cluster status"), HasSubstr("until node 2 is updated\n"));
   EXPECT_EQ(shown(a, "cluster status")["result"]["behind"], unordered_json::parse("[2]"));
-  a.mutable_status()->set_voters(5);  // which that program does not know
+  a.mutable_status()->set_voters(5);  // the first release does not set this field
   EXPECT_THAT(text_of(a, "cluster status"), Not(HasSubstr("is updated")));
   EXPECT_EQ(shown(a, "cluster status")["result"]["behind"], unordered_json::array());
 }
 
-TEST(text, cluster_status_says_why_a_member_does_not_vote) {
+TEST(text, cluster_status_explains_why_a_member_does_not_vote) {
   auto a = good();
   auto& s = *a.mutable_status();
   s.set_commit_index(1000);
@@ -589,7 +591,7 @@ TEST(text, cluster_status_says_why_a_member_does_not_vote) {
     return shown(a, "cluster status")["result"]["nodes"][i]["no_vote"];
   };
   add("leader", "ready", 1000);
-  EXPECT_THAT(text_of(a, "cluster status"), Not(HasSubstr("NO VOTE"))) << "all do";
+  EXPECT_THAT(text_of(a, "cluster status"), Not(HasSubstr("NO VOTE"))) << "all members vote";
   add("learner", "ready", 1000);
   add("learner", "ready", 10);
   add("learner", "unreachable", 1000);
@@ -616,7 +618,7 @@ TEST(text, the_prompt_shows_node_role_and_term) {
   EXPECT_EQ(prompt_of(result_of(make_error(errc::timeout, ""))), "blixard> ");
 }
 
-TEST(json_event, a_fatal_exit_is_one_line_whatever_the_message) {
+TEST(json_event, a_fatal_event_is_valid_json_for_any_message) {
   const auto e = unordered_json::parse(fatal_event(12, "disk \"x\"\nfull"));
   EXPECT_EQ(e["event"], "fatal");
   EXPECT_EQ(e["code"], 12);

@@ -1,4 +1,5 @@
-// Claims about the command line's grammar: words, commands, flags, help, completion, suggestions.
+// Tests the command-line grammar: word splitting, commands, flags, help, completion and
+// suggestions.
 #include <algorithm>
 #include <set>
 #include <sstream>
@@ -62,7 +63,7 @@ TEST(words, split_like_a_shell) {
   }
 }
 
-TEST(words, what_is_open_at_the_end_is_an_error) {
+TEST(words, an_unclosed_quote_or_escape_is_an_error) {
   for (const std::string line : {"'a", "\"a", "a\\", "kv put k \"x'", "# set up\rkv put a 1\r"}) {
     const auto got = split_words(line);
     ASSERT_FALSE(got) << line;
@@ -71,7 +72,7 @@ TEST(words, what_is_open_at_the_end_is_an_error) {
   }
 }
 
-TEST(words, quoting_reads_back) {
+TEST(words, quoting_round_trips) {
   for (const std::string word :
        {"plain", "", "a b", "it's", "\"", "a'b\"c\\d", "#x", "tab\there", "new\nline", "-n", "ü"}) {
     const auto back = split_words(quote_word(word));
@@ -80,19 +81,19 @@ TEST(words, quoting_reads_back) {
   }
 }
 
-TEST(words, escaping_reads_back_behind_any_beginning) {
+TEST(words, escaping_round_trips_after_a_prefix) {
   for (const std::string word : {"plain", "two words", "it's", "a\"b", "back\\slash", "#hash"})
     EXPECT_EQ(*split_words("x" + escape_word(word)), strings{"x" + word});
 }
 
-TEST(parse, a_flags_value_is_text) {
+TEST(parse, flag_values_must_be_utf8) {
   const auto got = parse_command(strings{"vm", "create", "web", "--label", "a=\xff"});
   ASSERT_FALSE(got);
   EXPECT_EQ(got.error().message, "--label is not UTF-8");
   EXPECT_TRUE(parse_command(strings{"kv", "put", "\xff", "\xfe"})) << "keys and values are bytes";
 }
 
-TEST(parse, a_key_that_a_list_goes_on_behind_is_bytes) {
+TEST(parse, the_after_key_of_kv_list_may_be_binary) {
   const std::string key("a\xff\0", 3);
   const auto list = parse_command(strings{"kv", "list", "--after", key});
   ASSERT_TRUE(list) << list.error().message;
@@ -121,35 +122,36 @@ TEST(parse, words_that_only_look_like_flags_are_arguments) {
   EXPECT_EQ(parse("kv put k ''")->arg(1), "");
 }
 
-TEST(parse, watch_leaves_the_flags_of_what_it_watches_alone) {
+TEST(parse, watch_does_not_parse_the_flags_of_the_watched_command) {
   const auto w = parse("watch -n 1 vm logs web -n 5");
   ASSERT_TRUE(w) << w.error().message;
   EXPECT_EQ(w->value("-n"), "1");
   EXPECT_EQ(w->args, (strings{"vm", "logs", "web", "-n", "5"}));
 }
 
-TEST(parse, several_names_are_names_and_flags_stay_flags_behind_them) {
+TEST(parse, flags_are_recognised_after_several_names) {
   const auto s = parse("vm stop web db --force");
   ASSERT_TRUE(s) << s.error().message;
   EXPECT_EQ(s->args, (strings{"web", "db"}));
   EXPECT_TRUE(s->has("--force"));
-  EXPECT_TRUE(parse("vm stop --label tier=web")) << "a label stands for names";
+  EXPECT_TRUE(parse("vm stop --label tier=web")) << "a label can be given instead of names";
   EXPECT_EQ(parse("vm stop").error().message, "vm stop needs NAME");
 }
 
-TEST(parse, a_text_with_a_nul_character_is_refused_and_not_cut) {
+TEST(parse, text_with_a_nul_character_is_rejected_rather_than_truncated) {
   const auto got =
       parse_command(strings{"vm", "create", "web", "--command", std::string("a\0b", 3)});
   ASSERT_FALSE(got);
   EXPECT_EQ(got.error().code, errc::invalid_argument);
   EXPECT_EQ(got.error().message, "--command contains a NUL character");
-  EXPECT_TRUE(parse_command(strings{"kv", "put", "k", std::string("a\0b", 3)})) << "bytes";
+  EXPECT_TRUE(parse_command(strings{"kv", "put", "k", std::string("a\0b", 3)}))
+      << "values are bytes";
 }
 
 TEST(parse, every_command_takes_the_common_flags) {
   for (const auto& c : command_table()) {
     if (c.act != action::request) continue;
-    std::string line{c.example};  // behind "--" they would be another command's
+    std::string line{c.example};  // flags after "--" would belong to the nested command
     const auto inv =
         parse(line.insert(std::min(line.find(" -- "), line.size()), " -o json --timeout 2"));
     ASSERT_TRUE(inv) << c.name() << ": " << inv.error().message;
@@ -163,7 +165,7 @@ struct mistake {
   std::string hint;
 };
 
-TEST(parse, mistakes_name_the_nearest_right_word) {
+TEST(parse, errors_suggest_the_closest_valid_word) {
   const std::vector<mistake> cases{
       {"kv gte k", "unknown command kv gte", "did you mean kv get?"},
       {"mv list", "unknown command mv", "did you mean"},
@@ -216,7 +218,7 @@ TEST(parse, an_error_quotes_at_most_a_line) {
     const auto got = parse(line);
     ASSERT_FALSE(got);
     EXPECT_LE(got.error().message.size(), 160u) << got.error().message;
-    EXPECT_LE(got.error().hint.size(), 240u) << "the longest lists the verbs of `vm`";
+    EXPECT_LE(got.error().hint.size(), 240u) << "the longest hint lists the verbs of `vm`";
   }
 }
 
@@ -241,7 +243,7 @@ TEST(table, every_request_can_be_built_from_its_example) {
   }
 }
 
-/// Help wraps: its words, however they are broken into lines.
+/// Collapses whitespace, so that help text can be compared regardless of line wrapping.
 std::string on_one_line(const std::string& text) {
   std::istringstream words(text);
   std::string out;
@@ -275,9 +277,9 @@ TEST(help, no_line_is_longer_than_eighty_columns) {
   }
 }
 
-TEST(help, all_of_it_fits_a_screen) {
+TEST(help, the_overview_fits_on_one_screen) {
   const auto text = *help_text({});
-  EXPECT_LE(std::ranges::count(text, '\n'), 23) << text;  // and the prompt below it
+  EXPECT_LE(std::ranges::count(text, '\n'), 23) << text;  // leaves a row for the prompt
 }
 
 TEST(help, a_group_lists_its_commands_and_a_typo_is_caught) {
@@ -296,7 +298,7 @@ struct completion_case {
   completes live = completes::nothing;
 };
 
-TEST(complete, knows_what_can_come_next) {
+TEST(complete, offers_the_valid_next_words) {
   const std::vector<completion_case> cases{
       {"v", {"vm"}},
       {"vm st", {"start", "stop"}},
@@ -337,8 +339,9 @@ TEST(complete, knows_what_can_come_next) {
   }
 }
 
-TEST(complete, names_of_a_noun_come_from_its_own_list) {
-  // Whatever the grammar says of a group: it can be asked for its names.
+TEST(complete, resource_names_come_from_the_resources_list_command) {
+  // Every resource that the grammar marks as `listed` must have a list command that supplies its
+  // names.
   for (const auto& c : command_table())
     for (const auto& arg : c.args) {
       if (arg.kind != completes::listed) continue;
@@ -348,12 +351,12 @@ TEST(complete, names_of_a_noun_come_from_its_own_list) {
       EXPECT_EQ(list.value("--after").value_or(""), is_from_the_first ? "" : "da\x7f");
       EXPECT_TRUE(list.spec->build(list, {}).has_value()) << c.name();
       for (const std::string word :
-           {"", "db-", "\xd1\x80", "\xc3\x80", "\x01"})  // typed by mistake
+           {"", "db-", "\xd1\x80", "\xc3\x80", "\x01"})  // includes invalid names
         EXPECT_TRUE(build::list_of({.word = word, .live = arg.kind, .group = arg.choices}).spec);
     }
 }
 
-TEST(complete, the_word_is_what_was_meant_and_not_how_it_was_typed) {
+TEST(complete, the_word_to_complete_is_unquoted) {
   EXPECT_EQ(complete_line("kv get app\\ l").word, "app l");
   EXPECT_EQ(complete_line("kv get 'app l'").word, "app l");
   EXPECT_EQ(complete_line("kv get \"a\"\\#").word, "a#");
@@ -370,14 +373,14 @@ TEST(complete, the_first_word_offers_every_group_and_tool_once) {
     EXPECT_TRUE(names.contains(name)) << name;
 }
 
-TEST(complete, what_candidates_share_is_inserted) {
+TEST(complete, finds_the_common_prefix_of_the_candidates) {
   EXPECT_EQ(common_prefix({}), "");
   EXPECT_EQ(common_prefix({"start", "stop"}), "st");
   EXPECT_EQ(common_prefix({"web", "web-2"}), "web");
   EXPECT_EQ(common_prefix({"a", "b"}), "");
 }
 
-TEST(exit_code, every_code_has_the_documented_one) {
+TEST(exit_code, each_error_code_has_the_documented_exit_code) {
   const std::vector<std::pair<errc, int>> cases{{errc::ok, 0},
                                                 {errc::quota_exceeded, 1},
                                                 {errc::overloaded, 1},
@@ -397,7 +400,7 @@ TEST(exit_code, every_code_has_the_documented_one) {
                                                 {errc::internal, 7},
                                                 {errc::unplaceable, 8}};
   for (const auto& [code, exit] : cases) EXPECT_EQ(ctl_exit_code(code), exit) << to_string(code);
-  // Whatever is unknown exits 7, and nothing else does.
+  // Exit code 7 is used for all unknown outcomes, and only for them.
   for (int i = 0; i < errc_count; ++i) {
     const auto code = static_cast<errc>(i);
     EXPECT_EQ(ctl_exit_code(code) == 7, outcome_of(code) == outcome::info) << to_string(code);

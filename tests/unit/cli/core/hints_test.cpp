@@ -1,8 +1,9 @@
-// A hint that names a command names one that can be typed as it stands: all texts of the program
-// are looked at, `vm list` in backquotes as well as 'vm list' in single ones, and read by the
-// grammar itself. What a text gets while the program runs ("`vm show " + name + "`") counts as a
-// word. The documents are held to the same, and apps/manual/how-to/troubleshooting.md to the
-// program's own words.
+// Checks that every command mentioned in a message or document is valid.
+//
+// The tests extract all string literals from the sources and parse each quoted command (`vm list`
+// or 'vm list') with the real grammar. A value inserted at run time ("`vm show " + name + "`")
+// counts as one word. Commands in the documents are checked in the same way. In addition, the
+// messages quoted in apps/manual/how-to/troubleshooting.md must exist in the program.
 #include <algorithm>
 #include <cctype>
 #include <filesystem>
@@ -22,8 +23,8 @@ struct source_text {
   std::ptrdiff_t line = 0;
 };
 
-/// The string literals of a source file. Those that stand behind each other, or that are added to
-/// each other with something in between, are one text.
+/// Extracts the string literals of a source file. Literals that are adjacent, or concatenated with
+/// an expression between them, are joined into one text.
 class literals {
  public:
   explicit literals(std::string_view code) : code_(code) {}
@@ -49,7 +50,7 @@ class literals {
     for (; at_ < code_.size(); ++at_) {
       if (begins("//")) at_ = std::min(code_.find('\n', at_), code_.size() - 1);
       if (begins("'\"'") || begins("'\\''"))
-        at_ += begins("'\"'") ? 2 : 3;  // a character
+        at_ += begins("'\"'") ? 2 : 3;  // a character literal
       else if (code_[at_] == '"')
         return true;
     }
@@ -62,8 +63,8 @@ class literals {
     ++at_;
     return out;
   }
-  /// What stands for the code up to the next literal, which at_ is moved to; nothing: the text
-  /// ends.
+  /// If the text continues in another literal, moves at_ there and returns a placeholder for the
+  /// code in between. Returns nullopt if the text ends here.
   std::optional<std::string> goes_on() {
     const auto next = code_.find('"', at_);
     if (next == std::string_view::npos) return std::nullopt;
@@ -84,7 +85,8 @@ bool is_resource(const std::string& word) {
   return std::ranges::any_of(command_table(), [&](const auto& c) { return c.group == word; });
 }
 
-/// What is wrong with a command that a text names; empty: nothing, or it is none.
+/// Returns the parse error of a quoted command. The result is empty if the command is valid or the
+/// text is not a command.
 std::string fault_of(const std::string& quoted) {
   const auto words = split_words(quoted);
   if (!words || words->size() < 2 || !is_resource((*words)[0])) return {};
@@ -92,7 +94,8 @@ std::string fault_of(const std::string& quoted) {
   return parsed ? std::string{} : parsed.error().message;
 }
 
-/// What stands between two `quote`s of a text. An apostrophe within a word is none.
+/// Returns the substrings of `text` that are enclosed in `quote`. An apostrophe inside a word is
+/// not a quote.
 strings quoted_in(const std::string& text, char quote) {
   const auto in_word = [&](std::size_t at) {
     return at < text.size() && std::isalnum(static_cast<unsigned char>(text[at])) != 0;
@@ -109,11 +112,12 @@ strings quoted_in(const std::string& text, char quote) {
   return out;
 }
 
-/// Answers of the state machine are remembered for who repeats a command, on all nodes alike: what
-/// the first release says stays as it is.
+/// This hint is exempt. The state machine stores its answers for retried commands, and they must be
+/// identical on all nodes, so the first release's wording cannot change.
 constexpr std::string_view for_ever = "choose another name, or see `vm show`";
 
-/// "`vm delete` takes an operator" advises nothing: the command has to exist, and no more.
+/// Returns true for permission errors such as "`vm delete` requires the operator role". They name a
+/// command without suggesting it, so the command must exist but may lack its arguments.
 bool names_what_is_refused(const std::filesystem::path& file, const std::string& text) {
   const strings judges{"required_permissions.cpp", "access.cpp", "policies.cpp", "restores.cpp",
                        "tokens.cpp"};
@@ -121,7 +125,7 @@ bool names_what_is_refused(const std::filesystem::path& file, const std::string&
          std::ranges::find(judges, file.filename().string()) != judges.end();
 }
 
-TEST(hints, name_commands_that_can_be_typed) {
+TEST(hints, mention_only_valid_commands) {
   namespace fs = std::filesystem;
   int seen = 0;
   for (const std::string directory : {"runtime", "actors", "apps"})
@@ -139,10 +143,10 @@ TEST(hints, name_commands_that_can_be_typed) {
             seen += command.find(' ') != std::string::npos ? 1 : 0;
           }
     }
-  EXPECT_GT(seen, 15) << "are the sources there?";
+  EXPECT_GT(seen, 15) << "too few commands found; are the sources missing?";
 }
 
-TEST(hints, a_command_that_cannot_be_typed_is_noticed) {
+TEST(hints, an_invalid_command_is_detected) {
   const auto texts = literals(
                          "// \"no\n"
                          R"(
@@ -168,7 +172,7 @@ std::string text_of_file(const std::filesystem::path& path) {
   return {std::istreambuf_iterator<char>(in), {}};
 }
 
-/// What a document has in backquotes, and the commands in its blocks.
+/// Returns the inline code spans of a document and the blixard commands in its code blocks.
 strings code_in(const std::string& page) {
   strings out;
   std::string text;
@@ -186,8 +190,8 @@ strings code_in(const std::string& page) {
   return out;
 }
 
-/// As fault_of, of what may be typed in a terminal, too. A document may leave arguments out, as in
-/// `vm create`.
+/// Like parse_error_of, but also accepts a leading program name. A document may omit arguments, as
+/// in `vm create`.
 std::string fault_in_document(std::string code) {
   for (const std::string program : {"blixard ", "ctl "})
     if (code.starts_with(program)) code.erase(0, program.size());
@@ -196,7 +200,7 @@ std::string fault_in_document(std::string code) {
   return fault.find(" needs ") == std::string::npos ? fault : "";
 }
 
-TEST(documents, name_commands_that_can_be_typed) {
+TEST(documents, mention_only_valid_commands) {
   namespace fs = std::filesystem;
   const fs::path root{BLIXARD_SOURCES};
   std::vector<fs::path> pages{root / "README.md", root / "metrics/alerts/rules.yml"};
@@ -216,7 +220,7 @@ TEST(documents, name_commands_that_can_be_typed) {
   EXPECT_EQ(fault_in_document("vm create"), "");
 }
 
-/// All texts of the program, one per line.
+/// Returns all string literals of the program, one per line.
 std::string program_texts() {
   namespace fs = std::filesystem;
   std::string out;
@@ -228,9 +232,9 @@ std::string program_texts() {
   return out;
 }
 
-/// The page names a symptom as **`words of the program`**; N, NAME and FILE stand for what they
-/// get.
-TEST(documents, say_of_troubles_what_the_program_says) {
+/// The page quotes each symptom as **`message`**. N, NAME and FILE are placeholders for run-time
+/// values.
+TEST(documents, troubleshooting_quotes_real_messages) {
   const auto page = text_of_file(BLIXARD_SOURCES "/apps/manual/how-to/troubleshooting.md");
   const auto said = program_texts();
   const std::regex symptom{R"(\*\*`([^`]+)`\*\*)"};
@@ -241,12 +245,12 @@ TEST(documents, say_of_troubles_what_the_program_says) {
     for (std::sregex_token_iterator part{words.begin(), words.end(), filled_in, -1}, last;
          part != last; ++part)
       EXPECT_NE(said.find(part->str()), std::string::npos)
-          << "the program does not say \"" << *part << "\": " << words;
+          << "no message of the program contains \"" << *part << "\": " << words;
   }
   EXPECT_GT(seen, 40);
 }
 
-TEST(documents, say_of_each_alert_what_to_do) {
+TEST(documents, troubleshooting_covers_every_alert) {
   const auto page = text_of_file(BLIXARD_SOURCES "/apps/manual/how-to/troubleshooting.md");
   const auto rules = text_of_file(BLIXARD_SOURCES "/metrics/alerts/rules.yml");
   const std::regex alert{R"(- alert: (\w+))"};

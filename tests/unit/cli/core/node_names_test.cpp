@@ -1,4 +1,4 @@
-// Claims about nodes by name: as arguments, and in what people read.
+// Tests node names, both as command arguments and in text output.
 #include "runtime/cli/core/node_names.hpp"
 
 #include <gmock/gmock.h>
@@ -20,13 +20,13 @@ node_names some() {
   return out;
 }
 
-TEST(node_names, of_a_node_that_was_given_none_is_its_number) {
+TEST(node_names, an_unnamed_node_is_shown_by_its_id) {
   EXPECT_EQ(some().of(1), "1");
   EXPECT_EQ(some().of(2), "rack-7");
   EXPECT_EQ(some().of(9), "9");
 }
 
-TEST(node_names, stand_wherever_a_node_is_wanted) {
+TEST(node_names, are_accepted_wherever_a_node_id_is) {
   for (const std::string line : {"node drain rack-7", "vm move web --to rack-7", "node show Rack-7",
                                  "vm list --node rack-7", "disk list --node=rack-7"}) {
     auto inv = command(line);
@@ -40,12 +40,12 @@ TEST(node_names, stand_wherever_a_node_is_wanted) {
   ASSERT_TRUE(put_numbers(some(), usual));
   EXPECT_EQ(usual.arg(0), "5");
   EXPECT_FALSE(names_a_node(command("node show 2")));
-  EXPECT_FALSE(names_a_node(command("vm show rack-7"))) << "that is a VM";
-  EXPECT_FALSE(names_a_node(command("vm set web --node any"))) << "that is none";
+  EXPECT_FALSE(names_a_node(command("vm show rack-7"))) << "the argument is a VM name";
+  EXPECT_FALSE(names_a_node(command("vm set web --node any"))) << "'any' is not a node name";
   EXPECT_TRUE(names_a_node(command("watch vm list --node rack-7")));
 }
 
-TEST(node_names, that_read_as_the_number_of_another_node_do_not_count) {
+TEST(node_names, a_name_that_looks_like_another_nodes_id_is_ignored) {
   node_names names;
   names.add(3, "2");
   names.add(4, "node-2");
@@ -54,13 +54,13 @@ TEST(node_names, that_read_as_the_number_of_another_node_do_not_count) {
   EXPECT_EQ(names.id_of("node-2"), 2U);
 }
 
-TEST(node_names, are_needed_beforehand_by_commands_that_speak_before_they_end) {
+TEST(node_names, are_fetched_first_by_commands_that_print_while_running) {
   for (const char* line : {"watch vm list", "vm logs web --follow", "node drain 1"})
     EXPECT_TRUE(tells_of_nodes_meanwhile(command(line))) << line;
   EXPECT_FALSE(tells_of_nodes_meanwhile(command("kv get k")));
 }
 
-TEST(node_names, that_are_nobodys_or_of_two_are_refused) {
+TEST(node_names, unknown_or_ambiguous_names_are_rejected) {
   auto none = command("node drain rack-8");
   EXPECT_EQ(put_numbers(some(), none).error().code, errc::not_found);
   auto two = command("node drain twin");
@@ -70,7 +70,7 @@ TEST(node_names, that_are_nobodys_or_of_two_are_refused) {
   EXPECT_THAT(both.error().message, HasSubstr("nodes 3 and 4"));
 }
 
-TEST(node_names, stand_in_sentences_that_nodes_have_written) {
+TEST(node_names, replace_ids_in_messages_from_nodes) {
   EXPECT_EQ(some().in("node 2 is full, node 1 is not; see `node list`"),
             "node rack-7 is full, node 1 is not; see `node list`");
   EXPECT_EQ(some().in("on node 2"), "on node rack-7");
@@ -84,7 +84,7 @@ TEST(node_names, stand_in_sentences_that_nodes_have_written) {
   EXPECT_THAT(render_failure(r, &inv), HasSubstr("is pinned to node rack-7"));
 }
 
-TEST(node_names, are_what_people_read_and_programs_go_on_reading_numbers) {
+TEST(node_names, text_output_uses_names_and_json_keeps_ids) {
   auto a = test::good();
   *a.mutable_vm() = test::sample_vm();
   auto inv = command("vm show web");

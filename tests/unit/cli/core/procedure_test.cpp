@@ -1,4 +1,5 @@
-// Claims about commands that are several requests: several VMs, lists of many pages, questions.
+// Tests commands that need several requests: actions on several VMs, paginated lists and
+// confirmation prompts.
 #include "runtime/cli/core/procedure.hpp"
 
 #include <gmock/gmock.h>
@@ -21,25 +22,8 @@ pb::VmAction action_of(const request& r) {
   EXPECT_TRUE(c.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
   return c.vm_action();
 }
-pb::Query query_of(const request& r) {
-  pb::Query q;
-  EXPECT_TRUE(q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
-  return q;
-}
 
-void add_vm(pb::Answer& a, const std::string& name, const std::string& tier = "web",
-            std::uint64_t node = 1) {
-  auto& vm = *a.mutable_vms()->add_vms();
-  vm.mutable_spec()->set_name(name);
-  vm.mutable_spec()->set_tenant("default");
-  auto& label = *vm.mutable_spec()->add_labels();
-  label.set_key("tier");
-  label.set_value(tier);
-  vm.set_node(node);
-  vm.set_phase(pb::PHASE_RUNNING);
-}
-
-/// Refuses "gone", does the rest.
+/// A fake node that fails for the VM "gone" and reports every other VM as stopped.
 pb::Answer obey(const request& r) {
   pb::Answer a;
   const auto action = action_of(r);
@@ -54,7 +38,7 @@ pb::Answer obey(const request& r) {
   return a;
 }
 
-TEST_F(procedure_test, each_of_several_vms_is_tried_and_the_first_failure_is_that_of_all) {
+TEST_F(procedure_test, every_vm_is_tried_and_the_first_failure_is_the_overall_result) {
   const auto r = run("vm stop a gone b a", obey);
   EXPECT_EQ(r.failure.code, errc::not_found);
   ASSERT_EQ(r.each->size(), 3u) << "a name that is given twice is one VM";
@@ -68,24 +52,24 @@ TEST_F(procedure_test, each_of_several_vms_is_tried_and_the_first_failure_is_tha
   EXPECT_EQ(out["result"]["vms"][2]["result"]["phase"], "stopped");
 }
 
-TEST_F(procedure_test, a_single_name_is_answered_as_ever) {
+TEST_F(procedure_test, a_single_name_gives_a_single_result) {
   const auto r = run("vm stop a", obey);
   EXPECT_FALSE(r.each);
   EXPECT_EQ(nlohmann::json::parse(render_json(r, &inv))["result"]["name"], "a");
 }
 
-TEST_F(procedure_test, no_more_than_32_commands_are_under_way) {
+TEST_F(procedure_test, at_most_32_commands_are_in_flight) {
   std::string line = "vm stop";
   for (int i = 0; i < 100; ++i) line += " v" + std::to_string(i);
   EXPECT_EQ(run(line, obey).each->size(), 100u);
   EXPECT_EQ(most_open, 32u);
 }
 
-TEST_F(procedure_test, a_label_stands_for_the_vms_that_have_it_also_where_the_leader_ignores_it) {
+TEST_F(procedure_test, a_label_selects_matching_vms_even_if_the_leader_ignores_the_filter) {
   std::vector<std::string> stopped;
   const auto r = run("vm stop --label tier=web", [&](const request& q) {
     if (q.kind == frame_kind::query) {
-      pb::Answer a;  // of the first release: all VMs, whatever was asked
+      pb::Answer a;  // like the first release: ignores the filter and returns all VMs
       EXPECT_EQ(query_of(q).vm_list().tenant(), "default");
       add_vm(a, "a");
       add_vm(a, "precious", "db");
@@ -97,10 +81,10 @@ TEST_F(procedure_test, a_label_stands_for_the_vms_that_have_it_also_where_the_le
   });
   EXPECT_TRUE(r.ok());
   EXPECT_EQ(stopped, (std::vector<std::string>{"a", "b"}));
-  EXPECT_TRUE(questions.empty()) << "only a deletion is asked for";
+  EXPECT_TRUE(questions.empty()) << "only deletion needs confirmation";
 }
 
-TEST_F(procedure_test, a_label_reaches_beyond_the_first_page) {
+TEST_F(procedure_test, a_label_selects_vms_beyond_the_first_page) {
   const auto r = run("vm start --label tier", [&](const request& q) {
     if (q.kind != frame_kind::query) return obey(q);
     pb::Answer a;
@@ -113,29 +97,29 @@ TEST_F(procedure_test, a_label_reaches_beyond_the_first_page) {
   EXPECT_EQ(r.each->size(), 2u);
 }
 
-TEST_F(procedure_test, where_not_all_vms_can_be_seen_none_is_touched) {
+TEST_F(procedure_test, no_vm_is_changed_if_the_list_is_incomplete) {
   const auto r = run("vm delete --label tier --yes", [&](const request& q) {
     EXPECT_EQ(q.kind, frame_kind::query);
     pb::Answer a;
     add_vm(a, "a");
-    a.mutable_vms()->set_truncated(true);  // and nobody says how to go on
+    a.mutable_vms()->set_truncated(true);  // without a cursor for the next page
     return a;
   });
   EXPECT_EQ(r.failure.code, errc::too_large);
 }
 
-TEST_F(procedure_test, several_vms_are_deleted_when_somebody_says_yes) {
+TEST_F(procedure_test, deleting_several_vms_needs_confirmation) {
   EXPECT_EQ(run("vm delete a b", obey, false).failure.code, errc::cancelled);
   EXPECT_THAT(questions.at(0), HasSubstr("Delete a, b, with their disks?"));
   EXPECT_TRUE(run("vm delete a b", obey, true).ok());
   questions.clear();
   EXPECT_TRUE(run("vm delete a b --yes", obey, false).ok());
-  EXPECT_TRUE(run("vm delete a", obey, false).ok()) << "one that was named";
+  EXPECT_TRUE(run("vm delete a", obey, false).ok()) << "a single named VM needs no confirmation";
   EXPECT_TRUE(run("vm delete a b", obey, false, caller::program).ok());
   EXPECT_TRUE(questions.empty());
 }
 
-TEST_F(procedure_test, a_person_is_asked_before_all_vms_with_a_label_are_deleted) {
+TEST_F(procedure_test, deleting_by_label_needs_confirmation) {
   const auto node = [&](const request& q) {
     pb::Answer a;
     EXPECT_EQ(q.kind, frame_kind::query) << "nothing is deleted";
@@ -146,7 +130,7 @@ TEST_F(procedure_test, a_person_is_asked_before_all_vms_with_a_label_are_deleted
   EXPECT_THAT(questions.at(0), HasSubstr("Delete a, with its disk?"));
 }
 
-TEST_F(procedure_test, a_person_is_asked_before_a_disk_is_deleted_with_its_vm) {
+TEST_F(procedure_test, deleting_a_vm_with_a_disk_needs_confirmation) {
   const auto node = [&](const request& q) {
     pb::Answer list;
     add_vm(list, "db");
@@ -161,7 +145,7 @@ TEST_F(procedure_test, a_person_is_asked_before_a_disk_is_deleted_with_its_vm) {
   EXPECT_THAT(questions.at(1), HasSubstr("Delete db, and keep its disk?"));
   const auto r = run("vm delete db", node, true);
   EXPECT_TRUE(r.ok());
-  EXPECT_EQ(r.each, nullptr) << "answered as ever";
+  EXPECT_EQ(r.each, nullptr) << "a single VM gives a single result";
   EXPECT_EQ(r.answer->vm().spec().name(), "db");
   questions.clear();
   EXPECT_TRUE(run("vm delete db --yes", node, false).ok());
@@ -169,7 +153,7 @@ TEST_F(procedure_test, a_person_is_asked_before_a_disk_is_deleted_with_its_vm) {
   EXPECT_TRUE(questions.empty());
 }
 
-TEST_F(procedure_test, a_person_hears_which_disks_stay_when_their_vm_is_deleted) {
+TEST_F(procedure_test, the_delete_prompt_lists_the_disks_that_are_kept) {
   std::uint32_t level = 2;
   bool has_own = true;
   const auto node = [&](const request& q) {
@@ -190,12 +174,12 @@ TEST_F(procedure_test, a_person_hears_which_disks_stay_when_their_vm_is_deleted)
   has_own = false;
   EXPECT_TRUE(run("vm delete db", node, false).ok()) << "nothing is lost";
   EXPECT_EQ(questions.size(), 1U);
-  level = 1;  // a member has the program of the release before, which deletes it
+  level = 1;  // a member runs the previous release, which deletes attached disks too
   EXPECT_EQ(run("vm delete db", node, false).failure.code, errc::cancelled);
   EXPECT_THAT(questions.at(1), ::testing::EndsWith("Delete db, with its disk?"));
 }
 
-TEST_F(procedure_test, the_time_that_a_person_takes_to_answer_is_not_the_commands) {
+TEST_F(procedure_test, time_at_a_prompt_does_not_count_towards_the_timeout) {
   thinks_ms = 3'600'000;
   std::string line = "vm delete";
   for (int i = 0; i < 100; ++i) line += " v" + std::to_string(i);
@@ -211,12 +195,14 @@ TEST_F(procedure_test, the_time_that_a_person_takes_to_answer_is_not_the_command
   EXPECT_EQ(left_ms, 10'000u);
 }
 
-TEST_F(procedure_test, names_and_labels_exclude_each_other) {
-  const auto nobody = [](const request&) -> pb::Answer { throw std::logic_error("asked"); };
+TEST_F(procedure_test, names_and_labels_are_mutually_exclusive) {
+  const auto nobody = [](const request&) -> pb::Answer {
+    throw std::logic_error("unexpected request");
+  };
   EXPECT_EQ(run("vm stop a --label x", nobody).failure.code, errc::invalid_argument);
 }
 
-TEST_F(procedure_test, a_vm_is_paused_when_it_stands_still_and_a_program_hears_at_once) {
+TEST_F(procedure_test, pause_waits_for_the_vm_unless_the_caller_is_a_program) {
   int looks = 0;
   const auto node = [&](const request& q) {
     pb::Answer a;
@@ -228,14 +214,14 @@ TEST_F(procedure_test, a_vm_is_paused_when_it_stands_still_and_a_program_hears_a
   };
   const auto r = run("vm pause web", node);
   EXPECT_EQ(phase_of(r), "paused");
-  EXPECT_EQ(r.index, log_index{7}) << "that of the command";
+  EXPECT_EQ(r.index, log_index{7}) << "the index is the command's, not the poll's";
   EXPECT_EQ(looks, 3);
   looks = 0;
   EXPECT_EQ(phase_of(run("vm pause web", node, true, caller::program)), "running");
   EXPECT_EQ(looks, 0);
 }
 
-TEST_F(procedure_test, a_pause_that_does_not_come_ends_in_time) {
+TEST_F(procedure_test, pause_times_out_if_the_vm_keeps_running) {
   const auto r = run("vm pause web --timeout 2", [](const request&) {
     pb::Answer a;
     a.mutable_vm()->set_phase(pb::PHASE_RUNNING);
@@ -246,7 +232,7 @@ TEST_F(procedure_test, a_pause_that_does_not_come_ends_in_time) {
   EXPECT_LE(now_ms, 3100u);
 }
 
-TEST_F(procedure_test, a_sorted_list_has_all_pages_in_that_order) {
+TEST_F(procedure_test, a_sorted_list_is_sorted_across_all_pages) {
   const auto r = run("vm list --sort node --limit 2", [&](const request& q) {
     pb::Answer a;
     const bool first = query_of(q).vm_list().after().empty();
@@ -262,7 +248,8 @@ TEST_F(procedure_test, a_sorted_list_has_all_pages_in_that_order) {
   EXPECT_EQ(out["truncated"], true);
 }
 
-/// A node that has 110,000 VMs, told by 10,000; the later its name, the more memory a VM has.
+/// A fake node with 110,000 VMs, in pages of 10,000. The higher a VM's number, the more memory it
+/// has.
 pb::Answer many_vms(const request& q) {
   const auto after = query_of(q).vm_list().after();
   const int from = after.empty() ? 0 : std::stoi(after.substr(9)) + 1;
@@ -279,7 +266,7 @@ pb::Answer many_vms(const request& q) {
   return a;
 }
 
-TEST_F(procedure_test, a_sorted_list_begins_with_the_first_of_all_vms_and_goes_on_behind_them) {
+TEST_F(procedure_test, a_sorted_list_is_paginated_in_sort_order) {
   std::vector<std::string> names;
   std::string after;
   for (int page = 0; page < 2; ++page) {
@@ -296,8 +283,10 @@ TEST_F(procedure_test, a_sorted_list_begins_with_the_first_of_all_vms_and_goes_o
   EXPECT_EQ(last.answer->vms().next(), "");
 }
 
-TEST_F(procedure_test, what_a_sorted_list_does_not_understand_is_refused_before_anybody_is_asked) {
-  const auto nobody = [](const request&) -> pb::Answer { throw std::logic_error("asked"); };
+TEST_F(procedure_test, invalid_list_arguments_are_rejected_before_any_request) {
+  const auto nobody = [](const request&) -> pb::Answer {
+    throw std::logic_error("unexpected request");
+  };
   for (const std::string line :
        {"vm list --sort node --after default/web", "vm list --sort node --limit x",
         "vm list --sort node --after x/default/web", "disk list --after web",
@@ -305,13 +294,13 @@ TEST_F(procedure_test, what_a_sorted_list_does_not_understand_is_refused_before_
     EXPECT_EQ(run(line, nobody).failure.code, errc::invalid_argument) << line;
 }
 
-TEST_F(procedure_test, more_vms_than_somebody_can_oversee_are_not_told_apart_by_a_label) {
+TEST_F(procedure_test, a_label_that_matches_too_many_vms_is_rejected) {
   const auto r = run("vm stop --label !x", many_vms);
   EXPECT_EQ(r.failure.code, errc::too_large);
   EXPECT_EQ(r.failure.message, "more than 100000 VMs have these labels");
 }
 
-TEST_F(procedure_test, disks_are_those_of_vms_of_none_and_what_nodes_have_set_aside) {
+TEST_F(procedure_test, disk_list_includes_attached_unattached_and_set_aside_disks) {
   const auto node = [](const request& q) {
     pb::Answer a;
     if (query_of(q).has_disk_list()) {
@@ -343,12 +332,12 @@ TEST_F(procedure_test, disks_are_those_of_vms_of_none_and_what_nodes_have_set_as
   EXPECT_THAT(text, ContainsRegex("\ndata +- +- +- +no VM's\n"));
   EXPECT_THAT(text, ContainsRegex("\nweb +web +1G +1 +in use\n"));
   EXPECT_THAT(text, ContainsRegex("\n6b6b[-0-9a-f]+ +old +3M +2 +disk set aside\n"));
-  EXPECT_THAT(text, HasSubstr("'disk delete DISK'")) << "the column that has the id";
+  EXPECT_THAT(text, HasSubstr("'disk delete DISK'")) << "the hint names the column with the ID";
   const auto with_ids = render_text(run("disk list --wide", node), inv);
   EXPECT_THAT(with_ids, HasSubstr("'disk delete ID'"));
   EXPECT_THAT(with_ids, ContainsRegex("\n6464[-0-9a-f]+ +web +web +1G +1 +in use\n"));
   EXPECT_THAT(with_ids, ContainsRegex("\n6b6b[-0-9a-f]+ +- +old +3M +2 +disk set aside\n"));
-  EXPECT_EQ(render_text(r, inv, any_width), with_ids) << "for scripts";
+  EXPECT_EQ(render_text(r, inv, any_width), with_ids) << "scripts get the wide format";
   const auto disks = nlohmann::json::parse(render_json(r, &inv))["result"]["disks"];
   EXPECT_EQ(disks[0]["name"], "data");
   EXPECT_EQ(disks[1]["copies"], nlohmann::json::parse(R"([{"node":1,"state":"sync"}])"));
@@ -370,7 +359,7 @@ TEST_F(procedure_test, disks_are_those_of_vms_of_none_and_what_nodes_have_set_as
   EXPECT_EQ(rest["next"], "");
 }
 
-TEST_F(procedure_test, a_copy_that_was_set_aside_of_a_disk_in_use_is_one_of_its_copies) {
+TEST_F(procedure_test, a_set_aside_replica_is_listed_with_its_disk) {
   const auto r = run("disk list", [](const request& q) {
     pb::Answer a;
     if (query_of(q).has_node_list()) {
@@ -391,7 +380,7 @@ TEST_F(procedure_test, a_copy_that_was_set_aside_of_a_disk_in_use_is_one_of_its_
             nlohmann::json::parse(R"([{"node":1,"state":"sync"},{"node":2,"state":"set aside"}])"));
 }
 
-TEST_F(procedure_test, a_list_says_when_a_node_has_set_aside_more_than_it_lists) {
+TEST_F(procedure_test, disk_list_is_truncated_if_a_node_reaches_the_set_aside_limit) {
   for (const auto listed : {limits::kept_files_max - 1, limits::kept_files_max}) {
     const auto r = run("disk list", [&](const request& q) {
       pb::Answer a;
@@ -409,235 +398,7 @@ TEST_F(procedure_test, a_list_says_when_a_node_has_set_aside_more_than_it_lists)
   }
 }
 
-TEST_F(procedure_test, a_drain_says_what_stays_and_does_not_wait_for_it) {
-  int others = 0;
-  int drained = 0;
-  const auto node = [&](const request& q) {
-    pb::Answer a;
-    if (q.kind == frame_kind::command) {
-      ++drained;
-      a.mutable_nodes()->add_nodes()->set_id(1);
-    } else if (query_of(q).has_cluster_status()) {
-      for (int id = 1; id <= 1 + others; ++id) {
-        auto& m = *a.mutable_status()->add_members();
-        m.set_id(static_cast<std::uint64_t>(id));
-        m.set_role(id == 1 ? "leader" : "learner");
-        m.set_state("ready");
-      }
-    } else if (query_of(q).has_vm_list() && drained == 0) {
-      add_vm(a, "web");
-      add_vm(a, "db", "db", 2);
-      auto& db = *a.mutable_vms()->mutable_vms(1);
-      db.set_desired(pb::DESIRED_STOPPED);  // no copy moves then
-      for (const std::uint64_t id : {1, 2}) {
-        if (db.disks().empty()) db.add_disks();
-        db.mutable_disks(0)->add_copies()->set_node(id);
-      }
-    }
-    return a;
-  };
-  EXPECT_THAT(run("node drain 1", node).failure.message,
-              AllOf(HasSubstr("web cannot leave node 1: no other node is available"),
-                    HasSubstr("copies of disks of db cannot leave")));
-  others = 1;
-  EXPECT_THAT(run("node drain 1", node).failure.message, Not(HasSubstr("web")));
-  EXPECT_EQ(drained, 0);
-  EXPECT_TRUE(run("node drain 1 --leave", node).ok());
-  EXPECT_EQ(drained, 1);
-  EXPECT_THAT(notes.back(), HasSubstr("copies of disks of db"));
-}
-
-TEST_F(procedure_test, a_drain_waits_for_the_vm_that_tests_a_backup) {
-  int looks = 0;
-  const auto node = [&](const request& q) {
-    pb::Answer a;
-    if (q.kind == frame_kind::command) {
-      a.mutable_nodes()->add_nodes()->set_id(1);
-    } else if (query_of(q).has_vm_list() && ++looks <= 3) {
-      add_vm(a, "backup-test-7");
-      a.mutable_vms()->mutable_vms(0)->mutable_test()->set_of("db");
-    }
-    return a;
-  };
-  EXPECT_TRUE(run("node drain 1", node).ok());
-  EXPECT_EQ(looks, 4);
-}
-
-/// A node with `web` on it, of three; whether another one could take it is said by `fits`.
-pb::Answer answer_of_drained(const request& q, bool fits) {
-  pb::Answer a;
-  if (q.kind == frame_kind::command) {
-    a.mutable_nodes()->add_nodes()->set_id(1);
-  } else if (query_of(q).has_cluster_status()) {
-    for (const std::uint64_t id : {1, 2, 3}) {
-      auto& m = *a.mutable_status()->add_members();
-      m.set_id(id);
-      m.set_role("follower");
-      m.set_state("ready");
-    }
-  } else if (query_of(q).has_vm_list()) {
-    add_vm(a, "web");
-  } else if (query_of(q).has_node_show()) {
-    a.mutable_nodes()->add_nodes()->set_name("as it is now");
-  } else if (query_of(q).has_vm_explain()) {
-    EXPECT_TRUE(query_of(q).vm_explain().elsewhere());
-    auto& d = *a.mutable_decision();
-    d.set_node(1);
-    auto& full = *d.add_rejected();
-    full.set_node(2);
-    full.add_reasons("needs 2 GiB memory, 1 GiB of 8 GiB free");
-    if (fits) d.add_candidates()->set_node(3);
-  }
-  return a;
-}
-
-TEST_F(procedure_test, a_drain_names_first_what_no_other_node_has_room_for) {
-  int drained = 0;
-  const auto r = run("node drain 1", [&](const request& q) {
-    if (q.kind == frame_kind::command) ++drained;
-    return answer_of_drained(q, false);
-  });
-  EXPECT_EQ(r.failure.message,
-            "no other node can take web (node 2 needs 2 GiB memory, 1 GiB of 8 GiB free)");
-  EXPECT_EQ(drained, 0);
-}
-
-TEST_F(procedure_test, a_drain_ends_when_what_is_left_has_lost_its_room) {
-  bool drains = false;
-  const auto node = [&](const request& q) {
-    drains = drains || q.kind == frame_kind::command;
-    return answer_of_drained(q, !drains);
-  };
-  const auto r = run("node drain 1", node);
-  EXPECT_EQ(r.failure.code, errc::unplaceable);
-  EXPECT_THAT(r.failure.message, HasSubstr("no other node can take web"));
-  EXPECT_THAT(notes, testing::ElementsAre("still on node 1: web"));
-  drains = false;
-  EXPECT_TRUE(run("node drain 1 --leave", node).ok());
-}
-
-/// `web` is on node 3 once node 1 drains. `change` is told the number of the look since then.
-auto moving_web(int& looks, auto change) {
-  looks = 0;
-  return [&looks, change, drains = false](const request& q) mutable {
-    drains = drains || q.kind == frame_kind::command;
-    auto a = answer_of_drained(q, true);
-    if (!a.has_vms()) return a;
-    auto& web = *a.mutable_vms()->mutable_vms(0);
-    if (drains) web.set_node(3);
-    change(web, drains ? ++looks : 0);
-    return a;
-  };
-}
-
-TEST_F(procedure_test, a_drain_ends_when_what_has_left_runs_elsewhere) {
-  int looks = 0;
-  const auto starts = [](pb::Vm& web, int look) {
-    if (look > 0 && look < 5) web.set_phase(pb::PHASE_STARTING);
-  };
-  const auto r = run("node drain 1", moving_web(looks, starts));
-  ASSERT_TRUE(r.ok());
-  EXPECT_EQ(r.answer->nodes().nodes(0).name(), "as it is now");
-  EXPECT_EQ(looks, 5);
-  EXPECT_EQ(notes.back(), "starting elsewhere: web");
-}
-
-TEST_F(procedure_test, a_drain_fails_when_what_ran_keeps_failing_elsewhere) {
-  int looks = 0;
-  const auto fails_in = [&looks](int first, int last, pb::RestartWhen when = {}) {
-    return moving_web(looks, [=](pb::Vm& web, int look) {
-      web.mutable_spec()->mutable_restart()->set_when(when);
-      if (look < first || look > last) return;
-      web.set_phase(pb::PHASE_FAILED);
-      web.set_reason("exited with 1");
-    });
-  };
-  const auto r = run("node drain 1", fails_in(1, 1000));
-  EXPECT_EQ(r.failure.message, "web does not run on node 3: exited with 1");
-  EXPECT_EQ(looks, 31);
-  EXPECT_FALSE(run("node drain 1", fails_in(1, 1000, pb::RESTART_NEVER)).ok());
-  EXPECT_EQ(looks, 1) << "nothing starts it again";
-  EXPECT_TRUE(run("node drain 1", fails_in(1, 5)).ok());
-  EXPECT_EQ(looks, 6) << "a restart has helped";
-  EXPECT_TRUE(run("node drain 1", fails_in(0, 1000)).ok()) << "it had failed before";
-}
-
-TEST_F(procedure_test, a_drain_waits_until_what_boots_its_own_system_has_settled) {
-  int looks = 0;  // a second apart
-  const auto looks_of = [&](const std::string& line, const char* image, int crash = 1000) {
-    const auto boots = [=](pb::Vm& web, int look) {
-      web.mutable_spec()->set_image(image);
-      web.set_crashes(look < crash ? 2 : 3);
-    };
-    return run(line, moving_web(looks, boots)).ok() ? looks : -1;
-  };
-  EXPECT_EQ(looks_of("node drain 1", "debian"), 11);
-  EXPECT_EQ(looks_of("node drain 1", "debian", 5), 15) << "it begins anew after a crash";
-  EXPECT_EQ(looks_of("node drain 1 --settle 0", "debian"), 1);
-  EXPECT_EQ(looks_of("node drain 1 --settle 3s", ""), 4);
-  EXPECT_GT(looks_of("node drain 1 --settle 61m", ""), 3600) << "longer than the usual timeout";
-  EXPECT_EQ(looks_of("node drain 1 --settle soon", ""), -1);
-}
-
-TEST_F(procedure_test, a_drain_says_that_a_suspended_vm_has_to_be_resumed) {
-  int looks = 0;
-  const auto sleeps = [](pb::Vm& web, int /*look*/) {
-    web.mutable_suspension()->set_step(pb::Suspension::SAVED);
-  };
-  EXPECT_EQ(run("node drain 1", moving_web(looks, sleeps)).failure.message,
-            "web cannot leave node 1 while suspended: `vm resume NAME` first");
-}
-
-TEST_F(procedure_test, a_drain_waits_for_the_only_copy_of_a_disk_that_no_vm_has) {
-  enum class takes : std::uint8_t { all, none };
-  auto others = takes::all;
-  int ready = 2;
-  int looks = 0;  // since it drains
-  bool drains = false;
-  const auto node = [&](const request& q) {
-    pb::Answer a;
-    if (q.kind == frame_kind::command) {
-      drains = true;
-      a.mutable_nodes()->add_nodes()->set_id(1);
-    } else if (query_of(q).has_cluster_status()) {
-      for (int id = 1; id <= ready; ++id) {
-        auto& m = *a.mutable_status()->add_members();
-        m.set_id(static_cast<std::uint64_t>(id));
-        m.set_role(id == 1 ? "leader" : "learner");
-        m.set_state("ready");
-      }
-    } else if (query_of(q).has_disk_list()) {
-      if (drains) ++looks;
-      auto& disk = *a.mutable_disks()->add_items()->mutable_disk();
-      disk.set_name("data");
-      disk.add_copies()->set_node(1);
-      if (others == takes::none || looks < 2) return a;
-      auto& copy = *disk.add_copies();
-      copy.set_node(2);
-      copy.set_state(looks < 20 ? pb::Disk::COPY_REWRITTEN : pb::Disk::COPY_IN_SYNC);
-    }
-    return a;
-  };
-  const auto drain = [&](const std::string& line) {
-    looks = 0;
-    drains = false;
-    return run(line, node);
-  };
-  for (const char* line : {"node drain 1", "node drain 1 --leave"}) {
-    EXPECT_TRUE(drain(line).ok()) << line;
-    EXPECT_EQ(looks, 20) << line;
-  }
-  EXPECT_THAT(notes, testing::Contains("still on node 1: disk data"));
-  others = takes::none;
-  EXPECT_EQ(drain("node drain 1").failure.message, "no other node can have a copy of disk data");
-  EXPECT_TRUE(drain("node drain 1 --leave").ok());
-  ready = 1;
-  EXPECT_THAT(drain("node drain 1").failure.message,
-              HasSubstr("disk data cannot leave node 1: no other node is available"));
-  EXPECT_FALSE(drains);
-}
-
-TEST_F(procedure_test, before_a_node_is_removed_a_person_hears_who_runs_there) {
+TEST_F(procedure_test, removing_a_node_warns_about_its_running_vms) {
   int removed = 0;
   const auto node = [&](const request& q) {
     pb::Answer a;
@@ -647,7 +408,7 @@ TEST_F(procedure_test, before_a_node_is_removed_a_person_hears_who_runs_there) {
       return a;
     }
     add_vm(a, "here", "web", 3);
-    add_vm(a, "elsewhere", "web", 1);  // a leader of the first release tells of all nodes
+    add_vm(a, "elsewhere", "web", 1);  // a first-release leader lists VMs of all nodes
     return a;
   };
   EXPECT_EQ(run("cluster remove 3", node, false).failure.code, errc::cancelled);
@@ -659,7 +420,7 @@ TEST_F(procedure_test, before_a_node_is_removed_a_person_hears_who_runs_there) {
   EXPECT_EQ(removed, 3);
 }
 
-TEST_F(procedure_test, before_a_node_is_removed_a_person_hears_whose_disks_are_there) {
+TEST_F(procedure_test, removing_a_node_warns_about_its_disks) {
   const auto node = [](const request& q) {
     pb::Answer a;
     if (q.kind == frame_kind::admin) return a;
@@ -676,7 +437,7 @@ TEST_F(procedure_test, before_a_node_is_removed_a_person_hears_whose_disks_are_t
               testing::ElementsAre("node 3 still runs web, and has disks of stopped, elsewhere"));
 }
 
-TEST_F(procedure_test, before_a_node_is_removed_a_person_hears_whose_memory_is_there) {
+TEST_F(procedure_test, removing_a_node_warns_about_its_saved_memory) {
   const auto node = [](const request& q) {
     pb::Answer a;
     if (q.kind == frame_kind::admin) return a;
@@ -690,8 +451,10 @@ TEST_F(procedure_test, before_a_node_is_removed_a_person_hears_whose_memory_is_t
               testing::ElementsAre("node 3 has the saved memory of db, which is lost with it"));
 }
 
-TEST_F(procedure_test, a_node_that_is_none_is_refused_whatever_its_bytes) {
-  const auto nobody = [](const request&) -> pb::Answer { throw std::logic_error("asked"); };
+TEST_F(procedure_test, an_invalid_node_argument_is_rejected) {
+  const auto nobody = [](const request&) -> pb::Answer {
+    throw std::logic_error("unexpected request");
+  };
   for (const std::string node : {"\xff", "x", "0", "'\n'", "3\xc3"})
     EXPECT_EQ(run("cluster remove " + node, nobody).failure.code, errc::invalid_argument);
 }

@@ -1,4 +1,4 @@
-// What a person hears of `vm suspend` and `vm resume`.
+// Tests the errors and notes that `vm suspend` and `vm resume` print.
 #include "runtime/cli/core/suspension.hpp"
 
 #include <gtest/gtest.h>
@@ -17,7 +17,7 @@ pb::Vm web_after(pb::Why::Code what, pb::Desired desired) {
   return vm;
 }
 
-TEST(suspending, fails_by_what_has_happened_since_its_command_and_by_nothing_earlier) {
+TEST(suspending, fails_only_for_events_after_its_command) {
   const auto vm = web_after(pb::Why::NOT_RESUMED, pb::DESIRED_STOPPED);
   const auto failure = suspension_failure(vm, log_index{7}).value_or(error{});
   EXPECT_EQ(failure.message, "web: so it is");
@@ -25,7 +25,7 @@ TEST(suspending, fails_by_what_has_happened_since_its_command_and_by_nothing_ear
   EXPECT_FALSE(suspension_failure(vm, log_index{8}));
 }
 
-TEST(suspending, a_guest_that_boots_instead_of_going_on_is_no_failure_and_is_told) {
+TEST(suspending, booting_instead_of_resuming_gives_a_note_but_no_failure) {
   const auto vm = web_after(pb::Why::MEMORY_LOST, pb::DESIRED_RUNNING);
   EXPECT_FALSE(suspension_failure(vm, log_index{7}));
   EXPECT_EQ(lost_memory_note(vm, log_index{7}), "web: so it is");

@@ -1,4 +1,5 @@
-// Claims about commands that are more than one request.
+// Tests cli::task, which turns one command into a sequence of requests: timeouts, `wait vm`,
+// `watch` and `vm logs --follow`.
 #include "runtime/cli/core/task.hpp"
 
 #include <gmock/gmock.h>
@@ -34,7 +35,7 @@ pb::Answer lines(const std::vector<std::string>& text) {
   return a;
 }
 
-TEST(task, an_ordinary_command_is_one_request_with_the_time_that_is_left) {
+TEST(task, an_ordinary_command_is_one_request_with_the_remaining_timeout) {
   auto t = make("kv get k", 700);
   const auto s = t.start(at(100));
   ASSERT_EQ(s.what, kind::send);
@@ -44,20 +45,20 @@ TEST(task, an_ordinary_command_is_one_request_with_the_time_that_is_left) {
   EXPECT_TRUE(end.result->ok());
 }
 
-TEST(task, its_own_timeout_flag_wins) {
+TEST(task, the_timeout_flag_overrides_the_default) {
   EXPECT_EQ(make("kv get k --timeout 0.5", 700).start(at(0)).send.at(0).timeout_ms, 500u);
   const auto bad = make("kv get k --timeout soon").start(at(0));
   EXPECT_EQ(bad.what, kind::finish);
   EXPECT_EQ(bad.result->failure.code, errc::invalid_argument);
 }
 
-TEST(task, bad_values_end_it_before_anything_is_sent) {
+TEST(task, invalid_values_fail_before_anything_is_sent) {
   const auto s = make("vm create we_b").start(at(0));
   EXPECT_EQ(s.what, kind::finish);
   EXPECT_EQ(s.result->failure.code, errc::invalid_argument);
 }
 
-TEST(task, what_nobody_would_remember_is_refused_with_an_operation_id) {
+TEST(task, commands_that_are_not_deduplicated_reject_an_operation_id) {
   for (const std::string line : {"cluster join 4 127.0.0.1:7004", "cluster remove 3",
                                  "cluster transfer 2", "cluster snapshot"}) {
     task t{*parse_command(*split_words(line)), {"c", 1}, 1000};
@@ -73,7 +74,7 @@ TEST(task, what_nobody_would_remember_is_refused_with_an_operation_id) {
   }
 }
 
-TEST(task, a_command_that_is_too_large_never_leaves_and_hears_the_limit) {
+TEST(task, an_oversized_command_is_not_sent_and_the_hint_gives_the_limit) {
   invocation inv = *parse_command(*split_words("vm create web --command x"));
   inv.flags["--env"] = {"A=" + std::string(2'000'000, 'x')};
   const auto s = task(inv, {}, 1000).start(at(0));
@@ -82,14 +83,14 @@ TEST(task, a_command_that_is_too_large_never_leaves_and_hears_the_limit) {
   EXPECT_THAT(s.result->failure.hint, testing::HasSubstr("at most 1114112 bytes"));
 }
 
-TEST(task, help_asks_nobody) {
+TEST(task, help_sends_no_request) {
   const auto s = make("help vm show").start(at(0));
   ASSERT_EQ(s.what, kind::finish);
   EXPECT_NE(s.result->text.find("vm show NAME"), std::string::npos);
   EXPECT_FALSE(make("help nothing").start(at(0)).result->ok());
 }
 
-TEST(wait_vm, goes_on_over_failures_that_only_mean_not_now) {
+TEST(wait_vm, keeps_waiting_after_transient_errors) {
   for (const auto code : {errc::no_leader, errc::unavailable, errc::connection_lost, errc::timeout,
                           errc::leadership_lost, errc::overloaded, errc::not_leader}) {
     auto t = make("wait vm web");
@@ -103,12 +104,13 @@ TEST(wait_vm, goes_on_over_failures_that_only_mean_not_now) {
   EXPECT_EQ(s.what, kind::finish);
 }
 
-TEST(wait_vm, a_vm_that_does_not_exist_ends_it_unless_that_is_what_is_waited_for) {
+TEST(wait_vm, a_missing_vm_is_an_error_unless_waiting_for_deletion) {
   pb::Answer gone;
   gone.set_error(static_cast<std::uint32_t>(errc::not_found));
   auto t = make("wait vm web");
   (void)t.start(at(0));
-  ASSERT_EQ(answer(t, gone, at(1)).what, kind::send) << "the events may know it as a job";
+  ASSERT_EQ(answer(t, gone, at(1)).what, kind::send)
+      << "the event log may record it as a finished job";
   EXPECT_EQ(answer(t, gone, at(1)).result->failure.code, errc::not_found);
   auto u = make("wait vm web --for=deleted");
   (void)u.start(at(0));
@@ -117,7 +119,7 @@ TEST(wait_vm, a_vm_that_does_not_exist_ends_it_unless_that_is_what_is_waited_for
   EXPECT_TRUE(s.result->ok());
 }
 
-TEST(wait_vm, waits_a_minute_by_default_and_no_longer_than_told) {
+TEST(wait_vm, waits_one_minute_by_default_or_for_the_given_timeout) {
   auto t = make("wait vm web");
   (void)t.start(at(0));
   EXPECT_EQ(answer(t, vm_in(pb::PHASE_PENDING), at(59'000)).what, kind::wait);
@@ -129,7 +131,7 @@ TEST(wait_vm, waits_a_minute_by_default_and_no_longer_than_told) {
   EXPECT_EQ(answer(u, vm_in(pb::PHASE_PENDING), at(2'000)).what, kind::finish);
 }
 
-TEST(wait_vm, what_it_hints_at_can_be_typed_for_a_vm_of_any_tenant) {
+TEST(wait_vm, the_hint_is_a_valid_command_for_any_tenant) {
   for (const std::string tenant : {"default", "acme"}) {
     auto t = make("wait vm web --timeout 1 --tenant " + tenant);
     (void)t.start(at(0));
@@ -143,7 +145,7 @@ TEST(wait_vm, what_it_hints_at_can_be_typed_for_a_vm_of_any_tenant) {
   }
 }
 
-TEST(wait_vm, says_the_whole_reason_and_what_helps) {
+TEST(wait_vm, reports_the_full_reason_and_the_fix) {
   auto t = make("wait vm web --timeout 2");
   (void)t.start(at(0));
   auto a = vm_in(pb::PHASE_PENDING);
@@ -157,7 +159,7 @@ TEST(wait_vm, says_the_whole_reason_and_what_helps) {
   EXPECT_EQ(s.result->failure.hint, "make a kernel");
 }
 
-TEST(wait_vm, ends_where_the_vm_has_ended_and_nothing_starts_it_again) {
+TEST(wait_vm, fails_if_the_vm_has_exited_and_will_not_restart) {
   auto finished = vm_in(pb::PHASE_STOPPED);
   finished.mutable_vm()->set_desired(pb::DESIRED_STOPPED);
   finished.mutable_vm()->set_reason("finished: exited with code 0");
@@ -173,14 +175,14 @@ TEST(wait_vm, ends_where_the_vm_has_ended_and_nothing_starts_it_again) {
     (void)u.start(at(0));
     EXPECT_EQ(answer(u, ended, at(1)).what, kind::wait);
   }
-  auto stopped = finished;  // by somebody, who may start it again
+  auto stopped = finished;  // stopped by a user, who may start it again
   stopped.mutable_vm()->clear_reason();
   auto t = make("wait vm job");
   (void)t.start(at(0));
   EXPECT_EQ(answer(t, stopped, at(1)).what, kind::wait);
 }
 
-TEST(watch, runs_the_inner_command_again_and_again) {
+TEST(watch, runs_the_inner_command_repeatedly) {
   auto t = make("watch -n 1 vm list");
   EXPECT_TRUE(t.endless());
   EXPECT_EQ(t.shown().spec->name(), "vm list");
@@ -192,7 +194,7 @@ TEST(watch, runs_the_inner_command_again_and_again) {
   EXPECT_EQ(t.on_timer(at(1010)).what, kind::send);
 }
 
-/// The requests of one step, answered; what came of the last one.
+/// Answers every request of one step with `a`, and returns the step that follows the last answer.
 task::step answer_all(task& t, const task::step& asked, std::size_t& sent, const pb::Answer& a) {
   const auto bytes = a.SerializeAsString();
   task::step out;
@@ -201,7 +203,7 @@ task::step answer_all(task& t, const task::step& asked, std::size_t& sent, const
   return out;
 }
 
-TEST(watch, runs_what_was_typed_however_many_requests_that_is) {
+TEST(watch, supports_commands_with_several_requests) {
   pb::Answer vms;
   for (const int memory : {1, 3, 2}) {
     auto& spec = *vms.mutable_vms()->add_vms()->mutable_spec();
@@ -218,7 +220,7 @@ TEST(watch, runs_what_was_typed_however_many_requests_that_is) {
     const auto listed = answer_all(sorted, a, sorted_sent, vms);
     ASSERT_EQ(listed.what, kind::wait);
     EXPECT_EQ(listed.result->answer->vms().vms(0).spec().name(), "m3");
-    EXPECT_EQ(b.send.size(), 2u) << "both";
+    EXPECT_EQ(b.send.size(), 2u) << "one request per VM";
     const auto stopped = answer_all(several, b, several_sent, vm_in(pb::PHASE_STOPPED));
     ASSERT_EQ(stopped.what, kind::wait);
     EXPECT_EQ(stopped.result->each->size(), 2u);
@@ -228,7 +230,7 @@ TEST(watch, runs_what_was_typed_however_many_requests_that_is) {
   EXPECT_TRUE(make("watch disk list").start(at(0)).what == kind::send);
 }
 
-TEST(watch, what_is_watched_has_flags_of_its_own) {
+TEST(watch, flags_are_accepted_before_or_after_the_watched_command) {
   EXPECT_EQ(make("watch vm list -o json").shown().value("-o"), "json");
   EXPECT_EQ(make("watch -o json vm list").shown().value("-o"), "json");
   EXPECT_EQ(make("watch kv get k --timeout 1").start(at(0)).send.at(0).timeout_ms, 1000u);
@@ -263,7 +265,7 @@ pb::Answer console(const std::vector<std::string>& text, const std::string& next
   return a;
 }
 
-TEST(follow, asks_for_what_came_since_the_answer_before) {
+TEST(follow, requests_the_lines_since_the_previous_answer) {
   auto t = make("vm logs web -n 2 --follow");
   (void)t.start(at(0));
   EXPECT_EQ(lines_of(*answer(t, console({"x", "x"}, "p1"), at(1)).result).size(), 2u);
@@ -276,7 +278,7 @@ TEST(follow, asks_for_what_came_since_the_answer_before) {
   EXPECT_FALSE(answer(t, console({}, "p2"), at(602)).result);
 }
 
-TEST(follow, a_line_that_has_no_end_yet_goes_on_with_the_next_answer) {
+TEST(follow, a_partial_line_continues_in_the_next_answer) {
   const auto inv = *parse_command(*split_words("vm logs web --follow"));
   auto t = make("vm logs web --follow");
   (void)t.start(at(0));
@@ -287,15 +289,16 @@ TEST(follow, a_line_that_has_no_end_yet_goes_on_with_the_next_answer) {
   EXPECT_EQ(text, "a\nlogin: root\nb\n");
 }
 
-TEST(follow, says_when_nobody_answers_and_where_the_vm_went) {
+TEST(follow, reports_a_lost_connection_and_a_migration) {
   auto t = make("vm logs web --follow");
   (void)t.start(at(0));
   (void)answer(t, console({"a"}, "p1"), at(1));
   const auto lost = tl::unexpected(make_error(errc::connection_lost, "gone"));
   EXPECT_THAT(t.on_reply(lost, at(2)).note, testing::HasSubstr("no answer about web (gone)"));
-  EXPECT_EQ(t.on_reply(lost, at(3)).note, "") << "once is enough";
+  EXPECT_EQ(t.on_reply(lost, at(3)).note, "") << "the note is printed only once";
   const auto nowhere = tl::unexpected(make_error(errc::invalid_state, "it is on no node"));
-  EXPECT_EQ(t.on_reply(nowhere, at(3)).what, kind::wait) << "it waits for another node";
+  EXPECT_EQ(t.on_reply(nowhere, at(3)).what, kind::wait)
+      << "should wait until the VM is placed again";
   auto moved = console({"b"}, "q1", 2);
   moved.mutable_lines()->set_skipped(true);
   const auto s = answer(t, moved, at(4));
@@ -312,7 +315,7 @@ TEST(follow, without_the_flag_logs_are_one_answer) {
   EXPECT_EQ(answer(t, lines({"a"}), at(1)).what, kind::finish);
 }
 
-TEST(logs, that_are_not_all_that_was_asked_for_say_so) {
+TEST(logs, truncated_logs_have_a_note) {
   auto t = make("vm logs web -n 100000");
   (void)t.start(at(0));
   EXPECT_EQ(answer(t, lines({"a"}), at(1)).note, "");

@@ -1,4 +1,5 @@
-// Claims about JSON lines: one answer per line, in order where order is promised, whatever comes.
+// Tests JSON Lines mode: every input line gets exactly one answer, even if it is invalid, and plain
+// lines are answered in order.
 #include "runtime/cli/shell/jsonl.hpp"
 
 #include <nlohmann/json.hpp>
@@ -33,7 +34,7 @@ class jsonl_test : public testing::Test {
   jsonl_session session_{port_, {}, [this](const std::string& l) { lines_.push_back(l); }};
 };
 
-TEST_F(jsonl_test, plain_lines_run_one_after_the_other) {
+TEST_F(jsonl_test, plain_lines_run_sequentially) {
   feed("kv put a 1\nkv get a\nkv delete a\n");
   ASSERT_EQ(port_.calls.size(), 1u);
   EXPECT_EQ(port_.calls[0].command().kv_put().key(), "a");
@@ -49,7 +50,7 @@ TEST_F(jsonl_test, plain_lines_run_one_after_the_other) {
   }
 }
 
-TEST_F(jsonl_test, json_lines_run_at_once_and_are_answered_as_they_end) {
+TEST_F(jsonl_test, json_lines_run_in_parallel_and_are_answered_as_they_finish) {
   feed(R"({"id":1,"cmd":"kv get a"})"
        "\n"
        R"({"id":"two","cmd":["kv","put","a b","c"],"timeout_ms":700,"client":"me","seq":9})"
@@ -73,7 +74,7 @@ TEST_F(jsonl_test, a_json_line_does_not_wait_for_plain_ones) {
   EXPECT_EQ(out(0)["id"], 1);
 }
 
-TEST_F(jsonl_test, what_cannot_be_run_is_answered_in_its_place) {
+TEST_F(jsonl_test, invalid_lines_are_answered_in_order) {
   feed("kv get a\nbogus\n\nkv get 'x\nkv get b\n");
   EXPECT_TRUE(lines_.empty()) << "an answer overtook an earlier line";
   answer(0, 1);
@@ -132,7 +133,7 @@ TEST_F(jsonl_test, a_broken_json_line_and_one_without_id_are_answered_with_null)
   EXPECT_TRUE(out(1)["id"].is_null());
 }
 
-TEST_F(jsonl_test, an_id_comes_back_as_it_came) {
+TEST_F(jsonl_test, the_id_is_echoed_unchanged) {
   for (const std::string id : {"7", "-0", "18446744073709551617", "1.10", "1e2", R"("a\"b")",
                                R"("\u00e4")", R"("")", "true", "null", R"([[1],{"a":"]]]["}])"}) {
     lines_.clear();
@@ -146,7 +147,7 @@ TEST_F(jsonl_test, an_id_comes_back_as_it_came) {
   }
 }
 
-TEST_F(jsonl_test, brackets_within_brackets_do_not_end_the_process) {
+TEST_F(jsonl_test, deeply_nested_json_is_rejected_without_a_crash) {
   const std::string deep(1'000'000, '[');
   const std::string closed = deep + std::string(deep.size(), ']');
   feed("{\"id\":" + closed + ",\"cmd\":\"kv get a\"}\n");
@@ -155,16 +156,17 @@ TEST_F(jsonl_test, brackets_within_brackets_do_not_end_the_process) {
   ASSERT_EQ(lines_.size(), 3u);
   for (std::size_t i = 0; i < 3; ++i) EXPECT_EQ(out(i)["error"]["code"], "invalid_argument");
   feed("{\"id\":\"" + deep + "\",\"cmd\":[\"kv\",\"get\",\"a\"]}\n");
-  EXPECT_EQ(port_.calls.size(), 1u) << "a few are fine, and those in a text do not count";
+  EXPECT_EQ(port_.calls.size(), 1u)
+      << "shallow nesting is accepted, and brackets in strings do not count";
 }
 
-TEST_F(jsonl_test, lines_may_be_cut_anywhere) {
+TEST_F(jsonl_test, input_may_be_split_anywhere) {
   const std::string text = "kv put a 1\n{\"id\":1,\"cmd\":\"kv get a\"}\n";
   for (const char c : text) feed(std::string(1, c));
   EXPECT_EQ(port_.calls.size(), 2u);
 }
 
-TEST_F(jsonl_test, no_more_than_256_lines_are_open) {
+TEST_F(jsonl_test, at_most_256_lines_are_pending) {
   for (const int whole : {255, 256, 257, 300}) {
     test::scripted_port port;
     std::vector<std::string> lines;
@@ -172,7 +174,7 @@ TEST_F(jsonl_test, no_more_than_256_lines_are_open) {
     std::string text;
     for (int i = 0; i < whole; ++i)
       text += "{\"id\":" + std::to_string(i) + ",\"cmd\":\"kv get a\"}\n";
-    s.feed(text + R"({"id":"last","cmd":"kv get a"})", now_);  // without a line end
+    s.feed(text + R"({"id":"last","cmd":"kv get a"})", now_);  // no trailing newline
     EXPECT_EQ(port.calls.size(), std::min<std::size_t>(static_cast<std::size_t>(whole), 256));
     EXPECT_EQ(s.wants_input(), whole < 256);
     s.end_of_input(now_);
@@ -188,7 +190,7 @@ TEST_F(jsonl_test, no_more_than_256_lines_are_open) {
   }
 }
 
-TEST_F(jsonl_test, plain_lines_that_wait_count_as_open) {
+TEST_F(jsonl_test, queued_plain_lines_count_as_pending) {
   std::string text;
   for (int i = 0; i < 300; ++i) text += "kv get a\n";
   feed(text);
@@ -202,7 +204,7 @@ TEST_F(jsonl_test, plain_lines_that_wait_count_as_open) {
   EXPECT_TRUE(session_.finished());
 }
 
-TEST_F(jsonl_test, errors_of_this_side_keep_their_meaning) {
+TEST_F(jsonl_test, client_side_errors_keep_their_outcome) {
   feed(
       "{\"id\":1,\"cmd\":\"kv put a b\"}\n{\"id\":2,\"cmd\":\"kv put a b\"}\n{\"id\":3,\"cmd\":"
       "\"kv put a b\"}\n");
@@ -215,7 +217,7 @@ TEST_F(jsonl_test, errors_of_this_side_keep_their_meaning) {
   EXPECT_EQ(out(2)["op"], "fail");
 }
 
-TEST_F(jsonl_test, at_the_end_of_input_what_is_open_is_finished) {
+TEST_F(jsonl_test, pending_lines_are_finished_after_the_end_of_input) {
   feed("kv get a\n");
   end();
   EXPECT_FALSE(session_.finished());
@@ -223,7 +225,7 @@ TEST_F(jsonl_test, at_the_end_of_input_what_is_open_is_finished) {
   EXPECT_TRUE(session_.finished());
 }
 
-TEST_F(jsonl_test, the_last_line_needs_no_line_end) {
+TEST_F(jsonl_test, the_last_line_needs_no_newline) {
   feed("kv get a\nkv get b");
   end();
   answer(0);
@@ -233,7 +235,7 @@ TEST_F(jsonl_test, the_last_line_needs_no_line_end) {
   EXPECT_TRUE(session_.finished());
 }
 
-TEST_F(jsonl_test, lines_are_text_as_editors_save_it) {
+TEST_F(jsonl_test, accepts_a_bom_and_crlf_but_rejects_utf16) {
   feed("\xEF\xBB\xBFkv get a\r\n");
   ASSERT_EQ(port_.calls.size(), 1u);
   answer(0);
@@ -241,13 +243,13 @@ TEST_F(jsonl_test, lines_are_text_as_editors_save_it) {
   EXPECT_EQ(port_.calls.size(), 1u);
   feed(std::string("\xFF\xFEk\0v\0 \0g\0\n\0", 12));
   end();
-  ASSERT_EQ(lines_.size(), 2u) << "the second byte of a line end is no line";
+  ASSERT_EQ(lines_.size(), 2u) << "the second byte of a UTF-16 newline must not count as a line";
   EXPECT_EQ(out(1)["error"]["hint"], "save it as UTF-8");
 }
 
-TEST_F(jsonl_test, writes_of_keys_are_sent_ahead_and_answered_in_order) {
+TEST_F(jsonl_test, key_writes_are_pipelined_and_answered_in_order) {
   feed("kv put a 1\nkv delete b\nkv cas c 1 2\nkv put d\nkv get a\nkv put e 1\n");
-  ASSERT_EQ(port_.calls.size(), 3u) << "a line that cannot be run waits for its turn, as a read";
+  ASSERT_EQ(port_.calls.size(), 3u) << "an invalid line waits for its turn, like a read";
   for (const auto& c : port_.calls) EXPECT_TRUE(c.what.in_order);
   answer(1, 12);
   EXPECT_TRUE(lines_.empty());
@@ -262,7 +264,7 @@ TEST_F(jsonl_test, writes_of_keys_are_sent_ahead_and_answered_in_order) {
   EXPECT_EQ(port_.calls.size(), 1u);
 }
 
-TEST_F(jsonl_test, behind_an_unknown_outcome_nothing_is_sent_ahead) {
+TEST_F(jsonl_test, pipelining_pauses_after_an_unknown_outcome) {
   feed("kv put a 1\nkv put a 2\n");
   port_.fail(0, errc::timeout);
   feed("kv put a 3\n");
@@ -273,14 +275,14 @@ TEST_F(jsonl_test, behind_an_unknown_outcome_nothing_is_sent_ahead) {
   EXPECT_EQ(session_.first_failure(), 7);
 }
 
-TEST_F(jsonl_test, no_more_than_128_plain_lines_are_ahead) {
+TEST_F(jsonl_test, at_most_128_plain_lines_are_pipelined) {
   std::string text;
   for (int i = 0; i < 200; ++i) text += "kv put a 1\n";
   feed(text);
   EXPECT_EQ(port_.calls.size(), 128u);
 }
 
-TEST_F(jsonl_test, a_whole_json_line_needs_no_line_end_and_half_a_one_is_refused) {
+TEST_F(jsonl_test, a_complete_json_line_needs_no_newline_and_a_partial_one_is_rejected) {
   feed(R"({"id":1,"cmd":"kv get a"})");
   end();
   EXPECT_EQ(port_.calls.size(), 1u);
@@ -305,7 +307,7 @@ TEST_F(jsonl_test, a_line_that_is_too_long_is_refused_once_and_skipped) {
   EXPECT_EQ(port_.calls.size(), 1u);
 }
 
-TEST_F(jsonl_test, wait_vm_looks_until_the_phase_is_there) {
+TEST_F(jsonl_test, wait_vm_polls_until_the_phase_is_reached) {
   feed("{\"id\":1,\"cmd\":\"wait vm web\",\"timeout_ms\":10000}\n");
   pb::Answer starting;
   starting.mutable_vm()->set_phase(pb::PHASE_STARTING);
@@ -323,7 +325,7 @@ TEST_F(jsonl_test, wait_vm_looks_until_the_phase_is_there) {
   EXPECT_EQ(out(0)["result"]["phase"], "running");
 }
 
-TEST_F(jsonl_test, wait_vm_ends_within_its_time) {
+TEST_F(jsonl_test, wait_vm_respects_its_timeout) {
   feed("{\"id\":1,\"cmd\":\"wait vm web\",\"timeout_ms\":500}\n");
   pb::Answer failed;
   failed.mutable_vm()->set_phase(pb::PHASE_FAILED);

@@ -1,4 +1,4 @@
-// The way to a screen, with a node that the test plays.
+// Tests screen_link, the client's connection to a VM's screen, against a fake node.
 #include "runtime/cli/shell/screen_link.hpp"
 
 #include <gtest/gtest.h>
@@ -31,14 +31,14 @@ struct way_to_screen : ::testing::Test {
     way.go_on(now_ms, true);
     answer(0, "");
   }
-  void wait_for_next_try(bool has_room) {
-    way.go_on(now_ms, has_room);
+  void wait_for_next_try(bool has_space) {
+    way.go_on(now_ms, has_space);
     ASSERT_TRUE(node.calls.empty());
-    way.go_on(now_ms = way.due_ms(now_ms), has_room);
+    way.go_on(now_ms = way.due_ms(now_ms), has_space);
   }
 };
 
-TEST_F(way_to_screen, asks_for_more_only_when_its_owner_has_room) {
+TEST_F(way_to_screen, requests_more_output_only_when_the_consumer_has_space) {
   open();
   way.go_on(now_ms, true);
   answer(0, "RFB");
@@ -49,7 +49,7 @@ TEST_F(way_to_screen, asks_for_more_only_when_its_owner_has_room) {
   EXPECT_EQ(asked(0).offset(), 3U);
 }
 
-TEST_F(way_to_screen, sends_keys_again_from_where_they_are_known_to_have_arrived) {
+TEST_F(way_to_screen, resends_input_from_the_last_acknowledged_offset) {
   open();
   way.add_input("abc");
   way.go_on(now_ms, false);
@@ -62,7 +62,7 @@ TEST_F(way_to_screen, sends_keys_again_from_where_they_are_known_to_have_arrived
   EXPECT_EQ(asked(0).data(), "c");
 }
 
-TEST_F(way_to_screen, gives_up_when_nobody_answers_for_long) {
+TEST_F(way_to_screen, fails_if_no_answer_arrives_within_the_timeout) {
   open();
   way.go_on(now_ms, true);
   node.fail(0, errc::timeout);
@@ -73,7 +73,7 @@ TEST_F(way_to_screen, gives_up_when_nobody_answers_for_long) {
   EXPECT_EQ(way.end()->code, errc::timeout);
 }
 
-TEST_F(way_to_screen, asks_the_leader_before_it_believes_that_there_is_no_such_vm) {
+TEST_F(way_to_screen, confirms_with_the_leader_that_the_vm_does_not_exist) {
   for (const auto kind : {frame_kind::local, frame_kind::query}) {
     EXPECT_FALSE(way.end());
     way.go_on(now_ms, true);

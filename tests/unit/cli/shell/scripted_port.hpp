@@ -1,4 +1,5 @@
-// A port that a test plays: keeps what is submitted, calls back when told to.
+// A fake client port. It stores submitted requests, and the test decides when and how each one
+// completes.
 #pragma once
 
 #include <deque>
@@ -35,7 +36,8 @@ class scripted_port final : public client::port {
   [[nodiscard]] int wait_ms() const override { return calls.empty() ? -1 : 0; }
   void process() override {}
 
-  /// Ends the call at `index` with an answer, or with an error of this side.
+  /// answer() completes the call at `index` with an answer; fail() completes it with a client-side
+  /// error.
   void answer(std::size_t index, const pb::Answer& a) {
     auto c = take(index);
     const auto bytes = a.SerializeAsString();
@@ -43,7 +45,7 @@ class scripted_port final : public client::port {
   }
   void fail(std::size_t index, errc code) {
     auto c = take(index);
-    c.done(tl::unexpected(make_error(code, "as the test says")));
+    c.done(tl::unexpected(make_error(code, "error injected by the test")));
   }
 
   std::deque<call> calls;

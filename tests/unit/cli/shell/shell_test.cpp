@@ -1,5 +1,5 @@
-// Claims about scripts through the shell and about the mailbox between shell and node. (What a
-// person types into a terminal is tested in tests/integration/cli.)
+// Tests scripts run by the shell, and the mailbox between the shell and the node. Interactive
+// terminal use is tested in tests/integration/cli.
 #include "runtime/cli/shell/shell.hpp"
 
 #include <fcntl.h>
@@ -29,7 +29,7 @@ using client::request;
 
 slice encoded(const pb::Answer& a) { return slice::copy_of(a.SerializeAsString()); }
 
-/// A node that answers at once: kv gets of "missing" fail, everything else is ok.
+/// A fake node that answers immediately. `kv get missing` fails; everything else succeeds.
 class shell_test : public testing::Test {
  protected:
   shell_test()
@@ -95,7 +95,7 @@ TEST_F(shell_test, a_script_stops_at_the_first_error_with_its_exit_code) {
   EXPECT_EQ(read("out"), "value of a\n");
   EXPECT_EQ(read("err"), "error: no key missing (not_found)\nnote: in line 2 of the input\n");
   EXPECT_EQ(run("kv gte a\nkv get b\n"), 2);
-  EXPECT_EQ(asked_, 2) << "a line behind the error was run";
+  EXPECT_EQ(asked_, 2) << "a line after the error was run";
 }
 
 TEST_F(shell_test, quit_and_exit_end_a_script) {
@@ -105,19 +105,19 @@ TEST_F(shell_test, quit_and_exit_end_a_script) {
   }
 }
 
-TEST_F(shell_test, the_last_line_needs_no_line_end) {
+TEST_F(shell_test, the_last_line_needs_no_newline) {
   EXPECT_EQ(run("kv get a\nkv get ab"), 0);
   EXPECT_EQ(read("out"), "value of a\nvalue of ab\n");
-  EXPECT_EQ(run("kv get a\n  "), 0) << "blanks are no line";
+  EXPECT_EQ(run("kv get a\n  "), 0) << "trailing whitespace is not a command";
 }
 
-TEST_F(shell_test, who_saved_a_script_in_another_encoding_hears_of_it) {
+TEST_F(shell_test, a_script_that_is_not_utf8_gets_one_note) {
   EXPECT_EQ(run("kv get M\xFCller\nkv get M\xFCller\n"), 0);
   EXPECT_EQ(read("err"),
             "note: input that is not UTF-8 is read as raw bytes; save text as UTF-8\n");
 }
 
-TEST_F(shell_test, a_script_is_text_as_editors_save_it) {
+TEST_F(shell_test, accepts_a_bom_and_crlf_but_rejects_utf16) {
   const std::string mark = "\xEF\xBB\xBF";
   EXPECT_EQ(run(mark + "kv get a\r\nkv get b\r\n"), 0);
   EXPECT_EQ(read("out"), "value of a\nvalue of b\n");
@@ -125,15 +125,15 @@ TEST_F(shell_test, a_script_is_text_as_editors_save_it) {
   const std::string wide("\xFF\xFEk\0v\0\n\0", 8);
   EXPECT_EQ(run(wide), 2);
   EXPECT_NE(read("err").find("hint: save it as UTF-8"), std::string::npos) << read("err");
-  EXPECT_EQ(run(wide.substr(2)), 2) << "without a mark";
+  EXPECT_EQ(run(wide.substr(2)), 2) << "UTF-16 without a byte order mark";
 }
 
-TEST_F(shell_test, a_sourced_file_is_whole_without_a_last_line_end) {
+TEST_F(shell_test, a_sourced_file_needs_no_final_newline) {
   EXPECT_EQ(run("source " + file("inner.blx", "kv get a\nkv get b") + "\n"), 0);
   EXPECT_EQ(read("out"), "value of a\nvalue of b\n");
 }
 
-TEST_F(shell_test, where_only_json_is_wanted_a_script_prints_nothing_else) {
+TEST_F(shell_test, in_json_mode_a_script_prints_only_json) {
   json_ = true;
   for (const auto& [script, code] :
        {std::pair{"kv get a -o table\nhelp kv\nkv get missing\n", 3},
@@ -156,35 +156,35 @@ TEST_F(shell_test, where_only_json_is_wanted_a_script_prints_nothing_else) {
   }
 }
 
-TEST_F(shell_test, a_sourced_file_stops_where_it_fails_and_says_where) {
+TEST_F(shell_test, a_sourced_file_stops_at_an_error_and_reports_the_line) {
   const auto inner = file("inner.blx", "kv get a\n\nkv get missing\nkv get b\n");
   EXPECT_EQ(run("source " + inner + "\nkv get c\n"), 3);
   EXPECT_EQ(read("out"), "value of a\n");
   EXPECT_NE(read("err").find("inner.blx, line 3"), std::string::npos) << read("err");
 }
 
-TEST_F(shell_test, a_file_that_sources_itself_ends) {
+TEST_F(shell_test, recursive_sourcing_is_limited) {
   const auto path = (dir_ / "loop.blx").string();
   file("loop.blx", "source " + path + "\n");
   EXPECT_EQ(run("source " + path + "\n"), 2);
   EXPECT_NE(read("err").find("too deeply"), std::string::npos);
 }
 
-TEST_F(shell_test, a_file_that_is_not_there_is_an_error) {
+TEST_F(shell_test, sourcing_a_missing_file_is_an_error) {
   EXPECT_EQ(run("source /nonexistent/file\n"), 3);
   EXPECT_NE(read("err").find("No such file"), std::string::npos);
 }
 
-TEST_F(shell_test, a_folder_is_not_a_file_of_commands) {
+TEST_F(shell_test, sourcing_a_directory_is_an_error) {
   EXPECT_EQ(run("source " + dir_.string() + "\n"), 3);
   EXPECT_NE(read("err").find("Is a directory"), std::string::npos) << read("err");
 }
 
-TEST_F(shell_test, a_value_is_printed_whole_whatever_its_bytes) {
+TEST_F(shell_test, a_binary_value_is_printed_unchanged) {
   file("odd.blx", std::string("kv get 'a\0b\x1b'\n", 14));
   EXPECT_EQ(run("source " + (dir_ / "odd.blx").string() + "\n"), 0);
   EXPECT_EQ(read("out"), std::string("value of a\0b\x1b\n", 14))
-      << "no terminal: nothing is changed";
+      << "output is escaped only on a terminal";
 }
 
 TEST_F(shell_test, json_output_and_timing_in_a_script) {
@@ -202,15 +202,15 @@ TEST_F(shell_test, a_stop_descriptor_ends_a_script_that_waits_for_input) {
   shell_options o;
   o.in = ::fdopen(in[0], "r");
   o.stop_fd = stop[0];
-  EXPECT_EQ(run_shell(port_, o), 0);  // would wait for ever
+  EXPECT_EQ(run_shell(port_, o), 0);  // would block forever if stop_fd were ignored
   std::fclose(o.in);
   for (const int fd : {stop[0], stop[1], in[1]}) ::close(fd);
 }
 
-TEST(driver, a_question_ends_before_the_clock_is_read) {
+TEST(driver, the_timeout_starts_after_the_confirmation_prompt) {
   pb::Answer done;
   mailbox_port port([&](const request& r, const mailbox_port::answer_fn& answer) {
-    EXPECT_EQ(r.timeout_ms, 50u) << "all of it, however long the answer took";
+    EXPECT_EQ(r.timeout_ms, 50u) << "the full timeout, however long the prompt took";
     answer(encoded(done));
   });
   driver_hooks hooks;
@@ -223,7 +223,7 @@ TEST(driver, a_question_ends_before_the_clock_is_read) {
   EXPECT_TRUE(run_task(port, std::move(t), hooks).ok());
 }
 
-TEST(mailbox_port, answers_from_another_thread_arrive_on_this_one) {
+TEST(mailbox_port, answers_from_another_thread_are_delivered_on_the_calling_thread) {
   std::vector<std::thread> threads;
   mailbox_port port([&](const request&, const mailbox_port::answer_fn& done) {
     threads.emplace_back([done] {
@@ -241,23 +241,23 @@ TEST(mailbox_port, answers_from_another_thread_arrive_on_this_one) {
   for (auto& t : threads) t.join();
 }
 
-TEST(mailbox_port, a_silent_node_is_a_timeout) {
+TEST(mailbox_port, times_out_if_the_node_does_not_answer) {
   mailbox_port port([](const request&, const mailbox_port::answer_fn&) {});
   request r;
   r.timeout_ms = 20;
   EXPECT_EQ(ask_once(port, r).failure.code, errc::timeout);
 }
 
-TEST(mailbox_port, an_answer_after_the_port_is_gone_does_nothing) {
+TEST(mailbox_port, an_answer_after_the_port_is_destroyed_is_ignored) {
   mailbox_port::answer_fn late;
   {
     mailbox_port port([&](const request&, const mailbox_port::answer_fn& done) { late = done; });
-    port.submit({}, [](const reply&) { FAIL() << "called after the port was gone"; });
+    port.submit({}, [](const reply&) { FAIL() << "called after the port was destroyed"; });
   }
   late(encoded({}));
 }
 
-TEST(mailbox_port, a_cancelled_call_is_not_called) {
+TEST(mailbox_port, a_cancelled_call_gets_no_callback) {
   mailbox_port::answer_fn answer;
   mailbox_port port([&](const request&, const mailbox_port::answer_fn& done) { answer = done; });
   const auto id = port.submit({}, [](const reply&) { FAIL() << "called after cancel"; });
@@ -267,7 +267,7 @@ TEST(mailbox_port, a_cancelled_call_is_not_called) {
   EXPECT_EQ(port.wait_ms(), -1);
 }
 
-TEST(history, the_file_follows_the_environment) {
+TEST(history, the_file_is_set_by_an_environment_variable) {
   ::setenv("BLIXARD_HISTORY", "/tmp/h", 1);
   EXPECT_EQ(default_history_file(), "/tmp/h");
   ::setenv("BLIXARD_HISTORY", "~/h", 1);
@@ -275,14 +275,14 @@ TEST(history, the_file_follows_the_environment) {
   ::unsetenv("BLIXARD_HISTORY");
 }
 
-TEST(history, there_is_a_file_without_a_home_in_the_environment) {
+TEST(history, has_a_default_file_when_home_is_unset) {
   const auto before = home_directory();
   for (const char* none : {"XDG_STATE_HOME", "HOME"}) ::unsetenv(none);
   EXPECT_EQ(default_history_file(), expand_home("~/.blixard_history", home_directory()));
   ::setenv("HOME", before.c_str(), 1);
 }
 
-TEST(driver, sends_a_command_again_when_the_node_says_so_and_there_is_time) {
+TEST(driver, retries_if_the_node_gives_a_retry_delay_within_the_timeout) {
   const auto asked = [](std::uint32_t retry_after_ms, errc ends_as) {
     int times = 0;
     mailbox_port port([&](const request&, const mailbox_port::answer_fn& done) {

@@ -1,4 +1,4 @@
-// Claims about the commands of rights: what they send, and what a person gets to see.
+// Tests the access control commands: the requests that they send and the output that they print.
 #include <gmock/gmock.h>
 
 #include <nlohmann/json.hpp>
@@ -13,14 +13,14 @@ namespace {
 
 using ::testing::HasSubstr;
 
-/// A node that answers what is asked of it.
+/// A fake node that records requests and answers them.
 struct permissions_requests : ::testing::Test {
   pb::Caller caller;
   pb::AccessItems rows;
   std::uint32_t level = 2;
-  int unsupported = 0;                // so many commands are refused as that
-  errc refusal = errc::ok;            // and the others as this
-  std::vector<pb::Command> commands;  // that it has taken
+  int unsupported = 0;                // number of commands to reject as unsupported
+  errc refusal = errc::ok;            // error code for all later commands
+  std::vector<pb::Command> commands;  // the commands that were accepted
   std::vector<pb::Query> queries;
   invocation inv;
   std::string note;
@@ -77,7 +77,7 @@ struct permissions_requests : ::testing::Test {
   std::string text_of(const std::string& line) { return render_text(run(line), inv); }
 };
 
-TEST_F(permissions_requests, a_grant_and_the_three_ways_to_take_one_back) {
+TEST_F(permissions_requests, sends_a_grant_and_the_three_kinds_of_revocation) {
   const auto sent = [&](const std::string& line) {
     EXPECT_TRUE(run(line).ok()) << line;
     return commands.back().access_set().ShortDebugString();
@@ -89,7 +89,7 @@ TEST_F(permissions_requests, a_grant_and_the_three_ways_to_take_one_back) {
   EXPECT_EQ(sent("access delete alice"), R"(name: "alice" forget: true)");
 }
 
-TEST_F(permissions_requests, what_is_typed_wrongly_is_not_sent) {
+TEST_F(permissions_requests, invalid_input_is_not_sent) {
   for (const auto* line :
        {"access grant alice admin", "access revoke alice --tenant ''", "access delete a/b",
         "token create '*'", "token create alice --days 0", "token create alice --days 3651",
@@ -101,7 +101,7 @@ TEST_F(permissions_requests, what_is_typed_wrongly_is_not_sent) {
   EXPECT_TRUE(commands.empty() && queries.empty());
 }
 
-TEST_F(permissions_requests, a_new_cluster_gets_a_second_to_learn_of_rights) {
+TEST_F(permissions_requests, retries_for_a_second_until_a_new_cluster_supports_permissions) {
   unsupported = 3;
   EXPECT_TRUE(run("access revoke '*'").ok());
   unsupported = 100;
@@ -109,43 +109,43 @@ TEST_F(permissions_requests, a_new_cluster_gets_a_second_to_learn_of_rights) {
   EXPECT_EQ(unsupported, 89);
 }
 
-TEST_F(permissions_requests, the_word_of_a_token_is_printed_alone_and_only_its_hash_is_sent) {
+TEST_F(permissions_requests, prints_only_the_token_and_sends_only_its_hash) {
   const auto text = text_of("token create alice --days 0.5");
-  const auto word = net::word::parse(text).value();
-  EXPECT_EQ(text, word.text() + "\n");
-  EXPECT_EQ(word.is, net::word::kind::token);
-  EXPECT_EQ(word.authority, caller.authority());
-  EXPECT_EQ(word.addresses, (std::vector<endpoint>{{"10.0.0.1", 7001}, {"fd00::2", 7001}}));
-  EXPECT_EQ(commands.at(0).token_create().hash(), net::hash_of_secret(word.secret));
+  const auto token = net::word::parse(text).value();
+  EXPECT_EQ(text, token.text() + "\n");
+  EXPECT_EQ(token.is, net::word::kind::token);
+  EXPECT_EQ(token.authority, caller.authority());
+  EXPECT_EQ(token.addresses, (std::vector<endpoint>{{"10.0.0.1", 7001}, {"fd00::2", 7001}}));
+  EXPECT_EQ(commands.at(0).token_create().hash(), net::hash_of_secret(token.secret));
   EXPECT_EQ(commands[0].token_create().lasts_seconds(), 12U * 3600);
-  EXPECT_EQ(commands[0].SerializeAsString().find(word.secret), std::string::npos);
+  EXPECT_EQ(commands[0].SerializeAsString().find(token.secret), std::string::npos);
   EXPECT_THAT(note, HasSubstr("token id1 of alice"));
 }
 
-TEST_F(permissions_requests, each_host_gets_a_word_of_its_own) {
+TEST_F(permissions_requests, each_node_gets_a_separate_join_token) {
   const auto r = run("node invite --count 2");
   const auto made = nlohmann::json::parse(render_json(r, &inv))["result"]["invitations"];
   ASSERT_EQ(made.size(), 2U);
   std::string lines;
   for (std::size_t i = 0; i < 2; ++i) {
-    const auto word = net::word::parse(made[i]["word"].get<std::string>()).value();
-    EXPECT_EQ(word.is, net::word::kind::invitation);
-    EXPECT_EQ(commands.at(i).token_create().hash(), net::hash_of_secret(word.secret));
+    const auto token = net::word::parse(made[i]["word"].get<std::string>()).value();
+    EXPECT_EQ(token.is, net::word::kind::invitation);
+    EXPECT_EQ(commands.at(i).token_create().hash(), net::hash_of_secret(token.secret));
     EXPECT_EQ(commands[i].token_create().lasts_seconds(), 3600U);
-    lines += "sudo blixard join " + word.text() + "\n";
+    lines += "sudo blixard join " + token.text() + "\n";
   }
   EXPECT_NE(made[0]["word"], made[1]["word"]);
   EXPECT_EQ(render_text(r, inv), lines);
 }
 
-TEST_F(permissions_requests, with_the_users_own_certificates_only_a_removed_node_is_invited) {
+TEST_F(permissions_requests, with_user_provided_certificates_only_a_removed_node_is_invited) {
   caller.set_own_authority(false);
   EXPECT_THAT(run("node invite").failure.hint, HasSubstr("`node invite --id N`"));
   EXPECT_TRUE(commands.empty());
   EXPECT_THAT(text_of("node invite --id 3"), testing::StartsWith("node 3 may join again"));
 }
 
-TEST_F(permissions_requests, the_list_says_what_anybody_has_to_who_can_know_it) {
+TEST_F(permissions_requests, list_shows_the_default_role_only_to_callers_who_can_see_it) {
   rows.add_items()->set_name("bob");
   EXPECT_EQ(text_of("access list"),
             "NAME  ROLES\n"
@@ -157,7 +157,7 @@ TEST_F(permissions_requests, the_list_says_what_anybody_has_to_who_can_know_it) 
   EXPECT_EQ(text_of("access list"), "NAME  ROLES\nbob   no role\n");
 }
 
-TEST_F(permissions_requests, tenants_of_images_and_networks_wait_for_all_members) {
+TEST_F(permissions_requests, tenants_on_images_and_networks_require_feature_level_2) {
   const auto* image = "image add a --on-node /a --tenant shop";
   const auto* network = "network set lab --tenant shop --tenant '*'";
   level = 1;
@@ -173,13 +173,13 @@ TEST_F(permissions_requests, tenants_of_images_and_networks_wait_for_all_members
               testing::ElementsAre(pb::Network::kTenantsFieldNumber));
 }
 
-TEST_F(permissions_requests, a_hint_does_not_open_a_network_to_the_tenant_that_was_asked_about) {
+TEST_F(permissions_requests, a_hint_does_not_add_the_tenant_flag_to_network_set) {
   (void)run("vm show web --tenant shop");
   const auto e = make_error(errc::invalid_state, "", "`network set lab --nat on`, `vm stop web`");
   EXPECT_EQ(hint_of(e, &inv), "`network set lab --nat on`, `vm stop web --tenant shop`");
 }
 
-TEST_F(permissions_requests, who_may_not_create_a_vm_does_not_compare_what_he_sees_of_it) {
+TEST_F(permissions_requests, if_missing_does_not_compare_specs_after_permission_is_denied) {
   refusal = errc::permission_denied;
   EXPECT_EQ(run("vm create web --if-missing").failure.code, errc::permission_denied);
 }

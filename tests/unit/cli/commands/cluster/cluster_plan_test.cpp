@@ -1,4 +1,5 @@
-// `cluster plan`, and the line of `cluster status` that says whether one host may fail.
+// Tests `cluster plan`, and the line of `cluster status` that reports whether the cluster can
+// tolerate the failure of one node.
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>
 
@@ -14,7 +15,7 @@ namespace {
 using ::testing::HasSubstr;
 using ::testing::Not;
 
-/// What goes to the node, or why nothing does.
+/// Returns the request that the command sends, or the error message if the command is rejected.
 template <class Message>
 std::string sent_by(const std::string& line) {
   const auto inv = test::command(line);
@@ -31,7 +32,7 @@ pb::Answer answer_of(const std::string& text) {
   return out;
 }
 
-TEST(cluster_plan, takes_its_flags_together_and_again) {
+TEST(cluster_plan, accepts_combined_and_repeated_flags) {
   EXPECT_EQ(sent_by<pb::Query>("cluster plan --fail 2 --drain 1 --fail 3 "
                                "--add vcpus=16,memory=1K,disk=2K,zone=b,label=gpu=yes"),
             "cluster_plan { add { vcpus: 16 memory_bytes: 1024 disk_bytes: 2048 "
@@ -39,7 +40,7 @@ TEST(cluster_plan, takes_its_flags_together_and_again) {
             "drain: 1 fail: 2 fail: 3 }");
 }
 
-TEST(cluster_plan, says_what_is_wrong_with_them) {
+TEST(cluster_plan, explains_invalid_flags) {
   for (const auto& [flags, why] : std::initializer_list<std::pair<std::string, std::string>>{
            {"", "needs --fail, --drain, --add or --back"},
            {"--add vcpus=4", "needs vcpus and memory"},
@@ -74,7 +75,7 @@ TEST(cluster_plan, shows_a_row_for_each_vm) {
       "priority":100,"fate":"no_room","from":2,"to":0,"live":false,"note":"add a node"})"));
 }
 
-TEST(cluster_status, says_whether_one_host_may_fail) {
+TEST(cluster_status, reports_whether_one_node_may_fail) {
   const auto with = [](const std::string& reserve) {
     return answer_of("status { members { id: 1 } members { id: 2 name: 'beta' } " + reserve + "}");
   };
@@ -94,7 +95,7 @@ TEST(cluster_status, says_whether_one_host_may_fail) {
   EXPECT_TRUE(test::shown(with(""), "cluster status")["result"]["one_host"].is_null());
 }
 
-TEST(a_vm, takes_what_it_starts_after_and_how_its_group_is_spread) {
+TEST(vm_placement_flags, accepts_start_order_and_spread_flags) {
   const auto create = sent_by<pb::Command>(
       "vm create web --after db --after cache --after db --anti-affinity web --spread zone");
   EXPECT_THAT(create, HasSubstr("spread: \"zone\""));
@@ -110,7 +111,7 @@ TEST(a_vm, takes_what_it_starts_after_and_how_its_group_is_spread) {
   EXPECT_THAT(shown, HasSubstr("spread by     zone\n"));
 }
 
-TEST(a_vm, whose_group_is_spread_is_explained_by_zones) {
+TEST(vm_placement_flags, explain_lists_zones_when_the_group_is_spread) {
   const auto a = answer_of(R"(decision { node: 3 spread: "zone"
       candidates { node: 3 score: 0.25 zone: "b" }
       candidates { node: 2 score: -1.5 zone_vms: 2 } })");
@@ -119,7 +120,7 @@ TEST(a_vm, whose_group_is_spread_is_explained_by_zones) {
                         "  node 2: no zone, with 2 other VMs of its group; score 0.500\n"));
 }
 
-TEST(cluster_plan, names_disks_of_no_vm_that_would_be_out_of_reach) {
+TEST(cluster_plan, lists_detached_disks_that_would_be_unreachable) {
   const auto bytes =
       answer_of("forecast { disk_count: 2 disks { tenant: 'shop' name: 'old' from: 2 } }")
           .SerializeAsString();

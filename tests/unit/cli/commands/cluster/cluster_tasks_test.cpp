@@ -1,4 +1,5 @@
-// Claims about `task list`, `task show` and `task cancel`: what is asked, and what is shown.
+// Tests `task list`, `task show` and `task cancel`: the queries that they send and the output that
+// they print.
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
@@ -16,7 +17,7 @@ namespace {
 
 invocation task_command(const std::string& line) { return *parse_command(*split_words(line)); }
 
-/// The question, or why there is none.
+/// Returns the query that the command sends, or the error message if the command is rejected.
 std::string task_question(const std::string& line) {
   const auto inv = task_command(line);
   const auto r = inv.spec->build(inv, {});
@@ -41,7 +42,7 @@ constexpr const char* a_drain = R"(items {
   waits { code: NODE_DOWN }
   waiting: "shop/db fits on no other node" waiting: "node 2 is down" })";
 
-TEST(cluster_tasks, are_asked_for_by_what_is_typed) {
+TEST(cluster_tasks, builds_queries_from_the_arguments) {
   EXPECT_EQ(
       task_question("task list --vm db --node 2 --kind copy --kind cluster-backup"),
       R"(task_list { tenant: "default" vm: "db" node: 2 kinds: COPY kinds: CLUSTER_BACKUP })");
@@ -50,7 +51,7 @@ TEST(cluster_tasks, are_asked_for_by_what_is_typed) {
   EXPECT_EQ(task_question("task show 0"), R"("0" is not the id of a task)");
 }
 
-TEST(cluster_tasks, are_a_table) {
+TEST(cluster_tasks, list_prints_a_table) {
   const auto r = task_answer(std::string{a_drain} + R"(
     items { id: 1502 kind: IMAGE what: "image add debian12" by: "al\033ice" node: 1 age_ms: 40000
             percent: 43 progress { step: DOWNLOADING done: 450 total: 1024 } }
@@ -65,12 +66,12 @@ TEST(cluster_tasks, are_a_table) {
   EXPECT_EQ(render_text(task_answer(""), task_command("task list")), "no tasks\n");
 }
 
-TEST(cluster_tasks, those_with_an_id_are_offered_for_completion) {
+TEST(cluster_tasks, completion_offers_tasks_that_have_an_id) {
   const auto r = task_answer(std::string{a_drain} + " items { kind: COPY } items { id: 1502 }");
   EXPECT_EQ(names_of(r, task_command("task list")), (std::vector<std::string>{"1431", "1502"}));
 }
 
-TEST(cluster_tasks, one_is_shown_with_all_that_it_waits_for) {
+TEST(cluster_tasks, show_lists_everything_that_a_task_waits_for) {
   const auto inv = task_command("task show 1431");
   EXPECT_EQ(render_text(task_answer(a_drain), inv),
             "id     1431\n"

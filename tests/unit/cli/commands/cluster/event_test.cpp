@@ -1,4 +1,5 @@
-// `event list` and `event follow`: what they ask, what they print, and how they go on.
+// Tests `event list` and `event follow`: their queries, their output, and how they resume after an
+// error.
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>
 
@@ -25,7 +26,7 @@ struct running {
   explicit running(const std::string& line)
       : work(*parse_command(*split_words(line)), {}, 10'000), step(work.start({0, 100'000})) {}
 
-  /// What it asks next.
+  /// Returns the next query that the command sends.
   std::string asks(std::uint64_t ms = 0) {
     if (step.what == kind::wait) step = work.on_timer({ms, 0});
     pb::Query q;
@@ -42,7 +43,7 @@ struct running {
   [[nodiscard]] std::string json() const { return render_json(*step.result, &work.shown()); }
 };
 
-TEST(event_list, asks_for_the_newest_or_from_an_index) {
+TEST(event_list, queries_the_newest_events_or_starts_at_an_index) {
   EXPECT_EQ(running("event list").asks(), "event_list { limit: 50 }");
   EXPECT_EQ(running("event list --from 7 -n 3").asks(), "event_list { limit: 3 after: 6 }");
   EXPECT_EQ(running("event list --from 0").asks(), "event_list { limit: 10000 after: 0 }");
@@ -55,7 +56,7 @@ TEST(event_list, asks_for_the_newest_or_from_an_index) {
         << bad;
 }
 
-TEST(event_list, prints_a_table_and_says_what_is_gone_and_that_there_is_more) {
+TEST(event_list, prints_a_table_and_reports_discarded_and_remaining_events) {
   running r{"event list --from 1"};
   r.hears(std::string{"events { kept_from: 9 truncated: true next: 12 "} + a_stop + "}");
   EXPECT_EQ(r.text(),
@@ -66,7 +67,7 @@ TEST(event_list, prints_a_table_and_says_what_is_gone_and_that_there_is_more) {
   EXPECT_THAT(r.json(), HasSubstr(R"(],"truncated":true,"next":12,"kept_from":9})"));
 }
 
-TEST(event_list, waits_from_now_on_until_something_comes_or_its_time_is_over) {
+TEST(event_list, waits_for_a_new_event_until_the_timeout) {
   running r{"event list --wait 7s"};
   EXPECT_EQ(r.asks(), "event_list { limit: 1 }");
   r.hears(std::string{"events { next: 20 "} + a_stop + "}");
@@ -82,7 +83,7 @@ TEST(event_list, waits_from_now_on_until_something_comes_or_its_time_is_over) {
   EXPECT_EQ(other.step.what, kind::finish);
 }
 
-TEST(event_follow, goes_on_behind_what_it_has_heard_whatever_happens_to_nodes) {
+TEST(event_follow, resumes_after_the_last_received_event_when_nodes_fail) {
   running r{"event follow"};
   EXPECT_TRUE(r.work.endless());
   EXPECT_EQ(r.asks(), "stale: true event_list { limit: 10 }");
@@ -100,10 +101,10 @@ TEST(event_follow, goes_on_behind_what_it_has_heard_whatever_happens_to_nodes) {
   EXPECT_FALSE(r.step.result);
   (void)r.asks();
   r.hears("error: 13");
-  EXPECT_EQ(r.step.what, kind::finish) << "who has lost his rights hears no more";
+  EXPECT_EQ(r.step.what, kind::finish) << "following stops when the caller loses permission";
 }
 
-TEST(event_follow, prints_one_object_a_line_and_one_for_a_gap) {
+TEST(event_follow, prints_one_json_object_per_event_and_per_gap) {
   running r{"event follow --from 1"};
   r.hears(std::string{"events { next: 20 kept_from: 9 "} + a_stop + "}");
   EXPECT_EQ(

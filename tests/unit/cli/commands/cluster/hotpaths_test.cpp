@@ -1,4 +1,5 @@
-// Claims about the view of the hot paths: what a row is made of, and that every row can be filled.
+// Tests the hot paths view: how each row is computed, and that every row refers to existing
+// metrics.
 #include "runtime/cli/commands/cluster/hotpaths.hpp"
 
 #include <gtest/gtest.h>
@@ -17,7 +18,7 @@ std::optional<double> value_of(const samples& s, std::string_view what) {
   return std::nullopt;
 }
 
-TEST(hotpaths, a_name_stands_for_all_its_series_and_for_no_longer_name) {
+TEST(hotpaths, a_name_matches_all_its_series_but_not_longer_names) {
   const std::vector<std::string> lines = {"# HELP blixard_router_sent_total Frames.",
                                           "blixard_router_sent_total{class=\"high\"} 3",
                                           "blixard_router_sent_total{class=\"low\"} 4",
@@ -30,13 +31,13 @@ TEST(hotpaths, a_name_stands_for_all_its_series_and_for_no_longer_name) {
   EXPECT_EQ(value_of(s, "frames per write call"), 3.5);
 }
 
-TEST(hotpaths, a_ratio_of_nothing_is_a_dash) {
+TEST(hotpaths, a_ratio_without_samples_has_no_value) {
   EXPECT_EQ(value_of({}, "placement: hit rate"), std::nullopt);
   EXPECT_EQ(value_of({}, "frames sent"), 0.0);
   EXPECT_NE(hotpaths_text({}).find("hit rate"), std::string::npos);
 }
 
-TEST(hotpaths, a_cache_that_never_hits_is_not_hidden_behind_one_that_does) {
+TEST(hotpaths, each_cache_has_a_separate_hit_rate) {
   const std::vector<std::string> lines = {"blixard_cache_hits_total{cache=\"placement\"} 0",
                                           "blixard_cache_misses_total{cache=\"placement\"} 100",
                                           "blixard_cache_hits_total{cache=\"summary\"} 900",
@@ -50,8 +51,8 @@ TEST(hotpaths, a_cache_that_never_hits_is_not_hidden_behind_one_that_does) {
   EXPECT_EQ(value_of(s, "peer: hit rate"), 0.5);
 }
 
-// A metric that is renamed must not leave a row that is 0 for ever.
-TEST(hotpaths, every_row_is_made_of_metrics_of_the_catalogue) {
+// Otherwise, renaming a metric would leave a row that is always 0.
+TEST(hotpaths, every_row_uses_metrics_from_the_catalogue) {
   for (const auto& row : hotpath_rows())
     for (const auto list : {row.above, row.below})
       for (const auto series : list) {

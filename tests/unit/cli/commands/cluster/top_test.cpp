@@ -1,4 +1,5 @@
-// Claims about `vm top`, `node top` and the past of a VM: whom they ask, and what they show.
+// Tests `vm top`, `node top` and a VM's statistics history: which nodes are queried, and what is
+// printed.
 #include "runtime/cli/commands/cluster/top.hpp"
 
 #include <gmock/gmock.h>
@@ -25,12 +26,13 @@ pb::Figure& has_now(Subject& subject, pb::Figure::Kind k, double now) {
   return one;
 }
 
-/// A cluster whose nodes answer as `says` has it; one that is not in there says nothing.
+/// A fake cluster. Each node returns its entry in `node_answers`; a node without an entry times
+/// out.
 class top_test : public ::testing::Test {
  protected:
   pb::Answer listed = test::good();
   std::map<std::uint64_t, pb::Answer> says;
-  std::vector<request> asked;  // of single nodes
+  std::vector<request> asked;  // requests addressed to a specific node
   std::size_t most_open = 0;
   invocation inv;
 
@@ -57,7 +59,7 @@ class top_test : public ::testing::Test {
     return vm;
   }
 
-  /// What was asked last is answered first.
+  /// Runs `line`, answering the most recent request first.
   command_result run(const std::string& line, caller who = caller::person) {
     inv = test::command(line);
     asked.clear();
@@ -95,7 +97,7 @@ class top_test : public ::testing::Test {
   }
 };
 
-TEST_F(top_test, vms_of_all_nodes_are_one_list_and_what_is_not_known_is_a_dash_and_no_key) {
+TEST_F(top_test, merges_vms_of_all_nodes_and_omits_unknown_values) {
   add_host(1);
   add_host(2);
   auto& web = add_vm(1, "web", 0.25);
@@ -125,7 +127,7 @@ TEST_F(top_test, vms_of_all_nodes_are_one_list_and_what_is_not_known_is_a_dash_a
   EXPECT_THAT(text("vm top", any_width), HasSubstr("DISK  FULL  READ/s"));
 }
 
-TEST_F(top_test, each_order_is_by_its_own_figures) {
+TEST_F(top_test, each_sort_order_uses_the_matching_statistic) {
   add_host(1);
   const std::map<std::string, pb::Figure::Kind> orders{{"memory", pb::Figure::HOST_MEMORY},
                                                        {"disk", pb::Figure::DISK_STORED},
@@ -137,7 +139,7 @@ TEST_F(top_test, each_order_is_by_its_own_figures) {
   for (const auto& [by, k] : orders) EXPECT_EQ(names("vm top --sort " + by).at(0), by);
 }
 
-TEST_F(top_test, a_node_without_an_answer_is_named_and_one_that_has_no_vms_to_run_is_not) {
+TEST_F(top_test, reports_unresponsive_nodes_but_not_nodes_that_cannot_run_vms) {
   auto& host = add_host(1);
   host.set_cpus(8);
   host.set_vms(3);
@@ -154,7 +156,7 @@ TEST_F(top_test, a_node_without_an_answer_is_named_and_one_that_has_no_vms_to_ru
             "node 4 runs an older version: it is not shown\n"
             "NODE  VMS     CPU  MEMORY  DISK  FULL  READ/s  WRITE/s  IN/s  OUT/s\n"
             "1       3  2.00/8       -     -     -       -        -     -      -\n");
-  ASSERT_EQ(asked.size(), 3U) << "nobody waits for a node that is down";
+  ASSERT_EQ(asked.size(), 3U) << "a node that is down must not be queried";
   EXPECT_EQ(asked[0].timeout_ms, 2000U);
   EXPECT_THAT(text("vm top"), Not(HasSubstr("no running VMs")));
   EXPECT_EQ(result("vm top --timeout 7")["missing"][0],
@@ -162,7 +164,7 @@ TEST_F(top_test, a_node_without_an_answer_is_named_and_one_that_has_no_vms_to_ru
   EXPECT_EQ(asked[0].timeout_ms, 7000U);
 }
 
-TEST_F(top_test, a_thousand_nodes_are_asked_no_more_than_128_at_a_time) {
+TEST_F(top_test, queries_at_most_128_nodes_at_a_time) {
   for (std::uint64_t id = 1; id <= 1000; ++id) {
     add_host(id);
     add_vm(id, "on-" + std::to_string(id), static_cast<double>(id % 500));
@@ -171,7 +173,7 @@ TEST_F(top_test, a_thousand_nodes_are_asked_no_more_than_128_at_a_time) {
   EXPECT_EQ(most_open, 128U);
 }
 
-TEST_F(top_test, a_person_sees_what_grew_in_vm_show_and_the_vm_also_if_its_node_is_silent) {
+TEST_F(top_test, vm_show_prints_the_history_and_works_if_the_node_does_not_answer) {
   *listed.mutable_vm() = test::sample_vm();
   EXPECT_THAT(text("vm show web"), Not(HasSubstr("last day")));
   ASSERT_EQ(asked.size(), 1U);
@@ -196,7 +198,7 @@ TEST_F(top_test, a_person_sees_what_grew_in_vm_show_and_the_vm_also_if_its_node_
   EXPECT_TRUE(out["hour"].is_null());
 }
 
-TEST(top, refreshes_on_a_terminal_only_and_not_with_a_mistake_in_it) {
+TEST(top, refreshes_only_on_a_terminal_and_with_valid_arguments) {
   const auto runs = [](const std::string& line, output to) {
     const auto inv = as_run_for(to, test::command(line));
     return inv.spec->act == action::watch ? inv.args : std::vector<std::string>{};
@@ -210,7 +212,7 @@ TEST(top, refreshes_on_a_terminal_only_and_not_with_a_mistake_in_it) {
   EXPECT_THAT(runs("vm top", {.json = true, .terminal = true}), ElementsAre());
 }
 
-TEST(vm_stats, asks_the_vms_node_itself_where_an_earlier_release_is_in_the_way) {
+TEST(vm_stats, queries_the_vms_node_directly_if_an_older_release_rejects_the_query) {
   pb::Answer unknown;
   unknown.set_error(static_cast<std::uint32_t>(errc::unsupported));
   auto shown = test::good();

@@ -1,4 +1,5 @@
-// A backup as one file: how its disks are laid out, and what a reader of such an archive refuses.
+// Tests single-file backup archives: the layout of their disks, and which archives the reader
+// rejects.
 #include "runtime/cli/commands/data/backup_archive.hpp"
 
 #include <gmock/gmock.h>
@@ -21,7 +22,7 @@ std::string whole_head(archive::qcow2_layout& layout) {
   return out;
 }
 
-/// Where a reader of qcow2 looks for that cluster of the disk; 0: it is a hole.
+/// Looks up a guest cluster in the qcow2 tables and returns its file offset, or 0 for a hole.
 std::uint64_t place_in(const std::string& head, std::uint64_t cluster) {
   const auto offset_at = [&](std::uint64_t at) {
     std::uint64_t value = 0;
@@ -32,7 +33,7 @@ std::uint64_t place_in(const std::string& head, std::uint64_t cluster) {
   return table == 0 ? 0 : offset_at(table + cluster % 8192 * 8);
 }
 
-TEST(qcow2_layout, its_tables_lead_to_the_data_in_the_order_in_which_it_follows) {
+TEST(qcow2_layout, tables_point_to_the_data_in_write_order) {
   archive::qcow2_layout layout(40'000 * cluster_bytes - 1, 7);
   layout.add_data(10, 20);
   layout.add_data(4096, cluster_bytes + 1);
@@ -48,7 +49,7 @@ TEST(qcow2_layout, its_tables_lead_to_the_data_in_the_order_in_which_it_follows)
     EXPECT_EQ(place_in(head, cluster), 0U) << cluster;
 }
 
-TEST(qcow2_layout, beyond_its_bound_the_small_holes_are_filled) {
+TEST(qcow2_layout, small_holes_are_filled_when_there_are_too_many_runs) {
   archive::qcow2_layout layout(std::uint64_t{1} << 40U, 7);
   layout.add_data(0, 1);
   for (std::uint64_t i = 0; i < archive::qcow2_layout::runs_max; ++i) {
@@ -60,7 +61,7 @@ TEST(qcow2_layout, beyond_its_bound_the_small_holes_are_filled) {
   EXPECT_EQ(layout.runs()[1].end, 99 + 2 * archive::qcow2_layout::runs_max);
 }
 
-/// Says "not yet" every other time.
+/// A stream that reports "no data yet" on every other read.
 struct halting_stream final : file_stream {
   explicit halting_stream(std::string all) : left(std::move(all)) {}
   [[nodiscard]] std::uint64_t unread() const override { return left.size(); }
@@ -82,7 +83,7 @@ struct halting_stream final : file_stream {
 struct backup_archive : ::testing::Test {
   archive::manifest about;
   std::vector<std::string> disks;
-  std::string hash;  // of the last disk, as it was read
+  std::string hash;  // hash of the last disk, as the reader returned it
 
   backup_archive() {
     about.spec.set_name("web");
@@ -97,7 +98,7 @@ struct backup_archive : ::testing::Test {
   [[nodiscard]] std::string disk_file(std::size_t n) const {
     return tar_member(std::string(150, 'n'), disks[n], 0);
   }
-  /// The disks, or why not.
+  /// Returns the concatenated disks, or the error message.
   std::string read_all(const std::string& archive) {
     halting_stream stream(archive);
     archive_reader reader(stream);
@@ -106,16 +107,16 @@ struct backup_archive : ::testing::Test {
     if (!begun) return begun.error().message;
     std::string out;
     while (out.size() < disks[0].size() + disks[1].size()) {
-      const auto piece = reader.next(100'000);
-      if (!piece) return piece.error().message;
-      out += piece->value_or("");
+      const auto chunk = reader.next(100'000);
+      if (!chunk) return chunk.error().message;
+      out += chunk->value_or("");
     }
     hash = reader.about().files.back().sha256;
     return out;
   }
 };
 
-TEST_F(backup_archive, gives_its_disks_and_the_hashes_of_a_second_manifest) {
+TEST_F(backup_archive, returns_the_disks_and_the_hashes_from_a_trailing_manifest) {
   const auto most = manifest_file() + disk_file(0) + disk_file(1);
   EXPECT_TRUE(read_all(most + tar_end()) == disks[0] + disks[1]);
   EXPECT_EQ(hash, "");
@@ -124,7 +125,7 @@ TEST_F(backup_archive, gives_its_disks_and_the_hashes_of_a_second_manifest) {
   EXPECT_EQ(hash, about.files[1].sha256);
 }
 
-TEST_F(backup_archive, says_what_is_wrong_with_it) {
+TEST_F(backup_archive, explains_why_an_archive_is_invalid) {
   const auto first = manifest_file();
   const auto both = disk_file(0) + disk_file(1);
   about.files[1].id = 9;
@@ -143,7 +144,7 @@ TEST_F(backup_archive, says_what_is_wrong_with_it) {
     EXPECT_THAT(read_all(archive).substr(0, 200), HasSubstr(says));
 }
 
-TEST_F(backup_archive, has_only_so_many_heads_before_a_file) {
+TEST_F(backup_archive, limits_the_number_of_headers_before_a_file) {
   const auto long_name = disk_file(0).substr(0, 1024);
   auto archive = manifest_file() + disk_file(0) + disk_file(1) + tar_end();
   for (int i = 0; i < archive_reader::extra_heads_max; ++i) archive.insert(0, long_name);

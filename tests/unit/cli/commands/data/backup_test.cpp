@@ -1,4 +1,4 @@
-// Claims about `cluster backup`: one file that is whole, or none.
+// Tests `cluster backup` and `backup create`: each writes a complete backup or leaves no new file.
 #include <gmock/gmock.h>
 #include <sys/stat.h>
 
@@ -66,23 +66,24 @@ class backup_test : public testing::Test {
   std::string directory;
 };
 
-TEST_F(backup_test, asks_the_node_that_began_for_all_other_pieces) {
+TEST_F(backup_test, reads_all_chunks_from_the_node_that_sent_the_first) {
   const auto r = run(directory + "/b", [&](const request& q, std::size_t which) {
     pb::Query query;
     EXPECT_TRUE(query.ParseFromArray(q.body.data(), static_cast<int>(q.body.size())));
     EXPECT_EQ(query.backup().id(), which == 0 ? 0 : 9);
     EXPECT_EQ(q.kind, which == 0 ? frame_kind::query : frame_kind::local);
     EXPECT_EQ(q.target, which == 0 ? node_id{} : node_id{3});
-    EXPECT_THAT(files(), testing::ElementsAre("b.tmp")) << "not b before it is whole";
+    EXPECT_THAT(files(), testing::ElementsAre("b.tmp"))
+        << "b must not exist until the backup is complete";
     return piece(which * 3, "abc", which == 2);
   });
   ASSERT_TRUE(r.ok()) << r.failure.message;
   EXPECT_THAT(files(), testing::ElementsAre("b"));
   EXPECT_EQ(content("b"), "abcabcabc");
-  EXPECT_EQ(r.answer->backup().offset(), 9U) << "its size";
+  EXPECT_EQ(r.answer->backup().offset(), 9U) << "the offset is the size of the backup";
 }
 
-TEST_F(backup_test, that_fails_leaves_nothing_behind_and_the_former_one_as_it_was) {
+TEST_F(backup_test, a_failure_leaves_no_new_file_and_keeps_the_previous_backup) {
   const auto whole = [](const request&, std::size_t) { return piece(0, "former", true); };
   ASSERT_TRUE(run(directory + "/b", whole).ok());
   const auto ends = [](const request&, std::size_t which) {
@@ -99,9 +100,9 @@ TEST_F(backup_test, that_fails_leaves_nothing_behind_and_the_former_one_as_it_wa
   EXPECT_EQ(content("b"), "former");
 }
 
-TEST_F(backup_test, that_cannot_be_written_asks_no_node) {
+TEST_F(backup_test, sends_no_request_if_the_file_cannot_be_written) {
   const auto nobody = [](const request&, std::size_t) -> pb::Answer {
-    ADD_FAILURE() << "asked";
+    ADD_FAILURE() << "no request should be sent";
     return {};
   };
   EXPECT_EQ(run(directory + "/none/b", nobody).failure.code, errc::not_found);
@@ -113,7 +114,7 @@ TEST_F(backup_test, that_cannot_be_written_asks_no_node) {
   EXPECT_THAT(files(), testing::ElementsAre("device"));
 }
 
-TEST_F(backup_test, under_a_leader_of_the_first_release_says_who_has_to_lead) {
+TEST_F(backup_test, suggests_a_leadership_transfer_if_the_leader_runs_the_first_release) {
   const auto r = run(directory + "/b", [](const request&, std::size_t) {
     pb::Answer a;
     a.set_error(static_cast<std::uint32_t>(errc::unsupported));
@@ -123,7 +124,7 @@ TEST_F(backup_test, under_a_leader_of_the_first_release_says_who_has_to_lead) {
   EXPECT_THAT(r.failure.hint, HasSubstr("cluster transfer"));
 }
 
-TEST_F(backup_test, two_at_a_time_do_not_write_to_one_file) {
+TEST_F(backup_test, concurrent_cluster_backups_cannot_write_the_same_file) {
   const auto r = run(directory + "/b", [&](const request&, std::size_t) {
     const auto nobody = [](const request&, std::size_t) { return pb::Answer{}; };
     EXPECT_EQ(run(directory + "/b", nobody).failure.code, errc::conflict);
@@ -134,12 +135,12 @@ TEST_F(backup_test, two_at_a_time_do_not_write_to_one_file) {
   EXPECT_EQ(content("b"), "whole");
 }
 
-/// A node with a disk of that many pieces, each of a letter of its own.
+/// A fake node with a disk of `chunks` chunks, each filled with a different letter.
 struct disk_owner {
   static constexpr std::size_t piece = 256 * 1024;
   std::size_t pieces;
-  bool has_second = false;  // attached: "data"
-  bool lost = false;        // that one
+  bool has_second = false;  // the VM has an attached disk named "data"
+  bool lost = false;        // reading the attached disk fails with not_found
 
   [[nodiscard]] pb::Answer operator()(const request& q) const {
     pb::Query query;
@@ -172,7 +173,7 @@ struct disk_owner {
   static char letter(std::size_t n) { return static_cast<char>('A' + n); }
 };
 
-/// `backup create`; the last one of its requests is answered first.
+/// Runs `backup create`, answering the most recent request first.
 command_result back_up(const std::string& file,
                        const std::function<pb::Answer(const request&)>& node) {
   task t(*parse_command(std::vector<std::string>{"backup", "create", "web", file}), {}, 10'000);
@@ -194,7 +195,7 @@ command_result back_up(const std::string& file,
   return std::move(*s.result);
 }
 
-TEST_F(backup_test, of_a_vm_is_whole_whatever_a_busy_node_refuses_first) {
+TEST_F(backup_test, a_vm_backup_is_complete_after_an_overloaded_node_rejects_reads) {
   const disk_owner node{12};
   int refusals = 3;
   const auto r = back_up(directory + "/b.qcow2", [&](const request& q) {
@@ -211,7 +212,7 @@ TEST_F(backup_test, of_a_vm_is_whole_whatever_a_busy_node_refuses_first) {
     EXPECT_THAT(file, HasSubstr(std::string(disk_owner::piece, disk_owner::letter(n)))) << n;
 }
 
-TEST_F(backup_test, of_a_vm_that_fails_leaves_all_files_of_the_former_one) {
+TEST_F(backup_test, a_failed_vm_backup_keeps_all_files_of_the_previous_backup) {
   const auto file = directory + "/b.qcow2";
   ASSERT_TRUE(back_up(file, disk_owner{.pieces = 2, .has_second = true}).ok());
   const auto names = files();
@@ -226,24 +227,25 @@ TEST_F(backup_test, of_a_vm_that_fails_leaves_all_files_of_the_former_one) {
   for (std::size_t i = 0; i < names.size(); ++i)
     EXPECT_EQ(content(names[i]), before[i]) << names[i];
   ASSERT_TRUE(back_up(file, disk_owner{.pieces = 3, .has_second = true}).ok());
-  EXPECT_EQ(files().size(), 3U) << "the former attached disk has gone with its backup";
+  EXPECT_EQ(files().size(), 3U) << "the previous backup's attached disk should be deleted";
 }
 
-TEST_F(backup_test, of_a_vm_never_takes_the_place_of_another_ones_disk) {
+TEST_F(backup_test, a_vm_backup_never_overwrites_a_disk_of_another_backup) {
   const auto with_disk = directory + "/web.qcow2";
   ASSERT_TRUE(back_up(with_disk, disk_owner{.pieces = 2, .has_second = true}).ok());
   const auto before = archive::read_manifest(with_disk);
   ASSERT_TRUE(before);
   ASSERT_TRUE(back_up(directory + "/web-data.qcow2", disk_owner{.pieces = 1}).ok());
-  EXPECT_TRUE(archive::check_files(*before)) << "web has its disk 'data' still";
+  EXPECT_TRUE(archive::check_files(*before))
+      << "the backup of web should still have its disk 'data'";
   const auto& data = before->files.at(1);
   EXPECT_EQ(data.disk, "data");
   const auto refused = back_up(data.path, disk_owner{.pieces = 1});
-  EXPECT_EQ(refused.failure.code, errc::conflict) << "also where somebody names it";
+  EXPECT_EQ(refused.failure.code, errc::conflict) << "even if the disk's path is given explicitly";
   EXPECT_TRUE(archive::check_files(*before));
 }
 
-TEST_F(backup_test, of_a_vm_that_is_given_up_has_the_node_forget_it) {
+TEST_F(backup_test, a_cancelled_vm_backup_is_released_on_the_node) {
   const disk_owner node{2};
   task t(*parse_command(std::vector<std::string>{"backup", "create", "web", directory + "/b"}), {},
          10'000);
@@ -259,13 +261,13 @@ TEST_F(backup_test, of_a_vm_that_is_given_up_has_the_node_forget_it) {
   };
   ASSERT_EQ(t.last_words().size(), 1U);
   EXPECT_EQ(asked(t.last_words().at(0)).job_end(), asked(job.send.at(0)).job_start().id());
-  ASSERT_EQ(answer(job, 1).send.size(), 2U) << "it is being read";
+  ASSERT_EQ(answer(job, 1).send.size(), 2U) << "both chunks should be requested";
   ASSERT_EQ(t.last_words().size(), 1U);
   EXPECT_EQ(asked(t.last_words().at(0)).file_read().offset(), 2 * disk_owner::piece)
-      << "who asks for what lies behind its end has read it";
+      << "a read past the end signals that the client has finished";
 }
 
-TEST_F(backup_test, two_of_vms_do_not_write_to_one_file) {
+TEST_F(backup_test, concurrent_vm_backups_cannot_write_the_same_file) {
   const disk_owner node{2};
   int others = 0;
   const auto r = back_up(directory + "/b.qcow2", [&](const request& q) {

@@ -1,4 +1,5 @@
-// Sums of images as people have them: typed, pasted, saved by other programs.
+// Tests parsing of image checksums in the forms that users supply: typed, pasted, or written by
+// other programs.
 #include "runtime/cli/commands/data/checksums.hpp"
 
 #include <gmock/gmock.h>
@@ -19,7 +20,7 @@ std::string sum(std::string_view text, std::string_view name = "debian.qcow2") {
   return found ? hex_of(*found) : found.error().message;
 }
 
-TEST(sums, are_found_in_every_form_that_people_have_them_in) {
+TEST(checksums, are_found_in_all_common_formats) {
   for (const auto& text : std::vector<std::string>{
            c,
            "  " + c + " \n",
@@ -32,14 +33,15 @@ TEST(sums, are_found_in_every_form_that_people_have_them_in) {
            "Algorithm  Hash  Path\n---------  ----  ----\nSHA512  " + c + "  C:\\debian.qcow2\n",
            "-----BEGIN PGP SIGNED MESSAGE-----\nHash: SHA512\n\n" + c + "  debian.qcow2\n" + a +
                "  x\n-----BEGIN PGP SIGNATURE-----\n\niQIzBAEBCgAdFiEE\n",
-           // The longer one where a file has both.
+           // If a file lists both, the longer checksum is used.
            a + "  debian.qcow2\n" + c + "  debian.qcow2\n",
        })
     EXPECT_EQ(sum(text), c) << text;
-  EXPECT_EQ(sum(a + "  was-renamed.qcow2"), a) << "the only one";
+  EXPECT_EQ(sum(a + "  was-renamed.qcow2"), a)
+      << "a single checksum is used regardless of its file name";
 }
 
-TEST(sums, that_are_none_are_refused_with_what_they_are) {
+TEST(checksums, unusable_input_is_rejected_with_a_reason) {
   EXPECT_THAT(sum(std::string(32, 'a') + "  debian.qcow2"), HasSubstr("is an MD5 sum"));
   EXPECT_THAT(sum(std::string(40, 'a')), HasSubstr("is an SHA-1 sum"));
   EXPECT_THAT(sum(a.substr(1)), HasSubstr("has no sha256"));

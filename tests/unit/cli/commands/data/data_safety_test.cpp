@@ -1,4 +1,5 @@
-// What `trash delete` asks, and what `disk verify` says of a copy that was left out.
+// Tests the confirmation prompt of `trash delete`, and how `disk verify` reports a replica that it
+// skipped.
 #include "runtime/cli/commands/data/data_safety.hpp"
 
 #include <gmock/gmock.h>
@@ -11,7 +12,7 @@ namespace {
 
 using ::testing::HasSubstr;
 
-TEST(trash_delete, asks_a_person_who_has_not_said_yes) {
+TEST(trash_delete, prompts_an_interactive_user_unless_yes_is_given) {
   for (const bool is_wanted : {true, false}) {
     task asked(test::command("trash delete db"), {}, 1000);
     EXPECT_EQ(asked.start({}).question, "Delete db for good, with its disks?");
@@ -22,7 +23,7 @@ TEST(trash_delete, asks_a_person_who_has_not_said_yes) {
             1U);
 }
 
-TEST(disk_verify, says_when_a_difference_was_found_that_it_has_not_seen_again) {
+TEST(disk_verify, reports_the_date_of_a_difference_found_by_an_earlier_run) {
   pb::NamedDisk disk;
   disk.mutable_verified()->set_node(1);
   auto& copy = *disk.mutable_verified()->add_copies();

@@ -1,4 +1,4 @@
-// Claims about the commands of policies: what they send, and what a person gets to see.
+// Tests the policy commands: the requests that they send and the output that they print.
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>
 
@@ -14,7 +14,7 @@ using ::testing::HasSubstr;
 
 invocation typed(const std::string& line) { return *parse_command(*split_words(line)); }
 
-/// The policy that it sends, or why it is refused.
+/// Returns the policy that the command sends, or the error message if the command is rejected.
 std::string sent(const std::string& line) {
   const auto inv = typed(line);
   const auto made = inv.spec->build(inv, {});
@@ -33,7 +33,7 @@ std::string policy_output(const std::string& line, const std::string& answer) {
   return render_text(r, typed(line));
 }
 
-TEST(policy, a_backup_has_defaults_and_only_the_clusters_own_tenants_get_its_state) {
+TEST(policy, a_backup_has_defaults_and_includes_cluster_state_unless_limited_to_another_tenant) {
   EXPECT_EQ(sent("policy create n --all --zone UTC --to /t/"),
             R"(name: "n" tenant: "default" minute: 120 zone: "UTC" keep { days: 7 weeks: 4 )"
             R"(months: 6 } url: "/t" tests: true with_state: true)");
@@ -43,7 +43,7 @@ TEST(policy, a_backup_has_defaults_and_only_the_clusters_own_tenants_get_its_sta
       R"(zone: "UTC" keep { last: 3 } url: "/t")");
 }
 
-TEST(policy, values_are_read_as_people_write_them) {
+TEST(policy, accepts_values_in_common_notations) {
   for (const auto& [flags, part] : std::vector<std::pair<std::string, std::string>>{
            {"--at 7:05", "minute: 425 } fields: 6"},
            {"--on Mon-Fri", "weekdays: 31 } fields: 7"},
@@ -58,7 +58,7 @@ TEST(policy, values_are_read_as_people_write_them) {
     EXPECT_THAT(sent("policy set n " + flags), HasSubstr(part)) << flags;
 }
 
-TEST(policy, what_could_mean_something_else_is_refused) {
+TEST(policy, rejects_ambiguous_input) {
   for (const auto& [line, why] : std::vector<std::pair<std::string, std::string>>{
            {"set n --at 24:00", "not a time of day"},
            {"set n --at 2", "not a time of day"},
@@ -83,7 +83,7 @@ TEST(policy, what_could_mean_something_else_is_refused) {
     EXPECT_THAT(sent("policy " + line), HasSubstr(why)) << line;
 }
 
-TEST(policy, the_list_names_what_is_wrong_and_no_node_commands_the_terminal) {
+TEST(policy, list_reports_problems_and_escapes_control_characters) {
   EXPECT_EQ(policy_output("policy list", R"(policies {
     items { name: "evening" tenant: "shop" action: STOP minute: 1080 weekdays: 95 zone: "UTC"
             paused: true }
@@ -98,7 +98,7 @@ TEST(policy, the_list_names_what_is_wrong_and_no_node_commands_the_terminal) {
             "target is full\\x1b[2J\n`policy show nightly` has the others\n");
 }
 
-TEST(policy, the_list_says_where_a_name_or_a_label_may_be_misspelt) {
+TEST(policy, list_warns_about_names_and_labels_that_match_no_vm) {
   EXPECT_THAT(policy_output("policy list", R"(policies {
     items { name: "a" labels { key: "evn" value: "prod" } }
     items { name: "b" vms: ["db", "wbe"] counts { good: 1 } }
@@ -108,7 +108,7 @@ TEST(policy, the_list_says_where_a_name_or_a_label_may_be_misspelt) {
                                   "b takes only 1 of the 2 VMs that it names\n"));
 }
 
-TEST(policy, a_passphrase_in_place_of_its_file_is_not_repeated) {
+TEST(policy, a_passphrase_given_instead_of_a_file_is_not_echoed) {
   const auto target = target_of(typed("policy set n --to /t --secrets RESTIC_PASSWORD=x"), "--to");
   ASSERT_FALSE(target);
   EXPECT_EQ(target.error().message, "--secrets: it takes a file, not the passphrase itself");

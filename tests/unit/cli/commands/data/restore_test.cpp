@@ -1,5 +1,5 @@
-// Claims about `backup restore`: each file is the one that the manifest is about, what cannot work
-// is said before anything is sent, and nothing stays where it was given up.
+// Tests `backup restore`: each file must match the manifest, problems are reported before any data
+// is uploaded, and a failed or cancelled restore leaves nothing behind.
 #include <gmock/gmock.h>
 
 #include <cstdlib>
@@ -28,21 +28,21 @@ std::string sha256_of(const std::string& text) {
   return hash.end();
 }
 
-/// What a node was asked, in a word.
+/// Returns a short label for the kind of request.
 std::string word_of(const request& r) {
   if (r.kind == frame_kind::command || r.kind == frame_kind::planned) {
     pb::Command c;
     EXPECT_TRUE(c.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
     return c.has_vm_check()                           ? "check"
            : c.has_vm_create()                        ? "create"
-           : c.op_case() == pb::Command::kImageDelete ? "forget image"
+           : c.op_case() == pb::Command::kImageDelete ? "delete image"
                                                       : "?";
   }
   pb::Query q;
   EXPECT_TRUE(q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
   return q.has_vm_show()                       ? "show"
          : q.q_case() == pb::Query::kImageShow ? "image"
-         : q.has_upload()                      ? q.upload().data().empty() ? "how far" : "piece"
+         : q.has_upload()                      ? q.upload().data().empty() ? "progress" : "chunk"
          : q.has_job_start()                   ? "job"
          : q.q_case() == pb::Query::kJobEnd    ? "end"
                                                : "?";
@@ -64,7 +64,7 @@ class restore_test : public testing::Test {
     return {std::istreambuf_iterator<char>(in), {}};
   }
 
-  /// A disk of one letter, as `backup create` writes it.
+  /// Writes a disk that contains one repeated letter, in the format of `backup create`.
   archive::manifest::file disk(const std::string& name, std::uint64_t id, char letter) const {
     archive::manifest::file out{.disk = name,
                                 .path = name.empty() ? file : archive::path_beside(file, name, id),
@@ -91,7 +91,8 @@ class restore_test : public testing::Test {
     return m;
   }
 
-  /// Answers as a node that has none of it, unless `other` says something else.
+  /// Overrides an answer by filling in `a` and returning true. By default, the fake node answers as
+  /// if neither the VM nor the image exists.
   using answer_fn = std::function<bool(const std::string& word, pb::Answer& a)>;
   command_result run(std::vector<std::string> words, const answer_fn& other = {}) {
     words.insert(words.begin(), {"backup", "restore", file});
@@ -103,14 +104,14 @@ class restore_test : public testing::Test {
       if (!s.note.empty()) note = s.note;
       for (auto& r : s.send) waiting.push_back(std::move(r));
       if (waiting.size() <= which) {
-        ADD_FAILURE() << "it waits for nothing";
+        ADD_FAILURE() << "the command is waiting, but no request is pending";
         break;
       }
       const auto word = word_of(waiting[which]);
       if (asked.empty() || asked.back() != word) asked.push_back(word);
       last = waiting[which];
       const auto bytes = answer(word, waiting[which], other).SerializeAsString();
-      if (word == "piece") now_ms += 60'000;  // longer than any answer may take
+      if (word == "chunk") now_ms += 60'000;  // longer than the timeout of a single request
       s = t.on_reply(std::as_bytes(std::span(bytes)), {now_ms, 0}, which);
     }
     return s.result ? std::move(*s.result) : command_result{};
@@ -130,7 +131,7 @@ class restore_test : public testing::Test {
       *a.mutable_vm()->mutable_nics() = vm.restored().nics();
       for (const auto& f : c.vm_check().image().files())
         a.mutable_vm()->add_disks()->set_name(f.disk());
-    } else if (word == "how far" || word == "piece") {
+    } else if (word == "progress" || word == "chunk") {
       pb::Query q;
       (void)q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size()));
       there[q.upload().id()] += q.upload().data();
@@ -147,18 +148,18 @@ class restore_test : public testing::Test {
 
   std::string directory;
   std::string file;
-  std::vector<std::string> asked;  // each word once in a row
+  std::vector<std::string> asked;  // request labels, without consecutive duplicates
   request last;
   std::string note;
-  std::map<std::uint64_t, std::string> there;  // uploads
+  std::map<std::uint64_t, std::string> there;  // uploaded data, by upload ID
   pb::ImageImport import;
 };
 
-TEST_F(restore_test, sends_each_disk_with_the_hash_that_it_had) {
+TEST_F(restore_test, uploads_each_disk_with_its_recorded_hash) {
   const auto m = back_up();
   const auto r = run({});
   ASSERT_TRUE(r.ok()) << r.failure.message;
-  EXPECT_THAT(asked, ElementsAre("show", "check", "image", "how far", "piece", "how far", "piece",
+  EXPECT_THAT(asked, ElementsAre("show", "check", "image", "progress", "chunk", "progress", "chunk",
                                  "job", "create"));
   EXPECT_EQ(there[import.upload()], content(m.files[0].path));
   EXPECT_EQ(import.hash(), m.files[0].sha256);
@@ -170,10 +171,10 @@ TEST_F(restore_test, sends_each_disk_with_the_hash_that_it_had) {
   ASSERT_TRUE(c.ParseFromArray(last.body.data(), static_cast<int>(last.body.size())));
   EXPECT_EQ(c.vm_create().restored().uuid(), m.had.uuid());
   EXPECT_EQ(c.vm_create().restored().nics(0).address(), "10.77.0.5");
-  EXPECT_EQ(note, "") << "it goes without nothing";
+  EXPECT_EQ(note, "") << "the VM should lose no settings";
 }
 
-TEST_F(restore_test, its_image_is_the_tenants_where_all_members_know_of_that) {
+TEST_F(restore_test, the_image_belongs_to_the_tenant_if_the_cluster_supports_that) {
   back_up();
   ASSERT_TRUE(run({"--tenant", "shop"}).ok());
   EXPECT_EQ(import.tenant(), "shop");
@@ -186,16 +187,17 @@ TEST_F(restore_test, its_image_is_the_tenants_where_all_members_know_of_that) {
     };
   };
   there.clear();
-  ASSERT_TRUE(run({"--tenant", "shop"}, denies(0)).ok()) << "as the first release does";
+  ASSERT_TRUE(run({"--tenant", "shop"}, denies(0)).ok())
+      << "the first release denies the check without an index";
   EXPECT_EQ(import.tenant(), "");
   asked.clear();
   EXPECT_EQ(run({"--tenant", "shop"}, denies(7)).failure.code, errc::permission_denied);
   EXPECT_THAT(asked, ElementsAre("show", "check"));
 }
 
-TEST_F(restore_test, names_a_pin_and_a_fixed_address_that_the_vm_loses) {
+TEST_F(restore_test, reports_a_lost_node_pin_and_a_lost_fixed_address) {
   auto m = back_up();
-  m.had.Clear();  // as earlier releases wrote it
+  m.had.Clear();  // earlier releases did not write this field
   m.spec.add_nics()->set_address("10.77.0.50");
   m.spec.mutable_placement()->set_strategy(pb::STRATEGY_MANUAL);
   m.spec.mutable_placement()->set_node(2);
@@ -209,14 +211,14 @@ TEST_F(restore_test, names_a_pin_and_a_fixed_address_that_the_vm_loses) {
   EXPECT_EQ(c.vm_create().spec().placement().ByteSizeLong(), 0U);
 }
 
-TEST_F(restore_test, gives_up_at_a_timeout_of_its_own_and_tells_the_node) {
+TEST_F(restore_test, stops_at_the_given_timeout_and_notifies_the_node) {
   back_up();
   const auto r = run({"--timeout", "30"});
   EXPECT_EQ(r.failure.code, errc::timeout);
-  EXPECT_THAT(asked, ElementsAre("show", "check", "image", "how far", "piece", "end"));
+  EXPECT_THAT(asked, ElementsAre("show", "check", "image", "progress", "chunk", "end"));
 }
 
-TEST_F(restore_test, in_a_folder_the_backups_of_two_tenants_have_two_names) {
+TEST_F(restore_test, backups_of_two_tenants_in_one_directory_get_different_names) {
   const auto backup = [&](const std::string& tenant) {
     return task(*parse_command(std::vector<std::string>{"backup", "create", "db", directory,
                                                         "--tenant", tenant}),
@@ -227,7 +229,7 @@ TEST_F(restore_test, in_a_folder_the_backups_of_two_tenants_have_two_names) {
   EXPECT_EQ(backup("acme").start({1, 1000}).what, kind::send);
 }
 
-TEST_F(restore_test, a_backup_clears_a_folder_of_its_own_unfinished_files_only) {
+TEST_F(restore_test, a_backup_removes_only_unfinished_backup_files_from_the_directory) {
   const auto half = directory + "/db-20261222-180632Z.acme.qcow2.tmp";
   const auto notes = directory + "/db-notes.tmp";
   for (const auto& path : {half, notes}) std::ofstream(path) << "some of it";
@@ -237,7 +239,7 @@ TEST_F(restore_test, a_backup_clears_a_folder_of_its_own_unfinished_files_only) 
   EXPECT_TRUE(std::filesystem::exists(notes));
 }
 
-TEST_F(restore_test, knows_a_file_that_took_the_place_of_another) {
+TEST_F(restore_test, detects_a_file_from_a_different_backup) {
   const auto first = back_up(1);
   const auto data = content(first.files[1].path);
   back_up(11);
@@ -248,17 +250,17 @@ TEST_F(restore_test, knows_a_file_that_took_the_place_of_another) {
   EXPECT_THAT(asked, IsEmpty());
 }
 
-TEST_F(restore_test, knows_a_file_that_is_not_whole_or_no_backup) {
+TEST_F(restore_test, detects_a_truncated_file_and_a_file_that_is_not_a_backup) {
   const auto m = back_up();
   std::filesystem::resize_file(m.files[1].path, m.files[1].bytes - 1);
   EXPECT_EQ(run({}).failure.code, errc::conflict);
   std::ofstream(file) << std::string(5000, 'x');
-  std::filesystem::resize_file(file, 1ULL << 40U);  // a disk of a TiB, which nobody reads
+  std::filesystem::resize_file(file, 1ULL << 40U);  // a 1 TiB file, which must not be read in full
   EXPECT_THAT(run({}).failure.message, HasSubstr("is not a disk backup"));
   EXPECT_THAT(asked, IsEmpty());
 }
 
-TEST_F(restore_test, takes_backups_of_the_first_releases) {
+TEST_F(restore_test, accepts_backups_from_the_first_releases) {
   const auto m = back_up();
   const auto old = directory + "/web-data.qcow2";
   for (const auto& [from, to] :
@@ -281,7 +283,7 @@ TEST_F(restore_test, takes_backups_of_the_first_releases) {
   EXPECT_THAT(run({}).failure.message, HasSubstr("of another VM has overwritten it"));
 }
 
-TEST_F(restore_test, says_what_cannot_be_before_anything_is_sent) {
+TEST_F(restore_test, reports_an_unplaceable_vm_before_uploading) {
   back_up();
   const auto r = run({}, [](const std::string& word, pb::Answer& a) {
     if (word != "check") return false;
@@ -292,7 +294,7 @@ TEST_F(restore_test, says_what_cannot_be_before_anything_is_sent) {
   EXPECT_THAT(asked, ElementsAre("show", "check"));
 }
 
-TEST_F(restore_test, says_what_the_vm_does_without) {
+TEST_F(restore_test, reports_the_settings_that_the_vm_loses) {
   back_up();
   const auto r = run({"copy"}, [](const std::string& word, pb::Answer& a) {
     if (word != "check") return false;
@@ -306,7 +308,7 @@ TEST_F(restore_test, says_what_the_vm_does_without) {
   EXPECT_EQ(import.more(0).disk(), "data-copy");
 }
 
-TEST_F(restore_test, asks_for_what_its_flags_say) {
+TEST_F(restore_test, applies_its_flags_to_the_spec) {
   back_up();
   ASSERT_TRUE(run({"--stopped", "--no-publish", "--ip", "10.77.0.8", "--port", "2222:22"}).ok());
   pb::Command c;
@@ -320,7 +322,7 @@ TEST_F(restore_test, asks_for_what_its_flags_say) {
               ElementsAre(pb::VmSpec::kPortsFieldNumber, pb::VmSpec::kNicsFieldNumber));
 }
 
-TEST_F(restore_test, of_a_vm_that_cannot_be_made_leaves_no_image) {
+TEST_F(restore_test, deletes_the_image_if_the_vm_cannot_be_created) {
   back_up();
   const auto r = run({}, [](const std::string& word, pb::Answer& a) {
     if (word != "create") return false;
@@ -328,23 +330,23 @@ TEST_F(restore_test, of_a_vm_that_cannot_be_made_leaves_no_image) {
     return true;
   });
   EXPECT_EQ(r.failure.code, errc::quota_exceeded);
-  EXPECT_EQ(asked.back(), "forget image");
+  EXPECT_EQ(asked.back(), "delete image");
 }
 
-TEST_F(restore_test, that_is_given_up_leaves_nothing_on_the_node) {
+TEST_F(restore_test, cancelling_discards_the_upload_on_the_node) {
   back_up();
   task t(*parse_command(std::vector<std::string>{"backup", "restore", file}), {}, 10'000);
   auto s = t.start({1, 0});
   std::size_t which = 0;
-  for (; word_of(s.send.at(0)) != "piece"; ++which) {
+  for (; word_of(s.send.at(0)) != "chunk"; ++which) {
     const auto bytes = answer(word_of(s.send[0]), s.send[0], {}).SerializeAsString();
     s = t.on_reply(std::as_bytes(std::span(bytes)), {1, 0}, which);
     ASSERT_FALSE(s.send.empty());
   }
-  const auto last_words = t.last_words();
-  ASSERT_EQ(last_words.size(), 1U);
-  EXPECT_EQ(word_of(last_words[0]), "end");
-  EXPECT_EQ(last_words[0].target, node_id{3});
+  const auto cleanup = t.last_words();
+  ASSERT_EQ(cleanup.size(), 1U);
+  EXPECT_EQ(word_of(cleanup[0]), "end");
+  EXPECT_EQ(cleanup[0].target, node_id{3});
 }
 
 }  // namespace

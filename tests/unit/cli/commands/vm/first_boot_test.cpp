@@ -1,4 +1,4 @@
-// Claims about keys and user data as people have them in files.
+// Tests reading SSH keys and cloud-init user data from the files that users supply.
 #include "runtime/cli/commands/vm/first_boot.hpp"
 
 #include <gmock/gmock.h>
@@ -19,14 +19,14 @@ std::string why_no_key(std::string_view text) {
   return keys ? "" : keys.error().message;
 }
 
-/// As Windows' older shells write it.
+/// Encodes `ascii` as UTF-16 with a byte order mark, as older Windows shells do.
 std::string utf16(std::string_view ascii) {
   std::string out = "\xFF\xFE";
   for (const char c : ascii) out.append({c, '\0'});
   return out;
 }
 
-TEST(first_boot, keys_are_found_in_files_of_any_editor) {
+TEST(first_boot, keys_are_found_regardless_of_encoding_and_line_endings) {
   const std::string file = "\xEF\xBB\xBF# mine\r\n" + key + " me@home\r\n\r\n" +
                            "from=\"10.0.0.0/8\",command=\"echo hi\" " + key + "\r\n";
   EXPECT_THAT(*public_keys(*plain_text(file)),
@@ -35,7 +35,7 @@ TEST(first_boot, keys_are_found_in_files_of_any_editor) {
   EXPECT_THAT(*public_keys(*plain_text("# mine\r" + key + "\r")), ElementsAre(key));
 }
 
-TEST(first_boot, what_is_no_public_key_is_refused_with_what_it_is) {
+TEST(first_boot, input_that_is_not_a_public_key_is_rejected_with_a_reason) {
   EXPECT_THAT(why_no_key("-----BEGIN OPENSSH PRIVATE KEY-----\n"), HasSubstr("private key"));
   EXPECT_THAT(why_no_key("PuTTY-User-Key-File-3: ssh-ed25519\n"), HasSubstr("private key"));
   EXPECT_THAT(why_no_key("---- BEGIN SSH2 PUBLIC KEY ----\n"), HasSubstr("not in OpenSSH format"));
@@ -44,7 +44,7 @@ TEST(first_boot, what_is_no_public_key_is_refused_with_what_it_is) {
   EXPECT_FALSE(plain_text("caf\xE9"));
 }
 
-TEST(first_boot, user_data_that_a_guest_would_leave_out_is_refused) {
+TEST(first_boot, user_data_that_the_guest_would_ignore_is_rejected) {
   EXPECT_EQ(why_not(check_user_data("#cloud-config\n")), "");
   EXPECT_EQ(why_not(check_user_data("#cloud-config\npackages: [vim]\nruncmd:\n - ls\n")), "");
   EXPECT_EQ(why_not(check_user_data("#!/bin/sh\necho '\t'\n")), "");

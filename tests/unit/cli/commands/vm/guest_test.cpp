@@ -1,4 +1,4 @@
-// `--health`, `vm exec` and `vm copy` on the client's side.
+// Tests the client side of `--health`, `vm exec` and `vm copy`.
 #include <gmock/gmock.h>
 
 #include <functional>
@@ -19,7 +19,7 @@ Message sent_in(const request& r) {
   return out;
 }
 
-/// The check that `vm set` asks for with these flags, or why it does not.
+/// Returns the health check that `vm set` sends for these flags, or the error message.
 std::string check_of(const std::string& flags) {
   const auto inv = test::command("vm set web " + flags);
   const auto r = inv.spec->build(inv, {});
@@ -27,7 +27,7 @@ std::string check_of(const std::string& flags) {
            : r.error().message;
 }
 
-/// One request after the other; each answer takes a second.
+/// Runs `line` against a fake node, one request at a time. Each answer takes one second.
 command_result played(const std::string& line,
                       const std::function<pb::Answer(const pb::Query&)>& node) {
   task t(test::command(line), {}, 10'000);
@@ -50,7 +50,7 @@ pb::Answer guest_says(bool ended, std::uint32_t code = 0, const std::string& out
   return a;
 }
 
-TEST(health_flags, say_what_is_checked_and_how_often) {
+TEST(health_flags, configure_the_check_and_its_timing) {
   EXPECT_EQ(check_of("--health http:80"), "kind: HTTP port: 80 path: \"/\"");
   EXPECT_EQ(check_of("--health http:8080/a:b"), "kind: HTTP port: 8080 path: \"/a:b\"");
   EXPECT_EQ(check_of("--health tcp:5432 --health-boot 10m"),
@@ -65,7 +65,7 @@ TEST(health_flags, say_what_is_checked_and_how_often) {
   EXPECT_THAT(check_of("--health agent --no-health"), testing::HasSubstr("cannot be combined"));
 }
 
-TEST(a_vm_with_a_check, is_waited_for_until_it_is_well_and_lists_say_why_it_is_not) {
+TEST(vm_health, wait_blocks_until_healthy_and_list_shows_the_reason) {
   auto a = test::good();
   auto& vm = *a.mutable_vm() = test::sample_vm();
   vm.mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::AGENT);
@@ -82,13 +82,13 @@ TEST(a_vm_with_a_check, is_waited_for_until_it_is_well_and_lists_say_why_it_is_n
   EXPECT_EQ(test::shown(a, "vm show web")["result"]["health"]["state"], "well");
 }
 
-TEST(vm_exec, takes_its_own_flags_until_the_command_begins) {
+TEST(vm_exec, parses_flags_only_before_the_guest_command) {
   using words = std::vector<std::string>;
   EXPECT_EQ(test::command("vm exec db --tenant a -- df -h").args, (words{"db", "df", "-h"}));
   EXPECT_EQ(test::command("vm exec db ls -o -- x").args, (words{"db", "ls", "-o", "--", "x"}));
 }
 
-TEST(vm_exec, starts_once_outlasts_a_lost_connection_and_ends_as_its_command) {
+TEST(vm_exec, starts_once_survives_a_lost_connection_and_returns_the_exit_code) {
   const std::vector answers{guest_says(false), test::failed(errc::connection_lost),
                             guest_says(true, 256, "\xff")};
   std::vector<pb::GuestExec> asked;
@@ -100,33 +100,33 @@ TEST(vm_exec, starts_once_outlasts_a_lost_connection_and_ends_as_its_command) {
   EXPECT_EQ(asked[0].timeout_ms(), 5000U);
   EXPECT_EQ(asked[2].step(), pb::GuestExec::WAIT);
   EXPECT_EQ(asked[2].id(), asked[0].id());
-  EXPECT_EQ(exit_code_of(end), 255) << "not 0";
+  EXPECT_EQ(exit_code_of(end), 255) << "exit code 256 must not wrap to 0";
   EXPECT_EQ(test::shown(answers[2], "vm exec db df")["result"]["stdout_base64"], "/w==");
 }
 
-TEST(vm_exec, never_says_that_nothing_was_done_once_it_has_started) {
+TEST(vm_exec, reports_an_unknown_outcome_on_errors_after_the_start) {
   int asked = 0;
   const auto end = played("vm exec db df", [&](const pb::Query&) {
     return ++asked == 1 ? guest_says(false) : test::failed(errc::no_leader);
   });
   EXPECT_EQ(exit_code_of(end), 7);
-  EXPECT_EQ(asked, 17) << "for 30 s";
+  EXPECT_EQ(asked, 17) << "should retry for 30 s";
 }
 
-TEST(vm_copy, needs_one_end_in_a_vm_with_its_whole_path) {
+TEST(vm_copy, requires_exactly_one_side_in_a_vm_with_an_absolute_path) {
   for (const char* bad : {"a b", "db:/a web:/b", "a db:", "a db:tmp", "./db:/a b", "a d_b:/tmp"})
     EXPECT_EQ(played(std::string{"vm copy "} + bad, nullptr).failure.code, errc::invalid_argument)
         << bad;
 }
 
-TEST(vm_copy, takes_away_what_it_has_begun_where_a_piece_fails) {
+TEST(vm_copy, removes_the_partial_file_if_a_chunk_fails) {
   std::vector<pb::Query> asked;
   const auto end = played("vm copy /proc/self/exe db:/tmp/", [&](const pb::Query& q) {
     asked.push_back(q);
     return q.has_guest_exec() ? guest_says(true, 0, "/tmp/exe") : test::failed(errc::timeout);
   });
   EXPECT_EQ(end.failure.code, errc::timeout);
-  ASSERT_EQ(asked.size(), 7U) << "the piece is tried five times";
+  ASSERT_EQ(asked.size(), 7U) << "the chunk should be tried five times";
   EXPECT_THAT(asked[1].guest_file().path(), testing::StartsWith("/tmp/.exe.blixard-"));
   EXPECT_THAT(
       asked[6].guest_exec().argv(),

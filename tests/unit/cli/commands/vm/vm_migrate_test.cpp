@@ -1,4 +1,4 @@
-// Claims about `vm move`: what a person hears before it begins, while it goes on, and at its end.
+// Tests what `vm migrate` prints before, during and after a migration.
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>
 
@@ -18,7 +18,7 @@ constexpr const char* moves_live_to_2 =
     "vm { node: 1 move_to: 2 move { index: 9 } moving { live: true "
     "progress { sent_bytes: 2048 left_bytes: 1024 total_bytes: 4096 } } }";
 
-struct vm_move : testing::Test {
+struct vm_migrate_test : testing::Test {
   std::optional<task> work;
   task::step last;
   std::size_t replies = 0;
@@ -48,7 +48,7 @@ struct vm_move : testing::Test {
   }
 };
 
-TEST_F(vm_move, says_how_it_goes_before_it_begins_and_holds_the_cluster_to_that) {
+TEST_F(vm_migrate_test, prints_the_plan_first_and_requests_exactly_that_plan) {
   type("vm move web");
   answer("move_plan { from: 1 to: 2 live: true disk_bytes: 1073741824 }");
   EXPECT_EQ(
@@ -65,11 +65,12 @@ TEST_F(vm_move, says_how_it_goes_before_it_begins_and_holds_the_cluster_to_that)
             "process");
 }
 
-TEST_F(vm_move, shows_how_far_it_is_and_ends_when_the_guest_goes_on) {
+TEST_F(vm_migrate_test, shows_progress_and_finishes_when_the_guest_resumes) {
   begin_live();
   EXPECT_EQ(last.progress, "web moves live to node 2: sent 2K of memory, 1K left");
   EXPECT_THAT(work->what_goes_on(), HasSubstr("`vm move web --abort` cancels it"));
-  EXPECT_TRUE(work->last_words().empty()) << "Ctrl-C ends the waiting alone";
+  EXPECT_TRUE(work->last_words().empty())
+      << "Ctrl-C stops waiting but does not cancel the migration";
   answer("vm { node: 2 arrival { moved { index: 9 } } }");
   ASSERT_EQ(last.what, task::step::kind::wait);
   answer("vm { node: 2 moved { index: 9 still_ms: 42 } }");
@@ -77,7 +78,7 @@ TEST_F(vm_move, shows_how_far_it_is_and_ends_when_the_guest_goes_on) {
   EXPECT_EQ(last.note, "the guest stood still for 42 ms");
 }
 
-TEST_F(vm_move, fails_with_the_reason_where_the_vm_stays) {
+TEST_F(vm_migrate_test, fails_with_the_reason_if_the_vm_stays_on_its_node) {
   begin_live();
   answer("vm { node: 1 moved { index: 9 outcome: FAILED from: 1 reason: 'broken pipe' } }");
   EXPECT_EQ(last.result->failure.message, "web stays on node 1: broken pipe");
@@ -86,7 +87,7 @@ TEST_F(vm_move, fails_with_the_reason_where_the_vm_stays) {
   EXPECT_EQ(last.result->failure.code, errc::cancelled);
 }
 
-TEST_F(vm_move, waits_as_its_flags_say_wherever_its_answer_goes) {
+TEST_F(vm_migrate_test, wait_flags_override_the_default_for_the_output_type) {
   const auto ends_at_once = [&](const std::string& line, output to) {
     type(line, to);
     answer("move_plan { from: 1 to: 2 live: true }");
@@ -97,7 +98,7 @@ TEST_F(vm_move, waits_as_its_flags_say_wherever_its_answer_goes) {
   EXPECT_TRUE(ends_at_once("vm move web --no-wait", {.terminal = true}));
 }
 
-TEST_F(vm_move, does_not_wait_for_the_disk_of_a_vm_that_was_stopped_meanwhile) {
+TEST_F(vm_migrate_test, does_not_wait_for_the_disk_if_the_vm_is_stopped_during_migration) {
   begin_live();
   answer(
       "vm { node: 1 move_to: 2 move { index: 9 } desired: DESIRED_STOPPED phase: PHASE_STOPPED "
@@ -106,7 +107,7 @@ TEST_F(vm_move, does_not_wait_for_the_disk_of_a_vm_that_was_stopped_meanwhile) {
   EXPECT_EQ(last.result->failure.message, "web was stopped before its disk was on node 2");
 }
 
-TEST_F(vm_move, is_one_command_for_scripts_and_for_earlier_releases) {
+TEST_F(vm_migrate_test, sends_a_single_command_for_scripts_and_earlier_releases) {
   const auto as_released = R"(tenant: "default" name: "web" anywhere: true)";
   const auto unsupported = "error: " + std::to_string(static_cast<int>(errc::unsupported));
   type("vm move web -o json");
@@ -126,7 +127,7 @@ TEST_F(vm_move, is_one_command_for_scripts_and_for_earlier_releases) {
   EXPECT_THAT(last.result->failure.message, HasSubstr("earlier release"));
 }
 
-TEST_F(vm_move, refuses_flags_that_contradict_each_other) {
+TEST_F(vm_migrate_test, rejects_contradictory_flags) {
   type("vm move web --cold --verify");
   EXPECT_EQ(last.result->failure.message, "--cold and --verify contradict each other");
 }

@@ -1,4 +1,4 @@
-// Claims about `vm create` and `vm set` where they take more than one request.
+// Tests the forms of `vm create` and `vm set` that need more than one request.
 #include <gmock/gmock.h>
 
 #include <functional>
@@ -15,12 +15,12 @@ using ::testing::HasSubstr;
 
 constexpr std::uint64_t GiB = 1ULL << 30;
 
-/// A node with one VM, `web1`, which answers what is asked of it.
+/// A fake node with one VM, `web1`.
 struct vm_requests : ::testing::Test {
   pb::Vm web1;
   std::uint32_t level = 2;
-  std::vector<pb::Command> commands;  // that it got
-  std::vector<operation_id> ids;      // of them
+  std::vector<pb::Command> commands;  // the commands received
+  std::vector<operation_id> ids;      // their operation IDs
   invocation inv;
 
   vm_requests() {
@@ -97,7 +97,7 @@ struct vm_requests : ::testing::Test {
   [[nodiscard]] const pb::VmSpec& created() const { return commands.back().vm_create().spec(); }
 };
 
-TEST_F(vm_requests, an_order_or_zones_are_asked_only_of_members_that_know_them) {
+TEST_F(vm_requests, start_order_and_zones_require_feature_level_2) {
   level = 1;
   for (const auto* line : {"vm create web9 --after web1", "vm create web9 --like web1 --after web1",
                            "vm create web9 --anti-affinity web --spread zone",
@@ -110,7 +110,7 @@ TEST_F(vm_requests, an_order_or_zones_are_asked_only_of_members_that_know_them) 
   EXPECT_EQ(ids[0].client, "me");
 }
 
-TEST_F(vm_requests, a_vm_like_another_one_has_what_that_was_asked_for) {
+TEST_F(vm_requests, like_copies_the_spec_of_another_vm) {
   ASSERT_TRUE(run("vm create web9 --like web1", {"me", 7}).ok());
   ASSERT_EQ(commands.size(), 1u);
   EXPECT_EQ(ids[0].client, "me") << "a retry is answered with the first result";
@@ -118,18 +118,18 @@ TEST_F(vm_requests, a_vm_like_another_one_has_what_that_was_asked_for) {
   EXPECT_EQ(spec.name(), "web9");
   EXPECT_EQ(spec.memory_bytes(), GiB);
   EXPECT_EQ(spec.image(), "debian12");
-  EXPECT_EQ(spec.copies(), 3u) << "also what waits for its next start";
+  EXPECT_EQ(spec.copies(), 3u) << "changes pending until the next start are copied too";
   EXPECT_EQ(spec.labels(0).value(), "web");
   EXPECT_EQ(spec.placement().anti_affinity_group(), "web");
   EXPECT_EQ(spec.first_boot().ssh_keys_size(), 1);
   EXPECT_EQ(spec.nics(0).network(), "lab");
-  // What one VM alone can have:
+  // Settings that must be unique to one VM are not copied.
   EXPECT_EQ(spec.nics(0).address(), "");
   EXPECT_EQ(spec.first_boot().hostname(), "");
   EXPECT_EQ(spec.ports_size() + spec.publish_size(), 0);
 }
 
-TEST_F(vm_requests, flags_beside_it_change_that) {
+TEST_F(vm_requests, flags_override_the_spec_copied_by_like) {
   ASSERT_TRUE(run("vm create web9 --like web1 --memory 2G --label tier=test --label x=1 --ip "
                   "10.88.0.10 --anti-affinity other --port 81:80 --copies 1")
                   .ok());
@@ -144,7 +144,7 @@ TEST_F(vm_requests, flags_beside_it_change_that) {
   EXPECT_EQ(spec.copies(), 1u);
 }
 
-TEST_F(vm_requests, a_vm_like_another_one_may_need_another_image) {
+TEST_F(vm_requests, like_needs_another_image_if_the_original_is_unusable) {
   ASSERT_TRUE(run("vm create web9 --like web1 --image bigger").ok());
   EXPECT_EQ(created().disk_bytes(), 20 * GiB);
   web1.mutable_spec()->set_image("gone");
@@ -155,7 +155,7 @@ TEST_F(vm_requests, a_vm_like_another_one_may_need_another_image) {
   EXPECT_EQ(created().disk_bytes(), 10 * GiB);
 }
 
-TEST_F(vm_requests, a_file_of_one_vm_is_not_another_ones_disk) {
+TEST_F(vm_requests, like_does_not_share_a_disk_image_file) {
   web1.mutable_spec()->mutable_qemu()->set_disk_image("/srv/web1.qcow2");
   EXPECT_THAT(run("vm create web9 --like web1").failure.message, HasSubstr("no other VM can have"));
   ASSERT_TRUE(run("vm create web9 --like web1 --disk-image /srv/web9.qcow2").ok());
@@ -167,7 +167,7 @@ TEST_F(vm_requests, a_file_of_one_vm_is_not_another_ones_disk) {
               HasSubstr("web1 runs in QEMU"));
 }
 
-TEST_F(vm_requests, a_snapshot_that_is_named_with_its_vm_is_of_the_commands_tenant) {
+TEST_F(vm_requests, a_snapshot_name_resolves_in_the_commands_tenant) {
   ASSERT_TRUE(run("vm create x --image db@before --tenant acme").ok());
   EXPECT_EQ(created().image(), "acme/db@before");
   ASSERT_TRUE(run("vm create x --image default/db@before --tenant acme").ok());
@@ -180,7 +180,7 @@ TEST_F(vm_requests, a_snapshot_that_is_named_with_its_vm_is_of_the_commands_tena
             errc::invalid_argument);
 }
 
-TEST_F(vm_requests, a_vm_that_is_there_as_it_is_asked_for_is_no_error) {
+TEST_F(vm_requests, if_missing_succeeds_when_a_matching_vm_exists) {
   EXPECT_EQ(run("vm create web1").failure.code, errc::already_exists);
   EXPECT_TRUE(run("vm create web1 --if-missing").ok());
   const auto same =
@@ -188,15 +188,16 @@ TEST_F(vm_requests, a_vm_that_is_there_as_it_is_asked_for_is_no_error) {
           "--disk 5G --network lab --copies 3");
   EXPECT_TRUE(same.ok()) << same.failure.message;
   EXPECT_EQ(same.answer->vm().phase(), pb::PHASE_RUNNING);
-  EXPECT_TRUE(run("vm create web2 --if-missing").ok()) << "it is made";
+  EXPECT_TRUE(run("vm create web2 --if-missing").ok()) << "a missing VM is created";
   EXPECT_EQ(created().name(), "web2");
   web1.mutable_spec()->set_image("gone");
-  EXPECT_TRUE(run("vm create web1 --if-missing --image gone").ok()) << "it was made before";
+  EXPECT_TRUE(run("vm create web1 --if-missing --image gone").ok())
+      << "the VM exists, although its image was deleted";
   EXPECT_EQ(run("vm create web2 --if-missing --image gone").failure.message,
             "there is no image 'gone'");
 }
 
-TEST_F(vm_requests, one_that_is_another_one_is_named_by_what_differs) {
+TEST_F(vm_requests, if_missing_lists_the_differences_from_an_existing_vm) {
   auto r = run("vm create web1 --if-missing --memory 2G --vcpus 2 --label tier=db");
   EXPECT_EQ(r.failure.code, errc::already_exists);
   EXPECT_EQ(r.failure.message, "VM web1 already exists and differs in --memory, --label");
@@ -214,7 +215,7 @@ TEST_F(vm_requests, one_that_is_another_one_is_named_by_what_differs) {
   EXPECT_EQ(run("vm create web1 --if-missing").failure.code, errc::already_exists);
 }
 
-TEST_F(vm_requests, what_members_of_an_earlier_release_do_not_know_is_not_asked_of_them) {
+TEST_F(vm_requests, settings_that_earlier_releases_do_not_support_are_not_sent) {
   level = 1;
   const auto r = run("vm set web1 --publish 80:80");
   EXPECT_EQ(r.failure.code, errc::unsupported);
@@ -226,7 +227,7 @@ TEST_F(vm_requests, what_members_of_an_earlier_release_do_not_know_is_not_asked_
   EXPECT_EQ(ids.back().seq, 8u);
 }
 
-TEST_F(vm_requests, a_vms_own_disk_grows_by_the_command_that_all_disks_grow_by) {
+TEST_F(vm_requests, the_vms_own_disk_is_resized_with_the_disk_set_command) {
   ASSERT_TRUE(run("vm set web1 --disk 20G").ok());
   ASSERT_EQ(commands.size(), 1u);
   EXPECT_EQ(commands[0].disk_set().name(), "web1");
@@ -237,16 +238,16 @@ TEST_F(vm_requests, a_vms_own_disk_grows_by_the_command_that_all_disks_grow_by) 
   EXPECT_EQ(both.answer->vm().spec().name(), "web1");
   web1.mutable_spec()->clear_disk_bytes();
   EXPECT_THAT(run("vm set web1 --disk 8M").failure.message, HasSubstr("has no disk of its own"));
-  EXPECT_EQ(commands.size(), 3u) << "a disk with its name is not its own";
+  EXPECT_EQ(commands.size(), 3u) << "a separate disk with the VM's name must not be resized";
 }
 
-TEST_F(vm_requests, an_empty_kernel_is_one_that_goes) {
+TEST_F(vm_requests, an_empty_kernel_removes_the_kernel) {
   ASSERT_TRUE(run("vm set web1 --kernel ''").ok());
   EXPECT_NE(commands.back().vm_set().without().qemu().kernel(), "");
   EXPECT_EQ(commands.back().vm_set().without().qemu().append(), "");
 }
 
-TEST_F(vm_requests, what_waits_for_the_next_start_is_shown) {
+TEST_F(vm_requests, show_lists_changes_pending_until_the_next_start) {
   auto& next = *web1.mutable_next();
   next.add_nics()->set_network("lab");
   next.mutable_nics(0)->set_address("10.88.0.10");
@@ -262,7 +263,7 @@ TEST_F(vm_requests, what_waits_for_the_next_start_is_shown) {
   EXPECT_FALSE(out.contains("copy_lag_seconds"));
 }
 
-TEST_F(vm_requests, hints_are_about_the_tenant_that_was_asked_about) {
+TEST_F(vm_requests, hints_include_the_commands_tenant) {
   command_result r;
   r.failure = make_error(errc::invalid_state, "VM 'db' is stopped",
                          "`vm start db` first; `node list` has the nodes");

@@ -1,4 +1,5 @@
-// Claims about the commands for warm starts: many VMs at once, and what is said of a memory.
+// Tests the commands for warm starts: creating many VMs in one command, and the output for memory
+// snapshots.
 #include <gmock/gmock.h>
 
 #include <string>
@@ -20,7 +21,7 @@ Message body_of(const request& r) {
   return out;
 }
 
-TEST(braces, mean_what_they_mean_in_bash) {
+TEST(braces, expand_as_in_bash) {
   EXPECT_THAT(*expand_braces("web"), ElementsAre("web"));
   EXPECT_THAT(*expand_braces("j{9..11}"), ElementsAre("j9", "j10", "j11"));
   EXPECT_THAT(*expand_braces("j{09..10}x"), ElementsAre("j09x", "j10x"));
@@ -30,7 +31,7 @@ TEST(braces, mean_what_they_mean_in_bash) {
   EXPECT_EQ(expand_braces("j{1..10000}")->size(), braces_names_max);
 }
 
-TEST(braces, that_stand_for_nothing_or_too_much_are_refused) {
+TEST(braces, malformed_or_too_large_expansions_are_rejected) {
   for (const char* word :
        {"j{1..5", "j{}", "j{5}", "j{1-5}", "j{1..b}", "j{a,{b,c}}", "j{1..2..3}"})
     EXPECT_EQ(expand_braces(word).error().code, errc::invalid_argument) << word;
@@ -40,7 +41,7 @@ TEST(braces, that_stand_for_nothing_or_too_much_are_refused) {
 
 class warm_commands : public procedure_test {
  protected:
-  /// Against a cluster with room for so many VMs.
+  /// Runs `line` against a fake cluster that can hold `capacity` VMs.
   command_result create(const std::string& line, std::size_t room = 100) {
     return run(line, [&](const request& r) {
       pb::Answer a;
@@ -56,7 +57,7 @@ class warm_commands : public procedure_test {
       return a;
     });
   }
-  /// Against a cluster of that level.
+  /// Takes a memory snapshot on a fake cluster at the given feature level.
   command_result take(std::uint32_t level, bool prepared) {
     return run("snapshot create base warm --memory", [&](const request& r) {
       pb::Answer a;
@@ -80,7 +81,7 @@ class warm_commands : public procedure_test {
   std::vector<pb::VmCreate> created;
 };
 
-TEST_F(warm_commands, one_line_creates_fifty_at_once_each_with_all_flags) {
+TEST_F(warm_commands, one_command_creates_fifty_vms_in_parallel_with_the_same_flags) {
   const auto done = create("vm create job-{1..50} --image base@warm --label run=7 --cold");
   ASSERT_TRUE(done.ok()) << done.failure.message;
   ASSERT_EQ(created.size(), 50U);
@@ -91,14 +92,14 @@ TEST_F(warm_commands, one_line_creates_fifty_at_once_each_with_all_flags) {
   EXPECT_TRUE(created.back().cold());
 }
 
-TEST_F(warm_commands, names_that_bash_has_expanded_are_the_same_and_what_fits_is_made) {
+TEST_F(warm_commands, accepts_names_expanded_by_the_shell_and_creates_the_vms_that_fit) {
   const auto done = create("vm create --image base@warm job-1 job-2 job-3", 2);
   EXPECT_EQ(done.failure.message, "1 of 3 failed, the first: no node can take it");
   EXPECT_EQ(render_text(done, inv), "job-1: pending, warm\njob-2: pending, warm\n");
   EXPECT_THAT(render_failure(done, &inv), HasSubstr("job-3: no node can take it"));
 }
 
-TEST_F(warm_commands, nothing_is_created_where_a_name_or_a_flag_is_wrong) {
+TEST_F(warm_commands, nothing_is_created_if_a_name_or_flag_is_invalid) {
   EXPECT_THAT(create("vm create job{1,_2}").failure.message, HasSubstr("job_2"));
   EXPECT_THAT(create("vm create a b --memory much").failure.message, HasSubstr("--memory"));
   EXPECT_EQ(create("vm create a b --ip 10.77.0.9").failure.message,
@@ -110,14 +111,15 @@ TEST_F(warm_commands, nothing_is_created_where_a_name_or_a_flag_is_wrong) {
               HasSubstr("needs NAME"));
 }
 
-TEST_F(warm_commands, who_takes_a_memory_hears_what_it_must_not_contain) {
+TEST_F(warm_commands, a_memory_snapshot_warns_about_secrets) {
   auto done = take(2, true);
   EXPECT_THAT(render_text(done, inv), HasSubstr("128M"));
   EXPECT_THAT(render_text(done, inv), HasSubstr("must not contain keys, tokens or open sessions"));
   EXPECT_THAT(render_json(done, &inv), HasSubstr("\"for_copies\":true"));
   done = take(2, false);
   EXPECT_THAT(render_text(done, inv), HasSubstr("only VM base itself can continue"));
-  EXPECT_EQ(take(1, true).failure.code, errc::unsupported) << "it would be left out";
+  EXPECT_EQ(take(1, true).failure.code, errc::unsupported)
+      << "an older cluster would omit the memory";
 }
 
 }  // namespace
