@@ -1,4 +1,5 @@
-// The command table as paths and members, and its description in OpenAPI.
+// Tests the mapping from the command table to HTTP routes and request members, and the OpenAPI
+// description of those routes.
 #include "runtime/api/routes.hpp"
 
 #include <gmock/gmock.h>
@@ -24,7 +25,7 @@ std::string refusal_of_body(std::string_view path, std::string_view body) {
   return got ? "" : got.error().message + " / " + got.error().hint;
 }
 
-TEST(routes, every_command_has_one_but_for_the_words_of_the_shell) {
+TEST(routes, every_command_has_a_route_except_client_only_commands) {
   std::vector<std::string> without;
   for (const auto& c : cli::command_table()) {
     auto path = "/v1/" + c.name();
@@ -41,7 +42,7 @@ TEST(routes, earlier_names_of_commands_and_flags_keep_working) {
     EXPECT_EQ(order_in_body(route_at("/v1/vm/set"), body)->command.value("--replicas"), "3");
 }
 
-TEST(routes, each_argument_and_flag_has_a_member_of_its_own) {
+TEST(routes, each_argument_and_flag_maps_to_one_member) {
   const std::set<std::string_view> of_terminals{"--yes", "--wide", "--follow", "--once"};
   for (const auto& r : routes()) {
     if (r.is != route::kind::call) continue;
@@ -58,18 +59,19 @@ TEST(routes, each_argument_and_flag_has_a_member_of_its_own) {
   }
 }
 
-TEST(routes, nothing_that_is_asked_with_get_changes_anything) {
+TEST(routes, get_routes_never_change_state) {
   for (const auto& r : routes()) {
     const auto example = cli::parse_command(cli::split_words(r.spec->example).value()).value();
     EXPECT_FALSE(r.reads && cli::build::changes_state(example)) << r.path;
   }
-  // These change something by a question to one node.
+  // These commands are sent as queries to a single node, but they still change state.
   for (const auto* path : {"/v1/image/add", "/v1/snapshot/create", "/v1/cluster/rekey"})
     EXPECT_FALSE(route_at(path).reads) << path;
 }
 
-// A flag that reads a file of this side must say so, or a caller would name one of the node's.
-TEST(routes, a_flag_that_names_a_file_carries_its_text_or_means_a_file_of_the_vms_node) {
+// A flag that reads a local file must be marked as such. Otherwise, an API caller could make the
+// node read one of its own files.
+TEST(routes, a_file_flag_carries_the_contents_or_is_a_path_on_the_vms_node) {
   const std::set<std::string_view> of_nodes{"--kernel", "--initrd", "--disk-image",
                                             "--backing-image", "--on-node"};
   for (const auto& r : routes())
@@ -95,7 +97,7 @@ TEST(routes, a_flag_that_names_a_file_carries_its_text_or_means_a_file_of_the_vm
               HasSubstr("must begin with http"));
 }
 
-TEST(routes, only_what_is_one_entry_of_the_log_has_an_operation_id_and_a_dry_run) {
+TEST(routes, only_single_entry_commands_support_an_operation_id_and_a_dry_run) {
   for (const auto* path : {"/v1/vm/create", "/v1/vm/stop", "/v1/node/drain", "/v1/access/grant"}) {
     EXPECT_TRUE(route_at(path).is_one_entry) << path;
     EXPECT_EQ(std::ranges::count(route_at(path).members, "dry_run", &member::name), 1) << path;
@@ -106,7 +108,7 @@ TEST(routes, only_what_is_one_entry_of_the_log_has_an_operation_id_and_a_dry_run
   }
 }
 
-TEST(order, a_query_and_a_body_say_the_same_as_a_command_line) {
+TEST(request_parsing, a_query_and_a_body_parse_like_the_command_line) {
   const auto& stop = route_at("/v1/vm/stop");
   const auto line = cli::parse_command(
       cli::split_words("vm stop --force --timeout 2.5 --label a=1 -- --tenant=x B").value());
@@ -122,7 +124,7 @@ TEST(order, a_query_and_a_body_say_the_same_as_a_command_line) {
   }
 }
 
-TEST(order, says_what_is_wrong) {
+TEST(request_parsing, explains_why_a_body_is_invalid) {
   const std::vector<std::pair<std::string, std::string>> cases{
       {"[]", "not a JSON object"},
       {"{", "not JSON"},
@@ -139,7 +141,7 @@ TEST(order, says_what_is_wrong) {
     EXPECT_THAT(refusal_of_body("/v1/vm/create", body), HasSubstr(says));
 }
 
-TEST(openapi, describes_every_route_and_refers_only_to_what_it_has) {
+TEST(openapi, describes_every_route_and_has_no_dangling_references) {
   const auto document = nlohmann::json::parse(openapi_text("1.2.3"));
   EXPECT_EQ(document.at("info").at("version"), "1.2.3");
   for (const auto& r : routes())

@@ -1,5 +1,5 @@
-// The server at its limits, over loopback. The node is a transport whose handler answers every
-// question with a key of a megabyte, or never.
+// Tests the HTTP server's limits over loopback. The fake node is a transport handler that answers
+// `kv get` with a 1 MiB value and never answers other requests.
 #include "runtime/api/server.hpp"
 
 #include <arpa/inet.h>
@@ -32,7 +32,8 @@ class visitor {
   void send(std::string_view bytes) const {
     (void)::send(fd_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
   }
-  /// Of the next answer, of which no more is read; "end" where the server closes instead.
+  /// Reads only the status code of the next response. Returns "end" if the server closes the
+  /// connection instead, and "silence" on timeout.
   [[nodiscard]] std::string status() const {
     std::array<char, 12> line{};
     const auto n = ::recv(fd_.get(), line.data(), line.size(), MSG_WAITALL);
@@ -56,7 +57,7 @@ class running_server : public ::testing::Test, public net::transport_handler {
     http->stop();
     loop.stop();
     io_thread.join();
-    EXPECT_EQ(gone.load(), guests.size()) << "the node keeps nothing of who has left";
+    EXPECT_EQ(gone.load(), guests.size()) << "the node should see every client disconnect";
   }
 
   void on_frames(const net::connection_info& from, std::span<const frame_ptr> frames) override {
@@ -98,7 +99,7 @@ class running_server : public ::testing::Test, public net::transport_handler {
   std::atomic<std::size_t> gone{0};
 };
 
-TEST_F(running_server, ends_what_is_silent_or_comes_too_slowly) {
+TEST_F(running_server, closes_idle_and_slow_connections) {
   start({.head_ms = 200, .body_ms = 200, .idle_ms = 200});
   const auto silent = visit();
   const auto half_head = visit("GET /v1/vm");
@@ -108,7 +109,7 @@ TEST_F(running_server, ends_what_is_silent_or_comes_too_slowly) {
   EXPECT_EQ(half_body.status(), "408");
 }
 
-TEST_F(running_server, refuses_a_body_by_its_length_by_its_chunks_and_beside_too_many_others) {
+TEST_F(running_server, limits_body_size_per_request_and_in_total) {
   start({.body_max_bytes = 200'000, .bodies_max_bytes = 250'000});
   const auto head = [](const std::string& more) { return std::string(post) + more + "\r\n\r\n"; };
   EXPECT_EQ(visit(head("Expect: 100-continue\r\nContent-Length: 200001")).status(), "413");
@@ -124,7 +125,7 @@ TEST_F(running_server, refuses_a_body_by_its_length_by_its_chunks_and_beside_too
               ::testing::UnorderedElementsAre("400", "429"));
 }
 
-TEST_F(running_server, makes_room_at_the_cost_of_who_asks_nothing_and_keeps_some_from_streams) {
+TEST_F(running_server, evicts_idle_connections_and_reserves_some_for_non_stream_requests) {
   start({.connections_max = 4});
   constexpr std::string_view stream =
       "GET /v1/vm/console?name=a HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
@@ -139,7 +140,7 @@ TEST_F(running_server, makes_room_at_the_cost_of_who_asks_nothing_and_keeps_some
   EXPECT_EQ(visit(answered).status(), "end");
 }
 
-TEST_F(running_server, drops_who_does_not_take_answers_and_serves_the_others) {
+TEST_F(running_server, drops_clients_that_do_not_read_and_serves_the_others) {
   start({.answers_max_bytes = 2 * limits::MiB});
   std::string many;
   for (int i = 0; i < 100; ++i) many += answered;
@@ -147,11 +148,11 @@ TEST_F(running_server, drops_who_does_not_take_answers_and_serves_the_others) {
   deaf.reserve(8);
   for (int i = 0; i < 8; ++i) deaf.push_back(visit(many));
   ASSERT_TRUE(reaches(http->counters().dropped, 7));
-  EXPECT_LT(asked, 100U) << "the next request waits until the answer before is taken";
+  EXPECT_LT(asked, 100U) << "a pipelined request waits until the previous response is read";
   EXPECT_EQ(visit(answered).status(), "200");
 }
 
-TEST_F(running_server, answers_by_itself_when_the_node_does_not_and_forgets_who_has_left) {
+TEST_F(running_server, times_out_if_the_node_does_not_answer_and_releases_closed_connections) {
   start({.answer_ms = 200});
   EXPECT_EQ(visit("GET /v1/vm/list?timeout=0.01 HTTP/1.1\r\n\r\n").status(), "504");
   (void)visit(unanswered);

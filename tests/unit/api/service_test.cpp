@@ -1,4 +1,4 @@
-// Requests from their head to their answer, with a node and a client that the test plays.
+// Tests the API service from request header to response, with a fake node and a fake HTTP client.
 #include "runtime/api/service.hpp"
 
 #include <gmock/gmock.h>
@@ -37,7 +37,7 @@ struct played_client final : client_end {
 
 class served : public ::testing::Test {
  protected:
-  /// The status, where it is answered at once; else 0.
+  /// Starts a request. Returns the HTTP status if it is answered immediately, otherwise 0.
   int ask(std::string_view target, std::string_view body = {}, header_list headers = {}) {
     work.reset();
     client.answered.status = 0;
@@ -93,12 +93,12 @@ class served : public ::testing::Test {
   service api{page_files({}, {}), "1", [] { return node_id{2}; }};
   shell::test::scripted_port node;
   played_client client;
-  std::optional<net::proof> certificate;  // nothing: without TLS
+  std::optional<net::proof> certificate;  // nullopt means no TLS
   std::optional<net::proof> shown;
   std::unique_ptr<exchange> work;
 };
 
-TEST(status, says_whether_it_may_have_happened_and_when_to_come_again) {
+TEST(status, distinguishes_unknown_outcomes_and_sets_retry_after) {
   for (int i = 1; i < errc_count; ++i) {
     const auto code = static_cast<errc>(i);
     EXPECT_EQ(outcome_of(code) == outcome::info, status_of(code) == 500 || status_of(code) == 504);
@@ -108,7 +108,7 @@ TEST(status, says_whether_it_may_have_happened_and_when_to_come_again) {
   EXPECT_THAT(busy.headers, HasSubstr("Retry-After: 2\r\n"));
 }
 
-TEST_F(served, with_tls_the_node_hears_only_of_who_has_shown_something) {
+TEST_F(served, with_tls_only_requests_with_credentials_reach_the_node) {
   certificate = net::proof{};
   EXPECT_EQ(ask("/v1/vm/list"), 401);
   EXPECT_EQ(ask("/v1/no/such"), 401);
@@ -122,7 +122,7 @@ TEST_F(served, with_tls_the_node_hears_only_of_who_has_shown_something) {
   EXPECT_EQ(shown.value().token, net::hash_of_secret(std::string(16, 'b')));
 }
 
-TEST_F(served, a_login_gives_a_cookie_only_for_a_token_that_the_node_takes) {
+TEST_F(served, login_sets_a_cookie_only_for_a_token_that_the_node_accepts) {
   certificate = net::proof{};
   const auto body = R"({"token":")" + word_with('t') + "\"}";
   ASSERT_EQ(ask("/v1/login", body), 0);
@@ -133,7 +133,7 @@ TEST_F(served, a_login_gives_a_cookie_only_for_a_token_that_the_node_takes) {
   EXPECT_THAT(client.answered.headers, HasSubstr("Set-Cookie: __Host-blixard=" + word_with('t')));
 }
 
-TEST(origin, must_be_the_host_and_without_tls_that_must_be_this_machine) {
+TEST(origin, must_match_the_host_which_must_be_loopback_without_tls) {
   const auto is_foreign = [](header_list headers, bool has_tls) {
     headers.emplace_back("Host", "a:7080");
     return why_foreign({.headers = std::move(headers)}, has_tls).has_value();
@@ -150,7 +150,7 @@ TEST(origin, must_be_the_host_and_without_tls_that_must_be_this_machine) {
     EXPECT_TRUE(why_not_this_host({.headers = {{"Host", host}}})) << host;
 }
 
-TEST_F(served, a_key_is_a_session_of_the_cluster_that_belongs_to_its_token) {
+TEST_F(served, an_idempotency_key_maps_to_a_cluster_session_per_token) {
   certificate = net::proof{};
   const auto session_with = [&](char secret, std::string_view key) {
     const auto bearer = "Bearer " + word_with(secret);
@@ -164,7 +164,7 @@ TEST_F(served, a_key_is_a_session_of_the_cluster_that_belongs_to_its_token) {
   EXPECT_NE(session_with('a', "k"), session_with('b', "k"));
 }
 
-TEST_F(served, a_key_of_this_node_is_free_after_a_passing_refusal_and_not_after_a_lost_client) {
+TEST_F(served, a_local_idempotency_key_is_released_after_a_transient_error_but_not_a_disconnect) {
   const auto snapshot = [&] {
     return ask("/v1/cluster/snapshot", "{}", {{"Idempotency-Key", "k"}});
   };
@@ -178,7 +178,7 @@ TEST_F(served, a_key_of_this_node_is_free_after_a_passing_refusal_and_not_after_
   EXPECT_TRUE(node.calls.empty());
 }
 
-TEST_F(served, only_who_gets_through_the_door_takes_a_key_of_this_node_or_hears_its_answer) {
+TEST_F(served, only_authorised_callers_can_use_a_local_idempotency_key_or_read_its_result) {
   certificate = net::proof{};
   const auto bearer = "Bearer " + word_with('a');
   const auto snapshot = [&](errc at_the_door) {
@@ -197,7 +197,7 @@ TEST_F(served, only_who_gets_through_the_door_takes_a_key_of_this_node_or_hears_
   EXPECT_TRUE(node.calls.empty());
 }
 
-TEST_F(served, a_backup_goes_at_its_readers_pace_and_has_no_last_chunk_if_it_breaks_off) {
+TEST_F(served, a_backup_download_applies_backpressure_and_omits_the_last_chunk_on_failure) {
   ASSERT_EQ(ask("/v1/cluster/backup"), 0);
   pb::Answer first;
   first.mutable_backup()->set_id(7);
@@ -213,7 +213,7 @@ TEST_F(served, a_backup_goes_at_its_readers_pace_and_has_no_last_chunk_if_it_bre
   EXPECT_EQ(client.out, "");
 }
 
-TEST_F(served, an_upload_repeats_a_piece_and_leaves_nothing_when_its_client_falls_silent) {
+TEST_F(served, an_upload_retries_a_chunk_and_cleans_up_when_the_client_times_out) {
   const auto& by = *find_route("/v1/image/add", "PUT").value();
   work = make_image_upload({&by, order_in_query(by, "image=a").value(), 5, true}, node, client);
   const auto node_has = [&](std::uint64_t bytes) {
@@ -239,10 +239,10 @@ TEST_F(served, an_upload_repeats_a_piece_and_leaves_nothing_when_its_client_fall
   turn_later();
   EXPECT_EQ(client.answered.status, 408);
   work.reset();
-  EXPECT_EQ(node.cancelled, 2);  // file and task: last words, for whose answers nobody waits
+  EXPECT_EQ(node.cancelled, 2);  // cleanup of the file and the task; replies are not awaited
 }
 
-/// `vm copy`, with a guest whose scripts end well.
+/// Fixture for `vm copy`. Scripts in the fake guest always succeed.
 class copied : public served {
  protected:
   void begin(const char* method, const char* query, announced_body body = {}) {
@@ -264,9 +264,9 @@ class copied : public served {
   }
 };
 
-TEST_F(copied, a_body_goes_into_a_guest_as_it_comes_and_a_lost_piece_again) {
+TEST_F(copied, an_upload_is_streamed_into_the_guest_and_a_failed_chunk_is_retried) {
   begin("PUT", "to=db:/etc/a", {5, true});
-  EXPECT_EQ(client.out, "") << "the guest may refuse it";
+  EXPECT_EQ(client.out, "") << "no 100 Continue yet: the guest may reject the path";
   script_prints("/etc/a");
   EXPECT_THAT(client.out, HasSubstr("100 Continue"));
   client.in = "abc";
@@ -283,7 +283,7 @@ TEST_F(copied, a_body_goes_into_a_guest_as_it_comes_and_a_lost_piece_again) {
   EXPECT_THAT(client.answered.body, HasSubstr(R"("file":"db:/etc/a","bytes":5)"));
 }
 
-TEST_F(copied, half_a_body_leaves_nothing_in_the_guest) {
+TEST_F(copied, an_incomplete_upload_leaves_nothing_in_the_guest) {
   begin("PUT", "to=db:/etc/a", {5});
   script_prints("/etc/a");
   client.now_ms += http_file::silence_max_ms - 2000;
@@ -292,10 +292,10 @@ TEST_F(copied, half_a_body_leaves_nothing_in_the_guest) {
   turn_later();
   EXPECT_EQ(client.answered.status, 408);
   work.reset();
-  EXPECT_EQ(node.cancelled, 1);  // the script that removes it
+  EXPECT_EQ(node.cancelled, 1);  // the script that removes the partial file
 }
 
-TEST_F(copied, a_file_leaves_a_guest_at_its_readers_pace_and_is_not_whole_if_it_breaks_off) {
+TEST_F(copied, a_download_applies_backpressure_and_omits_the_last_chunk_on_failure) {
   begin("GET", "from=db:/tmp/a%22%0D%0Ab");
   script_prints("9 644");
   guest_has("abc");
@@ -310,7 +310,7 @@ TEST_F(copied, a_file_leaves_a_guest_at_its_readers_pace_and_is_not_whole_if_it_
   EXPECT_EQ(client.out, "");
 }
 
-TEST_F(copied, no_file_of_the_node_can_be_named) {
+TEST_F(copied, paths_on_the_node_are_rejected) {
   for (const auto& [method, query] :
        {std::pair{"GET", "from=/etc/hostname"}, {"PUT", "to=/tmp/a"}, {"PUT", "to=db:/tmp/"}}) {
     client.answered.status = 0;
@@ -320,7 +320,7 @@ TEST_F(copied, no_file_of_the_node_can_be_named) {
   }
 }
 
-TEST(idempotency_cache, the_oldest_go_beyond_their_number_and_their_bytes) {
+TEST(idempotency_cache, evicts_the_oldest_entries_at_the_count_and_size_limits) {
   idempotency_cache kept;
   const auto keep = [&](std::size_t key, std::size_t bytes) {
     ASSERT_FALSE(kept.begin(std::to_string(key), "r"));
@@ -334,7 +334,7 @@ TEST(idempotency_cache, the_oldest_go_beyond_their_number_and_their_bytes) {
   EXPECT_FALSE(kept.begin("1024", "r"));
 }
 
-TEST_F(served, a_dry_run_sends_nothing_but_questions) {
+TEST_F(served, a_dry_run_sends_only_queries) {
   ASSERT_EQ(ask("/v1/vm/delete", R"({"name":["a","b"],"dry_run":true,"wait":"deleted"})"), 0);
   for (const auto* name : {"a", "b"}) {
     pb::Command tried;
@@ -366,14 +366,14 @@ TEST_F(served, only_the_last_event_of_an_entry_has_an_id_and_a_slow_reader_gets_
   EXPECT_TRUE(client.has_ended);
 }
 
-TEST_F(served, who_has_slept_longer_than_events_are_kept_is_told_so) {
+TEST_F(served, resuming_after_events_were_discarded_returns_410) {
   ASSERT_EQ(ask("/v1/event/follow", {}, {{"Last-Event-ID", "5"}}), 0);
   node_has_events({500}, 500, 500);
   EXPECT_EQ(client.answered.status, 410);
   EXPECT_EQ(ask("/v1/event/follow", {}, {{"Last-Event-ID", "x"}}), 400);
 }
 
-TEST_F(served, a_console_that_is_not_read_costs_one_piece_and_hears_what_it_has_missed) {
+TEST_F(served, an_unread_console_buffers_one_chunk_and_reports_skipped_bytes) {
   ASSERT_EQ(ask("/v1/vm/console?name=web", {},
                 {{"Connection", "Upgrade"},
                  {"Upgrade", "websocket"},

@@ -1,4 +1,4 @@
-// The handshake and the frames, with the examples of RFC 6455.
+// Tests the WebSocket handshake and framing, using the examples from RFC 6455.
 #include "runtime/api/websocket.hpp"
 
 #include <gmock/gmock.h>
@@ -9,7 +9,7 @@ namespace {
 
 using namespace std::string_literals;
 
-TEST(websocket, accepts_version_13_with_the_proof_of_the_key) {
+TEST(websocket, accepts_version_13_and_returns_the_accept_key) {
   http_request request{.headers = {{"Connection", "Upgrade"},
                                    {"Upgrade", "websocket"},
                                    {"Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ=="},
@@ -20,7 +20,7 @@ TEST(websocket, accepts_version_13_with_the_proof_of_the_key) {
   EXPECT_FALSE(accept(request));
 }
 
-TEST(websocket, unmasks_a_frame_when_all_of_it_has_come) {
+TEST(websocket, unmasks_a_frame_once_it_is_complete) {
   const auto hello = "\x81\x85\x37\xfa\x21\x3d\x7f\x9f\x4d\x51\x58"s;
   for (std::size_t cut = 0; cut < hello.size(); ++cut)
     EXPECT_FALSE(parse(hello.substr(0, cut)).value());
@@ -32,8 +32,9 @@ TEST(websocket, unmasks_a_frame_when_all_of_it_has_come) {
   EXPECT_EQ(parse(largest).value().value().payload, std::string(payload_max_bytes, '\0'));
 }
 
-TEST(websocket, refuses_what_no_client_may_send) {
-  // Not masked; a reserved bit; an unknown opcode; a ping in fragments; a long ping.
+TEST(websocket, rejects_invalid_client_frames) {
+  // In order: an unmasked frame, a reserved bit, an unknown opcode, a fragmented ping, an oversized
+  // ping.
   for (const auto* bytes : {"\x81\x05", "\xc1\x85", "\x83\x85", "\x09\x85", "\x89\xfe"})
     EXPECT_EQ(parse(bytes).error(), close_code::protocol_error);
   EXPECT_EQ(parse("\x82\xff\0\0\0\0\0\x01\0\x01"s).error(), close_code::too_big);

@@ -1,4 +1,4 @@
-// A folder for one test, which goes with it.
+// A temporary directory for one test. The destructor deletes it and its contents.
 #pragma once
 
 #include <gtest/gtest.h>

@@ -1,4 +1,5 @@
-// When the VM of a test has come up, when it has not, and when nobody knows.
+// Tests the verdict on the VM that tests a backup: it booted, it failed to boot, or the test was
+// inconclusive.
 #include "runtime/images/boot_watch.hpp"
 
 #include <google/protobuf/text_format.h>
@@ -21,7 +22,7 @@ pb::TestWishes expecting(const std::string& text, std::uint32_t seconds = 0) {
   return out;
 }
 
-/// Empty: there is none yet.
+/// Returns the verdict as text, or an empty string if there is no verdict yet.
 std::string verdict_at(boot_watch& guest, std::uint64_t now_ms, const std::string& its_vm) {
   pb::Vm vm;
   EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(its_vm, &vm));
@@ -29,7 +30,7 @@ std::string verdict_at(boot_watch& guest, std::uint64_t now_ms, const std::strin
   return test ? describe::say(describe::reason_of(*test)) : std::string{};
 }
 
-TEST(boot_watch, finds_the_longest_text_in_pieces_of_a_byte) {
+TEST(boot_watch, finds_the_longest_allowed_text_when_it_arrives_byte_by_byte) {
   const auto text = "<" + std::string(test_limits::expect_bytes - 2, '-') + ">";
   boot_watch guest{expecting(text)};
   guest.hear(std::string(100'000, 'x') + "login:");
@@ -40,7 +41,7 @@ TEST(boot_watch, finds_the_longest_text_in_pieces_of_a_byte) {
   EXPECT_NE(verdict_at(guest, 0, runs).find("has passed"), std::string::npos);
 }
 
-TEST(boot_watch, takes_a_prompt_or_the_agent_for_a_sign_of_life) {
+TEST(boot_watch, passes_on_a_login_prompt_or_an_agent_response) {
   boot_watch prompts{expecting("")};
   prompts.hear("Debian\nweb login: ");
   EXPECT_EQ(verdict_at(prompts, 0, "phase: PHASE_FAILED"),
@@ -50,7 +51,7 @@ TEST(boot_watch, takes_a_prompt_or_the_agent_for_a_sign_of_life) {
             "its backup has passed its test: the guest's agent answered");
 }
 
-TEST(boot_watch, counts_the_time_from_when_the_guest_runs) {
+TEST(boot_watch, the_timeout_starts_when_the_guest_runs) {
   boot_watch guest{expecting("up", 10)};
   EXPECT_EQ(verdict_at(guest, 3'600'000, "phase: PHASE_STARTING"), "");
   EXPECT_EQ(verdict_at(guest, 3'700'000, runs), "");
@@ -60,12 +61,12 @@ TEST(boot_watch, counts_the_time_from_when_the_guest_runs) {
             "console within 10 s");
 }
 
-TEST(boot_watch, blames_the_backup_only_for_what_its_guest_does) {
+TEST(boot_watch, fails_the_backup_only_for_failures_of_the_guest) {
   const auto of = [](const std::string& vm, std::uint64_t now_ms = 1) {
     boot_watch guest{expecting("up", 10)};
     EXPECT_EQ(verdict_at(guest, 0, runs), "");
-    const auto said = verdict_at(guest, now_ms, vm);
-    return said.substr(0, said.find(':'));
+    const auto message = verdict_at(guest, now_ms, vm);
+    return message.substr(0, message.find(':'));
   };
   const std::string failed = "its backup has failed its test";
   const std::string untried = "its backup could not be tested";
@@ -78,7 +79,7 @@ TEST(boot_watch, blames_the_backup_only_for_what_its_guest_does) {
   EXPECT_EQ(of("phase: PHASE_FAILED why { code: LEASE_ENDED }"), untried);
 }
 
-TEST(boot_watch, does_not_blame_the_backup_for_a_guest_that_its_host_could_not_start) {
+TEST(boot_watch, does_not_fail_the_backup_if_the_host_could_not_start_the_guest) {
   boot_watch guest{expecting("up")};
   const std::string ended = "phase: PHASE_FAILED why { code: SAID said: 'no firmware' }";
   EXPECT_EQ(verdict_at(guest, 0, ended),
@@ -87,7 +88,7 @@ TEST(boot_watch, does_not_blame_the_backup_for_a_guest_that_its_host_could_not_s
             "its backup has failed its test: the VM did not come up: no firmware");
 }
 
-TEST(boot_watch, does_not_wait_for_ever_for_a_vm_that_never_starts) {
+TEST(boot_watch, times_out_if_the_vm_never_starts) {
   boot_watch guest{expecting("up")};
   EXPECT_EQ(verdict_at(guest, boot_watch::starts_within_ms - 1, "phase: PHASE_STARTING"), "");
   EXPECT_EQ(verdict_at(guest, boot_watch::starts_within_ms, "phase: PHASE_STARTING"),

@@ -1,5 +1,5 @@
-// Claims about a file that comes from other nodes: what is there already is not asked for again,
-// and the hash decides. The other node is played by the test.
+// Tests fetching a file from another node, which the test fakes. Data that is already present is
+// not requested again, and the result is verified by its hash.
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -20,7 +20,7 @@ namespace fs = std::filesystem;
 struct fetched : ::testing::Test {
   fs::path path = fs::temp_directory_path() / ("blixard-fetch." + std::to_string(::getpid()));
   client::test::fake_node other;
-  std::string content;   // of the file there
+  std::string content;   // the file on the other node
   std::string expected;  // its sha256
   std::vector<std::uint64_t> asked;
 
@@ -72,20 +72,20 @@ struct fetched : ::testing::Test {
   }
 };
 
-TEST_F(fetched, goes_on_where_it_was_broken_off) {
+TEST_F(fetched, resumes_a_partial_download) {
   put(content.substr(0, 2 * fetched_bytes + 17));
   ASSERT_TRUE(fetch_it());
   EXPECT_EQ(here(), content);
   EXPECT_EQ(*std::ranges::min_element(asked), 2 * fetched_bytes);
 }
 
-TEST_F(fetched, is_gone_when_it_is_something_else) {
+TEST_F(fetched, deletes_the_file_if_the_hash_does_not_match) {
   put({});
-  content[fetched_bytes + 3] ^= 1;  // a bit of it has turned on the other node's disk
+  content[fetched_bytes + 3] ^= 1;  // a bit flip on the other node's disk
   const auto got = fetch_it();
   ASSERT_FALSE(got);
   EXPECT_EQ(got.error().code, errc::conflict);
-  EXPECT_FALSE(fs::exists(path)) << "so that the next try begins anew";
+  EXPECT_FALSE(fs::exists(path)) << "the next attempt must start from scratch";
 }
 
 }  // namespace

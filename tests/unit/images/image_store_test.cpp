@@ -1,4 +1,5 @@
-// Claims about the files of images on one node: which stay, which go, and disks made of them.
+// Tests one node's image store: which files it keeps or deletes, its jobs, and creating disks from
+// images.
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -35,7 +36,7 @@ struct one_node : ::testing::Test {
         .data_dir = directory.string(), .self = node_id{1}, .forget_after = forget_after});
     ASSERT_TRUE(it->start(cluster));
   }
-  /// A file of an image, by its hash.
+  /// Stores an image file with this content and returns its hash.
   std::string put(const std::string& content) const {
     const auto path = directory / "images" / "job-1";
     std::ofstream(path) << content;
@@ -58,25 +59,25 @@ struct one_node : ::testing::Test {
   }
 };
 
-TEST_F(one_node, a_hash_is_that_of_sha256sum) {
+TEST_F(one_node, the_hash_matches_sha256sum) {
   EXPECT_EQ(hex_of(put("abc")), "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
 }
 
-TEST_F(one_node, what_no_image_names_goes_after_a_while) {
+TEST_F(one_node, unreferenced_files_are_deleted_after_a_delay) {
   const auto named = put("named");
   const auto unknown = put("of a later state of the cluster");
   start(std::chrono::seconds{0});
   const auto other = put("other");
   it->tick();
-  EXPECT_TRUE(has(other)) << "nobody has said yet which images there are";
+  EXPECT_TRUE(has(other)) << "the store has not received the image list yet";
   learn(named);
   it->tick();
   EXPECT_TRUE(has(named));
   EXPECT_FALSE(has(other));
-  EXPECT_TRUE(has(unknown)) << "it was here before";
+  EXPECT_TRUE(has(unknown)) << "the file existed before the store started";
 }
 
-TEST_F(one_node, the_file_of_a_deleted_image_goes_after_a_restart_in_the_same_cluster_only) {
+TEST_F(one_node, after_a_restart_a_deleted_images_file_is_removed_only_in_the_same_cluster) {
   const auto deleted = put("deleted");
   for (const std::uint64_t cluster : {8, 7}) {
     start(std::chrono::seconds{0});
@@ -85,14 +86,14 @@ TEST_F(one_node, the_file_of_a_deleted_image_goes_after_a_restart_in_the_same_cl
     start(std::chrono::seconds{0}, cluster_id{cluster});
     learn("another", false);
     it->tick();
-    EXPECT_TRUE(has(deleted)) << "the node may be behind";
+    EXPECT_TRUE(has(deleted)) << "the node's state may be out of date";
     learn("another");
     it->tick();
     EXPECT_EQ(has(deleted), cluster != 7);
   }
 }
 
-TEST_F(one_node, what_an_earlier_process_was_making_goes_with_the_next_start) {
+TEST_F(one_node, temporary_files_that_cannot_be_resumed_are_deleted_at_startup) {
   const auto upload = jobs::begin_of_uploads() + "0000000000000007";
   const std::vector<std::string> useless{"making-D", "job-1", "saved-1", "upload-0011-7",
                                          "raw-1-ab"};
@@ -104,7 +105,7 @@ TEST_F(one_node, what_an_earlier_process_was_making_goes_with_the_next_start) {
   for (const auto& name : goes_on) EXPECT_TRUE(fs::exists(directory / "images" / name)) << name;
 }
 
-/// A node whose cluster never answers: an image cannot be added.
+/// A node whose proposals are never answered, so adding an image never completes.
 struct busy_node : one_node {
   void SetUp() override {
     one_node::SetUp();
@@ -136,7 +137,7 @@ struct busy_node : one_node {
   }
 };
 
-TEST_F(busy_node, an_upload_cannot_be_written_to_once_its_job_has_begun) {
+TEST_F(busy_node, an_upload_cannot_be_written_to_once_its_job_has_started) {
   pb::Query piece;
   piece.mutable_upload()->set_id(9);
   piece.mutable_upload()->set_data(std::string(4096, '\1'));
@@ -150,13 +151,13 @@ TEST_F(busy_node, an_upload_cannot_be_written_to_once_its_job_has_begun) {
   EXPECT_EQ(it->answer(piece).job().done_bytes(), 0U);
 }
 
-TEST_F(busy_node, ends_what_nobody_asks_for_any_more) {
+TEST_F(busy_node, cancels_a_job_that_the_client_stops_polling) {
   ASSERT_EQ(add((directory / "disk.raw").string()).error(), 0U);
   std::this_thread::sleep_for(std::chrono::milliseconds{1500});
   EXPECT_EQ(end_of_job(std::chrono::milliseconds{10}), errc::cancelled);
 }
 
-TEST_F(busy_node, ends_what_was_given_up) {
+TEST_F(busy_node, cancels_a_job_on_request) {
   ASSERT_EQ(add((directory / "disk.raw").string()).error(), 0U);
   ASSERT_FALSE(job().ended());
   pb::Query q;
@@ -165,19 +166,21 @@ TEST_F(busy_node, ends_what_was_given_up) {
   EXPECT_EQ(end_of_job(std::chrono::milliseconds{50}), errc::cancelled);
 }
 
-TEST_F(busy_node, refuses_by_its_size_what_no_disk_here_has_room_for) {
+TEST_F(busy_node, rejects_a_file_that_exceeds_the_free_space_by_its_size_alone) {
   const auto large = directory / "large.raw";
   std::ofstream(large) << std::string(1000, '\1');
-  fs::resize_file(large, 1ULL << 43U);  // 8 TiB of nothing: to hash them takes hours
+  fs::resize_file(large, 1ULL << 43U);  // a sparse 8 TiB file; hashing it would take hours
   ASSERT_EQ(add(large.string()).error(), 0U);
   EXPECT_EQ(end_of_job(std::chrono::milliseconds{50}), errc::disk_full);
   pb::Query q;
   q.mutable_upload()->set_id(9);
   q.mutable_upload()->set_total(1ULL << 43U);
-  EXPECT_EQ(static_cast<errc>(it->answer(q).error()), errc::disk_full) << "before it is sent";
+  EXPECT_EQ(static_cast<errc>(it->answer(q).error()), errc::disk_full)
+      << "rejected before any data is sent";
 }
 
-/// The VM "web" is on no node, and has a used disk here.
+/// The VM "web" is not placed on any node. This node has a replica of its disk, which contains
+/// data.
 struct unplaced_vm : one_node {
   pb::Vm vm;
   std::function<void()> after_a_look = [] {};
@@ -220,7 +223,7 @@ struct unplaced_vm : one_node {
   }
 };
 
-TEST_F(unplaced_vm, is_copied_with_the_size_that_its_disk_has_by_now) {
+TEST_F(unplaced_vm, is_backed_up_at_the_current_size_of_its_disk) {
   const auto job = backed_up();
   ASSERT_EQ(job.image().files_size(), 1) << job.message();
   const auto copy = store{directory.string()}.path_of(job.image().files(0).hash());
@@ -230,42 +233,42 @@ TEST_F(unplaced_vm, is_copied_with_the_size_that_its_disk_has_by_now) {
   EXPECT_EQ(begin, "written");
 }
 
-TEST_F(unplaced_vm, that_is_started_meanwhile_leaves_no_copy) {
+TEST_F(unplaced_vm, the_backup_is_discarded_if_the_vm_starts_during_it) {
   after_a_look = [this] { vm.set_generation(vm.generation() + 1); };
   expect_refusal(errc::conflict, "was started or changed");
 }
 
-TEST_F(unplaced_vm, is_not_copied_from_an_old_copy) {
+TEST_F(unplaced_vm, is_not_backed_up_from_an_out_of_date_replica) {
   vm.mutable_disks(0)->mutable_copies(0)->set_state(pb::Disk::COPY_OUT);
   expect_refusal(errc::invalid_state, "no good copy");
 }
 
-TEST_F(unplaced_vm, that_is_a_process_is_refused) {
+TEST_F(unplaced_vm, a_process_vm_is_rejected) {
   vm.mutable_spec()->set_backend(pb::BACKEND_PROCESS);
   expect_refusal(errc::invalid_state, "is a process");
 }
 
-/// Node 2 has a copy, too, and the cluster knows both to have the stamp 4.
+/// Node 2 has a replica too, and the cluster state records stamp 4 for both replicas.
 struct copied_vm : unplaced_vm {
   using word = replication::stamp::word;
   void stamp(std::uint64_t generation, word is) {
     vm.mutable_disks(0)->add_copies()->set_node(2);
-    for (auto& copy : *vm.mutable_disks(0)->mutable_copies()) copy.set_stamp(4);
+    for (auto& replica : *vm.mutable_disks(0)->mutable_copies()) replica.set_stamp(4);
     ASSERT_TRUE(disks::write_stamp(file().parent_path().string(), {generation, is, 0}));
   }
 };
 
-TEST_F(copied_vm, is_not_copied_from_a_file_with_an_older_stamp) {
+TEST_F(copied_vm, is_not_backed_up_from_a_replica_with_an_older_stamp) {
   stamp(3, word::whole);
   expect_refusal(errc::invalid_state, "is older than expected");
 }
 
-TEST_F(copied_vm, is_not_copied_from_a_mixture) {
+TEST_F(copied_vm, is_not_backed_up_from_a_partly_resynchronised_replica) {
   stamp(4, word::mixture);
   expect_refusal(errc::invalid_state, "only partly resynchronized");
 }
 
-TEST_F(copied_vm, that_is_stopped_on_another_node_is_copied_here) {
+TEST_F(copied_vm, is_backed_up_from_the_local_replica_if_stopped_on_another_node) {
   stamp(4, word::whole);
   vm.set_node(2);
   vm.set_desired(pb::DESIRED_STOPPED);
@@ -274,12 +277,12 @@ TEST_F(copied_vm, that_is_stopped_on_another_node_is_copied_here) {
   EXPECT_EQ(job.image().files_size(), 1) << job.message();
 }
 
-TEST_F(unplaced_vm, whose_used_disk_is_missing_is_not_taken_for_empty) {
+TEST_F(unplaced_vm, a_missing_disk_file_is_not_treated_as_an_empty_disk) {
   fs::remove(file());
   expect_refusal(errc::invalid_state, "is missing on this node");
 }
 
-TEST_F(one_node, the_cluster_is_told_what_is_here_and_what_is_not) {
+TEST_F(one_node, reports_its_files_to_the_cluster) {
   const auto here = put("here");
   start(std::chrono::seconds{60});
   EXPECT_FALSE(it->updates());
@@ -291,7 +294,7 @@ TEST_F(one_node, the_cluster_is_told_what_is_here_and_what_is_not) {
   EXPECT_EQ(told->image_files().here(0), here);
 }
 
-TEST_F(one_node, a_disk_is_made_of_an_image_with_its_own_size) {
+TEST_F(one_node, a_disk_is_created_from_an_image_at_the_requested_size) {
   const auto hash = put("a disk");
   start(std::chrono::seconds{60});
   std::promise<error> made;
@@ -333,7 +336,7 @@ TEST_F(one_node, a_qcow2_image_is_unpacked_once_for_all_its_disks) {
   }
 }
 
-TEST_F(one_node, a_piece_is_read_with_where_its_data_begin) {
+TEST_F(one_node, a_chunk_includes_the_offset_of_its_data) {
   const auto path = directory / "images" / "job-1";
   std::ofstream(path).seekp(1 << 20) << "data behind a hole";
   const auto hash = hash_file(path.string(), [](std::uint64_t) { return true; }).value();
@@ -345,7 +348,7 @@ TEST_F(one_node, a_piece_is_read_with_where_its_data_begin) {
   wanted.set_bytes(6);
   const auto answer = it->read(wanted, buffer::make(chunk_head_max + 6));
   pb::Answer whole;
-  ASSERT_TRUE(parse(whole, answer)) << "it is an ordinary one";
+  ASSERT_TRUE(parse(whole, answer)) << "the chunk should parse as an ordinary answer";
   EXPECT_EQ(whole.node(), 1U);
   EXPECT_EQ(whole.piece().data(), "behind");
   const auto seen = chunk_in(answer.bytes());
@@ -354,12 +357,14 @@ TEST_F(one_node, a_piece_is_read_with_where_its_data_begin) {
   EXPECT_EQ(seen->offset, wanted.offset());
   EXPECT_EQ(seen->total, (1U << 20) + 18);
   wanted.set_offset(0);
-  EXPECT_GE(chunk_in(it->read(wanted, buffer::make(200)).bytes())->offset, 6U) << "a hole";
+  EXPECT_GE(chunk_in(it->read(wanted, buffer::make(200)).bytes())->offset, 6U)
+      << "the hole should be skipped";
   wanted.set_hash(std::string(32, 'x'));
-  EXPECT_FALSE(chunk_in(it->read(wanted, buffer::make(200)).bytes())) << "that is an error";
+  EXPECT_FALSE(chunk_in(it->read(wanted, buffer::make(200)).bytes()))
+      << "an unknown hash is an error";
 }
 
-TEST_F(one_node, whoever_reads_one_file_of_a_backup_still_needs_the_next) {
+TEST_F(one_node, reading_one_backup_file_keeps_the_others_from_expiring) {
   const auto next = directory / "images" / "backup-02";
   const auto long_ago = fs::file_time_type::clock::now() - std::chrono::minutes{9};
   for (const auto& file : {directory / "images" / "backup-01", next}) {
@@ -371,12 +376,12 @@ TEST_F(one_node, whoever_reads_one_file_of_a_backup_still_needs_the_next) {
   wanted.set_hash("\x01");
   wanted.set_bytes(3);
   ASSERT_TRUE(chunk_in(it->read(wanted, buffer::make(200)).bytes()));
-  EXPECT_EQ(fs::last_write_time(next), long_ago) << "to read changes nothing";
+  EXPECT_EQ(fs::last_write_time(next), long_ago) << "the read itself has no side effects";
   it->was_read(wanted);
   EXPECT_GT(fs::last_write_time(next), long_ago + std::chrono::minutes{8});
   wanted.set_offset(6);
   it->was_read(wanted);
-  EXPECT_FALSE(fs::exists(directory / "images" / "backup-01")) << "they have all of it";
+  EXPECT_FALSE(fs::exists(directory / "images" / "backup-01")) << "a fully read file is deleted";
   EXPECT_TRUE(fs::exists(next));
 }
 

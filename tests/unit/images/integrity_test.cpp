@@ -1,4 +1,4 @@
-// Claims about qcow2 images that were cut off. Made by qemu-img.
+// Tests that truncated qcow2 images are detected. The images are created with qemu-img.
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -32,7 +32,7 @@ struct qcow2_image : ::testing::TestWithParam<const char*> {
   }
 };
 
-TEST_P(qcow2_image, is_whole_or_names_what_is_behind_its_end) {
+TEST_P(qcow2_image, is_incomplete_if_its_tables_point_past_the_end_of_the_file) {
   ASSERT_TRUE(is_whole());
   for (const auto part : {0.97, 0.6, 0.1}) {
     fs::resize_file(image,

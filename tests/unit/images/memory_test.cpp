@@ -1,4 +1,4 @@
-// Claims about the files of a saved memory on one node: none that is wrong is handed to a start.
+// Tests a node's saved-memory files. A warm start must never be given a damaged file.
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -54,7 +54,8 @@ struct saved_memory : ::testing::Test {
     self.set_incarnation(3);
     it->learn(all, {self}, true);
   }
-  /// What a start hears of the memory. Its disk is made in any case.
+  /// Prepares the files for a warm start and returns the reason why the memory is unusable, if any.
+  /// The disk is created either way.
   pb::Why start(const std::string& disk) {
     const auto came = std::make_shared<std::promise<vm::disks_made>>();
     auto made = came->get_future();
@@ -72,7 +73,7 @@ struct saved_memory : ::testing::Test {
   }
 };
 
-TEST_F(saved_memory, that_was_changed_is_deleted_and_the_start_goes_on_without) {
+TEST_F(saved_memory, a_modified_file_is_deleted_and_the_vm_starts_cold) {
   EXPECT_EQ(start("one").code(), pb::Why::NOTHING);
   std::ofstream(path_of(image.memory_files(0)), std::ios::app) << "more";
   EXPECT_EQ(start("two").code(), pb::Why::WARM_FILE_DAMAGED);
@@ -81,7 +82,7 @@ TEST_F(saved_memory, that_was_changed_is_deleted_and_the_start_goes_on_without) 
   EXPECT_EQ(start("three").code(), pb::Why::WARM_FILE_DAMAGED);
 }
 
-TEST_F(saved_memory, is_not_waited_for_where_its_nodes_are_down) {
+TEST_F(saved_memory, is_not_waited_for_if_its_nodes_are_down) {
   fs::remove(path_of(image.memory_files(1)));
   image.mutable_memory_files(1)->set_nodes(0, 2);
   const auto why = start("one");
@@ -89,7 +90,7 @@ TEST_F(saved_memory, is_not_waited_for_where_its_nodes_are_down) {
   EXPECT_EQ(why.said(), "no node that has it is up");
 }
 
-TEST_F(saved_memory, stays_as_long_as_its_snapshot_and_no_longer) {
+TEST_F(saved_memory, is_kept_exactly_as_long_as_its_snapshot) {
   learn({image});
   it->tick();
   for (const auto& file : image.memory_files()) EXPECT_TRUE(fs::exists(path_of(file)));

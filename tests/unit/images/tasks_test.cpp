@@ -1,4 +1,5 @@
-// Claims about a node's jobs as tasks: what it tells the cluster, and what it does when it hears.
+// Tests how a node's jobs appear as cluster tasks: what the node reports, and how it reacts to
+// changes in the cluster state.
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -43,7 +44,8 @@ struct teller : ::testing::Test {
   std::uint64_t now = 100 * second_ns;
   std::uint64_t incarnation = 3;
 
-  /// What it says a second later; nothing: a command without anything in it.
+  /// Advances the clock by one second and returns the report that is due, or an empty report if
+  /// none is.
   local_tasks::word next() {
     const auto due = all.due(incarnation, now += second_ns);
     EXPECT_LE(due.size(), 1U);
@@ -57,13 +59,13 @@ struct teller : ::testing::Test {
   }
 };
 
-TEST_F(teller, says_the_same_beginning_until_it_is_answered_and_only_then_the_end) {
+TEST_F(teller, repeats_the_start_report_until_acknowledged_before_reporting_the_end) {
   const auto first = next();
   ASSERT_EQ(first.command.task_begin().task().incarnation(), 3U);
   EXPECT_NE(first.command.seq(), 0U);
   is_at(500);
   all.end(number, make_error(errc::disk_full, "no space"));
-  EXPECT_EQ(next().number, 0U) << "an answer may still come";
+  EXPECT_EQ(next().number, 0U) << "the first report may still be acknowledged";
   all.answered(first, failed_with(errc::leadership_lost), now);
   EXPECT_EQ(next().command.SerializeAsString(), first.command.SerializeAsString());
   now += 6 * second_ns;
@@ -78,7 +80,7 @@ TEST_F(teller, says_the_same_beginning_until_it_is_answered_and_only_then_the_en
   EXPECT_EQ(next().number, 0U);
 }
 
-TEST_F(teller, begins_anew_as_the_next_incarnation_where_the_node_was_down) {
+TEST_F(teller, reports_the_start_again_with_the_next_incarnation_after_downtime) {
   const auto first = next();
   all.answered(first, failed_with(errc::conflict), now);
   incarnation = 4;
@@ -87,20 +89,20 @@ TEST_F(teller, begins_anew_as_the_next_incarnation_where_the_node_was_down) {
   EXPECT_EQ(second.command.task_begin().task().incarnation(), 4U);
 }
 
-TEST_F(teller, says_each_tenth_and_else_every_five_seconds_that_something_has_moved) {
+TEST_F(teller, reports_progress_every_tenth_or_every_five_seconds_if_it_changed) {
   all.answered(next(), begun_as(12), now);
   std::vector<std::uint64_t> said;
   for (const std::uint64_t done : {10, 120, 130, 140, 150, 160, 170, 170, 170, 170, 170, 170}) {
     is_at(done);
-    const auto word = next();
-    if (word.number == 0) continue;
-    said.push_back(word.command.task_say().progress().done());
-    all.answered(word, {}, now);
+    const auto report = next();
+    if (report.number == 0) continue;
+    said.push_back(report.command.task_say().progress().done());
+    all.answered(report, {}, now);
   }
   EXPECT_EQ(said, (std::vector<std::uint64_t>{120, 170}));
 }
 
-TEST_F(teller, stops_what_a_state_with_its_beginning_does_not_have) {
+TEST_F(teller, stops_a_task_that_is_missing_from_a_later_cluster_state) {
   all.answered(next(), begun_as(12), now);
   all.learn(log_index{11}, {});
   all.learn(log_index{13}, one_row(12, false));
@@ -110,20 +112,20 @@ TEST_F(teller, stops_what_a_state_with_its_beginning_does_not_have) {
   EXPECT_FALSE(all.is_curious());
 }
 
-TEST_F(teller, has_no_more_open_than_its_limit) {
+TEST_F(teller, limits_the_number_of_open_tasks) {
   for (std::size_t i = 1; i < local_tasks::open_max; ++i) ASSERT_NE(all.begin({}, {}), 0U);
   EXPECT_EQ(all.begin({}, {}), 0U);
   all.answered(all.due(incarnation, now).front(), failed_with(errc::quota_exceeded), now);
-  EXPECT_TRUE(all.standing_of(number).is_known) << "it goes on without a task";
+  EXPECT_TRUE(all.standing_of(number).is_known) << "the job continues without a cluster task";
   EXPECT_NE(all.begin({}, {}), 0U);
 }
 
-/// A node with the VM "web", whose snapshots take until the test ends them.
+/// A node with the VM "web". Its snapshots stay in progress until the test completes them.
 struct working_node : ::testing::Test {
   std::filesystem::path directory =
       std::filesystem::temp_directory_path() / ("blixard-tasks." + std::to_string(::getpid()));
   std::optional<image_store> it;
-  std::mutex mutex;  // protects `order`
+  std::mutex mutex;  // protects `pending_snapshot`
   std::optional<vm::snapshot_order> order;
   std::uint64_t now = 0;
 
@@ -157,13 +159,14 @@ struct working_node : ::testing::Test {
       std::this_thread::sleep_for(std::chrono::milliseconds{10});
     return holds();
   }
-  /// The cluster hears what is due, and calls it task 12. Returns the last word.
+  /// Acts as the cluster: acknowledges all due reports as task 12. Returns the last reported
+  /// command.
   pb::Command hear() {
     return it->tasks().with([this](local_tasks& all) {
       pb::Command last;
-      for (const auto& word : all.due(3, now += 10 * second_ns)) {
-        all.answered(word, begun_as(12), now);
-        last = word.command;
+      for (const auto& report : all.due(3, now += 10 * second_ns)) {
+        all.answered(report, begun_as(12), now);
+        last = report.command;
       }
       return last;
     });
@@ -190,7 +193,7 @@ struct working_node : ::testing::Test {
     const std::scoped_lock lock{mutex};
     return order.has_value();
   }
-  /// The first piece of a file for job 5, which has only its size.
+  /// Starts an upload for job 5 with a first chunk that carries only the total size.
   pb::Query upload_begun() {
     pb::Query q;
     q.mutable_upload()->set_id(9);
@@ -200,7 +203,7 @@ struct working_node : ::testing::Test {
     EXPECT_TRUE(hear().has_task_begin());
     return q;
   }
-  /// Of a backup of 4096 bytes that waits to be read.
+  /// Creates a 4096-byte backup and returns a request to read it.
   pb::FileRead backed_up() {
     start();
     (void)take(5, "");
@@ -222,7 +225,7 @@ struct working_node : ::testing::Test {
   }
 };
 
-TEST_F(working_node, a_task_goes_on_without_its_client_and_the_same_command_finds_it) {
+TEST_F(working_node, a_task_continues_without_its_client_and_the_same_command_reattaches) {
   constexpr std::chrono::milliseconds timeout{1500};
   start(timeout);
   (void)take(5, "before");
@@ -241,7 +244,7 @@ TEST_F(working_node, a_task_goes_on_without_its_client_and_the_same_command_find
   EXPECT_EQ(static_cast<errc>(hear().task_say().error()), errc::cancelled);
 }
 
-TEST_F(working_node, the_same_work_of_another_name_is_a_job_of_its_own) {
+TEST_F(working_node, the_same_request_from_another_user_is_a_separate_job) {
   start();
   (void)take(5, "before");
   (void)hear();
@@ -271,7 +274,7 @@ TEST_F(working_node, an_upload_is_a_task_and_leaves_no_file_when_it_is_cancelled
   EXPECT_TRUE(hear().task_say().ended());
 }
 
-TEST_F(working_node, a_cancelled_upload_does_not_begin_again_when_its_client_comes_back_late) {
+TEST_F(working_node, a_cancelled_upload_does_not_restart_when_its_client_returns_late) {
   start(std::chrono::milliseconds{0});
   const auto again = upload_begun();
   cancel();
@@ -279,7 +282,7 @@ TEST_F(working_node, a_cancelled_upload_does_not_begin_again_when_its_client_com
   EXPECT_EQ(it->answer(again).message(), "task 12 was cancelled");
 }
 
-TEST_F(working_node, a_job_whose_upload_was_cancelled_says_so_and_does_not_miss_its_file) {
+TEST_F(working_node, a_job_with_a_cancelled_upload_reports_cancellation_not_a_missing_file) {
   start();
   (void)upload_begun();
   cancel();
@@ -304,7 +307,7 @@ TEST_F(working_node, a_backup_is_done_when_its_client_has_read_it) {
   EXPECT_EQ(last.error(), 0U);
 }
 
-TEST_F(working_node, a_backup_that_its_client_gives_up_is_not_done) {
+TEST_F(working_node, a_backup_abandoned_by_its_client_is_cancelled) {
   auto read = backed_up();
   read.set_offset(4096);
   read.set_gives_up(true);
@@ -312,7 +315,7 @@ TEST_F(working_node, a_backup_that_its_client_gives_up_is_not_done) {
   EXPECT_EQ(static_cast<errc>(hear().task_say().error()), errc::cancelled);
 }
 
-TEST_F(working_node, a_backup_that_is_cancelled_goes_and_its_reader_hears_why) {
+TEST_F(working_node, a_cancelled_backup_is_deleted_and_its_reader_gets_the_reason) {
   const auto read = backed_up();
   ASSERT_TRUE(comes_true([this] {
     cancel();

@@ -1,4 +1,5 @@
-// Claims about descriptors: what each kind says is found, however its file was saved.
+// Tests parsing of VM descriptors (OVF, VMX, Proxmox, libvirt) in various encodings and with
+// various line endings.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <iconv.h>
@@ -57,14 +58,15 @@ std::string all_of(const description& d) {
   return out;
 }
 
-TEST(descriptors, an_ovf_of_vmware_is_read_in_its_default_size) {
+TEST(descriptors, a_vmware_ovf_is_read_in_its_default_configuration) {
   const auto d = describe(samples::ovf).value();
   EXPECT_EQ(d.name, "Büro € 1");
   EXPECT_EQ(d.vcpus, 4U);
   EXPECT_EQ(d.memory_bytes, 8192 * mebibyte);
   EXPECT_EQ(d.starts_by, firmware::secure);
   EXPECT_TRUE(d.is_windows && d.has_tpm);
-  EXPECT_EQ(uuid_text(d.uuid), "02014d56-0403-0605-0708-090a0b0c0d0e") << "as its guest read it";
+  EXPECT_EQ(uuid_text(d.uuid), "02014d56-0403-0605-0708-090a0b0c0d0e")
+      << "in the byte order that the guest saw";
   ASSERT_EQ(d.disks.size(), 2U);
   EXPECT_EQ(d.disks[0].file.names.front(), "Büro-disk1.vmdk");
   EXPECT_EQ(d.disks[0].bytes, 40 * 1024 * mebibyte);
@@ -74,7 +76,7 @@ TEST(descriptors, an_ovf_of_vmware_is_read_in_its_default_size) {
   EXPECT_TRUE(d.problems.empty());
 }
 
-TEST(descriptors, an_ovf_of_virtualbox_has_its_identity_in_a_part_of_its_own) {
+TEST(descriptors, a_virtualbox_ovf_has_its_identity_in_a_vendor_section) {
   const auto d = describe(samples::virtualbox).value();
   EXPECT_EQ(d.name, "box");
   EXPECT_EQ(d.memory_bytes, 1024 * mebibyte);
@@ -85,12 +87,13 @@ TEST(descriptors, an_ovf_of_virtualbox_has_its_identity_in_a_part_of_its_own) {
   EXPECT_EQ(d.disks.size(), 1U);
 }
 
-TEST(descriptors, a_vmx_has_the_devices_that_are_present) {
+TEST(descriptors, a_vmx_yields_only_devices_marked_present) {
   const auto d = describe(samples::vmx).value();
   EXPECT_EQ(d.notes, "say \"hello\"\ntwice");
   EXPECT_EQ(d.vcpus, 1U);
   EXPECT_EQ(d.starts_by, firmware::bios);
-  EXPECT_EQ(uuid_text(d.uuid), "564d0102-0304-0506-0708-090a0b0c0d0e") << "before version 13";
+  EXPECT_EQ(uuid_text(d.uuid), "564d0102-0304-0506-0708-090a0b0c0d0e")
+      << "no byte swap before hardware version 13";
   ASSERT_EQ(d.disks.size(), 2U);
   EXPECT_THAT(d.disks[0].file.names, ElementsAre("system.vmdk"));
   EXPECT_THAT(d.disks[1].file.names, ElementsAre("C:\\VMs\\Büro.vmdk"));
@@ -119,11 +122,11 @@ TEST(descriptors, proxmox_is_read_up_to_its_snapshots) {
   EXPECT_TRUE(d.problems.at(0).is_acceptable);
 }
 
-TEST(descriptors, libvirt_has_what_is_current_and_guesses_no_format) {
+TEST(descriptors, libvirt_uses_current_values_and_does_not_guess_disk_formats) {
   const auto d = describe(samples::libvirt).value();
   EXPECT_EQ(d.vcpus, 2U);
   EXPECT_EQ(d.memory_bytes, 2048 * mebibyte);
-  EXPECT_EQ(d.starts_by, firmware::uefi) << "its variables began without keys";
+  EXPECT_EQ(d.starts_by, firmware::uefi) << "its NVRAM template has no Secure Boot keys";
   ASSERT_EQ(d.disks.size(), 2U);
   EXPECT_EQ(d.disks[0].slot, "vdb");
   EXPECT_EQ(d.disks[0].iops, 500U);
@@ -133,7 +136,7 @@ TEST(descriptors, libvirt_has_what_is_current_and_guesses_no_format) {
   EXPECT_THAT(lost(d), ElementsAre("cputune: "));
 }
 
-TEST(descriptors, say_the_same_however_they_were_saved) {
+TEST(descriptors, parse_the_same_for_any_encoding_and_line_ending) {
   for (const auto sample : {samples::ovf, samples::vmx, samples::proxmox, samples::libvirt}) {
     const auto expected = all_of(describe(sample).value());
     const auto windows = replaced(sample, "\n", " \r\n");
@@ -149,7 +152,7 @@ TEST(descriptors, say_the_same_however_they_were_saved) {
   }
 }
 
-TEST(descriptors, that_cannot_be_used_say_why) {
+TEST(descriptors, unusable_descriptors_are_rejected_with_a_reason) {
   const auto why = [](const std::string& text) {
     const auto d = describe(text);
     return !d ? d.error().message : d->problems.empty() ? "" : d->problems.front().message;
@@ -170,7 +173,7 @@ TEST(descriptors, that_cannot_be_used_say_why) {
   EXPECT_THAT(why(domain + std::string(descriptor_max_bytes, ' ')), HasSubstr("too large"));
 }
 
-TEST(descriptors, have_limits) {
+TEST(descriptors, limit_the_number_of_nics_disks_and_remarks) {
   std::string text = "ostype: l26\n";
   for (int i = 0; i < 200; ++i)
     text += "net" + std::to_string(i) + ": e1000\nusb" + std::to_string(i) + ": 1\n";
@@ -178,7 +181,7 @@ TEST(descriptors, have_limits) {
   EXPECT_EQ(d.cards.size(), cards_max);
   EXPECT_EQ(d.remarks.size(), remarks_max);
   ASSERT_EQ(d.problems.size(), remarks_max);
-  EXPECT_FALSE(d.problems.back().is_acceptable) << "it has no disk";
+  EXPECT_FALSE(d.problems.back().is_acceptable) << "a VM without a disk cannot be imported";
   for (std::size_t i = 0; i <= disks_max; ++i) text += "scsi" + std::to_string(i) + ": a:b\n";
   EXPECT_THAT(describe(text).error().message, HasSubstr("16 disks"));
 }

@@ -1,4 +1,5 @@
-// A folder in which tests make disks, with `qemu-img` and by hand.
+// A fixture with a temporary directory in which tests create disk images, with `qemu-img` or byte
+// by byte.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -28,7 +29,7 @@ class with_disks : public ::testing::Test {
     EXPECT_TRUE(write_file(at(name), bytes, false));
     return at(name);
   }
-  /// In the folder.
+  /// Runs shell commands in the temporary directory.
   void shell(const std::string& commands) const {
     const auto done = run_program({"sh", "-ec", "cd \"$0\"; " + commands, directory_.path()}, {});
     ASSERT_EQ(done.exit_code, 0) << commands << ": " << done.last_line();

@@ -1,5 +1,5 @@
-// Claims about the files of an import: only those are taken that its user has put at hand, and what
-// is not all of a disk is refused.
+// Tests which files an import opens. It may use only files that the user has provided, and it
+// rejects incomplete disks.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 
@@ -22,7 +22,7 @@ using ::testing::HasSubstr;
 struct import_files : with_disks {
   const std::string sector = std::string(512, '\0');
 
-  /// Empty: there is none.
+  /// Returns the first problem with the source, or an empty string if there is none.
   [[nodiscard]] std::string problem_of(const std::string& name,
                                        const std::vector<std::string>& directories = {}) const {
     const auto got = open_source(at(name), directories);
@@ -34,7 +34,7 @@ struct import_files : with_disks {
   }
 };
 
-TEST_F(import_files, outside_the_folder_are_not_taken_whoever_names_them) {
+TEST_F(import_files, files_outside_the_directory_are_never_used) {
   const auto secret = put("secret", sector);
   put("vm/below/secret", sector);
   put("vm/.hidden", sector);
@@ -48,32 +48,33 @@ TEST_F(import_files, outside_the_folder_are_not_taken_whoever_names_them) {
     for (const auto* file : {"vm/a.vmdk", "vm/a.conf", "vm/a.xml", "vm/a.qcow2"})
       EXPECT_THAT(problem_of(file), HasSubstr("is not beside")) << file << " with " << name;
   }
-  EXPECT_EQ(problem_of("vm/a.xml", {at("vm")}), "") << "its user has named that folder";
+  EXPECT_EQ(problem_of("vm/a.xml", {at("vm")}), "") << "the user passed this directory explicitly";
   put("vm/a.conf", "scsi0: local:../secret");
   EXPECT_THAT(problem_of("vm/a.conf", {at("vm/below/..")}), HasSubstr("nor in --files"));
   EXPECT_THAT(problem_of("vm/a.conf", {"/"}), HasSubstr("could name any file"));
 }
 
-TEST_F(import_files, of_an_ova_are_its_regular_members) {
+TEST_F(import_files, an_ova_provides_only_its_regular_members) {
   put("box.ovf", samples::virtualbox);
   put("other", sector);
   shell("ln -s other box.vmdk; tar cf link.ova box.ovf box.vmdk other; rm box.vmdk");
   put("box.vmdk", sector);
-  EXPECT_THAT(problem_of("link.ova"), HasSubstr("not in the archive")) << "nor beside it";
+  EXPECT_THAT(problem_of("link.ova"), HasSubstr("not in the archive"))
+      << "a file next to the archive must not be used";
   for (const std::string format : {"ustar", "gnu", "pax"}) {
     const auto before = format == "ustar" ? "../" : std::string(120, 'x') + "/";
     shell("tar cf a.ova -P --format " + format + " --xform 's|^|" + before + "|' box.ovf box.vmdk");
     const auto got = open_source(at("a.ova"), {}).value();
     const auto& disk = got.disks.at(0);
     EXPECT_EQ(disk.extents.at(0).layers.at(0).file.path, at("a.ova")) << format;
-    EXPECT_EQ(disk.bytes(), 1024U) << "as large as the descriptor says";
+    EXPECT_EQ(disk.bytes(), 1024U) << "the size comes from the descriptor";
   }
   shell("head -c 1700 a.ova >cut.ova; tar cf none.ova other");
   EXPECT_THAT(problem_of("cut.ova"), HasSubstr("incomplete"));
   EXPECT_THAT(problem_of("none.ova"), HasSubstr("without an .ovf"));
 }
 
-TEST_F(import_files, that_are_said_to_be_raw_stay_so_whatever_a_guest_has_written) {
+TEST_F(import_files, a_raw_disk_stays_raw_whatever_the_guest_wrote_to_it) {
   shell("qemu-img create -f qcow2 -u -F raw -b other vm-1-disk-0 1M; truncate -s 1M vm-1-disk-0");
   put("1.conf", "scsi0: local-lvm:vm-1-disk-0");
   const auto got = open_source(at("1.conf"), {}).value();
@@ -85,7 +86,7 @@ TEST_F(import_files, that_are_said_to_be_raw_stay_so_whatever_a_guest_has_writte
             "raw");
 }
 
-TEST_F(import_files, that_are_not_all_of_a_disk_are_refused) {
+TEST_F(import_files, incomplete_or_unusable_disks_are_rejected) {
   shell(R"(
     for f in vmdk vdi vpc qcow2; do qemu-img create -f $f a.$f 1M; done
     qemu-img create -f vmdk -F vmdk -b a.vmdk a-000001.vmdk
@@ -122,7 +123,7 @@ TEST_F(import_files, that_are_not_all_of_a_disk_are_refused) {
   for (const auto& [file, why] : cases) EXPECT_THAT(problem_of(file), HasSubstr(why)) << file;
 }
 
-TEST_F(import_files, of_a_vm_that_runs_are_a_problem) {
+TEST_F(import_files, files_of_a_running_vm_are_reported_as_in_use) {
   const unique_fd held{::open(put("a.raw", sector).c_str(), O_RDONLY | O_CLOEXEC)};
   EXPECT_EQ(problem_of("a.raw"), "");
   struct flock as_qemu {};
@@ -136,7 +137,7 @@ TEST_F(import_files, of_a_vm_that_runs_are_a_problem) {
   EXPECT_THAT(problem_of("b.raw"), HasSubstr("in use"));
 }
 
-TEST_F(import_files, of_a_folder_are_those_of_its_one_vm) {
+TEST_F(import_files, a_directory_must_contain_exactly_one_vm) {
   put("web/Virtual Hard Disks/b.raw", sector);
   put("web/Virtual Hard Disks/a.vhdx", sector);
   const auto exported = open_source(at("web/"), {}).value();
@@ -150,9 +151,9 @@ TEST_F(import_files, of_a_folder_are_those_of_its_one_vm) {
   EXPECT_THAT(problem_of("two"), HasSubstr("several VMs: box.ovf, db.xml"));
 }
 
-TEST_F(import_files, have_their_loader_found_on_each_kind_of_fat) {
+TEST_F(import_files, the_boot_loader_is_found_on_each_fat_variant) {
   if (run_program({"mmd", "--version"}, {}).is_missing) GTEST_SKIP() << "no mtools";
-  std::string table(1 << 20, '\0');  // a GPT whose second partition is for EFI
+  std::string table(1 << 20, '\0');  // a GPT; partition 2 is the EFI system partition
   table.replace(512, 8, "EFI PART");
   table.replace(512 + 72, 13, "\x02\0\0\0\0\0\0\0\x04\0\0\0\x80"sv);
   table.replace(1024 + 128, 32,

@@ -1,5 +1,5 @@
-// Claims about a node that gets files from a client which has checked nothing: none of them makes
-// `qemu-img` read another file of the node.
+// Tests a node that receives disk files from a client that has not validated them. No uploaded file
+// may make `qemu-img` read another file on the node.
 #include "runtime/images/foreign_disk.hpp"
 
 #include <gmock/gmock.h>
@@ -22,7 +22,8 @@ struct foreign_disk : imports::with_disks {
     with_disks::SetUp();
     put("secret", std::string(bytes, 's'));
   }
-  /// The disk, or why there is none. Each file is in `format`.
+  /// Converts `layers`, which are all in `format`, to a raw disk. Returns its contents or the error
+  /// message.
   std::string made_of(const std::vector<std::string>& layers, const std::string& format) {
     pb::ForeignDisk disk;
     auto& extent = *disk.add_extents();
@@ -37,7 +38,8 @@ struct foreign_disk : imports::with_disks {
     const auto made = make_raw(disk, uploads, at("made"), [] { return true; });
     return made ? read_file(at("made")).value() : made.error().message;
   }
-  /// Without which the tests would show nothing.
+  /// Checks that plain `qemu-img` does leak the secret through this file. Otherwise, the test would
+  /// prove nothing.
   void leaks_by_itself(const std::string& name) {
     shell("qemu-img convert -O raw " + name + " leaked; cmp leaked secret");
   }
@@ -62,12 +64,13 @@ TEST_F(foreign_disk, the_parent_of_a_vmdk_is_never_opened) {
   shell("qemu-img convert -O vmdk secret parent; qemu-img create -f vmdk -F vmdk -b parent child");
   leaks_by_itself("child");
   EXPECT_THAT(made_of({"child"}, "vmdk"), HasSubstr("only the changes"));
-  patch("child", 28, zeroes.substr(0, 16));  // says that it has no text, which QEMU reads anyway
+  // Claim that there is no embedded descriptor; QEMU reads it anyway.
+  patch("child", 28, zeroes.substr(0, 16));
   leaks_by_itself("child");
   EXPECT_TRUE(made_of({"child"}, "vmdk") == zeroes);
 }
 
-TEST_F(foreign_disk, a_qcow2_is_based_on_what_was_uploaded_whatever_it_names) {
+TEST_F(foreign_disk, a_qcow2_uses_only_the_uploaded_backing_file) {
   shell("qemu-img create -f qcow2 -F raw -b $PWD/secret top; qemu-img create -f qcow2 base 1M");
   leaks_by_itself("top");
   EXPECT_THAT(made_of({"top"}, "qcow2"), HasSubstr("not based on what was uploaded"));
@@ -78,7 +81,7 @@ TEST_F(foreign_disk, a_qcow2_is_based_on_what_was_uploaded_whatever_it_names) {
   EXPECT_THAT(made_of({"top"}, "json"), HasSubstr("has the format"));
 }
 
-TEST_F(foreign_disk, that_was_cut_short_is_not_filled_with_zeroes) {
+TEST_F(foreign_disk, a_truncated_image_is_not_padded_with_zeroes) {
   for (const std::string format : {"qcow2", "vmdk", "vhdx"}) {
     const auto* blocks = format == "vhdx" ? " -o block_size=1M" : "";
     shell("qemu-img convert -O " + format + blocks + " secret cut; truncate -s -512K cut");

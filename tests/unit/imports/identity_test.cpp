@@ -1,4 +1,5 @@
-// Claims about given hardware addresses and UUIDs: a VM keeps them, and no other one has them.
+// Tests user-supplied MAC addresses and UUIDs: a VM keeps them, and no other VM can have the same
+// ones.
 #include "messages/domain/identity.hpp"
 
 #include <gmock/gmock.h>
@@ -35,7 +36,7 @@ struct given_identity : ::testing::Test {
     out.set_uuid(id);
     return out;
   }
-  /// `vm set web`, with --network where the card names one.
+  /// Applies `vm set web`, with --network if `nic` has a network.
   pb::Answer set(const pb::NicSpec& card) {
     pb::Command c;
     c.mutable_vm_set()->set_name("web");
@@ -45,7 +46,7 @@ struct given_identity : ::testing::Test {
   }
 };
 
-TEST_F(given_identity, is_one_vms_until_that_is_gone) {
+TEST_F(given_identity, belongs_to_one_vm_until_that_vm_is_deleted) {
   const auto web = f.create(spec("web", mac, uuid)).vm();
   EXPECT_EQ(web.nics(0).mac(), mac);
   EXPECT_EQ(made_mac_of(web.nics(0)), mac_of(*parse_ipv4(web.nics(0).address())));
@@ -65,7 +66,7 @@ TEST_F(given_identity, is_one_vms_until_that_is_gone) {
   EXPECT_EQ(code_of(f.create(spec("db", mac, uuid))), errc::ok);
 }
 
-TEST_F(given_identity, goes_along_to_another_address_and_network) {
+TEST_F(given_identity, the_mac_is_kept_when_the_address_or_network_changes) {
   f.create(spec("web", mac, uuid));
   pb::NicSpec card;
   card.set_address("10.77.3.3");
@@ -79,10 +80,11 @@ TEST_F(given_identity, goes_along_to_another_address_and_network) {
   const auto changed = set(card).vm().nics(0);
   EXPECT_EQ(changed.mac(), card.mac());
   EXPECT_EQ(made_mac_of(changed), link);
-  EXPECT_EQ(code_of(f.create(spec("db", mac, ""))), errc::ok) << "the former one is free";
+  EXPECT_EQ(code_of(f.create(spec("db", mac, ""))), errc::ok)
+      << "the previous MAC address can be reused";
 }
 
-TEST_F(given_identity, comes_back_from_a_backup_unless_its_vm_still_has_it) {
+TEST_F(given_identity, is_restored_from_a_backup_unless_another_vm_has_it) {
   pb::Command c;
   c.mutable_vm_create()->mutable_restored();
   *c.mutable_vm_create()->mutable_spec() = spec("web", mac, uuid);

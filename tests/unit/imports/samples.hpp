@@ -1,4 +1,5 @@
-// One descriptor of each kind, written after the formats' documents: no real export is among them.
+// One sample descriptor per format. They were written from the format documentation; none is a real
+// export.
 #pragma once
 
 #include <string_view>

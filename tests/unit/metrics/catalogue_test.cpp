@@ -1,5 +1,5 @@
-// The catalogue's labels are those of the enums that index them. (Names, kinds and help are checked
-// by static_asserts in catalogue.hpp.)
+// Checks that the catalogue's label values match the enums that index them. Metric names, kinds and
+// help texts are checked by static_asserts in catalogue.hpp.
 #include "metrics/catalogue.hpp"
 
 #include <gtest/gtest.h>
@@ -19,21 +19,21 @@ std::string lower(std::string text) {
   return text;
 }
 
-TEST(catalogue, phases_are_those_of_the_schema) {
+TEST(catalogue, phases_match_the_schema) {
   const auto& phases = info(label::phase);
   ASSERT_EQ(phases.count, static_cast<std::size_t>(pb::Phase_ARRAYSIZE));
   for (int i = 0; i < pb::Phase_ARRAYSIZE; ++i)
     EXPECT_EQ("phase_" + std::string(phases.values[i]), lower(pb::Phase_Name(i)));
 }
 
-TEST(catalogue, node_states_begin_with_those_of_the_schema) {
-  const auto& states = info(label::state);  // condition_test.cpp looks at the others
+TEST(catalogue, node_states_start_with_the_schemas_states) {
+  const auto& states = info(label::state);  // condition_test.cpp checks the other values
   ASSERT_GE(states.count, static_cast<std::size_t>(pb::NodeState_ARRAYSIZE));
   for (int i = 0; i < pb::NodeState_ARRAYSIZE; ++i)
     EXPECT_EQ("node_" + std::string(states.values[i]), lower(pb::NodeState_Name(i)));
 }
 
-TEST(catalogue, classes_are_the_routers) {
+TEST(catalogue, classes_match_the_routers_priorities) {
   const auto& classes = info(label::priority);
   ASSERT_EQ(classes.count, priority_count);
   EXPECT_EQ(classes.values[static_cast<std::size_t>(priority::critical)], "critical");
@@ -42,14 +42,14 @@ TEST(catalogue, classes_are_the_routers) {
   EXPECT_EQ(classes.values[static_cast<std::size_t>(priority::low)], "low");
 }
 
-TEST(catalogue, reasons_of_closed_connections_are_the_transports) {
+TEST(catalogue, close_reasons_match_the_transport) {
   const auto& reasons = info(label::closed);
   ASSERT_EQ(reasons.count, net::close_reason_count);
   for (std::size_t i = 0; i < reasons.count; ++i)
     EXPECT_EQ(reasons.values[i], net::to_string(static_cast<net::close_reason>(i)));
 }
 
-TEST(catalogue, reasons_why_tls_failed_are_the_transports) {
+TEST(catalogue, tls_failure_reasons_match_the_transport) {
   const auto& reasons = info(label::tls);
   ASSERT_EQ(reasons.count, net::tls_failure_count);
   for (std::size_t i = 0; i < reasons.count; ++i)
@@ -66,7 +66,7 @@ TEST(catalogue, every_label_but_peer_has_all_its_values_named) {
   }
 }
 
-TEST(catalogue, rules_reject_names_that_break_them) {
+TEST(catalogue, naming_rules_reject_invalid_metrics) {
   const auto accepts = [](std::string_view name, kind k, std::string_view help) {
     return detail::is_well_named({name, k, label::none, help});
   };

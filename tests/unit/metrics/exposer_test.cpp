@@ -1,5 +1,5 @@
-// The metrics address over real sockets on loopback: what it answers, and what clients that stall,
-// flood, talk nonsense or vanish cannot do to it.
+// Tests the metrics HTTP endpoint over loopback sockets: its responses, and its resilience to
+// clients that stall, flood it, send garbage or disappear.
 #include "metrics/exposer.hpp"
 
 #include <arpa/inet.h>
@@ -44,11 +44,11 @@ class client {
   void send(std::string_view bytes) const {
     while (!bytes.empty()) {
       const auto put = ::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
-      if (put <= 0) return;  // the other side closed: what it said tells why
+      if (put <= 0) return;  // the server closed; its response has the reason
       bytes.remove_prefix(static_cast<std::size_t>(put));
     }
   }
-  /// Everything until the other side closes.
+  /// Reads until the server closes the connection.
   [[nodiscard]] std::string read_all() const {
     std::string out;
     char buffer[4096];
@@ -56,14 +56,15 @@ class client {
       out.append(buffer, static_cast<std::size_t>(got));
     return out;
   }
-  /// Until `end` has come.
+  /// Reads up to and including `end`.
   [[nodiscard]] std::string read_until(std::string_view end) const {
     std::string out;
     char byte = 0;
     while (!out.ends_with(end) && ::recv(fd_, &byte, 1, 0) == 1) out += byte;
     return out;
   }
-  /// Waits, without reading, until the other side has closed with requests unread.
+  /// Waits, without reading, for the server to reset the connection by closing it with unread
+  /// requests.
   [[nodiscard]] bool is_reset() const {
     pollfd waiting{fd_, 0, 0};
     return ::poll(&waiting, 1, 30'000) == 1 && (waiting.revents & (POLLERR | POLLHUP)) != 0;
@@ -98,16 +99,17 @@ struct exposer_test : ::testing::Test {
   }
 };
 
-TEST_F(exposer_test, tells_the_port_it_got) {
+TEST_F(exposer_test, reports_the_port_it_bound) {
   const auto e = start();
   EXPECT_THAT(e->address(), StartsWith("127.0.0.1:"));
   const auto by_name = exposer::start("localhost:0", {.metrics = [] { return ""; }});
   ASSERT_TRUE(by_name);
-  EXPECT_THAT((*by_name)->address(), StartsWith("127.0.0.1:")) << "as --bind has it";
+  EXPECT_THAT((*by_name)->address(), StartsWith("127.0.0.1:"))
+      << "localhost resolves as it does for --bind";
   EXPECT_THAT(e->address(), ::testing::Not(EndsWith(":0")));
 }
 
-TEST_F(exposer_test, metrics_are_those_of_the_registry) {
+TEST_F(exposer_test, serves_the_registrys_metrics) {
   const auto e = start();
   numbers.gauge<metric::raft_term>().set(12U);
   const auto answer = get(*e, "/metrics");
@@ -116,7 +118,7 @@ TEST_F(exposer_test, metrics_are_those_of_the_registry) {
   EXPECT_THAT(answer, HasSubstr("\nblixard_raft_term 12\n"));
 }
 
-TEST_F(exposer_test, the_page_of_vms_is_shown_or_says_why_not) {
+TEST_F(exposer_test, serves_vm_metrics_or_403_with_a_reason) {
   using page = tl::expected<std::string, std::string>;
   const auto open = exposer::start("127.0.0.1:0", {.vms = [] { return page{"web 1\n"}; }});
   const auto shut = exposer::start("127.0.0.1:0", {.vms = [] { return page{tl::unexpect, "no"}; }});
@@ -148,7 +150,7 @@ TEST_F(exposer_test, other_paths_and_methods_are_refused) {
   EXPECT_THAT(answer, HasSubstr("Allow: GET, HEAD"));
 }
 
-TEST_F(exposer_test, head_is_told_the_length_without_the_body) {
+TEST_F(exposer_test, a_head_request_gets_no_body) {
   const auto e = start();
   const client c(e->address());
   c.send("HEAD /livez HTTP/1.0\r\n\r\n");
@@ -157,7 +159,7 @@ TEST_F(exposer_test, head_is_told_the_length_without_the_body) {
   EXPECT_THAT(answer, EndsWith("\r\n\r\n"));
 }
 
-TEST_F(exposer_test, one_connection_serves_many_requests_also_pipelined) {
+TEST_F(exposer_test, one_connection_serves_many_pipelined_requests) {
   const auto e = start();
   const client c(e->address());
   std::string many;
@@ -166,14 +168,14 @@ TEST_F(exposer_test, one_connection_serves_many_requests_also_pipelined) {
   for (int i = 0; i < 50; ++i) EXPECT_THAT(c.read_until("}\n"), HasSubstr("200 OK")) << i;
 }
 
-TEST_F(exposer_test, a_request_may_come_byte_by_byte) {
+TEST_F(exposer_test, a_request_may_arrive_byte_by_byte) {
   const auto e = start();
   const client c(e->address());
   for (const char byte : std::string("GET /livez HTTP/1.0\r\nA: b\r\n\r\n")) c.send({&byte, 1});
   EXPECT_THAT(c.read_all(), StartsWith("HTTP/1.1 200 OK"));
 }
 
-TEST_F(exposer_test, nonsense_is_answered_with_400_and_the_connection_closed) {
+TEST_F(exposer_test, an_invalid_request_gets_400_and_the_connection_is_closed) {
   const auto e = start();
   const client c(e->address());
   c.send("\x16\x03\x01 this is not HTTP\r\n\r\n");
@@ -202,15 +204,15 @@ TEST_F(exposer_test, a_client_that_sends_half_a_request_is_closed_and_others_are
   const client stalled(e->address());
   stalled.send("GET /metr");
   EXPECT_THAT(get(*e, "/livez"), StartsWith("HTTP/1.1 200 OK"));
-  EXPECT_EQ(stalled.read_all(), "");  // returns when it is closed
+  EXPECT_EQ(stalled.read_all(), "");  // returns when the server closes the connection
 }
 
-TEST_F(exposer_test, a_client_that_never_takes_its_answers_is_closed) {
+TEST_F(exposer_test, a_client_that_never_reads_responses_is_closed) {
   exposer_limits limits;
   limits.answer_timeout = std::chrono::milliseconds(50);
   const auto e = start(limits);
   client greedy(e->address());
-  // More answers than the sockets' buffers hold, and none of them is read.
+  // Request more data than the socket buffers can hold, and read none of it.
   std::string many;
   for (int i = 0; i < 1'600; ++i) many += "GET /metrics HTTP/1.1\r\n\r\n";
   greedy.send(many);
@@ -218,17 +220,18 @@ TEST_F(exposer_test, a_client_that_never_takes_its_answers_is_closed) {
   EXPECT_TRUE(greedy.is_reset());
 }
 
-TEST_F(exposer_test, half_a_request_behind_a_whole_one_has_no_more_time_than_the_first) {
+TEST_F(exposer_test, the_request_timeout_also_applies_to_a_partial_second_request) {
   exposer_limits limits;
   limits.request_timeout = std::chrono::milliseconds(50);
   limits.idle_timeout = std::chrono::hours(1);
   const auto e = start(limits);
   const client stalled(e->address());
   stalled.send("GET /livez HTTP/1.1\r\n\r\nGET /metr");
-  EXPECT_THAT(stalled.read_all(), HasSubstr("200 OK"));  // returns when it is closed
+  // returns when the server closes the connection
+  EXPECT_THAT(stalled.read_all(), HasSubstr("200 OK"));
 }
 
-TEST_F(exposer_test, who_asks_is_served_however_many_are_there_that_do_not) {
+TEST_F(exposer_test, new_requests_are_served_when_idle_clients_reach_the_connection_limit) {
   exposer_limits limits;
   limits.request_timeout = limits.idle_timeout = std::chrono::hours(1);
   limits.connections_max = 8;
@@ -242,13 +245,14 @@ TEST_F(exposer_test, who_asks_is_served_however_many_are_there_that_do_not) {
     crowd.back().send("GET /metr");
   }
   EXPECT_THAT(get(*e, "/livez"), StartsWith("HTTP/1.1 200 OK"));
-  EXPECT_EQ(scraper.read_all(), "") << "it had asked nothing for the longest time";
+  EXPECT_EQ(scraper.read_all(), "") << "the longest-idle connection is closed first";
   EXPECT_EQ(crowd.front().read_all(), "");
   crowd.back().send("ics HTTP/1.0\r\n\r\n");
-  EXPECT_THAT(crowd.back().read_all(), StartsWith("HTTP/1.1 200 OK")) << "the newest stay";
+  EXPECT_THAT(crowd.back().read_all(), StartsWith("HTTP/1.1 200 OK"))
+      << "the newest connections stay open";
 }
 
-TEST_F(exposer_test, a_taken_port_is_an_error_that_names_it) {
+TEST_F(exposer_test, the_error_for_a_port_in_use_includes_the_address) {
   const auto e = start();
   const auto second = exposer::start(e->address(), {});
   ASSERT_FALSE(second);
@@ -257,7 +261,7 @@ TEST_F(exposer_test, a_taken_port_is_an_error_that_names_it) {
   EXPECT_THAT(second.error().message, HasSubstr("in use"));
 }
 
-TEST_F(exposer_test, a_port_is_free_again_after_the_exposer_is_gone) {
+TEST_F(exposer_test, the_port_is_released_when_the_exposer_is_destroyed) {
   auto e = start();
   const auto address = e->address();
   EXPECT_THAT(get(*e, "/livez"), StartsWith("HTTP/1.1 200 OK"));
@@ -266,7 +270,7 @@ TEST_F(exposer_test, a_port_is_free_again_after_the_exposer_is_gone) {
   EXPECT_TRUE(again) << again.error().message;
 }
 
-TEST_F(exposer_test, what_is_no_address_is_an_error) {
+TEST_F(exposer_test, an_invalid_address_is_an_error) {
   for (const char* address : {"", "9464", ":9464", "127.0.0.1", "127.0.0.1:", "127.0.0.1:x",
                               "127.0.0.1:65536", "::1:9464", "999.1.1.1:1"}) {
     const auto refused = exposer::start(address, {});

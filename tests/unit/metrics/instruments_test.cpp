@@ -1,5 +1,5 @@
-// Buckets, and counting from many threads: nothing lost, nothing twice, also when there are more
-// threads than slots and when slots are handed from ended threads to new ones.
+// Tests histogram buckets and counting from many threads. No count may be lost or duplicated, even
+// with more threads than slots or when a new thread reuses the slot of an exited one.
 #include "metrics/instruments.hpp"
 
 #include <gtest/gtest.h>
@@ -29,7 +29,7 @@ TEST(bucket_layout, bounds_are_inclusive_and_increase) {
   }
 }
 
-TEST(bucket_layout, zero_is_in_the_first_and_the_greatest_in_the_last) {
+TEST(bucket_layout, zero_is_in_the_first_bucket_and_the_maximum_in_the_last) {
   EXPECT_EQ(duration_buckets.index(0), 0U);
   EXPECT_EQ(duration_buckets.index(UINT64_MAX), duration_buckets.count() - 1);
   EXPECT_EQ(size_buckets.index(0), 0U);
@@ -38,7 +38,7 @@ TEST(bucket_layout, zero_is_in_the_first_and_the_greatest_in_the_last) {
   EXPECT_EQ(size_buckets.index(3), 2U);
 }
 
-TEST(bucket_layout, durations_reach_from_microseconds_to_a_minute) {
+TEST(bucket_layout, durations_range_from_microseconds_to_a_minute) {
   EXPECT_LE(duration_buckets.bound(0), 10'000U);
   EXPECT_GE(duration_buckets.bound(duration_buckets.count() - 2), 60'000'000'000U);
 }
@@ -47,7 +47,7 @@ TEST(counter, loses_nothing_with_more_threads_than_slots) {
   registry r("test");
   constexpr std::size_t threads = slots + 8;
   constexpr std::uint64_t each = 20'000;
-  std::barrier all_are_there(threads);  // so that all hold a slot at one time
+  std::barrier all_are_there(threads);  // makes all threads hold a slot at the same time
   std::vector<std::thread> running;
   for (std::size_t t = 0; t < threads; ++t) {
     running.emplace_back([&] {
@@ -62,7 +62,7 @@ TEST(counter, loses_nothing_with_more_threads_than_slots) {
   EXPECT_EQ(sample(r, "blixard_router_forwarded_total"), static_cast<double>(threads * each));
 }
 
-TEST(counter, goes_on_from_what_an_ended_thread_counted_in_the_same_slot) {
+TEST(counter, keeps_the_counts_of_exited_threads_when_a_slot_is_reused) {
   registry r("test");
   for (int generation = 0; generation < 200; ++generation) {
     std::thread([&r] { r.counter<metric::wal_records>().add(3); }).join();
@@ -70,7 +70,7 @@ TEST(counter, goes_on_from_what_an_ended_thread_counted_in_the_same_slot) {
   EXPECT_EQ(sample(r, "blixard_wal_records_total"), 600);
 }
 
-TEST(counter, never_goes_back_while_it_is_scraped) {
+TEST(counter, never_decreases_while_it_is_scraped) {
   registry r("test");
   std::atomic<bool> done{false};
   std::thread writer([&] {
@@ -100,7 +100,7 @@ TEST(counter, is_separate_per_label_value_and_per_registry) {
   EXPECT_EQ(sample(b, "blixard_router_sent_total", "low"), 4);
 }
 
-TEST(gauge, holds_what_was_set_last) {
+TEST(gauge, holds_the_last_value_set) {
   registry r("test");
   const auto g = r.gauge<metric::vm_lease_remaining>();
   g.set(5);
@@ -116,7 +116,7 @@ TEST(histogram, counts_by_bucket_from_several_threads_and_exposes_seconds) {
     running.emplace_back([&r] {
       const auto h = r.histogram<metric::wal_fsync_duration>();
       for (int i = 0; i < 1'000; ++i) {
-        h.observe(8'192);            // the first bound: in the first bucket
+        h.observe(8'192);            // equal to the first bound, so in the first bucket
         h.observe(100'000);          // 98,304 < 0.1 ms <= 131,072
         h.observe(200'000'000'000);  // beyond the last bound
       }
@@ -134,7 +134,7 @@ TEST(histogram, counts_by_bucket_from_several_threads_and_exposes_seconds) {
   }
 }
 
-TEST(histogram, of_sizes_exposes_plain_numbers) {
+TEST(histogram, a_size_histogram_exposes_unscaled_numbers) {
   registry r("test");
   r.histogram<metric::wal_sync_entries>().observe(5);
   const auto h = testing_support::histogram_of(r, "blixard_wal_sync_entries");

@@ -1,4 +1,4 @@
-// What a scrape shows: everything in the catalogue, bindings, peers, the process.
+// Tests the contents of a scrape: catalogue metrics, bindings, per-peer series and process metrics.
 #include "metrics/registry.hpp"
 
 #include <gtest/gtest.h>
@@ -32,7 +32,7 @@ TEST(registry, shows_every_metric_of_the_catalogue_once_with_all_its_label_value
 }
 
 TEST(registry, no_two_series_share_a_cell) {
-  // Each series gets a number of its own; each must be found again where it was put.
+  // Give each series a distinct value, then check that each value appears once, in the right place.
   registry r("test");
   r.counter<metric::raft_proposals>(proposal_outcome::applied).add(1);
   r.counter<metric::raft_proposals>(proposal_outcome::refused).add(2);
@@ -67,7 +67,7 @@ TEST(registry, text_is_prometheus_text_and_can_be_filtered) {
   EXPECT_EQ(r.text("no such name"), "");
 }
 
-TEST(registry, binding_shows_what_another_keeps_until_it_ends) {
+TEST(registry, a_binding_exposes_an_external_value_until_it_is_destroyed) {
   registry r("test");
   std::atomic<std::uint64_t> hits{41};
   {
@@ -81,7 +81,7 @@ TEST(registry, binding_shows_what_another_keeps_until_it_ends) {
   EXPECT_EQ(sample(r, "blixard_cache_hits_total", "placement"), 3);
 }
 
-TEST(registry, binding_moves) {
+TEST(registry, a_binding_is_movable) {
   registry r("test");
   std::vector<registry::binding> kept;
   kept.push_back(r.bind<metric::state_keys>([] { return 5.0; }));
@@ -92,24 +92,24 @@ TEST(registry, binding_moves) {
   EXPECT_EQ(sample(r, "blixard_state_sessions"), 6);
 }
 
-TEST(registry_death, binding_a_series_twice_is_a_programmers_error) {
+TEST(registry_death, binding_a_series_twice_aborts) {
   registry r("test");
   const auto first = r.bind<metric::state_keys>([] { return 1.0; });
   EXPECT_DEATH(static_cast<void>(r.bind<metric::state_keys>([] { return 2.0; })), "bound");
 }
 
-TEST(registry_death, a_label_value_that_is_none_is_a_programmers_error) {
+TEST(registry_death, an_out_of_range_label_value_aborts) {
   registry r("test");
   EXPECT_DEATH(static_cast<void>(r.counter<metric::router_sent>(4U)), "vs");
 }
 
-TEST(registry, peers_come_and_go_with_the_membership) {
+TEST(registry, peer_series_are_added_and_removed_with_the_membership) {
   registry r("test");
   const auto two = r.add_peer(node_id{2});
   r.add_peer(node_id{3}).set(30U);
   two.set(20U);
   EXPECT_EQ(sample(r, "blixard_raft_follower_lag_entries", "2"), 20);
-  r.add_peer(node_id{2});  // known already: the same series, not reset
+  r.add_peer(node_id{2});  // already added: the series is not reset
   EXPECT_EQ(sample(r, "blixard_raft_follower_lag_entries", "2"), 20);
   r.remove_peer(node_id{2});
   EXPECT_EQ(r.text("follower_lag").find("peer=\"2\""), std::string::npos);
@@ -120,7 +120,7 @@ TEST(registry, peers_come_and_go_with_the_membership) {
   EXPECT_EQ(r.text("follower_lag"), "");
 }
 
-TEST(registry, a_peer_has_one_series_of_each_metric_that_is_per_peer) {
+TEST(registry, a_peer_has_one_series_for_each_per_peer_metric) {
   registry r("test");
   peer_gauges gauges(r);
   gauges.of(node_id{2}).set(7U);
@@ -130,7 +130,7 @@ TEST(registry, a_peer_has_one_series_of_each_metric_that_is_per_peer) {
   EXPECT_EQ(sample(r, "blixard_raft_inflight_messages", "2"), 0);
 }
 
-TEST(registry, peers_beyond_the_limit_are_not_exposed_and_harm_nobody) {
+TEST(registry, peers_beyond_the_limit_are_not_exposed_and_do_not_affect_others) {
   registry r("test");
   for (std::uint64_t id = 1; id <= peers_max; ++id) r.add_peer(node_id{id}).set(id);
   r.add_peer(node_id{1'000}).set(5U);
@@ -141,7 +141,7 @@ TEST(registry, peers_beyond_the_limit_are_not_exposed_and_harm_nobody) {
               static_cast<double>(id));
 }
 
-TEST(registry, a_reused_place_never_shows_one_peers_value_under_anothers_id) {
+TEST(registry, a_reused_slot_never_shows_one_peers_value_under_anothers_id) {
   registry r("test");
   std::atomic<bool> done{false};
   std::thread raft([&] {
@@ -165,7 +165,7 @@ TEST(registry, a_reused_place_never_shows_one_peers_value_under_anothers_id) {
   raft.join();
 }
 
-TEST(peer_gauges, a_peer_is_resolved_once_and_its_series_ends_with_the_round_that_leaves_it_out) {
+TEST(peer_gauges, a_peer_is_resolved_once_and_removed_after_a_round_without_it) {
   registry r("test");
   peer_gauges lag(r);
   const auto resolved = sample(r, "blixard_metrics_handles_total");
@@ -175,7 +175,7 @@ TEST(peer_gauges, a_peer_is_resolved_once_and_its_series_ends_with_the_round_tha
   }
   EXPECT_EQ(sample(r, "blixard_metrics_handles_total"), resolved + 4 * peer_metric_count);
   EXPECT_EQ(sample(r, "blixard_raft_follower_lag_entries", "3"), 9903);
-  for (const std::uint64_t id : {5, 2, 4}) lag.of(node_id{id}).set(1U);  // 3 was removed
+  for (const std::uint64_t id : {5, 2, 4}) lag.of(node_id{id}).set(1U);  // peer 3 was removed
   lag.end_round();
   EXPECT_EQ(r.text().find("peer=\"3\""), std::string::npos);
   EXPECT_EQ(sample(r, "blixard_raft_follower_lag_entries", "4"), 1);
@@ -184,7 +184,7 @@ TEST(peer_gauges, a_peer_is_resolved_once_and_its_series_ends_with_the_round_tha
   EXPECT_EQ(r.text().find("peer="), std::string::npos);
 }
 
-TEST(peer_gauges, at_the_bound_the_peer_that_was_set_longest_ago_gives_way) {
+TEST(peer_gauges, at_the_limit_the_least_recently_set_peer_is_evicted) {
   registry r("test");
   peer_gauges lag(r);
   lag.of(node_id{1}).set(1U);
@@ -196,7 +196,7 @@ TEST(peer_gauges, at_the_bound_the_peer_that_was_set_longest_ago_gives_way) {
             1'000 + peers_max - 1);
 }
 
-TEST(registry, counts_the_threads_that_have_cells_of_their_own) {
+TEST(registry, counts_the_threads_that_have_private_cells) {
   registry r("test");
   const auto c = r.counter<metric::raft_elections>();
   c.add();
@@ -209,7 +209,7 @@ TEST(registry, counts_the_threads_that_have_cells_of_their_own) {
   EXPECT_EQ(sample(r, "blixard_metrics_counting_threads"), before);
 }
 
-TEST(registry, knows_its_process) {
+TEST(registry, exposes_process_metrics) {
   const registry r("test");
   EXPECT_GT(sample(r, "process_resident_memory_bytes"), 1'000'000);
   EXPECT_GT(sample(r, "process_virtual_memory_bytes"), 1'000'000);
@@ -225,7 +225,7 @@ TEST(registry, knows_its_process) {
 TEST(registry, cpu_time_grows_with_work) {
   const registry r("test");
   const auto before = sample(r, "process_cpu_seconds_total");
-  // Ends when the kernel has accounted one more tick of work to this process.
+  // Loops until the kernel has charged another tick of CPU time to this process.
   while (sample(r, "process_cpu_seconds_total") <= before) {
   }
   SUCCEED();

@@ -1,4 +1,4 @@
-// Reads one number out of a scrape.
+// Helpers that read a single value from a scrape.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -11,8 +11,8 @@
 
 namespace blixard::metrics::testing_support {
 
-/// The series of a family whose label has this value (empty: the only one). Fails the test if there
-/// is none.
+/// Returns the series of metric `name` with the given label value, or the unlabelled series if the
+/// value is empty. Fails the test if there is no such series.
 inline prometheus::ClientMetric series_of(const registry& r, std::string_view name,
                                           std::string_view label_value = {}) {
   for (const auto& family : r.Collect()) {
@@ -28,7 +28,8 @@ inline prometheus::ClientMetric series_of(const registry& r, std::string_view na
   return {};
 }
 
-/// A counter's or a gauge's value (the other of the two is 0).
+/// Returns the value of a counter or gauge. The field of the other kind is 0, so the two can be
+/// added.
 inline double sample(const registry& r, std::string_view name, std::string_view label_value = {}) {
   const auto series = series_of(r, name, label_value);
   return series.counter.value + series.gauge.value;

@@ -1,4 +1,4 @@
-// A /proc that says what a test wants it to.
+// A fake /proc directory whose contents the test controls.
 #pragma once
 
 #include <unistd.h>
@@ -30,7 +30,8 @@ class made_up_proc {
     std::ofstream{file} << text;
   }
 
-  /// Its time is a quarter in each of the four fields. Its name reads like more fields.
+  /// Writes a process's stat and io files. The CPU time is split evenly over the four time fields.
+  /// The process name deliberately looks like more fields, to test the parser.
   void process(int pid, const made_up_process& p) const {
     const auto n = [](long value) { return std::to_string(value) + " "; };
     const auto ticks = n(p.cpu_seconds * ::sysconf(_SC_CLK_TCK) / 4);
@@ -43,7 +44,8 @@ class made_up_proc {
                                          "\ncancelled_write_bytes: 3\n");
   }
 
-  /// What the host has got out of the tap `bxt1`, and sent into it; `bxt2` has 1 and 2.
+  /// Writes net/dev with the bytes that the host received from and sent to the tap `bxt1`. The tap
+  /// `bxt2` always has 1 received and 2 sent.
   void links(const std::string& holder, long received, long sent) const {
     put(holder + "/net/dev",
         "Inter-|   Receive |  Transmit\n face |bytes packets|bytes packets\n"

@@ -1,4 +1,4 @@
-// Claims about rates, and about the rings that keep their past.
+// Tests rate calculation, and the ring buffers that store the history of each statistic.
 #include "runtime/stats/history.hpp"
 
 #include <gmock/gmock.h>
@@ -17,7 +17,7 @@ values only(kind k, double value) {
   return out;
 }
 
-TEST(meter, a_level_is_known_at_once_and_a_rate_from_the_second_reading_on) {
+TEST(meter, a_gauge_needs_one_reading_and_a_rate_needs_two) {
   meter m;
   auto reading = only(pb::Figure::CPU, 100);
   reading[pb::Figure::HOST_MEMORY] = 4096;
@@ -27,11 +27,11 @@ TEST(meter, a_level_is_known_at_once_and_a_rate_from_the_second_reading_on) {
   m.take(only(pb::Figure::CPU, 107.5), 6000);
   EXPECT_EQ(m.now()[pb::Figure::CPU], 1.5);
   EXPECT_EQ(m.totals()[pb::Figure::CPU], 7.5);
-  EXPECT_THAT(m.now()[pb::Figure::HOST_MEMORY], IsNan()) << "it was not read this time";
-  EXPECT_THAT(m.totals()[pb::Figure::NETWORK_IN], IsNan()) << "it was never read";
+  EXPECT_THAT(m.now()[pb::Figure::HOST_MEMORY], IsNan()) << "missing from the latest reading";
+  EXPECT_THAT(m.totals()[pb::Figure::NETWORK_IN], IsNan()) << "missing from all readings";
 }
 
-TEST(meter, a_counter_that_goes_back_or_is_another_one_gives_no_rate_and_the_total_never_falls) {
+TEST(meter, a_reset_or_replaced_counter_gives_no_rate_and_the_total_never_decreases) {
   constexpr auto k = pb::Figure::DISK_READ;
   meter m;
   m.take(only(k, 1000), 1000);
@@ -46,7 +46,7 @@ TEST(meter, a_counter_that_goes_back_or_is_another_one_gives_no_rate_and_the_tot
   EXPECT_EQ(m.totals()[k], 600);
 }
 
-TEST(history, a_step_is_the_average_of_what_was_known_in_it_and_a_gap_where_nothing_was) {
+TEST(history, a_step_averages_its_known_values_or_is_a_gap) {
   history h({.step_seconds = 10, .steps = 4});
   h.add(only(pb::Figure::CPU, 1), 100'000);
   h.add(nothing_known, 103'000);
@@ -60,7 +60,7 @@ TEST(history, a_step_is_the_average_of_what_was_known_in_it_and_a_gap_where_noth
   EXPECT_FALSE(h.series(pb::Figure::NETWORK_IN, {131'000, 0}));
 }
 
-TEST(history, nothing_of_an_earlier_turn_of_the_ring_comes_back) {
+TEST(history, old_values_do_not_reappear_after_the_ring_wraps) {
   history h({.step_seconds = 1, .steps = 3});
   h.add(only(pb::Figure::CPU, 1), 0);
   EXPECT_THAT(h.series(pb::Figure::CPU, {})->values(), ElementsAre(IsNan(), IsNan(), 1.0F));
@@ -73,7 +73,7 @@ TEST(history, nothing_of_an_earlier_turn_of_the_ring_comes_back) {
               ElementsAre(IsNan(), IsNan(), 4.0F));
 }
 
-TEST(history, of_a_week_the_last_day_and_hour_are_kept_in_less_than_8_kib) {
+TEST(history, the_last_day_and_hour_fit_in_8_kib_after_a_week) {
   history hour(history::hour);
   history day(history::day);
   constexpr std::uint64_t minutes = 7ULL * 24 * 60;

@@ -1,4 +1,4 @@
-// Claims about what is read of the kernel's counters.
+// Tests reading VM and host counters from /proc.
 #include "runtime/stats/kernel.hpp"
 
 #include <gmock/gmock.h>
@@ -17,7 +17,7 @@ struct counters : ::testing::Test {
   [[nodiscard]] values read(const source& vm) const { return kernel{proc.path()}.read(vm); }
 };
 
-TEST_F(counters, of_qemu_are_those_of_its_process_and_its_taps_seen_from_the_guest) {
+TEST_F(counters, qemu_counters_come_from_its_process_and_taps_in_the_guests_direction) {
   proc.process(10, {.cpu_seconds = 8, .mebibytes = 3, .read_bytes = 50, .written_bytes = 60});
   proc.links("self", 100, 2000);
   proc.links("44", 300, 4000);
@@ -27,14 +27,15 @@ TEST_F(counters, of_qemu_are_those_of_its_process_and_its_taps_seen_from_the_gue
   vm.network_space = "/proc/44/ns/net";
   EXPECT_EQ(read(vm)[pb::Figure::NETWORK_IN], 4002);
   vm.links.emplace_back("bxt3");
-  EXPECT_THAT(read(vm)[pb::Figure::NETWORK_IN], IsNan()) << "a part is not the whole";
+  EXPECT_THAT(read(vm)[pb::Figure::NETWORK_IN], IsNan())
+      << "the total is unknown if one tap is missing";
 }
 
-TEST_F(counters, of_a_process_include_all_that_it_has_started_whoever_is_their_parent_by_now) {
+TEST_F(counters, a_process_vm_includes_all_descendants_even_if_reparented) {
   for (const int pid : {5, 11, 12, 13, 99}) proc.process(pid, {.cpu_seconds = 4, .mebibytes = 1});
   proc.process(10, {.cpu_seconds = 8, .mebibytes = 2, .threads = 2});
   proc.put("5/task/5/children", "13 10 ");
-  proc.put("10/task/10/children", "666 ");  // it has just ended
+  proc.put("10/task/10/children", "666 ");  // a child that has just exited
   proc.put("10/task/20/children", "11 ");
   proc.put("11/task/11/children", "12 ");
   const auto got = read({.pid = 10, .pid_start = 77, .ancestor = 5});
@@ -42,7 +43,7 @@ TEST_F(counters, of_a_process_include_all_that_it_has_started_whoever_is_their_p
   EXPECT_EQ(got[pb::Figure::HOST_MEMORY], 5 << 20);
 }
 
-TEST_F(counters, are_not_known_of_a_process_that_is_gone_or_another_one_or_has_too_many_threads) {
+TEST_F(counters, are_unknown_if_the_process_is_missing_replaced_or_has_too_many_threads) {
   const source vm{.pid = 10, .pid_start = 77};
   EXPECT_THAT(read(vm), Each(IsNan()));
   proc.process(10, {.start = 78});
@@ -57,7 +58,7 @@ TEST_F(counters, are_not_known_of_a_process_that_is_gone_or_another_one_or_has_t
   EXPECT_THAT(read(vm)[pb::Figure::DISK_READ], IsNan());
 }
 
-TEST_F(counters, of_a_disk_are_what_is_written_of_it_and_not_its_size) {
+TEST_F(counters, disk_usage_is_allocated_space_not_file_size) {
   proc.put("disk", std::string(1 << 20, 'x'));
   const auto disk = proc.path() + "/disk";
   std::filesystem::resize_file(disk, 1 << 30);
@@ -65,7 +66,7 @@ TEST_F(counters, of_a_disk_are_what_is_written_of_it_and_not_its_size) {
   EXPECT_THAT(read({.disks = {disk, disk + ".gone"}})[pb::Figure::DISK_STORED], IsNan());
 }
 
-TEST_F(counters, of_the_host_leave_out_idle_time_and_memory_that_could_be_freed) {
+TEST_F(counters, host_usage_excludes_idle_time_and_reclaimable_memory) {
   const auto second = std::to_string(::sysconf(_SC_CLK_TCK)) + " ";
   proc.put("stat", "cpu  " + second + second + second + "9000 8000 " + second + second + "7000\n");
   proc.put("meminfo", "MemTotal:   1000 kB\nMemFree:  100 kB\nMemAvailable:    700 kB\n");

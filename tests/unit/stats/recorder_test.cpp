@@ -1,4 +1,4 @@
-// Claims about what a node says of its VMs: in answers, and on /metrics/vms.
+// Tests the VM statistics that a node reports, both in answers to queries and on /metrics/vms.
 #include "runtime/stats/recorder.hpp"
 
 #include <gmock/gmock.h>
@@ -30,7 +30,7 @@ struct recorded : ::testing::Test {
   recorder node{proc.path(), proc.path()};
   moment now{1'000'000, 0};
 
-  /// Its process has the VM's id.
+  /// Starts tracking a running VM. Its PID is the same as its ID.
   std::shared_ptr<pb::Vm> run(int id, const std::string& tenant, const std::string& name) {
     auto vm = std::make_shared<pb::Vm>();
     vm->set_id(static_cast<std::uint64_t>(id));
@@ -62,7 +62,7 @@ struct recorded : ::testing::Test {
   }
 };
 
-TEST_F(recorded, top_has_the_busiest_of_the_vms_that_run_and_that_who_asks_may_see) {
+TEST_F(recorded, top_lists_the_busiest_running_vms_that_the_caller_may_see) {
   run(1, "shop", "idle");
   run(2, "shop", "busy");
   run(3, "crm", "busiest");
@@ -78,14 +78,14 @@ TEST_F(recorded, top_has_the_busiest_of_the_vms_that_run_and_that_who_asks_may_s
   EXPECT_THAT(names(top(10, "crm", "crm")), IsEmpty());
   EXPECT_THAT(names(top(1, {}, "crm")), ElementsAre("busy"));
   EXPECT_TRUE(top(3).truncated());
-  EXPECT_FALSE(top(3, {}, "crm").truncated()) << "nothing tells of what is hidden";
+  EXPECT_FALSE(top(3, {}, "crm").truncated()) << "truncation must not reveal hidden VMs";
   const auto host = top(0).nodes(0);
   EXPECT_EQ(host.vms(), 4U);
   EXPECT_EQ(now_of(host, pb::Figure::DISK_WRITE), 300);
   EXPECT_THAT(now_of(host, pb::Figure::NETWORK_IN), IsNan());
 }
 
-TEST_F(recorded, the_past_outlives_a_stop_and_goes_with_the_vm) {
+TEST_F(recorded, history_survives_a_stop_and_is_deleted_with_the_vm) {
   const auto vm = run(1, "shop", "db");
   proc.process(1, {.mebibytes = 7});
   measure_after(0);
@@ -101,7 +101,7 @@ TEST_F(recorded, the_past_outlives_a_stop_and_goes_with_the_vm) {
   EXPECT_TRUE(node.all(now).empty());
 }
 
-TEST_F(recorded, a_rate_goes_on_when_a_disk_is_attached_and_begins_anew_with_another_process) {
+TEST_F(recorded, a_rate_continues_when_a_disk_is_attached_and_resets_with_a_new_process) {
   const auto vm = run(1, "shop", "db");
   measure_after(0);
   node.track(vm, source{.pid = 1, .pid_start = 77, .disks = {proc.path()}});
@@ -113,7 +113,7 @@ TEST_F(recorded, a_rate_goes_on_when_a_disk_is_attached_and_begins_anew_with_ano
   EXPECT_THAT(now_of(node.of(*vm, now), pb::Figure::CPU), IsNan());
 }
 
-TEST_F(recorded, what_is_not_heard_or_measured_again_is_not_known_any_more) {
+TEST_F(recorded, values_that_are_not_refreshed_become_unknown) {
   const auto vm = run(1, "shop", "db");
   const auto shown = [&](kind k) { return now_of(node.of(*vm, now), k); };
   node.guest_uses(vm_id{1}, 1000, now);
@@ -131,7 +131,7 @@ TEST_F(recorded, what_is_not_heard_or_measured_again_is_not_known_any_more) {
   EXPECT_THAT(shown(pb::Figure::HOST_MEMORY), IsNan());
 }
 
-TEST_F(recorded, the_page_has_no_series_of_what_is_not_known) {
+TEST_F(recorded, metrics_omit_series_with_unknown_values) {
   const auto vm = run(1, "shop", "db");
   measure_after(0);
   proc.process(1, {.cpu_seconds = 4});
@@ -146,8 +146,8 @@ TEST_F(recorded, the_page_has_no_series_of_what_is_not_known) {
   EXPECT_THAT(exposition_of(node.all(now)), Not(HasSubstr("cpu_seconds_total{")));
 }
 
-/// tests/integration/prometheus gives the same file to a real Prometheus.
-TEST_F(recorded, the_page_of_a_vm_with_every_figure_and_every_trouble_is_the_example) {
+/// tests/integration/prometheus feeds the same file to a real Prometheus.
+TEST_F(recorded, metrics_for_a_vm_with_all_stats_and_problems_match_the_example) {
   auto vm = run(1, "shop", "db");
   vm->set_health(pb::HEALTH_UNWELL);
   vm->mutable_spec()->set_disk_bytes(10ULL << 30U);

@@ -1,5 +1,5 @@
-// Claims about what a node has restic do, and when it ends it. A script stands in for restic; the
-// real one is in tests/integration/stores.
+// Tests which restic commands a node runs, and when it kills restic. A shell script replaces restic
+// here; tests/integration/stores uses the real program.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <sys/stat.h>
@@ -58,7 +58,8 @@ class runs : public testing::Test {
   }
   ~runs() override { ::setenv("PATH", path_.c_str(), 1); }  // NOLINT(concurrency-mt-unsafe)
 
-  /// `cases`: of a shell, on "STORE WORDS". They come before those of a store that is in order.
+  /// Installs the fake restic. `cases` are shell `case` branches that match "REPOSITORY ARGUMENTS".
+  /// They take precedence over the default branches, which simulate a healthy repository.
   void restic(const std::string& cases) const {
     const auto script = "#!/bin/sh\ncd " + directory.path() + R"(
 store=${3##*/}; store=${store#0000000000000000}; shift 5
@@ -113,7 +114,7 @@ esac
   std::string path_;
 };
 
-TEST_F(runs, forget_by_id_what_their_own_rules_leave_and_what_was_never_checked) {
+TEST_F(runs, forget_expired_and_unchecked_backups_of_their_policy_by_id) {
   has_old_backups();
   work.run.set_prunes(true);
   work.run.set_subset(7);
@@ -127,7 +128,7 @@ TEST_F(runs, forget_by_id_what_their_own_rules_leave_and_what_was_never_checked)
   EXPECT_FALSE(std::filesystem::exists(here.directory));
 }
 
-TEST_F(runs, that_were_asked_for_push_out_no_backup_that_was_due) {
+TEST_F(runs, a_manual_run_does_not_expire_scheduled_backups) {
   has_old_backups();
   work.run.set_is_owed(false);
   EXPECT_EQ(run().said(), "");
@@ -144,7 +145,7 @@ TEST_F(runs, forget_nothing_unless_the_new_backup_is_good) {
   }
 }
 
-TEST_F(runs, are_good_even_if_older_backups_cannot_be_deleted) {
+TEST_F(runs, succeed_even_if_older_backups_cannot_be_deleted) {
   has_old_backups();
   restic(R"(" forget"*) fail "Access Denied" ;;)");
   const auto end = run();
@@ -152,7 +153,7 @@ TEST_F(runs, are_good_even_if_older_backups_cannot_be_deleted) {
   EXPECT_THAT(end.warning(), HasSubstr("older backups were not deleted"));
 }
 
-TEST_F(runs, take_a_living_lock_away_only_in_a_later_attempt_which_then_does_not_prune) {
+TEST_F(runs, only_a_retry_removes_a_live_lock_and_it_does_not_prune) {
   has_old_backups();
   work.run.set_prunes(true);
   restic(R"(" unlock --remove-all") touch free ;;
@@ -166,37 +167,37 @@ TEST_F(runs, take_a_living_lock_away_only_in_a_later_attempt_which_then_does_not
   EXPECT_THAT(calls(), Not(HasSubstr("prune")));
 }
 
-TEST_F(runs, free_what_they_have_left_on_a_full_target_and_forget_nothing) {
+TEST_F(runs, prune_their_partial_data_on_a_full_target_and_forget_nothing) {
   has_old_backups();
   restic(R"(" backup"*) fail "no space left on device" ;;)");
   EXPECT_THAT(run().said(), HasSubstr("the target /b is full"));
   EXPECT_THAT(calls(), testing::EndsWith(" .\n prune --max-repack-size=0\n"));
 }
 
-TEST_F(runs, make_no_store_where_the_catalog_is_missing) {
+TEST_F(runs, create_no_repository_if_the_catalog_is_missing) {
   restic(R"(*" snapshots"*|"catalog "*) fail "config: no such file or directory" ;;)");
   EXPECT_THAT(run().said(), HasSubstr("the target /b is empty, or not mounted"));
   EXPECT_THAT(calls(), Not(HasSubstr("init")));
 }
 
-TEST_F(runs, leave_damaged_stores_up_to_a_limit) {
+TEST_F(runs, skip_damaged_repositories_up_to_a_limit) {
   restic(R"(" snapshots"*|-[2-7]" snapshots"*) fail "ciphertext verification failed" ;;)");
   EXPECT_THAT(run().store(), testing::EndsWith("-" + std::to_string(stores_max)));
   restic(R"(*" snapshots"*) fail "ciphertext verification failed" ;;)");
   EXPECT_THAT(run().said(), HasSubstr("-8 is damaged"));
 }
 
-TEST_F(runs, leave_a_store_only_when_two_checks_agree) {
+TEST_F(runs, abandon_a_repository_only_after_two_failed_checks) {
   restic(R"(" check"*) [ -e once ] || { touch once; fail "repository contains errors"; } ;;)");
   EXPECT_EQ(run().store(), path_of_cluster(0));
   restic(R"(" check"*) fail "repository contains errors" ;;)");
   EXPECT_EQ(run().store(), path_of_cluster(0) + "-2");
 }
 
-TEST_F(runs, give_restic_its_secrets_in_no_argument_and_no_variable) {
+TEST_F(runs, never_pass_secrets_in_arguments_or_the_environment) {
   restic(R"(*) cat /proc/$$/cmdline /proc/$$/environ >seen; cat /dev/fd/3 /dev/fd/3; nice ;;)");
-  const auto said = run_restic(target(), "s", {{"version"}}, {}).value();
-  EXPECT_THAT(said, testing::MatchesRegex("hushhush1[0-9]\n"));
+  const auto result = run_restic(target(), "s", {{"version"}}, {}).value();
+  EXPECT_THAT(result, testing::MatchesRegex("hushhush1[0-9]\n"));
   const auto seen = read_file(directory / "seen").value();
   EXPECT_THAT(seen, HasSubstr("GOMAXPROCS=1"));
   EXPECT_THAT(seen, Not(HasSubstr("hush")));
@@ -204,12 +205,12 @@ TEST_F(runs, give_restic_its_secrets_in_no_argument_and_no_variable) {
 }
 
 TEST_F(runs, never_start_restic_for_s3_without_keys) {
-  const auto said = run_restic(check_target_url("s3://127.0.0.1/b").value(), "s", {{"init"}}, {});
-  EXPECT_EQ(said.error().cause, problem::keys_refused);
+  const auto result = run_restic(check_target_url("s3://127.0.0.1/b").value(), "s", {{"init"}}, {});
+  EXPECT_EQ(result.error().cause, problem::keys_refused);
   EXPECT_EQ(calls(), "");
 }
 
-TEST_F(runs, end_a_restic_that_stands_still_or_tries_in_vain) {
+TEST_F(runs, kill_restic_if_it_stalls_or_retries_a_permanent_error) {
   restic("*) hang ;;");
   EXPECT_EQ(run_restic(target(), "s", {{"check"}, std::chrono::seconds{0}}, {}).error().cause,
             problem::stalled);
@@ -217,22 +218,22 @@ TEST_F(runs, end_a_restic_that_stands_still_or_tries_in_vain) {
   EXPECT_EQ(run().said(), "the target /b is read-only");
 }
 
-TEST_F(runs, keep_their_restic_as_long_as_the_lease_is_renewed) {
+TEST_F(runs, keep_restic_running_while_the_lease_is_renewed) {
   restic("*) sleep 3; echo done ;;");
   const restic_options options{.lease_left = [] { return std::chrono::milliseconds{2900}; }};
   EXPECT_EQ(run_restic(target(), "s", {{"prune"}}, options).value_or(""), "done\n");
 }
 
-TEST_F(runs, lose_their_restic_with_the_lease_also_while_the_node_stands_still) {
+TEST_F(runs, restic_is_killed_at_lease_expiry_even_if_the_node_is_frozen) {
   restic("*) hang ;;");
-  bool is_told = false;  // that the lease ends
+  bool is_told = false;  // set once the lease is about to expire
   bool has_died = false;
   restic_options options;
   options.lease_left = [&] {
     is_told = hangs();
     return std::chrono::milliseconds{is_told ? 100 : 600'000};
   };
-  options.goes_on = [&] {  // the node stands still in here
+  options.goes_on = [&] {  // Blocking in this callback simulates a frozen node.
     if (is_told) has_died = eventually([this] { return !hangs(); });
     return !is_told;
   };
@@ -240,7 +241,7 @@ TEST_F(runs, lose_their_restic_with_the_lease_also_while_the_node_stands_still) 
   EXPECT_TRUE(has_died);
 }
 
-TEST_F(runs, keep_nothing_of_a_file_that_came_in_part_or_is_too_large) {
+TEST_F(runs, discard_a_partial_or_oversized_download) {
   const store from{target(), "s"};
   restic("*) echo half; fail 'ciphertext verification failed' ;;");
   EXPECT_EQ(from.dump("a1", "disk.qcow2", directory / "disk").error().cause, problem::damaged);
@@ -250,7 +251,7 @@ TEST_F(runs, keep_nothing_of_a_file_that_came_in_part_or_is_too_large) {
   EXPECT_FALSE(from.dump("a1", "disk.qcow2", directory / "disk", 4));
 }
 
-TEST_F(runs, lose_neither_data_nor_their_store_when_its_only_backup_is_deleted) {
+TEST_F(runs, deleting_the_only_backup_prunes_the_repository_only_if_the_vm_is_deleted) {
   const auto path = path_of_vm(0, "default", "web", 7);
   const auto entry = [&](const std::string& more) {
     return R"({"id":"c1","tags":["cluster=0","store=)" + path + "\"," + more + "]}";
@@ -267,17 +268,18 @@ TEST_F(runs, lose_neither_data_nor_their_store_when_its_only_backup_is_deleted) 
   errand_info info;
   info.targets = {work.target};
   info.vm_id = 7;
-  info.on_deleted = [&](const auto& gone) { deleted += gone.size(); };
-  ASSERT_TRUE(do_errand(errand, info, {}));  // it is found, whatever the catalog says
+  info.on_deleted = [&](const auto& backups) { deleted += backups.size(); };
+  // Finds the backup although the catalog marks the repository as emptied.
+  ASSERT_TRUE(do_errand(errand, info, {}));
   EXPECT_EQ(deleted, 1U);
   EXPECT_THAT(calls(), testing::EndsWith(" forget a1\n"));
 
-  info.vm_id = 0;  // no run will come
+  info.vm_id = 0;  // the VM is deleted, so no later run will prune
   ASSERT_TRUE(do_errand(errand, info, {}));
   EXPECT_THAT(calls(), testing::AllOf(HasSubstr(" prune\n"), testing::EndsWith("--tag emptied\n")));
 }
 
-TEST_F(runs, of_errands_are_bounded_and_each_is_its_askers) {
+TEST_F(runs, target_requests_are_limited_and_private_to_their_caller) {
   restic("*) hang ;;");
   errands all;
   pb::StoreErrand errand;
@@ -293,7 +295,7 @@ TEST_F(runs, of_errands_are_bounded_and_each_is_its_askers) {
   EXPECT_EQ(all.ask(errand, "bob", {}).error().code, errc::invalid_state);
 }
 
-TEST_F(runs, of_errands_that_have_ended_are_forgotten_oldest_first) {
+TEST_F(runs, finished_target_requests_are_evicted_oldest_first) {
   errands all;
   pb::StoreErrand errand;
   errand.mutable_list();
@@ -308,11 +310,11 @@ TEST_F(runs, of_errands_that_have_ended_are_forgotten_oldest_first) {
   EXPECT_FALSE(all.ask(errand, "alice", {}));
 }
 
-// ---------------------------------------------------------------- disks that have not changed
+// ---------------------------------------------------------------- unchanged disks
 
 constexpr std::size_t block = 65'536;
 
-TEST(fingerprint, is_of_the_bytes_and_their_places_and_not_of_the_holes) {
+TEST(fingerprint, depends_on_data_and_offsets_but_not_on_sparseness) {
   const test::temporary_directory directory;
   const auto print = [&](const std::string& bytes, std::size_t size) {
     EXPECT_TRUE(write_file(directory / "raw", bytes, false));
@@ -329,8 +331,8 @@ TEST(fingerprint, is_of_the_bytes_and_their_places_and_not_of_the_holes) {
   EXPECT_EQ(fingerprint_of(directory / "raw", [] { return false; }).error().code, errc::cancelled);
 }
 
-/// Runs of a VM whose last good backup, a2, has the disk "same". Each `restic backup` notes what
-/// the disk's file begins with.
+/// Fixture for backup runs of a VM. Its last good backup, a2, has a disk with the content "same".
+/// Each `restic backup` records the first bytes of the disk file.
 class vm_runs : public runs {
  protected:
   void SetUp() override {
@@ -353,7 +355,8 @@ class vm_runs : public runs {
     ASSERT_TRUE(write_file(directory / "listed",
                            R"([{"id":"a2","tags":[")" + has_disk + "\"," + tags + "]}]", false));
   }
-  /// `with_parent`: what `restic backup` does then. `more`: other cases.
+  /// Installs the fake restic. `with_parent` is the shell code for `restic backup --parent`; `more`
+  /// adds other `case` branches.
   void restic_that(const std::string& with_parent, const std::string& more = "") const {
     const std::string note =
         R"(echo $store $(head -c3 work/files/disk.qcow2 | tr '\0' 0) >>stored;)";
@@ -371,17 +374,17 @@ class vm_runs : public runs {
   [[nodiscard]] std::string stored() const { return read_file(directory / "stored").value_or(""); }
 
   std::string disk = "same";
-  std::string has_disk;  // its tag
+  std::string has_disk;  // the restic tag that describes the disk
 };
 
-TEST_F(vm_runs, neither_pack_nor_store_a_disk_that_the_last_good_backup_has) {
+TEST_F(vm_runs, skip_a_disk_that_is_unchanged_since_the_last_good_backup) {
   restic_that(summary("ee", 1));
   EXPECT_EQ(run().said(), "");
   EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n"));
-  EXPECT_THAT(calls(), HasSubstr(has_disk + " .\n")) << "for the next run";
+  EXPECT_THAT(calls(), HasSubstr(has_disk + " .\n")) << "the disk tag is needed by the next run";
 }
 
-TEST_F(vm_runs, read_a_disk_that_differs_or_whose_backup_is_unchecked_or_from_the_future) {
+TEST_F(vm_runs, read_a_disk_that_changed_or_whose_backup_is_unchecked_or_future_dated) {
   for (const std::string tags : {R"("taken=3")", R"("good","taken=99999999999999")", ""}) {
     lists(tags.empty() ? R"("good","taken=3")" : tags);
     if (tags.empty()) disk = "samf";
@@ -392,7 +395,7 @@ TEST_F(vm_runs, read_a_disk_that_differs_or_whose_backup_is_unchecked_or_from_th
   }
 }
 
-TEST_F(vm_runs, need_room_for_a_second_copy_only_of_a_disk_that_has_changed) {
+TEST_F(vm_runs, need_space_for_a_temporary_copy_only_if_the_disk_changed) {
   here.has_room_for = [](const std::string&) -> checked {
     return tl::unexpected(make_error(errc::disk_full, "no space"));
   };
@@ -403,7 +406,7 @@ TEST_F(vm_runs, need_room_for_a_second_copy_only_of_a_disk_that_has_changed) {
   EXPECT_FALSE(std::filesystem::exists(here.directory));
 }
 
-TEST_F(vm_runs, store_all_again_if_restic_may_have_read_a_stand_in) {
+TEST_F(vm_runs, store_everything_again_if_restic_may_have_read_a_placeholder) {
   const auto its_store = path_of_vm(0, "", "", 7).substr(1);
   for (const auto& does : {std::string{"fail 'a file could not be read' 3"}, summary("dd", 0)}) {
     lists(R"("good","taken=3")");
@@ -414,14 +417,14 @@ TEST_F(vm_runs, store_all_again_if_restic_may_have_read_a_stand_in) {
   }
 }
 
-TEST_F(vm_runs, give_a_new_store_the_disk_itself) {
+TEST_F(vm_runs, write_the_full_disk_to_a_new_repository) {
   restic_that(summary("dd", 1),
               R"(*"-2 check"*) ;; *" check"*) fail "repository contains errors" ;;)");
   EXPECT_EQ(run().said(), "");
   EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n[^ ]*-2 QFI\n"));
 }
 
-/// A service whose restic hangs in the middle of a run.
+/// Fixture with a backup service whose restic hangs in the middle of a run.
 class served : public runs {
  protected:
   void SetUp() override {
@@ -453,14 +456,14 @@ class served : public runs {
   service node{settings()};
 };
 
-TEST_F(served, restic_is_killed_when_the_lease_ends_and_that_is_said_again_and_again) {
+TEST_F(served, restic_is_killed_when_the_lease_expires_and_the_failure_is_reported_repeatedly) {
   has_lease = false;
   ASSERT_TRUE(eventually([this] { return ends >= 3; }));
   EXPECT_EQ(code, errc::unavailable);
   EXPECT_FALSE(hangs());
 }
 
-TEST_F(served, a_cancelled_run_ends_only_when_its_restic_is_dead) {
+TEST_F(served, a_cancelled_run_finishes_only_after_restic_has_exited) {
   EXPECT_FALSE(node.hear(5, true));
   ASSERT_TRUE(eventually([this] { return ends > 0; }));
   EXPECT_EQ(code, errc::cancelled);
@@ -468,7 +471,7 @@ TEST_F(served, a_cancelled_run_ends_only_when_its_restic_is_dead) {
   EXPECT_FALSE(hangs());
 }
 
-TEST_F(served, a_run_is_ended_at_its_time_limit) {
+TEST_F(served, a_run_is_stopped_at_its_time_limit) {
   work.run.set_id(6);
   work.run.set_limit_seconds(1);
   ASSERT_TRUE(node.hear(6, false));
@@ -477,7 +480,7 @@ TEST_F(served, a_run_is_ended_at_its_time_limit) {
   EXPECT_TRUE(is_overdue);
 }
 
-TEST_F(served, a_run_that_the_state_has_lost_is_killed_without_a_word) {
+TEST_F(served, a_run_missing_from_the_cluster_state_is_killed_without_a_report) {
   EXPECT_FALSE(node.hear(0, false));
   EXPECT_TRUE(eventually([this] { return !hangs(); }));
   node.stop();

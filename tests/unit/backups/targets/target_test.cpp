@@ -1,4 +1,4 @@
-// Claims about the names and secrets of targets, and about what restic's words mean.
+// Tests the URLs and secrets of backup targets, and the diagnosis of restic's error output.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -22,7 +22,7 @@ std::string refusal(std::string_view url, const std::string& secrets) {
   return target ? "taken" : target.error().message + "; " + target.error().hint;
 }
 
-TEST(target, is_named_to_restic_in_its_own_way) {
+TEST(target, is_translated_to_a_restic_repository) {
   for (const auto& [url, repository] : std::vector<std::pair<const char*, const char*>>{
            {"/mnt/b/", "/mnt/b/a/web.1"},
            {"s3://s3.example:9000/bucket/dir", "s3:https://s3.example:9000/bucket/dir/a/web.1"},
@@ -31,7 +31,7 @@ TEST(target, is_named_to_restic_in_its_own_way) {
     EXPECT_EQ(repository_of(check_target_url(url).value(), "a/web.1"), repository);
 }
 
-TEST(target, with_a_name_that_could_mean_something_else_is_refused) {
+TEST(target, an_ambiguous_or_unsafe_url_is_rejected) {
   for (const auto* url : {"", "/", "backups", "rest:http://host/", "s3://host", "s3:///bucket",
                           "s3://host:0/b", "sftp://host/dir", "sftp://me@-oProxyCommand/dir",
                           "sftp://-me@host/dir", "sftp://me@ho'st/dir", "/a/../b", "/a//b", "/a b"})
@@ -40,7 +40,7 @@ TEST(target, with_a_name_that_could_mean_something_else_is_refused) {
   EXPECT_FALSE(check_target_url("/" + std::string(target_url_max_bytes, 'a')));
 }
 
-TEST(target, takes_secrets_as_other_tools_write_them) {
+TEST(target, accepts_secrets_in_the_formats_of_other_tools) {
   const auto t = parse_target("sftp://me@nas/srv",
                               "# nightly\r\nexport RESTIC_PASSWORD='two words'\r\n\n"
                               "-----BEGIN OPENSSH PRIVATE KEY-----\nabc\n"
@@ -52,7 +52,7 @@ TEST(target, takes_secrets_as_other_tools_write_them) {
   EXPECT_EQ(t.known_hosts, "* ssh-ed25519 AAAA\n");
 }
 
-TEST(target, never_takes_a_comment_or_the_next_line_for_a_part_of_the_passphrase) {
+TEST(target, a_comment_or_the_next_line_never_becomes_part_of_the_passphrase) {
   EXPECT_EQ(parse_target("/t", "RESTIC_PASSWORD=a#b\r# old\r")->passphrase, "a#b");
   EXPECT_EQ(parse_target("/t", "RESTIC_PASSWORD='a #b'")->passphrase, "a #b");
   for (const auto* text : {"\r\nRESTIC_PASSWORD=a # old", "\nRESTIC_PASSWORD='a' # old"})
@@ -60,7 +60,7 @@ TEST(target, never_takes_a_comment_or_the_next_line_for_a_part_of_the_passphrase
               "line 2 of the secrets has a # behind its value");
 }
 
-TEST(target, says_which_secret_is_missing_and_repeats_none) {
+TEST(target, reports_which_secret_is_missing_without_revealing_any) {
   const std::string pass = "RESTIC_PASSWORD=hush\n";
   const std::string key = "-----BEGIN PRIVATE KEY-----\nhush\n";
   for (const auto& [said, cause] : std::vector<std::pair<std::string, const char*>>{
@@ -80,7 +80,7 @@ TEST(target, says_which_secret_is_missing_and_repeats_none) {
   }
 }
 
-TEST(problem, is_what_kept_restic_from_a_store_and_not_its_guess) {
+TEST(problem, is_the_root_cause_rather_than_restics_guess) {
   const std::string opens = "Fatal: unable to open config file: ";
   const std::string guess = "\nIs there a repository at the following location?\n/b\n";
   for (const auto& [said, cause] : std::vector<std::pair<std::string, problem>>{
@@ -96,7 +96,7 @@ TEST(problem, is_what_kept_restic_from_a_store_and_not_its_guess) {
     EXPECT_EQ(diagnose(said).cause, cause) << said;
 }
 
-TEST(problem, that_is_not_known_is_quoted_without_secrets_and_escapes) {
+TEST(problem, unknown_output_is_quoted_without_secrets_or_escape_sequences) {
   const auto target = parse_target("/b", "RESTIC_PASSWORD=hush").value();
   EXPECT_EQ(
       failure_of(diagnose("a\nFatal: \x1b[2Jhush is odd\nsee the manual\n"), target, "s").message,
@@ -104,7 +104,7 @@ TEST(problem, that_is_not_known_is_quoted_without_secrets_and_escapes) {
   EXPECT_LT(failure_of(diagnose(std::string(9000, 'x')), target, "s").message.size(), 300U);
 }
 
-TEST(problem, blames_a_backup_only_for_what_is_damaged_or_missing) {
+TEST(problem, blames_a_backup_only_for_damaged_or_missing_data) {
   const auto target = parse_target("/b", "RESTIC_PASSWORD=hush").value();
   const auto blames = [&](std::string_view said) {
     return blames_backup(failure_of(diagnose(said), target, "s"));
@@ -118,7 +118,7 @@ TEST(problem, blames_a_backup_only_for_what_is_damaged_or_missing) {
   EXPECT_FALSE(blames("dial tcp 127.0.0.1:9: connect: connection refused"));
 }
 
-TEST(find_backup, takes_the_newest_good_one_of_a_time) {
+TEST(find_backup, returns_the_newest_good_backup_that_matches_the_time) {
   std::vector<pb::StoredBackup> all(3);
   for (std::size_t i = 0; i < all.size(); ++i) {
     all[i].set_taken_ms(static_cast<std::int64_t>(i + 1) * 3'600'000);
@@ -129,7 +129,7 @@ TEST(find_backup, takes_the_newest_good_one_of_a_time) {
   EXPECT_EQ(find_backup(all, "1970-01-01 03:00:00Z").error().code, errc::not_found);
 }
 
-TEST(path_of_vm, differs_between_clusters_and_between_vms_of_one_name) {
+TEST(path_of_vm, differs_between_clusters_and_between_vms_with_the_same_name) {
   EXPECT_THAT(path_of_vm(1, "acme", "web", 7), testing::MatchesRegex("acme/web\\.[0-9a-f]{8}"));
   EXPECT_NE(path_of_vm(1, "acme", "web", 7), path_of_vm(2, "acme", "web", 7));
   EXPECT_NE(path_of_vm(1, "acme", "web", 7), path_of_vm(1, "acme", "web", 8));

@@ -1,4 +1,5 @@
-// Claims about where a node's settings come from, which of them wins, and what a mistake answers.
+// Tests node configuration: the sources of settings, their precedence, and the errors for invalid
+// settings.
 #include "runtime/base/config/config.hpp"
 
 #include <fstream>
@@ -35,7 +36,7 @@ tl::expected<node_config, config_error> parse(strings args, config_sources from 
   return parse_node_config(args, from).map([](const node_request& r) { return r.config; });
 }
 
-TEST(config, defaults_are_those_of_the_documentation) {
+TEST(config, defaults_match_the_documentation) {
   const auto c = parse(with_required({}));
   ASSERT_TRUE(c) << c.error().message;
   EXPECT_EQ(c->id, node_id{1});
@@ -50,7 +51,7 @@ TEST(config, defaults_are_those_of_the_documentation) {
   EXPECT_EQ(c->election_max_ms, 300u);
 }
 
-TEST(config, the_certificates_in_the_data_directory_are_used_where_no_others_are_named) {
+TEST(config, certificates_in_the_data_directory_are_the_default) {
   auto from = sources({});
   from.read_file = [](const std::string& path) -> tl::expected<std::string, error> {
     return path == "d/tls/newest-ca.pem" ? "-----BEGIN CERTIFICATE-----" : "";
@@ -66,7 +67,7 @@ TEST(config, the_certificates_in_the_data_directory_are_used_where_no_others_are
   EXPECT_EQ(named->tls.ca, "a");
 }
 
-TEST(config, every_flag_arrives) {
+TEST(config, every_flag_is_parsed) {
   const auto c = parse(with_required({"--bind",
                                       "127.0.0.1:0",
                                       "--advertise",
@@ -172,7 +173,7 @@ TEST(config, every_flag_arrives) {
   EXPECT_EQ(c->guest_initrd, "i");
 }
 
-TEST(config, flags_win_over_variables_and_those_over_the_file) {
+TEST(config, flags_override_variables_which_override_the_file) {
   const std::string file = "vcpus = 1\nmemory = \"1G\"\nname = \"f\"\nlabel = [\"from=file\"]\n";
   const auto c = parse(with_required({"--config", "b.toml", "--vcpus", "3"}),
                        sources({{"BLIXARD_VCPUS", "2"}, {"BLIXARD_MEMORY", "2G"}}, file));
@@ -183,7 +184,7 @@ TEST(config, flags_win_over_variables_and_those_over_the_file) {
   EXPECT_EQ(c->labels.at("from"), "file");
 }
 
-TEST(config, a_list_of_a_stronger_source_replaces_the_whole_list) {
+TEST(config, a_list_from_a_higher_priority_source_replaces_the_whole_list) {
   const std::string file = "label = [\"a=1\", \"b=2\"]\n";
   const auto c =
       parse(with_required({"--config", "b.toml"}), sources({{"BLIXARD_LABEL", "c=3,d=4"}}, file));
@@ -191,7 +192,7 @@ TEST(config, a_list_of_a_stronger_source_replaces_the_whole_list) {
   EXPECT_EQ(c->labels, (std::map<std::string, std::string>{{"c", "3"}, {"d", "4"}}));
 }
 
-TEST(config, the_file_has_the_same_keys_arrays_and_tables) {
+TEST(config, the_file_supports_keys_arrays_and_tables) {
   const std::string file = R"(
 id = 2
 data_dir = "/var/lib/b"      # either spelling
@@ -228,7 +229,7 @@ TEST(config, lists_in_variables_may_have_blanks_and_quotes) {
   EXPECT_EQ(c->name, "web");
 }
 
-TEST(config, quotes_may_stand_around_each_item_of_a_variable) {
+TEST(config, each_item_of_a_variable_may_be_quoted) {
   const auto c =
       parse(with_required({}), sources({{"BLIXARD_JOIN", R"("127.0.0.1:1","127.0.0.1:2")"},
                                         {"BLIXARD_BACKEND", "'qemu','process'"},
@@ -246,13 +247,13 @@ TEST(config, quotes_may_stand_around_each_item_of_a_variable) {
   EXPECT_EQ(c->vcpus, 3u);
 }
 
-TEST(config, the_level_of_the_log_has_the_names_that_the_log_writes) {
+TEST(config, log_level_accepts_the_names_used_in_the_log) {
   for (const auto& [written, level] : std::map<std::string, std::string>{
            {"WARNING", "warn"}, {"err", "error"}, {"critical", "critical"}})
     EXPECT_EQ(parse(with_required({"--log-level", written}))->log_level, level);
 }
 
-TEST(config, words_are_understood_in_capitals) {
+TEST(config, keywords_are_case_insensitive) {
   const auto c = parse(with_required({"--log-level", "DEBUG", "--backend", "QEMU"}),
                        sources({{"BLIXARD_BOOTSTRAP", "True"}}));
   ASSERT_TRUE(c) << c.error().message;
@@ -261,7 +262,7 @@ TEST(config, words_are_understood_in_capitals) {
   EXPECT_TRUE(c->bootstrap);
 }
 
-TEST(config, a_tilde_is_the_home_directory_wherever_a_path_stands) {
+TEST(config, a_tilde_is_expanded_in_every_path_setting) {
   const std::string file = "tls_ca = \"~/ca.pem\"\nname = \"a\"\n";
   auto from = sources({{"BLIXARD_TLS_CERT", "~/cert.pem"}, {"BLIXARD_TLS_KEY", "/k~"}}, file);
   const auto c = parse({"--id", "1", "--data-dir=~", "--config", "b.toml"}, from);
@@ -277,7 +278,7 @@ TEST(config, a_tilde_is_the_home_directory_wherever_a_path_stands) {
             "/home/me/b.toml: asked for /home/me/b.toml");
 }
 
-TEST(home, is_put_in_for_a_leading_tilde_only) {
+TEST(home, only_a_leading_tilde_is_expanded) {
   EXPECT_EQ(expand_home("~", "/root"), "/root");
   EXPECT_EQ(expand_home("~/a", "/root"), "/root/a");
   EXPECT_EQ(expand_home("~/a", "/"), "/a");
@@ -285,7 +286,7 @@ TEST(home, is_put_in_for_a_leading_tilde_only) {
     EXPECT_EQ(expand_home(as_it_is, "/root"), as_it_is);
 }
 
-TEST(home, is_that_of_the_user_where_the_environment_has_none) {
+TEST(home, falls_back_to_the_users_home_when_the_variable_is_unset) {
   const char* before = std::getenv("HOME");
   const std::string kept = before != nullptr ? before : "";
   ::unsetenv("HOME");
@@ -293,14 +294,14 @@ TEST(home, is_that_of_the_user_where_the_environment_has_none) {
   if (!kept.empty()) ::setenv("HOME", kept.c_str(), 1);
 }
 
-TEST(home, is_put_into_the_paths_of_variables) {
+TEST(home, is_expanded_in_path_variables) {
   ::setenv("BLIXARD_TEST_PATH", " '~/a b' ", 1);
   EXPECT_EQ(path_variable("BLIXARD_TEST_PATH"), home_directory() + "/a b");
   ::unsetenv("BLIXARD_TEST_PATH");
   EXPECT_EQ(path_variable("BLIXARD_TEST_PATH"), "");
 }
 
-TEST(config, a_file_may_be_saved_the_way_windows_does) {
+TEST(config, the_file_may_have_a_bom_and_crlf_but_not_be_utf16) {
   const auto c = parse(with_required({"--config", "b.toml"}),
                        sources({}, "\xef\xbb\xbfvcpus = 3\r\nname = \"f\"\r\n"));
   ASSERT_TRUE(c) << c.error().message;
@@ -320,11 +321,11 @@ struct mistake {
   variables env;
   std::string file;
   exit_code code;
-  std::string message;  // part of it
-  std::string hint;     // part of it
+  std::string message;  // expected substring
+  std::string hint;     // expected substring
 };
 
-TEST(config, a_mistake_names_its_place_and_the_way_out) {
+TEST(config, an_error_gives_its_location_and_a_hint) {
   constexpr auto usage = exit_code::usage;
   constexpr auto configuration = exit_code::configuration;
   const strings file_flag{"--config", "b.toml"};
@@ -414,7 +415,7 @@ TEST(config, id_and_data_directory_are_required) {
   EXPECT_EQ(parse({"--id", "0", "--data-dir", "d"}).error().message, "--id: node ids begin at 1");
 }
 
-TEST(config, the_folder_of_a_service_is_where_its_data_is_unless_somebody_says_another) {
+TEST(config, the_data_directory_defaults_to_the_systemd_state_directory) {
   const auto service = sources({{"STATE_DIRECTORY", "/var/lib/blixard"}});
   const auto kept = parse({"--id", "1"}, service);
   ASSERT_TRUE(kept) << kept.error().message;
@@ -422,14 +423,14 @@ TEST(config, the_folder_of_a_service_is_where_its_data_is_unless_somebody_says_a
   EXPECT_EQ(parse(with_required({}), service)->data_dir, "d");
 }
 
-TEST(config, help_is_answered_whatever_else_is_there) {
+TEST(config, help_works_even_with_invalid_flags) {
   const strings args{"--nonsense", "--help"};
   const auto r = parse_node_config(args, sources({}));
   ASSERT_TRUE(r);
   EXPECT_TRUE(r->help);
 }
 
-TEST(config, a_variable_that_nothing_reads_is_told_with_the_nearest_right_one) {
+TEST(config, an_unknown_variable_gives_a_warning_with_a_suggestion) {
   const auto r =
       parse_node_config(with_required({}), sources({{"BLIXARD_MEMROY", "1G"},
                                                     {"BLIXARD_VCPUS", "3"},
@@ -443,7 +444,7 @@ TEST(config, a_variable_that_nothing_reads_is_told_with_the_nearest_right_one) {
                      "the variable BLIXARD_SOMETHING_ELSE is not known and was ignored"}));
 }
 
-TEST(config, a_variable_that_wins_over_the_file_is_told_with_both_places) {
+TEST(config, a_variable_that_overrides_the_file_gives_a_warning) {
   const auto warnings = [](variables env, strings args) {
     args.insert(args.end(), {"--config", "b.toml"});
     const auto r = parse_node_config(with_required(args), sources(std::move(env), "vcpus = 4\n"));
@@ -451,12 +452,13 @@ TEST(config, a_variable_that_wins_over_the_file_is_told_with_both_places) {
   };
   EXPECT_EQ(warnings({{"BLIXARD_VCPUS", "3"}}, {}),
             strings{"the variable BLIXARD_VCPUS wins over b.toml:1: vcpus: it is \"3\""});
-  EXPECT_EQ(warnings({{"BLIXARD_VCPUS", "4"}}, {}), strings{}) << "they say the same";
-  EXPECT_EQ(warnings({{"BLIXARD_VCPUS", "3"}}, {"--vcpus", "2"}), strings{}) << "neither counts";
-  EXPECT_EQ(warnings({{"BLIXARD_MEMORY", "1G"}}, {}), strings{}) << "the file does not say";
+  EXPECT_EQ(warnings({{"BLIXARD_VCPUS", "4"}}, {}), strings{}) << "both have the same value";
+  EXPECT_EQ(warnings({{"BLIXARD_VCPUS", "3"}}, {"--vcpus", "2"}), strings{})
+      << "the flag overrides both";
+  EXPECT_EQ(warnings({{"BLIXARD_MEMORY", "1G"}}, {}), strings{}) << "the file does not set memory";
 }
 
-TEST(config, a_name_that_reads_as_the_number_of_another_node_is_allowed_and_warned_of) {
+TEST(config, a_name_that_looks_like_another_nodes_id_gives_a_warning) {
   const auto warnings = [](const char* name) {
     return parse_node_config(with_required({"--name", name}), sources({})).value().warnings.size();
   };
@@ -464,7 +466,7 @@ TEST(config, a_name_that_reads_as_the_number_of_another_node_is_allowed_and_warn
   for (const char* name : {"1", "node-1", "rack-2", "2a"}) EXPECT_EQ(warnings(name), 0U) << name;
 }
 
-TEST(config, a_node_offers_no_more_than_a_cluster_registers) {
+TEST(config, capacity_and_labels_must_be_within_the_cluster_limits) {
   for (const char* flag : {"--memory", "--disk"}) {
     EXPECT_TRUE(parse(with_required({flag, "1P"}))) << flag;
     EXPECT_FALSE(parse(with_required({flag, "2P"}))) << flag;
@@ -477,7 +479,7 @@ TEST(config, a_node_offers_no_more_than_a_cluster_registers) {
   EXPECT_FALSE(parse(with_required(labels)));
 }
 
-TEST(config, metrics_that_others_can_reach_are_allowed_and_warned_of) {
+TEST(config, a_non_loopback_metrics_address_gives_a_warning) {
   const auto warnings_at = [](const char* where) {
     const auto r = parse_node_config(with_required({"--metrics", where}), sources({}));
     return r ? r->warnings : std::vector<std::string>{"refused"};
@@ -491,7 +493,7 @@ TEST(config, metrics_that_others_can_reach_are_allowed_and_warned_of) {
   }
 }
 
-TEST(config, the_api_is_on_loopback_without_tls_and_makes_way_for_other_nodes_of_the_host) {
+TEST(config, the_api_needs_loopback_without_tls_and_avoids_port_clashes_on_a_shared_host) {
   const auto http_with = [](const strings& flags) -> std::string {
     const auto r = parse_node_config(with_required(flags), sources({}));
     if (!r) return "refused";
@@ -509,7 +511,7 @@ TEST(config, the_api_is_on_loopback_without_tls_and_makes_way_for_other_nodes_of
     EXPECT_EQ(http_with({wrong}), "refused") << wrong;
 }
 
-TEST(config, every_setting_stands_in_the_help_and_has_its_three_names) {
+TEST(config, every_setting_is_in_the_help_and_has_a_flag_a_key_and_a_variable) {
   const auto text = node_usage();
   for (const auto& s : setting_table()) {
     EXPECT_NE(text.find("--" + std::string(s.name)), std::string::npos) << s.name;
@@ -535,7 +537,7 @@ TEST(config, an_alias_works_as_a_flag_a_variable_and_a_key) {
   EXPECT_THAT(node_usage(), testing::HasSubstr("--copies-after"));
 }
 
-TEST(dns_label, the_rules_at_their_edges) {
+TEST(dns_label, edge_cases) {
   for (const std::string ok : {"a", "0", "web-1", "a--b"}) EXPECT_TRUE(is_dns_label(ok)) << ok;
   EXPECT_TRUE(is_dns_label(std::string(63, 'a')));
   for (const std::string bad : {"", "-a", "a-", "A", "a_b", "a.b", "ä", "a b"})
@@ -543,7 +545,7 @@ TEST(dns_label, the_rules_at_their_edges) {
   EXPECT_FALSE(is_dns_label(std::string(64, 'a')));
 }
 
-TEST(natural_order, counts_digits_as_numbers_of_any_length) {
+TEST(natural_order, compares_digits_as_numbers_of_any_length) {
   const std::vector<std::string> sorted{"",
                                         "0",
                                         "2",
@@ -569,14 +571,14 @@ TEST(natural_order, counts_digits_as_numbers_of_any_length) {
   EXPECT_EQ(shuffled, sorted);
 }
 
-TEST(config, a_folder_is_not_a_file_of_settings) {
+TEST(config, a_directory_is_rejected_as_a_configuration_file) {
   const auto c = parse(with_required({"--config", "/tmp"}), system_sources());
   ASSERT_FALSE(c);
   EXPECT_EQ(c.error().code, exit_code::configuration);
   EXPECT_EQ(c.error().message, "/tmp: Is a directory");
 }
 
-TEST(config, a_flag_that_is_given_twice_or_has_no_value_is_told_in_plain_words) {
+TEST(config, a_repeated_flag_or_missing_value_has_a_clear_error) {
   EXPECT_EQ(parse({"--id", "1", "--id", "2"}).error().message, "--id is given twice");
   EXPECT_EQ(parse({"--id"}).error().message, "--id needs a value");
 }

@@ -1,4 +1,4 @@
-// A program changes a node's file, and what a person has written there stays.
+// Tests editing a node's configuration file while preserving the user's comments and formatting.
 #include "runtime/base/config/settings_file.hpp"
 
 #include <gtest/gtest.h>
@@ -6,7 +6,7 @@
 namespace blixard {
 namespace {
 
-TEST(settings_file, only_the_lines_of_a_setting_change) {
+TEST(settings_file, only_the_lines_of_the_edited_setting_change) {
   auto file = *settings_file::parse(
       "# rack 4\nid = 1\nbootstrap = true\njoin = [\n  \"a:1\",\n]\ndata-dir = '/d' # here\n\n"
       "[label]\nzone = \"a\"",
@@ -25,20 +25,20 @@ TEST(settings_file, only_the_lines_of_a_setting_change) {
       "[label]\nzone = \"a\"\n");
 }
 
-TEST(settings_file, a_table_gives_way_to_a_list) {
+TEST(settings_file, setting_a_list_replaces_a_table) {
   auto file = *settings_file::parse("id = 1\n[label]\nzone = 'a'\n[dial]\n2 = 'h:1'\n", "f");
   file.set("label", {"zone=b"});
   EXPECT_EQ(file.text(), "label = [\"zone=b\"]\nid = 1\n[dial]\n2 = 'h:1'\n");
 }
 
-TEST(settings_file, any_text_is_read_back) {
+TEST(settings_file, any_string_round_trips) {
   settings_file file;
   const std::string odd = "/a \"b\"\\\n\x7f ü";
   file.set("data-dir", {odd});
   EXPECT_EQ(file.get("data-dir"), odd);
 }
 
-TEST(settings_file, what_is_no_toml_is_refused_with_its_line) {
+TEST(settings_file, invalid_toml_is_rejected_with_its_line_number) {
   EXPECT_TRUE(settings_file::parse("id = 1\nname =\n", "f").error().message.starts_with("f:2: "));
 }
 

@@ -1,5 +1,5 @@
-// A value that is replaced whole: what is taken is one of those stored, lives as long as it is
-// held, and goes when nobody holds it.
+// Tests an atomically replaced value: a load returns one of the stored values, which stays alive
+// while it is referenced and is freed afterwards.
 #include "runtime/base/os/atomic_value.hpp"
 
 #include <gtest/gtest.h>
@@ -14,7 +14,7 @@
 namespace blixard {
 namespace {
 
-/// All words tell the same number; counts those that live.
+/// Every word holds the same number, so that torn reads can be detected. Counts its live instances.
 struct sample {
   explicit sample(std::uint64_t n) {
     words.fill(n);
@@ -30,20 +30,20 @@ struct sample {
   static inline std::atomic<int> alive{0};
 };
 
-TEST(replaced, is_null_before_the_first_store) {
+TEST(atomic_value, is_null_before_the_first_store) {
   const replaced<sample> none;
   EXPECT_EQ(none.load(), nullptr);
   EXPECT_EQ(none.load(), nullptr);
 }
 
-TEST(replaced, gives_what_was_stored_last_and_keeps_nothing_else) {
+TEST(atomic_value, returns_the_last_stored_value_and_frees_older_ones) {
   {
     replaced<sample> members;
     members.store(std::make_shared<sample>(1));
     EXPECT_EQ(members.load()->words[0], 1U);
     const auto taken = members.load();
     members.store(std::make_shared<sample>(2));
-    EXPECT_EQ(taken->words[0], 1U) << "what was taken does not change";
+    EXPECT_EQ(taken->words[0], 1U) << "a loaded value must not change";
     EXPECT_EQ(members.load()->words[0], 2U);
     EXPECT_EQ(sample::alive, 2);
     members.store(nullptr);
@@ -53,7 +53,7 @@ TEST(replaced, gives_what_was_stored_last_and_keeps_nothing_else) {
   EXPECT_EQ(sample::alive, 0);
 }
 
-TEST(replaced, no_reader_sees_a_mixture_or_goes_back_and_nothing_is_left_behind) {
+TEST(atomic_value, concurrent_reads_are_consistent_and_monotonic_and_nothing_leaks) {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
   constexpr std::uint64_t stores = 20'000;
 #else
@@ -71,7 +71,7 @@ TEST(replaced, no_reader_sees_a_mixture_or_goes_back_and_nothing_is_left_behind)
         while (!done) {
           const auto taken = members.load();
           for (const auto word : taken->words) ASSERT_EQ(word, taken->words[0]);
-          ASSERT_GE(taken->words[0], last) << "went back";
+          ASSERT_GE(taken->words[0], last) << "read an older value";
           last = taken->words[0];
         }
       });

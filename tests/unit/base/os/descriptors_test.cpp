@@ -1,3 +1,4 @@
+// Tests raising the file descriptor limit, and how many client connections a limit allows.
 #include "runtime/base/os/descriptors.hpp"
 
 #include <gtest/gtest.h>
@@ -10,16 +11,17 @@
 namespace blixard {
 namespace {
 
-TEST(descriptors, clients_get_half_of_what_the_node_does_not_need_itself) {
+TEST(descriptors, clients_get_half_of_the_descriptors_that_the_node_does_not_reserve) {
   EXPECT_EQ(clients_for(0), 16u);
   EXPECT_EQ(clients_for(descriptors_of_the_node), 16u);
-  EXPECT_EQ(clients_for(1'024), (1'024u - 128 - 64) / 2) << "VMs ask for names, too";
+  EXPECT_EQ(clients_for(1'024), (1'024u - 128 - 64) / 2)
+      << "some are reserved for DNS queries from VMs";
   EXPECT_EQ(clients_for(descriptors_for_all_clients() - 2), limits::connections_max - 1);
   EXPECT_EQ(clients_for(descriptors_for_all_clients()), limits::connections_max);
   EXPECT_EQ(clients_for(descriptors_max), limits::connections_max);
 }
 
-// In a process of its own: a limit that was lowered cannot be raised again.
+// Must run in a child process, because a lowered hard limit cannot be raised again.
 int raised_from(rlim_t soft, rlim_t hard) {
   const rlimit limit{soft, hard};
   if (::setrlimit(RLIMIT_NOFILE, &limit) != 0) return 1;

@@ -1,3 +1,4 @@
+// Tests the bounded queue that serves its owners in round-robin order.
 #include "runtime/base/os/fair_queue.hpp"
 
 #include <gtest/gtest.h>
@@ -7,7 +8,7 @@
 namespace blixard {
 namespace {
 
-TEST(fair_queue, one_owner_leaves_room_for_others_and_they_take_turns) {
+TEST(fair_queue, limits_each_owner_and_serves_owners_in_turn) {
   fair_queue<char> queue(3, 5);
   for (const char item : {'1', '2', '3'}) queue.push("ann", item);
   EXPECT_FALSE(queue.has_room("ann"));

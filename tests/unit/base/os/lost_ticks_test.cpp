@@ -1,3 +1,4 @@
+// Tests counting the ticks that a periodic timer skips when it fires late.
 #include "runtime/base/os/lost_ticks.hpp"
 
 #include <gtest/gtest.h>
@@ -9,17 +10,17 @@ namespace {
 
 struct sequence {
   const char* what;
-  std::vector<std::uint64_t> come;  // in milliseconds; every 10 of them one is due
+  std::vector<std::uint64_t> come;  // milliseconds; a tick is due every 10 ms
   std::vector<std::uint64_t> lost;
 };
 
-TEST(lost_ticks, are_those_that_a_late_timer_left_out) {
+TEST(lost_ticks, counts_the_ticks_that_a_late_timer_skipped) {
   const sequence table[] = {
-      {"all in time", {100, 110, 120, 130}, {0, 0, 0, 0}},
-      {"late, and not lost", {100, 119, 120, 139, 140}, {0, 0, 0, 0, 0}},
-      {"two left out", {100, 135, 140, 150}, {0, 2, 0, 0}},
+      {"all on time", {100, 110, 120, 130}, {0, 0, 0, 0}},
+      {"late but not lost", {100, 119, 120, 139, 140}, {0, 0, 0, 0, 0}},
+      {"two skipped", {100, 135, 140, 150}, {0, 2, 0, 0}},
       {"the first was late, too", {107, 110, 120, 139, 140, 165}, {0, 0, 0, 0, 0, 1}},
-      {"stood still for an hour", {100, 3'600'101, 3'600'110}, {0, 360'000 - 1, 0}},
+      {"paused for an hour", {100, 3'600'101, 3'600'110}, {0, 360'000 - 1, 0}},
   };
   for (const auto& t : table) {
     lost_ticks ticks(10);

@@ -1,4 +1,4 @@
-// Claims about mapped pages whose file fails them.
+// Tests recovery of a memory-mapped page when its backing file fails.
 #include "runtime/base/os/pinned_page.hpp"
 
 #include <fcntl.h>
@@ -12,8 +12,8 @@
 namespace blixard {
 namespace {
 
-/// A page of a file that is cut off behind it: each access is a SIGBUS, as a store is on a full
-/// disk that copies on write.
+/// A mapped page whose file has been truncated. Every access raises SIGBUS, as a write does on a
+/// full copy-on-write filesystem.
 struct lost_page {
   lost_page() {
     char name[] = "/tmp/blixard-page-XXXXXX";
@@ -30,7 +30,7 @@ struct lost_page {
   volatile char* memory;
 };
 
-TEST(pinned_page, goes_on_in_memory_where_its_file_fails) {
+TEST(pinned_page, falls_back_to_memory_when_its_file_fails) {
   const lost_page p;
   survive_lost_page(const_cast<char*>(p.memory));
   EXPECT_FALSE(is_lost(const_cast<char*>(p.memory)));
@@ -42,7 +42,7 @@ TEST(pinned_page, goes_on_in_memory_where_its_file_fails) {
   forget_page(const_cast<char*>(p.memory));
 }
 
-TEST(pinned_page, is_told_from_what_is_lost_elsewhere) {
+TEST(pinned_page, a_fault_in_another_page_still_kills_the_process) {
   const lost_page watched;
   const lost_page other;
   survive_lost_page(const_cast<char*>(watched.memory));

@@ -1,5 +1,4 @@
-// Claims about programs that are run to their end, and about processes that are told from later
-// ones.
+// Tests running external programs to completion, and identifying a process despite PID reuse.
 #include "runtime/base/os/process.hpp"
 
 #include <gtest/gtest.h>
@@ -22,7 +21,7 @@ program_result shell(const std::string& script, const program_options& how = {})
   return run_program({"sh", "-c", script}, how);
 }
 
-TEST(program, gives_what_it_said_and_how_it_ended) {
+TEST(program, returns_the_output_and_exit_code) {
   const auto r = shell("echo out; echo err >&2; exit 3");
   EXPECT_EQ(r.output, "out\nerr\n");
   EXPECT_EQ(r.exit_code, 3);
@@ -30,30 +29,30 @@ TEST(program, gives_what_it_said_and_how_it_ended) {
   EXPECT_TRUE(shell("exit 0").ok());
 }
 
-TEST(program, reads_what_it_is_given) {
+TEST(program, receives_its_input_on_stdin) {
   const std::string much(1'000'000, 'x');
   EXPECT_EQ(run_program({"/usr/bin/env", "cat"}, {.input = much}).output, much);
-  EXPECT_EQ(shell("cat").output, "") << "nothing to read is an end, not a wait";
+  EXPECT_EQ(shell("cat").output, "") << "without input, stdin is at end of file";
 }
 
-TEST(program, that_is_not_installed_is_missing) {
+TEST(program, is_reported_missing_if_not_installed) {
   const auto r = run_program({"blixard-no-such-program"});
   EXPECT_TRUE(r.is_missing);
   EXPECT_EQ(r.exit_code, -1);
   EXPECT_FALSE(shell("exit 127").is_missing);
   EXPECT_EQ(find_program("blixard-no-such-program"), "");
-  EXPECT_EQ(find_program(""), "") << "a folder is no program";
+  EXPECT_EQ(find_program(""), "") << "a directory is not a program";
   EXPECT_TRUE(find_program("sh").ends_with("/sh"));
 }
 
-TEST(program, is_killed_when_its_time_is_up) {
+TEST(program, is_killed_at_its_time_limit) {
   const auto r = shell("echo begun; exec sleep 1000", {.limit = 300ms});
   EXPECT_EQ(r.exit_code, -1);
   EXPECT_FALSE(shell("exec >&- 2>&-; exec sleep 1000", {.limit = 100ms}).ok())
-      << "also a silent one";
+      << "even if it has closed its output";
 }
 
-TEST(program, that_has_failed_has_a_reason_also_without_a_word) {
+TEST(program, a_failure_has_a_reason_even_without_output) {
   EXPECT_EQ(shell("echo first; echo no such table; exit 1").reason(), "no such table");
   EXPECT_EQ(shell("exit 3").reason(), "it exited with code 3 and printed nothing");
   EXPECT_EQ(shell("exec sleep 1000", {.limit = 1s}).reason(),
@@ -66,13 +65,13 @@ TEST(program, that_has_failed_has_a_reason_also_without_a_word) {
   EXPECT_EQ(run_program({"blixard-no-such-program"}).reason(), "it is not installed");
 }
 
-TEST(program, is_killed_once_it_has_said_enough) {
+TEST(program, is_killed_once_it_prints_the_expected_text) {
   const auto r = shell("echo it is up; exec sleep 1000", {.limit = 0ms, .enough = "is up"});
   EXPECT_EQ(r.output, "it is up\n");
   EXPECT_EQ(r.exit_code, -1);
 }
 
-TEST(program, that_says_too_much_is_no_success_and_its_last_words_are_kept) {
+TEST(program, too_much_output_is_a_failure_and_the_tail_is_kept) {
   const auto r = shell("head -c 3000000 /dev/zero; echo; echo the end", {.output_max_bytes = 1000});
   EXPECT_EQ(r.exit_code, 0);
   EXPECT_TRUE(r.is_cut);
@@ -81,11 +80,11 @@ TEST(program, that_says_too_much_is_no_success_and_its_last_words_are_kept) {
   EXPECT_EQ(r.last_line(), "the end");
 }
 
-TEST(program, may_say_only_what_went_wrong) {
+TEST(program, can_capture_only_stderr) {
   EXPECT_EQ(shell("echo out; echo err >&2", {.errors_only = true}).output, "err\n");
 }
 
-TEST(program, is_told_to_end_and_may_tidy_up) {
+TEST(program, gets_sigterm_on_cancellation_and_can_clean_up) {
   const test::temporary_directory dir;
   const auto ready = dir / "ready";
   const auto r =
@@ -95,15 +94,15 @@ TEST(program, is_told_to_end_and_may_tidy_up) {
   EXPECT_EQ(r.exit_code, 4);
 }
 
-TEST(program, is_not_waited_for_in_the_background) {
+TEST(program, its_background_children_are_not_waited_for) {
   const auto r = shell("sleep 1000 & echo $!", {.limit = 0ms});
   EXPECT_TRUE(r.ok());
   const auto left = static_cast<pid_t>(std::stol(r.output));
-  EXPECT_TRUE(process_start_time(left)) << "it has our output open and lives";
+  EXPECT_TRUE(process_start_time(left)) << "the child is still running with our pipe open";
   ::kill(left, SIGKILL);
 }
 
-TEST(program, speaks_english_in_utf_8) {
+TEST(program, runs_in_the_c_utf8_locale) {
   ::setenv("LANGUAGE", "de", 1);
   ::setenv("LC_ALL", "de_DE.UTF-8", 1);
   EXPECT_EQ(shell("echo $LC_ALL:$LANGUAGE").output, "C.UTF-8:\n");
@@ -111,7 +110,7 @@ TEST(program, speaks_english_in_utf_8) {
   ::unsetenv("LC_ALL");
 }
 
-TEST(program, has_the_signals_of_a_fresh_process) {
+TEST(program, does_not_inherit_blocked_signals) {
   sigset_t set;
   sigset_t before;
   sigemptyset(&set);
@@ -121,7 +120,7 @@ TEST(program, has_the_signals_of_a_fresh_process) {
   ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }
 
-TEST(program, last_line_is_the_last_that_says_something) {
+TEST(program, last_line_skips_blank_lines) {
   const auto last = [](const std::string& output) {
     return program_result{.output = output}.last_line();
   };
@@ -131,7 +130,7 @@ TEST(program, last_line_is_the_last_that_says_something) {
   EXPECT_EQ(last("one\ntwo \r\n\n"), "two");
 }
 
-TEST(process, is_known_by_its_start) {
+TEST(process, is_identified_by_pid_and_start_time) {
   const pid_t child = ::fork();
   if (child == 0) {
     ::pause();
@@ -139,7 +138,7 @@ TEST(process, is_known_by_its_start) {
   }
   const auto start = process_start_time(child);
   ASSERT_TRUE(start);
-  EXPECT_FALSE(open_process(child, *start + 1)) << "another one with its pid";
+  EXPECT_FALSE(open_process(child, *start + 1)) << "a different process with the same PID";
   const auto all = children_of(::getpid());
   EXPECT_NE(std::find(all.begin(), all.end(), child), all.end());
   const auto process = open_process(child, *start);
@@ -147,7 +146,7 @@ TEST(process, is_known_by_its_start) {
   kill_process(process);
   pollfd p{process.get(), POLLIN, 0};
   ASSERT_EQ(::poll(&p, 1, 60'000), 1);
-  EXPECT_FALSE(process_start_time(child)) << "a zombie runs no more";
+  EXPECT_FALSE(process_start_time(child)) << "a zombie does not count as running";
   ::waitpid(child, nullptr, 0);
 }
 

@@ -1,5 +1,5 @@
-// The published page: what is written is read, never torn, in this process and in another, also
-// while the writer's process does nothing, and across a restart.
+// Tests the shared-memory status page. Readers in the same or another process must see what was
+// written and never a torn value, even while the writer is blocked and across a restart.
 #include "runtime/base/os/status_page.hpp"
 
 #include <fcntl.h>
@@ -20,8 +20,8 @@
 namespace blixard {
 namespace {
 
-// So many writes that readers which do not check the sequence fail every time (tried; 300,000 were
-// not enough). The thread sanitizer looks for races, not for tears, and needs fewer.
+// Enough writes that a reader without the sequence check fails every time (found by experiment;
+// 300,000 were too few). ThreadSanitizer looks for races rather than torn reads, so it needs fewer.
 #if defined(__SANITIZE_THREAD__)
 constexpr std::uint64_t writes = 50'000;
 #elif defined(__has_feature)
@@ -34,7 +34,7 @@ constexpr std::uint64_t writes = 5'000'000;
 constexpr std::uint64_t writes = 5'000'000;
 #endif
 
-/// A value all of whose words tell the same number.
+/// Returns a value with every field derived from `n`, so that torn reads can be detected.
 published_raft raft_of(std::uint64_t n) {
   published_raft out;
   out.term = term{n};
@@ -57,8 +57,8 @@ published_state state_of(std::uint64_t n) {
 bool is_whole(const published_raft& v) { return v == raft_of(v.commit.value()); }
 bool is_whole(const published_state& v) { return v == state_of(v.applied.value()); }
 
-/// Runs `child` in a new process and returns its exit code. Called while this process has one
-/// thread.
+/// Runs `child` in a new process, which exits with its return value. Returns the PID. Call this
+/// only while the test process is single-threaded.
 template <class F>
 pid_t fork_running(F&& child) {
   const pid_t pid = ::fork();
@@ -83,7 +83,7 @@ struct published_file : ::testing::Test {
   ~published_file() override { std::filesystem::remove_all(directory); }
 };
 
-TEST(published, starts_with_nothing_known) {
+TEST(published, starts_with_default_values) {
   const published page;
   EXPECT_EQ(page.raft(), published_raft{});
   EXPECT_EQ(page.state(), published_state{});
@@ -108,7 +108,7 @@ TEST(published, counts_the_groups_it_wrote) {
   page.set_state(state_of(6));
   page.set_raft(raft_of(8));
   EXPECT_EQ(page.writes(), 3U);
-  EXPECT_EQ(page.rereads(), 0U) << "nobody wrote while nobody read";
+  EXPECT_EQ(page.rereads(), 0U) << "no read overlapped a write";
 }
 
 TEST(published, flags_follow_the_groups) {
@@ -142,7 +142,7 @@ TEST(published, no_reader_ever_sees_a_torn_group_or_applied_beyond_commit) {
     }
     done = true;
   });
-  std::thread state([&] {  // applies what is committed, as the node-state actor does
+  std::thread state([&] {  // applies committed entries, like the node-state actor
     while (!done) page.set_state(state_of(committed.load(std::memory_order_acquire)));
   });
   std::vector<std::thread> readers;
@@ -156,8 +156,8 @@ TEST(published, no_reader_ever_sees_a_torn_group_or_applied_beyond_commit) {
         ASSERT_TRUE(is_whole(all.raft));
         ASSERT_TRUE(is_whole(all.state));
         ASSERT_LE(all.state.applied, all.raft.commit);
-        ASSERT_GE(all.raft.commit.value(), last_commit) << "went back";
-        ASSERT_GE(all.state.applied.value(), last_applied) << "went back";
+        ASSERT_GE(all.raft.commit.value(), last_commit) << "read an older value";
+        ASSERT_GE(all.state.applied.value(), last_applied) << "read an older value";
         last_commit = all.raft.commit.value();
         last_applied = all.state.applied.value();
       }
@@ -169,8 +169,8 @@ TEST(published, no_reader_ever_sees_a_torn_group_or_applied_beyond_commit) {
   EXPECT_EQ(page.raft(), raft_of(writes));
 }
 
-TEST(published, a_group_is_whole_after_a_writer_that_died_in_the_middle) {
-  // The page as a killed process leaves it: the sequence odd, the words half written.
+TEST(published, a_group_is_consistent_again_after_a_writer_died_during_a_write) {
+  // Simulate a writer killed during a write: an odd sequence number and half-written data.
   detail::published_page page;
   auto* words = reinterpret_cast<std::atomic<std::uint64_t>*>(&page.raft);
   words[0] = 41;
@@ -200,7 +200,7 @@ TEST_F(published_file, another_process_reads_while_the_writers_only_thread_is_bl
     if (reader->cluster() != cluster_id{77} || !reader->is_writer_alive()) return 5;
     return 0;
   });
-  EXPECT_EQ(exit_code_of(monitor), 0);  // this thread is blocked here meanwhile
+  EXPECT_EQ(exit_code_of(monitor), 0);  // the writer's only thread blocks here
 }
 
 TEST_F(published_file, another_process_never_sees_a_torn_group) {
@@ -214,7 +214,7 @@ TEST_F(published_file, another_process_never_sees_a_torn_group) {
     std::uint64_t last = 0;
     while (last < writes) {
       const auto all = reader->read();
-      if (!all) continue;  // the writer's thread lost its core in the middle of a write
+      if (!all) continue;  // the writer was preempted in the middle of a write
       if (!is_whole(all->raft) || !is_whole(all->state)) return 2;
       if (all->raft.commit.value() < last) return 3;
       last = all->raft.commit.value();
@@ -235,7 +235,7 @@ TEST_F(published_file, another_process_never_sees_a_torn_group) {
   writer.join();
 }
 
-TEST_F(published_file, a_reader_stays_mapped_over_a_restart_of_the_node) {
+TEST_F(published_file, a_reader_stays_mapped_across_a_node_restart) {
   auto page = published::create(path, node_id{1}, cluster_id{1});
   ASSERT_TRUE(page);
   (*page)->set_raft(raft_of(50));
@@ -243,17 +243,17 @@ TEST_F(published_file, a_reader_stays_mapped_over_a_restart_of_the_node) {
   const auto reader = published_reader::open(path);
   ASSERT_TRUE(reader);
   page->reset();
-  EXPECT_EQ(reader->read()->raft, raft_of(50)) << "the last word of the node that went";
+  EXPECT_EQ(reader->read()->raft, raft_of(50)) << "the stopped node's last value stays readable";
   auto again = published::create(path, node_id{1}, cluster_id{1});
   ASSERT_TRUE(again);
-  EXPECT_EQ(reader->read()->raft, published_raft{}) << "nothing is known yet";
+  EXPECT_EQ(reader->read()->raft, published_raft{}) << "a restart clears the page";
   EXPECT_FALSE(reader->is_leader());
   (*again)->set_raft(raft_of(51));
-  EXPECT_EQ((*again)->writes(), 3U) << "those of this process";
+  EXPECT_EQ((*again)->writes(), 3U) << "only writes since the restart count";
   EXPECT_EQ(reader->read()->raft, raft_of(51));
 }
 
-TEST_F(published_file, a_writer_that_is_gone_is_known_to_be_gone) {
+TEST_F(published_file, a_reader_detects_that_the_writer_has_exited) {
   const pid_t node = fork_running([&] {
     const auto page = published::create(path, node_id{1}, cluster_id{1});
     if (!page) return 1;
@@ -268,14 +268,14 @@ TEST_F(published_file, a_writer_that_is_gone_is_known_to_be_gone) {
   EXPECT_EQ(reader->read()->raft, raft_of(4));
 }
 
-TEST_F(published_file, what_is_no_page_is_refused) {
+TEST_F(published_file, an_invalid_file_is_rejected) {
   EXPECT_EQ(published_reader::open(path).error().code, errc::not_found);
   { const std::ofstream empty(path); }
   EXPECT_EQ(published_reader::open(path).error().code, errc::invalid_argument);
   { std::ofstream(path) << std::string(4096, 'x'); }
   EXPECT_EQ(published_reader::open(path).error().code, errc::invalid_argument);
   EXPECT_EQ(published_reader::open(directory).error().code, errc::invalid_argument);
-  // What stood in the file is no page: it is made anew.
+  // If the file does not hold a valid page, create() reinitialises it.
   ASSERT_TRUE(published::create(path, node_id{1}, cluster_id{1}));
   EXPECT_TRUE(published_reader::open(path));
   {
@@ -286,7 +286,7 @@ TEST_F(published_file, what_is_no_page_is_refused) {
   EXPECT_EQ(published_reader::open(path).error().code, errc::unsupported);
 }
 
-TEST_F(published_file, a_folder_that_is_not_there_is_an_error_with_its_path) {
+TEST_F(published_file, the_error_for_a_missing_directory_includes_the_path) {
   const auto page = published::create(directory + "/no/status", node_id{1}, cluster_id{1});
   ASSERT_FALSE(page);
   EXPECT_NE(page.error().message.find(directory + "/no/status"), std::string::npos);

@@ -1,5 +1,5 @@
-// Claims about how a node is told to stop. Each runs in a process of its own: signals are per
-// process.
+// Tests how a node handles stop signals. Each test runs in a child process, because signal handlers
+// are process-wide.
 #include "runtime/base/os/stop_signals.hpp"
 
 #include <poll.h>
@@ -15,7 +15,7 @@ using namespace std::chrono_literals;
 
 void say(const char* why) { std::fprintf(stderr, "%s\n", why); }
 
-/// Never comes back; the process has to end by other means.
+/// Never returns; something else must terminate the process.
 [[noreturn]] void hang() {
   while (true) ::pause();
 }
@@ -26,7 +26,7 @@ void say(const char* why) { std::fprintf(stderr, "%s\n", why); }
   hang();
 }
 
-TEST(stop_signals, end_a_node_that_is_not_ready_at_once) {
+TEST(stop_signals, a_node_that_is_not_ready_exits_immediately) {
   for (const int signal : {SIGTERM, SIGINT})
     EXPECT_EXIT(starts_and_gets(signal), testing::ExitedWithCode(0), "stopped before it was ready");
 }
@@ -41,7 +41,7 @@ TEST(stop_signals, end_a_node_that_is_not_ready_at_once) {
   ::_exit(!early && s.told() && ::poll(&fd, 1, -1) == 1 ? 42 : 1);
 }
 
-TEST(stop_signals, tell_a_node_that_serves_and_leave_the_rest_to_it) {
+TEST(stop_signals, a_serving_node_is_notified_and_stops_itself) {
   EXPECT_EXIT(serves_and_is_told(), testing::ExitedWithCode(42), "");
 }
 
@@ -54,7 +54,7 @@ TEST(stop_signals, tell_a_node_that_serves_and_leave_the_rest_to_it) {
   hang();
 }
 
-TEST(stop_signals, a_second_one_ends_the_stop_at_once) {
+TEST(stop_signals, a_second_signal_forces_an_immediate_exit) {
   EXPECT_EXIT(is_told_twice(), testing::ExitedWithCode(0), "asked again");
 }
 
@@ -65,7 +65,7 @@ TEST(stop_signals, a_second_one_ends_the_stop_at_once) {
   hang();
 }
 
-TEST(stop_signals, a_stop_that_hangs_ends_when_its_time_is_up) {
+TEST(stop_signals, a_hanging_stop_exits_at_the_deadline) {
   EXPECT_EXIT(stops_for_ever(), testing::ExitedWithCode(0), "takes too long");
 }
 
@@ -75,15 +75,15 @@ TEST(stop_signals, a_stop_that_hangs_ends_when_its_time_is_up) {
   ::kill(::getpid(), SIGTERM);
   s.wait();
   s.allow(1h);
-  ::poll(nullptr, 0, 300);  // a longer wait proves no more
+  ::poll(nullptr, 0, 300);  // a longer wait would not prove more
   ::_exit(s.signal() == SIGTERM ? 42 : 1);
 }
 
-TEST(stop_signals, a_stop_that_needs_longer_is_given_that) {
+TEST(stop_signals, the_deadline_can_be_extended) {
   EXPECT_EXIT(is_allowed_more_time(), testing::ExitedWithCode(42), "");
 }
 
-/// A closed terminal, seen by a node with and without a shell on it.
+/// Simulates a closed terminal (SIGHUP) for a node with or without a shell on that terminal.
 [[noreturn]] void is_hung_up(bool on_terminal, bool under_nohup, bool heard) {
   if (under_nohup) ::signal(SIGHUP, SIG_IGN);
   stop_signals s(1h, say, on_terminal);
@@ -94,13 +94,13 @@ TEST(stop_signals, a_stop_that_needs_longer_is_given_that) {
   ::_exit(s.signal());
 }
 
-TEST(stop_signals, a_closed_terminal_ends_only_who_has_a_shell_on_it) {
+TEST(stop_signals, sighup_stops_only_a_node_with_a_shell_on_the_terminal) {
   EXPECT_EXIT(is_hung_up(true, false, true), testing::ExitedWithCode(SIGHUP), "");
   EXPECT_EXIT(is_hung_up(false, false, false), testing::ExitedWithCode(SIGTERM), "");
   EXPECT_EXIT(is_hung_up(true, true, false), testing::ExitedWithCode(SIGTERM), "");
 }
 
-/// The kernel and sshd both say that the terminal is gone, and the shell on it ends.
+/// Both the kernel and sshd send SIGHUP for the closed terminal, and then the shell exits.
 [[noreturn]] void is_hung_up_twice() {
   stop_signals s(1h, say, true);
   s.serving();
@@ -108,11 +108,11 @@ TEST(stop_signals, a_closed_terminal_ends_only_who_has_a_shell_on_it) {
   s.wait();
   ::kill(::getpid(), SIGHUP);
   s.tell();
-  ::poll(nullptr, 0, 300);  // a longer wait proves no more
+  ::poll(nullptr, 0, 300);  // a longer wait would not prove more
   ::_exit(42);
 }
 
-TEST(stop_signals, a_terminal_that_closes_is_no_second_one) {
+TEST(stop_signals, repeated_sighup_does_not_count_as_a_second_signal) {
   EXPECT_EXIT(is_hung_up_twice(), testing::ExitedWithCode(42), "");
 }
 
@@ -127,7 +127,7 @@ TEST(stop_signals, a_terminal_that_closes_is_no_second_one) {
   ::_exit(42);
 }
 
-TEST(stop_signals, are_over_with_the_object_told_or_not) {
+TEST(stop_signals, can_be_destroyed_with_or_without_a_stop_request) {
   EXPECT_EXIT(ends_in_order(), testing::ExitedWithCode(42), "");
 }
 

@@ -1,4 +1,5 @@
-// Claims about times of day in zones: each date has its time once, also where the clocks change.
+// Tests daily schedules in time zones: each date has exactly one occurrence, even across daylight
+// saving changes.
 #include "runtime/base/text/calendar.hpp"
 
 #include <gtest/gtest.h>
@@ -15,25 +16,25 @@ constexpr std::int64_t hour_ms = 3'600'000;
 constexpr std::int64_t new_year_2027 = 1'798'761'600'000;  // a Friday
 constexpr schedule berlin{2 * 60 + 30, 0, "Europe/Berlin"};
 
-/// Of that date, in UTC.
+/// Returns the occurrence on `date` as UTC text, or "none".
 std::string time_of(const schedule& when, std::uint32_t date) {
   auto one = next_after(when, new_year_2027);
   while (one.date < date) one = next_after(when, one.at_ms);
   return one.date == date ? format_utc(one.at_ms) : "none";
 }
 
-TEST(calendar, a_time_that_the_clocks_skip_comes_with_the_first_instant_behind_it) {
+TEST(calendar, a_skipped_time_occurs_at_the_first_instant_after_the_gap) {
   EXPECT_EQ(time_of(berlin, 20270327), "2027-03-27 01:30:00Z");
   EXPECT_EQ(time_of(berlin, 20270328), "2027-03-28 01:00:00Z");
   EXPECT_EQ(time_of(berlin, 20270329), "2027-03-29 00:30:00Z");
 }
 
-TEST(calendar, a_time_that_the_clocks_repeat_comes_the_first_time) {
+TEST(calendar, a_repeated_time_occurs_only_the_first_time) {
   EXPECT_EQ(time_of(berlin, 20271031), "2027-10-31 00:30:00Z");
   EXPECT_EQ(time_of(berlin, 20271101), "2027-11-01 01:30:00Z");
 }
 
-TEST(calendar, each_date_of_a_year_comes_once_from_whatever_instant_one_looks) {
+TEST(calendar, each_date_of_a_year_occurs_once_from_any_starting_instant) {
   // Havana changes its clocks at midnight, Lord Howe by half an hour.
   for (const auto* zone : {"Europe/Berlin", "America/Havana", "Australia/Lord_Howe", "UTC"})
     for (const std::uint32_t minute : {0U, 30U, 135U, 1439U}) {
@@ -53,7 +54,7 @@ TEST(calendar, each_date_of_a_year_comes_once_from_whatever_instant_one_looks) {
     }
 }
 
-TEST(calendar, days_of_the_week_are_those_of_the_zone) {
+TEST(calendar, weekdays_are_evaluated_in_the_time_zone) {
   const schedule working_days{8 * 60, 0x1f, "Pacific/Auckland"};
   const auto monday = next_after(working_days, new_year_2027);
   EXPECT_EQ(monday.date, 20270104U);
@@ -63,7 +64,7 @@ TEST(calendar, days_of_the_week_are_those_of_the_zone) {
   EXPECT_EQ(date_at("America/New_York", new_year_2027), 20261231U);
 }
 
-TEST(calendar, an_unknown_zone_is_utc_and_an_absurd_clock_gives_a_date) {
+TEST(calendar, an_unknown_zone_is_utc_and_an_extreme_clock_still_gives_a_date) {
   for (const auto* zone : {"Europe/Atlantis", "", "../../etc/passwd", "zone.tab"})
     EXPECT_FALSE(is_known_zone(zone)) << zone;
   EXPECT_EQ(next_after({60, 0, "Europe/Atlantis"}, new_year_2027).at_ms, new_year_2027 + hour_ms);
@@ -71,7 +72,7 @@ TEST(calendar, an_unknown_zone_is_utc_and_an_absurd_clock_gives_a_date) {
   EXPECT_EQ(next_after(berlin, -5).date, 19700101U);
 }
 
-TEST(calendar, the_own_zone_is_that_of_the_environment) {
+TEST(calendar, the_local_zone_comes_from_the_environment) {
   ::setenv("TZ", ":Asia/Tokyo", 1);
   EXPECT_EQ(own_zone(), "Asia/Tokyo");
   ::unsetenv("TZ");

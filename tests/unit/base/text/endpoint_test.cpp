@@ -1,9 +1,10 @@
+// Tests parsing of HOST:PORT endpoints, and detection of loopback addresses.
 #include "runtime/base/text/endpoint.hpp"
 
 namespace blixard {
 namespace {
 
-TEST(endpoint, right_ones_read_back) {
+TEST(endpoint, valid_endpoints_round_trip) {
   for (const std::string text :
        {"127.0.0.1:7001", "localhost:0", "[::1]:65535", "node-1.lan:80", "[fe80::1%eth0]:1"}) {
     const auto e = parse_endpoint(text);
@@ -12,7 +13,7 @@ TEST(endpoint, right_ones_read_back) {
   }
 }
 
-TEST(endpoint, wrong_ones_say_why) {
+TEST(endpoint, invalid_endpoints_are_rejected_with_a_reason) {
   const std::vector<std::pair<std::string, std::string>> cases{{"", "no port"},
                                                                {"127.0.0.1", "no port"},
                                                                {":7001", "no host"},
@@ -34,7 +35,7 @@ TEST(endpoint, wrong_ones_say_why) {
   }
 }
 
-TEST(endpoint, a_list_needs_every_part_to_be_right) {
+TEST(endpoint, every_item_of_a_list_must_be_valid) {
   const auto some = parse_endpoints("127.0.0.1:1,[::1]:2");
   ASSERT_TRUE(some);
   EXPECT_EQ(some->size(), 2u);

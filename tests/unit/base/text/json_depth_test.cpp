@@ -1,3 +1,4 @@
+// Tests the check that rejects deeply nested JSON before it is parsed.
 #include "runtime/base/text/json_depth.hpp"
 
 #include <string>
@@ -10,7 +11,7 @@ std::string nested(int depth) {
   return std::string(n, '[') + std::string(n, ']');
 }
 
-TEST(nests_too_deeply, counts_what_is_open_at_once) {
+TEST(nests_too_deeply, counts_depth_not_the_number_of_brackets) {
   EXPECT_FALSE(nests_too_deeply(""));
   EXPECT_FALSE(nests_too_deeply(nested(json_depth_max)));
   EXPECT_TRUE(nests_too_deeply(nested(json_depth_max + 1)));
@@ -20,7 +21,7 @@ TEST(nests_too_deeply, counts_what_is_open_at_once) {
   EXPECT_FALSE(nests_too_deeply(wide));
 }
 
-TEST(nests_too_deeply, does_not_count_what_stands_in_a_text) {
+TEST(nests_too_deeply, ignores_brackets_in_strings) {
   EXPECT_FALSE(nests_too_deeply("\"" + nested(1000) + "\""));
   EXPECT_FALSE(nests_too_deeply(R"("a\"[[" )" + nested(10)));
   EXPECT_TRUE(nests_too_deeply(R"("a\\" )" + nested(1000)));

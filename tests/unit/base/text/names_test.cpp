@@ -1,4 +1,4 @@
-// Claims about names that have parts.
+// Tests parsing of snapshot names, which have the form [TENANT/]VM@NAME.
 #include "runtime/base/text/names.hpp"
 
 #include <gtest/gtest.h>
@@ -6,7 +6,7 @@
 namespace blixard {
 namespace {
 
-TEST(snapshot_name, has_its_vm_and_the_tenant_where_that_is_not_the_usual_one) {
+TEST(snapshot_name, includes_the_vm_and_any_non_default_tenant) {
   const auto plain = snapshot_name::parse("db@before-update");
   ASSERT_TRUE(plain);
   EXPECT_EQ(plain->tenant, default_tenant);
@@ -19,7 +19,7 @@ TEST(snapshot_name, has_its_vm_and_the_tenant_where_that_is_not_the_usual_one) {
     EXPECT_EQ(snapshot_name::parse(one.text())->text(), one.text());
 }
 
-TEST(snapshot_name, of_one_snapshot_there_is_one) {
+TEST(snapshot_name, only_the_canonical_form_is_accepted) {
   for (const char* wrong : {"", "before", "@", "db@", "@before", "db@a@b", "a/b/db@x", "/db@x",
                             "db@a/b", "Db@x", "default/db@x"})
     EXPECT_FALSE(snapshot_name::parse(wrong)) << wrong;

@@ -1,3 +1,4 @@
+// Tests edit distance, "did you mean" suggestions, and the flag parser's errors.
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/base/config/flags.hpp"
 
@@ -15,27 +16,27 @@ TEST(edit_distance, counts_single_changes_and_swaps_of_neighbours) {
   EXPECT_EQ(edit_distance("", "abc"), 3u);
 }
 
-TEST(nearest, finds_what_was_meant_and_nothing_else) {
+TEST(nearest, suggests_only_close_matches) {
   const std::vector<std::string> names{"create", "delete", "list", "logs", "stop", "start"};
   EXPECT_EQ(nearest("craete", names), "create");
   EXPECT_EQ(nearest("delte", names), "delete");
-  EXPECT_EQ(nearest("lost", names), "list");  // as near as logs would be: the first wins
+  EXPECT_EQ(nearest("lost", names), "list");  // on a tie, the first name wins
   EXPECT_EQ(nearest("banana", names), "");
   EXPECT_EQ(nearest(std::string(100'000, 'x'), names), "");
   EXPECT_EQ(did_you_mean("strat", names), "did you mean start?");
   EXPECT_EQ(did_you_mean("banana", names), "");
 }
 
-TEST(nearest, takes_the_beginning_of_a_word_for_the_word_where_only_one_begins_so) {
+TEST(nearest, accepts_an_unambiguous_prefix) {
   const std::vector<std::string> names{"--bootstrap", "--election-min-ms", "--election-max-ms"};
   EXPECT_EQ(nearest("--boot", names), "--bootstrap");
   EXPECT_EQ(nearest("--election", names), "");
-  EXPECT_EQ(nearest("--bo", names), "") << "two letters say too little";
+  EXPECT_EQ(nearest("--bo", names), "") << "a two-letter prefix is too short";
   EXPECT_EQ(nearest("--", names), "");
   EXPECT_EQ(nearest("", names), "");
 }
 
-TEST(nearest, does_not_take_one_letter_for_another) {
+TEST(nearest, does_not_suggest_a_different_single_letter_flag) {
   const std::vector<std::string> names{"-o", "-n", "--output"};
   EXPECT_EQ(nearest("-x", names), "");
 }

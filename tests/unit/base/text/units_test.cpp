@@ -1,3 +1,4 @@
+// Tests parsing and formatting of sizes, durations, times and numbers.
 #include "runtime/base/text/units.hpp"
 
 namespace blixard {
@@ -8,7 +9,7 @@ struct size_case {
   std::uint64_t bytes;
 };
 
-TEST(size, every_way_of_writing_one_is_read) {
+TEST(size, all_notations_are_parsed) {
   constexpr std::uint64_t KiB = 1024;
   const std::vector<size_case> cases{
       {"0", 0},
@@ -33,7 +34,7 @@ TEST(size, every_way_of_writing_one_is_read) {
   }
 }
 
-TEST(size, what_is_none_is_refused_with_an_example) {
+TEST(size, invalid_input_is_rejected_with_an_example) {
   for (const std::string text : {"",
                                  "M",
                                  "-1",
@@ -62,7 +63,7 @@ TEST(size, what_is_none_is_refused_with_an_example) {
   }
 }
 
-TEST(size, of_a_machine_in_too_few_bytes_is_asked_back) {
+TEST(size, a_small_amount_without_a_unit_gets_a_suggestion) {
   EXPECT_EQ(parse_amount("8192").error().message, "\"8192\" without a unit is bytes");
   EXPECT_EQ(parse_amount("8192").error().hint, "did you mean 8192M?");
   EXPECT_EQ(parse_amount("8").error().hint, "did you mean 8G?");
@@ -74,7 +75,7 @@ TEST(size, of_a_machine_in_too_few_bytes_is_asked_back) {
   EXPECT_EQ(parse_amount("12X").error().message, parse_size("12X").error().message);
 }
 
-TEST(size, is_written_short_and_reads_back_where_it_is_exact) {
+TEST(size, is_formatted_compactly_and_round_trips_if_exact) {
   EXPECT_EQ(format_size(0), "0");
   EXPECT_EQ(format_size(1000), "1000");
   EXPECT_EQ(format_size(256 << 20), "256M");
@@ -96,7 +97,7 @@ TEST(duration, units_and_plain_seconds) {
     EXPECT_FALSE(parse_duration_ms(text)) << text;
 }
 
-TEST(duration, is_written_with_three_digits_and_the_fitting_unit) {
+TEST(duration, is_formatted_with_three_digits_and_a_suitable_unit) {
   EXPECT_EQ(format_duration_ns(999), "999ns");
   EXPECT_EQ(format_duration_ns(1'500), "1.5us");
   EXPECT_EQ(format_duration_ns(850'400), "850us");
@@ -106,7 +107,7 @@ TEST(duration, is_written_with_three_digits_and_the_fitting_unit) {
   EXPECT_EQ(format_duration_ns(7'380'000'000'000), "2h03m");
 }
 
-TEST(utc, is_written_to_the_second_and_absurd_times_are_not) {
+TEST(utc, is_formatted_to_the_second_or_as_a_dash_if_out_of_range) {
   EXPECT_EQ(format_utc(1'795'485'423'609), "2026-11-24 01:57:03Z");
   EXPECT_EQ(format_utc(1), "1970-01-01 00:00:00Z");
   EXPECT_EQ(format_utc(951'782'400'000), "2000-02-29 00:00:00Z");

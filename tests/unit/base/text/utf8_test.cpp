@@ -1,4 +1,4 @@
-// Which bytes are text, and cutting it between characters.
+// Tests UTF-8 validation, and truncation at character boundaries.
 #include "runtime/base/text/utf8.hpp"
 
 #include <gtest/gtest.h>
@@ -8,7 +8,7 @@
 namespace blixard {
 namespace {
 
-TEST(utf8, is_the_shortest_form_without_surrogates_up_to_the_last_character) {
+TEST(utf8, rejects_overlong_forms_surrogates_and_out_of_range_code_points) {
   for (const std::string good : {"", "a", "ä", "€", "🙂", "\xf4\x8f\xbf\xbf", "\xed\x9f\xbf"})
     EXPECT_TRUE(is_utf8(good)) << good;
   for (const std::string bad :
@@ -17,7 +17,7 @@ TEST(utf8, is_the_shortest_form_without_surrogates_up_to_the_last_character) {
     EXPECT_FALSE(is_utf8(bad)) << testing::PrintToString(bad);
 }
 
-TEST(utf8, a_tail_begins_with_a_whole_character) {
+TEST(utf8, a_tail_starts_at_a_character_boundary) {
   EXPECT_EQ(utf8_tail("abc", 3), "abc");
   EXPECT_EQ(utf8_tail("abc", 2), "bc");
   EXPECT_EQ(utf8_tail("aäö", 3), "ö");
